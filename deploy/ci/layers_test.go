@@ -110,6 +110,7 @@ var layers = []rule{
 	{pattern: "cmd/fence_ack_manual", layer: 12},
 	{pattern: "cmd/ccs_tool", layer: 12},
 	{pattern: "cmd/gulm_bench/...", layer: 13},
+	{pattern: "cmd/internal/e2e", layer: 13, testing: true},
 
 	{pattern: "deploy/...", layer: 13},
 }

@@ -1,0 +1,82 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"lock_gulmd/cmd/internal/version"
+)
+
+// root is the module's directory, relative to this package.
+const root = "../../.."
+
+// binDir has the binaries of this source tree while the tests run.
+var binDir string
+
+// TestMain builds the binaries once for all tests.
+func TestMain(m *testing.M) {
+	code, err := buildAndRun(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func buildAndRun(m *testing.M) (code int, err error) {
+	if binDir, err = os.MkdirTemp("", "lock_gulmd-e2e-"); err != nil {
+		return 0, err
+	}
+	defer func() { _ = os.RemoveAll(binDir) }()
+	if err := goBuild(root, binDir, "./cmd/lock_gulmd", "./cmd/gulm_noded", "./cmd/gulm_tool", "./cmd/fence_process"); err != nil {
+		return 0, err
+	}
+	return m.Run(), nil
+}
+
+// goBuild builds commands of the module in source into the directory out. It sets no flag that changes
+// the compiler's output, so it shares the build cache with go test.
+func goBuild(source, out string, args ...string) error {
+	cmd := exec.Command("go", append([]string{"build", "-C", source, "-buildvcs=false", "-o", out + "/"}, args...)...)
+	if text, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%v: %w\n%s", cmd.Args, err, text)
+	}
+	return nil
+}
+
+// binary returns the path of lock_gulmd, gulm_noded, gulm_tool or fence_process.
+func binary(t testing.TB, name string) string {
+	t.Helper()
+	if err := listSources(); err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(binDir, name)
+}
+
+// listSources reads all directories of the module. go test reuses a result until something changes that a
+// test has read, and it does not see what the compiler reads for TestMain.
+var listSources = sync.OnceValue(func() error {
+	return filepath.WalkDir(root, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && entry.Name() == ".git" {
+			return fs.SkipDir
+		}
+		return err
+	})
+})
+
+func TestBinaries_ReportTheirVersion(t *testing.T) {
+	for _, name := range []string{"lock_gulmd", "gulm_noded", "gulm_tool"} {
+		out, err := exec.Command(binary(t, name), "--version").CombinedOutput()
+		if err != nil || !strings.Contains(string(out), version.String()) {
+			t.Errorf("%s --version: %v: %s", name, err, out)
+		}
+	}
+}

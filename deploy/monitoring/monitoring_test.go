@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/monitor"
 )
@@ -71,19 +72,9 @@ func TestNames(t *testing.T) {
 	t.Logf("%d of %d metrics are used", len(used), len(known))
 }
 
-// promtool returns the program that checks rules.
-func promtool(t *testing.T) string {
-	t.Helper()
-	path, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed: apt-get install prometheus, or micromamba install prometheus")
-	}
-	return path
-}
-
 // TestRules: the alerts come when they should, and not before.
 func TestRules(t *testing.T) {
-	tool := promtool(t)
+	tool := proctest.Need(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "gulm.rules.yml"}, {"test", "rules", "gulm.test.yml"}} {
 		if out, err := exec.CommandContext(t.Context(), tool, args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
@@ -137,7 +128,7 @@ func TestDashboard(t *testing.T) {
 		t.Fatalf("only %d queries", len(queries))
 	}
 
-	tool := promtool(t)
+	tool := proctest.Need(t, "promtool")
 	rules := "groups:\n  - name: dashboard\n    rules:\n"
 	for i, query := range queries {
 		query = strings.NewReplacer("$__rate_interval", "1m", "$cluster", "farm7").Replace(query)

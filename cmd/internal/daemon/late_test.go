@@ -49,10 +49,8 @@ func (f *farm) logs(p *proctest.Command, text string) {
 // switch. It says what it waits for, and takes part as soon as the address is there. In a new
 // network namespace the loopback addresses come late, too.
 func TestLate_Address(t *testing.T) {
+	needNamespaces(t, "ip link set lo up")
 	f, args := alone(t)
-	if out, err := isolated("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
-		t.Skipf("no network namespaces here: %v: %s", err, out)
-	}
 
 	// Without any address the kernel would let a program bind to all of them.
 	f.comesLate(args, `ip addr add 192.0.2.1/32 dev lo`, "cannot assign requested address: this machine does not have the address yet", `ip link set lo up`)
@@ -65,13 +63,11 @@ func TestLate_Disk(t *testing.T) {
 		"full":      {`mount -t tmpfs -o size=1m none "$DIR"`, "no space left on device", `mount -o remount,size=1g "$DIR"`},
 	} {
 		t.Run(name, func(t *testing.T) {
+			needNamespaces(t, "ip link set lo up && mount -t tmpfs none "+t.TempDir())
 			f, args := alone(t)
 			disk := filepath.Join(f.dir, "disk")
 			if err := os.Mkdir(disk, 0o700); err != nil {
 				t.Fatal(err)
-			}
-			if out, err := isolated("mount", "-t", "tmpfs", "none", disk).CombinedOutput(); err != nil {
-				t.Skipf("no mount namespaces here: %v: %s", err, out)
 			}
 			begin := fmt.Sprintf("ip link set lo up; DIR=%q; %s", disk, c.begin)
 			f.comesLate(append(args, "--data-dir", filepath.Join(disk, "data")), begin, c.said, c.end)
@@ -88,6 +84,14 @@ func isolated(name string, args ...string) *exec.Cmd {
 		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 	}
 	return cmd
+}
+
+// needNamespaces ends the test unless a script succeeds in new namespaces.
+func needNamespaces(t *testing.T, script string) {
+	t.Helper()
+	if out, err := isolated("sh", "-c", script).CombinedOutput(); err != nil {
+		proctest.Missing(t, "user namespaces in which %q succeeds: %v: %s", script, err, out)
+	}
 }
 
 // comesLate starts a server after the command begin. It must say what it waits for, and serve after the
@@ -110,7 +114,7 @@ func (f *farm) comesLate(args []string, begin, said, end string) {
 func TestLate_Interface(t *testing.T) {
 	_, err := net.Listen("tcp", "[fe80::1%gulm9]:0")
 	if errors.Is(err, syscall.EAFNOSUPPORT) {
-		t.Skip("no IPv6 here")
+		proctest.Missing(t, "IPv6: %v", err)
 	}
 	err = explainListen("core_listen", err)
 	if !waitsAfter(err, time.Hour) || !strings.Contains(err.Error(), "does not have the address yet") {

@@ -51,9 +51,7 @@ func addresses(action string, network int) (commands []string) {
 func TestNetworks_LossOfOne(t *testing.T) {
 	const inside = "GULM_TEST_NETWORKS"
 	if os.Getenv(inside) == "" {
-		if out, err := isolated("ip", "link", "add", "dead", "type", "veth", "peer", "name", "end").CombinedOutput(); err != nil {
-			t.Skipf("no network namespaces here: %v: %s", err, out)
-		}
+		needNamespaces(t, "ip link add dead type veth peer name end")
 		cmd := isolated(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 		cmd.Env = append(os.Environ(), inside+"=yes")
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // TestPriority_AllThreads: no thread of a server is left behind, whether it began before or
@@ -13,10 +15,10 @@ import (
 func TestPriority_AllThreads(t *testing.T) {
 	own := syscall.Getpid()
 	if nice, err := syscall.Getpriority(syscall.PRIO_PROCESS, own); err != nil || nice != noNice {
-		t.Skipf("the test has a nice value of its own: %d, %v", nice, err)
+		proctest.Missing(t, "a nice value of 0, the test has %d: %v", noNice-nice, err)
 	}
 	if err := syscall.Setpriority(syscall.PRIO_PROCESS, own, serverNice); err != nil {
-		t.Skipf("the test may not raise its priority: %v", err)
+		proctest.Missing(t, "CAP_SYS_NICE: %v", err)
 	}
 	if err := syscall.Setpriority(syscall.PRIO_PROCESS, own, 0); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 )
 
 // pings is what a machine knows of the others.
@@ -268,7 +269,7 @@ func TestLinux_Ping(t *testing.T) {
 	all := []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2"), netip.MustParseAddr("::1")}
 	answered, err := Linux{}.Ping(t.Context(), all, 5*time.Second)
 	if err != nil {
-		t.Skip("no raw sockets: ", err)
+		proctest.Missing(t, "raw sockets (CAP_NET_RAW) for IPv4 and IPv6: %v", err)
 	}
 	if len(answered) != len(all) {
 		t.Errorf("%v answered", answered)
@@ -311,7 +312,7 @@ func TestLinux_CheckPort(t *testing.T) {
 		ip := netip.MustParseAddr(address)
 		err := Linux{}.CheckPort(t.Context(), client.DLMOverTCP, ip, 5*time.Second)
 		if errors.Is(err, os.ErrPermission) {
-			t.Skip("no raw sockets: ", err)
+			proctest.Missing(t, "raw sockets (CAP_NET_RAW) for IPv4 and IPv6: %v", err)
 		}
 		if err == nil || !strings.Contains(err.Error(), "refused") {
 			t.Errorf("nothing listens at %s: %v", address, err)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -18,7 +20,7 @@ func TestProgram_KilledButNotGone(t *testing.T) {
 	defer runtime.UnlockOSThread()
 	pid := a.Process.Pid
 	if err := unix.PtraceSeize(pid); err != nil {
-		t.Skipf("no tracing here: %v", err)
+		proctest.Missing(t, "permission to trace a child process: %v", err)
 	}
 	if err := unix.PtraceInterrupt(pid); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 )
 
 // pair starts a holder on n1 and a program on n2 that waits for its lock.
@@ -261,7 +262,7 @@ func TestDoubt_ForgottenLoginOfAProgram(t *testing.T) {
 func TestMachine_PausedInTimeNamespace(t *testing.T) {
 	const behind = "--boottime=-100"
 	if out, err := exec.Command("unshare", "--time", behind, "true").CombinedOutput(); err != nil {
-		t.Skipf("no time namespaces here: %s", out)
+		proctest.Missing(t, "unshare, and time namespaces (CAP_SYS_ADMIN): %v: %s", err, out)
 	}
 	f := newFarm(t, 1, "n1", "n2")
 	a := f.start("a", []string{f.socket("n1")}, "unshare", "--time", behind, "program", "a")

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // python is Debian's, whose packages have gRPC.
@@ -13,10 +15,10 @@ const python = "/usr/bin/python3"
 
 // TestPython: the example in deploy takes a lock over the socket, with code that protoc generates.
 func TestPython(t *testing.T) {
-	const install = "apt-get install python3-grpcio protobuf-compiler protobuf-compiler-grpc"
-	plugin, err := exec.LookPath("grpc_python_plugin")
-	if err != nil || exec.Command(python, "-c", "import grpc").Run() != nil {
-		t.Skip("no gRPC for Python: " + install)
+	proctest.Need(t, "protoc")
+	plugin := proctest.Need(t, "grpc_python_plugin")
+	if out, err := exec.Command(python, "-c", "import grpc, google.protobuf").CombinedOutput(); err != nil {
+		proctest.Missing(t, "%s with python3-grpcio and python3-protobuf: %v: %s", python, err, out)
 	}
 	f := newFarm(t, 1, "n1", "n2")
 	generated := t.TempDir()

@@ -33,12 +33,20 @@ mount -t cgroup2 cgroup2 /sys/fs/cgroup
 export container=test SYSTEMD_UNIT_PATH="$1/units"
 exec /lib/systemd/systemd --system --unit=start.target --log-target=console --show-status=no`
 
-// bootSystemd starts systemd with these units, or skips the test where that is not possible.
+// needSystemd ends a test that cannot boot a systemd of its own.
+func needSystemd(t *testing.T) {
+	t.Helper()
+	for _, program := range []string{"/lib/systemd/systemd", "systemctl", "unshare", "nsenter", "kill"} {
+		proctest.Need(t, program)
+	}
+	if os.Getuid() != 0 {
+		proctest.Missing(t, "root, to run systemd")
+	}
+}
+
+// bootSystemd starts systemd with these units. Call needSystemd first.
 func (f *farm) bootSystemd(units map[string]string) *realSystemd {
 	f.t.Helper()
-	if _, err := os.Stat("/lib/systemd/systemd"); err != nil || os.Getuid() != 0 {
-		f.t.Skip("needs systemd, and root")
-	}
 	s := &realSystemd{f: f, dir: f.dir}
 	units["start.target"] = "[Unit]\nDefaultDependencies=no\n"
 	for _, name := range []string{"sysinit", "basic", "network-online", "remote-fs-pre"} {
@@ -47,7 +55,7 @@ func (f *farm) bootSystemd(units map[string]string) *realSystemd {
 	for _, name := range []string{"poweroff.target", "systemd-poweroff.service", "final.target", "umount.target", "shutdown.target"} {
 		text, err := os.ReadFile("/lib/systemd/system/" + name)
 		if err != nil {
-			f.t.Skip(err)
+			proctest.Missing(f.t, "the units of systemd: %v", err)
 		}
 		units[name] = string(text)
 	}
@@ -64,7 +72,7 @@ func (f *farm) bootSystemd(units map[string]string) *realSystemd {
 	f.eventually("systemd to answer", func() bool {
 		select {
 		case <-p.Exited:
-			f.t.Skipf("systemd does not run here: %s", p.Log)
+			proctest.Missing(f.t, "namespaces in which systemd runs: %s", p.Log)
 		default:
 		}
 		child, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.Process.Pid, p.Process.Pid))
@@ -86,7 +94,7 @@ func makeCgroup(t testing.TB) string {
 		if w := strings.Fields(line); len(w) > 2 && w[2] == "cgroup2" {
 			dir, err := os.MkdirTemp(w[1], "gulm-test-")
 			if err != nil {
-				t.Skip(err)
+				proctest.Missing(t, "a writable cgroup2: %v", err)
 			}
 			t.Cleanup(func() {
 				for began := time.Now(); !removeCgroup(dir) && time.Since(began) < proctest.Deadline; {
@@ -96,7 +104,7 @@ func makeCgroup(t testing.TB) string {
 			return dir
 		}
 	}
-	t.Skip("there is no cgroup2")
+	proctest.Missing(t, "a mounted cgroup2")
 	return ""
 }
 
@@ -181,6 +189,7 @@ func (f *farm) bootNode(stopJob string) *realSystemd {
 // TestSystemd_hangsAtShutdown: systemd ends a daemon that hangs while the machine shuts down, and starts no unit again then. The node is
 // logged out all the same.
 func TestSystemd_hangsAtShutdown(t *testing.T) {
+	needSystemd(t)
 	f := newServers(t, 1, "n1")
 	s := f.bootNode("/bin/sleep 5")
 	s.does("start", unit, "job")
@@ -197,6 +206,7 @@ func TestSystemd_hangsAtShutdown(t *testing.T) {
 // TestSystemd: under a real systemd the unit survives a restart, a process that hangs and a stop while a
 // program holds a lock, and a shutdown logs the node out.
 func TestSystemd(t *testing.T) {
+	needSystemd(t)
 	f := newServers(t, 1, "n1", "n2")
 	f.startNode("n2")
 	f.awaitNode("n2")

@@ -91,6 +91,7 @@ var layers = []rule{
 
 	{pattern: "server/gulmtest", layer: 11, testing: true},
 	{pattern: "cmd/proctest", layer: 0, std: true, testing: true},
+	{pattern: "cmd/internal/localcluster", layer: 8, only: []string{"client", "proto/..."}, tests: []string{"cmd/internal/daemon", "cmd/internal/noded"}},
 	{pattern: "cmd/internal/demo", layer: 10, tests: []string{"cmd/internal/daemon"}},
 	{pattern: "cmd/internal/plock", layer: 9, only: []string{"client", "proto/..."}, tests: []string{"server/gulmtest"}},
 	{pattern: "cmd/internal/dlmmaster", layer: 8, only: []string{"client", "proto/gulmerr"}, tests: []string{"server/gulmtest"}},

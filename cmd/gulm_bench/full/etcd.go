@@ -18,7 +18,6 @@ import (
 	"go.uber.org/zap"
 
 	"lock_gulmd/cmd/internal/bench"
-	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -210,11 +209,11 @@ func (e *etcd) masterBy(ctx context.Context, c *clientv3.Client, name string) st
 }
 
 // Fail implements bench.Servers.
-func (e *etcd) Fail(_ context.Context, server string, how demo.Fault) error {
+func (e *etcd) Fail(_ context.Context, server string, how bench.Fault) error {
 	switch how {
-	case demo.Kill:
+	case bench.Kill:
 		return e.kill(server)
-	case demo.Stop:
+	case bench.Stop:
 		return e.running[server].Process.Signal(syscall.SIGSTOP)
 	}
 	return fmt.Errorf("etcd cannot fail by %s", how)

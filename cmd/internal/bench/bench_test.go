@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/demo"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/fence"
@@ -20,7 +20,7 @@ import (
 // TestMain is a part of a local cluster when it is started as one.
 func TestMain(m *testing.M) {
 	fence.Supervise()
-	if name := filepath.Base(os.Args[0]); name == demo.AsServer || name == demo.AsAgent {
+	if name := filepath.Base(os.Args[0]); name == localcluster.ServerBinary || name == localcluster.AgentBinary {
 		os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, Extras{}))
 	}
 	os.Exit(m.Run())
@@ -131,7 +131,7 @@ func TestLocal(t *testing.T) {
 		if c, err := measureCrowd(ctx, where.service(options{}), where.servers, 5, 10*time.Millisecond); err != nil || c.With == nil || c.Pair <= 0 {
 			t.Errorf("crowd: %+v, %v", c, err)
 		}
-		if o, err := measureOutages(ctx, where.service(options{}), where.servers, demo.Shutdown, 1); err != nil || len(o.Each) != 1 || o.Median <= 0 {
+		if o, err := measureOutages(ctx, where.service(options{}), where.servers, Shutdown, 1); err != nil || len(o.Each) != 1 || o.Median <= 0 {
 			t.Errorf("outages: %+v, %v", o, err)
 		}
 		if h, err := measureHeld(ctx, where.service(options{}), where.servers, 100); err != nil || len(h.Megabytes) != 3 || h.RestartSeconds == nil {

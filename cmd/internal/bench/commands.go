@@ -8,13 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 
 func outagesCommand(env *tool.Env) *cobra.Command {
 	where := place{env: env}
-	fault, tries, length := string(demo.Kill), 10, time.Minute
+	fault, tries, length := string(Kill), 10, time.Minute
 	cmd := &cobra.Command{
 		Use: "outages", Short: "Measure how long locks cannot be used when the master fails", Example: "  gulm_bench outages --local --fault stop",
 		Long: `Uses one lock again and again, and measures the longest time between two uses. With
@@ -22,9 +21,9 @@ func outagesCommand(env *tool.Env) *cobra.Command {
 are left alone: make the master fail yourself meanwhile.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			how := demo.Fault(fault)
-			if !slices.Contains([]demo.Fault{demo.Kill, demo.Stop, demo.Shutdown}, how) || tries < 1 || length <= 0 {
-				return tool.Usage("--fault must be %s, %s or %s, and --tries and --time positive", demo.Kill, demo.Stop, demo.Shutdown)
+			how := Fault(fault)
+			if !slices.Contains([]Fault{Kill, Stop, Shutdown}, how) || tries < 1 || length <= 0 {
+				return tool.Usage("--fault must be %s, %s or %s, and --tries and --time positive", Kill, Stop, Shutdown)
 			}
 			return where.use(cmd.Context(), localNodes, func(ctx context.Context) error {
 				var o *Outages

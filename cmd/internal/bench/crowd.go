@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -26,7 +25,7 @@ type Crowd struct {
 }
 
 // measureCrowd logs idle sessions in and measures for some time. servers is nil if others have started them.
-func measureCrowd(ctx context.Context, service *gulm, servers *demo.Servers, count int, length time.Duration) (c *Crowd, err error) {
+func measureCrowd(ctx context.Context, service *gulm, servers *localServers, count int, length time.Duration) (c *Crowd, err error) {
 	c = &Crowd{Sessions: count}
 	if servers != nil {
 		if c.Without, err = masterPercent(ctx, servers, length); err != nil {
@@ -54,7 +53,7 @@ func measureCrowd(ctx context.Context, service *gulm, servers *demo.Servers, cou
 }
 
 // masterPercent returns which part of a core the master uses for some time.
-func masterPercent(ctx context.Context, servers *demo.Servers, length time.Duration) (*float64, error) {
+func masterPercent(ctx context.Context, servers *localServers, length time.Duration) (*float64, error) {
 	master, err := servers.Master(ctx)
 	if err != nil {
 		return nil, err
@@ -87,7 +86,7 @@ type Held struct {
 const heldCallers, heldSessions = 1500, 3
 
 // measureHeld takes so many exclusive locks, and restarts all servers unless others have started them.
-func measureHeld(ctx context.Context, service *gulm, servers *demo.Servers, count int) (h *Held, err error) {
+func measureHeld(ctx context.Context, service *gulm, servers *localServers, count int) (h *Held, err error) {
 	all, err := open(ctx, service, heldSessions)
 	if err != nil {
 		return nil, err
@@ -107,20 +106,20 @@ func measureHeld(ctx context.Context, service *gulm, servers *demo.Servers, coun
 		return h, nil
 	}
 
-	for _, name := range servers.Names() {
+	for _, name := range servers.Servers {
 		_, memory, err := servers.Used(name)
 		if err != nil {
 			return nil, err
 		}
 		h.Megabytes = append(h.Megabytes, float64(memory)/1e6)
 	}
-	for _, name := range servers.Names() {
-		if err := servers.Fail(ctx, name, demo.Kill); err != nil {
+	for _, name := range servers.Servers {
+		if err := servers.Fail(ctx, name, Kill); err != nil {
 			return nil, err
 		}
 	}
 	began = time.Now()
-	for _, name := range servers.Names() {
+	for _, name := range servers.Servers {
 		if err := servers.Restart(name); err != nil {
 			return nil, err
 		}

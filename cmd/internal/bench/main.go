@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/internal/daemon"
-	"lock_gulmd/cmd/internal/demo"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence/process"
 )
@@ -18,9 +18,9 @@ import (
 // Main runs one command line of gulm_bench and returns the exit code. If the executable was started as a part of a local cluster, Main is that part.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, extras Extras) int {
 	switch filepath.Base(os.Args[0]) {
-	case demo.AsServer:
+	case localcluster.ServerBinary:
 		return daemon.Main(args, stdout, stderr)
-	case demo.AsAgent:
+	case localcluster.AgentBinary:
 		return process.Main(stdin, stdout, stderr, args)
 	}
 	return tool.Main(args, stdin, stdout, stderr, func(env *tool.Env) *cobra.Command { return rootCommand(env, extras) })

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -20,7 +19,7 @@ type Servers interface {
 	// Master returns the name of the serving server.
 	Master(ctx context.Context) (string, error)
 	// Fail makes a server fail.
-	Fail(ctx context.Context, server string, how demo.Fault) error
+	Fail(ctx context.Context, server string, how Fault) error
 	// Restart starts a server that has failed.
 	Restart(server string) error
 	// Close ends all servers and removes their data.
@@ -100,7 +99,7 @@ func watching(ctx context.Context, service Service, do func(context.Context, *wa
 }
 
 // measureOutages makes one master after the other fail in the same way.
-func measureOutages(ctx context.Context, service Service, servers Servers, how demo.Fault, tries int) (*Outages, error) {
+func measureOutages(ctx context.Context, service Service, servers Servers, how Fault, tries int) (*Outages, error) {
 	var outages []time.Duration
 	err := watching(ctx, service, func(ctx context.Context, w *watch) error {
 		for range tries {
@@ -119,7 +118,7 @@ func measureOutages(ctx context.Context, service Service, servers Servers, how d
 }
 
 // failOnce makes the master fail when all servers take part, and returns the longest outage that followed.
-func failOnce(ctx context.Context, w *watch, servers Servers, how demo.Fault) (time.Duration, error) {
+func failOnce(ctx context.Context, w *watch, servers Servers, how Fault) (time.Duration, error) {
 	if err := servers.WaitReady(ctx); err != nil {
 		return 0, err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -22,7 +21,7 @@ type place struct {
 	// node is the node to log in as without its node daemon.
 	node string
 
-	servers *demo.Servers // if local
+	servers *localServers // if local
 	login   func(i int) client.Config
 }
 
@@ -48,7 +47,7 @@ func (p *place) use(ctx context.Context, nodes int, do func(context.Context) err
 	case p.local && p.node != "":
 		return tool.Usage("--local and --node exclude each other")
 	case p.local:
-		if p.servers, err = demo.StartServers(ctx, p.dir, nodes); err != nil {
+		if p.servers, err = startServers(ctx, p.dir, nodes); err != nil {
 			return err
 		}
 		defer func() {
@@ -56,7 +55,7 @@ func (p *place) use(ctx context.Context, nodes int, do func(context.Context) err
 				err = closeErr
 			}
 		}()
-		p.login = p.servers.Config
+		p.login = p.servers.login
 	case p.node != "":
 		cfg, err := p.direct()
 		if err != nil {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/demo"
 )
 
 // Operation is one call of a client library, as its caller saw it. A history is a file with one on each line.
@@ -88,14 +87,14 @@ const (
 
 // recordHistory lets callers work for a time while servers fail and nodes are cut off from some of them, and
 // writes all operations to out. It returns their number.
-func recordHistory(ctx context.Context, servers *demo.Servers, length time.Duration, out io.Writer, faults func(string)) (int, error) {
+func recordHistory(ctx context.Context, servers *localServers, length time.Duration, out io.Writer, faults func(string)) (int, error) {
 	buffered := bufio.NewWriter(out)
 	r := &recorder{began: time.Now(), out: json.NewEncoder(buffered)}
 	networks := make([]*network, recordNodes)
 	spaces := make([]*client.Lockspace, recordNodes)
 	for i := range spaces {
 		networks[i] = &network{}
-		g := gulm{config: servers.Config, network: networks[i], join: client.JoinOptions{KeepValues: true, Cache: &client.Cache{}}}
+		g := gulm{config: servers.login, network: networks[i], join: client.JoinOptions{KeepValues: true, Cache: &client.Cache{}}}
 		var err error
 		if spaces[i], err = g.login(ctx, i); err != nil {
 			return 0, err
@@ -169,7 +168,7 @@ func number(value []byte) uint64 {
 }
 
 // disturb lets one thing after the other fail until ctx ends, and then mends all. faults gets a line for each.
-func disturb(ctx context.Context, servers *demo.Servers, networks []*network, faults func(string)) error {
+func disturb(ctx context.Context, servers *localServers, networks []*network, faults func(string)) error {
 	for round := 0; ; round++ {
 		if sleep(ctx, faultTime/2) != nil {
 			return nil
@@ -185,19 +184,19 @@ func disturb(ctx context.Context, servers *demo.Servers, networks []*network, fa
 		switch round % 4 {
 		case 0:
 			faults("master killed: " + master)
-			err, mend = servers.Fail(ctx, master, demo.Kill), func() error { return servers.Restart(master) }
+			err, mend = servers.Fail(ctx, master, Kill), func() error { return servers.Restart(master) }
 		case 1:
 			node := rand.IntN(len(networks))
 			faults(fmt.Sprintf("node %d cut off from the master %s", node+1, master))
-			networks[node].setCut(servers.Address(master))
+			networks[node].setCut(servers.Machine(master).Core)
 			mend = func() error { networks[node].setCut(); return nil }
 		case 2:
 			faults("master stopped for a while: " + master)
-			err, mend = servers.Fail(ctx, master, demo.Stop), func() error { return servers.Continue(master) }
+			err, mend = servers.Fail(ctx, master, Stop), func() error { return servers.Continue(master) }
 		case 3:
 			faults("all nodes cut off from all servers")
 			for _, n := range networks {
-				n.setCut(servers.Config(0).Servers...)
+				n.setCut(servers.Addresses()...)
 			}
 			mend = func() error {
 				for _, n := range networks {

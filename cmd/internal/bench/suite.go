@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -118,19 +117,19 @@ func (s *suite) runOwn(ctx context.Context) error {
 func (s *suite) runOutages(ctx context.Context) error {
 	for _, fault := range []struct {
 		work, target string
-		how          demo.Fault
+		how          Fault
 		tries        int
 	}{
-		{"master killed: outage", "median 50 ms, p99 300 ms", demo.Kill, s.kills},
-		{"master stopped: outage", "1.2 s", demo.Stop, s.others},
-		{"master shut down: outage", "30 ms", demo.Shutdown, s.others},
+		{"master killed: outage", "median 50 ms, p99 300 ms", Kill, s.kills},
+		{"master stopped: outage", "1.2 s", Stop, s.others},
+		{"master shut down: outage", "30 ms", Shutdown, s.others},
 	} {
 		o, err := measureOutages(ctx, s.service(options{}), s.servers, fault.how, fault.tries)
 		if err != nil {
 			return fmt.Errorf("%s: %w", fault.work, err)
 		}
 		row := Row{Work: fault.work, Target: fault.target, Measured: spread(o), Rival: "-"}
-		if s.rival != nil && fault.how == demo.Kill { // a client of etcd may wait for a stopped server without end
+		if s.rival != nil && fault.how == Kill { // a client of etcd may wait for a stopped server without end
 			if o, err = measureOutages(ctx, s.rival, s.rival, fault.how, min(s.others, fault.tries)); err != nil {
 				return fmt.Errorf("%s, %s: %w", fault.work, s.rival.Name(), err)
 			}

@@ -84,7 +84,7 @@ func runStory(ctx context.Context, opt Options, r *report, dir string) error {
 		if err != nil {
 			return fmt.Errorf("prepare the demo: %w", err)
 		}
-		defer s.c.close()
+		defer s.c.Close()
 		return s.run(ctx)
 	}
 
@@ -92,7 +92,7 @@ func runStory(ctx context.Context, opt Options, r *report, dir string) error {
 	if err != nil {
 		return fmt.Errorf("prepare the demo: %w", err)
 	}
-	defer c.close()
+	defer c.Close()
 	s := &story{report: r, c: c}
 	if err := s.run(ctx); err != nil {
 		return err

@@ -6,9 +6,11 @@
 // addresses and one temporary folder, which is removed at the end.
 package demo
 
+import "lock_gulmd/cmd/internal/localcluster"
+
 // Names under which the executable is started as one of the other programs.
 const (
-	AsServer = "lock_gulmd"
-	AsAgent  = "fence_process"
+	AsServer = localcluster.ServerBinary
+	AsAgent  = localcluster.AgentBinary
 	AsNode   = "demo_node"
 )

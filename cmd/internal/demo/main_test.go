@@ -44,11 +44,9 @@ func startServersAt(b testing.TB, rate float64) *cluster {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(c.close)
-	for _, name := range c.servers {
-		if err := c.startServer(name); err != nil {
-			b.Fatal(err)
-		}
+	b.Cleanup(c.Close)
+	if err := c.StartServers(); err != nil {
+		b.Fatal(err)
 	}
 	if _, err := c.waitForStatus(context.Background(), "a master", func(*gulmv1.StatusReply) bool { return true }); err != nil {
 		b.Fatal(err)
@@ -59,7 +57,7 @@ func startServersAt(b testing.TB, rate float64) *cluster {
 // dial logs sessions of one node in.
 func (c *cluster) dial(b testing.TB, streams int) []*client.Lockspace {
 	b.Helper()
-	spaces, logout, err := dialAs("n1", c.addresses(), streams)
+	spaces, logout, err := dialAs("n1", c.Addresses(), streams)
 	if err != nil {
 		b.Fatal(err)
 	}

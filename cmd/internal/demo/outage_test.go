@@ -60,7 +60,10 @@ func BenchmarkOutage_BusyMachine(b *testing.B) {
 	}
 	c := startServersAt(b, 2.0)
 	o := watchOutage(b, c.dial(b, 1)[0])
-	before := c.masterStatus(b.Context()).GetTerm()
+	before, err := c.MasterStatus(b.Context())
+	if err != nil {
+		b.Fatal(err)
+	}
 	for range *busyLoops {
 		loop := exec.Command("sh", "-c", "while kill -0 $PPID; do :; done") // ends with this process
 		if err := loop.Start(); err != nil {
@@ -74,7 +77,7 @@ func BenchmarkOutage_BusyMachine(b *testing.B) {
 		time.Sleep(*busyTime)
 		b.ReportMetric(o.take().Seconds(), "longest-s")
 	}
-	if s := c.masterStatus(b.Context()); s != nil {
-		b.ReportMetric(float64(s.GetTerm()-before), "elections")
+	if s, err := c.MasterStatus(b.Context()); err == nil {
+		b.ReportMetric(float64(s.GetTerm()-before.GetTerm()), "elections")
 	}
 }

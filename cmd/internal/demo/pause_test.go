@@ -54,31 +54,30 @@ func TestS6_MasterStoppedUnderLoad(t *testing.T) {
 
 	limit, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	old := c.masterStatus(limit).GetServer()
-	p := c.proc(old)
-	if err := p.signal(syscall.SIGSTOP); err != nil {
+	old, err := c.Master(limit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := c.Process(old)
+	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	stopped := time.Now()
-	if c.conns[old] != nil {
-		_ = c.conns[old].Close()
-		delete(c.conns, old)
-	}
 	time.Sleep(stopTime) // this is what is tested
 	before := pairs.Load()
-	if err := p.signal(syscall.SIGCONT); err != nil {
+	if err := p.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 	// The old master answers again, is no longer master, and work goes on.
 	for {
-		s, err := c.status(limit, old)
+		s, err := c.Machine(old).Status(limit)
 		if err == nil && s.GetRole() != gulmv1.ServerRole_SERVER_ROLE_MASTER && s.GetMaster() != "" && s.GetMaster() != old && pairs.Load() > before {
 			break
 		}
 		if limit.Err() != nil {
 			t.Fatalf("%s does not follow another master: %v, %v", old, s, err)
 		}
-		time.Sleep(pollPeriod)
+		time.Sleep(20 * time.Millisecond)
 	}
 	// By now it would have expired nodes for the time in which it was stopped.
 	time.Sleep(3 * heartbeatRate * (allowedMisses + 1) * time.Second)
@@ -87,17 +86,17 @@ func TestS6_MasterStoppedUnderLoad(t *testing.T) {
 	if err := held.Valid(); err != nil || space.Node().Incarnation() != 1 {
 		t.Errorf("the holder after %v: %v, incarnation %d", time.Since(stopped), err, space.Node().Incarnation())
 	}
-	for _, name := range c.servers {
+	for _, name := range c.Servers {
 		if name == old {
 			continue
 		}
-		if s, err := c.status(limit, name); err != nil {
+		if s, err := c.Machine(name).Status(limit); err != nil {
 			t.Error(err)
 		} else if n := nodeOf(s, "n1"); n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN || n.GetFence().GetState() != gulmv1.FenceState_FENCE_STATE_NONE {
 			t.Errorf("%s says of n1: %v", name, n)
 		}
 	}
-	text, err := os.ReadFile(c.log(old))
+	text, err := os.ReadFile(c.LogPath(old))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,20 +8,16 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"sync"
-	"syscall"
 	"time"
+
+	"lock_gulmd/cmd/internal/localcluster"
 )
 
-// child is one process of the demo, in a process group of its own.
+// child is a node of the demo, which takes commands and sends messages.
 type child struct {
-	name     string
-	cmd      *exec.Cmd
+	*localcluster.Process
 	stdin    io.WriteCloser
-	messages chan message  // from a node
-	done     chan struct{} // closed when the process has ended
-	err      error         // of the process, once done
-	readers  sync.WaitGroup
+	messages chan message // closed when its output ends
 }
 
 // message is one line that a node writes to standard output.
@@ -37,47 +33,33 @@ type message struct {
 	Records int `json:"records,omitempty"`
 }
 
-// startChild runs a program. A node writes messages to standard output; all other output
-// goes to the log file.
-func startChild(name, program, logPath string, isNode bool, args ...string) (*child, error) {
-	logFile, err := os.OpenFile(logPath, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+// startChild starts a node. It writes messages to standard output; all other output goes to its log.
+func (c *cluster) startChild(name, binary string, args ...string) (*child, error) {
+	cmd := exec.Command(c.Binary(binary), args...)
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	defer logFile.Close() // the child has its own copy
-
-	p := &child{name: name, cmd: exec.Command(program, args...), messages: make(chan message, 1024), done: make(chan struct{})}
-	p.cmd.Stderr = logFile
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	var out io.Reader
-	if isNode {
-		if p.stdin, err = p.cmd.StdinPipe(); err != nil {
-			return nil, err
-		}
-		if out, err = p.cmd.StdoutPipe(); err != nil {
-			return nil, err
-		}
-	} else {
-		p.cmd.Stdout = logFile
+	// The pipe of StdoutPipe would be closed at the exit, before the last messages are read.
+	out, written, err := os.Pipe()
+	if err != nil {
+		return nil, err
 	}
-	if err := p.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start %s: %w", name, err)
+	defer written.Close() // the child has its own copy
+	cmd.Stdout = written
+	p := &child{stdin: stdin, messages: make(chan message, 1024)}
+	go p.readMessages(out)
+	if p.Process, err = c.Start(name, cmd); err != nil {
+		return nil, err
 	}
-
-	if isNode {
-		p.readers.Go(func() { p.readMessages(out) })
-	}
-	go func() {
-		defer close(p.done)
-		p.readers.Wait() // Wait would close the pipe too early
-		p.err = p.cmd.Wait()
-	}()
+	c.children[name] = p
 	return p, nil
 }
 
 // readMessages passes the messages of a node on until its output ends.
-func (p *child) readMessages(out io.Reader) {
+func (p *child) readMessages(out io.ReadCloser) {
 	defer close(p.messages)
+	defer out.Close()
 	for scanner := bufio.NewScanner(out); scanner.Scan(); {
 		var m message
 		if json.Unmarshal(scanner.Bytes(), &m) == nil {
@@ -109,28 +91,15 @@ func (p *child) waitFor(what ...string) (message, error) {
 		case m, ok := <-p.messages:
 			switch {
 			case !ok:
-				return message{}, fmt.Errorf("%s ended before the message %q", p.name, what)
+				return message{}, fmt.Errorf("%s ended before the message %q", p.Name, what)
 			case slices.Contains(what, m.What):
 				return m, nil
 			case m.What == "failed":
-				return message{}, fmt.Errorf("%s: %s", p.name, m.Text)
+				return message{}, fmt.Errorf("%s: %s", p.Name, m.Text)
 			}
 		case <-timer.C:
-			return message{}, fmt.Errorf("%s did not send the message %q within %v", p.name, what, stepLimit)
+			return message{}, fmt.Errorf("%s did not send the message %q within %v", p.Name, what, stepLimit)
 		}
-	}
-}
-
-// signal sends a signal to the child only.
-func (p *child) signal(s syscall.Signal) error { return p.cmd.Process.Signal(s) }
-
-// alive reports whether the child has not ended.
-func (p *child) alive() bool {
-	select {
-	case <-p.done:
-		return false
-	default:
-		return true
 	}
 }
 
@@ -139,18 +108,9 @@ func (p *child) waitForEnd(limit time.Duration) error {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
-	case <-p.done:
+	case <-p.Done():
 		return nil
 	case <-timer.C:
-		return fmt.Errorf("%s did not end within %v", p.name, limit)
+		return fmt.Errorf("%s did not end within %v", p.Name, limit)
 	}
-}
-
-// kill kills the child with all processes that it started, and waits for its end.
-func (p *child) kill() {
-	if !p.alive() {
-		return
-	}
-	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // fails only if the group is gone
-	<-p.done
 }

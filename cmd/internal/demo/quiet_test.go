@@ -62,7 +62,7 @@ func (c *cluster) startBusy(b *testing.B, sessions int) (stop func()) {
 	if err := os.Symlink(self, link); err != nil {
 		b.Fatal(err)
 	}
-	p, err := startChild(asBusy, link, c.log(asBusy), true, strings.Join(c.addresses(), ","), strconv.Itoa(sessions))
+	p, err := c.startChild(asBusy, link, strings.Join(c.Addresses(), ","), strconv.Itoa(sessions))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -71,9 +71,8 @@ func (c *cluster) startBusy(b *testing.B, sessions int) (stop func()) {
 	}
 	return func() {
 		_ = p.stdin.Close()
-		<-p.done
-		if p.err != nil {
-			b.Errorf("%v, see %s", p.err, c.log(asBusy))
+		if err := p.Wait(context.Background()); err != nil {
+			b.Error(err)
 		}
 	}
 }

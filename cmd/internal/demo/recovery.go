@@ -48,9 +48,9 @@ func (s *recoveryStory) run(ctx context.Context) error {
 
 // share lets each node write to the files of all nodes.
 func (s *recoveryStory) share(context.Context) error {
-	s.event("mounted", "%s mounted first, replayed all journals and let the others in; each node has a journal of its own", s.c.nodes[0])
-	for _, name := range s.c.nodes {
-		for _, file := range s.c.nodes {
+	s.event("mounted", "%s mounted first, replayed all journals and let the others in; each node has a journal of its own", s.c.Nodes[0])
+	for _, name := range s.c.Nodes {
+		for _, file := range s.c.Nodes {
 			if _, err := s.c.proc(name).request("work "+file, "worked"); err != nil {
 				return err
 			}
@@ -205,7 +205,7 @@ func (s *recoveryStory) reboot(context.Context) error {
 		}
 		s.eventAt(m.At, "mounted", "%s has booted and mounts again, with journal %d", name, m.Journal)
 	}
-	for _, name := range s.c.nodes {
+	for _, name := range s.c.Nodes {
 		if _, err := s.c.proc(name).request("work "+name, "worked"); err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func (s *recoveryStory) finishVolume(context.Context) error {
 	if err := s.stopAll(); err != nil {
 		return err
 	}
-	for _, name := range s.c.nodes {
+	for _, name := range s.c.Nodes {
 		found, err := checkDisk(s.vol.file(name))
 		if err != nil {
 			return err

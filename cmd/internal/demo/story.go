@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"syscall"
 	"time"
 
@@ -42,12 +41,10 @@ func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 
 // start starts servers and nodes.
 func (s *story) start(ctx context.Context) error {
-	for _, name := range s.c.servers {
-		if err := s.c.startServer(name); err != nil {
-			return err
-		}
+	if err := s.c.StartServers(); err != nil {
+		return err
 	}
-	s.event("servers", "three lock_gulmd started: %v", s.c.servers)
+	s.event("servers", "three lock_gulmd started: %v", s.c.Servers)
 	st, err := s.c.waitForStatus(ctx, "a master", func(*gulmv1.StatusReply) bool { return true })
 	if err != nil {
 		return err
@@ -55,7 +52,7 @@ func (s *story) start(ctx context.Context) error {
 	s.master = st.GetServer()
 	s.event("master", "%s is elected master (term %d)", s.master, st.GetTerm())
 
-	for _, name := range s.c.nodes {
+	for _, name := range s.c.Nodes {
 		if _, err := s.c.startNode(name); err != nil {
 			return err
 		}
@@ -64,13 +61,13 @@ func (s *story) start(ctx context.Context) error {
 	if s.c.journals > 0 {
 		disk = "folder"
 	}
-	s.event("nodes", "nodes %v logged in; they share one %s as their disk", s.c.nodes, disk)
+	s.event("nodes", "nodes %v logged in; they share one %s as their disk", s.c.Nodes, disk)
 	return nil
 }
 
 // work lets all nodes take turns for a second.
 func (s *story) work(ctx context.Context) error {
-	for _, name := range s.c.nodes {
+	for _, name := range s.c.Nodes {
 		if err := s.c.proc(name).send("work"); err != nil {
 			return err
 		}
@@ -81,7 +78,7 @@ func (s *story) work(ctx context.Context) error {
 	case <-time.After(time.Second):
 	}
 
-	for _, name := range s.c.nodes {
+	for _, name := range s.c.Nodes {
 		if _, err := s.c.proc(name).request("rest", "resting"); err != nil {
 			return err
 		}
@@ -166,7 +163,7 @@ func (s *story) checkHandover(ctx context.Context, failed, waiter string) error 
 	if err := p.waitForEnd(stepLimit); err != nil {
 		return err
 	}
-	err = p.signal(syscall.SIGCONT)
+	err = p.Signal(syscall.SIGCONT)
 	s.promise(errors.Is(err, os.ErrProcessDone), "%s can no longer write: SIGCONT finds no process (%v)", failed, err)
 	return nil
 }
@@ -205,7 +202,7 @@ func (s *story) killMasterInRecovery(ctx context.Context) error {
 	}
 
 	old := s.master
-	s.c.proc(old).kill()
+	s.c.Process(old).Kill()
 	s.event("killed", "%s, the master, is killed (SIGKILL) while it fences n2", old)
 	st, err := s.c.waitForStatus(ctx, "the next master", func(st *gulmv1.StatusReply) bool { return st.GetServer() != old })
 	if err != nil {
@@ -217,11 +214,11 @@ func (s *story) killMasterInRecovery(ctx context.Context) error {
 		return err
 	}
 
-	if err := s.c.startServer(old); err != nil {
+	if _, err := s.c.Machine(old).StartServer(); err != nil {
 		return err
 	}
 	_, err = s.c.waitForStatus(ctx, "the return of "+old, func(*gulmv1.StatusReply) bool {
-		st, err := s.c.status(ctx, old)
+		st, err := s.c.Machine(old).Status(ctx)
 		return err == nil && st.GetRole() == gulmv1.ServerRole_SERVER_ROLE_STANDBY
 	})
 	if err == nil {
@@ -246,7 +243,7 @@ func (s *story) rejoin(ctx context.Context) error {
 
 // stopAll logs all nodes out and stops the servers.
 func (s *story) stopAll() error {
-	for _, name := range s.c.nodes {
+	for _, name := range s.c.Nodes {
 		p := s.c.proc(name)
 		if _, err := p.request("quit", "done"); err != nil {
 			return err
@@ -286,10 +283,10 @@ func (s *story) runLease(ctx context.Context) error {
 	}
 	defer server.close()
 
-	disk := filepath.Join(s.c.dir, "lease-disk")
+	disk := s.c.Path("lease-disk")
 	var nodes []*child
 	for _, name := range []string{"n1", "n2"} {
-		p, err := s.c.startProgram("lease-"+name, AsNode, true, "--name", name, "--disk", disk, "--lease", server.address())
+		p, err := s.c.startChild("lease-"+name, AsNode, "--name", name, "--disk", disk, "--lease", server.address())
 		if err != nil {
 			return err
 		}
@@ -341,7 +338,7 @@ func (s *story) stopLeaseHolder(ctx context.Context, n1, n2 *child) error {
 		return ctx.Err()
 	case <-time.After(500 * time.Millisecond): // n2 writes
 	}
-	if err := n1.signal(syscall.SIGCONT); err != nil {
+	if err := n1.Signal(syscall.SIGCONT); err != nil {
 		return err
 	}
 	thawed, err := n1.waitFor("thawed")

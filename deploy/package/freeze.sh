@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Records what a release promises, in deploy/released:
 #
-#   deploy/package/freeze.sh COMMIT        such as main
+#   deploy/package/freeze.sh COMMIT        such as v0.2.0
 #
 # From then on no command, field or setting of COMMIT may change, and each change is tested with an upgrade from it.
-# COMMIT has to be one that stays: on main, and passed by deploy/ci/check.sh.
+# COMMIT has to be one that stays: on main, and passed by deploy/ci/check.sh. A released level is final: a commit that changes
+# one, removes part of the protocol, or does not descend from the recorded release is rejected.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 if (($# != 1)); then
@@ -16,11 +17,35 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git archive "$commit" proto server/codec/testdata ccs/testdata/levels.txt | tar -x -C "$work"
 
-mkdir -p deploy/released
+new=$work/released
+mkdir "$new"
 cd deploy/released
-cp "$work/server/codec/testdata/golden.txt" log.txt
-sed -nE 's/^level ([0-9]+) .*/\1/p;1i 1' log.txt | sort -n | tail -n 1 >level
-cp "$work/ccs/testdata/levels.txt" settings.txt
-go run ../tools/protogen -list "$work/proto" >protocol.txt
-echo "$commit" >commit
+cp "$work/server/codec/testdata/golden.txt" "$new/log.txt"
+cp "$work/ccs/testdata/levels.txt" "$new/settings.txt"
+sed -nE 's/^level ([0-9]+) .*/\1/p;1i 1' "$new/log.txt" | sort -n | tail -n 1 >"$new/level"
+go run ../tools/protogen -list "$work/proto" >"$new/protocol.txt"
+echo "$commit" >"$new/commit"
+
+reject() {
+	echo "$*; deploy/released is unchanged" >&2
+	exit 1
+}
+
+# released_lines FILE prints the lines of released levels. A line that states no level has level 1.
+released_lines() {
+	awk -v released="$level" '{ n = match($0, /(^| )level [0-9]+/) ? substr($0, RSTART, RLENGTH) : 1; sub(/.* /, "", n) } n + 0 <= released' "$1"
+}
+
+level=$(<level) previous=$(<commit)
+git cat-file -e "$previous^{commit}" 2>/dev/null || reject "the released commit $previous is not in this clone: run git fetch --unshallow"
+git merge-base --is-ancestor "$previous" "$commit" || reject "$1 does not descend from the released commit $previous"
+for file in log.txt settings.txt; do
+	diff <(released_lines "$file") <(released_lines "$new/$file") >&2 ||
+		reject "$1 changes $file at a released level: restore it, and give additions level $((level + 1))"
+done
+if grep -vxFf "$new/protocol.txt" protocol.txt >&2; then
+	reject "$1 lacks these released lines of protocol.txt: restore them"
+fi
+
+cp "$new"/* .
 git --no-pager log -1 --format='%h %s' "$commit"

@@ -11,6 +11,10 @@ if (($# != 1)); then
 	exit 2
 fi
 old=$(go list -m) new=$1
+if [[ ! $new =~ ^[a-z0-9-]+(\.[a-z0-9-]+)+(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)+$ ]]; then
+	echo "$new is not a module path: write HOST/PATH without a scheme or port, such as example.com/team/lock_gulmd" >&2
+	exit 2
+fi
 
 replace() { # EXPRESSION GREP-OPTION...
 	grep -rIlZ --exclude-dir=.git "${@:2}" -e "$old" . | xargs -0 sed -i -E "$1"
@@ -18,4 +22,5 @@ replace() { # EXPRESSION GREP-OPTION...
 replace "s#^(module |replace |\s+)$old( |/|\$)#\1$new\2#" --include=go.mod
 replace "s#^(\s*(\w+ )?\")$old/#\1$new/#" --include=*.pb.go
 replace "s#(^|[^/])\b$old/(\(?(ccs|client|cmd|deploy|fence|proto|server)\b)#\1$new/\2#g; s#(modulePath = \")$old\"#\1$new\"#" --exclude=*.pb.go --exclude=go.mod
+replace "s#(-replace )$old=#\1$new=#" --include=README.md
 go run ./deploy/tools/protogen

@@ -177,8 +177,8 @@ func (d *disk) readEnds() (e ends, err error) {
 	return e, err
 }
 
-// termAt returns the term of the log's entry index, 0 if there is none: bolt may have a
-// gap up to the newest snapshot.
+// termAt returns the term of the log's entry index, 0 if there is none: a bolt log of
+// release 0.1.0 may have a gap up to the newest snapshot.
 func (d *disk) termAt(index uint64) (uint64, error) {
 	var l raft.Log
 	if err := d.log.GetLog(index, &l); err != nil && !absent(err) {
@@ -193,5 +193,5 @@ func (e ends) newestTerm() uint64 { return max(e.lastTerm, e.snapTerm) }
 // what remains if the process ends while it takes over a snapshot from another server, or
 // of an old copy.
 func (e ends) apart() bool {
-	return e.last > 0 && (e.last < e.snapIndex || e.termThere != 0 && e.termThere != e.snapTerm)
+	return e.last > 0 && (e.last < e.snapIndex || e.lastTerm < e.snapTerm || e.termThere != 0 && e.termThere != e.snapTerm)
 }

@@ -128,7 +128,7 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 			return fmt.Errorf("log: %w", err)
 		}
 		closers.add(s.Close)
-		d.log = s
+		d.log = boltLog{s}
 	default:
 		path := filepath.Join(cfg.Dir, walFolder)
 		if err := os.MkdirAll(path, 0o700); err != nil {

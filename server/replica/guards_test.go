@@ -285,9 +285,6 @@ func TestGuardUncommittedTail(t *testing.T) {
 }
 
 func TestGuardUncommittedTailRemoved(t *testing.T) {
-	if testing.Short() {
-		t.Skip("sends hundreds of snapshots")
-	}
 	synctest.Test(t, func(t *testing.T) {
 		c, away := tailCluster(t, func(cfg *Config) {
 			cfg.hooks.noTailCap = true
@@ -298,9 +295,13 @@ func TestGuardUncommittedTailRemoved(t *testing.T) {
 		})
 		defer c.close()
 		tailHeals(t, c, away, 600)
-		if n := c.members["lk1"].tape.restored(); n < 10 {
-			t.Errorf("the fault did not show without the guard: %d snapshots installed", n)
+		lk1 := c.members["lk1"]
+		if len(lk1.fatal) == 0 || lk1.r.raft.LastIndex() < 600 {
+			t.Fatalf("the fault did not show without the guard: %d snapshots installed, raft's log ends at %d", lk1.tape.restored(), lk1.r.raft.LastIndex())
 		}
+		c.kill("lk1")
+		c.start("lk1")
+		c.agree(c.leader().tape.got())
 	})
 }
 

@@ -256,7 +256,7 @@ func (d *disk) verifyData() error {
 		return err
 	}
 	if ends.apart() {
-		return d.log.DeleteRange(ends.first, ends.last)
+		return d.dropSupersededLog(ends)
 	}
 	return d.verifyLog(snap.Index)
 }

@@ -96,11 +96,9 @@ func (m *Memory) PowerCut() *Memory {
 func (m *Memory) ForgetEnd(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	indexes := slices.Sorted(maps.Keys(m.logs))
-	for ; n > 0 && len(indexes) > 1; n-- {
+	for ; n > 0 && len(m.logs) > 1; n-- {
 		delete(m.logs, m.last)
-		indexes = indexes[:len(indexes)-1]
-		m.last = indexes[len(indexes)-1] // behind a snapshot there may be a gap
+		m.last--
 	}
 }
 
@@ -286,6 +284,8 @@ func (s memKV) GetUint64(key []byte) (val uint64, err error) {
 // memLog is a log store with keys of its own.
 type memLog struct{ memKV }
 
+func (memLog) IsMonotonic() bool { return true }
+
 func (s memLog) FirstIndex() (i uint64, err error) {
 	err = s.m.withLock(func() error { i = s.m.first; return nil })
 	return i, err
@@ -303,6 +303,7 @@ func (s memLog) GetLog(index uint64, l *raft.Log) error {
 			return raft.ErrLogNotFound
 		}
 		*l = e
+		l.Data = bytes.Clone(e.Data)
 		return nil
 	})
 }
@@ -312,12 +313,15 @@ func (s memLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 func (s memLog) StoreLogs(logs []*raft.Log) error {
 	s.m.notifyWatch(false, logs)
 	err := s.m.withLock(func() error {
+		if err := checkAppend(s.m.last, logs); err != nil {
+			return err
+		}
 		for _, l := range logs {
-			s.m.logs[l.Index] = *l
+			s.m.logs[l.Index] = raft.Log{Index: l.Index, Term: l.Term, Type: l.Type, Data: bytes.Clone(l.Data)}
 			if s.m.first == 0 {
 				s.m.first = l.Index
 			}
-			s.m.last = max(s.m.last, l.Index)
+			s.m.last = l.Index
 		}
 		return nil
 	})
@@ -329,6 +333,10 @@ func (s memLog) StoreLogs(logs []*raft.Log) error {
 
 func (s memLog) DeleteRange(lo, hi uint64) error {
 	return s.m.withLock(func() error {
+		lo, hi := max(lo, s.m.first), min(hi, s.m.last)
+		if err := checkDelete(s.m.first, s.m.last, lo, hi); err != nil || lo > hi {
+			return err
+		}
 		for i := lo; i <= hi; i++ {
 			delete(s.m.logs, i)
 		}

@@ -189,6 +189,11 @@ func (id *identity) finishBeginning(d *disk) error {
 		return nil
 	}
 	counts := id.Roster.Cluster == id.Begun.Cluster
+	if counts {
+		if err := d.checkBeginning(id.Begun); err != nil {
+			return err
+		}
+	}
 	names, err := d.names()
 	if err != nil {
 		return err

@@ -29,13 +29,13 @@ type relay struct {
 	committed atomic.Uint64
 }
 
-// run hands on what comes in. Each connection has one request under way, so those of
+// run hands on what comes in, until the transport is closed. Each connection has one request under way, so those of
 // one connection stay in order.
-func (y *relay) run() {
+func (y *relay) run(ask func(raft.RPC) raft.RPCResponse) {
 	for {
 		select {
 		case rpc := <-y.from:
-			go y.serve(rpc, y.ask)
+			go y.serve(rpc, ask)
 		case <-y.stop:
 			return
 		}
@@ -93,10 +93,6 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 	case *raft.InstallSnapshotRequest:
 		a := ask(rpc)
 		if r, ok := a.Response.(*raft.InstallSnapshotResponse); ok {
-			if r.Success {
-				y.standing.noteInstalled(position{cmd.LastLogTerm, cmd.LastLogIndex})
-				y.standing.noteServers(position{cmd.LastLogTerm, cmd.ConfigurationIndex})
-			}
 			y.acknowledge(&r.RPCHeader, r.Success, cmd.Term, h.Addr, requestNote{})
 		}
 		return a

@@ -32,6 +32,7 @@ type Replica struct {
 	pace      *pace
 	layer     *layer
 	transport *transport
+	catchUp   *catchUp
 	fsm       *fsm
 	raft      *raft.Raft
 
@@ -170,6 +171,10 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 
 	logs, err := raft.NewLogCache(logCache, bare)
 	if err == nil {
+		r.catchUp, err = newCatchUp(r, r.transport.relay.ask)
+	}
+	if err == nil {
+		r.fsm.applied.Store(r.catchUp.base.Index)
 		r.raft, err = newRaft(conf, r.fsm, logs, stable, snaps, r.transport)
 	}
 	if err == nil {
@@ -193,6 +198,7 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.observe))
 	r.transport.raft.Store(r.raft)
 	r.registry.bootstrap = r.bootstrap
+	go r.transport.relay.run(r.catchUp.ask)
 	r.layer.start()
 	r.wg.Go(r.submitQueued)
 	r.wg.Go(r.collectAnswers)
@@ -204,24 +210,6 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 
 	r.log.Info("replica started", slog.String("server", r.cfg.Server), slog.Uint64("term", r.raft.CurrentTerm()), slog.Uint64("index", r.raft.LastIndex()))
 	return nil
-}
-
-// checkRemoved ends a server whose log loses entries that raft has applied: they were
-// committed, and forgotten by the servers that have opened a doubt since. raft would not
-// apply what takes their place. After a restart the machine is built from the log, and from
-// snapshots only that do not hold the lost entries.
-func (r *Replica) checkRemoved(from uint64) {
-	running := r.transport.raft.Load()
-	if running == nil {
-		return
-	}
-	applied := running.AppliedIndex()
-	if from > applied {
-		return
-	}
-
-	err := fmt.Errorf("the cluster has lost entries %d to %d, which this server has applied: start it again, it then goes on with what the others know", from, applied)
-	r.Fail(errors.Join(err, r.disk.dropSnapshots(from)))
 }
 
 // newRaft turns the panics of raft.NewRaft into errors.

@@ -48,6 +48,7 @@ func (s *snapStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft
 	}
 	return &snapSink{
 		SnapshotSink: inner,
+		store:        s.inner,
 		meta:         raft.SnapshotMeta{Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex},
 		frame:        newFrameChecker(),
 		sum:          crc32.New(castagnoli),
@@ -165,27 +166,6 @@ func (d *disk) newestSnapshot() (newest string, at position, err error) {
 	return newest, position{best[0], best[1]}, nil
 }
 
-// dropSnapshots removes the snapshots that hold the entry with the given index.
-func (d *disk) dropSnapshots(from uint64) error {
-	names, err := d.names()
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		_, index, _, err := parseSnapshotName(name)
-		if err != nil {
-			return err
-		}
-		if index < from {
-			continue
-		}
-		if err := d.drop(name); err != nil {
-			return fmt.Errorf("snapshot %s holds lost entries and cannot be removed: %w", name, err)
-		}
-	}
-	return nil
-}
-
 func less(a, b [3]uint64) bool {
 	for i := range a {
 		if a[i] != b[i] {
@@ -195,9 +175,10 @@ func less(a, b [3]uint64) bool {
 	return false
 }
 
-// snapSink seals a snapshot when it is closed, and discards one that is not whole.
+// snapSink seals a snapshot when it is closed, and discards one that is not whole or not the newest.
 type snapSink struct {
 	raft.SnapshotSink
+	store  raft.SnapshotStore
 	meta   raft.SnapshotMeta
 	frame  *frameChecker
 	sum    hash.Hash32
@@ -220,13 +201,23 @@ func (s *snapSink) Close() error {
 		return nil
 	}
 	s.closed = true
-	if err := s.frame.check(); err != nil {
+	if err := errors.Join(s.frame.check(), s.checkNewest()); err != nil {
 		return errors.Join(fmt.Errorf("snapshot not kept: %w", err), s.SnapshotSink.Cancel())
 	}
 	if _, err := s.SnapshotSink.Write(appendSeal(&s.meta, s.n, s.sum.Sum32())); err != nil {
 		return errors.Join(err, s.SnapshotSink.Cancel())
 	}
 	return s.SnapshotSink.Close()
+}
+
+// checkNewest fails for a snapshot of this server that a newer one from the leader has overtaken: raft would take it
+// for the end of its log.
+func (s *snapSink) checkNewest() error {
+	kept, err := s.store.List()
+	if err == nil && len(kept) > 0 && (position{s.meta.Term, s.meta.Index}).before(position{kept[0].Term, kept[0].Index}) {
+		return errOldSnapshot
+	}
+	return err
 }
 
 // Cancel implements raft.SnapshotSink.

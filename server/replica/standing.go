@@ -159,3 +159,10 @@ func (s *standing) end() position {
 	defer s.mu.Unlock()
 	return s.mark.End
 }
+
+// term returns the newest term that is on the disk.
+func (s *standing) term() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mark.Term
+}

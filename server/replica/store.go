@@ -11,11 +11,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// logStore is what both log stores offer: the entries, and a few keys of their
-// own, which bind the folder to the server's identity.
+// logStore is what all log stores offer: the entries, and a few keys of their
+// own, which bind the folder to the server's identity. The entries have no gaps (checkAppend, checkDelete), so raft
+// takes the same paths with each store. TestContract_Log holds them to it.
 type logStore interface {
 	raft.LogStore
+	raft.MonotonicLogStore
 	raft.StableStore
+}
+
+// checkAppend returns an error unless entries can follow a log that ends at last. An empty log, whose last is 0, may
+// begin anywhere.
+func checkAppend(last uint64, logs []*raft.Log) error {
+	for _, l := range logs {
+		if l.Index == 0 || last > 0 && l.Index != last+1 || len(l.Extensions) > 0 {
+			return fmt.Errorf("entry %d with %d bytes of extensions cannot follow entry %d", l.Index, len(l.Extensions), last)
+		}
+		last = l.Index
+	}
+	return nil
+}
+
+// checkDelete returns an error if the removal of the entries lo to hi would leave a gap.
+func checkDelete(first, last, lo, hi uint64) error {
+	if first < lo && lo <= hi && hi < last {
+		return fmt.Errorf("entries %d to %d are in the middle of the log (%d to %d)", lo, hi, first, last)
+	}
+	return nil
 }
 
 // guard watches every call to the stores. The first error and the first call
@@ -153,7 +175,7 @@ func (g *guard) parkCaller() bool {
 // guardedLog is the log store that raft sees.
 type guardedLog struct {
 	g     *guard
-	inner raft.LogStore
+	inner logStore
 	noCRC bool
 }
 
@@ -163,10 +185,7 @@ var (
 )
 
 // IsMonotonic implements raft.MonotonicLogStore.
-func (s *guardedLog) IsMonotonic() bool {
-	m, ok := s.inner.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
-}
+func (s *guardedLog) IsMonotonic() bool { return s.inner.IsMonotonic() }
 
 // FirstIndex implements raft.LogStore.
 func (s *guardedLog) FirstIndex() (i uint64, err error) {

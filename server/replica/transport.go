@@ -90,7 +90,6 @@ func newTransport(cfg Config, s *layer, st *standing, rl hclog.Logger, lost func
 		cfg: cfg, standing: st, from: t.NetworkTransport.Consumer(), to: make(chan raft.RPC), stop: t.stop, heard: t.ballots.heardFrom,
 		voter: t.anyVoter, lost: lost, promise: promise,
 	}
-	go t.relay.run()
 	return t
 }
 

@@ -75,7 +75,8 @@ func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 		return LogEnd{}, false
 	}
 	end = LogEnd{Term: c.shown.Term, Index: c.shown.Index}
-	var entry raft.Log
-	end.Ours = r.disk.log.GetLog(end.Index, &entry) == nil && entry.Term == end.Term
+	// Of an entry that is compacted away, a later one of its term proves as much: one leader wrote both.
+	first, err := r.disk.log.FirstIndex()
+	end.Ours = err == nil && end.Index > 0 && r.disk.hasEntry(position{end.Term, max(end.Index, first)})
 	return end, true
 }

@@ -41,10 +41,7 @@ type walLog struct {
 	doubt    string   // what else the log may have lost, or ""
 }
 
-var (
-	_ logStore               = (*walLog)(nil)
-	_ raft.MonotonicLogStore = (*walLog)(nil)
-)
+var _ logStore = (*walLog)(nil)
 
 // openWAL opens the log in dir, which must exist, or begins an empty one, in segments of
 // the given size. Damaged entries are no error: see lost and doubt.
@@ -233,10 +230,8 @@ func (w *walLog) StoreLogs(logs []*raft.Log) error {
 	}
 
 	_, last := w.bounds()
-	for i, l := range logs {
-		if l.Index != logs[0].Index+uint64(i) || last > 0 && logs[0].Index != last+1 || len(l.Extensions) > 0 {
-			return fmt.Errorf("entry %d with %d bytes of extensions cannot follow entry %d", l.Index, len(l.Extensions), last+uint64(i))
-		}
+	if err := checkAppend(last, logs); err != nil {
+		return err
 	}
 
 	for rest := logs; len(rest) > 0; {
@@ -348,7 +343,7 @@ func (w *walLog) DeleteRange(lo, hi uint64) error {
 	case lo <= first:
 		return w.deleteUpTo(hi)
 	}
-	return fmt.Errorf("entries %d to %d are in the middle of the log (%d to %d)", lo, hi, first, last)
+	return checkDelete(first, last, lo, hi)
 }
 
 // deleteUpTo removes the beginning of the log. What remains of it in the oldest file is

@@ -1,0 +1,112 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+)
+
+// stopAndKeep ends the server and fails all further calls to its log, so that the files stay as they are.
+func (r *Replica) stopAndKeep(cause error) {
+	r.Fail(cause)
+	r.guard.poison(cause)
+}
+
+// checkRemoved is called before raft removes the end of the log. It ends a server that has applied some of these entries:
+// they were committed, and then forgotten by the servers that have opened a doubt since. raft would not apply what
+// takes their place, so the machine has to be rebuilt by a restart.
+func (r *Replica) checkRemoved(from uint64) {
+	running := r.transport.raft.Load()
+	if running == nil || r.catchUp.incoming.Load() != nil {
+		return // the leader's snapshot is on the disk and in the machine, and replaces the whole log
+	}
+	applied := running.AppliedIndex()
+	if from > applied {
+		return
+	}
+
+	lost := fmt.Errorf("the cluster has lost entries %d to %d, which this server has applied", from, applied)
+	if err := r.disk.dropSnapshots(from); err != nil {
+		r.stopAndKeep(fmt.Errorf("%w: %w", lost, err))
+		return
+	}
+	r.stopAndKeep(fmt.Errorf("%w: start it again, it then goes on with what the others know", lost))
+}
+
+// dropSnapshots removes the snapshots that hold the entry with the given index, but only if the rest of the disk
+// has all that they contain: the log from its first entry on, or behind an older snapshot that is intact.
+func (d *disk) dropSnapshots(from uint64) error {
+	names, err := d.names()
+	if err != nil {
+		return err
+	}
+	var lost []string
+	var kept string
+	var keptAt position
+	for _, name := range names {
+		term, index, _, err := parseSnapshotName(name)
+		switch at := (position{term, index}); {
+		case err != nil:
+			return err
+		case index >= from:
+			lost = append(lost, name)
+		case keptAt.before(at):
+			kept, keptAt = name, at
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+
+	first, err := d.log.FirstIndex()
+	if err != nil {
+		return err
+	}
+	if first == 0 || first > keptAt.Index+1 || kept != "" && (&snapStore{d.snaps}).verify(kept) != nil {
+		return d.onlyLostSnapshot(lost[0])
+	}
+	for _, name := range lost {
+		if err := d.drop(name); err != nil {
+			return fmt.Errorf("snapshot %s holds lost entries and cannot be removed: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// onlyLostSnapshot is the error of a disk that cannot go back to before the entries that the cluster has lost.
+func (d *disk) onlyLostSnapshot(name string) error {
+	return d.damaged("snapshot %s holds entries that the cluster has lost, and the state before them cannot be rebuilt", name)
+}
+
+// dropSupersededLog removes a log that does not lead up to the newest snapshot, which must have been verified. That
+// is what remains if the process ends while it installs a snapshot. A log that is newer than the snapshot is kept.
+func (d *disk) dropSupersededLog(e ends) error {
+	if (position{e.snapTerm, e.snapIndex}).before(position{e.lastTerm, e.last}) {
+		return d.damaged("the log, which ends at entry %d of term %d, contradicts the older snapshot of entry %d of term %d",
+			e.last, e.lastTerm, e.snapIndex, e.snapTerm)
+	}
+	return d.log.DeleteRange(e.first, e.last)
+}
+
+// checkBeginning returns an error unless the disk is as a recovery leaves it: the snapshot with which the new cluster
+// begins is intact, and nothing has happened since. Only then the old cluster's data may be removed.
+func (d *disk) checkBeginning(b *begun) error {
+	name, _, err := d.newestSnapshot()
+	if err != nil {
+		return err
+	}
+	e, err := d.readEnds()
+	switch {
+	case err != nil:
+		return err
+	case e.snapTerm < b.Term:
+		err = errors.New("its snapshot is missing")
+	case e.newestTerm() > b.Term:
+		err = fmt.Errorf("there are entries of term %d already", e.newestTerm())
+	default:
+		err = (&snapStore{d.snaps}).verify(name)
+	}
+	if err != nil {
+		return d.damaged("the recovery that begins a new cluster in term %d cannot be completed: %w", b.Term, err)
+	}
+	return nil
+}

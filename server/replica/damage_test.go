@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -149,6 +150,16 @@ func (s *usedServer) config(log *countingHandler) Config {
 // returns what the machine held and whether the server was doubtful.
 func (s *usedServer) run(then func(*Replica), commands ...string) (held []string, doubted bool) {
 	s.t.Helper()
+	synctest.Test(s.t, func(t *testing.T) {
+		inBubble := *s
+		inBubble.t = t
+		held, doubted = inBubble.runNow(then, commands...)
+	})
+	return held, doubted
+}
+
+func (s *usedServer) runNow(then func(*Replica), commands ...string) (held []string, doubted bool) {
+	s.t.Helper()
 	m, log := &tape{}, &countingHandler{}
 	r, err := Open(s.config(log), m)
 	must(s.t, err)
@@ -177,9 +188,6 @@ func (s *usedServer) run(then func(*Replica), commands ...string) (held []string
 // Each kind of damage to the folder of a stopped server is harmless, leaves the server in
 // doubt, or is refused with a remedy. None is answered with wrong data.
 func TestDamagedFolder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one server after the other")
-	}
 	server := newUsedServer(t, "lk1")
 	good, old := server.now, server.old
 	other := newUsedServer(t, "lk2").now
@@ -256,6 +264,8 @@ func TestDamagedFolder(t *testing.T) {
 			} else {
 				test.spoil(f)
 			}
+			server := *server
+			server.t = t
 			f.write(t, server.dir)
 			server.mark.write(t, server.marks)
 

@@ -40,6 +40,7 @@ type disk struct {
 	snaps  raft.SnapshotStore
 	names  func() ([]string, error) // names of all finished snapshots, readable or not
 	drop   func(name string) error  // removes a finished snapshot durably
+	tidy   func() error             // removes unfinished snapshots; only for a disk that has been verified
 	files  copiedFiles
 	free   func() (uint64, error) // bytes that are free for this server
 	member *membership            // outside the folder
@@ -145,9 +146,6 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 		}
 	}
 
-	if err := removeUnfinished(filepath.Join(cfg.Dir, snapFolder)); err != nil {
-		return err
-	}
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(cfg.Dir, snapRetain, rl)
 	if err != nil {
 		return err
@@ -155,6 +153,7 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 	d.snaps = flushingSnaps{snaps, filepath.Join(cfg.Dir, snapFolder)}
 	d.names = func() ([]string, error) { return snapshotNames(filepath.Join(cfg.Dir, snapFolder)) }
 	d.drop = func(name string) error { return dropSnapshot(filepath.Join(cfg.Dir, snapFolder), name) }
+	d.tidy = func() error { return removeUnfinished(filepath.Join(cfg.Dir, snapFolder)) }
 	return syncFolder(cfg.Dir)
 }
 
@@ -222,9 +221,11 @@ func snapshotNames(path string) ([]string, error) {
 // removeUnfinished deletes the snapshots in path that were being written when the process
 // ended: raft leaves them there.
 func removeUnfinished(path string) error {
-	unfinished, err := filepath.Glob(filepath.Join(path, "*.tmp"))
-	for _, name := range unfinished {
-		err = errors.Join(err, os.RemoveAll(name))
+	entries, err := os.ReadDir(path)
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), ".tmp") {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(path, e.Name())))
+		}
 	}
 	return err
 }

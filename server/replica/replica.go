@@ -114,9 +114,13 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 		return nil, err
 	}
 	if !cfg.hooks.noVerify {
-		if err := d.verifyData(); err != nil {
-			return nil, errors.Join(err, st.keeper.close())
-		}
+		err = d.verifyData()
+	}
+	if err == nil {
+		err = d.tidy()
+	}
+	if err != nil {
+		return nil, errors.Join(err, st.keeper.close())
 	}
 
 	r := &Replica{

@@ -75,7 +75,16 @@ func (s *flushingSink) Write(p []byte) (int, error) {
 }
 
 // Close implements raft.SnapshotSink.
-func (s *flushingSink) Close() error { return errors.Join(s.file.Close(), s.SnapshotSink.Close()) }
+func (s *flushingSink) Close() error { return s.finish(s.SnapshotSink.Close()) }
 
 // Cancel implements raft.SnapshotSink.
-func (s *flushingSink) Cancel() error { return errors.Join(s.file.Close(), s.SnapshotSink.Cancel()) }
+func (s *flushingSink) Cancel() error { return s.finish(s.SnapshotSink.Cancel()) }
+
+// finish frees the space of a snapshot that has failed. On a full disk raft's store leaves it behind, with its file open.
+func (s *flushingSink) finish(err error) error {
+	// One that has left its temporary directory is complete, whatever has failed afterwards.
+	if _, statErr := os.Stat(s.file.Name()); err != nil && statErr == nil {
+		err = errors.Join(err, s.file.Truncate(0), os.RemoveAll(filepath.Dir(s.file.Name())))
+	}
+	return errors.Join(err, s.file.Close())
+}

@@ -192,10 +192,10 @@ func (x *Chaos) appliedByAll() uint64 {
 	return applied
 }
 
-// damageDisk damages the disk of a server that is down, unless another disk is bad. known is
+// damageDisk damages the disk of a server that is down, unless it is a real one or another disk is bad. known is
 // the newest entry that all servers have applied.
 func (x *Chaos) damageDisk(name string, known uint64) {
-	if !x.disks.claim(name) {
+	if x.Cluster.opt.LogStore != "" || !x.disks.claim(name) {
 		return
 	}
 

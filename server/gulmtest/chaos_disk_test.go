@@ -1,8 +1,6 @@
 package gulmtest
 
 import (
-	"log/slog"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +21,7 @@ func TestSimulation_badDisks(t *testing.T) {
 	}
 	if runs >= enough {
 		campaign.Sometimes.Require(t, "power lost", "disk lost the end of its log", "disk has older log",
-			"disk has older term and vote", "disk has older snapshots", "disk lies", "server noticed that its disk lies")
+			"disk has older term and vote", "disk has older snapshots", "disk lies", "server noticed that its disk lies", snapshotInstalled)
 	}
 }
 
@@ -37,9 +35,7 @@ func simulateBadDisks(t *testing.T, seed *Seed) {
 			cfg.MaxInFlight, cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 32, 400, 100, 3*time.Second
 		}
 	}
-	if *simLog {
-		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
+	opt.Log = simulationLog(seed)
 	c := NewCluster(t, seed.N, opt)
 	defer c.Close()
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // withChanges are the events that must be met while operators change the cluster.
@@ -29,6 +31,7 @@ func TestSimulation_changes(t *testing.T) {
 
 // TestSimulation_finds the faults that it is there to find.
 func TestSimulation_finds(t *testing.T) {
+	proctest.Long(t)
 	if testing.Short() {
 		t.Skip("takes long")
 	}

@@ -59,6 +59,9 @@ type ClusterOptions struct {
 	Daemons []string
 	// Level is that of the program on each server, 0 for the newest; see InstallLevel.
 	Level uint32
+	// LogStore, if set, puts the servers on real data directories with that store instead of replica.Memory. Those can
+	// be killed and lose their power, but not be copied, damaged or replaced, and OnStore is not called.
+	LogStore string
 	// Tune may change the replicas' settings.
 	Tune         func(*replica.Config)
 	AlertProgram string // of all servers; empty for none
@@ -90,7 +93,9 @@ type Cluster struct {
 
 // serverHost is one machine with a lock server.
 type serverHost struct {
-	memory *replica.Memory // its disk
+	memory *replica.Memory // its disk, unless it has dir
+	dir    string          // of its real directories, "" without ClusterOptions.LogStore
+	reaped chan struct{}   // closed when the process that was killed last has closed dir; nil if there was none
 	server *server.Server  // nil while it is down
 	config *ccs.Config     // its files: the last configuration that names it
 	boots  int             // boots of the machine, without the first
@@ -135,6 +140,9 @@ func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 	for i := range opt.Servers + opt.Spares {
 		name := fmt.Sprintf("lk%d", i+1)
 		c.servers[name] = &serverHost{memory: c.newMemory(name), level: opt.Level}
+	}
+	if opt.LogStore != "" {
+		c.useDirectories()
 	}
 	return c
 }
@@ -216,6 +224,7 @@ func (c *Cluster) StartServer(name string) {
 // TryStartServer is StartServer for a disk that the server may refuse, which is the error.
 func (c *Cluster) TryStartServer(name string) error {
 	c.t.Helper()
+	c.awaitReaped(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.servers[name]
@@ -242,12 +251,12 @@ func (c *Cluster) TryStartServer(name string) error {
 	}
 
 	daemon := h.boots == 0 && slices.Contains(c.opt.Daemons, name)
-	s, err := server.Open(server.Options{
-		Cluster: h.config, Name: name, Memory: h.memory, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
+	s, err := server.Open(c.withStores(h, server.Options{
+		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
 		Insecure: true, Fencer: c.Power, Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon },
 		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name,
-	})
+	}))
 	if err != nil {
 		host.Crash()
 		return err
@@ -291,7 +300,7 @@ func (c *Cluster) killServer(name string, crash func(*replica.Memory) *replica.M
 	h.server = nil
 	h.memory = crash(h.memory)
 	c.Net.Host(name).Crash()
-	c.dying.Go(func() { c.closeServer(s) })
+	c.reap(h, s)
 }
 
 // WipeServer ends a server's process and leaves its machine with an empty data folder.

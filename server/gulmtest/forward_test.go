@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -19,6 +20,7 @@ import (
 // TestSimulation_findsAcknowledgement: standbys that acknowledge heartbeats which they forward are found. The node would
 // trust its locks when the master has expired it.
 func TestSimulation_findsAcknowledgement(t *testing.T) {
+	proctest.Long(t)
 	if testing.Short() {
 		t.Skip("takes long")
 	}

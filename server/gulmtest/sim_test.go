@@ -2,15 +2,15 @@ package gulmtest
 
 import (
 	"flag"
-	"log/slog"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 var (
-	schedules = flag.Int("schedules", 15, "seeded schedules of TestSimulation")
+	schedules = flag.Int("schedules", proctest.Size(4, 15), "seeded schedules of TestSimulation")
 	simLog    = flag.Bool("simlog", false, "show what the simulated servers and nodes log")
 )
 
@@ -44,7 +44,7 @@ func TestSimulation(t *testing.T) {
 	}
 	campaign.Sometimes.Require(t, "master killed", "node killed", "quorum lost", "host paused", "fence succeeded", "fencer faulty",
 		"node told lost", "node told expired", "locks regained after lost", "server fenced", "converted", "try failed", "request withdrawn",
-		"holder stopped in time", "stream forwarded", "member started after a failure", "member left")
+		"holder stopped in time", "stream forwarded", "member started after a failure", "member left", snapshotInstalled)
 	if runs >= 2*enough { // half of them have journals, and half changes
 		campaign.Sometimes.Require(t, withJournals...)
 		campaign.Sometimes.Require(t, withChanges...)
@@ -80,9 +80,10 @@ func simulate(t *testing.T, seed *Seed, journals, changes bool) {
 		opt.Servers, opt.Spares = max(opt.Servers, fewestServers), 2
 		opt.Settings = "fence_start_delay = 20" // a machine without its server is waited for so long
 	}
-	if *simLog {
-		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	if seed.Rand("snapshots").IntN(2) == 0 {
+		opt.Tune = shortLog
 	}
+	opt.Log = simulationLog(seed)
 	c := NewCluster(t, seed.N, opt)
 	defer c.Close()
 	lies := rnd.IntN(4) == 0

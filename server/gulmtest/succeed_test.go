@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica"
 )
 
@@ -20,7 +21,7 @@ func TestSimulation_elections(t *testing.T) {
 // TestSimulation_findsElections: a server that stands for election because a connection has ended, and does not
 // try to connect again, is found.
 func TestSimulation_findsElections(t *testing.T) {
-	for seed := range Seeds(t, 3) {
+	for seed := range Seeds(t, proctest.Size(1, 3)) {
 		found := &Recorder{TB: t}
 		synctest.Test(t, func(*testing.T) { simulateElections(found, seed, true) })
 		if !found.Failed() {

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // faults injects random faults into a cluster and compares what it keeps with what it has
@@ -199,7 +201,7 @@ func randomFaults(t *testing.T, seed uint64, servers int) {
 // cuts and cut connections. GULM_SEEDS=N tries more of them, GULM_SEED=N one.
 func TestForgetfulDisks_NothingIsLostInSilence(t *testing.T) {
 	first, seeds := 0, 10
-	if testing.Short() {
+	if testing.Short() || !proctest.EndToEnd {
 		first = 6 // three and five servers, with and without snapshots
 	}
 	if n, err := strconv.Atoi(os.Getenv("GULM_SEEDS")); err == nil {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // This is a model of the rules for disks that forget (DESIGN.md), small enough that all orders of
@@ -907,6 +909,7 @@ func TestModel_OneHolder(t *testing.T) {
 // TestModel_ServersJoinAndLeave tries all orders of events in a cluster of three, to which another
 // server may come, and which each may leave.
 func TestModel_ServersJoinAndLeave(t *testing.T) {
+	proctest.Long(t)
 	if testing.Short() {
 		t.Skip("searches for seconds")
 	}
@@ -942,6 +945,7 @@ func TestModel_OldDisk(t *testing.T) {
 
 // TestModel_EachRuleIsNeeded: if one rule is left out, two nodes hold the lock.
 func TestModel_EachRuleIsNeeded(t *testing.T) {
+	proctest.Long(t)
 	if testing.Short() {
 		t.Skip("searches for seconds")
 	}

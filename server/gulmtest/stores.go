@@ -39,7 +39,7 @@ func (c *Cluster) withStores(h *serverHost, opt server.Options) server.Options {
 
 func (h *serverHost) membershipDir() string { return filepath.Join(h.dir, "membership") }
 
-// reap closes a server that was killed. Its network is gone, so whatever it still writes to a real directory is as
+// reap closes a server that was killed. Its network is gone, so its last writes to a real directory are as
 // if the kill had come a moment later. Only the mark of a clean stop must not stay. The caller holds mu.
 func (c *Cluster) reap(h *serverHost, s *server.Server) {
 	if h.dir == "" {

@@ -77,6 +77,15 @@ func (d *disk) onlyLostSnapshot(name string) error {
 	return d.damaged("snapshot %s holds entries that the cluster has lost, and the state before them cannot be rebuilt", name)
 }
 
+// verifyAndTidy removes unfinished snapshots once the disk is known to be good. On a damaged one they may be the only
+// copy of the state.
+func (d *disk) verifyAndTidy() error {
+	if err := d.verifyData(); err != nil {
+		return err
+	}
+	return d.tidy()
+}
+
 // dropSupersededLog removes a log that does not lead up to the newest snapshot, which must have been verified. That
 // is what remains if the process ends while it installs a snapshot. A log that is newer than the snapshot is kept.
 func (d *disk) dropSupersededLog(e ends) error {

@@ -114,13 +114,9 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 		return nil, err
 	}
 	if !cfg.hooks.noVerify {
-		err = d.verifyData()
-	}
-	if err == nil {
-		err = d.tidy()
-	}
-	if err != nil {
-		return nil, errors.Join(err, st.keeper.close())
+		if err := d.verifyAndTidy(); err != nil {
+			return nil, errors.Join(err, st.keeper.close())
+		}
 	}
 
 	r := &Replica{

@@ -82,7 +82,7 @@ func (s *flushingSink) Cancel() error { return s.finish(s.SnapshotSink.Cancel())
 
 // finish frees the space of a snapshot that has failed. On a full disk raft's store leaves it behind, with its file open.
 func (s *flushingSink) finish(err error) error {
-	// One that has left its temporary directory is complete, whatever has failed afterwards.
+	// One that has left its temporary directory is complete, even if a later step has failed.
 	if _, statErr := os.Stat(s.file.Name()); err != nil && statErr == nil {
 		err = errors.Join(err, s.file.Truncate(0), os.RemoveAll(filepath.Dir(s.file.Name())))
 	}

@@ -1,6 +1,7 @@
 package proctest
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,17 +12,22 @@ import (
 // CI sets it to 1.
 const RequireTools = "GULM_REQUIRE_TOOLS"
 
-// Long skips a test unless it runs in the end-to-end tier (go test -tags e2e).
+// Full reports whether long tests and full sizes run: in the end-to-end tier (go test -tags e2e), unless -short is given.
+// So -short, which is for the race detector, never runs more than the default tier. The default value of a test's flag is
+// chosen before -short is known, and depends on the tier alone.
+func Full() bool { return EndToEnd && (!flag.Parsed() || !testing.Short()) }
+
+// Long skips a test unless Full.
 func Long(t testing.TB) {
 	t.Helper()
-	if !EndToEnd {
-		t.Skip("end-to-end tier: go test -tags e2e")
+	if !Full() {
+		t.Skip("end-to-end tier: go test -tags e2e, without -short")
 	}
 }
 
-// Size returns full in the end-to-end tier and quick otherwise.
+// Size returns full if Full, and quick otherwise.
 func Size[T any](quick, full T) T {
-	if EndToEnd {
+	if Full() {
 		return full
 	}
 	return quick

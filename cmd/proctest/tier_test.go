@@ -1,6 +1,10 @@
 package proctest
 
-import "testing"
+import (
+	"flag"
+	"strconv"
+	"testing"
+)
 
 // outcome records how a test would have ended.
 type outcome struct {
@@ -9,6 +13,7 @@ type outcome struct {
 }
 
 func (o *outcome) Fatalf(string, ...any) { o.ended = "failed" }
+func (o *outcome) Skip(...any)           { o.ended = "skipped" }
 func (o *outcome) Skipf(string, ...any)  { o.ended = "skipped" }
 
 func TestNeed(t *testing.T) {
@@ -23,6 +28,23 @@ func TestNeed(t *testing.T) {
 		Need(got, c.program)
 		if got.ended != c.want {
 			t.Errorf("%s with %s=%q: the test has %q, want %q", c.program, RequireTools, c.required, got.ended, c.want)
+		}
+	}
+}
+
+func TestShort_RunsTheDefaultTier(t *testing.T) {
+	set := func(short bool) {
+		if err := flag.Set("test.short", strconv.FormatBool(short)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	defer set(testing.Short())
+	for short, full := range map[bool]bool{false: EndToEnd, true: false} {
+		set(short)
+		got := &outcome{TB: t}
+		Long(got)
+		if (got.ended == "") != full || Size(false, true) != full {
+			t.Errorf("with -short=%v a long test has %q, and full sizes are %v", short, got.ended, Size(false, true))
 		}
 	}
 }

@@ -1,14 +1,18 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // TestRunProgram_hangs: an alert program that hangs is killed, with what it has started, and the log gets the
@@ -19,16 +23,26 @@ func TestRunProgram_hangs(t *testing.T) {
 	if err := os.WriteFile(path, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	output, err := runProgram(ctx, path, []string{"PATH=" + alertPath})
+	var (
+		output string
+		err    error
+		pid    []byte
+		run    sync.WaitGroup
+	)
+	run.Go(func() { output, err = runProgram(ctx, path, []string{"PATH=" + alertPath}) })
+	proctest.Eventually(t, func() string {
+		if pid, _ = os.ReadFile(path + ".pid"); !bytes.HasSuffix(pid, []byte("\n")) {
+			return "the program has not started its child"
+		}
+		return ""
+	})
+	cancel()
+	run.Wait()
 	var ended *exec.ExitError
 	if !errors.As(err, &ended) || len(output) != alertOutput || !strings.HasSuffix(output, "last\n") {
 		t.Errorf("%v, %d bytes of output: %q", err, len(output), output)
-	}
-	pid, err := os.ReadFile(path + ".pid")
-	if err != nil {
-		t.Skip("the machine is too slow: the program was killed before it had started another one")
 	}
 	for wait := time.Millisecond; ; wait *= 2 { // a killed process ends when it gets the processor
 		status, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // pairsOf returns each pair of n members for which choose returns true.
@@ -88,12 +90,47 @@ func TestSeparate_BruteForce(t *testing.T) {
 	}
 }
 
-// TestSeparate_Bounded runs graphs of 64 members that need many steps.
+// mostConnected returns the size of the largest group among the present members that all reach each other.
+// Such a group has any given member, or one that this member does not reach.
+func mostConnected(apart *[64]uint64, present uint64, known map[uint64]int) int {
+	if n, ok := known[present]; ok || present == 0 {
+		return n
+	}
+	choice := present
+	for i := range apart {
+		if c := (apart[i] | 1<<i) & present; present&(1<<i) != 0 && bits.OnesCount64(c) < bits.OnesCount64(choice) {
+			choice = c
+		}
+	}
+	best := 0
+	for i := range apart {
+		if choice&(1<<i) != 0 {
+			best = max(best, 1+mostConnected(apart, present&^(apart[i]|1<<i), known))
+		}
+	}
+	known[present] = best
+	return best
+}
+
+// TestSeparate_Bounded: in graphs of 64 members that need many steps the group is the smallest that is enough, and
+// there is none if that is more than half.
 func TestSeparate_Bounded(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range proctest.Size[uint64](4, 20) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		share := []float64{0.03, 0.05, 0.08, 0.15}[seed%4]
-		group, ok := Separate(numbersTo(64), pairsOf(64, func(int, int) bool { return rng.Float64() < share }))
-		t.Log(share, len(group), ok)
+		pairs := pairsOf(64, func(int, int) bool { return rng.Float64() < share })
+		group, ok := Separate(numbersTo(64), pairs)
+		var apart [64]uint64
+		for _, p := range pairs {
+			apart[p[0]-1] |= 1 << (p[1] - 1)
+			apart[p[1]-1] |= 1 << (p[0] - 1)
+			if ok && !slices.Contains(group, p[0]) && !slices.Contains(group, p[1]) {
+				t.Errorf("seed %d: without %v, members %v still do not reach each other", seed, group, p)
+			}
+		}
+		least := 64 - mostConnected(&apart, ^uint64(0), map[uint64]int{})
+		if ok != (least <= 32) || ok && len(group) != least || !ok && group != nil {
+			t.Errorf("seed %d: %v, %v; the smallest group has %d members", seed, group, ok, least)
+		}
 	}
 }

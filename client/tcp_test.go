@@ -2,15 +2,9 @@ package client
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"math/big"
 	"net"
-	"net/url"
 	"testing"
 	"time"
 
@@ -19,33 +13,22 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/identity/authority"
 )
 
-// certificate returns one that is its own CA, for servers and nodes.
-func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
+// certificate returns one that a CA has issued for a role and a name.
+func certificate(t *testing.T, ca *authority.Authority, role identity.Role, name string) []tls.Certificate {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"},
-		URIs:      []*url.URL{{Scheme: "gulm", Host: fakeClusterName, Path: "/server/lk1"}},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	cert, err := ca.Issue(identity.ID{Cluster: ca.Cluster, Role: role, Name: name}, key.Public(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	parsed, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(parsed)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
+	return []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}
 }
 
 // serveTCP starts one server of the fake on a real port.
@@ -76,14 +59,20 @@ func serveTCP(t *testing.T, c *fakeCluster, opts ...grpc.ServerOption) string {
 // goroutine is left.
 func TestNode_RealSocketsAndTLS(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	cert, pool := certificate(t)
+	ca, err := authority.New(fakeClusterName, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pool := x509.NewCertPool()
+	pool.AddCert(ca.Newest())
 	c := newFake(t, 0)
 	addr := serveTCP(t, c, grpc.Creds(credentials.NewTLS(&tls.Config{
-		Certificates: []tls.Certificate{cert}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
+		Certificates: certificate(t, ca, identity.Server, "lk1"), ClientCAs: pool,
+		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
 	})))
 	cfg := Config{
 		Cluster: fakeClusterName, Node: "n1", Servers: []string{addr}, BootID: "b",
-		TLS: &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: pool, MinVersion: tls.VersionTLS13},
+		TLS: &tls.Config{Certificates: certificate(t, ca, identity.Node, "n1"), RootCAs: pool, MinVersion: tls.VersionTLS13},
 	}
 	n, err := Dial(t.Context(), cfg)
 	if err != nil {

@@ -267,7 +267,7 @@ func TestS8_OnlyServersForward(t *testing.T) {
 			{"node/n2", "lk1", "node/n1", false},
 			{"admin/alice", "lk1", "node/n1", false},
 		} {
-			conn := s.as(s.ca.issue(time.Hour, "gulm://safe/"+c.certificate))
+			conn := s.as(s.ca.issue("gulm://safe/" + c.certificate))
 			ctx := forward.Origin{Server: c.server, Caller: c.caller}.Add(t.Context())
 			_, err := gulmv1.NewCoreServiceClient(conn).Login(ctx, &gulmv1.LoginRequest{Cluster: "safe", Node: "n1", BootId: "b", LoginId: slices.Repeat([]byte{1}, 16)})
 			if allowed := err == nil; allowed != c.allowed || !allowed && !is(err, gulmerr.ErrPermission) {

@@ -2,18 +2,15 @@ package server_test
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,59 +26,60 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/identity/authority"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
 )
 
-// authority is a certificate authority.
-type authority struct {
-	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	last int64
+// issuer is the certificate authority of the cluster "safe".
+type issuer struct {
+	*authority.Authority
+	t *testing.T
 }
 
-func newAuthority(t *testing.T) *authority {
+func newIssuer(t *testing.T) *issuer {
 	t.Helper()
-	a := &authority{t: t, last: 1}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test CA"}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), KeyUsage: x509.KeyUsageCertSign,
+	ca, err := authority.New("safe", 24*time.Hour)
+	if err != nil {
+		t.Fatal(err)
 	}
-	a.cert, a.key = a.make(template, template, nil)
-	return a
+	return &issuer{ca, t}
 }
 
-func (a *authority) make(template, parent *x509.Certificate, key *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
+// issue makes a certificate for a name such as gulm://safe/node/n1, valid for an hour.
+func (a *issuer) issue(name string) tls.Certificate {
 	a.t.Helper()
-	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	cluster, who, _ := strings.Cut(strings.TrimPrefix(name, "gulm://"), "/")
+	id, err := identity.Parse(cluster, who)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	if key == nil {
-		key = own
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &own.PublicKey, key)
+	key, err := authority.NewKey()
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	cert, err := x509.ParseCertificate(der)
+	cert, err := a.Issue(id, key.Public(), time.Hour)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	return cert, own
+	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}
 }
 
-// issue makes a certificate with these names, valid for the given time from now.
-func (a *authority) issue(valid time.Duration, names ...string) tls.Certificate {
+// malformed signs a certificate that the authority would not issue: one that has expired, or has any names.
+func (a *issuer) malformed(valid time.Duration, names ...string) tls.Certificate {
 	a.t.Helper()
-	a.last++
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(a.last), Subject: pkix.Name{CommonName: fmt.Sprint(names)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(valid), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+	keys, err := a.KeyFile()
+	if err != nil {
+		a.t.Fatal(err)
 	}
+	ca, err := tls.X509KeyPair(a.CAFile(), keys)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	pair := a.issue("gulm://safe/admin/alice")
+	template := *pair.Leaf
+	template.NotAfter, template.URIs = time.Now().Add(valid), nil
 	for _, name := range names {
 		uri, err := url.Parse(name)
 		if err != nil {
@@ -89,20 +87,23 @@ func (a *authority) issue(valid time.Duration, names ...string) tls.Certificate 
 		}
 		template.URIs = append(template.URIs, uri)
 	}
-	cert, key := a.make(template, a.cert, a.key)
-	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}
+	der, err := x509.CreateCertificate(rand.Reader, &template, a.Newest(), template.PublicKey, ca.PrivateKey)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair.PrivateKey}
 }
 
-func (a *authority) pool() *x509.CertPool {
+func (a *issuer) pool() *x509.CertPool {
 	pool := x509.NewCertPool()
-	pool.AddCert(a.cert)
+	pool.AddCert(a.Newest())
 	return pool
 }
 
 // credentials returns those of a server with a certificate for a name.
-func (a *authority) credentials(name string) func() *identity.Credentials {
+func (a *issuer) credentials(name string) func() *identity.Credentials {
 	a.t.Helper()
-	pair := a.issue(time.Hour, name)
+	pair := a.issue(name)
 	id, err := identity.Of(pair.Leaf)
 	if err != nil {
 		a.t.Fatal(err)
@@ -116,7 +117,7 @@ type singleServer struct {
 	t      *testing.T
 	net    *gulmtest.Network
 	server *server.Server
-	ca     *authority
+	ca     *issuer
 	logs   *logRecorder
 }
 
@@ -153,7 +154,7 @@ func single(t *testing.T, change func(*server.Options), test func(t *testing.T, 
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.ca = newAuthority(t)
+		s.ca = newIssuer(t)
 		opt := server.Options{
 			Cluster: parse(t, loneConfig), Name: "lk1", Memory: replica.NewMemory(), Core: core, Raft: noPeers{raftListener},
 			Credentials: s.ca.credentials("gulm://safe/server/lk1"),
@@ -241,7 +242,7 @@ var allowed = map[string][]role{
 func TestS8_EveryMethodAsEveryRole(t *testing.T) {
 	single(t, nil, func(t *testing.T, s *singleServer) {
 		for _, r := range []role{asNode, asServer, asAdmin, asObserver} {
-			conn := s.as(s.ca.issue(time.Hour, "gulm://safe/"+string(r)))
+			conn := s.as(s.ca.issue("gulm://safe/" + string(r)))
 			for method, roles := range allowed {
 				if method == "/gulm.v1.AdminService/Shutdown" && slices.Contains(roles, r) {
 					continue // it would work
@@ -258,7 +259,7 @@ func TestS8_EveryMethodAsEveryRole(t *testing.T) {
 		if n := len(s.logs.find("call refused")); n < 20 {
 			t.Errorf("only %d refusals are in the log", n)
 		}
-		conn := s.as(s.ca.issue(time.Hour, "gulm://safe/admin/alice"))
+		conn := s.as(s.ca.issue("gulm://safe/admin/alice"))
 		if _, err := gulmv1.NewAdminServiceClient(conn).Shutdown(t.Context(), &gulmv1.ShutdownRequest{}); err != nil {
 			t.Errorf("shutdown as admin: %v", err)
 		}
@@ -283,20 +284,20 @@ func call(ctx context.Context, conn *grpc.ClientConn, method string) error {
 // CA, expired, of another cluster, with no or several names, or an odd one.
 func TestS8_StrangersAreRefused(t *testing.T) {
 	single(t, nil, func(t *testing.T, s *singleServer) {
-		other := newAuthority(t)
+		other := newIssuer(t)
 		for name, conn := range map[string]*grpc.ClientConn{
 			"plain text":     s.dial(insecure.NewCredentials()),
 			"no certificate": s.as(),
-			"other CA":       s.as(other.issue(time.Hour, "gulm://safe/admin/alice")),
-			"expired":        s.as(s.ca.issue(-time.Minute, "gulm://safe/admin/alice")),
-			"other cluster":  s.as(s.ca.issue(time.Hour, "gulm://evil/admin/alice")),
-			"no name":        s.as(s.ca.issue(time.Hour)),
-			"two names":      s.as(s.ca.issue(time.Hour, "gulm://safe/node/n1", "gulm://safe/admin/alice")),
-			"foreign scheme": s.as(s.ca.issue(time.Hour, "spiffe://safe/admin/alice")),
-			"unknown role":   s.as(s.ca.issue(time.Hour, "gulm://safe/root/alice")),
-			"role only":      s.as(s.ca.issue(time.Hour, "gulm://safe/admin")),
-			"empty name":     s.as(s.ca.issue(time.Hour, "gulm://safe/admin/")),
-			"long path":      s.as(s.ca.issue(time.Hour, "gulm://safe/admin/alice/node")),
+			"other CA":       s.as(other.issue("gulm://safe/admin/alice")),
+			"expired":        s.as(s.ca.malformed(-time.Minute, "gulm://safe/admin/alice")),
+			"other cluster":  s.as(s.ca.issue("gulm://evil/admin/alice")),
+			"no name":        s.as(s.ca.malformed(time.Hour)),
+			"two names":      s.as(s.ca.malformed(time.Hour, "gulm://safe/node/n1", "gulm://safe/admin/alice")),
+			"foreign scheme": s.as(s.ca.malformed(time.Hour, "spiffe://safe/admin/alice")),
+			"unknown role":   s.as(s.ca.malformed(time.Hour, "gulm://safe/root/alice")),
+			"role only":      s.as(s.ca.malformed(time.Hour, "gulm://safe/admin")),
+			"empty name":     s.as(s.ca.malformed(time.Hour, "gulm://safe/admin/")),
+			"long path":      s.as(s.ca.malformed(time.Hour, "gulm://safe/admin/alice/node")),
 		} {
 			for method := range allowed {
 				err := call(t.Context(), conn, method)
@@ -308,6 +309,10 @@ func TestS8_StrangersAreRefused(t *testing.T) {
 		if !s.server.Serving() {
 			t.Error("the server was disturbed")
 		}
+		proper := s.as(s.ca.malformed(time.Hour, "gulm://safe/admin/alice"))
+		if _, err := gulmv1.NewAdminServiceClient(proper).Status(t.Context(), &gulmv1.StatusRequest{}); err != nil {
+			t.Errorf("a certificate that is signed in the same way, with a proper name: %v", err)
+		}
 	})
 }
 
@@ -316,7 +321,7 @@ func TestS8_StrangersAreRefused(t *testing.T) {
 func TestS8_NodesSpeakForThemselvesOnly(t *testing.T) {
 	single(t, nil, func(t *testing.T, s *singleServer) {
 		ctx := t.Context()
-		own, foreign := s.as(s.ca.issue(time.Hour, "gulm://safe/node/n1")), s.as(s.ca.issue(time.Hour, "gulm://safe/node/n2"))
+		own, foreign := s.as(s.ca.issue("gulm://safe/node/n1")), s.as(s.ca.issue("gulm://safe/node/n2"))
 		login := &gulmv1.LoginRequest{Cluster: "safe", Node: "n1", BootId: "b", LoginId: slices.Repeat([]byte{1}, 16)}
 		if _, err := gulmv1.NewCoreServiceClient(foreign).Login(ctx, login); !is(err, gulmerr.ErrPermission) {
 			t.Errorf("n2 logged in as n1: %v", err)
@@ -338,11 +343,11 @@ func TestS8_NodesSpeakForThemselvesOnly(t *testing.T) {
 		if _, err := r.open(ctx, first); err != nil {
 			t.Errorf("own attach: %v", err)
 		}
-		peer := gulmv1.NewPeerServiceClient(s.as(s.ca.issue(time.Hour, "gulm://safe/server/lk2")))
+		peer := gulmv1.NewPeerServiceClient(s.as(s.ca.issue("gulm://safe/server/lk2")))
 		if _, err := peer.Leave(ctx, &gulmv1.LeaveRequest{Server: "lk1", Force: true}); !is(err, gulmerr.ErrPermission) {
 			t.Errorf("lk2 logged lk1 out: %v", err)
 		}
-		if _, err := gulmv1.NewAdminServiceClient(s.as(s.ca.issue(time.Hour, "gulm://safe/admin/alice"))).ForceExpire(ctx,
+		if _, err := gulmv1.NewAdminServiceClient(s.as(s.ca.issue("gulm://safe/admin/alice"))).ForceExpire(ctx,
 			&gulmv1.ForceExpireRequest{Node: "n1", Reason: "test"}); err != nil {
 			t.Errorf("admin: %v", err)
 		}
@@ -359,11 +364,11 @@ func TestS8_AuditNamesCertificate(t *testing.T) {
 	}
 	single(t, stuck, func(t *testing.T, s *singleServer) {
 		ctx := t.Context()
-		node := gulmv1.NewCoreServiceClient(s.as(s.ca.issue(time.Hour, "gulm://safe/node/n1")))
+		node := gulmv1.NewCoreServiceClient(s.as(s.ca.issue("gulm://safe/node/n1")))
 		if _, err := node.Login(ctx, &gulmv1.LoginRequest{Cluster: "safe", Node: "n1", BootId: "b", LoginId: slices.Repeat([]byte{1}, 16)}); err != nil {
 			t.Fatal(err)
 		}
-		admin := gulmv1.NewAdminServiceClient(s.as(s.ca.issue(time.Hour, "gulm://safe/admin/alice")))
+		admin := gulmv1.NewAdminServiceClient(s.as(s.ca.issue("gulm://safe/admin/alice")))
 		if _, err := admin.ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: "n1", Reason: "test"}); err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ import (
 type tlsCluster struct {
 	t       *testing.T
 	net     *gulmtest.Network
-	ca      *authority
+	ca      *issuer
 	config  *ccs.Config
 	logs    *logRecorder
 	servers map[string]*server.Server
@@ -114,7 +114,7 @@ func withTLSCluster(t *testing.T, test func(t *testing.T, c *tlsCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &tlsCluster{t: t, net: gulmtest.NewNetwork(1), logs: newLogRecorder(), servers: map[string]*server.Server{}, disks: map[string]*replica.Memory{}}
-		c.ca = newAuthority(t)
+		c.ca = newIssuer(t)
 		nodes := ""
 		for name, address := range map[string]string{"lk1": "127.0.1.1", "lk2": "127.0.1.2", "lk3": "127.0.1.3", "n1": "127.0.2.1"} {
 			nodes += fmt.Sprintf("%s { ip_interfaces { eth0 = %q } fence { power { switch { port = %q } } } }\n", name, address, name)
@@ -152,7 +152,7 @@ func TestS8_ServersAndNodesWithCertificatesWork(t *testing.T) {
 		n, err := client.Dial(t.Context(), client.Config{
 			Cluster: "safe", Node: "n1", Servers: []string{"127.0.1.1:40040", "127.0.1.2:40040", "127.0.1.3:40040"}, BootID: "b",
 			Probes: []client.Probe{}, Dialer: c.dialer("n1"), TLS: &tls.Config{
-				MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{c.ca.issue(time.Hour, "gulm://safe/node/n1")},
+				MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{c.ca.issue("gulm://safe/node/n1")},
 				RootCAs: c.ca.pool(),
 			},
 		})

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -58,7 +59,7 @@ func TestConfig_Defaults(t *testing.T) {
 	}
 	boot, err := boot.BootID()
 	if err != nil {
-		t.Skip("this system has no boot id")
+		proctest.Missing(t, "the boot ID: %v", err)
 	}
 	if cfg.BootID != boot || cfg.Container == nil || len(cfg.Process) != maxProcess || cfg.MaxInFlight != DefaultMaxInFlight {
 		t.Fatalf("defaults are %+v", cfg)

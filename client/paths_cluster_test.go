@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -86,10 +87,7 @@ func TestPaths_OneAfterTheOther(t *testing.T) {
 			}
 		}).ls.Node()
 		cuts := []string{"127.0.", "127.1.", "127.0.", "127.0.", "127.1."}
-		if testing.Short() {
-			cuts = cuts[:2]
-		}
-		for _, dead := range cuts {
+		for _, dead := range proctest.Size(cuts[:2], cuts) {
 			time.Sleep(90 * time.Second)
 			nets.cut(dead)
 			time.Sleep(90 * time.Second)
@@ -102,10 +100,7 @@ func TestPaths_OneAfterTheOther(t *testing.T) {
 // TestPaths_LossOfOneNetwork: the session goes on over the other network before the node is in jeopardy, and new
 // sessions begin without a delay that matters. The log and the status name the addresses that do not answer.
 func TestPaths_LossOfOneNetwork(t *testing.T) {
-	for _, dead := range []string{"127.0.", "127.1."} {
-		if testing.Short() && dead == "127.1." {
-			continue
-		}
+	for _, dead := range proctest.Size([]string{"127.0."}, []string{"127.0.", "127.1."}) {
 		t.Run(dead, func(t *testing.T) {
 			inClusterWith(t, gulmtest.ClusterOptions{TwoNetworks: true}, func(t *testing.T, c *gulmtest.Cluster) {
 				nets := &networks{}

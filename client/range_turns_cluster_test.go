@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -36,10 +37,7 @@ func TestRange_TakingTurnsIsNoDeadlock(t *testing.T) {
 		first, last uint64
 		unlock      bool // at once
 	}
-	rounds := 10
-	if testing.Short() {
-		rounds = 3
-	}
+	rounds := proctest.Size(3, 10)
 	for name, turn := range map[string][]step{
 		"one range":            {{"f", 0, 99, false}},
 		"three ranges in turn": {{"f", 0, 9, true}, {"f", 10, 19, true}, {"f", 20, 29, true}},

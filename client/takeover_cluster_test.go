@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
@@ -67,7 +68,7 @@ func (k *takeover) done() {
 // takingOver runs a test for each moment at which the master can die.
 func takingOver(t *testing.T, name string, why reason.Reason, deaf string, test func(t *testing.T, c *gulmtest.Cluster, k *takeover)) {
 	for _, at := range []string{"before", "stored", "copied", "unheard"} {
-		if testing.Short() && at != "copied" {
+		if !proctest.Full() && at != "copied" {
 			continue // the moment at which the new master tells what the old one decided
 		}
 		t.Run(name+"/"+at, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/bougou/go-ipmi/pkg/transport/udp"
 	"github.com/bougou/go-ipmi/pkg/types"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 )
 
@@ -42,15 +43,9 @@ type board struct {
 // newBoard starts a machine and its controller on a free loopback port.
 func newBoard(t *testing.T) *board {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("runs the stock agent for seconds")
-	}
-	if _, err := exec.LookPath(ipmilan); err != nil {
-		t.Skip("fence_ipmilan is not installed: apt-get install fence-agents ipmitool")
-	}
-	if _, err := exec.LookPath("ipmitool"); err != nil {
-		t.Skip("ipmitool is not installed: apt-get install ipmitool")
-	}
+	proctest.Long(t) // each call of the stock agent takes up to seconds
+	proctest.Need(t, ipmilan)
+	proctest.Need(t, "ipmitool")
 	m := mock.New()
 	b := &board{HAL: m, ChassisHAL: m.Chassis(), t: t}
 	controller := bmc.New(bmc.DeviceInfo{DeviceID: 32, DeviceRevision: 1, FirmwareMajor: 1, IPMIVersion: 0x20}, [16]byte{1}, b,

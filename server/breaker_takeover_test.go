@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -29,7 +30,7 @@ func (w *world) vanished() (ids []member.NodeID) {
 // automatic fencing pauses, no node is fenced, and all continue when the switch is
 // back.
 func TestBreaker_ManyNodesAndMasterVanish(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	for _, c := range []struct {
 		name         string
 		fenceServers bool
@@ -117,7 +118,6 @@ func (w *world) killInTurn(first, last int) {
 // next master starts with the nodes that the state still lists, and with the whole
 // window for each.
 func TestBreaker_WindowEnds(t *testing.T) {
-	skipLong(t)
 	bubble(t, twenty, func(t *testing.T, w *world) {
 		w.bootAll(20)
 		w.Node("n1").Kill()

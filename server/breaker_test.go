@@ -44,7 +44,6 @@ func (w *world) awaitPause() {
 // that fails. Fencing pauses, every interface shows it, no node is fenced and no
 // lock released, also under a new master; when the nodes are back they continue.
 func TestBreaker_TooManyAtOnceAreNotFenced(t *testing.T) {
-	skipLong(t)
 	bubble(t, six, func(t *testing.T, w *world) {
 		users := w.bootAll(6)
 		l := users[0].take("r", client.EX)
@@ -158,7 +157,6 @@ func TestBreaker_PausedByHand(t *testing.T) {
 // TestBreaker_SmallClustersAreFenced: one or two nodes never pause fencing, even if
 // they are the whole cluster; nor do many that fail one after the other.
 func TestBreaker_SmallClustersAreFenced(t *testing.T) {
-	skipLong(t)
 	for _, nodes := range []int{1, 2} {
 		bubble(t, gulmtest.ClusterOptions{Nodes: nodes}, func(t *testing.T, w *world) {
 			for _, u := range w.bootAll(nodes) {
@@ -204,7 +202,6 @@ func TestBreaker_Settings(t *testing.T) {
 // after the other, each fenced before the next fails. That is no common cause: the third is
 // fenced as well. With a limit of two nodes fencing pauses, until the first two count no more.
 func TestBreaker_smallClusterFailsOneByOne(t *testing.T) {
-	skipLong(t)
 	for settings, within := range map[string]time.Duration{"": 2 * expiry, "breaker_nodes = 2": window + 3*expiry} {
 		bubble(t, gulmtest.ClusterOptions{Settings: settings}, func(t *testing.T, w *world) {
 			users := w.bootAll(3)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -43,7 +44,7 @@ func serverGone(w *world) (gone string, served <-chan time.Duration) {
 // granted until its machine is fenced. That begins when machines have had time to boot, also if
 // the master changes meanwhile, and status says when.
 func TestDoubt_serverGoneForGood(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, gulmtest.ClusterOptions{Servers: 5, Nodes: 2, FenceServers: true}, func(t *testing.T, w *world) {
 		gone, served := serverGone(w)
 		for _, left := range []string{"begins in 3m", "begins in 1m"} {
@@ -95,7 +96,7 @@ func TestDoubt_serverGoneIsFencedAtOnce(t *testing.T) {
 // lost together with its lock. That the lock server answers says nothing about the daemon: the machine is
 // fenced before anyone else gets the lock.
 func TestDoubt_nodeOnALockServersMachine(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	for _, fenceServers := range []bool{false, true} {
 		t.Run(fmt.Sprint("servers are fenced: ", fenceServers), func(t *testing.T) {
 			opt := gulmtest.ClusterOptions{Nodes: 2, FenceServers: fenceServers, Daemons: []string{"lk1", "lk2", "lk3"}}

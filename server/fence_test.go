@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -76,7 +77,6 @@ func TestS2_LocksInEveryModeStayUntilTheFenceIsProved(t *testing.T) {
 // TestS2_FailingFenceIsRepeatedWithGrowingPauses: 5 s, 10 s, 20 s, 40 s, 60 s, with
 // no grant meanwhile.
 func TestS2_FailingFenceIsRepeatedWithGrowingPauses(t *testing.T) {
-	skipLong(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
@@ -110,7 +110,7 @@ func TestS2_FailingFenceIsRepeatedWithGrowingPauses(t *testing.T) {
 // and status names what is waited for. An operator's acknowledgement by the node's
 // name releases it.
 func TestS2S7_FailingFenceKeepsLocks(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		ctx := t.Context()
 		n1, n2 := w.boot("n1"), w.boot("n2")
@@ -237,7 +237,6 @@ func TestS7_ForceExpire(t *testing.T) {
 
 // TestS2_FencesOfTwoNodesRunInParallel: a fence that hangs does not delay the other.
 func TestS2_FencesOfTwoNodesRunInParallel(t *testing.T) {
-	skipLong(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2, n3 := w.boot("n1"), w.boot("n2"), w.boot("n3")
 		n1.take("a", client.EX)
@@ -250,7 +249,7 @@ func TestS2_FencesOfTwoNodesRunInParallel(t *testing.T) {
 		if at := b.granted(time.Minute); at.Sub(died) > expiry+2*look {
 			t.Errorf("the healthy fence took %v", at.Sub(died))
 		}
-		time.Sleep(10 * time.Minute)
+		time.Sleep(shorter(10 * time.Minute))
 		if a.answered() {
 			t.Fatal("lock was granted while the fence hung")
 		}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/lock"
@@ -140,30 +141,12 @@ type world struct {
 	conns []*grpc.ClientConn
 }
 
-// skipLong leaves a test out with -short. It simulates many minutes, for which the race detector needs
-// minutes of real time, and begins nothing that shorter tests do not begin.
-func skipLong(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("simulates many minutes")
-	}
-}
+// shorter returns a long time or a number of repetitions: all of it in the end-to-end tier, otherwise a fifth.
+func shorter[T ~int | ~int64](n T) T { return proctest.Size(n/5, n) }
 
-// shorter returns a part of a long time or of many repetitions with -short: what goes on and on shows the race
-// detector nothing new.
-func shorter[T ~int | ~int64](n T) T {
-	if testing.Short() {
-		return n / 5
-	}
-	return n
-}
-
-// moments returns how long after a step the master is killed, one moment with -short.
+// moments returns how long after a step the master is killed.
 func moments() []time.Duration {
-	if testing.Short() {
-		return []time.Duration{time.Millisecond}
-	}
-	return []time.Duration{0, time.Millisecond, 20 * time.Millisecond}
+	return proctest.Size([]time.Duration{time.Millisecond}, []time.Duration{0, time.Millisecond, 20 * time.Millisecond})
 }
 
 // bubble runs a test in a cluster that has a master already.

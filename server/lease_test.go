@@ -190,7 +190,6 @@ func TestLease_SameBootLogsInAgain(t *testing.T) {
 // TestLease_MixedNode: a node cannot be fenced. Its locks under a lease are released
 // with the lease; the others wait for the fence.
 func TestLease_MixedNode(t *testing.T) {
-	skipLong(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		a, b := n1.leased(), n2.leased()
@@ -403,7 +402,6 @@ func TestLease_Joins(t *testing.T) {
 // released when another node has replayed its journal. Its lease then settles the
 // node.
 func TestLease_LastByAReplay(t *testing.T) {
-	skipLong(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.leaseOnly()

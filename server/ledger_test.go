@@ -154,7 +154,6 @@ func TestRehearsal(t *testing.T) {
 // TestRehearsal_alarms: no answer raises an alarm. So does "off" for a live node,
 // whose outlet then proves nothing until it reports "on".
 func TestRehearsal_alarms(t *testing.T) {
-	skipLong(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		rehearse := func(node string) []*gulmv1.FenceRehearsal {
@@ -273,7 +272,6 @@ func TestS2_UnknownOutletThatIsOffProvesNothing(t *testing.T) {
 // without a reboot, and stays cut off until it has booted or an operator has confirmed that
 // what was fenced has ended.
 func TestAccessIsGivenBackAfterAReboot(t *testing.T) {
-	skipLong(t)
 	for _, confirmed := range []bool{false, true} {
 		bubble(t, gulmtest.ClusterOptions{Proves: "access", Settings: "fence_rehearsal_interval = 30"}, func(t *testing.T, w *world) {
 			w.Power.Set("n1", sim.Behaviour{Access: true})

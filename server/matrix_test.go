@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -215,11 +216,10 @@ func (w *world) mountAs(name string, log *recoveryLog, dies bool) *recoverer {
 // lock of a failed node is granted before its fence and its recovery (S1, S2), no
 // other node is expired or fenced (S3), and the recovery completes.
 func TestRecovery_MasterDiesAtEachStep(t *testing.T) {
-	skipLong(t)
 	for _, failed := range [][]string{{"n1"}, {"n1", "n2"}} {
 		for _, stumbles := range []bool{false, true} {
 			for i, m := range killPoints() {
-				if testing.Short() && (i+len(failed))%3 != 0 {
+				if !proctest.Full() && (i+len(failed))%3 != 0 {
 					continue // a third of them
 				}
 				name := fmt.Sprintf("%d failed/%v", len(failed), m)

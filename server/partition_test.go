@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -44,7 +45,6 @@ func TestS3_MinorityMasterExpiresNoNode(t *testing.T) {
 // TestS3_NoQuorumNoExpiry: all servers are separated from each other and the nodes
 // silent for many expiry times; then all come back with the same locks.
 func TestS3_NoQuorumNoExpiry(t *testing.T) {
-	skipLong(t)
 	for _, servers := range []int{3, 5} {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Servers: servers}, func(t *testing.T, w *world) {
@@ -137,8 +137,7 @@ func TestS5_HolderKnowsBeforeExpiry(t *testing.T) {
 // safe and then expired, whenever the network heals, even between the master's
 // decision and its entry in the log.
 func TestS5_LostBeforeExpiredWheneverTheNetworkHeals(t *testing.T) {
-	skipLong(t)
-	for healed := expiry - time.Second; healed < expiry+1500*time.Millisecond; healed += 50 * time.Millisecond {
+	for healed := expiry - time.Second; healed < expiry+1500*time.Millisecond; healed += proctest.Size[time.Duration](250, 50) * time.Millisecond {
 		seeded(t, uint64(healed), gulmtest.ClusterOptions{Nodes: 1}, func(t *testing.T, w *world) {
 			n1 := w.boot("n1")
 			n1.take("r", client.EX)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -16,7 +17,7 @@ import (
 // replaying, whichever server is master. Each acknowledgement allows the replay for
 // one node, and the replay releases the locks.
 func TestS2_ManualJournalsUnderANewMaster(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		var n [3]*user
 		var spaces [3]*client.Lockspace

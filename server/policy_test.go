@@ -29,7 +29,6 @@ func (u *user) under(policy client.Policy) *client.Lockspace {
 // acknowledges the node by name; status says so. A lockspace of the same node under
 // PolicyFence does not wait.
 func TestS2_ManualWaitsForAcknowledgement(t *testing.T) {
-	skipLong(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		m1, m2 := n1.under(client.PolicyManual), n2.under(client.PolicyManual)
@@ -48,7 +47,7 @@ func TestS2_ManualWaitsForAcknowledgement(t *testing.T) {
 		y.granted(2 * time.Minute)
 		w.awaitState("n1", member.Fenced, time.Minute)
 		w.boot("n1")
-		time.Sleep(10 * time.Minute)
+		time.Sleep(shorter(10 * time.Minute))
 		if x.answered() {
 			t.Fatal("the lock was granted without a word")
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -80,7 +81,7 @@ func TestReconfigure_Times(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name == "longer" {
-				skipLong(t)
+				proctest.Long(t)
 			}
 			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 				users := []*user{w.boot("n1"), w.boot("n2")}
@@ -338,7 +339,7 @@ func TestReconfigure_Minority(t *testing.T) {
 
 // TestReconfigure_PendingFence: a corrected password is tried at once, not after the pause that has grown.
 func TestReconfigure_PendingFence(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.boot("n1").take("r", client.EX)
 		w.Power.Set("n1", sim.Behaviour{Fail: -1})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -106,10 +107,6 @@ func (p *prometheus) add(values map[string]string) {
 // fired checks which alerts were sent at any time until now, each with its number of label sets.
 func (p *prometheus) fired(want map[string]int) {
 	p.t.Helper()
-	tool, err := exec.LookPath("promtool")
-	if err != nil {
-		p.t.Skip("promtool is not installed: apt-get install prometheus")
-	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "rule_files: [%s]\nevaluation_interval: 15s\ntests:\n  - interval: %v\n    input_series:\n", p.rules, scrapePeriod)
 	for _, name := range slices.Sorted(maps.Keys(p.series)) {
@@ -128,7 +125,7 @@ func (p *prometheus) fired(want map[string]int) {
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		p.t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(context.Background(), tool, "test", "rules", path).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(context.Background(), "promtool", "test", "rules", path).CombinedOutput(); err != nil {
 		p.t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -136,7 +133,8 @@ func (p *prometheus) fired(want map[string]int) {
 // alerts runs a scenario and checks the alerts that it brings.
 func alerts(t *testing.T, opt gulmtest.ClusterOptions, want map[string]int, scenario func(p *prometheus)) {
 	t.Helper()
-	skipLong(t)
+	proctest.Long(t)
+	proctest.Need(t, "promtool")
 	bubble(t, opt, func(t *testing.T, w *world) {
 		p := newPrometheus(t, w)
 		p.record(time.Minute)

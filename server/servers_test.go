@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -138,7 +139,7 @@ func TestServers_MinorityDoesNotFence(t *testing.T) {
 func TestServers_ExpiredServerThatBecomesMasterHandsOver(t *testing.T) {
 	elected := 0
 	for seed := range uint64(12) {
-		if testing.Short() && elected > 0 {
+		if !proctest.Full() && elected > 0 {
 			break
 		}
 		seeded(t, seed, fenced, func(t *testing.T, w *world) {
@@ -273,7 +274,7 @@ func TestServers_CatchUpBeforeTheyCount(t *testing.T) {
 // an operator. It held no locks, so it is accepted again by itself: as the same process, after a
 // restart of the process, and after a reboot.
 func TestServers_returnEndsFence(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	for name, restart := range map[string]func(w *world, server string){
 		"same process": func(*world, string) {},
 		"new process":  func(w *world, server string) { w.KillServer(server); w.StartServer(server) },

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -14,7 +15,7 @@ import (
 // lock keeps its holder, and waiting requests keep their places. The library reports
 // lost, since it cannot know that no server expires its node, and then safe again.
 func TestSLM_ClientsHoldTheirLocksOverALongOutage(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	for _, servers := range []int{1, 3} {
 		for _, fence := range []bool{false, true} {
 			t.Run(fmt.Sprint(servers, " servers, fenced ", fence), func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -34,7 +35,7 @@ var splits = []struct {
 // The side that fences is not fenced, all fenced machines are on the other side, and
 // a quorum is left.
 func TestS3_SidesOfASplitNeverFenceEachOther(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	fences := 0
 	for i, split := range splits {
 		t.Run(fmt.Sprint(split), func(t *testing.T) {
@@ -115,7 +116,7 @@ func TestS2S5_ClientThatIsCutOffLosesItsLocksAfterItsFence(t *testing.T) {
 func TestServers_HeldMasterLogsInLater(t *testing.T) {
 	elected := 0
 	for seed := range uint64(6) {
-		if testing.Short() && elected > 0 {
+		if !proctest.Full() && elected > 0 {
 			break
 		}
 		seeded(t, seed, fenced, func(t *testing.T, w *world) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -29,7 +30,7 @@ func (w *world) cutAllPower() {
 // TestStart_slowMachinesAreNotPowerCycled: after a loss of all power some machines take longer
 // to boot than others. No request waits for their locks, so they are not fenced.
 func TestStart_slowMachinesAreNotPowerCycled(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		w.boot("n1").take("a", client.EX)
@@ -73,7 +74,7 @@ func TestStart_slowMachinesAreNotPowerCycled(t *testing.T) {
 // of a living node waits for its locks, and without one when its time is over, also if the
 // master changes meanwhile.
 func TestStart_nodeInTheWayIsFenced(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, n2, n3 := w.boot("n1"), w.boot("n2"), w.boot("n3")
 		n1.take("a", client.EX)
@@ -112,7 +113,7 @@ func TestStart_nodeInTheWayIsFenced(t *testing.T) {
 // TestStart_pendingFenceWaits: a node was expired when the power failed, and its fence had not
 // succeeded. Its machine boots with the others and is not cut off once more.
 func TestStart_pendingFenceWaits(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		w.boot("n1").take("a", client.EX)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -82,7 +83,7 @@ func (w *world) refusesProgram(server string, older, newer uint32) {
 // again, while nodes work. It costs no more than hand-overs. Ten minutes after the last of them the
 // cluster uses what is new, and then old programs are refused.
 func TestUpgrade_rolling(t *testing.T) {
-	skipLong(t)
+	proctest.Long(t)
 	bubble(t, oldProgram, func(t *testing.T, w *world) {
 		w.awaitServers()
 		kept := w.boot("n1").take("kept", client.EX)

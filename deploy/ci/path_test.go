@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // TestModulePath: a copy of the module takes another path, and then no package of it has the old one.
 func TestModulePath(t *testing.T) {
-	if testing.Short() {
-		t.Skip("copies the module")
-	}
+	proctest.Long(t) // it compiles the code generators in a copy of the module
 	m := theModule(t)
 	dir := t.TempDir()
 	err := m.walk(func(name, file string) error {

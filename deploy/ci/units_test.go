@@ -7,18 +7,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // TestBootOrder: the node daemon starts before all that needs the kernel's DLM, and file systems come last. systemd finds a
 // cycle if a unit is added that asks for the opposite.
 func TestBootOrder(t *testing.T) {
 	const generator = "/usr/lib/systemd/system-generators/systemd-fstab-generator"
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("no systemd-analyze")
-	}
-	if _, err := os.Stat(generator); err != nil {
-		t.Skip("no generator for /etc/fstab")
-	}
+	proctest.Need(t, "systemd-analyze")
+	proctest.Need(t, generator)
 
 	dir := t.TempDir()
 	write := func(name, text string) {

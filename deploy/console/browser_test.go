@@ -2,6 +2,7 @@ package console
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -13,10 +14,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 var (
-	browserPath = flag.String("browser", "", "Chromium `program`; without it the tests of the page are skipped")
+	browserPath = flag.String("browser", "", "Chromium `program`; with it the tests of the page also run in the default tier")
 	pictureDir  = flag.String("pictures", "", "`folder` for pictures of the page")
 )
 
@@ -50,8 +53,9 @@ type message struct {
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
 	if *browserPath == "" {
-		t.Skip("no -browser")
+		proctest.Long(t)
 	}
+	chromium := proctest.Need(t, cmp.Or(*browserPath, "chromium"))
 	args := []string{
 		"--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--hide-scrollbars", "--user-data-dir=" + t.TempDir(),
@@ -59,7 +63,7 @@ func openBrowser(t *testing.T) *browser {
 	if os.Geteuid() == 0 {
 		args = append(args, "--no-sandbox") // it refuses to run as root otherwise
 	}
-	cmd := exec.Command(*browserPath, append(args, "about:blank")...)
+	cmd := exec.Command(chromium, append(args, "about:blank")...)
 	requests, to, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

@@ -90,9 +90,6 @@ func TestPage(t *testing.T) {
 
 // TestPage_readme makes the picture of the README, deploy/docs/console.png: what is wrong, and what waits for what.
 func TestPage_readme(t *testing.T) {
-	if *pictureDir == "" {
-		t.Skip("no -pictures")
-	}
 	b := openBrowser(t)
 	recorded := play(t, "trouble", trouble)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

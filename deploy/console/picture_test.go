@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/console"
 )
 
@@ -12,7 +13,7 @@ import (
 // from the causes to the requests.
 func TestPicture(t *testing.T) {
 	for _, s := range situations {
-		if testing.Short() && s.name != "replay" {
+		if !proctest.Full() && s.name != "replay" {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {

@@ -4,12 +4,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 func TestBootID_StaysTheSame(t *testing.T) {
 	a, err := BootID()
 	if err != nil {
-		t.Skip(err)
+		proctest.Missing(t, "the boot ID: %v", err)
 	}
 	if b, _ := BootID(); a != b || len(a) != 36 {
 		t.Errorf("boot ids %q and %q", a, b)

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/reason"
 )
 
@@ -291,7 +292,7 @@ func (p *kernelProcess) expectBlocked(t *testing.T) {
 	for range 10_000 {
 		locks, err := os.ReadFile("/proc/locks")
 		if err != nil {
-			t.Skip(err)
+			proctest.Missing(t, "%v", err)
 		}
 		for line := range strings.Lines(string(locks)) {
 			// 1: -> POSIX  ADVISORY  WRITE 4711 fe:00:1234 0 EOF

@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/lock"
@@ -303,10 +304,7 @@ func TestSnapshot_readsToTheEnd(t *testing.T) {
 // possible state, which can be written and read again; never a panic.
 func TestSnapshot_flipped(t *testing.T) {
 	data := written(t, randomState(4, 40))
-	refused, step := 0, 1
-	if testing.Short() {
-		step = 7
-	}
+	refused, step := 0, proctest.Size(7, 1)
 	for n := 0; n < len(data); n += step {
 		for bit := n % 4; bit < 8; bit += 4 {
 			flipped := bytes.Clone(data)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/byterange"
 )
 
@@ -113,11 +114,7 @@ func (g waitGraph) inCycle(from waiter) bool {
 func TestDeadlocks_twin(t *testing.T) {
 	w, err := newTwins(world{sessions: 4, ids: 8, names: 4, calm: true, owners: true}, rand.New(rand.NewPCG(5, 6)).IntN)
 	found := map[string]int{}
-	steps := 12_000
-	if testing.Short() {
-		steps /= 4
-	}
-	for range steps {
+	for range proctest.Size(3000, 12_000) {
 		if err == nil {
 			err = w.do(w.choose())
 		}
@@ -149,7 +146,7 @@ func TestDeadlocks_twin(t *testing.T) {
 	}
 	t.Log(found)
 	for _, what := range []string{"locks", "with ranges", "without a victim", "a place in the queue"} {
-		if found[what] == 0 && !testing.Short() {
+		if found[what] == 0 && proctest.Full() {
 			t.Errorf("no deadlock: %s", what)
 		}
 	}

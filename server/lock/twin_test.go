@@ -10,10 +10,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/retained"
 )
 
-var operations = flag.Int("operations", 200_000, "random operations for TestTwin_bulk")
+var operations = flag.Int("operations", proctest.Size(20_000, 200_000), "random operations for TestTwin_bulk")
 
 // twins runs three engines side by side: the naive one, a table that is restored from snapshots
 // on the way, and one that is not.
@@ -117,12 +118,9 @@ func TestTwin(t *testing.T) {
 	})
 }
 
-// TestTwin_bulk runs many operations; -operations says how many, of which -short leaves a tenth.
+// TestTwin_bulk runs many operations; -operations says how many.
 func TestTwin_bulk(t *testing.T) {
 	total := *operations
-	if testing.Short() {
-		total /= 10
-	}
 	for _, c := range []struct {
 		name  string
 		size  world

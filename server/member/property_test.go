@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/reason"
 )
 
@@ -100,7 +101,7 @@ func TestProperty(t *testing.T) {
 // everything.
 func TestProperty_bulk(t *testing.T) {
 	var reached [4]int
-	for seed := range uint64(40) {
+	for seed := range proctest.Size[uint64](15, 40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var r Registry
 		for index := range uint64(500) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -126,10 +127,7 @@ func TestDoubt_forgottenNode(t *testing.T) {
 // TestLaw_doubt: while a doubt is open no command grants a lock, and the state stays sound, also
 // after a snapshot. Its end grants what is possible.
 func TestLaw_doubt(t *testing.T) {
-	seeds := *logs
-	if testing.Short() {
-		seeds = min(seeds, 10)
-	}
+	seeds := proctest.Size(min(*logs, 10), *logs)
 	granted := 0
 	for seed := range seeds {
 		r, choose := newReplicas(), newChooser(seeded(7000+seed))

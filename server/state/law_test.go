@@ -165,9 +165,6 @@ func everyCommand(t *testing.T, reached map[string]int) {
 func TestLaw_everything(t *testing.T) {
 	t.Parallel()
 	seeds := *logs
-	if testing.Short() {
-		seeds = min(seeds, 30)
-	}
 	reached := map[string]int{}
 	for seed := range seeds {
 		r, choose := newReplicas(), newChooser(seeded(9000+seed))

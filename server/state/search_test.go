@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
 
-var searched = flag.Int("states", 3000, "states for each search; 0 for all there are")
+var searched = flag.Int("states", proctest.Size(1500, 3000), "states for each search; 0 for all there are")
 
 // world is the replicated state together with the truth about the machines, which the servers do
 // not know. W is its own type.
@@ -113,9 +114,6 @@ func searchAll[W world[W]](t *testing.T, also func(W) error, starts ...W) {
 	t.Helper()
 	t.Parallel()
 	limit := *searched
-	if testing.Short() {
-		limit = min(limit, 1500)
-	}
 	n, err := search(limit, also, starts...)
 	if err != nil || n < limit {
 		t.Errorf("%d states: %v", n, err)

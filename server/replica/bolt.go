@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"errors"
+
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
@@ -43,4 +45,22 @@ func (b boltLog) DeleteRange(lo, hi uint64) error {
 		return err
 	}
 	return b.BoltStore.DeleteRange(lo, hi)
+}
+
+// dropBeforeGap removes what a bolt log of release 0.1.0 has in front of a gap. These entries are from before a snapshot
+// was installed, and may never have been committed. The newest snapshot, which covers them, must have been verified.
+func (d *disk) dropBeforeGap() error {
+	if _, bolt := d.log.(boltLog); !bolt {
+		return nil
+	}
+	e, err := d.readEnds()
+	if err != nil || e.last == 0 {
+		return err
+	}
+	for i := e.snapIndex; i > e.first; i-- {
+		if errors.Is(d.log.GetLog(i, new(raft.Log)), raft.ErrLogNotFound) {
+			return d.log.DeleteRange(e.first, i)
+		}
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 var (
 	errTransferStalled = errors.New("the leader has stopped sending the snapshot")
 	errOldSnapshot     = errors.New("this server has a newer snapshot")
+	errCompacted       = errors.New("this server has compacted these entries")
 )
 
 // catchUp passes a leader's entries and snapshots to raft, and handles what raft gets wrong once a follower's log
@@ -24,16 +25,15 @@ type catchUp struct {
 	raft func(raft.RPC) raft.RPCResponse
 
 	// turn is held from the look at the disk until raft has answered, so that no other request changes the log
-	// in between. It guards base and matched.
+	// in between. It guards matched.
 	turn chan struct{}
-	// base is the snapshot that this process started from or installed last. The log continues it, but may not
-	// contain its last entry.
-	base position
 	// matched is the term of the newest leader whose log has agreed with this one since the start.
 	matched uint64
 
 	// incoming is the snapshot that raft is installing, nil if there is none.
 	incoming atomic.Pointer[incoming]
+	// heard is when a heartbeat was last answered in raft's place, nil before the first.
+	heard atomic.Pointer[time.Time]
 }
 
 // incoming is a snapshot on its way from the leader of a term.
@@ -43,9 +43,17 @@ type incoming struct {
 	progress atomic.Pointer[time.Time]
 }
 
-func newCatchUp(r *Replica, ask func(raft.RPC) raft.RPCResponse) (*catchUp, error) {
-	_, base, err := r.disk.newestSnapshot()
-	return &catchUp{r: r, raft: ask, turn: make(chan struct{}, 1), base: base}, err
+func newCatchUp(r *Replica, ask func(raft.RPC) raft.RPCResponse) *catchUp {
+	return &catchUp{r: r, raft: ask, turn: make(chan struct{}, 1)}
+}
+
+// lastContact returns when this follower last heard its leader, the zero time if it never has.
+func (r *Replica) lastContact() time.Time {
+	at := r.raft.LastContact()
+	if heard := r.catchUp.heard.Load(); heard != nil && heard.After(at) {
+		return *heard
+	}
+	return at
 }
 
 // ask answers a request with the help of raft.
@@ -84,44 +92,85 @@ func (c *catchUp) heartbeat(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.R
 	if in == nil || in.term != cmd.Term || c.r.standing.term() != cmd.Term || time.Since(*in.progress.Load()) > c.r.cfg.StoreStallLimit {
 		return c.raft(rpc)
 	}
+	c.heard.Store(new(time.Now()))
 	return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: cmd.Term, Success: true}}
 }
 
+// stop ends the server, whose disk cannot be read or cannot follow the leader.
+func (c *catchUp) stop(cause error) raft.RPCResponse {
+	c.r.stopAndKeep(cause)
+	return raft.RPCResponse{Error: cause}
+}
+
 func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
-	fromStart := cmd.PrevLogEntry == 0
-	if (position{cmd.PrevLogTerm, cmd.PrevLogEntry}) == c.base {
-		// raft looks for the previous entry in the log only. It has matched here.
-		cmd.PrevLogTerm, cmd.PrevLogEntry = 0, 0
+	first, err := c.r.disk.log.FirstIndex()
+	if err == nil && (first == 0 || cmd.PrevLogEntry < first) && cmd.Term >= c.r.standing.term() {
+		err = c.skipCompacted(cmd)
 	}
-	a := c.raft(rpc)
-	reply, ok := a.Response.(*raft.AppendEntriesResponse)
 	switch {
-	case !ok || reply.Term != cmd.Term:
-	case reply.Success:
+	case errors.Is(err, errCompacted):
+		return raft.RPCResponse{Error: err}
+	case err != nil:
+		return c.stop(err)
+	}
+
+	a := c.raft(rpc)
+	if reply, ok := a.Response.(*raft.AppendEntriesResponse); ok && reply.Success {
 		c.matched = cmd.Term
-	case fromStart && c.matched != cmd.Term:
-		// The leader has gone back through its whole log without a match, and has no snapshot to send.
-		if name, _, err := c.r.disk.newestSnapshot(); err == nil && name != "" && !c.r.disk.hasEntry(position{1, 1}) {
-			c.r.stopAndKeep(c.r.disk.onlyLostSnapshot(name))
-		}
 	}
 	return a
+}
+
+// skipCompacted checks the part of a request that lies before the log, and takes it off if it matches. raft looks for
+// the previous entry in the log only, and stores entries in an empty log without a look at the snapshot.
+func (c *catchUp) skipCompacted(cmd *raft.AppendEntriesRequest) error {
+	h, err := c.r.disk.readHistory()
+	if err != nil || cmd.PrevLogEntry >= h.begin {
+		return err
+	}
+	prev := position{cmd.PrevLogTerm, cmd.PrevLogEntry}
+	last, rest := prev, cmd.Entries
+	for len(rest) > 0 && rest[0].Index < h.begin {
+		last, rest = position{rest[0].Term, rest[0].Index}, rest[1:]
+	}
+
+	hasPrev, err1 := h.has(prev)
+	hasLast, err2 := h.has(last)
+	switch {
+	case err1 != nil || err2 != nil:
+		return errors.Join(err1, err2)
+	case hasLast:
+		cmd.PrevLogTerm, cmd.PrevLogEntry, cmd.Entries = 0, 0, rest
+		if len(rest) == 0 {
+			// raft would commit up to the end of its log, of which this request proves nothing.
+			cmd.LeaderCommitIndex = min(cmd.LeaderCommitIndex, last.Index)
+		}
+		return nil
+	case !hasPrev:
+		return nil // raft rejects it, and the leader goes further back
+	case prev.Index == 0 && c.matched == cmd.Term:
+		return errCompacted // the request has waited in a socket, and the leader has gone on
+	}
+	// The two logs part within the snapshot.
+	return c.r.disk.onlyLostSnapshot(h.name)
 }
 
 // installSnapshot lets raft replace the log by a snapshot only if that takes nothing away that the leader has too.
 func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest, in *incoming) raft.RPCResponse {
 	offered := position{cmd.LastLogTerm, cmd.LastLogIndex}
-	name, newest, err := c.r.disk.newestSnapshot()
-	switch {
+	h, err := c.r.disk.readHistory()
+	if err != nil {
+		return c.stop(err)
+	}
+	switch has, err := h.has(offered); {
 	case err != nil:
-		return raft.RPCResponse{Error: err}
-	case cmd.Term < c.r.standing.term(), offered == newest, c.r.disk.hasEntry(offered):
+		return c.stop(err)
+	case has || cmd.Term < c.r.standing.term():
 		return c.skipSnapshot(cmd)
-	case offered.before(newest):
-		if c.matched != cmd.Term { // else the request has waited in a socket, and the leader has gone on
-			c.r.stopAndKeep(c.r.disk.onlyLostSnapshot(name))
-		}
-		return raft.RPCResponse{Error: errOldSnapshot}
+	case offered.before(h.newest) && c.matched == cmd.Term:
+		return raft.RPCResponse{Error: errOldSnapshot} // the request has waited in a socket, too
+	case offered.before(h.newest):
+		return c.stop(c.r.disk.onlyLostSnapshot(h.name))
 	}
 
 	oldEnd := c.r.raft.LastIndex()
@@ -133,7 +182,7 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 		return a
 	}
 
-	c.base, c.matched = offered, cmd.Term
+	c.matched = cmd.Term
 	c.r.fsm.applied.Store(offered.Index)
 	c.r.standing.noteInstalled(offered)
 	c.r.standing.noteServers(position{cmd.LastLogTerm, cmd.ConfigurationIndex})
@@ -192,10 +241,4 @@ func (in *incoming) receive(conn io.Reader, limit time.Duration) (snapshot io.Re
 		_ = pr.Close()
 		<-done
 	}
-}
-
-// hasEntry reports whether the log contains an entry. One that cannot be read counts as missing.
-func (d *disk) hasEntry(at position) bool {
-	term, err := d.termAt(at.Index)
-	return err == nil && term == at.Term
 }

@@ -139,6 +139,35 @@ func TestLostEntries_OnlySnapshotIsKept(t *testing.T) {
 	}
 }
 
+// raft would put the leader's entries into the empty log, and go on with the state of the lost ones.
+func TestLostEntries_InASnapshotWithoutALog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLagging(t, inMemory)
+		defer c.close()
+		older := map[*member]*Memory{c.lead: c.lead.disk.Copy(), c.third: c.third.disk.Copy()}
+		c.crash(c.lag.name)
+		c.outrun()
+		c.snapshotAt(c.lead)
+		c.start(c.lag.name)
+		c.agree(c.want)
+		c.crash(c.lag.name)
+		if n := c.lag.disk.Len(); n > 0 {
+			t.Fatalf("the log has %d entries", n)
+		}
+
+		for m, disk := range older {
+			c.cutPower(m.name)
+			m.disk.Revert(PartLog, disk)
+			m.disk.Revert(PartSnapshots, disk)
+		}
+		c.start(c.lead.name)
+		c.start(c.third.name)
+		c.leader()
+		c.start(c.lag.name)
+		c.keepsItsFiles()
+	})
+}
+
 // The log of an absent server proves that a doubt is needless, also where the leader's log no longer reaches back to it.
 func TestShownLog_OfALaggingStandby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -38,7 +38,8 @@ type lagging struct {
 	lead, lag, third *member
 	want             []string
 	trap             atomic.Pointer[trap]
-	perWrite         atomic.Int64 // time that each write of a received snapshot takes at lag
+	unreadable       atomic.Uint64 // index of an entry that lag cannot read, or 0
+	perWrite         atomic.Int64  // time that each write of a received snapshot takes at lag
 }
 
 func newLagging(t *testing.T, store string) *lagging {
@@ -76,6 +77,13 @@ func (l trappedLog) DeleteRange(lo, hi uint64) error {
 		return err
 	}
 	return l.logStore.DeleteRange(lo, hi)
+}
+
+func (l trappedLog) GetLog(index uint64, entry *raft.Log) error {
+	if index > 0 && index == l.c.unreadable.Load() && l.server == l.c.lag.name {
+		return syscall.EIO
+	}
+	return l.logStore.GetLog(index, entry)
 }
 
 func (l trappedLog) StoreLogs(logs []*raft.Log) error {
@@ -295,6 +303,10 @@ func TestStandby_IsHeardDuringASlowTransfer(t *testing.T) {
 		if took := time.Since(since); took < 2*DefaultExpiry {
 			t.Fatalf("the transfer took %v only", took)
 		}
+		time.Sleep(time.Second)
+		if allowed := c.lag.r.MasterSilence(); allowed != DefaultHeartbeatTimeout {
+			t.Errorf("the transfer was taken for a delay of the network: the leader may be silent for %v", allowed)
+		}
 		c.perWrite.Store(0)
 		c.caughtUp()
 	})
@@ -364,14 +376,55 @@ func TestStandby_KeepsItsLogWhenAnOldSnapshotArrivesLate(t *testing.T) {
 
 		before, err := c.lag.r.disk.readEnds()
 		must(t, err)
-		must(t, second())
-		if err := first(); err == nil {
-			t.Error("a snapshot that is older than the whole log was accepted")
-		}
+		must(t, errors.Join(second(), first()))
 		after, err := c.lag.r.disk.readEnds()
 		if err != nil || after != before || c.lag.tape.restored() != 1 {
 			t.Errorf("the disk had %+v, now %+v (%v); %d restores", before, after, err, c.lag.tape.restored())
 		}
+		c.commit(1)
+		c.caughtUp()
+	})
+}
+
+func TestStandby_KeepsItsLogWhenItCannotCompareASnapshot(t *testing.T) {
+	onEachStore(t, func(t *testing.T, store string) {
+		c := newLagging(t, store)
+		defer c.close()
+		c.snapshotAt(c.lead)
+		late, index := c.holdSnapshot(), c.lead.r.Status().LastIndex
+		c.commit(5)
+		c.agree(c.want)
+		acknowledged := c.lag.r.standing.end()
+
+		c.unreadable.Store(index)
+		if late() == nil {
+			t.Error("the snapshot was accepted")
+		}
+		if err := c.ended(c.lag); !errors.Is(err, syscall.EIO) {
+			t.Errorf("ended with %v", err)
+		}
+		c.unreadable.Store(0)
+		c.isolate(c.lag)
+		if has := c.start(c.lag.name).standing.end(); has != acknowledged {
+			t.Errorf("acknowledged %v, has %v", acknowledged, has)
+		}
+	})
+}
+
+// The leader repeats entries that follow a snapshot which is no longer the standby's newest.
+func TestStandby_TakesItsOwnSnapshotBeforeTheLeaderHearsOfIt(t *testing.T) {
+	onEachStore(t, func(t *testing.T, store string) {
+		c := newLagging(t, store)
+		defer c.close()
+		c.crash(c.lag.name)
+		c.outrun()
+		c.trap.Store(&trap{c.lag.name, appendingOne, func() error { c.wire.block(c.lag.name, c.lead.name); return nil }})
+		c.start(c.lag.name)
+		c.agree(c.want)
+		c.snapshotAt(c.lag)
+		c.crash(c.lag.name)
+		c.wire.heal()
+		c.start(c.lag.name)
 		c.commit(1)
 		c.caughtUp()
 	})

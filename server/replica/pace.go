@@ -59,12 +59,12 @@ func (p *pace) patience() time.Duration { return 2 * max(p.most, p.lease) }
 type sighting struct {
 	leader string // "" if this server leads, stands for election or knows no leader
 	term   uint64
-	heard  time.Time // newest message of the leader that raft has dealt with
+	heard  time.Time // newest message of the leader that was answered
 }
 
 func (r *Replica) sightLeader() sighting {
 	_, leader := r.raft.LeaderWithID()
-	s := sighting{term: r.raft.CurrentTerm(), heard: r.raft.LastContact()}
+	s := sighting{term: r.raft.CurrentTerm(), heard: r.lastContact()}
 	if r.raft.State() == raft.Follower {
 		s.leader = string(leader)
 	}

@@ -57,11 +57,7 @@ func (d *disk) dropSnapshots(from uint64) error {
 		return nil
 	}
 
-	first, err := d.log.FirstIndex()
-	if err != nil {
-		return err
-	}
-	if first == 0 || first > keptAt.Index+1 || kept != "" && (&snapStore{d.snaps}).verify(kept) != nil {
+	if !d.rebuildsFrom(kept, keptAt) {
 		return d.onlyLostSnapshot(lost[0])
 	}
 	for _, name := range lost {
@@ -70,6 +66,16 @@ func (d *disk) dropSnapshots(from uint64) error {
 		}
 	}
 	return nil
+}
+
+// rebuildsFrom reports whether a snapshot, "" for none, is intact and the log continues it without a gap.
+func (d *disk) rebuildsFrom(snapshot string, at position) bool {
+	h, err := d.readHistory()
+	if err != nil || h.begin > at.Index+1 || d.verifyLog(at.Index) != nil {
+		return false
+	}
+	has, err := h.has(at)
+	return err == nil && has && (snapshot == "" || (&snapStore{d.snaps}).verify(snapshot) == nil)
 }
 
 // onlyLostSnapshot is the error of a disk that cannot go back to before the entries that the cluster has lost.
@@ -83,7 +89,7 @@ func (d *disk) verifyAndTidy() error {
 	if err := d.verifyData(); err != nil {
 		return err
 	}
-	return d.tidy()
+	return errors.Join(d.tidy(), d.dropBeforeGap())
 }
 
 // dropSupersededLog removes a log that does not lead up to the newest snapshot, which must have been verified. That

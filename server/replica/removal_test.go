@@ -69,6 +69,33 @@ func TestOpen_RemovesOnlyALogThatIsOlderThanTheSnapshot(t *testing.T) {
 	})
 }
 
+// Release 0.1.0 keeps a bolt log in front of a snapshot that it has installed.
+func TestOpen_BoltLogWithAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := memoryDir(t)
+		cfg := func() Config { return realConfig(t, dir, LogStoreBolt) }
+		write(t, cfg(), "a")
+		plantSnapshot(t, cfg(), position{9, 100}, tapeImage{"a", "b"})
+		plantSnapshot(t, cfg(), position{9, 101}, tapeImage{"a", "b", "c"})
+		log, err := openBolt(filepath.Join(dir, boltLogFile))
+		must(t, err)
+		for i, command := range []string{"c", "d"} {
+			must(t, log.StoreLog(&raft.Log{Index: 101 + uint64(i), Term: 9, Data: seal([]byte(command))}))
+		}
+		must(t, log.Close())
+
+		if got := write(t, cfg(), "e").got(); !slices.Equal(got, []string{"a", "b", "c", "d", "e"}) {
+			t.Errorf("the machine holds %q", got)
+		}
+		log, err = openBolt(filepath.Join(dir, boltLogFile))
+		must(t, err)
+		if first, err := log.FirstIndex(); err != nil || first != 101 {
+			t.Errorf("the log begins at %d: %v", first, err)
+		}
+		must(t, log.Close())
+	})
+}
+
 // A disk that loses the rename of a snapshot has it under the temporary name, and the log may be compacted already.
 func TestOpen_RemovesUnfinishedSnapshotsOnlyFromAGoodDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -160,21 +160,22 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 		snaps = r.disk.snaps
 	}
 
-	if err := r.resumeFounding(conf, bare, stable, snaps); err != nil {
+	_, restored, err := r.disk.newestSnapshot()
+	if err == nil {
+		err = r.resumeFounding(conf, bare, stable, snaps)
+	}
+	if err != nil {
 		return err
 	}
+	r.fsm.applied.Store(restored.Index)
 
 	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { wakeUp(r.succession.wake) })
 	r.transport = newTransport(r.cfg, r.layer, r.standing, rl, r.lostLeaderAddress, r.succession.promise)
 	bare.begin, r.guard.writing = r.transport.ballots.begin, r.transport.ahead.write
-	r.pace = r.transport.ballots.pace
+	r.pace, r.catchUp = r.transport.ballots.pace, newCatchUp(r, r.transport.relay.ask)
 
 	logs, err := raft.NewLogCache(logCache, bare)
 	if err == nil {
-		r.catchUp, err = newCatchUp(r, r.transport.relay.ask)
-	}
-	if err == nil {
-		r.fsm.applied.Store(r.catchUp.base.Index)
 		r.raft, err = newRaft(conf, r.fsm, logs, stable, snaps, r.transport)
 	}
 	if err == nil {

@@ -3,8 +3,10 @@ package replica
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -82,9 +84,10 @@ func (s *flushingSink) Cancel() error { return s.finish(s.SnapshotSink.Cancel())
 
 // finish frees the space of a snapshot that has failed. On a full disk raft's store leaves it behind, with its file open.
 func (s *flushingSink) finish(err error) error {
-	// One that has left its temporary directory is complete, even if a later step has failed.
-	if _, statErr := os.Stat(s.file.Name()); err != nil && statErr == nil {
-		err = errors.Join(err, s.file.Truncate(0), os.RemoveAll(filepath.Dir(s.file.Name())))
+	// One that has its final name is complete, even if a later step has failed.
+	unfinished := filepath.Dir(s.file.Name())
+	if _, statErr := os.Stat(strings.TrimSuffix(unfinished, ".tmp")); err != nil && errors.Is(statErr, fs.ErrNotExist) {
+		err = errors.Join(err, s.file.Truncate(0), os.RemoveAll(unfinished))
 	}
 	return errors.Join(err, s.file.Close())
 }

@@ -178,7 +178,7 @@ func (r *Replica) Status() Status {
 		s.Failed = *p
 	}
 
-	if at := r.raft.LastContact(); !at.IsZero() {
+	if at := r.lastContact(); !at.IsZero() {
 		s.LastContact = time.Since(at)
 	}
 	if l.Leading {

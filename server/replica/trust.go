@@ -60,7 +60,7 @@ func (r *Replica) trustSelf(term uint64) {
 type LogEnd struct {
 	Term  uint64
 	Index uint64
-	// Ours: this leader's log has the same entry there, so the other log held
+	// Ours: this leader has the same entry there, so the other log held
 	// nothing up to Index that this one lacks, and nothing after it.
 	Ours bool
 }
@@ -75,8 +75,8 @@ func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 		return LogEnd{}, false
 	}
 	end = LogEnd{Term: c.shown.Term, Index: c.shown.Index}
-	// Of an entry that is compacted away, a later one of its term proves as much: one leader wrote both.
-	first, err := r.disk.log.FirstIndex()
-	end.Ours = err == nil && end.Index > 0 && r.disk.hasEntry(position{end.Term, max(end.Index, first)})
+	if h, err := r.disk.readHistory(); err == nil && end.Index > 0 {
+		end.Ours, _ = h.has(c.shown) // an entry that cannot be read proves nothing
+	}
 	return end, true
 }

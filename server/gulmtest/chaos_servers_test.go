@@ -32,9 +32,6 @@ func TestSimulation_changes(t *testing.T) {
 // TestSimulation_finds the faults that it is there to find.
 func TestSimulation_finds(t *testing.T) {
 	proctest.Long(t)
-	if testing.Short() {
-		t.Skip("takes long")
-	}
 	for _, f := range []plantedFault{localAdmission, oldDiskAccepted} {
 		t.Run(string(f), func(t *testing.T) {
 			tries := 0

@@ -21,9 +21,6 @@ import (
 // trust its locks when the master has expired it.
 func TestSimulation_findsAcknowledgement(t *testing.T) {
 	proctest.Long(t)
-	if testing.Short() {
-		t.Skip("takes long")
-	}
 	tries := 0
 	for seed := range Seeds(t, 80) {
 		tries++

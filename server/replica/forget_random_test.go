@@ -201,7 +201,7 @@ func randomFaults(t *testing.T, seed uint64, servers int) {
 // cuts and cut connections. GULM_SEEDS=N tries more of them, GULM_SEED=N one.
 func TestForgetfulDisks_NothingIsLostInSilence(t *testing.T) {
 	first, seeds := 0, 10
-	if testing.Short() || !proctest.EndToEnd {
+	if !proctest.Full() {
 		first = 6 // three and five servers, with and without snapshots
 	}
 	if n, err := strconv.Atoi(os.Getenv("GULM_SEEDS")); err == nil {

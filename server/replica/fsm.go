@@ -55,6 +55,14 @@ type fsm struct {
 
 var _ raft.FSM = (*fsm)(nil)
 
+// newFSM returns the fsm of a replica that is about to start from its newest snapshot.
+func newFSM(r *Replica, m Machine) *fsm {
+	f := &fsm{machine: m, noCRC: r.cfg.hooks.noCRC, failed: r.hasFailed, fail: r.Fail, stop: r.stop}
+	_, restored, _ := r.disk.newestSnapshot() // openStanding has read it already
+	f.applied.Store(restored.Index)
+	return f
+}
+
 // applied is what raft hands back for a command.
 type applied struct {
 	result any

@@ -910,9 +910,6 @@ func TestModel_OneHolder(t *testing.T) {
 // server may come, and which each may leave.
 func TestModel_ServersJoinAndLeave(t *testing.T) {
 	proctest.Long(t)
-	if testing.Short() {
-		t.Skip("searches for seconds")
-	}
 	m := search{
 		servers: 4, spares: 1, terms: uint8(number("GULM_TERMS", 2)), entries: uint8(number("GULM_ENTRIES", 5)),
 		losses: uint8(number("GULM_LOSSES", 1)), limit: number("GULM_STATES", 300_000), held: true,
@@ -946,9 +943,6 @@ func TestModel_OldDisk(t *testing.T) {
 // TestModel_EachRuleIsNeeded: if one rule is left out, two nodes hold the lock.
 func TestModel_EachRuleIsNeeded(t *testing.T) {
 	proctest.Long(t)
-	if testing.Short() {
-		t.Skip("searches for seconds")
-	}
 	const forgets = "s0 loses power, and what its disk learned after entry 2"
 	three := search{servers: 3, terms: 2, entries: 6, losses: 1, held: true, limit: 1_000_000}
 	lone := search{servers: 1, terms: 14, entries: 8, losses: 2, held: true, limit: 1_000_000}

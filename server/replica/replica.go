@@ -139,7 +139,7 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 	r.guard = newGuard(cfg, r.Fail)
 	st.fail = r.guard.poison
 	r.guard.free, r.guard.leads = d.free, r.leads
-	r.fsm = &fsm{machine: m, noCRC: cfg.hooks.noCRC, failed: r.hasFailed, fail: r.Fail, stop: r.stop}
+	r.fsm = newFSM(r, m)
 
 	if r.registry, err = newRegistry(cfg, d, id, st); err == nil {
 		err = r.startRaft(rl)
@@ -160,14 +160,9 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 		snaps = r.disk.snaps
 	}
 
-	_, restored, err := r.disk.newestSnapshot()
-	if err == nil {
-		err = r.resumeFounding(conf, bare, stable, snaps)
-	}
-	if err != nil {
+	if err := r.resumeFounding(conf, bare, stable, snaps); err != nil {
 		return err
 	}
-	r.fsm.applied.Store(restored.Index)
 
 	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { wakeUp(r.succession.wake) })
 	r.transport = newTransport(r.cfg, r.layer, r.standing, rl, r.lostLeaderAddress, r.succession.promise)

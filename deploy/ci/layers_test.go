@@ -100,6 +100,7 @@ var layers = []rule{
 	{pattern: "cmd/internal/tool", layer: 10},
 	{pattern: "cmd/internal/...", layer: 11},
 	{pattern: "cmd/internal/bench", layer: 12},
+	{pattern: "cmd/internal/soak", layer: 13},
 
 	{pattern: "cmd/lock_gulmd", layer: 12},
 	{pattern: "cmd/gulm_noded", layer: 12},
@@ -111,6 +112,7 @@ var layers = []rule{
 	{pattern: "cmd/fence_ack_manual", layer: 12},
 	{pattern: "cmd/ccs_tool", layer: 12},
 	{pattern: "cmd/gulm_bench/...", layer: 13},
+	{pattern: "cmd/gulm_bench/full/soak", layer: 14},
 	{pattern: "cmd/internal/e2e", layer: 13, testing: true},
 
 	{pattern: "deploy/...", layer: 13},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"math"
 	"testing"
 
 	"lock_gulmd/cmd/internal/bench"
@@ -30,6 +31,9 @@ func TestJudge(t *testing.T) {
 		{"refused although free", false, []bench.Operation{call(1, "lock", 1, 2), call(1, "unlock", 3, 4), refuse(call(2, "try", 5, 6))}},
 		{"a value", true, []bench.Operation{call(1, "lock", 1, 2), write(call(1, "unlock", 3, 4), 7), write(call(2, "lock", 5, 6), 7)}},
 		{"a lost value", false, []bench.Operation{call(1, "lock", 1, 2), write(call(1, "unlock", 3, 4), 7), call(2, "lock", 5, 6)}},
+		// The soak test gives a killed holder an unlock that begins with the kill and never returns.
+		{"granted after a kill", true, []bench.Operation{call(1, "lock", 1, 2), call(1, "unlock", 5, math.MaxInt64), call(2, "lock", 3, 6)}},
+		{"granted before a kill", false, []bench.Operation{call(1, "lock", 1, 2), call(1, "unlock", 5, math.MaxInt64), call(2, "lock", 3, 4)}},
 		{"a smaller token", false, []bench.Operation{call(1, "lock", 3, 4), call(1, "unlock", 5, 6), {Caller: 2, Lock: "a", Do: "lock", Token: 2, Start: 7, End: 8}}},
 	} {
 		if err := judge(test.history, ""); (err == nil) != test.correct || err != nil && !errors.Is(err, bench.ErrWrong) {

@@ -33,6 +33,8 @@ type Operation struct {
 	// It counts only if the lock HasValue.
 	Value    uint64 `json:"value,omitempty"`
 	HasValue bool   `json:"has_value,omitempty"`
+	// NotValid: the value block that was read is marked as not valid, as it is after a writer has failed.
+	NotValid bool `json:"not_valid,omitempty"`
 	// Start and End are the times of the call and of its return, in nanoseconds since the begin.
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
@@ -54,25 +56,29 @@ func ReadHistory(r io.Reader) ([]Operation, error) {
 	}
 }
 
-// recorder writes down what its callers see.
-type recorder struct {
-	began time.Time
-	mu    sync.Mutex
-	out   *json.Encoder
-	count int
+// Recorder takes locks and reports what its callers see. Its functions are called concurrently.
+type Recorder struct {
+	// Now returns the time of an operation. All recorders of one history need the same clock.
+	Now func() int64
+	// Begin, if not nil, gets each operation before its call. End gets it after a call that has not failed.
+	Begin, End func(Operation) error
+	// Hold is called while a lock is held, with the operation that took it.
+	Hold func(Operation) error
 }
 
-// record calls do, which completes the operation, and writes it down.
-func (r *recorder) record(o Operation, do func(*Operation) error) error {
-	o.Start = int64(time.Since(r.began))
-	if err := do(&o); err != nil {
+// record calls do, which completes the operation, and reports it.
+func (r *Recorder) record(o *Operation, do func() error) error {
+	o.Start, o.End = r.Now(), 0
+	if r.Begin != nil {
+		if err := r.Begin(*o); err != nil {
+			return err
+		}
+	}
+	if err := do(); err != nil {
 		return fmt.Errorf("%s %s: %w", o.Do, o.Lock, err)
 	}
-	o.End = int64(time.Since(r.began))
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.count++
-	return r.out.Encode(o)
+	o.End = r.Now()
+	return r.End(*o)
 }
 
 const (
@@ -89,7 +95,18 @@ const (
 // writes all operations to out. It returns their number.
 func recordHistory(ctx context.Context, servers *localServers, length time.Duration, out io.Writer, faults func(string)) (int, error) {
 	buffered := bufio.NewWriter(out)
-	r := &recorder{began: time.Now(), out: json.NewEncoder(buffered)}
+	began, count := time.Now(), 0
+	var writing sync.Mutex
+	r := &Recorder{
+		Now:  func() int64 { return int64(time.Since(began)) },
+		Hold: func(Operation) error { time.Sleep(rand.N(time.Millisecond)); return nil },
+		End: func(o Operation) error {
+			writing.Lock()
+			defer writing.Unlock()
+			count++
+			return json.NewEncoder(buffered).Encode(o)
+		},
+	}
 	networks := make([]*network, recordNodes)
 	spaces := make([]*client.Lockspace, recordNodes)
 	for i := range spaces {
@@ -108,23 +125,23 @@ func recordHistory(ctx context.Context, servers *localServers, length time.Durat
 	go func() { disturbed <- disturb(ctx, servers, networks, faults) }()
 	err := parallel(recordCallers, recordCallers, func(i int) error {
 		for {
-			if err := r.turn(ctx, spaces[i%recordNodes], i); err != nil || time.Since(r.began) >= length {
+			if err := r.Turn(ctx, spaces[i%recordNodes], i, ""); err != nil || time.Since(began) >= length {
 				return err
 			}
 		}
 	})
 	cancel()
-	return r.count, errors.Join(err, <-disturbed, buffered.Flush())
+	return count, errors.Join(err, <-disturbed, buffered.Flush())
 }
 
-// turn takes a random lock in a random way, and unlocks it.
-func (r *recorder) turn(ctx context.Context, space *client.Lockspace, caller int) error {
+// Turn takes a random lock, whose name ends with suffix, in a random way, and unlocks it.
+func (r *Recorder) Turn(ctx context.Context, space *client.Lockspace, caller int, suffix string) error {
 	o := Operation{Caller: caller, Do: "lock", Shared: rand.IntN(3) == 0, HasValue: rand.IntN(2) == 0}
-	o.Lock = fmt.Sprintf("cached%d", rand.IntN(recordLocks))
+	o.Lock = fmt.Sprintf("cached%d%s", rand.IntN(recordLocks), suffix)
 	var reads []client.Option
 	var writes []client.Flag
 	if o.HasValue {
-		o.Lock = fmt.Sprintf("value%d", rand.IntN(recordLocks))
+		o.Lock = fmt.Sprintf("value%d%s", rand.IntN(recordLocks), suffix)
 		reads, writes = append(reads, client.Value), append(writes, client.Value)
 	}
 	take, mode := space.Lock, client.EX
@@ -136,13 +153,14 @@ func (r *recorder) turn(ctx context.Context, space *client.Lockspace, caller int
 	}
 
 	var l *client.Lock
-	err := r.record(o, func(o *Operation) (err error) {
+	err := r.record(&o, func() (err error) {
 		l, err = take(ctx, o.Lock, mode, reads...)
 		if o.Refused = errors.Is(err, client.ErrTryFailed); o.Refused {
 			return nil
 		}
 		if err == nil {
 			o.Token, o.Value = l.Token(), number(l.Value())
+			o.NotValid = o.HasValue && l.Status()&client.ValueNotValid != 0
 		}
 		return err
 	})
@@ -150,13 +168,15 @@ func (r *recorder) turn(ctx context.Context, space *client.Lockspace, caller int
 		return err
 	}
 
-	time.Sleep(rand.N(time.Millisecond))
-	o.Do, o.Token, o.Value = "unlock", l.Token(), number(l.Value())
+	if err := r.Hold(o); err != nil {
+		return err
+	}
+	o.Do, o.Token, o.Value, o.NotValid = "unlock", l.Token(), number(l.Value()), false
 	if o.HasValue && !o.Shared {
 		o.Value++
 		l.SetValue(binary.BigEndian.AppendUint64(nil, o.Value))
 	}
-	return r.record(o, func(*Operation) error { return l.UnlockWait(ctx, writes...) })
+	return r.record(&o, func() error { return l.UnlockWait(ctx, writes...) })
 }
 
 // number returns the number in a value block.

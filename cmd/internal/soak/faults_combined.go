@@ -1,0 +1,135 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// This file has the faults that hit several machines at once, or a fence halfway.
+
+// lostAgentTime is how much longer a fenced machine must wait for its login if the agent was lost with its master.
+const lostAgentTime = 65 * time.Second
+
+func (f *fault) quorumLoss() error {
+	const length = 20 * time.Second
+	master, standbys, err := f.roles()
+	if err != nil {
+		return err
+	}
+	f.say("the master %s stands still, and %s is stopped for %v", master.Name, standbys[0].Name, length)
+	stopped := standbys[0].service(roleServer)
+	master.excuse(true)
+	return errors.Join(stopped.stop(f.ctx), master.signal(syscall.SIGSTOP), sleep(f.ctx, length),
+		stopped.start(), sleep(f.ctx, beyondExpiry), master.signal(syscall.SIGCONT))
+}
+
+// blackout cuts the power of all lock servers at once. They boot by themselves.
+func (f *fault) blackout() error {
+	f.say("%v", f.Servers)
+	f.logLoss.Store(true)
+	errs := make([]error, len(f.Servers))
+	var cuts sync.WaitGroup
+	for i, name := range f.Servers {
+		cuts.Go(func() { errs[i] = f.machines[name].crash(true) })
+	}
+	cuts.Wait()
+	return errors.Join(errs...)
+}
+
+// blackoutWithJob leaves one server down while the others elect a master, which then cannot rule out a loss of
+// entries. The job must not keep the cluster from recovering.
+func (f *fault) blackoutWithJob() error {
+	job, late := f.pick(nodedNames).service(roleBackup), f.pick(f.Servers).service(roleServer)
+	defer func() {
+		job.disable()
+		job.kill()
+	}()
+	late.disable()
+	return inOrder(job.start, func() error { return sleep(f.ctx, brief) }, f.blackout,
+		func() error { return sleep(f.ctx, beyondExpiry) }, late.start, func() error { return f.awaitRecovery(f.ctx) })
+}
+
+func (f *fault) blackoutWithLostDisk() error {
+	m := f.pick(f.Servers)
+	server := m.service(roleServer)
+	server.disable()
+	return inOrder(f.blackout, func() error {
+		return f.await(f.ctx, recoveryLimit, "the boot of "+m.Name, func(context.Context) error {
+			return m.withFile(m.DataDir, os.RemoveAll)
+		})
+	}, server.start, func() error { return f.operate("server", "replace", m.Name) })
+}
+
+// nodedWithOneServer relies on the manual: one server in the settings is enough, since it names the others.
+func (f *fault) nodedWithOneServer() error {
+	m, only := f.pick(nodedNames), f.pick(f.Servers)
+	f.say("%s knows only %s", m.Name, only.Name)
+	noded, server := m.service(roleNoded), only.service(roleServer)
+	usual := noded.template.Args
+	setArgs := func(args []string) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		noded.template.Args = args
+	}
+	setArgs(slices.Concat(usual, []string{"--servers", only.Core}))
+	defer setArgs(usual)
+	restart := func() error { return f.killAndStart(noded) }
+	return inOrder(restart, func() error { return f.awaitRecovery(f.ctx) }, func() error { return server.stop(f.ctx) },
+		restart, func() error { return sleep(f.ctx, 2*beyondExpiry) }, server.start)
+}
+
+// interruptFence crashes a machine, and lets intercept run in the place of the off that follows.
+func (f *fault) interruptFence(m *machine, intercept func(off func()) error) error {
+	result := make(chan error, 1)
+	hook := func(off func()) { result <- intercept(off) }
+	f.power.intercept.Store(&hook)
+	if err := f.untilFenced(m, func() error { return m.crash(false) }); err != nil {
+		return err
+	}
+	return <-result
+}
+
+func (f *fault) fenceOvertaken() error {
+	m := f.anyNode()
+	f.say("%s", m.Name)
+	return f.interruptFence(m, func(off func()) error {
+		defer off()
+		m.mu.Lock()
+		m.bootAfter(0)
+		m.mu.Unlock()
+		return sleep(f.ctx, 2*brief)
+	})
+}
+
+func (f *fault) fenceFailover() error {
+	master, _, err := f.roles()
+	if err != nil {
+		return err
+	}
+	m := f.anyNode()
+	f.say("%s, by the master %s", m.Name, master.Name)
+	f.extraTime = lostAgentTime
+	return f.interruptFence(m, func(off func()) error {
+		off()
+		return f.killServer(master)
+	})
+}
+
+func (f *fault) fencePowerCut() error {
+	master, standbys, err := f.roles()
+	if err != nil {
+		return err
+	}
+	f.say("%s, by the master %s", standbys[0].Name, master.Name)
+	f.extraTime = lostAgentTime
+	return f.interruptFence(standbys[0], func(off func()) error {
+		off()
+		f.logLoss.Store(true)
+		return master.crash(true)
+	})
+}

@@ -1,0 +1,247 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file has the faults and planned changes of one lock server.
+
+const (
+	// trailingLogs is how many entries a lock server keeps behind a snapshot, and maxInFlight how many a standby
+	// may have beyond the commit index.
+	trailingLogs, maxInFlight = 10_240, 1024
+	// lagLimit bounds the wait for enough log entries, which depends on the speed of the host.
+	lagLimit = 10 * time.Minute
+	// installedMessage is what raft logs on a standby.
+	installedMessage = "Installed remote snapshot"
+)
+
+func (f *fault) killServer(m *machine) error {
+	m.excuse(true)
+	return f.killAndStart(m.service(roleServer))
+}
+
+func (f *fault) restartServer(m *machine) error {
+	f.say("%s", m.Name)
+	return errors.Join(m.service(roleServer).stop(f.ctx), m.service(roleServer).start())
+}
+
+// laggingStandby keeps a standby down until neither of the other servers has the entries that it lacks. Nodes
+// fail meanwhile.
+func (f *fault) laggingStandby() error {
+	_, standbys, err := f.roles()
+	if err != nil {
+		return err
+	}
+	m := standbys[0]
+	server := m.service(roleServer)
+	if f.coin() {
+		f.say("%s is stopped", m.Name)
+		err = server.stop(f.ctx)
+	} else {
+		f.say("%s loses power, and its lock server does not start with the next boot", m.Name)
+		server.disable()
+		err = f.untilFenced(m, func() error { return m.crash(false) })
+	}
+	f.away = m
+	if err = errors.Join(err, f.awaitRecovery(f.ctx)); err != nil {
+		return err
+	}
+	if err := f.outrun(); err != nil {
+		return err
+	}
+
+	installs := func() int { return strings.Count(f.Process(server.name()).Log(), installedMessage) }
+	before := installs()
+	f.away = nil
+	if err := errors.Join(server.start(), f.awaitRecovery(f.ctx)); err != nil {
+		return err
+	}
+	if installs() == before {
+		return fmt.Errorf("%s votes again, but its log has no new line %q", m.Name, installedMessage)
+	}
+	f.say("%s has installed a snapshot, and votes", m.Name)
+	return nil
+}
+
+// outrun injects faults into nodes until all voters have compacted their logs beyond the present commit index.
+func (f *fault) outrun() error {
+	status, err := f.MasterStatus(f.ctx)
+	if err != nil {
+		return err
+	}
+	wanted := status.GetCommitIndex() + maxInFlight + trailingLogs
+	nodes := newDeck(f.rand, f.kinds, func(k kind) bool { return k.scope == onNode })
+	for began := time.Now(); time.Since(began) < lagLimit; {
+		var newest []uint64
+		for _, name := range f.voters() {
+			index, err := f.machines[name].newestSnapshot()
+			if err != nil {
+				return err
+			}
+			newest = append(newest, index)
+		}
+		if slices.Min(newest) > wanted {
+			f.say("%s left before index %d; the others have snapshots at %v", f.away.Name, status.GetCommitIndex(), newest)
+			return nil
+		}
+		if len(nodes.all) > 0 {
+			err = f.inject(f.ctx, f.rand, nodes.next())
+		} else {
+			err = sleep(f.ctx, time.Second)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("no snapshots beyond index %d within %v", wanted, lagLimit)
+}
+
+// slowDisk gives no excuse: the server goes on answering.
+func (f *fault) slowDisk(m *machine) error {
+	f.say("%s for %v", m.Name, beyondExpiry)
+	return f.withSlowSyncs(m, 100*time.Millisecond)
+}
+
+func (f *fault) withSlowSyncs(m *machine, delay time.Duration) error {
+	heal, err := m.delaySyncs(delay)
+	if err != nil {
+		return err
+	}
+	return errors.Join(sleep(f.ctx, beyondExpiry), heal())
+}
+
+// stalledDisk requires that a healthy standby takes over before any node loses its locks.
+func (f *fault) stalledDisk() error {
+	master, _, err := f.roles()
+	if err != nil {
+		return err
+	}
+	f.say("%s for %v", master.Name, beyondExpiry)
+	if err := errors.Join(os.Truncate(f.Path(lostFile), 0), f.withSlowSyncs(master, beyondExpiry)); err != nil {
+		return err
+	}
+	lost, err := os.ReadFile(f.Path(lostFile))
+	if len(lost) > 0 {
+		return fmt.Errorf("locks were lost by %v although two lock servers were healthy", strings.Fields(string(lost)))
+	}
+	return err
+}
+
+// fullDisk keeps the disk full until the server has noticed, and for an expiry time after that.
+func (f *fault) fullDisk(m *machine) error {
+	f.say("%s", m.Name)
+	filler := filepath.Join(m.mountPoint, "filler")
+	complaints := func() int {
+		return strings.Count(f.Process(m.service(roleServer).name()).Log(), "disk is full")
+	}
+	before := complaints()
+	err := f.await(f.ctx, lagLimit, m.Name+" to notice its full disk", func(context.Context) error {
+		// Again and again, since the server frees space when it trims its log.
+		if err := m.withFile(filler, fill); err != nil || complaints() > before {
+			return err
+		}
+		return errors.New("its log does not say so")
+	})
+	return errors.Join(err, sleep(f.ctx, 2*beyondExpiry), m.withFile(filler, os.Remove))
+}
+
+// operate runs a command of gulm_tool until it succeeds, as an operator would who is told to wait.
+func (f *fault) operate(args ...string) error {
+	return f.await(f.ctx, recoveryLimit, "gulm_tool to succeed", func(ctx context.Context) error {
+		_, err := f.tool(ctx, append(args, "--yes")...)
+		return err
+	})
+}
+
+func (f *fault) replaceServer(m *machine) error {
+	f.say("%s", m.Name)
+	server := m.service(roleServer)
+	if err := errors.Join(server.stop(f.ctx), m.withFile(m.DataDir, os.RemoveAll), server.start()); err != nil {
+		return err
+	}
+	return f.operate("server", "replace", m.Name)
+}
+
+// addAndRemove adds the spare machine as a lock server, and makes old the next spare.
+func (f *fault) addAndRemove(old *machine) error {
+	i := slices.IndexFunc(serverNames, func(name string) bool { return !slices.Contains(f.Servers, name) })
+	spare := f.machines[serverNames[i]]
+	f.say("%s joins, %s leaves", spare.Name, old.Name)
+	pull := func() error { return f.operate("config", "pull", f.ConfigDir()) }
+	return inOrder(
+		func() error { return spare.withFile(spare.DataDir, os.RemoveAll) },
+		func() error {
+			f.Servers = append(f.Servers, spare.Name)
+			return f.operate("server", "add", spare.Name, spare.IP, "--fence", "pdu", "port="+spare.Name)
+		},
+		pull,
+		spare.service(roleServer).start,
+		func() error { return f.awaitRecovery(f.ctx) },
+		func() error { return f.removeServer(old) },
+		// A machine in nodes.ccs that never logs in would be waited for after a loss of log entries.
+		func() error { return f.operate("node", "remove", old.Name) },
+		pull,
+	)
+}
+
+// removeServer removes a lock server from the cluster, after which it must exit by itself with status 3.
+func (f *fault) removeServer(m *machine) error {
+	server := m.service(roleServer)
+	proc, err := server.process()
+	if err != nil {
+		return err
+	}
+	server.disable()
+	f.Servers = slices.DeleteFunc(f.Servers, func(name string) bool { return name == m.Name })
+	if err := f.operate("server", "remove", m.Name); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(f.ctx, recoveryLimit)
+	defer cancel()
+	if err := proc.Wait(ctx); proc.Running() || proc.Cmd.ProcessState.ExitCode() != 3 {
+		return errors.Join(fmt.Errorf("%s was removed, but did not exit with status 3", m.Name), err)
+	}
+	return nil
+}
+
+// changeConfig changes a setting that makes the master begin a new term, and returns to the default.
+func (f *fault) changeConfig() error {
+	const section = "lock_gulm {"
+	setting := []string{"allowed_misses = 3", "heartbeat_rate = 3.0"}[f.rand.IntN(2)]
+	f.say("%s", setting)
+	edit := func(old, replacement string) func() error {
+		return func() error {
+			path := filepath.Join(f.ConfigDir(), "cluster.ccs")
+			if err := f.operate("config", "pull", f.ConfigDir()); err != nil {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			if err != nil || !strings.Contains(string(text), old) {
+				return errors.Join(fmt.Errorf("%s does not contain %q", path, old), err)
+			}
+			if err := os.WriteFile(path, []byte(strings.Replace(string(text), old, replacement, 1)), 0o600); err != nil {
+				return err
+			}
+			return f.operate("config", "apply", f.ConfigDir())
+		}
+	}
+	return inOrder(edit(section, section+"\n"+setting), func() error { return sleep(f.ctx, brief) }, edit(setting, ""))
+}
+
+// inOrder runs steps until one fails.
+func inOrder(steps ...func() error) error {
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,172 @@
+package soak
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+// scope says when a kind of fault may be injected.
+type scope int
+
+const (
+	// onApp faults hit an application, at any time.
+	onApp scope = iota
+	// onNode faults hit a node, one at a time, also while a standby is away.
+	onNode
+	// onServers faults need all lock servers to vote, and nothing else to fail but applications.
+	onServers
+)
+
+// kind is a kind of fault.
+type kind struct {
+	name string
+	// byDefault is set for the kinds that the product survives reliably. CI runs those.
+	byDefault bool
+	scope     scope
+	// inject causes the fault and ends it. It does not wait for the cluster to recover.
+	inject func(*fault) error
+	what   string
+}
+
+// snapshotKind is the kind that every run includes if it is selected, however short the run is.
+const snapshotKind = "lagging-standby"
+
+// kinds is the table of all faults. DESIGN.md says what those that are not in the default set find.
+var kinds = []kind{
+	{"kill-job", true, onApp, (*fault).killJob, "SIGKILL for a job, or for its shell alone"},
+	{"kill-app", true, onApp, (*fault).killApp, "SIGKILL for an application behind the node daemon"},
+	{"pause-app", true, onApp, (*fault).pauseApp, "SIGSTOP for such an application"},
+
+	{"kill-noded", true, onNode, (*fault).killNoded, "SIGKILL for a node daemon, which is started again"},
+	{"kill-client", true, onNode, (*fault).killClient, "SIGKILL for a client that has logged in by itself"},
+	{"pause-node", true, onNode, onAnyNode((*fault).pause), "a node stands still, briefly or until it is fenced"},
+	{"partition-node", true, onNode, onAnyNode((*fault).isolate), "a node is cut off, briefly or until it is fenced"},
+	{"reboot-node", true, onNode, onAnyNode((*fault).reboot), "a node loses power, and boots or waits for its fence"},
+	{"partition-link", true, onNode, (*fault).partitionLink, "a node is cut off from the master only"},
+	{"full-tmp", false, onNode, (*fault).fullTmp, "the temporary directory of a node daemon is full"},
+
+	{snapshotKind, true, onServers, (*fault).laggingStandby, "a standby stays away until it needs a snapshot"},
+	{"kill-server", true, onServers, onAnyServer((*fault).killServer), "SIGKILL for a lock server, which is started again"},
+	{"restart-server", true, onServers, onAnyServer((*fault).restartServer), "a lock server is stopped and started"},
+	{"pause-server", true, onServers, onAnyServer((*fault).pause), "a lock server stands still, briefly or until it is fenced"},
+	{"partition-server", true, onServers, onAnyServer((*fault).isolate), "a lock server is cut off, briefly or until it is fenced"},
+	{"reboot-server", true, onServers, onAnyServer((*fault).reboot), "a lock server loses power, and boots or waits for its fence"},
+	{"slow-disk", true, onServers, onAnyServer((*fault).slowDisk), "each sync of a lock server takes 100 ms"},
+	{"replace-server", true, onServers, onAnyServer((*fault).replaceServer), "a lock server gets an empty disk: server replace"},
+	{"add-remove-server", true, onServers, onAnyServer((*fault).addAndRemove), "server add for a fourth one, then server remove"},
+	{"change-config", true, onServers, (*fault).changeConfig, "config apply with another expiry time, and back"},
+
+	{"stalled-disk", false, onServers, (*fault).stalledDisk, "one sync of the master takes 8 s; no lock may be lost"},
+	{"full-disk", false, onServers, onAnyServer((*fault).fullDisk), "the disk of a lock server is full"},
+	{"quorum-loss", false, onServers, (*fault).quorumLoss, "one lock server stands still while another is stopped"},
+	{"blackout", false, onServers, (*fault).blackout, "all lock servers lose power"},
+	{"blackout-job", false, onServers, (*fault).blackoutWithJob, "the same while a long job runs, and one of them returns late"},
+	{"blackout-lost-disk", false, onServers, (*fault).blackoutWithLostDisk, "all lock servers lose power, one its disk: server replace"},
+	{"noded-one-server", false, onServers, (*fault).nodedWithOneServer, "a node daemon restarts while the one server in its settings is stopped"},
+	{"fence-overtaken", false, onServers, (*fault).fenceOvertaken, "a node boots while a slow PDU is about to turn it off"},
+	{"fence-failover", false, onServers, (*fault).fenceFailover, "the master is killed between the off and the on of a fence"},
+	{"fence-power-cut", false, onServers, (*fault).fencePowerCut, "the master loses power between the off and the on of a standby"},
+}
+
+// selectKinds returns the kinds that a value of --faults names, in the order of the table.
+func selectKinds(list string) ([]kind, error) {
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if name != "all" && name != "default" && !slices.ContainsFunc(kinds, func(k kind) bool { return k.name == name }) {
+			return nil, fmt.Errorf("--faults: no such kind %q; --help lists them", name)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
+		return !slices.ContainsFunc(names, func(name string) bool {
+			return name == k.name || name == "all" || name == "default" && k.byDefault
+		})
+	}), nil
+}
+
+func describeKinds() string {
+	var text strings.Builder
+	for _, k := range kinds {
+		mark := " "
+		if k.byDefault {
+			mark = "*"
+		}
+		fmt.Fprintf(&text, "  %s %-20s %s\n", mark, k.name, k.what)
+	}
+	return text.String()
+}
+
+// deck deals kinds in random order, each once before any comes again.
+type deck struct {
+	rand      *rand.Rand
+	all, left []kind
+}
+
+func newDeck(r *rand.Rand, from []kind, keep func(kind) bool) *deck {
+	return &deck{rand: r, all: slices.DeleteFunc(slices.Clone(from), func(k kind) bool { return !keep(k) })}
+}
+
+// next returns the next kind. The deck must not be empty.
+func (d *deck) next() kind {
+	if len(d.left) == 0 {
+		d.left = slices.Clone(d.all)
+		d.rand.Shuffle(len(d.left), func(i, j int) { d.left[i], d.left[j] = d.left[j], d.left[i] })
+	}
+	k := d.left[0]
+	d.left = d.left[1:]
+	return k
+}
+
+// disturbApps injects faults into applications until end.
+func (s *soak) disturbApps(ctx context.Context, r *rand.Rand, end time.Time) error {
+	apps := newDeck(r, s.kinds, func(k kind) bool { return k.scope == onApp })
+	for len(apps.all) > 0 && time.Now().Before(end) {
+		if err := sleep(ctx, 4*time.Second+time.Duration(r.Int64N(int64(4*time.Second)))); err != nil {
+			return err
+		}
+		if err := s.inject(ctx, r, apps.next()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// disturbCluster injects one fault after the other until end. The lagging standby comes first, since it takes
+// longest. Nodes get their faults during it; the rest of the time is mostly for those of the servers.
+func (s *soak) disturbCluster(ctx context.Context, r *rand.Rand, end time.Time) error {
+	if i := slices.IndexFunc(s.kinds, func(k kind) bool { return k.name == snapshotKind }); i >= 0 {
+		if err := s.inject(ctx, r, s.kinds[i]); err != nil {
+			return err
+		}
+	}
+	servers := newDeck(r, s.kinds, func(k kind) bool { return k.scope == onServers && k.name != snapshotKind })
+	all := newDeck(r, s.kinds, func(k kind) bool { return k.scope != onApp })
+	for i := 0; len(all.all) > 0 && time.Now().Before(end); i++ {
+		from := all
+		if i < len(servers.all) {
+			from = servers
+		}
+		if err := s.inject(ctx, r, from.next()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inject injects one fault, and unless it hit an application waits for the cluster to recover. The fault has a
+// generator of its own, so that later faults do not depend on how many numbers it draws.
+func (s *soak) inject(ctx context.Context, r *rand.Rand, k kind) error {
+	err := k.inject(&fault{soak: s, ctx: ctx, rand: rand.New(rand.NewPCG(r.Uint64(), 0)), kind: k.name})
+	if ended := time.Now(); err == nil && k.scope != onApp {
+		if err = s.awaitRecovery(ctx); err == nil {
+			s.logf("  recovered after %.1fs", time.Since(ended).Seconds())
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", k.name, err)
+	}
+	return nil
+}

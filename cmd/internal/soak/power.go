@@ -1,0 +1,120 @@
+package soak
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"lock_gulmd/fence/agent"
+)
+
+const agentMetadata = `<?xml version="1.0" ?>
+<resource-agent name="fence_soak" shortdesc="power switch of the soak test">
+<parameters><parameter name="action"/><parameter name="port"/><parameter name="socket"/></parameters>
+<actions><action name="on"/><action name="off"/><action name="status"/><action name="metadata"/></actions>
+</resource-agent>
+`
+
+// agentMain is the fence agent. It sends "ACTION PORT" to the power switch, which answers with the exit status.
+func agentMain(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
+	if code, done := agent.Switches(args, "fence_soak: the power switch of the soak test\n", agentMetadata, stdout, stderr); done {
+		return code
+	}
+	input := map[string]string{}
+	err := agent.ReadInput(stdin, func(key, value string) error { input[key] = value; return nil })
+	code := agent.OK
+	if err == nil && input["action"] == "metadata" {
+		_, err = io.WriteString(stdout, agentMetadata)
+	} else if err == nil {
+		code, err = askSwitch(input["socket"], input["action"], input["port"])
+	}
+	if err != nil {
+		_, _ = fmt.Fprintln(stderr, err)
+		return agent.Error
+	}
+	return code
+}
+
+func askSwitch(socket, action, port string) (code int, err error) {
+	conn, err := net.Dial("unix", socket)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = conn.Close() }()
+	if _, err = fmt.Fprintln(conn, action, port); err == nil {
+		_, err = fmt.Fscanln(conn, &code)
+	}
+	return code, err
+}
+
+// powerSwitch is a PDU. Like a real one, it carries out a command even if the agent that sent it has died.
+type powerSwitch struct {
+	s        *soak
+	listener net.Listener
+	// intercept, if set, runs once, in the place of the next off. It must call the function that it gets.
+	intercept atomic.Pointer[func(off func())]
+}
+
+// serve answers agents until the listener is closed.
+func (p *powerSwitch) serve(ctx context.Context) {
+	var commands sync.WaitGroup
+	defer commands.Wait()
+	for {
+		conn, err := p.listener.Accept()
+		if err != nil {
+			return
+		}
+		commands.Go(func() {
+			defer func() { _ = conn.Close() }()
+			var action, port string
+			if _, err := fmt.Fscanln(bufio.NewReader(conn), &action, &port); err == nil {
+				_, _ = fmt.Fprintln(conn, p.do(ctx, action, p.s.machines[port])) // the agent may have died
+			}
+		})
+	}
+}
+
+// do carries out a command and returns the agent's exit status. m is nil for an unknown port.
+func (p *powerSwitch) do(ctx context.Context, action string, m *machine) int {
+	if m == nil {
+		return agent.Error
+	}
+	if action == "off" {
+		if intercept := p.intercept.Swap(nil); intercept != nil {
+			(*intercept)(func() { p.turnOff(ctx, m) })
+		} else {
+			p.turnOff(ctx, m)
+		}
+		return agent.OK
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case action == "on" && m.off:
+		p.s.logf("  power on %s", m.Name)
+		m.off = false
+		m.bootAfter(bootTime)
+	case action == "status" && m.off:
+		return agent.Off
+	case action != "on" && action != "status":
+		return agent.Error
+	}
+	return agent.OK
+}
+
+func (p *powerSwitch) turnOff(ctx context.Context, m *machine) {
+	p.s.logf("  power off %s", m.Name)
+	inDoubt := p.s.logLoss.Load() && p.s.inDoubt(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.excused = m.excused || inDoubt; !m.excused {
+		p.s.fail(fmt.Errorf("%s was fenced without a fault of its own", m.Name))
+	}
+	m.off = true
+	m.fences++
+	p.s.fail(m.halt())
+}

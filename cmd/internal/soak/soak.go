@@ -1,0 +1,250 @@
+package soak
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/proto/identity"
+)
+
+const clusterName = "soak"
+
+// The machines. Three of the servers are in the cluster between faults.
+var (
+	serverNames = []string{"lk1", "lk2", "lk3", "lk4"}
+	directNames = []string{"n1", "n2"} // run a worker that logs in by itself
+	nodedNames  = []string{"n3", "n4"} // run a node daemon, a worker and jobs
+)
+
+// loadName is the machine of the sustained load. No fault is aimed at it.
+const loadName = "n5"
+
+// errFinished is the cause with which a run without a violation ends.
+var errFinished = errors.New("finished")
+
+// soak is one run. Cluster.Servers, away and extraTime are used only by the goroutine that injects the cluster's faults.
+type soak struct {
+	*localcluster.Cluster
+	options
+	began    time.Time
+	out      io.Writer
+	machines map[string]*machine // constant after newSoak
+	writers  []string            // the services that write to the shared disk
+	power    powerSwitch
+
+	// away is the standby that is kept down until it needs a snapshot, nil if there is none.
+	away *machine
+	// extraTime is added to the limit of the next recovery, for a wait that the manual announces.
+	extraTime time.Duration
+	// logLoss is set from a fault that may lose committed entries until the cluster has recovered.
+	logLoss atomic.Bool
+	// killed has, by writer, a time just before the test killed the process.
+	killed sync.Map
+
+	// done is closed by cancel, whose first cause is the result of the run.
+	done       <-chan struct{}
+	cancel     context.CancelCauseFunc
+	background sync.WaitGroup
+}
+
+func newSoak(dir, bin string, o options) (*soak, error) {
+	socket := filepath.Join(dir, "switch.sock")
+	binaries := map[string]string{}
+	for _, name := range []string{localcluster.ServerBinary, localcluster.NodeBinary, "gulm_tool", "gulm_bench"} {
+		binaries[name] = filepath.Join(bin, name)
+	}
+	binaries[localcluster.ServerBinary] = cmp.Or(o.server, binaries[localcluster.ServerBinary])
+	c, err := localcluster.New(localcluster.Config{
+		Dir: dir, Name: clusterName, TLS: true, Binaries: binaries, Self: []string{asWorker, asAgent},
+		Servers: slices.Clone(serverNames[:3]), Nodes: slices.Concat(directNames, nodedNames, []string{loadName}),
+		Devices:    fmt.Sprintf("pdu { agent = %q socket = %q }", asAgent, socket),
+		Methods:    func(name string) string { return fmt.Sprintf("power { pdu { port = %q } }", name) },
+		ServerArgs: []string{"--log-store", o.logStore, "--http-listen", "127.0.0.1:40042"},
+		Env:        []string{"TMPDIR=/run/tmp", "XDG_RUNTIME_DIR=/run"},
+	})
+	if err != nil {
+		return nil, err
+	}
+	s := &soak{Cluster: c, options: o, began: time.Now(), out: os.Stdout, machines: map[string]*machine{}}
+	for _, name := range slices.Concat(serverNames, c.Nodes) {
+		if err := s.addMachine(name); err != nil {
+			return nil, err
+		}
+	}
+	s.addServices()
+	s.power.s = s
+	s.power.listener, err = net.Listen("unix", socket)
+	return s, errors.Join(err, c.WriteConfig(), os.Mkdir(s.Path(callsDir), 0o700),
+		os.WriteFile(s.Path(sharedFile), nil, 0o600), os.WriteFile(s.Path(lostFile), nil, 0o600))
+}
+
+// addMachine moves a machine of the launcher from its loopback address to the sandbox's network.
+func (s *soak) addMachine(name string) error {
+	local, err := s.AddMachine(name)
+	if err != nil {
+		return err
+	}
+	ip := fmt.Sprint("10.0.0.", len(s.machines)+1)
+	local.IP, local.Core, local.Raft = ip, strings.Replace(local.Core, local.IP, ip, 1), strings.Replace(local.Raft, local.IP, ip, 1)
+	uuid := sha256.Sum256([]byte(name))
+	m := &machine{Machine: local, s: s, uuid: fmt.Sprintf("%x", uuid[:16])}
+	s.machines[name] = m
+	if !slices.Contains(serverNames, name) {
+		return nil
+	}
+	m.image, m.mountPoint = s.Path("images", name), m.DataDir
+	m.DataDir = filepath.Join(m.mountPoint, "gulm")
+	return errors.Join(os.Mkdir(m.mountPoint, 0o700), createDisk(m.image))
+}
+
+func (s *soak) addServices() {
+	var addresses []string
+	for _, name := range serverNames {
+		m := s.machines[name]
+		m.addService(roleServer, m.ServerCommand()).disabled = !slices.Contains(s.Servers, name)
+		addresses = append(addresses, m.Core)
+	}
+	servers := "--servers=" + strings.Join(addresses, ",")
+	addWriter := func(m *machine, role string, cmd *exec.Cmd) {
+		s.writers = append(s.writers, m.addService(role, cmd).name())
+	}
+	addDirect := func(m *machine, role, flag string) {
+		files := s.Cert(identity.Node, m.Name)
+		addWriter(m, role, m.Command(asWorker, "--dir", s.Dir, flag, "--node", m.Name, servers, "--tls", files.Cert+","+files.Key+","+files.CA))
+	}
+	for i, name := range directNames {
+		addDirect(s.machines[name], roleClient, fmt.Sprint("--cache=", i == 1))
+	}
+	addDirect(s.machines[loadName], roleLoad, "--load")
+	for i, name := range nodedNames {
+		m := s.machines[name]
+		m.addService(roleNoded, m.NodeCommand(servers))
+		addWriter(m, roleApp, m.Command(asWorker, "--dir", s.Dir, fmt.Sprint("--cache=", i == 1)))
+		addWriter(m, roleJob, m.Command("gulm_tool", "run", "--lock", "job", "--", "sh", "-c", jobScript, s.Path(sharedFile)))
+		m.addService(roleBackup, m.Command("gulm_tool", "run", "--lock", name, "--", "sleep", "infinity")).disabled = true
+	}
+}
+
+// run boots the machines, injects faults, and checks the results. Safety is checked after a failure too.
+func (s *soak) run(ctx context.Context) error {
+	ctx, s.cancel = context.WithCancelCause(ctx)
+	s.done = ctx.Done()
+	s.background.Go(func() { s.power.serve(ctx) })
+	s.fail(s.exercise(ctx))
+	s.cancel(errFinished)
+	err := context.Cause(ctx)
+	if errors.Is(err, errFinished) {
+		err = nil
+	} else {
+		s.logf("stopping: %v", err)
+		status, _ := s.tool(context.Background(), "status") // it fails for a cluster without a master
+		s.logf("gulm_tool status:\n%s", status)
+	}
+
+	err = errors.Join(err, s.power.listener.Close())
+	for _, m := range s.machines {
+		m.mu.Lock()
+		err = errors.Join(err, m.halt())
+		m.off = true
+		m.mu.Unlock()
+	}
+	s.Close()
+	s.background.Wait()
+	if err = errors.Join(err, s.checkSafety()); err != nil {
+		return errors.Join(err, run("cp", "-r", "--sparse=always", s.Path("images"), s.Path("disks")))
+	}
+	return nil
+}
+
+// exercise injects faults until the time is over. Those of applications run beside all others.
+func (s *soak) exercise(ctx context.Context) error {
+	for _, m := range s.machines {
+		m.mu.Lock()
+		err := m.boot()
+		m.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.awaitRecovery(ctx); err != nil {
+		return err
+	}
+	s.logf("the cluster works")
+	end := time.Now().Add(s.length)
+
+	var apps sync.WaitGroup
+	apps.Go(func() { s.fail(s.disturbApps(ctx, rand.New(rand.NewPCG(s.seed, 1)), end)) })
+	s.fail(s.disturbCluster(ctx, rand.New(rand.NewPCG(s.seed, 2)), end))
+	apps.Wait()
+	// A fence that the last fault has caused comes after an expiry time.
+	if err := sleep(ctx, max(time.Until(end), 0)+beyondExpiry); err != nil {
+		return err
+	}
+	return s.awaitRecovery(ctx)
+}
+
+// fail ends the run if err is not nil. The first error counts.
+func (s *soak) fail(err error) {
+	if err != nil {
+		s.cancel(err)
+	}
+}
+
+// after calls do after a delay, unless the run has ended.
+func (s *soak) after(delay time.Duration, do func() error) {
+	s.background.Go(func() {
+		select {
+		case <-time.After(delay):
+			s.fail(do())
+		case <-s.done:
+		}
+	})
+}
+
+// logf prints a line of the timeline, with the time of day that the daemons' logs have too.
+func (s *soak) logf(format string, args ...any) {
+	_, _ = fmt.Fprintf(s.out, "%s %6.1fs  %s\n", time.Now().Format("15:04:05.000"), time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
+}
+
+// tool runs gulm_tool as the operator.
+func (s *soak) tool(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, s.Binary("gulm_tool"), slices.Concat(s.ToolArgs(), args)...).CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("gulm_tool %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+	}
+	return string(out), err
+}
+
+// voters returns the lock servers that should vote now.
+func (s *soak) voters() []string {
+	return slices.DeleteFunc(slices.Clone(s.Servers), func(name string) bool { return s.machines[name] == s.away })
+}
+
+func sleep(ctx context.Context, length time.Duration) error {
+	select {
+	case <-time.After(length):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}

@@ -1,0 +1,182 @@
+package soak
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/bench"
+)
+
+const (
+	// writerVariable is the environment variable with the unique name of a worker or job.
+	writerVariable = "SOAK_WRITER"
+	// sharedFile stands for the shared disk, callsDir has a file of calls for each worker, and lostFile gets a
+	// line whenever a worker is told that its locks are lost.
+	sharedFile = "shared-disk"
+	callsDir   = "calls"
+	lostFile   = "lost"
+
+	// callers is how many goroutines of a worker take locks.
+	callers = 2
+	// lockLifetime is how long workers use the same lock names. The checker's memory grows with the square
+	// of the calls on one lock.
+	lockLifetime = time.Minute
+)
+
+// jobScript is what gulm_tool run starts. A child writes the end, so the lock must outlive the shell.
+const jobScript = `echo "begin job $GULM_TOKEN $SOAK_WRITER" >>"$0"
+{ sleep 0.2; echo "end job $GULM_TOKEN $SOAK_WRITER" >>"$0"; } &
+wait`
+
+// now returns the time of a clock that all processes share, in nanoseconds.
+func now() int64 {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // fails only for an unknown clock
+	return t.Nano()
+}
+
+// worker is an application that takes locks until it is killed.
+type worker struct {
+	name                string
+	space               *client.Lockspace
+	shared, calls, lost *os.File
+}
+
+// workerMain returns only after an error.
+func workerMain(args []string) error {
+	flags := pflag.NewFlagSet(asWorker, pflag.ContinueOnError)
+	dir := flags.String("dir", "", "directory of the shared files")
+	cache := flags.Bool("cache", false, "use the lock cache")
+	load := flags.Bool("load", false, "make log entries instead of a history")
+	cfg := client.Config{Log: slog.Default()}
+	flags.StringVar(&cfg.Node, "node", "", "log in as this node, without the node daemon")
+	flags.StringSliceVar(&cfg.Servers, "servers", nil, "with --node: the lock servers")
+	pem := flags.StringSlice("tls", nil, "with --node: certificate, key and CA")
+	err := flags.Parse(args)
+	if err == nil && len(*pem) == 3 {
+		cfg.Cluster = clusterName
+		cfg.TLS, err = client.TLSFiles((*pem)[0], (*pem)[1], (*pem)[2])
+	}
+	if err != nil {
+		return err
+	}
+	w := &worker{name: os.Getenv(writerVariable)}
+	for name, file := range map[string]**os.File{sharedFile: &w.shared, lostFile: &w.lost, filepath.Join(callsDir, w.name): &w.calls} {
+		if *file, err = os.OpenFile(filepath.Join(*dir, name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
+			return err
+		}
+	}
+
+	if cfg.Node == "" {
+		awaitFile(os.Getenv("GULM_SOCKET")) // After=gulm_noded.service
+	}
+	ctx := context.Background()
+	node, err := client.Dial(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	join := client.JoinOptions{KeepValues: true}
+	if *cache {
+		join.Cache = &client.Cache{}
+	}
+	if w.space, err = node.Join(ctx, "soak", join); err != nil {
+		return err
+	}
+	work := w.recordCalls
+	if *load {
+		work = w.makeLoad
+	}
+	failed := make(chan error)
+	go func() { failed <- w.reportLosses(node) }()
+	for caller := range callers {
+		go func() { failed <- work(ctx, caller) }()
+	}
+	return <-failed
+}
+
+func awaitFile(path string) {
+	for _, err := os.Stat(path); err != nil; _, err = os.Stat(path) {
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func (w *worker) reportLosses(node *client.Node) error {
+	for event := range node.Events() {
+		if event.Kind == client.EventLost {
+			if _, err := fmt.Fprintln(w.lost, w.name); err != nil {
+				return err
+			}
+		}
+	}
+	return fmt.Errorf("the session has ended: %w", node.Err())
+}
+
+// write writes to the shared disk for a while. It does not ask whether the lock is still valid: only the fence
+// keeps a late write out.
+func (w *worker) write(lock string, token uint64, length time.Duration) error {
+	if _, err := fmt.Fprintln(w.shared, "begin", lock, token, w.name); err != nil {
+		return err
+	}
+	time.Sleep(length)
+	_, err := fmt.Fprintln(w.shared, "end", lock, token, w.name)
+	return err
+}
+
+// recordCalls is a caller of "gulm_bench record". Each call is written before and after it, with one system call
+// each, so that a kill loses nothing.
+func (w *worker) recordCalls(ctx context.Context, caller int) error {
+	note := func(o bench.Operation) error { return json.NewEncoder(w.calls).Encode(o) }
+	r := bench.Recorder{Now: now, Begin: note, End: note, Hold: func(o bench.Operation) error {
+		length := rand.N(10 * time.Millisecond)
+		if o.Shared {
+			time.Sleep(length)
+			return nil
+		}
+		return w.write(o.Lock, o.Token, length)
+	}}
+	for {
+		if err := r.Turn(ctx, w.space, caller, fmt.Sprint("/", now()/int64(lockLifetime))); err != nil {
+			return err
+		}
+		time.Sleep(rand.N(40 * time.Millisecond))
+	}
+}
+
+// makeLoad locks and unlocks at a steady rate, and for one second in ten as fast as it can. No other caller wants
+// its lock, so only the servers can delay it.
+func (w *worker) makeLoad(ctx context.Context, caller int) error {
+	name := fmt.Sprint("load", caller)
+	pace := time.Tick(10 * time.Millisecond)
+	for i := 0; ; i++ {
+		if now()/int64(time.Second)%10 != 0 {
+			<-pace
+		}
+		l, err := w.space.Lock(ctx, name, client.EX)
+		if err == nil && i%20 == 0 {
+			err = w.write(name, l.Token(), 0)
+		}
+		if err == nil {
+			err = l.UnlockWait(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// serviceOf returns the service of a writer: n1-client for n1-client.3.
+func serviceOf(writer string) string {
+	name, _, _ := strings.Cut(writer, ".")
+	return name
+}

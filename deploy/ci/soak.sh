@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# The soak test: real processes with default settings and mutual TLS, under load and random faults.
+#
+#   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--log-store wal|bolt] [--server BINARY]
+#
+# It needs root. --help lists the faults; cmd/internal/soak/DESIGN.md says what is checked.
+set -euo pipefail
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+bin=$(mktemp -d)
+trap 'rm -rf "$bin"' EXIT
+
+go build -C "$root/cmd/gulm_bench/full" -buildvcs=false -o "$bin/" ./soak
+# Bad arguments and missing tools are reported before the longer builds.
+"$bin/soak" --check "$@"
+case " $* " in *" --help "* | *" -h "*) exit ;; esac
+go build -C "$root" -buildvcs=false -o "$bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
+go build -C "$root/cmd/gulm_bench/full" -buildvcs=false -o "$bin/gulm_bench" .
+"$bin/soak" "$@"

@@ -1,133 +1,246 @@
 #!/usr/bin/env bash
-# The gate: everything that has to pass before a change goes in.
+# Everything that has to pass before a change goes in.
 #
-#   deploy/ci/check.sh          all steps
-#   deploy/ci/check.sh quick    without the race detector, benchmarks and demo
+#   deploy/ci/check.sh            all steps; needs root and the packages that .ci/run installs
+#   deploy/ci/check.sh quick      the steps that need only Go
+#   deploy/ci/check.sh STEP...    these steps
+#   deploy/ci/check.sh list       the steps and their time limits
 #
-# Every step runs, even after one has failed; the end names those that failed.
-# It changes nothing in the tree. It needs Go, for the race detector gcc, for the console chromium, and for the
-# packages root, lintian, rpm and rpmlint.
+# Every step runs, even after one has failed; the end names those that failed. No step may change the tree.
+# Except with quick, a test that lacks a tool or a privilege fails. GULM_REQUIRE_TOOLS=0 lets it skip.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 cd "$root"
 export GOFLAGS=-buildvcs=false GOWORK=off
 
-quick=no
-case "${1-}" in
-"") ;;
-quick) quick=yes ;;
-*)
-	echo "usage: deploy/ci/check.sh [quick]" >&2
-	exit 2
-	;;
-esac
-
-failed=()
-
-# step TITLE COMMAND...: runs the command and remembers if it failed.
-step() {
-	local title=$1 start=$SECONDS
-	shift
-	echo
-	echo "=== $title: $*"
-	if "$@"; then
-		echo "--- ok: $title ($((SECONDS - start)) s)"
-	else
-		echo "--- FAILED: $title ($((SECONDS - start)) s)"
-		failed+=("$title")
-	fi
-}
+# The step NAME is the function step_NAME. Its limit allows for empty caches and a busy machine.
+steps='
+format       5m   quick  gofumpt
+tidy         5m   quick  go.mod and go.sum are tidy
+generated    5m   quick  generated code is current
+build        10m  quick  all packages build
+vet          10m  quick  go vet, with all build tags
+staticcheck  10m  quick  staticcheck, in both tiers
+tests        20m  quick  go test ./... (root runs it as an ordinary user without network)
+modules      15m  quick  the tests of the nested modules
+nextlevel    10m  quick  two versions in one cluster
+invariants   10m  quick  invariants after every operation
+lint         15m  -      golangci-lint and shellcheck on new files
+compat       15m  -      Go API, commands and flags against the release
+e2e          35m  -      the end-to-end tier
+race         30m  -      tests with the race detector
+twins        15m  -      lock engines against naive ones, 500,000 operations
+state        15m  -      random logs and searches of the state
+simulation   20m  -      simulated clusters and node daemons, more schedules
+benchmarks   15m  -      every benchmark once
+packages     15m  -      Debian and RPM packages, and the quick start
+install      15m  -      go install and go get from a git URL
+demo         10m  -      both stories of the demo
+gfs2         25m  -      GFS2 on real kernels
+soak         15m  -      real processes under faults and load
+'
 
 # Generated code keeps the form that its generator gave it.
-formatted() {
+step_format() {
 	local files
-	files=$(go tool gofumpt -l .) || return 1
-	files=$(grep -v '\.pb\.go$' <<<"$files" || true)
-	if [[ -n $files ]]; then
-		echo "not formatted; run go tool gofumpt -w on:"
-		echo "$files"
+	files=$(go tool gofumpt -l .)
+	if grep -v -e '\.pb\.go$' -e '^$' <<<"$files"; then
+		echo "these files are not formatted: run go tool gofumpt -w on them"
 		return 1
 	fi
 }
 
-# What git sees in the tree: a step that leaves something behind shows up here.
-# Nothing where there is no git repository, as in an unpacked source archive.
+step_tidy() {
+	local module
+	while IFS= read -r module; do
+		run go -C "$module" mod tidy -diff
+	done < <(find . -name testdata -prune -o -name go.mod -printf '%h\n')
+}
+
+step_generated() { run go run ./deploy/tools/protogen -check; }
+
+step_build() { run go build ./...; }
+
+step_vet() {
+	run go vet ./...
+	run go vet -tags e2e ./...
+	run go vet -tags e2e,nextlevel,invariants ./...
+}
+
+step_staticcheck() {
+	run go tool staticcheck ./...
+	run go tool staticcheck -tags e2e ./...
+}
+
+# What an ordinary user has to skip here runs in the step e2e.
+step_tests() {
+	if [[ $EUID == 0 && $GULM_REQUIRE_TOOLS == 1 ]]; then
+		run deploy/ci/unprivileged.sh go test ./...
+	else
+		GULM_REQUIRE_TOOLS=0 run go test ./...
+	fi
+}
+
+step_modules() {
+	run go test -C cmd/gulm_bench/full -tags e2e ./...
+	run go test -C deploy/ci/internal ./...
+}
+
+step_nextlevel() { must_run '.*Next.*' -tags e2e,nextlevel ./ccs ./server/codec ./server; }
+
+step_invariants() { run go test -short -tags invariants ./server/lock ./server/state; }
+
+step_lint() { run deploy/ci/lint.sh; }
+
+step_compat() { run deploy/ci/compat.sh; }
+
+# Only a package whose tests can see the tier runs again: through a build tag, or through proctest.
+step_e2e() {
+	local files='{{.ImportPath}} {{.GoFiles}} {{.TestGoFiles}} {{.XTestGoFiles}}' default tagged imports packages
+	default=$(go list -f "$files" ./...)
+	tagged=$(go list -tags e2e -f "$files" ./...)
+	imports=$(go list -tags e2e -test -f '{{.ImportPath}} {{join .Deps " "}} ' ./...)
+	mapfile -t packages < <({
+		grep -vxFf <(echo "$default") <<<"$tagged" | cut -d ' ' -f 1
+		sed -nE 's#^([^ ]+)\.test .*/cmd/proctest .*#\1#p' <<<"$imports"
+	} | sort -u)
+	run go test -tags e2e -count=1 -timeout 30m "${packages[@]}"
+}
+
+# The checks of the tree and the pure packages (TestPure holds them to it) have no goroutine that the race detector could watch.
+# The slowest packages come first, or one CPU would be idle while the other finishes them.
+# One CPU each: a race is found by the order of events, not by chance, and with more the detector of go 1.26 crashes in
+# bubbles of testing/synctest. Processes exit at once instead of after a second.
+step_race() {
+	local packages
+	packages=$(go list ./server ./server/gulmtest ./client ./... |
+		grep -vE '^lock_gulmd/(server/(reason|slab|record|byterange|member|retained|view|lock|journal|state)|proto/spans|deploy/ci)$')
+	mapfile -t packages <<<"$packages"
+	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+	run go test -tags e2e -race -vet=off -p 3 -cpu 1 -short -count=1 -timeout 25m "${packages[@]}"
+	# Too long for -short, but switching real connections between networks is worth the detector's time.
+	must_run TestNetworks_LossOfOne -tags e2e -race -vet=off -cpu 1 ./cmd/internal/daemon
+}
+
+step_twins() { must_run 'TestTwin_bulk|TestTwin' -tags e2e ./server/lock ./server/byterange -operations 500000; }
+
+step_state() {
+	must_run 'TestLaw_everything|TestSearch|TestSearch_leases|TestSearch_journals' -tags e2e ./server/state -logs 150 -states 15000
+}
+
+step_simulation() {
+	must_run 'TestSimulation|TestSimulation_badDisks' -tags e2e ./server/gulmtest -schedules 90
+	must_run TestSimulation_nextLevel -tags e2e,nextlevel ./server/gulmtest -schedules 30
+	must_run TestSimulation -tags e2e ./cmd/internal/noded -schedules 25
+	must_run TestS4_EveryRequestIsAppliedOnce -tags e2e ./server -seeds 20
+}
+
+step_benchmarks() { run go test -tags e2e -short -run '^$' -bench . -benchtime 1x ./...; }
+
+step_packages() { run deploy/ci/packages.sh; }
+
+step_install() { run deploy/ci/install.sh; }
+
+step_demo() {
+	run go run ./cmd/gulm_tool demo --show-lease
+	run go run ./cmd/gulm_tool demo --story recovery
+}
+
+step_gfs2() { run deploy/ci/gfs2.sh; }
+
+step_soak() { run deploy/ci/soak.sh --time 3m; }
+
+# run COMMAND... prints a command and runs it. If it fails, the step continues, and fails at its end.
+run() {
+	echo "+ $*"
+	"$@" || status=1
+}
+
+# must_run 'TEST|...' ARGUMENT... runs these tests with go test. A test that was renamed, moved or skipped is a failure, where
+# go test alone would pass.
+must_run() {
+	local tests test out command=(go test -v -count=1 -timeout 14m -run "^($1)\$" "${@:2}")
+	IFS='|' read -ra tests <<<"$1"
+	echo "+ ${command[*]}"
+	out=$("${command[@]}" 2>&1) || status=1
+	grep -vE '^=== |^ +--- PASS' <<<"$out" || true
+	for test in "${tests[@]}"; do
+		if ! grep -qE "^--- PASS: $test \(" <<<"$out"; then
+			echo "$test did not pass"
+			status=1
+		fi
+	done
+	if grep -qE '^--- SKIP|no tests to run|no test files' <<<"$out"; then
+		echo "a test was skipped, or a package has none of these tests"
+		status=1
+	fi
+}
+
+# tree prints what git sees in the tree, and nothing in an unpacked source archive.
 tree() {
-	if [[ -e .git ]]; then
+	if [[ -e .git ]] && command -v git >/dev/null; then
 		git -c safe.directory="$root" status --porcelain --untracked-files=all
 	fi
 }
 
-unchanged() {
-	local after
-	after=$(tree) || return 1
-	if [[ $after != "$before" ]]; then
-		echo "the steps changed the tree:"
-		diff <(echo "$before") <(echo "$after") || true
-		return 1
+# check STEP runs a step in a process group of its own, so that the time limit ends all that it started.
+check() {
+	local name=$1 limit title start=$SECONDS before after result=0
+	read -r _ limit _ title < <(grep "^$name " <<<"$steps")
+	printf '\n=== %s: %s\n' "$name" "$title"
+	before=$(tree)
+	timeout --kill-after 90s "$limit" "$root/deploy/ci/check.sh" --step "$name" </dev/null &
+	wait $! || result=$?
+	((result != 124 && result != 137)) || echo "timeout after $limit"
+	after=$(tree)
+	if ! diff <(echo "$before") <(echo "$after"); then
+		echo "the step changed the tree"
+		result=1
+	fi
+	if ((result)); then
+		echo "--- FAILED: $name ($((SECONDS - start)) s)"
+		failed+=("$name")
+	else
+		echo "--- ok: $name ($((SECONDS - start)) s)"
 	fi
 }
 
-# raced lists the packages that the race detector is for. The checks of the tree and the pure packages
-# (TestPure holds them to it) have no goroutine that it could watch; what they
-# compute is tested above, without being slowed down. Those that take longest come first, or one processor would have
-# nothing to do while the other one finishes them.
-raced() {
-	go list ./server ./server/gulmtest ./client ./... | grep -vE '^lock_gulmd/(server/(reason|slab|record|byterange|member|retained|view|lock|journal|state)|proto/spans|deploy/ci)$'
-}
+export GULM_REQUIRE_TOOLS=${GULM_REQUIRE_TOOLS:-1}
+mapfile -t all < <(awk 'NF { print $1 }' <<<"$steps")
+case "$*" in
+--step\ *)
+	status=0
+	"step_$2"
+	exit "$status"
+	;;
+list)
+	grep . <<<"$steps"
+	exit
+	;;
+quick)
+	GULM_REQUIRE_TOOLS=0
+	mapfile -t chosen < <(awk '$3 == "quick" { print $1 }' <<<"$steps")
+	;;
+"") chosen=("${all[@]}") ;;
+*) chosen=("$@") ;;
+esac
 
-# One processor each: a race is found by the order of events, not by chance, and with more
-# the detector of go 1.26 crashes in bubbles of testing/synctest. Processes end at once instead
-# of after a second.
-with_race() {
-	local packages
-	mapfile -t packages < <(raced)
-	((${#packages[@]})) || return 1
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -vet=off -p 3 -cpu 1 -short -count=1 -timeout 30m "${packages[@]}"
-}
+for name in "${chosen[@]}"; do
+	if ! declare -F -- "step_$name" >/dev/null; then
+		echo "unknown step $name; usage: deploy/ci/check.sh [quick | list | STEP...]; steps: ${all[*]}" >&2
+		exit 2
+	fi
+done
 
-before=$(tree)
-
-step "format" formatted
-step "vet" go vet ./...
-step "staticcheck" go tool staticcheck ./...
-step "go.mod is tidy" go mod tidy -diff
-step "generated code is current" go run ./deploy/tools/protogen -check
-step "build" go build ./...
-step "tests" go test ./...
-step "gulm_bench with the code of other projects" go test -C cmd/gulm_bench/full ./...
-step "vet of the next level" go vet -tags nextlevel ./...
-step "two versions in one cluster" go test -tags nextlevel -run Next ./ccs ./server/codec ./server
-step "invariants after every step" go test -short -tags invariants ./server/lock ./server/state
-
-if [[ $quick == no ]]; then
-	step "twins, 500,000 operations" go test ./server/lock ./server/byterange -count=1 -timeout 20m \
-		-run '^(TestTwin_bulk|TestTwin)$' -operations 500000
-	step "random logs and searches of the state" go test ./server/state -count=1 -timeout 30m \
-		-run '^(TestLaw_everything|TestSearch|TestSearch_leases|TestSearch_journals)$' -logs 150 -states 15000
-	# The long runs of random operations are for the steps above.
-	step "tests with the race detector" with_race
-	step "console in a browser" go test ./deploy/console -count=1 -browser chromium
-	step "simulation, 90 schedules, and 90 with disks that forget and lie" go test ./server/gulmtest -count=1 -timeout 15m \
-		-run '^TestSimulation(_badDisks)?$' -schedules 90 -v
-	step "simulation, programs of the next level" go test -tags nextlevel ./server/gulmtest -count=1 -timeout 15m -run '^TestSimulation_nextLevel$' -schedules 30 -v
-	step "simulation of node daemons, 25 schedules" go test ./cmd/internal/noded -count=1 -timeout 15m -run '^TestSimulation$' -schedules 25 -v
-	step "requests under faults, 20 seeds" go test ./server -count=1 -run '^TestS4_EveryRequestIsAppliedOnce$' -seeds 20
-	step "every benchmark once" go test -short -run '^$' -bench . -benchtime 1x ./...
-	step "packages" deploy/ci/packages.sh
-	step "demo, end to end" go run ./cmd/gulm_tool demo --show-lease
-	step "demo of the journals" go run ./cmd/gulm_tool demo --story recovery
-fi
-
-step "nothing left behind" unchanged
+# The terminal's signals do not reach the process group of a step.
+trap 'jobs -p | xargs -r kill; wait; exit 130' INT TERM HUP
+failed=()
+for name in "${chosen[@]}"; do check "$name"; done
 
 echo
-if ! git -c safe.directory="$root" cat-file -e "$(<deploy/released/commit)" 2>/dev/null; then
-	echo "NOT TESTED: the upgrade from the release, whose commit is not in this clone: git fetch --unshallow"
-fi
 if ((${#failed[@]})); then
-	printf '!!! FAILED: %s\n' "${failed[@]}"
+	echo "!!! FAILED after $SECONDS s. To repeat: deploy/ci/check.sh ${failed[*]}"
 	exit 1
 fi
-echo "all steps passed in $SECONDS s"
+echo "all ${#chosen[@]} steps passed in $SECONDS s"

@@ -6,7 +6,7 @@
 #   deploy/ci/packages.sh FOLDER     those that are there
 #
 # It needs root, Go, lintian, rpm, rpmlint, iproute2 and fence-agents. Where no such root can be made, as in many containers, it says so
-# and installs nothing.
+# and installs nothing; with GULM_REQUIRE_TOOLS=1 that is a failure.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -90,6 +90,7 @@ new_root() {
 }
 
 if ! unshare --mount --net --pid --fork true || ! new_root desk; then
+	[[ ${GULM_REQUIRE_TOOLS-} != 1 ]] || die "missing, and GULM_REQUIRE_TOOLS=1: namespaces and overlay mounts, to install the packages"
 	step "NOT INSTALLED: this machine gives no root of its own"
 	same
 	exit

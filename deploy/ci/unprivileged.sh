@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# Runs a command as a new user of the project would: as an ordinary user, in a copy of the work tree without its history, with
+# an empty build cache, without cgo, and with no network except loopback. The modules are already downloaded.
+#
+#   deploy/ci/unprivileged.sh go test ./...
+#
+# It needs root and iproute2.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+if (($# == 0 || EUID != 0)); then
+	echo "usage, as root: deploy/ci/unprivileged.sh COMMAND..." >&2
+	exit 2
+fi
+id=65534
+
+if [[ $1 == --inside ]]; then
+	home=$2
+	ip link set lo up
+	# The toolchain and the modules may be below a directory that only root can enter.
+	mount --bind -o ro "$(go env GOROOT)" "$home/goroot"
+	mount --bind -o ro "$(go env GOMODCACHE)" "$home/modules"
+	cd "$home/source"
+	exec setpriv --reuid $id --regid $id --clear-groups env -i HOME="$home" PATH="$home/goroot/bin:/usr/bin:/bin" \
+		GOMODCACHE="$home/modules" GOPROXY=off CGO_ENABLED=0 "${@:3}"
+fi
+
+go mod download
+home=$(mktemp -d /tmp/gulm-user.XXXXXX)
+trap 'rm -rf "$home"' EXIT
+mkdir "$home"/{source,goroot,modules}
+tar --create --exclude=./.git . | tar --extract --directory "$home/source"
+chown -R $id:$id "$home"
+# The mounts exist only in the new namespace, so removing $home here cannot reach the real directories.
+unshare --mount --propagation private --net deploy/ci/unprivileged.sh --inside "$home" "$@"

@@ -350,12 +350,12 @@ func (c *lagging) holdSnapshot() (deliver func() error) {
 	data, err := io.ReadAll(file)
 	must(c.t, errors.Join(err, file.Close()))
 	request := &raft.InstallSnapshotRequest{
-		RPCHeader: r.header(), SnapshotVersion: meta.Version, Term: r.Status().Term, LastLogIndex: meta.Index, LastLogTerm: meta.Term,
+		RPCHeader: withNote(r.header(), requestNote{}.encode()), SnapshotVersion: meta.Version, Term: r.Status().Term, LastLogIndex: meta.Index, LastLogTerm: meta.Term,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size,
 	}
 	return func() error {
 		var reply raft.InstallSnapshotResponse
-		return r.transport.InstallSnapshot(raft.ServerID(c.lag.name), raft.ServerAddress(c.lag.name), request, &reply, bytes.NewReader(data))
+		return r.transport.NetworkTransport.InstallSnapshot(raft.ServerID(c.lag.name), raft.ServerAddress(c.lag.name), request, &reply, bytes.NewReader(data))
 	}
 }
 

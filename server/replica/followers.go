@@ -36,6 +36,9 @@ type contact struct {
 	// owed is how far an earlier start had acknowledged. raft may have counted that, so
 	// a follower that has forgotten some of it must have all of it again.
 	owed uint64
+	// goal is the commit index of the moment at which only entries were missing for this start to be trusted, 0 until
+	// then. It does not move: under load a distant follower never has all that is committed.
+	goal uint64
 }
 
 // errOldStart: the answer comes from a process that has been replaced since.
@@ -70,7 +73,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 		c.shown = n.End
 	}
 	if n.Start > c.start || !ok {
-		c.start, c.startID, c.first = n.Start, n.StartID, now
+		c.start, c.startID, c.first, c.goal = n.Start, n.StartID, now, 0
 		if !n.Trusted {
 			c.owed, c.match = max(c.owed, c.match), 0
 		}
@@ -91,6 +94,22 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 	}
 	f.known[id] = c
 	return nil
+}
+
+// hasReached reports whether a start of a follower has all entries up to its goal, and all that it owes. The first call
+// sets the goal to committed.
+func (f *followers) hasReached(id raft.ServerID, term, start, committed uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c, ok := f.known[id]
+	if !ok || f.term != term || c.start != start {
+		return false
+	}
+	if c.goal == 0 {
+		c.goal = committed
+		f.known[id] = c
+	}
+	return c.match >= max(c.goal, c.owed)
 }
 
 // forget drops what is known of a follower: its next disk begins with nothing, and counts

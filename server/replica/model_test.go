@@ -461,7 +461,8 @@ func (m *search) show(l, f *server, follower int) {
 func (m *search) trust(w *world, leader, follower int, n uint8) {
 	l, f := &w.servers[leader], &w.servers[follower]
 	k := m.read(l, l.commit)
-	if k.term != l.term || n < l.commit || n < l.match[follower] && m.has(trustAfterAcks) {
+	// The follower's goal is the commit index of an earlier moment, at least the first entry of this term.
+	if k.term != l.term || m.read(l, n).term != l.term || n < l.match[follower] && m.has(trustAfterAcks) {
 		return
 	}
 	confirmed, voters := 0, w.voters(leader)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -22,6 +23,9 @@ const connPool = 3
 // commitPoll is how often it is checked whether entries that a doubtful server holds are
 // committed.
 const commitPoll = 2 * time.Millisecond
+
+// returnPoll is how often it is checked whether a follower answers again.
+const returnPoll = 50 * time.Millisecond
 
 // transport is raft's network transport without its heartbeat fast path, and
 // with a record of what each follower has answered. It keeps the acknowledgements
@@ -187,8 +191,13 @@ func (t *transport) others() (others []Peer, voters int) {
 // AppendEntries implements raft.Transport. Success means to raft that the follower counts
 // for a majority, so the success of a doubtful follower is held back until the entries
 // are committed without it. Then the follower is fed, and the answer changes nothing.
-func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (err error) {
 	heartbeat := len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0
+	defer func() {
+		if err != nil && !heartbeat {
+			t.awaitReturn(id, args.Term)
+		}
+	}()
 	if _, met := t.contact(string(id), args.Term); !met && !heartbeat {
 		// The first answer in a term shows the follower's log before it takes anything.
 		greeting := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}
@@ -204,6 +213,25 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return nil
 	}
 	return t.holdBack(id, args, resp)
+}
+
+// awaitReturn holds the failure of a request back until the follower answers a heartbeat, or is no longer this leader's
+// follower. raft doubles its pause with each failure, up to 10 s, and would not feed a server that is back until then.
+func (t *transport) awaitReturn(id raft.ServerID, term uint64) {
+	for failed := time.Now(); ; {
+		r := t.raft.Load()
+		if c, ok := t.contact(string(id), term); ok && c.when.After(failed) || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
+			return
+		}
+		if !slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id }) {
+			return
+		}
+		select {
+		case <-time.After(returnPoll):
+		case <-t.stop:
+			return
+		}
+	}
 }
 
 // append sends one request with its note and records the answer.
@@ -287,17 +315,20 @@ func (t *transport) leaseLost(term uint64) bool {
 	return t.age(term) > t.cfg.LeaderLease && voters-len(others)+t.heardWithin(others, term, t.cfg.LeaderLease) <= voters/2
 }
 
-// caughtUp returns the start ID of a doubtful follower that has all that is committed, so
-// that it can be declared trusted, or zeros.
+// caughtUp returns the start ID of a doubtful follower that has all that its earlier starts may have helped to
+// commit, so that it can be declared trusted, or zeros.
 func (t *transport) caughtUp(id raft.ServerID, term uint64) startID {
 	c, ok := t.contact(string(id), term)
 	r := t.raft.Load()
-	if !ok || c.trusted || r == nil || !t.isSettled(term) || c.match < max(r.CommitIndex(), c.owed) {
+	if !ok || c.trusted || r == nil || !t.isSettled(term) {
 		return startID{}
 	}
 	// No newer master may have committed anything since the follower was started.
 	others, voters := t.others()
 	if voters-len(others)+t.askedSince(others, term, c.first) <= voters/2 || t.doubtOpen() {
+		return startID{}
+	}
+	if !t.hasReached(id, term, c.start, r.CommitIndex()) {
 		return startID{}
 	}
 	return c.startID
@@ -310,6 +341,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{}.encode())
 	if err := t.NetworkTransport.InstallSnapshot(id, target, &noted, resp, data); err != nil {
+		t.awaitReturn(id, args.Term)
 		return err
 	}
 	_, err := takeAnswerNote(&resp.RPCHeader)

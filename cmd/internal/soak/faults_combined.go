@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -41,17 +40,19 @@ func (f *fault) blackout() error {
 	return errors.Join(errs...)
 }
 
-// blackoutWithJob leaves one server down while the others elect a master, which then cannot rule out a loss of
-// entries. The job must not keep the cluster from recovering.
+// blackoutWithJob keeps one server down, so that the others cannot rule out a loss of entries, and has it fenced as
+// the manual says. All nodes must then be accounted for, also the one whose job has no connection.
 func (f *fault) blackoutWithJob() error {
-	job, late := f.pick(nodedNames).service(roleBackup), f.pick(f.Servers).service(roleServer)
-	defer func() {
-		job.disable()
-		job.kill()
-	}()
-	late.disable()
-	return inOrder(job.start, func() error { return sleep(f.ctx, brief) }, f.blackout,
-		func() error { return sleep(f.ctx, beyondExpiry) }, late.start, func() error { return f.awaitRecovery(f.ctx) })
+	job, gone := f.pick(nodedNames).service(roleBackup), f.pick(f.Servers)
+	defer job.remove()
+	server := gone.service(roleServer)
+	server.disable()
+	return inOrder(job.start, func() error { return sleep(f.ctx, brief) }, f.blackout, func() error {
+		f.away = gone
+		defer func() { f.away = nil }()
+		err := f.untilFenced(gone, func() error { return f.operate("expire", gone.Name, "--reason", "gone for good") })
+		return errors.Join(err, f.awaitRecovery(f.ctx))
+	}, server.start)
 }
 
 func (f *fault) blackoutWithLostDisk() error {
@@ -76,7 +77,7 @@ func (f *fault) nodedWithOneServer() error {
 		defer m.mu.Unlock()
 		noded.template.Args = args
 	}
-	setArgs(slices.Concat(usual, []string{"--servers", only.Core}))
+	setArgs(m.nodeCommand(only.Core).Args)
 	defer setArgs(usual)
 	restart := func() error { return f.killAndStart(noded) }
 	return inOrder(restart, func() error { return f.awaitRecovery(f.ctx) }, func() error { return server.stop(f.ctx) },

@@ -143,6 +143,11 @@ func (f *fault) fullDisk(m *machine) error {
 		return strings.Count(f.Process(m.service(roleServer).name()).Log(), "disk is full")
 	}
 	before := complaints()
+	// The server needs space only when its log needs the next file.
+	flood := f.pick(nodedNames).service(roleFlood)
+	if err := errors.Join(m.withFile(filler, fill), flood.start()); err != nil {
+		return err
+	}
 	err := f.await(f.ctx, lagLimit, m.Name+" to notice its full disk", func(context.Context) error {
 		// Again and again, since the server frees space when it trims its log.
 		if err := m.withFile(filler, fill); err != nil || complaints() > before {
@@ -150,6 +155,7 @@ func (f *fault) fullDisk(m *machine) error {
 		}
 		return errors.New("its log does not say so")
 	})
+	flood.remove()
 	return errors.Join(err, sleep(f.ctx, 2*beyondExpiry), m.withFile(filler, os.Remove))
 }
 

@@ -64,7 +64,7 @@ var kinds = []kind{
 	{"full-disk", false, onServers, onAnyServer((*fault).fullDisk), "the disk of a lock server is full"},
 	{"quorum-loss", false, onServers, (*fault).quorumLoss, "one lock server stands still while another is stopped"},
 	{"blackout", false, onServers, (*fault).blackout, "all lock servers lose power"},
-	{"blackout-job", false, onServers, (*fault).blackoutWithJob, "the same while a long job runs, and one of them returns late"},
+	{"blackout-job", false, onServers, (*fault).blackoutWithJob, "the same while a long job runs, and one of them stays down"},
 	{"blackout-lost-disk", false, onServers, (*fault).blackoutWithLostDisk, "all lock servers lose power, one its disk: server replace"},
 	{"noded-one-server", false, onServers, (*fault).nodedWithOneServer, "a node daemon restarts while the one server in its settings is stopped"},
 	{"fence-overtaken", false, onServers, (*fault).fenceOvertaken, "a node boots while a slow PDU is about to turn it off"},

@@ -200,6 +200,14 @@ func (m *machine) checkUp() error {
 	return nil
 }
 
+// nodeCommand returns the command of a node daemon that is given only these servers. A second --servers would
+// add to the launcher's list.
+func (m *machine) nodeCommand(servers string) *exec.Cmd {
+	cmd := m.NodeCommand()
+	cmd.Args[slices.Index(cmd.Args, "--servers")+1] = servers
+	return cmd
+}
+
 // service returns the service of a role, nil if the machine has none.
 func (m *machine) service(role string) *service {
 	for _, v := range m.services {

@@ -19,6 +19,7 @@ const (
 	roleApp    = "app"    // a worker behind the node daemon
 	roleLoad   = "load"   // a worker that only makes log entries
 	roleJob    = "job"    // gulm_tool run, again and again
+	roleFlood  = "flood"  // gulm_bench, which fills the log quickly
 	roleBackup = "backup" // gulm_tool run with a job that never ends
 )
 
@@ -133,6 +134,12 @@ func (v *service) kill() {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.disown().Kill()
+}
+
+// remove disables the service and kills its process.
+func (v *service) remove() {
+	v.disable()
+	v.kill()
 }
 
 // stop disables the service and stops it with SIGTERM, after which it must exit with status 0.

@@ -119,13 +119,13 @@ func (s *soak) addServices() {
 		m.addService(roleServer, m.ServerCommand()).disabled = !slices.Contains(s.Servers, name)
 		addresses = append(addresses, m.Core)
 	}
-	servers := "--servers=" + strings.Join(addresses, ",")
+	servers := strings.Join(addresses, ",")
 	addWriter := func(m *machine, role string, cmd *exec.Cmd) {
 		s.writers = append(s.writers, m.addService(role, cmd).name())
 	}
 	addDirect := func(m *machine, role, flag string) {
 		files := s.Cert(identity.Node, m.Name)
-		addWriter(m, role, m.Command(asWorker, "--dir", s.Dir, flag, "--node", m.Name, servers, "--tls", files.Cert+","+files.Key+","+files.CA))
+		addWriter(m, role, m.Command(asWorker, "--dir", s.Dir, flag, "--node", m.Name, "--servers", servers, "--tls", files.Cert+","+files.Key+","+files.CA))
 	}
 	for i, name := range directNames {
 		addDirect(s.machines[name], roleClient, fmt.Sprint("--cache=", i == 1))
@@ -133,9 +133,10 @@ func (s *soak) addServices() {
 	addDirect(s.machines[loadName], roleLoad, "--load")
 	for i, name := range nodedNames {
 		m := s.machines[name]
-		m.addService(roleNoded, m.NodeCommand(servers))
+		m.addService(roleNoded, m.nodeCommand(servers))
 		addWriter(m, roleApp, m.Command(asWorker, "--dir", s.Dir, fmt.Sprint("--cache=", i == 1)))
 		addWriter(m, roleJob, m.Command("gulm_tool", "run", "--lock", "job", "--", "sh", "-c", jobScript, s.Path(sharedFile)))
+		m.addService(roleFlood, m.Command("gulm_bench", "pairs", "--callers", "256", "--time", "1h")).disabled = true
 		m.addService(roleBackup, m.Command("gulm_tool", "run", "--lock", name, "--", "sleep", "infinity")).disabled = true
 	}
 }

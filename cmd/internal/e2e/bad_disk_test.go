@@ -1,4 +1,6 @@
-package daemon
+//go:build e2e
+
+package e2e
 
 import (
 	"bytes"

@@ -1,4 +1,6 @@
-package noded
+//go:build e2e
+
+package e2e
 
 import (
 	"errors"

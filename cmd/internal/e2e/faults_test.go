@@ -1,4 +1,6 @@
-package monitoring
+//go:build e2e
+
+package e2e
 
 import (
 	"fmt"

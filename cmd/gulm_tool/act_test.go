@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -257,11 +260,29 @@ func TestAck(t *testing.T) {
 	}
 }
 
+// certFlags returns the flags that give gulm_tool a new certificate.
+func certFlags(t *testing.T, ca *certtest.CA, uri string, malform ...func(*x509.Certificate)) []string {
+	files := certtest.TempFiles(t)
+	certtest.Write(t, files, ca.Issue(uri, malform...), ca)
+	return []string{"--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA}
+}
+
+// serverCredentials returns those of a server that requires a certificate of the CA. Its own is valid for
+// servers even if it names another role, so that only the name can be wrong.
+func serverCredentials(ca *certtest.CA, uri string) credentials.TransportCredentials {
+	pair := ca.Issue(uri, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })
+	return credentials.NewTLS(&tls.Config{
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(),
+	})
+}
+
 func TestTLS(t *testing.T) {
 	unfolded(t)
-	a := tooltest.NewAuthority(t)
-	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials { return a.Server("gulm://farm7/server/" + name) })
-	admin := a.Flags("gulm://farm7/admin/alice")
+	a := certtest.New(t)
+	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials {
+		return serverCredentials(a, "gulm://farm7/server/"+name)
+	})
+	admin := certFlags(t, a, "gulm://farm7/admin/alice")
 	if r := on(c, append(admin, "status")...); r.Code != 0 || strings.Count(r.Stdout, "standby") != 2 {
 		t.Errorf("with the configuration: %+v", r)
 	}
@@ -278,16 +299,16 @@ func TestTLS(t *testing.T) {
 
 func TestTLS_refused(t *testing.T) {
 	unfolded(t)
-	a, stranger := tooltest.NewAuthority(t), tooltest.NewAuthority(t)
+	a, stranger := certtest.New(t), certtest.New(t)
 	uris := map[string]string{"lk1": "gulm://farm7/node/lk1", "lk2": "gulm://other/server/lk2", "lk3": "gulm://farm7/server/lk4"}
-	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials { return a.Server(uris[name]) })
-	r := on(c, append(a.Flags("gulm://farm7/admin/alice"), "status")...)
+	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials { return serverCredentials(a, uris[name]) })
+	r := on(c, append(certFlags(t, a, "gulm://farm7/admin/alice"), "status")...)
 	for _, want := range []string{"node/lk1, not of a lock server", `for cluster "other", this is "farm7"`, `that of lock server "lk4", not of "lk3"`} {
 		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(r.Stdout, want) {
 			t.Errorf("want %q: %+v", want, r)
 		}
 	}
-	r = on(c, append(stranger.Flags("gulm://farm7/admin/eve"), "status")...)
+	r = on(c, append(certFlags(t, stranger, "gulm://farm7/admin/eve"), "status")...)
 	if r.Code != gulmerr.ExitNoQuorum || strings.Count(r.Stdout, "unknown authority") != 3 {
 		t.Errorf("another CA: %+v", r)
 	}
@@ -295,9 +316,9 @@ func TestTLS_refused(t *testing.T) {
 		t.Errorf("plain text to TLS: %+v", r)
 	}
 	for name, flags := range map[string][]string{
-		`is for cluster "other"`: a.Flags("gulm://other/admin/alice"),
-		"not exactly one gulm":   a.Flags("https://farm7/admin/alice"),
-		"no such file":           {"--tls-cert", "missing.pem", "--tls-key", "missing.key", "--tls-ca", a.CA()},
+		`is for cluster "other"`: certFlags(t, a, "gulm://other/admin/alice"),
+		"not exactly one gulm":   certFlags(t, a, "gulm://farm7/admin/alice", func(c *x509.Certificate) { c.URIs[0].Scheme = "https" }),
+		"no such file":           {"--tls-cert", "missing.pem", "--tls-key", "missing.key", "--tls-ca", certFlags(t, a, "gulm://farm7/admin/alice")[5]},
 	} {
 		r := on(c, append(flags, "status")...)
 		if r.Code != gulmerr.ExitUsage || !strings.Contains(r.Stderr, name) || strings.Contains(r.Stderr, "--help ") {

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
@@ -137,30 +136,19 @@ func TestCert_newCA(t *testing.T) {
 
 // TestCert_realServer: what the quick start writes is all that a lock server, a node and an operator need.
 func TestCert_realServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
-	dir, addresses := writeServers(t, 1, `people { agent = "fence_manual" }`)
-	ca := &testCA{t, filepath.Join(dir, "ca")}
-	for _, args := range [][]string{{"init", "farm7"}, {"issue", "server/lk1", "node/fs01", "admin/anna", "--days", "20"}} {
+	c := realCluster(t, 1, true)
+	ca := &testCA{t, c.Path("cert")}
+	c.Must(os.RemoveAll(ca.dir))
+	for _, args := range [][]string{{"init", "farm7"}, {"issue", "server/lk1", "node/fs01", "admin/admin", "--days", "20"}} {
 		if r := run(append([]string{"cert", "--dir", ca.dir}, args...)...); r.Code != 0 {
 			t.Fatalf("%q: %s", args, r.Stderr)
 		}
 	}
-	server, admin, node := ca.files("server-lk1"), ca.files("admin-anna"), ca.files("node-fs01")
-	startServer(t, dir, "lk1", "--membership-dir", filepath.Join(dir, "membership"),
-		"--tls-cert", server.Cert, "--tls-key", server.Key, "--tls-ca", server.CA)
-	asAdmin := []string{"--config", dir, "--tls-cert", admin.Cert, "--tls-key", admin.Key, "--tls-ca", admin.CA, "status"}
+	c.StartServer("lk1")
+	asAdmin := append(c.ToolArgs(), "status")
 	eventually(t, "a master serves", func(r tooltest.Result) bool { return r.Code == 0 }, asAdmin...)
 
-	conf, err := client.TLSFiles(node.Cert, node.Key, node.CA)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := client.Dial(t.Context(), client.Config{Cluster: "farm7", Node: "fs01", Servers: addresses, TLS: conf, Probes: []client.Probe{}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := c.Login("fs01")
 	r := run(asAdmin...)
 	for _, want := range []string{"CERTIFICATE UNTIL", "Certificates end soon: renew them.", "server/lk1 on ", "node/fs01 on "} {
 		if !strings.Contains(r.Stdout, want) {

@@ -15,9 +15,6 @@ import (
 // ranges to its end, and a cycle through both is shown as a deadlock.
 func TestRealChain_ranges(t *testing.T) {
 	unfolded(t)
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
 	dir, address, _ := realServer(t)
 	args := func(more ...string) []string { return append([]string{"--config", dir}, more...) }
 	eventually(t, "a master", func(r tooltest.Result) bool { return r.Code == 0 }, args("status")...)

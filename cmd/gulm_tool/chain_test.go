@@ -15,9 +15,6 @@ import (
 // TestRealChain: with a real lock_gulmd, "locks" shows a wait chain of three owners, and a
 // deadlock of requests that opted out of being cancelled.
 func TestRealChain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
 	dir, address, _ := realServer(t)
 	args := func(more ...string) []string { return append([]string{"--config", dir}, more...) }
 	eventually(t, "a master", func(r tooltest.Result) bool { return r.Code == 0 }, args("status")...)

@@ -12,10 +12,9 @@ import (
 
 // TestReal_config changes the configuration of a real lock server while a node holds a lock.
 func TestReal_config(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
-	dir, address, _ := realServer(t)
+	c := realCluster(t, 1, false)
+	c.StartServer("lk1")
+	address := c.Addresses()[0]
 	tool := func(code int, args ...string) tooltest.Result {
 		t.Helper()
 		r := run(append(args, "--server", address)...)
@@ -61,7 +60,7 @@ func TestReal_config(t *testing.T) {
 	}
 
 	// The password is nowhere on the disk.
-	err := filepath.WalkDir(filepath.Join(dir, "data-lk1"), func(path string, d os.DirEntry, err error) error {
+	err := filepath.WalkDir(c.Machine("lk1").DataDir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}

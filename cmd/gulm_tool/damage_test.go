@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,32 +12,19 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/tool/tooltest"
-	"lock_gulmd/cmd/proctest"
 )
 
 // damagedServers is a cluster of three lock servers with certificates. The data folder of lk2 is damaged.
 type damagedServers struct {
-	t     *testing.T
-	dir   string
-	ca    *tooltest.Authority
-	admin []string
-	lk2   *proctest.Command
+	*clustertest.Cluster
 }
 
-// start starts a server as the systemd unit does, with folders that have its marks.
-func (c *damagedServers) start(name string) *proctest.Command {
-	args := append(c.ca.Flags("gulm://farm7/server/"+name),
-		"--run-dir", filepath.Join(c.dir, "run-"+name), "--membership-dir", filepath.Join(c.dir, "member-"+name))
-	return startServer(c.t, c.dir, name, args...)
-}
-
-func (c *damagedServers) data(name string) string { return filepath.Join(c.dir, "data-"+name) }
+func (c *damagedServers) data(name string) string { return c.Machine(name).DataDir }
 
 // tool returns a command line of gulm_tool.
-func (c *damagedServers) tool(args ...string) []string {
-	return append(append([]string{"--config", c.dir}, c.admin...), args...)
-}
+func (c *damagedServers) tool(args ...string) []string { return append(c.ToolArgs(), args...) }
 
 // awaitAll waits until all servers serve together, and nothing is waited for.
 func (c *damagedServers) awaitAll(t *testing.T) {
@@ -56,7 +42,7 @@ func (c *damagedServers) remedy(t *testing.T) []string {
 	t.Helper()
 	var found []string
 	eventually(t, "a remedy", func(r tooltest.Result) bool {
-		found = replacement.FindStringSubmatch(c.lk2.Log.String() + r.Stdout)
+		found = replacement.FindStringSubmatch(c.Procs["lk2"].Log.String() + r.Stdout)
 		return found != nil
 	}, c.tool("status")...)
 	return strings.Fields(found[1])
@@ -97,20 +83,12 @@ func copyFolder(t *testing.T, from, to string) {
 // brings it back while the others serve: the folder is moved away, and the command that the message
 // names lets the empty one in. A node with a lock notices nothing.
 func TestDamagedServer_remedy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
-	c := &damagedServers{t: t, ca: tooltest.NewAuthority(t)}
-	var addresses []string
-	c.dir, addresses = writeServers(t, 3, `people { agent = "fence_manual" }`)
-	c.admin = c.ca.Flags("gulm://farm7/admin/alice")
-	c.start("lk1")
-	c.lk2 = c.start("lk2")
-	c.start("lk3")
+	c := &damagedServers{realCluster(t, 3, true)}
+	c.StartServers()
 	c.awaitAll(t)
-	held := c.lock(t, addresses)
+	held := c.lock(t)
 
-	old := filepath.Join(c.dir, "old")
+	old := c.Path("old")
 	for _, test := range []struct {
 		what  string
 		spoil func(t *testing.T, data string)
@@ -132,18 +110,18 @@ func TestDamagedServer_remedy(t *testing.T) {
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			data := c.data("lk2")
-			c.lk2.End(syscall.SIGTERM)
+			c.Procs["lk2"].End(syscall.SIGTERM)
 			copyFolder(t, data, old)
-			c.lk2 = c.start("lk2")
+			c.StartServer("lk2")
 			c.awaitAll(t)
-			c.lk2.End(syscall.SIGTERM)
+			c.Procs["lk2"].End(syscall.SIGTERM)
 			test.spoil(t, data)
-			c.lk2 = c.start("lk2")
+			c.StartServer("lk2")
 			command := c.remedy(t)
 
-			c.lk2.End(syscall.SIGTERM)
+			c.Procs["lk2"].End(syscall.SIGTERM)
 			remove(t, data)
-			c.lk2 = c.start("lk2")
+			c.StartServer("lk2")
 			eventually(t, "the replacement", func(r tooltest.Result) bool { return r.Code == 0 }, c.tool(append(command, "--yes")...)...)
 			c.awaitAll(t)
 		})
@@ -156,28 +134,23 @@ func TestDamagedServer_remedy(t *testing.T) {
 // TestDamagedServer_alone: without other servers and without a copy, a new cluster is founded as the
 // message says. That takes the name of the former one.
 func TestDamagedServer_alone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
-	c := &damagedServers{t: t, ca: tooltest.NewAuthority(t)}
-	c.dir, _ = writeServers(t, 1, `people { agent = "fence_manual" }`)
-	c.admin = c.ca.Flags("gulm://farm7/admin/alice")
-	lk1 := c.start("lk1")
+	c := &damagedServers{realCluster(t, 1, true)}
+	lk1 := c.StartServer("lk1")
 	c.awaitAll(t)
 	eventually(t, "the membership record", func(tooltest.Result) bool {
-		files, err := filepath.Glob(filepath.Join(c.dir, "member-lk1", "*.json"))
+		files, err := filepath.Glob(filepath.Join(c.Machine("lk1").MembershipDir, "*.json"))
 		return err == nil && len(files) == 1
 	}, c.tool("status")...)
 	lk1.End(syscall.SIGTERM)
 
 	remove(t, c.data("lk1")+"/log.wal")
-	lk1 = c.start("lk1")
+	lk1 = c.StartServer("lk1")
 	eventually(t, "a remedy", func(tooltest.Result) bool {
 		return strings.Contains(lk1.Log.String(), "begin a new cluster with an empty folder and gulm_tool found")
 	}, c.tool("status")...)
 
 	remove(t, c.data("lk1"))
-	c.start("lk1")
+	c.StartServer("lk1")
 	eventually(t, "the question for the former cluster", func(r tooltest.Result) bool {
 		return strings.Contains(r.Stdout, "had data of cluster farm7")
 	}, c.tool("found")...)
@@ -188,23 +161,11 @@ func TestDamagedServer_alone(t *testing.T) {
 }
 
 // lock logs a node in, and returns one of the locks that it holds.
-func (c *damagedServers) lock(t *testing.T, addresses []string) *client.Lock {
+func (c *damagedServers) lock(t *testing.T) *client.Lock {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	pair, err := tls.LoadX509KeyPair(c.ca.Issue("gulm://farm7/node/fs01"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := client.Dial(ctx, client.Config{
-		Cluster: "farm7", Node: "fs01", Servers: addresses,
-		TLS: &tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true}, // the test knows its servers
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = n.Close() })
-	space, err := n.Join(ctx, "farm7:data", client.JoinOptions{})
+	space, err := c.Login("fs01").Join(ctx, "farm7:data", client.JoinOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

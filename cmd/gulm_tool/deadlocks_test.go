@@ -15,9 +15,6 @@ import (
 // opted out of being cancelled.
 func TestRealDeadlock(t *testing.T) {
 	unfolded(t)
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
 	dir, address, _ := realServer(t)
 	args := func(more ...string) []string { return append([]string{"--config", dir}, more...) }
 	eventually(t, "a master", func(r tooltest.Result) bool { return r.Code == 0 }, args("status")...)

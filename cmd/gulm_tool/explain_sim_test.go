@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/rpc"
@@ -20,6 +21,7 @@ var explained = flag.Int("explained", 0, "how many simulated failures TestExplai
 // failure is one simulated failure of a node.
 type failure struct {
 	seed          uint64
+	servers       int // 3 if 0
 	rate          time.Duration
 	misses        int
 	delay, jitter time.Duration // of the network
@@ -49,12 +51,18 @@ func (f failure) String() string {
 func TestExplain_HoldsInSimulation(t *testing.T) {
 	n := *explained
 	if n == 0 {
-		if n = 24; testing.Short() {
+		if n = proctest.Size(6, 24); testing.Short() {
 			n = 6
 		}
 	}
+	var failures []failure
+	for _, servers := range []int{1, 3} { // the default settings, as in TestTimeouts_KillToGrant
+		failures = append(failures, failure{servers: servers, rate: 2 * time.Second, misses: 2, fence: 100 * time.Millisecond, master: "lives"})
+	}
 	for seed := range uint64(n) {
-		f := drawFailure(seed)
+		failures = append(failures, drawFailure(seed))
+	}
+	for _, f := range failures {
 		synctest.Test(t, func(t *testing.T) {
 			took, e := f.measure(t)
 			bounds := map[string]total{"lives": e.sum, "dies with it": e.sumTakeover, "dies at any moment": e.sumMoment}[f.master]
@@ -70,7 +78,7 @@ func TestExplain_HoldsInSimulation(t *testing.T) {
 // grant, and the explanation.
 func (f failure) measure(t *testing.T) (time.Duration, *explanation) {
 	rng := rand.New(rand.NewPCG(f.seed, 8))
-	c := gulmtest.NewCluster(t, f.seed, gulmtest.ClusterOptions{Nodes: 2, HeartbeatRate: f.rate, AllowedMisses: f.misses})
+	c := gulmtest.NewCluster(t, f.seed, gulmtest.ClusterOptions{Servers: f.servers, Nodes: 2, HeartbeatRate: f.rate, AllowedMisses: f.misses})
 	defer c.Close()
 	hosts := append([]string{"n1", "n2"}, c.Config.Lock.Servers...)
 	for _, from := range hosts {

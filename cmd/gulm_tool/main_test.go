@@ -18,7 +18,6 @@ import (
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/process"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -30,9 +29,7 @@ func TestMain(m *testing.M) {
 		os.Unsetenv(name)
 	}
 	testscript.Main(everyTest{m}, map[string]func(){
-		"fence_process": func() { os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:])) },
-		"lock_holder":   func() { os.Exit(holdLock(os.Args[1:], os.Stdout, os.Stderr)) },
-		"lock_gulmd":    func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
+		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 	})
 }
 

@@ -65,9 +65,6 @@ func TestManual_golden(t *testing.T) {
 // manual is released by an acknowledgement after the node has rebooted.
 func TestManual_realServer(t *testing.T) {
 	unfolded(t)
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
 	dir, address, server := realServer(t)
 	args := func(more ...string) []string { return append([]string{"--config", dir}, more...) }
 	eventually(t, "a master", func(r tooltest.Result) bool { return r.Code == 0 }, args("status")...)

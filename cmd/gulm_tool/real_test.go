@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +10,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
@@ -39,23 +39,20 @@ func eventually(t *testing.T, what string, good func(tooltest.Result) bool, args
 	}
 }
 
-// left returns how a lock server has ended, nil if an operator has shut it down or removed it.
-func left(err error) error {
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return errors.New("ended by itself")
-	case errors.As(err, &exit) && exit.ExitCode() == daemon.ExitLeft:
-		return nil
-	}
-	return err
+// realCluster configures real lock servers, and the nodes fs01 and fs02, which only an operator fences.
+func realCluster(t *testing.T, servers int, secure bool) *clustertest.Cluster {
+	t.Helper()
+	return clustertest.New(t, localcluster.Config{
+		Name: "farm7", Servers: localcluster.Names("lk", servers), Nodes: []string{"fs01", "fs02"}, TLS: secure,
+		Devices: `people { agent = "fence_manual" }`, Methods: func(string) string { return "m { people { } }" },
+	})
 }
 
 // realServer starts lock_gulmd as a process of its own; it returns the folder of the configuration and the address, too.
 func realServer(t *testing.T) (dir, address string, server *proctest.Command) {
 	t.Helper()
-	dir, addresses := writeServers(t, 1, `people { agent = "fence_manual" }`)
-	return dir, addresses[0], startServer(t, dir, "lk1", "--development")
+	c := realCluster(t, 1, false)
+	return c.ConfigDir(), c.Addresses()[0], c.StartServer("lk1")
 }
 
 // login logs a node in and joins the lockspace.
@@ -77,9 +74,6 @@ func login(ctx context.Context, t *testing.T, node string, addresses ...string) 
 // released after an acknowledgement.
 func TestRealServer(t *testing.T) {
 	unfolded(t)
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
 	dir, address, server := realServer(t)
 	flags := []string{"--config", dir}
 	args := func(more ...string) []string { return append(flags[:len(flags):len(flags)], more...) }

@@ -67,7 +67,7 @@ func (d *documents) collect(file sourceFile) {
 var (
 	testName   = regexp.MustCompile(`^(Test|Fuzz|Benchmark)[A-Z]\w*$`)
 	namedTest  = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
-	packageOr  = regexp.MustCompile("`([a-z_]+(?:/[a-z_]+)*)`:?\\s|" + namedTest.String())
+	packageOr  = regexp.MustCompile("`([a-z_]+(?:/[a-z0-9_]+)*)`:?\\s|" + namedTest.String())
 	link       = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading    = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	notAnchors = regexp.MustCompile(`[^\p{L}\p{N}\- _]`)

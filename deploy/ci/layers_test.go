@@ -21,7 +21,7 @@ type rule struct {
 	// std means that beside packages of this module it imports only the
 	// standard library.
 	std bool
-	// testing means that only tests import it.
+	// testing means that only tests, and other such packages, import it.
 	testing bool
 	// tests are patterns that only its tests may import, though they are not
 	// below it: they drive it from above.
@@ -92,6 +92,8 @@ var layers = []rule{
 	{pattern: "server/gulmtest", layer: 11, testing: true},
 	{pattern: "cmd/proctest", layer: 0, std: true, testing: true},
 	{pattern: "cmd/internal/localcluster", layer: 8, only: []string{"client", "proto/..."}, tests: []string{"cmd/internal/daemon", "cmd/internal/noded"}},
+	{pattern: "cmd/internal/localcluster/clustertest", layer: 9, testing: true},
+	{pattern: "cmd/internal/certtest", layer: 2, testing: true},
 	{pattern: "cmd/internal/demo", layer: 10, tests: []string{"cmd/internal/daemon"}},
 	{pattern: "cmd/internal/plock", layer: 9, only: []string{"client", "proto/..."}, tests: []string{"server/gulmtest"}},
 	{pattern: "cmd/internal/dlmmaster", layer: 8, only: []string{"client", "proto/gulmerr"}, tests: []string{"server/gulmtest"}},
@@ -232,7 +234,7 @@ func refuse(table []rule, from *rule, pkg, imported string) string {
 	switch {
 	case to == nil:
 		return "it has no layer"
-	case to.testing:
+	case to.testing && !from.testing:
 		return "it is for tests only"
 	case to.layer >= from.layer:
 		return fmt.Sprintf("layer %d may not look up to layer %d", from.layer, to.layer)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/proto/identity"
 )
 
@@ -72,44 +73,44 @@ func connection(t *testing.T) (caller, callee net.Conn) {
 }
 
 func TestCerts_refused(t *testing.T) {
-	ca, other := newAuthority(t), newAuthority(t)
+	ca, other := certtest.New(t), certtest.New(t)
 	const mine = "gulm://farm7/server/lk1"
-	good := ca.issue(mine)
+	good := ca.Issue(mine)
 	tests := []struct {
 		name   string
 		pair   tls.Certificate
-		change func(files) error
+		change func(identity.Files) error
 		want   string // "" for none
 	}{
 		{"good", good, nil, ""},
-		{"other server", ca.issue("gulm://farm7/server/lk2"), nil, "gulm://farm7/server/lk1"},
-		{"a node's", ca.issue("gulm://farm7/node/lk1"), nil, `is for "gulm://farm7/node/lk1": this server needs`},
-		{"other cluster", ca.issue("gulm://farm8/server/lk1"), nil, `is for "gulm://farm8/server/lk1"`},
-		{"two names", ca.issue(mine, func(c *x509.Certificate) {
+		{"other server", ca.Issue("gulm://farm7/server/lk2"), nil, "gulm://farm7/server/lk1"},
+		{"a node's", ca.Issue("gulm://farm7/node/lk1"), nil, `is for "gulm://farm7/node/lk1": this server needs`},
+		{"other cluster", ca.Issue("gulm://farm8/server/lk1"), nil, `is for "gulm://farm8/server/lk1"`},
+		{"two names", ca.Issue(mine, func(c *x509.Certificate) {
 			c.URIs = append(c.URIs, &url.URL{Scheme: "gulm", Host: "farm7", Path: "/admin/root"})
 		}), nil, "exactly one gulm:// name"},
-		{"other CA", other.issue(mine), nil, "unknown authority"},
-		{"expired", ca.issue(mine, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }), nil, "expired"},
-		{"for clients only", ca.issue(mine, func(c *x509.Certificate) {
+		{"other CA", other.Issue(mine), nil, "unknown authority"},
+		{"expired", ca.Issue(mine, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }), nil, "expired"},
+		{"for clients only", ca.Issue(mine, func(c *x509.Certificate) {
 			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 		}), nil, "for servers and clients"},
-		{"key that other users may read", good, func(f files) error { return os.Chmod(f.key, 0o644) }, "chmod 600"},
-		{"key that a group may change", good, func(f files) error { return os.Chmod(f.key, 0o660) }, "chmod 600"},
-		{"key that a group may read", good, func(f files) error { return os.Chmod(f.key, 0o640) }, ""},
-		{"no key", good, func(f files) error { return os.Remove(f.key) }, "tls_key: open"},
-		{"no certificate", good, func(f files) error { return os.Remove(f.cert) }, "tls_cert: open"},
-		{"no CA", good, func(f files) error { return os.WriteFile(f.ca, []byte("x"), 0o600) }, "holds no certificate"},
+		{"key that other users may read", good, func(f identity.Files) error { return os.Chmod(f.Key, 0o644) }, "chmod 600"},
+		{"key that a group may change", good, func(f identity.Files) error { return os.Chmod(f.Key, 0o660) }, "chmod 600"},
+		{"key that a group may read", good, func(f identity.Files) error { return os.Chmod(f.Key, 0o640) }, ""},
+		{"no key", good, func(f identity.Files) error { return os.Remove(f.Key) }, "tls_key: open"},
+		{"no certificate", good, func(f identity.Files) error { return os.Remove(f.Cert) }, "tls_cert: open"},
+		{"no CA", good, func(f identity.Files) error { return os.WriteFile(f.CA, []byte("x"), 0o600) }, "holds no certificate"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			f := filesIn(t.TempDir())
-			f.write(t, test.pair, ca)
+			f := certtest.TempFiles(t)
+			certtest.Write(t, f, test.pair, ca)
 			if test.change != nil {
 				if err := test.change(f); err != nil {
 					t.Fatal(err)
 				}
 			}
-			_, err := openCerts(f.settings(), farm7(t), "lk1")
+			_, err := openCerts(settingsOf(f), farm7(t), "lk1")
 			if (test.want == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), test.want) {
 				t.Errorf("%v, want %q", err, test.want)
 			}
@@ -118,7 +119,7 @@ func TestCerts_refused(t *testing.T) {
 }
 
 func TestCerts_allFaults(t *testing.T) {
-	_, err := openCerts(filesIn(t.TempDir()).settings(), farm7(t), "lk1")
+	_, err := openCerts(settingsOf(certtest.TempFiles(t)), farm7(t), "lk1")
 	for _, key := range []string{"tls_cert: ", "tls_key: ", "tls_ca: "} {
 		if err == nil || !strings.Contains(err.Error(), key) {
 			t.Errorf("no error for %q: %v", key, err)
@@ -129,21 +130,21 @@ func TestCerts_allFaults(t *testing.T) {
 // TestCerts_renewed: renewed files are used at the next handshake, in both
 // directions; files that are not good are not.
 func TestCerts_renewed(t *testing.T) {
-	ca, next := newAuthority(t), newAuthority(t)
+	ca, next := certtest.New(t), certtest.New(t)
 	const mine = "gulm://farm7/server/lk1"
-	f := filesIn(t.TempDir())
-	first := ca.issue(mine)
-	f.write(t, first, ca)
-	c, err := openCerts(f.settings(), farm7(t), "lk1")
+	f := certtest.TempFiles(t)
+	first := ca.Issue(mine)
+	certtest.Write(t, f, first, ca)
+	c, err := openCerts(settingsOf(f), farm7(t), "lk1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
 	c.SetLog(slog.New(slog.NewTextHandler(&log, nil)))
 	core := identity.Listening(c.Current, nil, "h2")
-	shown := func(ca *authority) string {
+	shown := func(ca *certtest.CA) string {
 		t.Helper()
-		state, err, _ := shake(t, ca.dialer(ca.issue("gulm://farm7/node/fs01")), core)
+		state, err, _ := shake(t, ca.Dialer(ca.Issue("gulm://farm7/node/fs01")), core)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,8 +153,8 @@ func TestCerts_renewed(t *testing.T) {
 	if got := shown(ca); got != first.Leaf.SerialNumber.String() {
 		t.Errorf("certificate %s is shown, want the first", got)
 	}
-	second := ca.issue(mine)
-	f.write(t, second, ca)
+	second := ca.Issue(mine)
+	certtest.Write(t, f, second, ca)
 	if got := shown(ca); got != second.Leaf.SerialNumber.String() {
 		t.Errorf("certificate %s is shown, want the second", got)
 	}
@@ -162,7 +163,7 @@ func TestCerts_renewed(t *testing.T) {
 		t.Errorf("calling with certificate %v (%v), want the second", pair.Leaf.SerialNumber, err)
 	}
 
-	f.write(t, ca.issue("gulm://farm7/server/lk2"), ca)
+	certtest.Write(t, f, ca.Issue("gulm://farm7/server/lk2"), ca)
 	for range 3 {
 		if got := shown(ca); got != second.Leaf.SerialNumber.String() {
 			t.Errorf("another server's certificate %s is shown", got)
@@ -175,35 +176,29 @@ func TestCerts_renewed(t *testing.T) {
 		t.Error("reload took another server's certificate")
 	}
 
-	if _, err, _ := shake(t, ca.dialer(next.issue("gulm://farm7/node/fs01")), core); err == nil {
+	if _, err, _ := shake(t, ca.Dialer(next.Issue("gulm://farm7/node/fs01")), core); err == nil {
 		t.Error("a node of the next CA is let in before its time")
 	}
-	third := next.issue(mine)
-	f.write(t, third, next)
+	third := next.Issue(mine)
+	certtest.Write(t, f, third, next)
 	if got := shown(next); got != third.Leaf.SerialNumber.String() {
 		t.Errorf("certificate %s is shown, want the third", got)
 	}
-	if _, err, _ := shake(t, next.dialer(ca.issue("gulm://farm7/node/fs01")), core); err == nil {
+	if _, err, _ := shake(t, next.Dialer(ca.Issue("gulm://farm7/node/fs01")), core); err == nil {
 		t.Error("a node of the old CA is still let in")
 	}
-	if !c.Current().Roots.Equal(rootsOf(next)) {
+	if !c.Current().Roots.Equal(next.Pool()) {
 		t.Error("called servers are not checked with the next CA")
 	}
-}
-
-func rootsOf(a *authority) *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AddCert(a.cert)
-	return pool
 }
 
 // TestCerts_raft: only lock servers of the cluster get through, whichever side
 // they are on, also one that this server does not know yet.
 func TestCerts_raft(t *testing.T) {
-	ca, other := newAuthority(t), newAuthority(t)
-	f := filesIn(t.TempDir())
-	f.write(t, ca.issue("gulm://farm7/server/lk1"), ca)
-	source, err := openCerts(f.settings(), farm7(t), "lk1")
+	ca, other := certtest.New(t), certtest.New(t)
+	f := certtest.TempFiles(t)
+	certtest.Write(t, f, ca.Issue("gulm://farm7/server/lk1"), ca)
+	source, err := openCerts(settingsOf(f), farm7(t), "lk1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -214,21 +209,21 @@ func TestCerts_raft(t *testing.T) {
 		pair tls.Certificate
 		ok   bool
 	}{
-		{"server", ca.issue("gulm://farm7/server/lk2"), true},
-		{"node", ca.issue("gulm://farm7/node/fs01"), false},
-		{"admin", ca.issue("gulm://farm7/admin/root"), false},
-		{"node with a server's name", ca.issue("gulm://farm7/node/lk2"), false},
-		{"server of another cluster", ca.issue("gulm://farm8/server/lk2"), false},
-		{"server that was added lately", ca.issue("gulm://farm7/server/lk9"), true},
-		{"other CA", other.issue("gulm://farm7/server/lk2"), false},
+		{"server", ca.Issue("gulm://farm7/server/lk2"), true},
+		{"node", ca.Issue("gulm://farm7/node/fs01"), false},
+		{"admin", ca.Issue("gulm://farm7/admin/root"), false},
+		{"node with a server's name", ca.Issue("gulm://farm7/node/lk2"), false},
+		{"server of another cluster", ca.Issue("gulm://farm8/server/lk2"), false},
+		{"server that was added lately", ca.Issue("gulm://farm7/server/lk9"), true},
+		{"other CA", other.Issue("gulm://farm7/server/lk2"), false},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			_, callerErr, calleeErr := shake(t, ca.dialer(test.pair), listening)
+			_, callerErr, calleeErr := shake(t, ca.Dialer(test.pair), listening)
 			if test.ok != (calleeErr == nil) || test.ok != (callerErr == nil) {
 				t.Errorf("calling this server: %v, it says %v", callerErr, calleeErr)
 			}
-			theirs := ca.dialer(test.pair)
+			theirs := ca.Dialer(test.pair)
 			theirs.ClientAuth, theirs.ClientCAs = tls.RequireAndVerifyClientCert, theirs.RootCAs
 			_, callerErr, calleeErr = shake(t, dialing, theirs)
 			if test.ok != (callerErr == nil) {
@@ -236,7 +231,7 @@ func TestCerts_raft(t *testing.T) {
 			}
 		})
 	}
-	anonymous := ca.dialer(tls.Certificate{})
+	anonymous := ca.Dialer(tls.Certificate{})
 	anonymous.Certificates = nil
 	if _, _, err := shake(t, anonymous, listening); err == nil || errors.Is(err, io.EOF) {
 		t.Errorf("a caller without a certificate: %v", err)

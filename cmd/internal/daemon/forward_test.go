@@ -7,27 +7,24 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
 )
 
 // TestForward: a node that reaches one lock server only, a standby, has its locks, also when the master is killed.
 func TestForward(t *testing.T) {
-	f := newFarm(t)
-	ca := newAuthority(t)
-	f.secure(ca)
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		f.startSecure(name)
+	f := newFarm(t, localcluster.Config{TLS: true})
+	master := f.StartServers()
+	standby := f.Standbys(master)[0]
+	only := f.Machine(standby).Core
+	cfg := f.Machine("fs01").ClientConfig()
+	cfg.Servers = []string{only}
+	cfg.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr != only {
+			return nil, syscall.EHOSTUNREACH
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
-	master := f.master()
-	only := f.core[f.standbys(master)[0]]
-	node, err := client.Dial(t.Context(), client.Config{
-		Cluster: "farm", Node: "fs01", Servers: []string{only}, TLS: ca.dialer(ca.issue("gulm://farm/node/fs01")), Probes: []client.Probe{},
-		Dialer: func(ctx context.Context, addr string) (net.Conn, error) {
-			if addr != only {
-				return nil, syscall.EHOSTUNREACH
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		},
-	})
+	node, err := client.Dial(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,17 +37,17 @@ func TestForward(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	status, err := f.status(master)
+	status, err := f.Status(master)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range status.GetNodes() {
-		if n.GetName() == "fs01" && f.core[n.GetSessions()[0].GetForwardedBy()] != only {
+		if n.GetName() == "fs01" && n.GetSessions()[0].GetForwardedBy() != standby {
 			t.Errorf("status says that the stream is forwarded by %q", n.GetSessions()[0].GetForwardedBy())
 		}
 	}
 
-	f.procs[master].Signal(syscall.SIGKILL)
+	f.Procs[master].Signal(syscall.SIGKILL)
 	if _, err := space.Lock(t.Context(), "another", client.EX); err != nil {
 		t.Fatal(err)
 	}

@@ -16,33 +16,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 )
 
-// alone makes a farm of one server and returns the arguments for it.
-func alone(t *testing.T) (*farm, []string) {
+// alone makes a farm of one server.
+func alone(t *testing.T) *farm {
 	t.Helper()
-	f := newFarm(t)
-	host, port, err := net.SplitHostPort(f.core["lk1"])
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, raft, _ := net.SplitHostPort(f.raft["lk1"])
-	f.write("cluster.ccs", `cluster { name = "farm" lock_gulm { servers = ["lk1"] } }`, 0o600)
-	f.write("nodes.ccs", fmt.Sprintf(`nodes { lk1 { ip_interfaces { lo = %q } fence { off { pdu { } } } core_port = %s raft_port = %s } }`,
-		host, port, raft), 0o600)
-	return f, append([]string{"--name", "lk1", "--data-dir", filepath.Join(f.dir, "data"), "--development"}, f.args...)
-}
-
-// logs waits until a process has logged a text.
-func (f *farm) logs(p *proctest.Command, text string) {
-	f.t.Helper()
-	proctest.Eventually(f.t, func() string {
-		if strings.Contains(p.Log.String(), text) {
-			return ""
-		}
-		return "not in the log: " + text
-	})
+	return newFarm(t, localcluster.Config{Servers: []string{"lk1"}})
 }
 
 // TestLate_Address: the address of the server comes when it runs already, as with DHCP or a slow
@@ -50,27 +32,28 @@ func (f *farm) logs(p *proctest.Command, text string) {
 // network namespace the loopback addresses come late, too.
 func TestLate_Address(t *testing.T) {
 	needNamespaces(t, "ip link set lo up")
-	f, args := alone(t)
+	f := alone(t)
 
 	// Without any address the kernel would let a program bind to all of them.
-	f.comesLate(args, `ip addr add 192.0.2.1/32 dev lo`, "cannot assign requested address: this machine does not have the address yet", `ip link set lo up`)
+	f.comesLate(`ip addr add 192.0.2.1/32 dev lo`, "cannot assign requested address: this machine does not have the address yet", `ip link set lo up`)
 }
 
 // TestLate_Disk: the disk of the data folder can be read only, or is full, while the machine boots.
 func TestLate_Disk(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ begin, said, end string }{
 		"read-only": {`mount -t tmpfs -o ro none "$DIR"`, "read-only file system", `mount -o remount,rw "$DIR"`},
 		"full":      {`mount -t tmpfs -o size=1m none "$DIR"`, "no space left on device", `mount -o remount,size=1g "$DIR"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			needNamespaces(t, "ip link set lo up && mount -t tmpfs none "+t.TempDir())
-			f, args := alone(t)
-			disk := filepath.Join(f.dir, "disk")
+			f := alone(t)
+			disk := f.Path("disk")
 			if err := os.Mkdir(disk, 0o700); err != nil {
 				t.Fatal(err)
 			}
 			begin := fmt.Sprintf("ip link set lo up; DIR=%q; %s", disk, c.begin)
-			f.comesLate(append(args, "--data-dir", filepath.Join(disk, "data")), begin, c.said, c.end)
+			f.comesLate(begin, c.said, c.end, "--data-dir", filepath.Join(disk, "data"))
 		})
 	}
 }
@@ -96,18 +79,18 @@ func needNamespaces(t *testing.T, script string) {
 
 // comesLate starts a server after the command begin. It must say what it waits for, and serve after the
 // command end.
-func (f *farm) comesLate(args []string, begin, said, end string) {
-	f.t.Helper()
-	script := begin + `; lock_gulmd "$@" & read line && ` + end + `; wait`
-	cmd := isolated("sh", append([]string{"-c", script, "sh"}, args...)...)
+func (f *farm) comesLate(begin, said, end string, args ...string) {
+	f.T.Helper()
+	script := begin + `; "$@" & read line && ` + end + `; wait`
+	cmd := isolated("sh", append([]string{"-c", script, "sh"}, f.Machine("lk1").ServerCommand(args...).Args...)...)
 	input, err := cmd.StdinPipe()
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
-	p := proctest.Start(f.t, cmd)
-	f.logs(p, said)
+	p := proctest.Start(f.T, cmd)
+	f.WaitLog(p, said)
 	fmt.Fprintln(input, "now")
-	f.logs(p, "role=master")
+	f.WaitLog(p, "role=master")
 }
 
 // TestLate_Interface: an address may name its interface, which comes late.
@@ -125,33 +108,33 @@ func TestLate_Interface(t *testing.T) {
 // TestLate_PortInUse: the port of the server is in use for a moment, by an earlier process that
 // still stops, or by a connection to elsewhere.
 func TestLate_PortInUse(t *testing.T) {
-	f, args := alone(t)
-	earlier, err := net.Listen("tcp", f.core["lk1"])
+	f := alone(t)
+	earlier, err := net.Listen("tcp", f.Machine("lk1").Core)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := f.run(nil, args...)
-	f.logs(p, "is lock_gulmd running already?")
+	p := f.StartServer("lk1")
+	f.WaitLog(p, "is lock_gulmd running already?")
 	_ = earlier.Close()
-	f.logs(p, "role=master")
+	f.WaitLog(p, "role=master")
 }
 
 // TestLate_Clock: a machine without a battery starts in the past, until it has asked for the time.
 func TestLate_Clock(t *testing.T) {
-	ca := newAuthority(t)
+	ca := certtest.New(t)
 	const mine = "gulm://farm7/server/lk1"
 	late := func(c *x509.Certificate) {
 		c.NotBefore, c.NotAfter = time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
 	}
 	over := func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }
-	f := filesIn(t.TempDir())
+	f := certtest.TempFiles(t)
 	for _, change := range []func(*x509.Certificate){late, over} {
-		f.write(t, ca.issue(mine, change), ca)
-		if _, err := openCerts(f.settings(), farm7(t), "lk1"); !errors.As(err, &lateError{}) {
+		certtest.Write(t, f, ca.Issue(mine, change), ca)
+		if _, err := openCerts(settingsOf(f), farm7(t), "lk1"); !errors.As(err, &lateError{}) {
 			t.Errorf("a certificate for another time: %v", err)
 		}
-		f.write(t, ca.issue("gulm://farm7/server/lk2", change), ca)
-		if _, err := openCerts(f.settings(), farm7(t), "lk1"); err == nil || errors.As(err, &lateError{}) {
+		certtest.Write(t, f, ca.Issue("gulm://farm7/server/lk2", change), ca)
+		if _, err := openCerts(settingsOf(f), farm7(t), "lk1"); err == nil || errors.As(err, &lateError{}) {
 			t.Errorf("another server's certificate for another time: %v", err)
 		}
 	}

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"errors"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,9 @@ import (
 func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
+	if err := flag.Set("test.parallel", "4"); err != nil { // tests with real servers mostly wait
+		panic(err)
+	}
 	testscript.Main(m, map[string]func(){
 		"lock_gulmd": func() { os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr)) },
 	})

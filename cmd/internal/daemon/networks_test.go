@@ -13,18 +13,20 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 )
 
 // twoNetworks makes a farm whose machines have an address in each of two networks, 10.1.0.0/24 and 10.2.0.0/24.
 func twoNetworks(t *testing.T) *farm {
-	f := newFarm(t)
+	f := newSerialFarm(t, localcluster.Config{TLS: true})
 	var nodes strings.Builder
 	for i, name := range []string{"lk1", "lk2", "lk3", "fs01"} {
-		fmt.Fprintf(&nodes, "  %s { ip_interfaces { a = \"10.1.0.%d\" b = \"10.2.0.%[2]d\" } fence { off { pdu { } } } }\n", name, 11+i)
-		f.core[name] = fmt.Sprintf("10.2.0.%d:40040", 11+i)
+		fmt.Fprintf(&nodes, "  %s { ip_interfaces { a = \"10.1.0.%d\" b = \"10.2.0.%[2]d\" } fence { off { switch { } } } }\n", name, 11+i)
+		m := f.Machine(name)
+		m.Core = strings.Replace(m.Core, m.IP, fmt.Sprint("10.2.0.", 11+i), 1)
 	}
-	f.write("nodes.ccs", "nodes {\n"+nodes.String()+"}\n", 0o600)
+	f.WriteFile("nodes.ccs", "nodes {\n"+nodes.String()+"}\n")
 	return f
 }
 
@@ -49,8 +51,10 @@ func addresses(action string, network int) (commands []string) {
 // TestNetworks_LossOfOne: the loss of one of two networks costs neither a lock nor the master. The log and the status
 // say which addresses do not answer.
 func TestNetworks_LossOfOne(t *testing.T) {
+	proctest.Long(t)
 	const inside = "GULM_TEST_NETWORKS"
 	if os.Getenv(inside) == "" {
+		t.Parallel()
 		needNamespaces(t, "ip link add dead type veth peer name end")
 		cmd := isolated(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 		cmd.Env = append(os.Environ(), inside+"=yes")
@@ -60,31 +64,21 @@ func TestNetworks_LossOfOne(t *testing.T) {
 		return
 	}
 
-	f := twoNetworks(t)
 	ip(t, "link set lo up", "link add dead type veth peer name end", "link set dead up", "link set end up")
 	ip(t, append(addresses("add", 1), addresses("add", 2)...)...)
-	ca := newAuthority(t)
-	f.secure(ca)
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		f.startSecure(name)
-	}
-	master := f.master()
-	before, err := f.status(master)
+	f := twoNetworks(t)
+	master := f.StartServers()
+	before, err := f.Status(master)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	dial := func() *client.Node {
-		node, err := client.Dial(t.Context(), client.Config{
-			Cluster: "farm", Node: "fs01", Servers: []string{"10.1.0.11:40040", "10.1.0.12:40040", "10.2.0.13:40040"},
-			TLS: ca.dialer(ca.issue("gulm://farm/node/fs01")), Probes: []client.Probe{},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return node
+	cfg := f.Machine("fs01").ClientConfig()
+	for i := range 2 { // the node is given the third server's address in the second network
+		cfg.Servers[i] = strings.Replace(cfg.Servers[i], "10.2.", "10.1.", 1)
 	}
-	node := dial()
+	node, err := client.Dial(t.Context(), cfg)
+	f.Must(err)
 	defer node.Close()
 	space, err := node.Join(t.Context(), "test", client.JoinOptions{})
 	if err != nil {
@@ -112,8 +106,8 @@ func TestNetworks_LossOfOne(t *testing.T) {
 		t.Error("locks were in doubt")
 	default:
 	}
-	proctest.Eventually(f.t, func() string {
-		s, err := f.status(master)
+	proctest.Eventually(f.T, func() string {
+		s, err := f.Status(master)
 		if err != nil {
 			return err.Error()
 		}
@@ -125,10 +119,10 @@ func TestNetworks_LossOfOne(t *testing.T) {
 		}
 		return ""
 	})
-	f.logs(f.procs[master], "lock server does not answer on one of its addresses")
+	f.WaitLog(f.Procs[master], "lock server does not answer on one of its addresses")
 
 	ip(t, append(addresses("add", 1), "route delete 10.1.0.0/24 dev dead")...)
-	f.logs(f.procs[master], "lock server answers on this address again")
+	f.WaitLog(f.Procs[master], "lock server answers on this address again")
 }
 
 // TestListen: a server listens on all its addresses, also on one that comes later, but not if the machine has none of them.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -19,19 +20,15 @@ import (
 // log of one loses its end, the other one is still down. The two that run must not elect a
 // master that does not know of the lock.
 func TestPowerCut_ForgottenLock(t *testing.T) {
-	f := newFarm(t)
-	f.args = append(f.args, "--development")
-	run := func(name string) string { return filepath.Join(f.dir, "run", name) }
-	start := func(name string) { f.start(name, "--run-dir", run(name)) }
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		start(name)
-	}
-	master := f.master()
-	witness, cut := f.standbys(master)[0], f.standbys(master)[1]
+	f := newFarm(t, localcluster.Config{})
+	master := f.StartServers()
+	witness, cut := f.Standbys(master)[0], f.Standbys(master)[1]
 
 	t.Logf("%s is cut off, then a node takes a lock", cut)
-	f.procs[cut].Signal(syscall.SIGSTOP)
-	node, err := client.Dial(t.Context(), client.Config{Cluster: "farm", Node: "fs01", Servers: []string{f.core[master], f.core[witness], f.core[cut]}, BootID: "b"})
+	f.Procs[cut].Signal(syscall.SIGSTOP)
+	cfg := f.Machine("fs01").ClientConfig()
+	cfg.Servers = []string{f.Machine(master).Core, f.Machine(witness).Core, f.Machine(cut).Core}
+	node, err := client.Dial(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,19 +41,14 @@ func TestPowerCut_ForgottenLock(t *testing.T) {
 	}
 
 	t.Logf("%s and %s lose power, the disk of %s loses the end of its log", master, witness, witness)
-	for _, name := range []string{master, witness} {
-		f.procs[name].Signal(syscall.SIGKILL)
-		f.procs[name].Exits(-1)
-		if err := os.RemoveAll(run(name)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	zeroEnd(t, filepath.Join(f.dir, "data", witness, "log.wal"), 300)
-	start(witness)
-	f.procs[cut].Signal(syscall.SIGCONT)
-	proctest.Eventually(f.t, func() string {
+	f.PowerCut(master)
+	f.PowerCut(witness)
+	zeroEnd(t, filepath.Join(f.Machine(witness).DataDir, "log.wal"), 300)
+	f.StartServer(witness)
+	f.Procs[cut].Signal(syscall.SIGCONT)
+	proctest.Eventually(f.T, func() string {
 		for _, name := range []string{witness, cut} {
-			if s, err := f.status(name); err == nil && strings.Contains(strings.Join(s.GetWaitingFor(), "\n"), "an answer of lock server "+master) {
+			if s, err := f.Status(name); err == nil && strings.Contains(strings.Join(s.GetWaitingFor(), "\n"), "an answer of lock server "+master) {
 				return ""
 			}
 		}
@@ -64,8 +56,8 @@ func TestPowerCut_ForgottenLock(t *testing.T) {
 	})
 
 	t.Logf("%s is back", master)
-	start(master)
-	s, err := f.status(f.master())
+	f.StartServer(master)
+	s, err := f.Status(f.Master())
 	if err != nil || s.GetLocks() != 1 {
 		t.Errorf("%d locks are known, want 1: %v", s.GetLocks(), err)
 	}

@@ -3,130 +3,100 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/identity"
 )
 
 // TestCluster starts, restarts and stops three servers.
 func TestCluster(t *testing.T) {
-	f := newFarm(t)
-	f.args = append(f.args, "--development")
-	master := f.startAll()
+	f := newFarm(t, localcluster.Config{})
+	master := f.StartServers()
 
 	t.Log("a second daemon on the same folder is refused")
-	ports := proctest.FreePorts(t, "127.0.0.1", 2)
-	again := f.run(nil, append([]string{
-		"--name", master, "--data-dir", filepath.Join(f.dir, "data", master),
-		"--core-listen", fmt.Sprint("127.0.0.1:", ports[0]), "--raft-listen", fmt.Sprint("127.0.0.1:", ports[1]),
-	}, f.args...)...)
+	other, err := f.AddMachine("other")
+	f.Must(err)
+	again := proctest.Start(t, f.Machine(master).ServerCommand("--core-listen", other.Core, "--raft-listen", other.Raft, "--http-listen", other.HTTP))
 	again.Exits(ExitFailed)
 	if !strings.Contains(again.Log.String(), "data folder is in use") {
 		t.Errorf("it says:\n%s", again.Log)
 	}
 	t.Log("and one on the same address")
-	same := f.run(nil, append([]string{"--name", master, "--data-dir", filepath.Join(f.dir, "data", "other")}, f.args...)...)
+	same := proctest.Start(t, f.Machine(master).ServerCommand("--data-dir", other.DataDir))
 	same.Exits(ExitFailed)
 	if !strings.Contains(same.Log.String(), "is lock_gulmd running already?") {
 		t.Errorf("it says:\n%s", same.Log)
 	}
 
 	t.Log("a standby that is stopped logs out")
-	standby := f.standbys(master)[0]
-	f.procs[standby].Signal(syscall.SIGTERM)
-	f.procs[standby].Exits(ExitOK)
-	f.entry(master, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
+	standby := f.Standbys(master)[0]
+	f.Stop(standby)
+	f.WaitServer(master, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
 
 	t.Log("and is back when it is started")
-	f.start(standby)
-	f.entry(master, standby, func(s *gulmv1.ServerStatus) bool { return !s.GetLoggedOut() && s.GetReachable() })
-	if got := f.master(); got != master {
+	f.StartServer(standby)
+	f.WaitServer(master, standby, func(s *gulmv1.ServerStatus) bool { return !s.GetLoggedOut() && s.GetReachable() })
+	if got := f.Master(); got != master {
 		t.Fatalf("the master was %s, now it is %s", master, got)
 	}
 
 	t.Log("a master that is killed is replaced")
-	f.procs[master].Signal(syscall.SIGKILL)
-	f.procs[master].Exits(-1)
-	next := f.master()
+	f.Kill(master)
+	next := f.Master()
 	if next == master {
 		t.Fatalf("the dead server %s is master", master)
 	}
 	t.Log("and follows when it is back")
-	f.start(master)
-	f.entry(next, master, func(s *gulmv1.ServerStatus) bool { return s.GetReachable() && !s.GetLoggedOut() })
-	if got := f.master(); got != next {
+	f.StartServer(master)
+	f.WaitServer(next, master, func(s *gulmv1.ServerStatus) bool { return s.GetReachable() && !s.GetLoggedOut() })
+	if got := f.Master(); got != next {
 		t.Errorf("the master was %s, now it is %s", next, got)
 	}
 
 	t.Log("an operator may shut a server down")
-	standby = f.standbys(next)[0]
-	if _, err := f.admin(standby).Shutdown(t.Context(), &gulmv1.ShutdownRequest{}); err != nil {
+	standby = f.Standbys(next)[0]
+	if _, err := f.Admin(standby).Shutdown(t.Context(), &gulmv1.ShutdownRequest{}); err != nil {
 		t.Error(err)
 	}
-	f.procs[standby].Exits(ExitLeft)
-	f.entry(next, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
+	f.Procs[standby].Exits(ExitLeft)
+	f.WaitServer(next, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
 }
 
 // TestFence: the master runs the agents of agent_path.
 func TestFence(t *testing.T) {
-	f := newFarm(t)
-	f.args = append(f.args, "--development")
-	master := f.startAll()
-	conn := f.dial(master, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
-	defer cancel()
-	_, err := gulmv1.NewCoreServiceClient(conn).Login(ctx, &gulmv1.LoginRequest{
-		Cluster: "farm", Node: "fs01", BootId: "boot", LoginId: []byte("0123456789abcdef"),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = gulmv1.NewAdminServiceClient(conn).ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: "fs01", Reason: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	proctest.Eventually(f.t, func() string {
-		s, err := f.status(master)
-		if err != nil {
-			return err.Error()
-		}
-		for _, n := range s.GetNodes() {
-			if n.GetName() == "fs01" && n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED {
-				return ""
-			}
-		}
-		return fmt.Sprint(s.GetNodes())
-	})
-	if !strings.Contains(f.procs[master].Log.String(), "agent=fence_nothing") {
+	f := newFarm(t, localcluster.Config{})
+	master := f.StartServers()
+	f.FailNode(master, "fs01")
+	if !strings.Contains(f.Procs[master].Log.String(), "agent=fence_record") {
 		t.Error("the log does not say that the agent ran")
 	}
-	proctest.Eventually(f.t, func() string {
-		if log := f.procs[master].Log.String(); !strings.Contains(log, "fence_nothing of fence device \\\"pdu\\\" does not describe itself") {
-			return "the agent was not checked at the start:\n" + log
-		}
-		return ""
-	})
+	f.WaitLog(f.Procs[master], `fence_record of fence device \"switch\" does not describe itself`) // checked at the start
 }
 
 // TestSystemd: systemd is notified when the server takes part, which one of three alone does not,
 // and when it stops.
 func TestSystemd(t *testing.T) {
-	f := newFarm(t)
-	path := filepath.Join(f.dir, "notify")
+	f := newFarm(t, localcluster.Config{})
+	path := f.Path("notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
@@ -143,8 +113,11 @@ func TestSystemd(t *testing.T) {
 			t.Fatalf("%q, %v, want %q", buf[:n], err, want)
 		}
 	}
-	p := f.run([]string{systemd.NotifyEnv + "=" + path, "GULM_DEVELOPMENT=true", "GULM_NAME=lk1", "GULM_LOG_FORMAT=json"},
-		append(f.args, "--data-dir", filepath.Join(f.dir, "data", "lk1"))...)
+	cmd := f.Machine("lk1").ServerCommand()
+	// Two of the usual settings come from the environment.
+	cmd.Args = slices.DeleteFunc(cmd.Args, func(arg string) bool { return arg == "--development" || arg == "--name" || arg == "lk1" })
+	cmd.Env = append(cmd.Env, systemd.NotifyEnv+"="+path, "GULM_DEVELOPMENT=true", "GULM_NAME=lk1", "GULM_LOG_FORMAT=json")
+	p := proctest.Start(t, cmd)
 	next("STATUS=waiting for a majority of the lock servers")
 	if err := conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)
@@ -155,60 +128,48 @@ func TestSystemd(t *testing.T) {
 	if err := conn.SetReadDeadline(time.Now().Add(proctest.Deadline)); err != nil {
 		t.Fatal(err)
 	}
-	f.start("lk2", "--development")
-	f.start("lk3", "--development") // the first start of a cluster needs all
+	f.StartServer("lk2")
+	f.StartServer("lk3") // the first start of a cluster needs all
 	next("READY=1\nSTATUS=taking part")
 	p.Signal(syscall.SIGHUP)
-	proctest.Eventually(f.t, func() string {
-		if strings.Contains(p.Log.String(), "nothing to reload") {
-			return ""
-		}
-		return "SIGHUP is not answered"
-	})
+	f.WaitLog(p, "nothing to reload")
 	p.Signal(syscall.SIGTERM)
 	next("STOPPING=1")
 	p.Exits(ExitOK)
-	for _, want := range []string{`"msg":"starting"`, `"server":"lk1"`, `"cluster":"farm"`, `"rank":1`, `"core":"` + f.core["lk1"] + `"`, `"msg":"stopped"`} {
+	for _, want := range []string{`"msg":"starting"`, `"server":"lk1"`, `"cluster":"farm"`, `"rank":1`, `"core":"` + f.Machine("lk1").Core + `"`, `"msg":"stopped"`} {
 		if !strings.Contains(p.Log.String(), want) {
 			t.Errorf("the log does not have %s", want)
 		}
 	}
 }
 
-// secure gives all servers certificates and the test that of an operator.
-func (f *farm) secure(ca *authority) {
-	f.t.Helper()
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		dir := filepath.Join(f.dir, "tls", name)
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			f.t.Fatal(err)
-		}
-		filesIn(dir).write(f.t, ca.issue("gulm://farm/server/"+name), ca)
-	}
-	f.tls = ca.dialer(ca.issue("gulm://farm/admin/root"))
+// dialAs returns the operator's client of a server, with another certificate than the operator's.
+func (f *farm) dialAs(server string, conf *tls.Config) gulmv1.AdminServiceClient {
+	f.T.Helper()
+	conn, err := grpc.NewClient("passthrough:///"+f.Machine(server).Core, grpc.WithTransportCredentials(credentials.NewTLS(conf)))
+	f.Must(err)
+	f.T.Cleanup(func() { _ = conn.Close() })
+	return gulmv1.NewAdminServiceClient(conn)
 }
 
-// startSecure starts a server with its certificate.
-func (f *farm) startSecure(name string) *proctest.Command {
-	files := filesIn(filepath.Join(f.dir, "tls", name))
-	return f.start(name, "--tls-cert", files.cert, "--tls-key", files.key, "--tls-ca", files.ca,
-		"--membership-dir", filepath.Join(f.dir, "membership"))
+// renew gives a server, a node or the operator a new certificate of a CA. The CA file, which all share, then has those trusted.
+func (f *farm) renew(role identity.Role, name string, ca *certtest.CA, trusted ...*certtest.CA) *x509.Certificate {
+	f.T.Helper()
+	pair := ca.Issue(identity.ID{Cluster: f.Name, Role: role, Name: name}.URI())
+	certtest.Write(f.T, f.Cert(role, name), pair, trusted...)
+	return pair.Leaf
 }
 
 // TestCertificates takes three servers with certificates through who may do
 // what, and through new certificates.
 func TestCertificates(t *testing.T) {
-	f := newFarm(t)
-	ca := newAuthority(t)
-	f.secure(ca)
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		f.startSecure(name)
-	}
-	master := f.master()
-	node := ca.dialer(ca.issue("gulm://farm/node/fs01"))
+	f := newFarm(t, localcluster.Config{TLS: true})
+	master := f.StartServers()
+	ca := f.ca
+	node := ca.Dialer(ca.Issue("gulm://farm/node/fs01"))
 
 	t.Log("a node is no operator")
-	admin := gulmv1.NewAdminServiceClient(f.dial(master, node))
+	admin := f.dialAs(master, node)
 	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
 	defer cancel()
 	if _, err := admin.Status(ctx, &gulmv1.StatusRequest{}); err != nil {
@@ -222,80 +183,65 @@ func TestCertificates(t *testing.T) {
 	}
 
 	t.Log("neither a node nor an operator nor a client without certificate can write to the replicated log")
-	for who, conf := range map[string]*tls.Config{"node": node, "operator": f.tls} {
-		if err := knock(f.raft[master], conf); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+	for who, conf := range map[string]*tls.Config{"node": node, "operator": f.AdminTLS} {
+		if err := knock(f.Machine(master).Raft, conf); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("a %s at the raft port: %v", who, err)
 		}
 	}
-	stranger := newAuthority(t)
-	if err := knock(f.raft[master], ca.dialer(stranger.issue("gulm://farm/server/lk2"))); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+	stranger := certtest.New(t)
+	if err := knock(f.Machine(master).Raft, ca.Dialer(stranger.Issue("gulm://farm/server/lk2"))); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a server of another CA at the raft port: %v", err)
 	}
 
 	t.Log("a renewed certificate is used without a restart")
-	renewed := ca.issue("gulm://farm/server/" + master)
-	filesIn(filepath.Join(f.dir, "tls", master)).write(t, renewed, ca)
-	f.procs[master].Signal(syscall.SIGHUP)
-	proctest.Eventually(f.t, func() string {
-		if strings.Contains(f.procs[master].Log.String(), "certificates reloaded") {
-			return ""
-		}
-		return "SIGHUP is not answered"
-	})
-	conn, err := tls.Dial("tcp", f.core[master], withProtocol(f.tls))
+	renewed := f.renew(identity.Server, master, ca, ca)
+	f.Procs[master].Signal(syscall.SIGHUP)
+	f.WaitLog(f.Procs[master], "certificates reloaded")
+	conn, err := tls.Dial("tcp", f.Machine(master).Core, withProtocol(f.AdminTLS))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if shown := conn.ConnectionState().PeerCertificates[0]; !shown.Equal(renewed.Leaf) {
-		t.Errorf("certificate %v is shown, want %v", shown.SerialNumber, renewed.Leaf.SerialNumber)
+	if shown := conn.ConnectionState().PeerCertificates[0]; !shown.Equal(renewed) {
+		t.Errorf("certificate %v is shown, want %v", shown.SerialNumber, renewed.SerialNumber)
 	}
 
 	t.Log("a standby tells the master that it leaves")
-	standby := f.standbys(master)[0]
-	f.procs[standby].Signal(syscall.SIGTERM)
-	f.procs[standby].Exits(ExitOK)
-	f.entry(master, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
+	standby := f.Standbys(master)[0]
+	f.Stop(standby)
+	f.WaitServer(master, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
 }
 
 // TestCertificates_newCA moves a running cluster to another CA without a restart.
 func TestCertificates_newCA(t *testing.T) {
-	f := newFarm(t)
-	old, next := newAuthority(t), newAuthority(t)
-	f.secure(old)
-	names := []string{"lk1", "lk2", "lk3"}
-	for _, name := range names {
-		f.startSecure(name)
+	f := newFarm(t, localcluster.Config{TLS: true})
+	old, next := f.ca, certtest.New(t)
+	master := f.StartServers()
+	for _, name := range f.Servers { // all servers trust both
+		f.renew(identity.Server, name, old, old, next)
 	}
-	master := f.master()
-	dir := func(name string) files { return filesIn(filepath.Join(f.dir, "tls", name)) }
-	for _, name := range names { // all servers trust both
-		dir(name).write(t, old.issue("gulm://farm/server/"+name), old, next)
+	for _, name := range f.Servers { // all certificates are of the new one
+		f.renew(identity.Server, name, next, old, next)
 	}
-	for _, name := range names { // all certificates are of the new one
-		dir(name).write(t, next.issue("gulm://farm/server/"+name), old, next)
+	for _, name := range f.Servers { // the old one is gone
+		f.renew(identity.Server, name, next, next)
 	}
-	for _, name := range names { // the old one is gone
-		dir(name).write(t, next.issue("gulm://farm/server/"+name), next)
-	}
-	f.tls = next.dialer(next.issue("gulm://farm/admin/root"))
+	f.renew(identity.Admin, localcluster.Admin, next, next)
 
-	f.procs[master].Signal(syscall.SIGKILL)
-	f.procs[master].Exits(-1)
-	second := f.master()
+	f.Kill(master)
+	second := f.Master()
 	t.Log("a server that starts with the new CA is let in")
-	f.startSecure(master)
-	if got := f.master(); got != second {
+	f.StartServer(master)
+	if got := f.Master(); got != second {
 		t.Fatalf("the master was %s, now it is %s", second, got)
 	}
 	t.Log("a server that started with the old CA believes the new master")
-	for _, standby := range f.standbys(second) {
+	for _, standby := range f.Standbys(second) {
 		if standby == master {
 			continue
 		}
-		f.procs[standby].Signal(syscall.SIGTERM)
-		f.procs[standby].Exits(ExitOK)
-		f.entry(second, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
+		f.Stop(standby)
+		f.WaitServer(second, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
 	}
 }
 

@@ -2,13 +2,12 @@ package daemon
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -17,23 +16,12 @@ import (
 // process, an empty one is let in, and a node gets the lock of another one when that is fenced. The old
 // folder of a server is refused.
 func TestRecover(t *testing.T) {
-	f := newFarm(t, "fs02")
-	f.args = append(f.args, "--development")
-	run := func(name string) string { return filepath.Join(f.dir, "run", name) }
-	start := func(name string) { f.start(name, "--run-dir", run(name)) }
-	data := func(name string) string { return filepath.Join(f.dir, "data", name) }
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		start(name)
-	}
-	f.master()
-	servers := []string{f.core["lk1"], f.core["lk2"], f.core["lk3"]}
+	f := newFarm(t, localcluster.Config{})
+	data := func(name string) string { return f.Machine(name).DataDir }
+	f.StartServers()
 	take := func(node string) *client.Lock {
 		t.Helper()
-		n, err := client.Dial(t.Context(), client.Config{Cluster: "farm", Node: node, Servers: servers, BootID: node})
-		if err != nil {
-			t.Fatal(err)
-		}
-		space, err := n.Join(t.Context(), "fs", client.JoinOptions{})
+		space, err := f.Login(node).Join(t.Context(), "fs", client.JoinOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,16 +34,15 @@ func TestRecover(t *testing.T) {
 	before := take("fs01").Token()
 
 	for _, name := range []string{"lk2", "lk3"} {
-		f.procs[name].Signal(syscall.SIGKILL)
-		f.procs[name].Exits(-1)
+		f.Kill(name)
 		if err := os.Rename(data(name), data(name)+".old"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	start("lk2")
+	f.StartServer("lk2")
 	var reply *gulmv1.RecoverClusterReply
 	recover := func(off ...string) (err error) {
-		stream, err := f.admin("lk1").RecoverCluster(t.Context())
+		stream, err := f.Admin("lk1").RecoverCluster(t.Context())
 		if err == nil {
 			err = stream.Send(&gulmv1.RecoverClusterRequest{Off: off, Operator: "alice"})
 		}
@@ -64,7 +51,7 @@ func TestRecover(t *testing.T) {
 		}
 		return err
 	}
-	proctest.Eventually(f.t, func() string {
+	proctest.Eventually(f.T, func() string {
 		if err := recover(); err != nil {
 			return err.Error() // it still has a master, or lk2 is starting
 		}
@@ -80,9 +67,9 @@ func TestRecover(t *testing.T) {
 	if after := take("fs02").Token(); after < before+1<<20 {
 		t.Errorf("token %d follows %d", after, before)
 	}
-	s, err := f.status(f.master())
-	if err != nil || !f.procs["lk1"].Running() {
-		t.Fatalf("lk1 has exited: %v, %v", !f.procs["lk1"].Running(), err)
+	s, err := f.Status(f.Master())
+	if err != nil || !f.Procs["lk1"].Running() {
+		t.Fatalf("lk1 has exited: %v, %v", !f.Procs["lk1"].Running(), err)
 	}
 	for _, n := range s.GetNodes() {
 		if n.GetName() == "fs01" && n.GetState() != gulmv1.NodeState_NODE_STATE_FENCED {
@@ -93,9 +80,9 @@ func TestRecover(t *testing.T) {
 	if err := os.Rename(data("lk3")+".old", data("lk3")); err != nil {
 		t.Fatal(err)
 	}
-	start("lk3")
-	proctest.Eventually(f.t, func() string {
-		s, err := f.status("lk3")
+	f.StartServer("lk3")
+	proctest.Eventually(f.T, func() string {
+		s, err := f.Status("lk3")
 		if text := strings.Join(s.GetRefusals(), "\n"); err != nil || !strings.Contains(text, "different clusters") {
 			return "lk3 says " + text
 		}

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -17,47 +17,45 @@ import (
 // their configuration folder: it does not show the password, the servers start with it, and
 // fence_node knows the password.
 func TestSealedFiles(t *testing.T) {
-	f := newFarm(t)
-	f.args = append(f.args, "--development")
-	master := f.startAll()
+	f := newSerialFarm(t, localcluster.Config{})
+	master := f.StartServers()
 	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
 	defer cancel()
 	var now *gulmv1.ConfigurationReply
 	read := func() string {
 		var err error
-		if now, err = f.admin(master).Configuration(ctx, &gulmv1.ConfigurationRequest{}); err != nil {
+		if now, err = f.Admin(master).Configuration(ctx, &gulmv1.ConfigurationRequest{}); err != nil {
 			return err.Error()
 		}
 		return ""
 	}
-	proctest.Eventually(f.t, read)
+	proctest.Eventually(f.T, read)
 	files := now.GetFiles()
 	files.Fence = strings.Replace(files.GetFence(), `verify = "no"`, `verify = "no" passwd = "geheim"`, 1)
-	if _, err := f.admin(master).Configure(ctx, &gulmv1.ConfigureRequest{Base: 1, Files: files, Operator: "alice"}); err != nil {
+	if _, err := f.Admin(master).Configure(ctx, &gulmv1.ConfigureRequest{Base: 1, Files: files, Operator: "alice"}); err != nil {
 		t.Fatal(err)
 	}
 
-	proctest.Eventually(f.t, read)
+	proctest.Eventually(f.T, read)
 	for name, text := range map[string]string{
 		"cluster.ccs": now.GetFiles().GetCluster(), "nodes.ccs": now.GetFiles().GetNodes(), "fence.ccs": now.GetFiles().GetFence(),
 	} {
-		f.write(name, text, 0o600)
+		f.WriteFile(name, text)
 	}
-	server := f.standbys(master)[0]
-	f.procs[server].Signal(syscall.SIGTERM)
-	f.procs[server].Exits(ExitOK)
-	f.start(server)
-	f.master()
-	proctest.Eventually(f.t, func() string {
-		if s, err := f.status(server); err != nil || s.GetConfiguration() != 2 || len(s.GetDifferingFiles()) > 0 {
+	server := f.Standbys(master)[0]
+	f.Stop(server)
+	f.StartServer(server)
+	f.Master()
+	proctest.Eventually(f.T, func() string {
+		if s, err := f.Status(server); err != nil || s.GetConfiguration() != 2 || len(s.GetDifferingFiles()) > 0 {
 			return s.String()
 		}
 		return ""
 	})
 
-	t.Setenv("GULM_DATA_DIR", filepath.Join(f.dir, "data", server))
-	proctest.Eventually(f.t, func() string { // the server stores it after it has begun to use it
-		config, err := FenceConfig(f.dir)
+	t.Setenv("GULM_DATA_DIR", f.Machine(server).DataDir)
+	proctest.Eventually(f.T, func() string { // the server stores it after it has begun to use it
+		config, err := FenceConfig(f.ConfigDir())
 		if err != nil {
 			return err.Error()
 		}
@@ -68,7 +66,7 @@ func TestSealedFiles(t *testing.T) {
 		return ""
 	})
 
-	err := filepath.WalkDir(f.dir, func(path string, entry os.DirEntry, err error) error {
+	err := filepath.WalkDir(f.Dir, func(path string, entry os.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}

@@ -34,10 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// startServers starts the demo's servers and waits for a master.
-func startServers(b testing.TB) *cluster { return startServersAt(b, heartbeatRate) }
-
-// startServersAt starts them with another heartbeat rate.
+// startServersAt starts the demo's servers with a heartbeat rate, and waits for a master.
 func startServersAt(b testing.TB, rate float64) *cluster {
 	b.Helper()
 	c, err := newCluster(b.TempDir(), setup{nodes: []string{"n1", "n2", "n3"}, rate: rate})

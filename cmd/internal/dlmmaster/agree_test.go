@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
@@ -20,9 +21,9 @@ import (
 // TestMaster_Agrees: random sequences of requests give the same results over the wire as in the lock engine alone, which is
 // compared with a naive one and with recorded answers of a kernel's DLM.
 func TestMaster_Agrees(t *testing.T) {
-	seeds := uint64(10)
+	seeds := proctest.Size[uint64](1, 10)
 	if testing.Short() {
-		seeds = 3
+		seeds = min(seeds, 3)
 	}
 	for seed := range seeds {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -83,7 +84,7 @@ func TestMaster_AheadRefused(t *testing.T) {
 // TestMaster_AheadRandom: inodes in a row are locked by two kernels, which also lock others, unlock some, stop and start, and whose node
 // daemons are killed. No two hold modes that conflict.
 func TestMaster_AheadRandom(t *testing.T) {
-	seeds := uint64(10)
+	seeds := proctest.Size[uint64](3, 10)
 	if testing.Short() {
 		seeds = 2
 	}

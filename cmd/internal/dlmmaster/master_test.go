@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -407,7 +408,7 @@ func TestMaster_KilledConverting(t *testing.T) {
 
 // TestMaster_Random: users of two kernels never hold modes that conflict, also while the kernels are stopped and started, and node daemons killed.
 func TestMaster_Random(t *testing.T) {
-	seeds := uint64(10)
+	seeds := proctest.Size[uint64](3, 10)
 	if testing.Short() {
 		seeds = 2
 	}

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -34,7 +36,7 @@ const (
 
 // badDiskFarm has two nodes, whose writes under one exclusive lock are watched.
 type badDiskFarm struct {
-	*farm
+	*clustertest.Cluster
 	nodes []*writer
 
 	mu    sync.Mutex
@@ -56,48 +58,22 @@ type writer struct {
 
 func newBadDiskFarm(t *testing.T) *badDiskFarm {
 	t.Helper()
-	f := &badDiskFarm{farm: newFarm(t, "fs02")}
-	f.args = append(f.args, "--development")
-	return f
+	return &badDiskFarm{Cluster: newCluster(t, localcluster.Config{Nodes: []string{"fs01", "fs02"}})}
 }
 
-// startServer starts a server whose run_dir is its own, as if it had a machine of its own.
-func (f *badDiskFarm) startServer(name string) {
-	f.t.Helper()
-	f.start(name, "--run-dir", f.runDir(name))
-}
-
-func (f *badDiskFarm) runDir(name string) string { return filepath.Join(f.dir, "run", name) }
-
-func (f *badDiskFarm) dataDir(name string) string { return filepath.Join(f.dir, "data", name) }
-
-// kill ends a server's process.
-func (f *badDiskFarm) kill(name string) {
-	f.t.Helper()
-	f.procs[name].Signal(syscall.SIGKILL)
-	f.procs[name].Exits(-1)
-}
-
-// losePower ends a server as a loss of power does: what it kept in its run_dir is gone.
-func (f *badDiskFarm) losePower(name string) {
-	f.t.Helper()
-	f.kill(name)
-	if err := os.RemoveAll(f.runDir(name)); err != nil {
-		f.t.Fatal(err)
-	}
-}
+func (f *badDiskFarm) dataDir(name string) string { return f.Machine(name).DataDir }
 
 // logEnd returns the newest file of a server's log and where its contents end.
 func (f *badDiskFarm) logEnd(name string) (path string, end int) {
-	f.t.Helper()
+	f.T.Helper()
 	files, err := filepath.Glob(filepath.Join(f.dataDir(name), logFolder, "*.wal"))
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	for _, file := range files { // sorted by age
 		data, err := os.ReadFile(file)
 		if err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 		if used := len(bytes.TrimRight(data, "\x00")); used > 0 {
 			path, end = file, used
@@ -109,34 +85,34 @@ func (f *badDiskFarm) logEnd(name string) (path string, end int) {
 // forgetSince replaces the end of a server's log by zeros, as a disk leaves it that has reported writes
 // as done which it had not made.
 func (f *badDiskFarm) forgetSince(name, path string, end int) {
-	f.t.Helper()
+	f.T.Helper()
 	newest, used := f.logEnd(name)
 	if newest != path || used <= end {
-		f.t.Fatalf("log of %s: %d bytes in %s, before %d in %s", name, used, newest, end, path)
+		f.T.Fatalf("log of %s: %d bytes in %s, before %d in %s", name, used, newest, end, path)
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	if _, err := file.WriteAt(make([]byte, used-end), int64(end)); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	if err := file.Close(); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 }
 
 // copyLog returns the files of a server's log.
 func (f *badDiskFarm) copyLog(name string) map[string][]byte {
-	f.t.Helper()
+	f.T.Helper()
 	files, err := filepath.Glob(filepath.Join(f.dataDir(name), logFolder, "*"))
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	log := map[string][]byte{}
 	for _, file := range files {
 		if log[file], err = os.ReadFile(file); err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 	}
 	return log
@@ -144,22 +120,22 @@ func (f *badDiskFarm) copyLog(name string) map[string][]byte {
 
 // spoilVote puts an older term and vote in the place of a server's own, or damages or deletes them.
 func (f *badDiskFarm) spoilVote(name string, older []byte) {
-	f.t.Helper()
+	f.T.Helper()
 	path := filepath.Join(f.dataDir(name), voteFile)
 	var err error
 	switch rand.IntN(3) {
 	case 0:
-		f.t.Log("term and vote are older")
+		f.T.Log("term and vote are older")
 		err = os.WriteFile(path, older, 0o600)
 	case 1:
-		f.t.Log("term and vote are zeros")
+		f.T.Log("term and vote are zeros")
 		err = os.WriteFile(path, make([]byte, len(older)), 0o600)
 	default:
-		f.t.Log("term and vote are gone")
+		f.T.Log("term and vote are gone")
 		err = os.Remove(path)
 	}
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 }
 
@@ -167,7 +143,7 @@ func (f *badDiskFarm) spoilVote(name string, older []byte) {
 func (f *badDiskFarm) boot() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	f.t.Cleanup(func() {
+	f.T.Cleanup(func() {
 		cancel()
 		running.Wait()
 	})
@@ -185,16 +161,11 @@ func (f *badDiskFarm) boot() {
 // live is one boot of a node: it ends when the servers have expired it.
 func (w *writer) live(ctx context.Context) {
 	w.boot++
-	var servers []string
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		servers = append(servers, w.farm.core[name])
-	}
-	n, err := client.Dial(ctx, client.Config{
-		Cluster: "farm", Node: w.name, Servers: servers, BootID: fmt.Sprintf("%s-%d", w.name, w.boot),
-		Probes: []client.Probe{}, Container: new(bool),
-	})
+	cfg := w.farm.Machine(w.name).ClientConfig()
+	cfg.BootID = fmt.Sprintf("%s-%d", w.name, w.boot)
+	n, err := client.Dial(ctx, cfg)
 	if err != nil {
-		w.farm.t.Logf("%s: login: %v", w.name, err)
+		w.farm.T.Logf("%s: login: %v", w.name, err)
 		time.Sleep(100 * time.Millisecond)
 		return
 	}
@@ -221,7 +192,7 @@ func (w *writer) live(ctx context.Context) {
 		}
 	}
 	if ctx.Err() == nil && !errors.Is(err, client.ErrNodeExpired) {
-		w.farm.t.Logf("%s: session ended: %v", w.name, err)
+		w.farm.T.Logf("%s: session ended: %v", w.name, err)
 	}
 }
 
@@ -240,11 +211,11 @@ func (w *writer) use(ctx context.Context, l *client.Lock) {
 		switch {
 		case valid && first:
 			if l.Token() <= f.token {
-				f.t.Errorf("%s got the lock with token %d after %d", w.name, l.Token(), f.token)
+				f.T.Errorf("%s got the lock with token %d after %d", w.name, l.Token(), f.token)
 			}
 			f.owner, f.token = w, l.Token()
 		case valid && f.owner != w:
-			f.t.Errorf("%s writes under its lock, which %s was granted meanwhile", w.name, f.owner.name)
+			f.T.Errorf("%s writes under its lock, which %s was granted meanwhile", w.name, f.owner.name)
 		}
 		w.holds = valid
 		done := !w.wants || l.Lockspace().Node().Err() != nil
@@ -272,9 +243,9 @@ func (f *badDiskFarm) want(nodes ...*writer) {
 // get lets one node have the lock, or none with nil, and waits until it is so. Servers that have ended
 // by themselves are started again, as a service manager does.
 func (f *badDiskFarm) get(node *writer) {
-	f.t.Helper()
+	f.T.Helper()
 	f.want(node)
-	proctest.Eventually(f.t, func() string {
+	proctest.Eventually(f.T, func() string {
 		f.restartEnded()
 		for _, w := range f.nodes {
 			if w.read(&w.holds) != (w == node) {
@@ -286,34 +257,31 @@ func (f *badDiskFarm) get(node *writer) {
 }
 
 func (f *badDiskFarm) restartEnded() {
-	for name, p := range f.procs {
+	for name, p := range f.Procs {
 		if !p.Running() {
-			f.t.Logf("%s has ended by itself:\n%s", name, p.Log)
-			f.startServer(name)
+			f.T.Logf("%s has ended by itself:\n%s", name, p.Log)
+			f.StartServer(name)
 		}
 	}
 }
 
 // checkService fails the test unless all servers agree on a master and both nodes get the lock.
 func (f *badDiskFarm) checkService() {
-	f.t.Helper()
+	f.T.Helper()
 	for _, w := range f.nodes {
 		f.get(w)
 	}
-	f.master()
+	f.Master()
 	f.get(nil)
 }
 
 // startAll starts all servers and nodes, and returns the master and the standbys.
 func (f *badDiskFarm) startAll() (master, standby, other string) {
-	f.t.Helper()
-	for _, name := range []string{"lk1", "lk2", "lk3"} {
-		f.startServer(name)
-	}
-	master = f.master()
+	f.T.Helper()
+	master = f.StartServers()
 	f.boot()
 	f.checkService()
-	return master, f.standbys(master)[0], f.standbys(master)[1]
+	return master, f.Standbys(master)[0], f.Standbys(master)[1]
 }
 
 // returns are the times after which the server with the good disk is back: before the others may go on
@@ -323,6 +291,7 @@ var returns = map[string]time.Duration{"soon": time.Second, "late": 15 * time.Se
 // TestBadDisk_endOfLog: a lock is granted while one standby is cut off. The other two servers lose
 // power, and the disk of the standby has forgotten the grant.
 func TestBadDisk_endOfLog(t *testing.T) {
+	t.Parallel()
 	for when, after := range returns {
 		t.Run("good disk back "+when, func(t *testing.T) {
 			t.Parallel()
@@ -330,15 +299,15 @@ func TestBadDisk_endOfLog(t *testing.T) {
 			master, witness, cut := f.startAll()
 			holder, rival := f.nodes[0], f.nodes[1]
 
-			f.procs[cut].Signal(syscall.SIGSTOP)
+			f.Procs[cut].Signal(syscall.SIGSTOP)
 			f.get(rival)
 			f.get(nil)
 			path, end := f.logEnd(witness)
 			older := f.copyLog(witness)
 			f.get(holder)
 
-			f.losePower(master)
-			f.losePower(witness)
+			f.PowerCut(master)
+			f.PowerCut(witness)
 			if rand.IntN(2) == 0 {
 				t.Log("the log has lost its end")
 				f.forgetSince(witness, path, end)
@@ -350,11 +319,11 @@ func TestBadDisk_endOfLog(t *testing.T) {
 					}
 				}
 			}
-			f.startServer(witness)
-			f.procs[cut].Signal(syscall.SIGCONT)
+			f.StartServer(witness)
+			f.Procs[cut].Signal(syscall.SIGCONT)
 			f.want(holder, rival)
 			time.Sleep(after)
-			f.startServer(master)
+			f.StartServer(master)
 
 			f.checkService()
 			f.checkLives(holder)
@@ -365,6 +334,7 @@ func TestBadDisk_endOfLog(t *testing.T) {
 // TestBadDisk_olderVote: a standby loses power and has an older term and vote. It once helped to elect a
 // second master in the same term.
 func TestBadDisk_olderVote(t *testing.T) {
+	t.Parallel()
 	for when, after := range returns {
 		t.Run("good disk back "+when, func(t *testing.T) {
 			t.Parallel()
@@ -375,18 +345,18 @@ func TestBadDisk_olderVote(t *testing.T) {
 			t.Log("the disks of the standbys are copied in an early term")
 			old := map[string][]byte{}
 			for _, name := range []string{a, b} {
-				f.kill(name)
+				f.Kill(name)
 				data, err := os.ReadFile(filepath.Join(f.dataDir(name), voteFile))
 				if err != nil {
 					t.Fatal(err)
 				}
 				old[name] = data
-				f.startServer(name)
-				f.master()
+				f.StartServer(name)
+				f.Master()
 			}
 
 			t.Log("a term begins of which one server does not know")
-			f.procs[first].Signal(syscall.SIGSTOP)
+			f.Procs[first].Signal(syscall.SIGSTOP)
 			f.get(rival)
 			f.get(nil)
 			f.get(holder)
@@ -396,16 +366,16 @@ func TestBadDisk_olderVote(t *testing.T) {
 			}
 
 			t.Log("it ends with an entry that only its master has")
-			f.procs[bad].Signal(syscall.SIGSTOP)
+			f.Procs[bad].Signal(syscall.SIGSTOP)
 			f.want(holder, rival)
 			time.Sleep(200 * time.Millisecond)
-			f.kill(master)
-			f.losePower(bad)
+			f.Kill(master)
+			f.PowerCut(bad)
 			f.spoilVote(bad, old[bad])
-			f.startServer(bad)
-			f.procs[first].Signal(syscall.SIGCONT)
+			f.StartServer(bad)
+			f.Procs[first].Signal(syscall.SIGCONT)
 			time.Sleep(after)
-			f.startServer(master)
+			f.StartServer(master)
 
 			f.checkService()
 			f.checkLives(holder)
@@ -415,11 +385,11 @@ func TestBadDisk_olderVote(t *testing.T) {
 
 // masterOf returns which of two servers is the master.
 func (f *badDiskFarm) masterOf(a, b string) string {
-	f.t.Helper()
+	f.T.Helper()
 	master := ""
-	proctest.Eventually(f.t, func() string {
+	proctest.Eventually(f.T, func() string {
 		for _, name := range []string{a, b} {
-			s, err := f.status(name)
+			s, err := f.Status(name)
 			if err != nil {
 				return err.Error()
 			}
@@ -435,16 +405,16 @@ func (f *badDiskFarm) masterOf(a, b string) string {
 
 // checkLives fails the test if the node with the lock was fenced although no log entry was lost.
 func (f *badDiskFarm) checkLives(holder *writer) {
-	f.t.Helper()
-	for _, p := range f.procs {
+	f.T.Helper()
+	for _, p := range f.Procs {
 		if strings.Contains(p.Log.String(), "doubt opened") {
-			f.t.Log("the servers went on in doubt")
+			f.T.Log("the servers went on in doubt")
 			return
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if holder.lives != 1 {
-		f.t.Errorf("%s has logged in %d times", holder.name, holder.lives)
+		f.T.Errorf("%s has logged in %d times", holder.name, holder.lives)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,20 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 )
 
 // BenchmarkReaders measures the processor time of a master with 300 nodes and 100,000 locks for those who look at it: 32 viewers
 // of the console, which ask every 2 s, and Prometheus, which does every 5 s.
 func BenchmarkReaders(b *testing.B) {
-	if testing.Short() {
-		b.Skip("takes two minutes")
-	}
 	const nodes, locks, viewers, length = 300, 100_000, 32, 20 * time.Second
-	f := newFarm(b, buildServer(b), "farm", 74, 3, nodes, "fence_rehearsal_interval = 0.0 heartbeat_rate = 30.0")
-	for _, name := range f.names {
-		f.startServer(name)
-	}
+	f := newFarm(b, 3, nodes, localcluster.Config{Settings: "fence_rehearsal_interval = 0.0 heartbeat_rate = 30.0"})
+	f.StartServers()
 	var all errgroup.Group
 	for i := range nodes {
 		all.Go(func() error { return takeLocks(b.Context(), f, fmt.Sprintf("fs%02d", i), locks/nodes) })
@@ -37,18 +32,18 @@ func BenchmarkReaders(b *testing.B) {
 		b.Fatal(err)
 	}
 
-	master := f.master()
+	master := f.Master()
 	for b.Loop() {
-		without := processorTime(b, f.procs[master], func() { time.Sleep(length) })
-		with := processorTime(b, f.procs[master], func() {
+		without := processorTime(b, f.Procs[master], func() { time.Sleep(length) })
+		with := processorTime(b, f.Procs[master], func() {
 			ctx, cancel := context.WithTimeout(b.Context(), length)
 			defer cancel()
 			for i := range viewers {
 				all.Go(func() error {
-					return look(ctx, "http://"+f.http[master]+"/console/state", time.Duration(i)*2*time.Second/viewers, 2*time.Second)
+					return look(ctx, "http://"+f.Machine(master).HTTP+"/console/state", time.Duration(i)*2*time.Second/viewers, 2*time.Second)
 				})
 			}
-			all.Go(func() error { return look(ctx, "http://"+f.http[master]+"/metrics", 0, 5*time.Second) })
+			all.Go(func() error { return look(ctx, "http://"+f.Machine(master).HTTP+"/metrics", 0, 5*time.Second) })
 			if err := all.Wait(); err != nil {
 				b.Fatal(err)
 			}
@@ -60,7 +55,7 @@ func BenchmarkReaders(b *testing.B) {
 
 // takeLocks logs a node in and takes locks, and then one that all want.
 func takeLocks(ctx context.Context, f *farm, name string, n int) error {
-	node, err := client.Dial(ctx, client.Config{Cluster: "farm", Node: name, Servers: f.core, BootID: "b", Machine: name, Probes: []client.Probe{}})
+	node, err := client.Dial(ctx, f.Machine(name).ClientConfig())
 	if err != nil {
 		return err
 	}
@@ -78,26 +73,6 @@ func takeLocks(ctx context.Context, f *farm, name string, n int) error {
 	err = taken.Wait()
 	go func() { _, _ = space.Lock(ctx, "root", client.EX) }() // one gets it, the others wait until the end
 	return err
-}
-
-// master returns the lock server that says so.
-func (f *farm) master() (master string) {
-	proctest.Eventually(f.t, func() string {
-		for _, name := range f.names {
-			reply, err := http.Get("http://" + f.http[name] + "/readyz")
-			if err != nil {
-				return err.Error()
-			}
-			role, _ := io.ReadAll(reply.Body)
-			_ = reply.Body.Close()
-			if strings.TrimSpace(string(role)) == "master" {
-				master = name
-				return ""
-			}
-		}
-		return "no master"
-	})
-	return master
 }
 
 // look reads a page again and again until ctx ends.

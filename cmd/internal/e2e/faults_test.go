@@ -15,9 +15,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // scaled are times and numbers of the rules that are too large for a test, with those that it has instead.
@@ -35,7 +36,7 @@ var scaled = []struct{ alert, rule, test string }{
 // scaled, which then has the label scaled. Elections count from the first scrape.
 func testRules(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("gulm.rules.yml")
+	text, err := os.ReadFile(filepath.Join(root, "deploy/monitoring/gulm.rules.yml"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,22 +93,15 @@ func (f *faults) after(alert string) {
 // TestFaults: with real lock servers and nodes each fault makes the expression of its alert true, and a rolling
 // restart makes none true. That alerts come after the right time is checked by promtool in TestRules.
 func TestFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
-	if _, err := exec.LookPath("prometheus"); err != nil {
-		t.Skip("prometheus is not installed: apt-get install prometheus, or micromamba install prometheus")
-	}
-	program := buildServer(t)
-	trio := newFarm(t, program, "trio", 71, 3, 2, "")
-	solo := newFarm(t, program, "solo", 72, 1, 8, "heartbeat_rate = 1.0 allowed_misses = 7 max_locks = 20 lt_high_locks = 20 fence_rehearsal_interval = 1.0")
-	for _, f := range []*farm{trio, solo} {
-		for _, name := range f.names {
-			f.startServer(name)
-		}
-	}
-	disk := newFarm(t, program, "disk", 73, 1, 1, "")
-	startOnOwnDisk(disk)
+	proctest.Need(t, "prometheus")
+	disk := newFarm(t, 1, 1, localcluster.Config{Name: "disk", TLS: true})
+	noDisk := startOnOwnDisk(disk)
+	trio := newFarm(t, 3, 2, localcluster.Config{Name: "trio"})
+	solo := newFarm(t, 1, 8, localcluster.Config{
+		Name: "solo", Settings: "heartbeat_rate = 1.0 allowed_misses = 7 max_locks = 20 lt_high_locks = 20 fence_rehearsal_interval = 1.0",
+	})
+	trio.StartServers()
+	solo.StartServers()
 	trio.startNode("fs00", "a", "b")
 	trio.startNode("fs01", "c")
 
@@ -119,13 +113,13 @@ func TestFaults(t *testing.T) {
 			farm  *farm
 			story func(*faults, *farm)
 		}{{trio, serverFaults}, {solo, nodeFaults}, {disk, diskFaults}} {
-			t.Run(x.farm.cluster, func(t *testing.T) {
-				if x.farm.procs["lk1"] == nil {
-					t.Skip("its lock server has no disk of its own: only root can mount one, and not in every container")
+			t.Run(x.farm.Name, func(t *testing.T) {
+				if x.farm == disk && noDisk != nil {
+					proctest.Missing(t, "mkfs.ext4, fsfreeze, a loop device and the right to mount it: %v", noDisk)
 				}
 				told++
 				t.Parallel()
-				x.story(&faults{T: t, scraper: p, cluster: x.farm.cluster}, x.farm)
+				x.story(&faults{T: t, scraper: p, cluster: x.farm.Name}, x.farm)
 			})
 		}
 	})
@@ -148,14 +142,14 @@ func serverFaults(f *faults, farm *farm) {
 	}
 	restart := func(name string) {
 		f.Helper()
-		farm.procs[name].End(syscall.SIGTERM)
+		farm.Procs[name].End(syscall.SIGTERM)
 		spare(0)
-		farm.startServer(name)
+		farm.StartServer(name)
 		spare(1)
 	}
 	spare(1)
 	began := time.Now()
-	for _, name := range farm.names {
+	for _, name := range farm.Servers {
 		restart(name)
 	}
 	// GulmSyncSlow judges the disk of this machine, which may have more to do than this test.
@@ -176,10 +170,10 @@ func serverFaults(f *faults, farm *farm) {
 	f.after("GulmElectionsOften")
 
 	f.before("GulmNoSpareServer", "GulmNoMaster")
-	farm.procs["lk1"].End(syscall.SIGKILL)
+	farm.Procs["lk1"].End(syscall.SIGKILL)
 	f.after("GulmNoSpareServer")
 	f.before("GulmNoMaster")
-	farm.procs["lk2"].End(syscall.SIGKILL)
+	farm.Procs["lk2"].End(syscall.SIGKILL)
 	f.after("GulmNoMaster")
 }
 
@@ -208,13 +202,13 @@ func nodeFaults(f *faults, farm *farm) {
 	f.before("GulmLocksNearLimit", "GulmLockWaitsLong", "GulmNodeUnsteady", "GulmFencePending", "GulmJournalNotReplayed", "GulmFenceLied",
 		"GulmNodeCannotBeFenced", "GulmFencingPaused")
 
-	farm.write("broken.fs02", "")
-	farm.procs["fs02"].End(syscall.SIGKILL)
-	farm.procs["fs03"].End(syscall.SIGKILL)
-	_ = farm.procs["fs01"].Process.Signal(syscall.SIGSTOP)
+	farm.breakOutlet("fs02")
+	farm.nodes["fs02"].End(syscall.SIGKILL)
+	farm.nodes["fs03"].End(syscall.SIGKILL)
+	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGSTOP)
 	farm.startNode("fs07", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "root of fs00")
 	time.Sleep(5 * time.Second) // of the eight until it is expired
-	_ = farm.procs["fs01"].Process.Signal(syscall.SIGCONT)
+	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGCONT)
 	f.after("GulmNodeUnsteady")
 	f.after("GulmLocksNearLimit")
 	f.after("GulmLockWaitsLong")
@@ -226,70 +220,45 @@ func nodeFaults(f *faults, farm *farm) {
 	f.after("GulmFenceLied")
 
 	f.before("GulmNodeCannotBeFenced")
-	farm.write("broken.fs00", "")
+	farm.breakOutlet("fs00")
 	f.after("GulmNodeCannotBeFenced")
 
 	f.before("GulmFencingPaused")
 	for _, name := range []string{"fs04", "fs05", "fs06"} {
-		farm.procs[name].End(syscall.SIGKILL)
+		farm.nodes[name].End(syscall.SIGKILL)
 	}
 	f.after("GulmFencingPaused")
 }
 
-// startOnOwnDisk starts the lock server of a farm, with certificates. Its data folder is a disk of its own, which
-// goes away with the process. Where none can be mounted, it starts nothing.
-func startOnOwnDisk(f *farm) {
-	f.t.Helper()
-	const mount = "mount -o loop disk data-lk1"
-	apart := &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-	disk := exec.Command("sh", "-c", "truncate -s 1500M disk && mkfs.ext4 -q disk && mkdir data-lk1 && "+mount)
-	disk.Dir, disk.SysProcAttr = f.dir, apart
-	if out, err := disk.CombinedOutput(); err != nil {
-		f.t.Logf("no disk can be mounted: %v: %s", err, out)
-		return
+// startOnOwnDisk starts the lock server of a farm. Its data folder is a disk of its own, which
+// goes away with the process. The error says why none can be mounted.
+func startOnOwnDisk(f *farm) error {
+	f.T.Helper()
+	const mount = "mount -o loop disk data/lk1"
+	apart := func(script string, args ...string) *exec.Cmd {
+		cmd := exec.Command("sh", append([]string{"-c", script, "sh"}, args...)...)
+		cmd.Dir, cmd.SysProcAttr = f.Dir, &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+		return cmd
 	}
-
-	ca, err := authority.New("farm", 365*24*time.Hour)
+	out, err := apart("command -v fsfreeze && truncate -s 1500M disk && mkfs.ext4 -q disk && mkdir data/lk1 && " + mount).CombinedOutput()
 	if err != nil {
-		f.t.Fatal(err)
+		return fmt.Errorf("%w: %s", err, out)
 	}
-	f.write("ca.pem", string(ca.CAFile()))
-	f.certify(ca, "server", identity.ID{Cluster: "farm", Role: identity.Server, Name: "lk1"}, 100*24*time.Hour)
-	f.certify(ca, "node", identity.ID{Cluster: "farm", Role: identity.Node, Name: "fs00"}, 10*24*time.Hour)
-
-	server := f.server("lk1").Args
-	cmd := exec.Command("sh", append([]string{"-c", mount + ` && exec "$@"`, "sh"}, append(server, "--membership-dir", filepath.Join(f.dir, "membership"))...)...)
-	cmd.Dir, cmd.SysProcAttr = f.dir, apart
-	f.procs["lk1"] = proctest.Start(f.t, cmd)
-}
-
-// certify writes a certificate and its key.
-func (f *farm) certify(ca *authority.Authority, file string, id identity.ID, valid time.Duration) {
-	f.t.Helper()
-	key, err := authority.NewKey()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	cert, err := ca.Issue(id, key.Public(), valid)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	text, err := authority.EncodeKey(key)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.write(file+".pem", string(authority.EncodeCertificate(cert)))
-	f.write(file+".key", string(text))
+	f.Procs["lk1"] = proctest.Start(f.T, apart(mount+` && exec "$@"`, f.Machine("lk1").ServerCommand().Args...))
+	return nil
 }
 
 // diskFaults has a node whose certificate was not renewed, and a disk that becomes slow and full.
 func diskFaults(f *faults, farm *farm) {
 	f.await(f.T, fmt.Sprintf(`gulm_server_role{cluster=%q, role="master"} == 1`, f.cluster), true)
 	f.before("GulmCertificateExpiresSoon", "GulmSyncSlow", "GulmDataFolderFull")
+	ca := certtest.Of(f.T, farm.CA)
+	ca.Lifetime = 10 * 24 * time.Hour
+	certtest.Write(f.T, farm.Cert(identity.Node, "fs00"), ca.Issue("gulm://disk/node/fs00"), ca)
 	farm.startNode("fs00", "a")
 	f.after("GulmCertificateExpiresSoon")
 
-	folder := fmt.Sprintf("/proc/%d/cwd/data-lk1", farm.procs["lk1"].Process.Pid) // where the disk is mounted
+	folder := fmt.Sprintf("/proc/%d/cwd/data/lk1", farm.Procs["lk1"].Process.Pid) // where the disk is mounted
 	f.before("GulmSyncSlow")
 	proctest.Eventually(f.T, func() string {
 		freeze := exec.Command("sh", "-c", "fsfreeze -f $0 && sleep 0.7; fsfreeze -u $0", folder)

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -21,8 +22,12 @@ const root = "../../.."
 // binDir has the binaries of this source tree while the tests run.
 var binDir string
 
-// TestMain builds the binaries once for all tests.
+// TestMain builds the binaries once for all tests. Under another name the test binary is one of applications.
 func TestMain(m *testing.M) {
+	if name := filepath.Base(os.Args[0]); applications[name] != nil {
+		fmt.Fprintln(os.Stderr, runApplication(name, os.Args[1:]))
+		os.Exit(1)
+	}
 	code, err := buildAndRun(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -32,6 +37,10 @@ func TestMain(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) (code int, err error) {
+	// Tests that run in parallel mostly wait.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		return 0, err
+	}
 	if binDir, err = os.MkdirTemp("", "lock_gulmd-e2e-"); err != nil {
 		return 0, err
 	}

@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,21 +13,26 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// stopTime is how long the master is stopped: many expiry times.
-const stopTime = 30 * time.Second
+const (
+	// shortExpiry is the expiry with a heartbeat each second.
+	shortExpiry = 3 * time.Second
+	// stopTime is how long the master is stopped.
+	stopTime = 10 * shortExpiry
+)
 
 // TestS6_MasterStoppedUnderLoad stops the master's process, as SIGSTOP or a host
 // stops a machine, while a node works. Another master takes over. When the old one
 // continues, all nodes seem to have been silent for long, but it expires none.
 func TestS6_MasterStoppedUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("stops a process for half a minute")
-	}
-	c := startServers(t)
-	space := c.dial(t, 1)[0]
+	c := newCluster(t, localcluster.Config{Nodes: []string{"n1"}, Settings: `heartbeat_rate = 1.0 allowed_misses = 2 fence_servers = "no"`})
+	c.StartServers()
+	space, err := c.Login("n1").Join(t.Context(), "load", client.JoinOptions{})
+	c.Must(err)
 	held, err := space.Lock(t.Context(), "held", client.EX)
 	if err != nil {
 		t.Fatal(err)
@@ -56,20 +60,13 @@ func TestS6_MasterStoppedUnderLoad(t *testing.T) {
 
 	limit, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	old, err := c.Master(limit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := c.Process(old)
-	if err := p.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	old := c.Master()
+	p := c.Procs[old]
+	p.Signal(syscall.SIGSTOP)
 	stopped := time.Now()
 	time.Sleep(stopTime) // this is what is tested
 	before := pairs.Load()
-	if err := p.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	p.Signal(syscall.SIGCONT)
 	// The old master answers again, is no longer master, and work goes on.
 	for {
 		s, err := c.Machine(old).Status(limit)
@@ -82,7 +79,7 @@ func TestS6_MasterStoppedUnderLoad(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	// By now it would have expired nodes for the time in which it was stopped.
-	time.Sleep(3 * heartbeatRate * (allowedMisses + 1) * time.Second)
+	time.Sleep(3 * shortExpiry)
 	stop()
 	load.Wait()
 	if err := held.Valid(); err != nil || space.Node().Incarnation() != 1 {
@@ -94,15 +91,11 @@ func TestS6_MasterStoppedUnderLoad(t *testing.T) {
 		}
 		if s, err := c.Machine(name).Status(limit); err != nil {
 			t.Error(err)
-		} else if n := nodeOf(s, "n1"); n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN || n.GetFence().GetState() != gulmv1.FenceState_FENCE_STATE_NONE {
+		} else if n := clustertest.NodeOf(s, "n1"); n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN || n.GetFence().GetState() != gulmv1.FenceState_FENCE_STATE_NONE {
 			t.Errorf("%s says of n1: %v", name, n)
 		}
 	}
-	text, err := os.ReadFile(c.LogPath(old))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(p.Log.String()) {
 		if strings.Contains(line, "msg=\"node expired\"") || strings.Contains(line, "msg=\"fence begins\"") {
 			t.Errorf("%s expired or fenced a node: %s", old, line)
 		}

@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/proctest"
 )
 
 // page is a document with code that readers copy.
@@ -16,7 +19,7 @@ type page string
 
 func readPage(t *testing.T, name string) page {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("../../..", name))
+	text, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +41,7 @@ func (p page) code(t *testing.T, below, language string) string {
 // build builds a program in a module of its own, as the README says, with a clone of this module beside it.
 func build(t *testing.T, program string) string {
 	t.Helper()
-	clone, err := filepath.Abs("../../..")
+	clone, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,8 +54,8 @@ func build(t *testing.T, program string) string {
 	commands := readPage(t, "README.md").code(t, "\nThe module has no public address yet.", "")
 	cmd := exec.Command("sh", "-exc", "go mod init example.com/program\n"+commands+"go build -o program .")
 	cmd.Dir = folder
-	// All that it needs is here, and compiled as for the packages, once for all folders.
-	cmd.Env = append(os.Environ(), "GOPROXY=off", "GOFLAGS=-trimpath", "CGO_ENABLED=0")
+	// All that it needs is in the module cache.
+	cmd.Env = append(os.Environ(), "GOPROXY=off", "GOSUMDB=off")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -67,17 +70,17 @@ func TestReadme(t *testing.T) {
 		t.Errorf("the program has %d lines", lines)
 	}
 
-	f := newFarm(t, 1, "n1")
+	c := newCluster(t, localcluster.Config{Servers: []string{"lk1"}, Nodes: []string{"n1"}})
+	c.StartServers()
+	c.StartNode("n1")
 	bin := t.TempDir()
 	done := filepath.Join(bin, "done")
 	if err := os.WriteFile(filepath.Join(bin, "rsync"), []byte("#!/bin/sh\necho $* with token $GULM_TOKEN >> "+done+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	env := []string{f.socket("n1"), "PATH=" + bin + ":" + os.Getenv("PATH")}
+	c.Env = []string{"PATH=" + bin + ":" + binDir + ":" + os.Getenv("PATH")}
 	for i, command := range []string{readme.code(t, "\n## Run a job on one machine only\n", ""), build(t, program)} {
-		if status := f.start("sh", env, "sh", "-c", command).ends(t); status != 0 {
-			t.Errorf("%s: exit status %d", command, status)
-		}
+		proctest.Start(t, c.Machine("n1").Command("sh", "-c", command)).Exits(0)
 		log, _ := os.ReadFile(done)
 		if strings.Count(string(log), "-a /data/ /backup with token ") != i+1 {
 			t.Errorf("%s: %s", command, log)
@@ -85,8 +88,8 @@ func TestReadme(t *testing.T) {
 	}
 
 	etcd := readPage(t, "deploy/docs/moving-from-etcd.md").code(t, "\nA program with one lock:\n", "go")
-	if status := f.start("etcd", env, build(t, etcd)).ends(t); status != 0 {
-		t.Errorf("the program for those who come from etcd: exit status %d", status)
+	proctest.Start(t, c.Machine("n1").Command(build(t, etcd))).Exits(0)
+	if fenced := c.Fenced(); fenced != "" {
+		t.Errorf("fenced: %s", fenced)
 	}
-	f.noneFenced()
 }

@@ -15,9 +15,6 @@ import (
 // from the third one. It reports how long the command took, and when the first of these locks was free for others: all
 // machines are fenced before, and none has been served by another cluster for an expiry time.
 func BenchmarkRecover(b *testing.B) {
-	if testing.Short() {
-		b.Skip("takes long")
-	}
 	var command, free time.Duration
 	for b.Loop() {
 		s := newSite(b)
@@ -29,10 +26,7 @@ func BenchmarkRecover(b *testing.B) {
 }
 
 func (s *site) lostMajority() (command, free time.Duration) {
-	for _, server := range []string{"lk1", "lk2", "lk3"} {
-		s.start(server)
-	}
-	s.await("a master", func(string) bool { return true })
+	s.StartServers()
 	s.boot("fs01", 5)
 	s.boot("fs02", 5)
 	s.hold("fs02", *heldLocks+1)
@@ -40,9 +34,9 @@ func (s *site) lostMajority() (command, free time.Duration) {
 		m.crash()
 	}
 	for _, server := range []string{"lk2", "lk3"} {
-		s.kill(server)
-		s.must(os.RemoveAll(s.data(server)))
-		s.start(server)
+		s.PowerCut(server)
+		s.Must(os.RemoveAll(s.data(server)))
+		s.StartServer(server)
 	}
 
 	var began time.Time
@@ -53,20 +47,18 @@ func (s *site) lostMajority() (command, free time.Duration) {
 			break
 		}
 		if began.After(limit) { // it still had a master, or the others were starting
-			s.t.Fatalf("gulm_tool recover: %s%s", r.Stdout, r.Stderr)
+			s.T.Fatalf("gulm_tool recover: %s%s", r.Stdout, r.Stderr)
 		}
 	}
 	command = time.Since(began)
-	s.await("three servers", func(status string) bool {
-		return s.votes(status, "lk1") && s.votes(status, "lk2") && s.votes(status, "lk3")
-	})
+	s.awaitVotes(s.Servers...)
 
-	s.boots++
+	s.Must(s.Machine("fs01").PowerCut())
 	ctx, cancel := context.WithTimeout(context.Background(), 10*patience)
 	defer cancel()
 	space, err := s.boot("fs01", 5).node.Join(ctx, "farm7:held", client.JoinOptions{})
-	s.must(err)
+	s.Must(err)
 	_, err = space.Lock(ctx, "inode 1", client.EX)
-	s.must(err)
+	s.Must(err)
 	return command, time.Since(began)
 }

@@ -23,14 +23,14 @@ func (c *Cluster) Cert(role identity.Role, name string) identity.Files {
 
 // Issue writes the files that Cert names. It fails in a cluster without TLS.
 func (c *Cluster) Issue(role identity.Role, name string) error {
-	if c.ca == nil {
+	if c.CA == nil {
 		return errors.New("the local cluster has no CA: set Config.TLS")
 	}
 	key, err := authority.NewKey()
 	if err != nil {
 		return err
 	}
-	cert, err := c.ca.Issue(identity.ID{Cluster: c.Name, Role: role, Name: name}, key.Public(), certLifetime)
+	cert, err := c.CA.Issue(identity.ID{Cluster: c.Name, Role: role, Name: name}, key.Public(), certLifetime)
 	if err != nil {
 		return err
 	}
@@ -64,15 +64,15 @@ func (c *Cluster) createAuthority() (err error) {
 	if !c.TLS {
 		return nil
 	}
-	if c.ca, err = authority.New(c.Name, certLifetime); err != nil {
+	if c.CA, err = authority.New(c.Name, certLifetime); err != nil {
 		return err
 	}
-	secret, err := c.ca.KeyFile()
+	secret, err := c.CA.KeyFile()
 	if err != nil {
 		return err
 	}
 	err = errors.Join(os.Mkdir(c.Path("cert"), 0o700), os.WriteFile(c.Path("cert", "ca.key"), secret, 0o600),
-		os.WriteFile(c.Path("cert", "ca.pem"), c.ca.CAFile(), 0o600), c.Issue(identity.Admin, Admin))
+		os.WriteFile(c.Path("cert", "ca.pem"), c.CA.CAFile(), 0o600), c.Issue(identity.Admin, Admin))
 	if err != nil {
 		return err
 	}

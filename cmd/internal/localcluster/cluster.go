@@ -77,9 +77,10 @@ type Cluster struct {
 	Config
 	// AdminTLS has the certificate of the operator "admin". It is nil without TLS.
 	AdminTLS *tls.Config
+	// CA has issued the certificates in cert/. It is nil without TLS.
+	CA *authority.Authority
 
 	network *network
-	ca      *authority.Authority // nil without TLS
 
 	mu       sync.Mutex
 	machines map[string]*Machine

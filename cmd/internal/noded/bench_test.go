@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 )
 
 // slice is how many pairs each caller of BenchmarkPairs does before the other way has its turn.
@@ -34,13 +35,13 @@ func BenchmarkPairs(b *testing.B) {
 		}
 		return space
 	}
-	direct := join(client.Config{Cluster: "farm", Node: "n2", Servers: []string{f.core["lk1"]}, Probes: []client.Probe{}})
+	direct := join(client.Config{Cluster: "farm", Node: "n2", Servers: []string{f.Addresses()[0]}, Probes: []client.Probe{}})
 	local := join(client.Config{Socket: f.socketPath("n1")})
 
 	for _, callers := range []int{1, 16} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			times := map[*client.Lockspace][]time.Duration{}
-			before := f.used("n1")
+			before := f.used(f.procs["n1"].Command)
 			for i := range b.N {
 				for _, space := range []*client.Lockspace{direct, local} {
 					var all sync.WaitGroup
@@ -66,7 +67,7 @@ func BenchmarkPairs(b *testing.B) {
 				slices.Sort(times[space])
 				return float64(times[space][len(times[space])/2].Microseconds()) / 1000
 			}
-			b.ReportMetric(float64((f.used("n1")-before).Microseconds())/float64(b.N*callers*slice), "daemon-cpu-us/pair")
+			b.ReportMetric(float64((f.used(f.procs["n1"].Command)-before).Microseconds())/float64(b.N*callers*slice), "daemon-cpu-us/pair")
 			b.ReportMetric(median(direct), "direct-ms")
 			b.ReportMetric(median(local), "daemon-ms")
 		})
@@ -115,9 +116,9 @@ func reportMedian(b *testing.B, times []time.Duration) {
 }
 
 // used returns the processor time that a server or node daemon has used.
-func (f *farm) used(name string) time.Duration {
+func (f *farm) used(p *proctest.Command) time.Duration {
 	f.t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", f.procs[name].Process.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Process.Pid))
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -134,9 +135,9 @@ func BenchmarkIdle(b *testing.B) {
 	}
 	f := newFarm(b, 1, "n1")
 	idle := func(d time.Duration) (master, daemon float64) {
-		m, n := f.used("lk1"), f.used("n1")
+		m, n := f.used(f.Procs["lk1"]), f.used(f.procs["n1"].Command)
 		time.Sleep(d)
-		return (f.used("lk1") - m).Seconds() / d.Seconds() * 100, (f.used("n1") - n).Seconds() / d.Seconds() * 100
+		return (f.used(f.Procs["lk1"]) - m).Seconds() / d.Seconds() * 100, (f.used(f.procs["n1"].Command) - n).Seconds() / d.Seconds() * 100
 	}
 
 	const period = 10 * time.Second

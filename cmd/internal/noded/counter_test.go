@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -81,7 +80,7 @@ func lastNumber(file string) (int, error) {
 // count under one lock. No number is missing or written twice, and no machine is fenced.
 func TestCounter(t *testing.T) {
 	f := newFarm(t, 3, "n1", "n2")
-	file := filepath.Join(f.dir, "counter")
+	file := f.Path("counter")
 	nodes := []string{"n1", "n2"}
 	start := func(i int) {
 		f.start(fmt.Sprint("count", i), []string{f.socket(nodes[i%2])}, "program", "count", file)
@@ -110,9 +109,9 @@ func TestCounter(t *testing.T) {
 			time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
 			f.startNode(node)
 		default:
-			master := f.master()
-			f.procs[master].End(syscall.SIGKILL)
-			f.startServer(master)
+			master := f.Master()
+			f.Procs[master].End(syscall.SIGKILL)
+			f.StartServer(master)
 		}
 	}
 

@@ -96,7 +96,7 @@ func TestDaemon_GoneForGoodIsADeadMachine(t *testing.T) {
 	a, b := f.pair()
 	f.procs["n1"].End(syscall.SIGKILL)
 	b.reads(t, "held")
-	if calls := f.fenced(); calls != "node=n1\n" {
+	if calls := f.Fenced(); calls != "n1" {
 		t.Errorf("fenced: %q", calls)
 	}
 	a.say(t, "valid")
@@ -126,13 +126,13 @@ func TestMachine_PausedLosesItsLocks(t *testing.T) {
 func TestDaemon_ServersAway(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
 	a, b := f.pair()
-	f.procs["lk1"].End(syscall.SIGKILL)
+	f.Procs["lk1"].End(syscall.SIGKILL)
 	f.eventually("the lock to be in doubt", func() bool {
 		a.say(t, "valid")
 		line, _ := a.reads(t, "valid")
 		return !strings.HasPrefix(line, "valid <nil>")
 	})
-	f.startServer("lk1")
+	f.StartServer("lk1")
 	f.eventually("the lock to be safe again", func() bool {
 		a.say(t, "valid")
 		line, _ := a.reads(t, "valid")
@@ -200,7 +200,7 @@ func TestFence_EndOfTheProgramFailsTheNode(t *testing.T) {
 	a, b = f.pair("fence")
 	a.End(syscall.SIGKILL)
 	b.reads(t, "held")
-	if calls := f.fenced(); calls != "node=n1\n" {
+	if calls := f.Fenced(); calls != "n1" {
 		t.Errorf("fenced: %q", calls)
 	}
 }
@@ -226,29 +226,29 @@ func TestStop_WaitsForPrograms(t *testing.T) {
 // stopped and cannot say what it holds. Its lock is not given to others before its node is fenced.
 func TestDoubt_ForgottenLoginOfAProgram(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
-	data, old := filepath.Join(f.dir, "data", "lk1"), filepath.Join(f.dir, "old")
-	f.procs["lk1"].End(syscall.SIGKILL)
+	data, old := f.Machine("lk1").DataDir, f.Path("old")
+	f.Procs["lk1"].End(syscall.SIGKILL)
 	if err := os.CopyFS(old, os.DirFS(data)); err != nil {
 		t.Fatal(err)
 	}
-	f.startServer("lk1")
+	f.StartServer("lk1")
 	a := f.holder("a", "n1")
 	a.reads(t, "held")
 	a.Signal(syscall.SIGSTOP)
 
-	f.procs["lk1"].End(syscall.SIGKILL)
-	for _, err := range []error{os.RemoveAll(data), os.Rename(old, data), os.RemoveAll(filepath.Join(f.dir, "run", "lk1"))} {
+	f.Procs["lk1"].End(syscall.SIGKILL)
+	for _, err := range []error{os.RemoveAll(data), os.Rename(old, data), os.RemoveAll(f.runDir("lk1"))} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	f.startServer("lk1")
+	f.StartServer("lk1")
 	b := f.holder("b", "n2")
 	b.reads(t, "in")
 	b.silent(t, 8*time.Second)
 	a.Signal(syscall.SIGCONT)
 	b.reads(t, "held")
-	if calls := f.fenced(); calls != "node=n1\n" {
+	if calls := f.Fenced(); calls != "n1" {
 		t.Errorf("fenced: %q", calls)
 	}
 	a.say(t, "valid")

@@ -3,14 +3,12 @@ package noded
 import (
 	"bufio"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,16 +19,14 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 func TestMain(m *testing.M) {
@@ -57,10 +53,8 @@ func toolCommand(env *tool.Env) *cobra.Command {
 // farm is a cluster of real processes on loopback addresses: lock servers, and a node daemon for each
 // node, each with a run folder of its own.
 type farm struct {
+	*clustertest.Cluster
 	t       testing.TB
-	dir     string
-	servers []string
-	core    map[string]string // addresses by server
 	procs   map[string]*command
 	nodeEnv []string // is added to the environment of node daemons
 }
@@ -88,53 +82,22 @@ func newFarm(t testing.TB, servers int, nodes ...string) *farm {
 // awaitNode returns when the node daemon of a node listens.
 func (f *farm) awaitNode(name string) {
 	f.t.Helper()
-	f.eventually("node daemon of "+name+" to listen", func() bool {
-		_, err := os.Stat(filepath.Join(f.runDir(name), nodeSocket))
-		return err == nil
-	})
+	f.Must(f.Machine(name).WaitNode(f.t.Context()))
 }
 
 // newServers starts so many lock servers of a cluster with these nodes.
 func newServers(t testing.TB, servers int, nodes ...string) *farm {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	if t, ok := t.(*testing.T); ok {
 		t.Parallel() // most of the time nothing happens
 	}
-	f := &farm{t: t, dir: t.TempDir(), core: map[string]string{}, procs: map[string]*command{}}
-	for i := range servers {
-		f.servers = append(f.servers, fmt.Sprintf("lk%d", i+1))
-	}
-	f.configure(nodes)
-	for _, name := range f.servers {
-		f.startServer(name)
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
+		Name: "farm", Servers: localcluster.Names("lk", servers), Nodes: nodes, Settings: "heartbeat_rate = 1.0", NodeSettings: `unfenced = ["web-*"]`,
+	})}
+	for _, name := range f.Servers {
+		f.StartServer(name)
 	}
 	return f
-}
-
-// master returns the lock server that is master.
-func (f *farm) master() (name string) {
-	f.t.Helper()
-	f.eventually("a master", func() bool {
-		for _, s := range f.servers {
-			conn, err := grpc.NewClient(f.core[s], grpc.WithTransportCredentials(insecure.NewCredentials()))
-			if err != nil {
-				f.t.Fatal(err)
-			}
-			ctx, cancel := context.WithTimeout(f.t.Context(), time.Second)
-			reply, err := gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{})
-			cancel()
-			conn.Close()
-			if err == nil && reply.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER {
-				name = s
-				return true
-			}
-		}
-		return false
-	})
-	return name
 }
 
 // eventually waits until a condition is true.
@@ -147,54 +110,17 @@ func (f *farm) eventually(what string, is func() bool) {
 	}
 }
 
-// configure writes the configuration. The fence agent records its calls and does nothing.
-func (f *farm) configure(nodes []string) {
-	var list strings.Builder
-	for i, name := range append(slices.Clone(f.servers), nodes...) {
-		ip := fmt.Sprintf("127.0.0.%d", 31+i)
-		fmt.Fprintf(&list, "  %s {\n    ip_interfaces { lo = %q }\n    fence { off { pdu { node = %q } } }\n", name, ip, name)
-		if slices.Contains(f.servers, name) {
-			ports := proctest.FreePorts(f.t, ip, 2)
-			f.core[name] = fmt.Sprintf("%s:%d", ip, ports[0])
-			fmt.Fprintf(&list, "    core_port = %d\n    raft_port = %d\n", ports[0], ports[1])
-		}
-		list.WriteString("  }\n")
-	}
-	quoted := `"` + strings.Join(f.servers, `", "`) + `"`
-	for name, text := range map[string]string{
-		"cluster.ccs": "cluster {\n  name = \"farm\"\n  lock_gulm { servers = [" + quoted + "] heartbeat_rate = 1.0 }\n}\n",
-		"nodes.ccs":   "nodes {\n  unfenced = [\"web-*\"]\n" + list.String() + "}\n",
-		"fence.ccs":   "fence_devices {\n  pdu { agent = \"fence_record\" action = \"off\" verify = \"no\" }\n}\n",
-		"bin/fence_record": "#!/bin/sh\ncat > " + f.dir + "/call.$$\ngrep -q metadata " + f.dir + "/call.$$ && exit 1\ngrep ^node= " +
-			f.dir + "/call.$$ >> " + f.dir + "/fenced\n",
-	} {
-		path := filepath.Join(f.dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o700)); err != nil {
-			f.t.Fatal(err)
-		}
-	}
-}
-
-func (f *farm) startServer(name string) *command {
-	return f.start(name, nil, "lock_gulmd", "--development", "--name", name, "--config", f.dir, "--data-dir", filepath.Join(f.dir, "data", name),
-		"--run-dir", filepath.Join(f.dir, "run", name), "--agent-path", filepath.Join(f.dir, "bin")+":/usr/bin:/bin")
-}
-
-// startNode starts the node daemon of a node.
+// startNode starts the node daemon of a machine, which need not be in nodes.ccs.
 func (f *farm) startNode(name string, more ...string) *command {
-	var addresses []string
-	for _, s := range f.servers {
-		addresses = append(addresses, f.core[s])
-	}
-	return f.start(name, f.nodeEnv, "gulm_noded", append([]string{
-		"--development", "--config", f.dir, "--cluster", "farm", "--name", name, "--group", "", "--run-dir", f.runDir(name),
-		"--servers", strings.Join(addresses, ","),
-	}, more...)...)
+	m, err := f.AddMachine(name)
+	f.Must(err)
+	args := m.NodeCommand(more...).Args
+	return f.start(name, f.nodeEnv, args[0], args[1:]...)
 }
 
-func (f *farm) runDir(node string) string { return filepath.Join(f.dir, "run", node) }
+func (f *farm) runDir(node string) string { return f.Machine(node).RunDir }
 
-func (f *farm) socketPath(node string) string { return filepath.Join(f.runDir(node), nodeSocket) }
+func (f *farm) socketPath(node string) string { return f.Machine(node).Socket() }
 
 // socket returns the environment in which programs find the daemon of a node.
 func (f *farm) socket(node string) string { return "GULM_SOCKET=" + f.socketPath(node) }
@@ -255,18 +181,9 @@ func (p *command) silent(t testing.TB, d time.Duration) {
 	}
 }
 
-// fenced returns the nodes that the fence agent was called for.
-func (f *farm) fenced() string {
-	calls, err := os.ReadFile(filepath.Join(f.dir, "fenced"))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		f.t.Fatal(err)
-	}
-	return string(calls)
-}
-
 func (f *farm) noneFenced() {
 	f.t.Helper()
-	if calls := f.fenced(); calls != "" {
+	if calls := f.Fenced(); calls != "" {
 		f.t.Errorf("fenced:\n%s", calls)
 	}
 }
@@ -278,7 +195,7 @@ func (f *farm) holder(name, node string, args ...string) *command {
 
 // loner starts a program on a node that logs in without the node daemon.
 func (f *farm) loner(name, node string, args ...string) *command {
-	return f.start(name, []string{"NODE=" + node, "SERVERS=" + f.core[f.servers[0]], "XDG_RUNTIME_DIR=" + f.dir}, "program", append([]string{name}, args...)...)
+	return f.start(name, []string{"NODE=" + node, "SERVERS=" + f.Addresses()[0], "XDG_RUNTIME_DIR=" + f.Dir}, "program", append([]string{name}, args...)...)
 }
 
 // program is a local program: it takes the lock "job", says so, and obeys the lines that it reads.

@@ -53,5 +53,5 @@ func TestNoDaemon_MountedFileSystemNeedsAFence(t *testing.T) {
 	a.reads(t, "held")
 	a.End(syscall.SIGKILL)
 	f.loner("b", "n1")
-	f.eventually("the fence of n1", func() bool { return strings.Contains(f.fenced(), "n1") })
+	f.eventually("the fence of n1", func() bool { return strings.Contains(f.Fenced(), "n1") })
 }

@@ -9,9 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -84,12 +81,7 @@ func TestProgram_ChildrenKeepItsLocks(t *testing.T) {
 // session returns what the master shows of the session of a process.
 func (f *farm) session(node, process string) *gulmv1.Session {
 	f.t.Helper()
-	conn, err := grpc.NewClient(f.core["lk1"], grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	defer conn.Close()
-	reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(f.t.Context(), &gulmv1.NodesRequest{})
+	reply, err := gulmv1.NewCoreServiceClient(f.Dial("lk1")).Nodes(f.t.Context(), &gulmv1.NodesRequest{})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -147,10 +139,10 @@ func TestRunLocked_LogoutWithoutServers(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
 	a := f.runner("a", "n1")
 	a.reads(t, "held")
-	f.procs["lk1"].End(syscall.SIGKILL)
+	f.Procs["lk1"].End(syscall.SIGKILL)
 	a.say(t, "end")
 	a.reads(t, "ended")
-	f.startServer("lk1")
+	f.StartServer("lk1")
 	f.runner("b", "n2").reads(t, "held")
 	f.noneFenced()
 }

@@ -11,7 +11,7 @@ import (
 func TestSocket_OfALockspace(t *testing.T) {
 	f := newServers(t, 1, "n1")
 	settings := "[[socket]]\nlockspace = \"jobs\"\nmode = \"0666\"\n\n[[socket]]\nlockspace = \"other\"\nmode = \"0600\"\n"
-	if err := os.WriteFile(filepath.Join(f.dir, SettingsFile), []byte(settings), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(f.ConfigDir(), SettingsFile), []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	f.startNode("n1")

@@ -123,7 +123,7 @@ func TestRun_leaseEndsTheCommand(t *testing.T) {
 	a := f.run("n1", `(trap "" TERM; echo child; while :; do sleep 0.1; done) & trap "echo asked; exit 3" TERM; wait`,
 		"--lockspace", "leased", "--lease", "5s")
 	a.reads(t, "child")
-	f.procs["lk1"].End(syscall.SIGKILL)
+	f.Procs["lk1"].End(syscall.SIGKILL)
 	f.procs["n1"].End(syscall.SIGKILL)
 	f.startNode("n1") // which cannot log in
 	a.reads(t, "asked")

@@ -15,12 +15,13 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/state"
 )
 
 var (
-	schedules = flag.Int("schedules", 5, "seeded schedules of TestSimulation")
+	schedules = flag.Int("schedules", proctest.Size(2, 5), "seeded schedules of TestSimulation")
 	simLog    = flag.Bool("simlog", false, "show what the simulated servers, daemons and programs log")
 )
 
@@ -57,6 +58,7 @@ func TestSimulation_finds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long")
 	}
+	proctest.Long(t)
 	for _, f := range []fault{connectionEnd, daemonFirst, timeNamespace} {
 		t.Run(string(f), func(t *testing.T) {
 			tries := 0

@@ -132,7 +132,7 @@ func TestStop_refusedWhileNeeded(t *testing.T) {
 // TestStop_refusedWithoutServers: a daemon that has not reached a lock server yet is needed as well.
 func TestStop_refusedWithoutServers(t *testing.T) {
 	f, s, noded, _ := managed(t)
-	f.procs["lk1"].End(syscall.SIGKILL)
+	f.Procs["lk1"].End(syscall.SIGKILL)
 	noded.End(syscall.SIGKILL)
 	noded = f.startNode("n1")
 	f.eventually("the daemon to try to log in", func() bool { return strings.Contains(noded.Log.String(), "log in") })

@@ -47,7 +47,7 @@ func needSystemd(t *testing.T) {
 // bootSystemd starts systemd with these units. Call needSystemd first.
 func (f *farm) bootSystemd(units map[string]string) *realSystemd {
 	f.t.Helper()
-	s := &realSystemd{f: f, dir: f.dir}
+	s := &realSystemd{f: f, dir: f.Dir}
 	units["start.target"] = "[Unit]\nDefaultDependencies=no\n"
 	for _, name := range []string{"sysinit", "basic", "network-online", "remote-fs-pre"} {
 		units[name+".target"] = "[Unit]\nDefaultDependencies=no\n"
@@ -167,8 +167,8 @@ func (f *farm) bootNode(stopJob string) *realSystemd {
 		f.t.Fatal(err)
 	}
 	job := filepath.Join(filepath.Dir(daemon), "program")
-	daemonLog, jobLog := filepath.Join(f.dir, "noded.Log"), filepath.Join(f.dir, "job.log")
-	command := daemon + " --development --config " + f.dir + " --cluster farm --name n1 --group '' --servers " + f.core["lk1"]
+	daemonLog, jobLog := f.Path("noded.Log"), f.Path("job.log")
+	command := daemon + " --development --config " + f.ConfigDir() + " --cluster farm --name n1 --group '' --servers " + f.Addresses()[0]
 	s := f.bootSystemd(map[string]string{
 		unit: string(text),
 		unit + ".d/test.conf": "[Service]\nExecStart=\nExecStart=" + command + "\nExecStopPost=\nExecStopPost=" + command +

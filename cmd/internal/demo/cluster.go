@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/fence/process"
@@ -23,6 +22,10 @@ const (
 	allowedMisses = 2
 	// fenceDelay, in seconds, makes the fence slow enough to be interrupted.
 	fenceDelay = 1
+	// If a master is lost while an agent runs, the fenced node cannot log in for fenceDelay + agentTimeout +
+	// settleTime + 5 seconds. With the defaults that would be 96 s; a switch for processes needs far less.
+	agentTimeout = 10
+	settleTime   = 1
 )
 
 // cluster is a local cluster whose nodes are the demo's own processes.
@@ -48,16 +51,17 @@ type setup struct {
 }
 
 // newCluster fills the directory with the configuration and with links to this binary. Servers are not fenced:
-// the demo kills them to show a failover, and its power switch knows nodes only.
+// the demo kills them to show a failover, and its power switch knows nodes only. Nodes get no time to
+// come back: servers that have stalled take that for a start of the whole cluster, and would wait five minutes.
 func newCluster(dir string, with setup) (*cluster, error) {
 	local, err := localcluster.New(localcluster.Config{
 		Dir: dir, Name: clusterName, Nodes: with.nodes, Self: []string{AsServer, AsAgent, AsNode},
-		Settings: fmt.Sprintf("heartbeat_rate = %.1f allowed_misses = %d fence_servers = \"no\" %s",
-			cmp.Or(with.rate, heartbeatRate), allowedMisses, with.settings),
+		Settings: fmt.Sprintf("heartbeat_rate = %.1f allowed_misses = %d fence_settle_time = %d fence_start_delay = 0 fence_servers = \"no\" %s",
+			cmp.Or(with.rate, heartbeatRate), allowedMisses, settleTime, with.settings),
 		// The device "broken" always fails.
-		Devices: fmt.Sprintf("switch { agent = %[1]q action = \"off\" pidfile_dir = %[2]q delay = %[3]d }\n"+
-			"  broken { agent = %[1]q action = \"off\" pidfile_dir = %[2]q fail_first = 1000000 }",
-			AsAgent, filepath.Join(dir, "pid"), fenceDelay),
+		Devices: fmt.Sprintf("switch { agent = %[1]q action = \"off\" pidfile_dir = %[2]q timeout = %[4]d delay = %[3]d }\n"+
+			"  broken { agent = %[1]q action = \"off\" pidfile_dir = %[2]q timeout = %[4]d fail_first = 1000000 }",
+			AsAgent, filepath.Join(dir, "pid"), fenceDelay, agentTimeout),
 		Methods: func(name string) string { return cmp.Or(with.fences[name], "power { switch { } }") },
 	})
 	if err != nil {
@@ -113,7 +117,7 @@ func nodeOf(s *gulmv1.StatusReply, name string) *gulmv1.Node {
 // stopServers stops all servers with SIGTERM. The error names those that did not exit
 // with success.
 func (c *cluster) stopServers() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), stepLimit)
 	defer cancel()
 	var err error
 	for _, name := range c.Servers {

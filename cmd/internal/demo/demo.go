@@ -13,7 +13,7 @@ import (
 )
 
 // timeLimit bounds the whole demo.
-const timeLimit = 2 * time.Minute
+const timeLimit = 5 * stepLimit
 
 // The stories of the demo.
 const (
@@ -79,26 +79,34 @@ func Run(ctx context.Context, opt Options, w io.Writer) error {
 
 // runStory runs the story of the options in a folder, and stops all its processes.
 func runStory(ctx context.Context, opt Options, r *report, dir string) error {
-	if opt.Story == StoryRecovery {
-		s, err := newRecoveryStory(r, dir)
-		if err != nil {
-			return fmt.Errorf("prepare the demo: %w", err)
-		}
-		defer s.c.Close()
-		return s.run(ctx)
-	}
-
-	c, err := newCluster(dir, setup{nodes: []string{"n1", "n2", "n3"}})
+	c, err := newCluster(dir, setupOf(opt))
 	if err != nil {
 		return fmt.Errorf("prepare the demo: %w", err)
 	}
 	defer c.Close()
-	s := &story{report: r, c: c}
-	if err := s.run(ctx); err != nil {
-		return err
+	return (&story{report: r, c: c}).tell(ctx, opt)
+}
+
+// setupOf returns the cluster that a story needs.
+func setupOf(opt Options) setup {
+	if opt.Story == StoryRecovery {
+		return recoverySetup
 	}
-	if opt.ShowLease {
-		return s.runLease(ctx)
+	return setup{nodes: []string{"n1", "n2", "n3"}}
+}
+
+// tell runs the story of the options on a cluster that has not been started.
+func (s *story) tell(ctx context.Context, opt Options) error {
+	// Waits for a node end with its process.
+	defer context.AfterFunc(ctx, s.c.Close)()
+	var err error
+	if opt.Story == StoryRecovery {
+		err = (&recoveryStory{story: s, vol: volume{s.c.disk()}, fencedAt: map[string]int64{}}).run(ctx)
+	} else if err = s.run(ctx); err == nil && opt.ShowLease {
+		err = s.runLease(ctx)
 	}
-	return nil
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
 }

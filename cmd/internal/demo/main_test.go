@@ -3,6 +3,7 @@ package demo
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,7 +16,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// TestMain is a lock server or a fence agent when it is started under that name, like the
+// TestMain is a lock server, a fence agent or a node when it is started under that name, like the
 // demo's executable.
 func TestMain(m *testing.M) {
 	fence.Supervise()
@@ -24,12 +25,17 @@ func TestMain(m *testing.M) {
 		os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr))
 	case AsAgent:
 		os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
+	case AsNode:
+		os.Exit(NodeMain(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	case asBusy:
 		if err := busyMain(os.Args[1:], os.Stdin, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		os.Exit(0)
+	}
+	if err := flag.Set("test.parallel", "8"); err != nil { // the stories mostly wait
+		panic(err)
 	}
 	os.Exit(m.Run())
 }

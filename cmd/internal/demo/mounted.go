@@ -44,7 +44,7 @@ func (n *node) runMounted(ctx context.Context, servers string, journals int) err
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepLimit)
 	defer cancel()
 	if err := m.mount.Unmount(ctx); err != nil {
 		return err
@@ -172,5 +172,11 @@ func (m *mounted) holdFile(ctx context.Context, file string) error {
 // in between if told to.
 func (m *mounted) writeTo(file string, l *client.Lock, freeze bool) error {
 	i := intent{file, m.nextRecord(l.Token())}
-	return m.vol.write(m.mount.JID(), i, func() error { return m.pauseWrite(freeze, i.Token) })
+	return m.vol.write(m.mount.JID(), i, func() error {
+		pending, err := m.vol.pending(m.mount.JID())
+		if err != nil {
+			return err
+		}
+		return m.pauseWrite(freeze, message{Token: i.Token, Pending: pending})
+	})
 }

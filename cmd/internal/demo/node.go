@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
 	"sync"
 	"syscall"
@@ -20,12 +21,6 @@ import (
 // writePause is the time between the check of the lock and the write that follows it:
 // the moment in which a stopped machine is dangerous.
 const writePause = 10 * time.Millisecond
-
-// signalTime is longer than a process needs to receive its own signal.
-const signalTime = 20 * time.Millisecond
-
-// logoutLimit bounds how long a node takes to log out.
-const logoutLimit = 10 * time.Second
 
 // locker is the lock that the nodes write under: lock_gulmd's, or the lease that
 // it is compared with.
@@ -210,7 +205,12 @@ func (n *node) keepWriting(h held, write func(freeze bool) error) error {
 		default:
 		}
 
-		if err := h.valid(); err != nil {
+		err := h.valid()
+		// While no lock server answers, the lock is in doubt: the node must not write, but it has not lost it.
+		for ; errors.Is(err, client.ErrLost); err = h.valid() {
+			time.Sleep(writePause)
+		}
+		if err != nil {
 			n.say(message{What: "lost", Text: err.Error()})
 			return nil
 		}
@@ -223,7 +223,7 @@ func (n *node) keepWriting(h held, write func(freeze bool) error) error {
 // write appends one record. The holder has checked its lock just before; it cannot know
 // what happens between the check and the write.
 func (n *node) write(h held, freeze bool) error {
-	if err := n.pauseWrite(freeze, h.token()); err != nil {
+	if err := n.pauseWrite(freeze, message{Token: h.token()}); err != nil {
 		return err
 	}
 	return appendLine(n.disk, n.nextRecord(h.token()).String())
@@ -236,13 +236,15 @@ func (n *node) nextRecord(token uint64) record {
 }
 
 // pauseWrite takes the time of a write, and stops the process in its middle if told to.
-func (n *node) pauseWrite(freeze bool, token uint64) error {
+// It then sends last as the message "frozen".
+func (n *node) pauseWrite(freeze bool, last message) error {
 	time.Sleep(writePause / 2)
 	if freeze {
-		if err := n.freeze(message{What: "frozen", Token: token}); err != nil {
+		last.What = "frozen"
+		if err := n.freeze(last); err != nil {
 			return err
 		}
-		n.say(message{What: "thawed", Token: token})
+		n.say(message{What: "thawed", Token: last.Token})
 	}
 	time.Sleep(writePause / 2)
 	return nil
@@ -250,11 +252,14 @@ func (n *node) pauseWrite(freeze bool, token uint64) error {
 
 // freeze sends a last message and stops the process until it gets SIGCONT.
 func (n *node) freeze(last message) error {
+	continued := make(chan os.Signal, 1)
+	signal.Notify(continued, syscall.SIGCONT)
+	defer signal.Stop(continued)
 	n.say(last)
 	if err := syscall.Kill(os.Getpid(), syscall.SIGSTOP); err != nil {
 		return err
 	}
-	time.Sleep(signalTime)
+	<-continued // this thread runs on until another one has received the signal
 	return nil
 }
 
@@ -282,7 +287,7 @@ func (g *gulmLocker) lock(ctx context.Context) (held, error) {
 }
 
 func (g *gulmLocker) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), logoutLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), stepLimit)
 	defer cancel()
 	return g.space.Node().Logout(ctx)
 }

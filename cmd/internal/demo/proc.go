@@ -31,6 +31,8 @@ type message struct {
 	// it.
 	Journal int `json:"journal,omitempty"`
 	Records int `json:"records,omitempty"`
+	// Pending is what the node's journal contains when it stops.
+	Pending []intent `json:"pending,omitempty"`
 }
 
 // startChild starts a node. It writes messages to standard output; all other output goes to its log.
@@ -94,7 +96,7 @@ func (p *child) waitFor(what ...string) (message, error) {
 				return message{}, fmt.Errorf("%s ended before the message %q", p.Name, what)
 			case slices.Contains(what, m.What):
 				return m, nil
-			case m.What == "failed":
+			case m.What == "failed", m.What == "lost":
 				return message{}, fmt.Errorf("%s: %s", p.Name, m.Text)
 			}
 		case <-timer.C:

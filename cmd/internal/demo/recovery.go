@@ -24,21 +24,14 @@ type recoveryStory struct {
 	fencedAt map[string]int64
 }
 
-// newRecoveryStory creates the cluster of the story in a folder.
-func newRecoveryStory(r *report, dir string) (*recoveryStory, error) {
-	c, err := newCluster(dir, setup{
-		nodes:    []string{"n1", "n2", "n3", "n4"},
-		fences:   map[string]string{"n1": "first { broken { } } second { switch { } }"},
-		journals: volumeJournals,
-		// Three of four machines fail within half a minute on purpose. By default the
-		// breaker would leave the third one to the operator. The failed attempt to fence
-		// n1 blocks its login for the settle time, 30 s by default.
-		settings: "breaker_percent = 100 fence_settle_time = 5",
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &recoveryStory{story: &story{report: r, c: c}, vol: volume{c.disk()}, fencedAt: map[string]int64{}}, nil
+// recoverySetup is the cluster of the story.
+var recoverySetup = setup{
+	nodes:    []string{"n1", "n2", "n3", "n4"},
+	fences:   map[string]string{"n1": "first { broken { } } second { switch { } }"},
+	journals: volumeJournals,
+	// Three of four machines fail within half a minute on purpose. By default the
+	// breaker would leave the third one to the operator.
+	settings: "breaker_percent = 100",
 }
 
 // run runs the whole story.
@@ -91,10 +84,7 @@ func (s *recoveryStory) stopTwo(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		pending, err := s.vol.pending(jid)
-		if err != nil {
-			return err
-		}
+		pending := m.Pending // by now the journal may have been replayed
 		if len(pending) != 1 {
 			return fmt.Errorf("journal %d of %s has %d records, want 1", jid, name, len(pending))
 		}
@@ -150,8 +140,9 @@ func (s *recoveryStory) takeAll(ctx context.Context) error {
 				return err
 			}
 		}
-		for granted[file] == 0 {
-			m, err := p.waitFor("recovering", "recovered", "granted")
+		// n4 may report a replay at any time, also between the grant and the release.
+		for released := false; !released; {
+			m, err := p.waitFor("recovering", "recovered", "granted", "released")
 			if err != nil {
 				return err
 			}
@@ -164,10 +155,12 @@ func (s *recoveryStory) takeAll(ctx context.Context) error {
 			case "granted":
 				granted[m.Text] = m.At
 				s.eventAt(m.At, "granted", "n4 gets the lock of %s's file with token %d", m.Text, m.Token)
+				if err := p.send("release"); err != nil {
+					return err
+				}
+			case "released":
+				released = true
 			}
-		}
-		if _, err := p.request("release", "released"); err != nil {
-			return err
 		}
 	}
 
@@ -197,9 +190,9 @@ func (s *recoveryStory) checkMethods(ctx context.Context) error {
 }
 
 // reboot starts the failed nodes again; they mount and work as before.
-func (s *recoveryStory) reboot(context.Context) error {
+func (s *recoveryStory) reboot(ctx context.Context) error {
 	for _, name := range []string{"n1", "n2", "n3"} {
-		m, err := s.c.startNode(name)
+		m, err := s.boot(ctx, name)
 		if err != nil {
 			return err
 		}

@@ -5,20 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// stepLimit bounds each wait of the story. It is far longer than a step takes.
-const stepLimit = 30 * time.Second
+// stepLimit bounds each wait of the story. It only ends a demo that hangs: a step may include a failover, several
+// fence attempts and the time for which they block a login, all on an overloaded machine.
+const stepLimit = 2 * time.Minute
 
 // story is one run of the demo's main story.
 type story struct {
 	*report
 	c      *cluster
-	master string
+	master string // the newest that the story has seen
 }
 
 // run runs the whole story.
@@ -115,6 +117,7 @@ func (s *story) waitForExpiry(ctx context.Context, name string) error {
 		return nodeOf(st, name).GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN
 	})
 	if err == nil {
+		s.master = st.GetServer()
 		f := nodeOf(st, name).GetFence()
 		s.eventAt(f.GetWantedMs(), "expired", "%s expires %s: %s; its locks stay retained until it is fenced", st.GetServer(), name, f.GetReason())
 	}
@@ -203,13 +206,18 @@ func (s *story) killMasterInRecovery(ctx context.Context) error {
 
 	old := s.master
 	s.c.Process(old).Kill()
-	s.event("killed", "%s, the master, is killed (SIGKILL) while it fences n2", old)
+	killed := time.Now().UnixMilli()
+	s.eventAt(killed, "killed", "%s, the master, is killed (SIGKILL) after it has expired n2", old)
 	st, err := s.c.waitForStatus(ctx, "the next master", func(st *gulmv1.StatusReply) bool { return st.GetServer() != old })
 	if err != nil {
 		return err
 	}
 	s.master = st.GetServer()
-	s.event("master", "%s is the next master (term %d); it finds the pending fence of n2", s.master, st.GetTerm())
+	finds := "the pending fence of n2"
+	if settled := nodeOf(st, "n2").GetFence().GetSettledMs(); settled != 0 && settled <= killed {
+		finds = "n2 fenced already: the kill came late"
+	}
+	s.event("master", "%s is the next master (term %d); it finds %s", s.master, st.GetTerm(), finds)
 	if err := s.checkHandover(ctx, "n2", "n3"); err != nil {
 		return err
 	}
@@ -233,12 +241,24 @@ func (s *story) rejoin(ctx context.Context) error {
 		return err
 	}
 	for _, name := range []string{"n1", "n2"} {
-		if _, err := s.c.startNode(name); err != nil {
+		if _, err := s.boot(ctx, name); err != nil {
 			return err
 		}
 	}
 	s.event("nodes", "n1 and n2 have booted and logged in as new incarnations")
 	return s.work(ctx)
+}
+
+// boot starts a fenced node again, and reports if it has to wait for its login.
+func (s *story) boot(ctx context.Context, name string) (message, error) {
+	st, err := s.c.waitForStatus(ctx, "a master", func(*gulmv1.StatusReply) bool { return true })
+	if err != nil {
+		return message{}, err
+	}
+	if nodeOf(st, name).GetHeld() {
+		s.event("blocked", "%s cannot log in yet: an interrupted or failed fence attempt could still switch it off", name)
+	}
+	return s.c.startNode(name)
 }
 
 // stopAll logs all nodes out and stops the servers.
@@ -295,7 +315,7 @@ func (s *story) runLease(ctx context.Context) error {
 		}
 		nodes = append(nodes, p)
 	}
-	if err := s.stopLeaseHolder(ctx, nodes[0], nodes[1]); err != nil {
+	if err := s.stopLeaseHolder(ctx, disk, nodes[0], nodes[1]); err != nil {
 		return err
 	}
 
@@ -313,30 +333,29 @@ func (s *story) runLease(ctx context.Context) error {
 
 // stopLeaseHolder stops n1 while it holds the lease, waits until n2 has it, and lets n1
 // continue.
-func (s *story) stopLeaseHolder(ctx context.Context, n1, n2 *child) error {
-	first, err := n1.request("hold", "granted")
+func (s *story) stopLeaseHolder(ctx context.Context, disk string, n1, n2 *child) error {
+	// n1 gets both commands at once: on a slow machine its lease could run out between them.
+	if err := errors.Join(n1.send("hold"), n1.send("freeze")); err != nil {
+		return err
+	}
+	first, err := n1.waitFor("granted")
 	if err != nil {
 		return err
 	}
 	s.eventAt(first.At, "lease", "the same with a lease of %v: n1 takes it with token %d", leaseTime, first.Token)
-	if err := n2.send("hold"); err != nil {
-		return err
-	}
-	stopped, err := n1.request("freeze", "frozen")
+	stopped, err := n1.waitFor("frozen")
 	if err != nil {
 		return err
 	}
 	s.eventAt(stopped.At, "lease", "n1 is stopped (SIGSTOP) between checking its lease and writing")
-	second, err := n2.waitFor("granted")
+	second, err := n2.request("hold", "granted")
 	if err != nil {
 		return err
 	}
 	s.eventAt(second.At, "lease", "the lease expires and n2 gets it with token %d, although n1 may still write", second.Token)
 
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(500 * time.Millisecond): // n2 writes
+	if err := s.waitForRecord(ctx, disk, second.Token); err != nil {
+		return err
 	}
 	if err := n1.Signal(syscall.SIGCONT); err != nil {
 		return err
@@ -350,7 +369,10 @@ func (s *story) stopLeaseHolder(ctx context.Context, n1, n2 *child) error {
 		return err
 	}
 
-	if _, err := n2.request("release", "released"); err != nil {
+	if err := n2.send("release"); err != nil {
+		return err
+	}
+	if _, err := n2.waitFor("released", "lost"); err != nil { // on a slow machine its lease runs out, too
 		return err
 	}
 	for _, p := range []*child{n1, n2} {
@@ -362,4 +384,17 @@ func (s *story) stopLeaseHolder(ctx context.Context, n1, n2 *child) error {
 		}
 	}
 	return nil
+}
+
+// waitForRecord waits until a file has a record with a token.
+func (s *story) waitForRecord(ctx context.Context, file string, token uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+	defer cancel()
+	return s.c.Wait(ctx, "a write", func(context.Context) error {
+		records, err := readRecords(file)
+		if err == nil && !slices.ContainsFunc(records, func(r record) bool { return r.Token == token }) {
+			err = fmt.Errorf("%s has no record with token %d", file, token)
+		}
+		return err
+	})
 }

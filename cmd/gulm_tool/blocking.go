@@ -5,20 +5,31 @@ import (
 	"lock_gulmd/server/waits"
 )
 
+// lockIndex finds the locks of one resource, whose queue may be too long to search for each request.
+type lockIndex struct {
+	resource *gulmv1.Resource
+	locks    map[waits.Key]*gulmv1.Lock
+}
+
+func indexLocks(r *gulmv1.Resource) lockIndex {
+	x := lockIndex{r, map[waits.Key]*gulmv1.Lock{}}
+	for _, l := range r.GetLocks() {
+		x.locks[waits.KeyOf(r, l)] = l
+	}
+	return x
+}
+
 // blockers returns the locks that a queued lock conflicts with, and the one that it is
 // queued behind, as the server reported them. Locks that are not in the list, because it
 // was truncated, are left out.
-func blockers(r *gulmv1.Resource, waiter *gulmv1.Lock) (by []*gulmv1.Lock, behind *gulmv1.Lock) {
+func (x lockIndex) blockers(waiter *gulmv1.Lock) (by []*gulmv1.Lock, behind *gulmv1.Lock) {
 	for _, b := range waiter.GetBlockers() {
-		for _, l := range r.GetLocks() {
-			same := waits.KeyOf(r, l) == waits.KeyOf(r, b)
-			switch {
-			case !same:
-			case b.GetBehind():
-				behind = l
-			default:
-				by = append(by, l)
-			}
+		switch l := x.locks[waits.KeyOf(x.resource, b)]; {
+		case l == nil:
+		case b.GetBehind():
+			behind = l
+		default:
+			by = append(by, l)
 		}
 	}
 	return by, behind

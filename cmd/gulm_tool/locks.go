@@ -143,10 +143,11 @@ func printLocks(w io.Writer, list *lockList) error {
 	for _, r := range list.resources {
 		fmt.Fprintf(w, "%s%s\n", resourceName(r), policyWords(r))
 		rows := [][]string{{"LOCK", "QUEUE", "MODE", "AGE", "TOKEN", "PROGRAM", "NOTE"}}
+		index := indexLocks(r)
 		for _, l := range r.GetLocks() {
 			rows = append(rows, []string{
 				lockID(l), tool.Queue(l.GetQueue()), modes(l), tool.Ago(l.GetAgeMs()), token(l),
-				list.program(l), strings.Join(lockNotes(r, l), "; "),
+				list.program(l), strings.Join(lockNotes(index, l), "; "),
 			})
 		}
 		if err := tool.Table(w, "  ", rows, "TOKEN"); err != nil {
@@ -243,7 +244,7 @@ func token(l *gulmv1.Lock) string {
 }
 
 // lockNotes returns what a lock is retained for and what blocks it.
-func lockNotes(r *gulmv1.Resource, l *gulmv1.Lock) []string {
+func lockNotes(index lockIndex, l *gulmv1.Lock) []string {
 	var notes []string
 	if l.GetRetained() {
 		notes = append(notes, retainedNote(l.GetNode(), l.GetHeldFor()))
@@ -251,7 +252,7 @@ func lockNotes(r *gulmv1.Resource, l *gulmv1.Lock) []string {
 		notes = append(notes, "perhaps unused")
 	}
 
-	by, behind := blockers(r, l)
+	by, behind := index.blockers(l)
 	var list []string
 	for _, b := range by {
 		retained := ""
@@ -343,15 +344,16 @@ func locksToJSON(list *lockList) locksJSON {
 	}
 	for _, r := range list.resources {
 		x := resourceJSON{r.GetLockspace(), tool.Bytes(r.GetName()), hex.EncodeToString(r.GetName()), []lockJSON{}, r.GetStandsFor(), policyToJSON(r)}
+		index := indexLocks(r)
 		for _, l := range r.GetLocks() {
-			x.Locks = append(x.Locks, lockToJSON(r, l, list.sessions[l.GetSession()]))
+			x.Locks = append(x.Locks, lockToJSON(index, l, list.sessions[l.GetSession()]))
 		}
 		out.Resources = append(out.Resources, x)
 	}
 	return out
 }
 
-func lockToJSON(r *gulmv1.Resource, l *gulmv1.Lock, s *gulmv1.Session) lockJSON {
+func lockToJSON(index lockIndex, l *gulmv1.Lock, s *gulmv1.Session) lockJSON {
 	out := lockJSON{
 		ID: lockID(l), Node: l.GetNode(), Session: l.GetSession(), Lock: l.GetLock(), Queue: tool.Queue(l.GetQueue()),
 		Granted: tool.Mode(l.GetGranted()), Requested: tool.Mode(l.GetRequested()), Token: l.GetToken(), AgeMs: l.GetAgeMs(),
@@ -359,7 +361,7 @@ func lockToJSON(r *gulmv1.Resource, l *gulmv1.Lock, s *gulmv1.Session) lockJSON 
 		Owner: l.GetOwner(), TimeoutMs: l.GetTimeoutMs(), Cached: l.GetCached(),
 		Process: s.GetProcess(), Program: programToJSON(s), PID: l.GetPid(),
 	}
-	by, behind := blockers(r, l)
+	by, behind := index.blockers(l)
 	for _, b := range by {
 		out.BlockedBy = append(out.BlockedBy, lockID(b))
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -25,8 +26,9 @@ import (
 const (
 	// maxResources is how many resources one Locks call lists at most.
 	maxResources = 100_000
-	// resourcesPerMessage bounds one message of a Locks call.
+	// resourcesPerMessage and bytesPerMessage bound one message of a Locks call. A larger resource is sent alone.
 	resourcesPerMessage = 256
+	bytesPerMessage     = 1 << 20
 )
 
 // Status returns this server's view of itself and the cluster.
@@ -234,6 +236,7 @@ type lockLister struct {
 	whole  bool // the prefix is the whole name
 	state  *state.State
 	listed int // ranges in reply
+	bytes  int // of the resources in reply
 	reply  gulmv1.LocksReply
 	err    error
 }
@@ -281,9 +284,20 @@ func (w *lockLister) add(r *lock.View) bool {
 	}
 	w.addBlockers(out, r)
 
-	w.reply.Resources = append(w.reply.Resources, out)
-	w.flush(false)
+	w.addResource(out)
 	return w.err == nil
+}
+
+// addResource adds a resource to the next message. The size of a resource grows with its locks, so their number alone does not
+// bound a message.
+func (w *lockLister) addResource(r *gulmv1.Resource) {
+	size := proto.Size(r)
+	if w.bytes > 0 && w.bytes+size > bytesPerMessage {
+		w.sendPart()
+	}
+	w.reply.Resources = append(w.reply.Resources, r)
+	w.bytes += size
+	w.flush(false)
 }
 
 // isRetained reports whether an entry's locks are kept until something has happened, and not
@@ -294,13 +308,18 @@ func (w *lockLister) isRetained(entry uint32) bool {
 }
 
 func (w *lockLister) flush(last bool) {
-	if w.err != nil || !last && len(w.reply.Resources) < resourcesPerMessage && w.listed < rangesPerMessage {
-		return
-	}
-	if last {
+	switch {
+	case w.err != nil:
+	case last:
 		w.err = w.send(&w.reply)
-		return
+	case len(w.reply.Resources) >= resourcesPerMessage || w.listed >= rangesPerMessage || w.bytes >= bytesPerMessage:
+		w.sendPart()
 	}
-	w.err = w.send(&gulmv1.LocksReply{Resources: w.reply.Resources, RangeFiles: w.reply.RangeFiles})
-	w.reply.Resources, w.reply.RangeFiles, w.listed = nil, nil, 0
+}
+
+func (w *lockLister) sendPart() {
+	if w.err == nil {
+		w.err = w.send(&gulmv1.LocksReply{Resources: w.reply.Resources, RangeFiles: w.reply.RangeFiles})
+	}
+	w.reply.Resources, w.reply.RangeFiles, w.listed, w.bytes = nil, nil, 0, 0
 }

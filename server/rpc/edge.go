@@ -36,7 +36,7 @@ import (
 // Limits of the gRPC server. The keepalive must let clients ping every 10 s.
 const (
 	maxRecvMessage    = 1 << 20
-	maxSendMessage    = 4 << 20
+	maxSendMessage    = 64 << 20 // what gulm_tool accepts: a resource with all its locks is one message
 	maxHeaders        = 16 << 10
 	maxStreams        = 64
 	streamWindow      = 1 << 20

@@ -201,8 +201,7 @@ func (w *lockLister) listKernelLocks(q *kernelQuery, limit int, failed map[strin
 			l.Retained = failed[l.GetNode()]
 		}
 		addConflicts(r)
-		w.reply.Resources = append(w.reply.Resources, r)
-		w.flush(false)
+		w.addResource(r)
 	}
 
 	for _, f := range q.files[:min(len(q.files), limit)] {

@@ -6,8 +6,8 @@
 #   deploy/ci/kernel.sh crash gfs2      only with GFS2; also ocfs2, md and lvm
 #
 # At the end there is a table. After a failure the logs stay in the folder that it names.
-# It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, openssl, Go, a C compiler, and current package
-# lists (apt-get update); no KVM. Nothing is installed.
+# It needs Debian 12 on x86-64, root, /dev/net/tun, Go, the packages gcc, libc6-dev, iproute2, jq, openssl and perl, and current
+# package lists (apt-get update); no KVM. Nothing is installed.
 #
 # DEBS=FOLDER keeps the packages. EXPIRY=SECONDS (10) is how long a node may be silent: a busy machine needs more,
 # since a killed daemon has to be back until then. MASTER=servers lets the lock servers manage the locks of the DLM.
@@ -16,7 +16,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-all=$(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/{stories,stories-one}.sh)
+all=$(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/{stories,stories-one,stories-gfs2}.sh)
 stories=() users=()
 for word in "$@"; do
 	if [[ $word =~ ^(gfs2|ocfs2|md|lvm)$ ]]; then
@@ -29,14 +29,28 @@ for word in "$@"; do
 		exit 2
 	fi
 done
+
+# shellcheck source=deploy/ci/steps.sh
+. deploy/ci/steps.sh
+: "${EXPIRY:=10}" "${MASTER:=nodes}"
+[[ $EXPIRY =~ ^([4-9]|[1-9][0-9]+)$ ]] || die "EXPIRY=$EXPIRY: want a number of seconds, at least 4"
+case $MASTER in
+nodes) # File systems then write nothing to the log of the lock servers.
+	[[ " ${stories[*]} " != *" snapshots "* ]] || die "the story snapshots needs MASTER=servers"
+	all=$(grep -v '^snapshots ' <<<"$all")
+	;;
+servers) ;;
+*) die "MASTER=$MASTER: want nodes or servers" ;;
+esac
 ((${#stories[@]})) || mapfile -t stories < <(cut -d ' ' -f 1 <<<"$all")
 ((${#users[@]})) || users=(gfs2 ocfs2 md lvm)
 
+# shellcheck source=deploy/ci/kernel/host.sh
+. deploy/ci/kernel/host.sh
+check_host
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-kernel.XXXXXX")
-: "${DEBS:=$dir/debs}" "${EXPIRY:=10}" "${MASTER:=nodes}"
-# shellcheck source=deploy/ci/steps.sh
-. deploy/ci/steps.sh
-for part in steps machine cluster stories stories-one; do
+: "${DEBS:=$dir/debs}"
+for part in steps machine cluster stories stories-one stories-gfs2; do
 	# shellcheck source=/dev/null
 	. "deploy/ci/kernel/$part.sh"
 done
@@ -55,7 +69,8 @@ for story in "${stories[@]}"; do
 	results+=("$(printf '%-9s %-6s %4d s' "$story" "$result" $((SECONDS - began)))")
 	if [[ $result == FAILED ]]; then
 		((failed += 1))
-		begin_anew
+		explain
+		((${#results[@]} == ${#stories[@]})) || begin_anew
 	fi
 done
 printf '%s\n' "" "${results[@]}"

@@ -1,16 +1,18 @@
-# Three lock servers and three nodes in one network namespace, and what can happen to them.
+# Three lock servers and the nodes in one network namespace, and what can happen to them.
 # shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
 
 net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
+[[ ! " ${stories[*]}" =~ ^(\ (replay|snapshots))+$ ]] || nodes=(1 2) # these need no third node
 
 cluster_up() {
 	mkdir -p "$dir"/{bin,conf,data,disk,written,node1,node2,node3,tls,uml} "$DEBS"
 	step "packages, programs, certificates"
+	download
 	packages >"$dir/setup.log" 2>&1
-	cp deploy/ci/kernel/users.sh "$dir/"
-	CGO_ENABLED=0 go build -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
+	cp deploy/ci/kernel/{users.sh,churn.pl} "$dir/"
+	CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
 	(certificates) >>"$dir/setup.log" 2>&1
 	configuration
 	step "boot"
@@ -22,19 +24,22 @@ cluster_up() {
 }
 
 clean() {
-	local status=$?
-	jobs -p | xargs -r kill 2>/dev/null || true
+	local status=$? p end=$((SECONDS + 40))
+	trap '' INT TERM
+	for p in $(jobs -p); do kill "$p" 2>/dev/null || true; done
 	rm -f "$dir/no-power"
 	power_off "${nodes[@]}" || true
-	while [[ -n $(ip netns pids "$net" 2>/dev/null) ]]; do ip netns pids "$net" | xargs -r kill -9 2>/dev/null || true; done
-	ip netns delete "$net" || true
+	while [[ -n $(ip netns pids "$net" 2>/dev/null) ]]; do
+		((SECONDS < end)) || die "processes of the network namespace $net survive SIGKILL"
+		for p in $(ip netns pids "$net"); do kill -9 "$p" 2>/dev/null || true; done
+	done
+	[[ ! -e /run/netns/$net ]] || ip netns delete "$net" || true
 	if ((status)); then echo "FAILED: logs are in $dir" >&2; else rm -rf "$dir"; fi
 }
 
 # begin_anew gives the next story new boots and disks, since one has failed.
 begin_anew() {
 	local n s away=()
-	explain
 	step "all nodes boot again"
 	rm -f "$dir/no-power"
 	isolated off "${nodes[@]}"
@@ -106,6 +111,7 @@ server() { # NAME...
 	for s in "$@"; do
 		# Not by within: the process that is noted would be a shell.
 		ip netns exec "$net" "$dir/bin/lock_gulmd" --config "$dir/conf" --name "$s" --data-dir "$dir/data/$s" --agent-path "$dir/bin:/usr/sbin:/usr/bin:/sbin:/bin" \
+			--run-dir "$dir/run/$s" --membership-dir "$dir/membership/$s" \
 			--tls-cert "$dir/tls/$s.pem" --tls-key "$dir/tls/$s.key" --tls-ca "$dir/tls/ca.pem" >>"$dir/$s.log" 2>&1 &
 		echo $! >"$dir/$s.pid"
 		disown
@@ -127,6 +133,21 @@ master() { gulm status 2>/dev/null | sed -n '1s/^cluster .*: master \([^,]*\),.*
 
 # is N STATES: the node is in one of these states for the lock servers.
 is() { gulm status 2>/dev/null | grep -E "^node$1 +($2) " >/dev/null; }
+
+# commit_index prints the index of the newest committed log entry. It waits for a master.
+commit_index() {
+	local end=$((SECONDS + 60))
+	until { gulm status --json 2>/dev/null || true; } | jq '[.servers[] | select(.role == "master") | .commit_index] | max // empty' | grep .; do
+		((SECONDS < end)) || die "no master for 60 s"
+		sleep 0.1
+	done
+}
+
+# failures INDEX prints, on one line, what the lock servers have recorded about failed nodes after this log entry.
+failures() {
+	gulm events --json | jq -r --argjson after "$1" '[.events[] | select(.index > $after) |
+		select(.kind | test("^node_(expired|fenced|acknowledged)")) | "\(.kind) \(.node)"] | join(", ")'
+}
 
 # fenced_at prints when the latest fence was proved, in seconds.
 fenced_at() {
@@ -222,6 +243,7 @@ certificates() {
 }
 
 configuration() {
+	local n
 	cat >"$dir/conf/cluster.ccs" <<-CCS
 		cluster { name = "e2e" lock_gulm {
 		  servers = ["lk1", "lk2", "lk3"] fence_servers = "no" breaker_nodes = 0 breaker_percent = 100
@@ -229,14 +251,14 @@ configuration() {
 		} }
 	CCS
 	echo 'fence_devices { uml { agent = "fence_uml" } }' >"$dir/conf/fence.ccs"
-	cat >"$dir/conf/nodes.ccs" <<-'CCS'
+	cat >"$dir/conf/nodes.ccs" <<-CCS
 		nodes {
 		  lk1 { ip_interfaces { eth0 = "10.9.0.101" } }
 		  lk2 { ip_interfaces { eth0 = "10.9.0.102" } }
 		  lk3 { ip_interfaces { eth0 = "10.9.0.103" } }
-		  node1 { nodeid = 1 ip_interfaces { eth0 = "10.9.0.1" } fence { power { uml { plug = 1 option = "off" } } } }
-		  node2 { nodeid = 2 ip_interfaces { eth0 = "10.9.0.2" } fence { power { uml { plug = 2 option = "off" } } } }
-		  node3 { nodeid = 3 ip_interfaces { eth0 = "10.9.0.3" } fence { power { uml { plug = 3 option = "off" } } } }
+		$(for n in "${nodes[@]}"; do
+			echo "  node$n { nodeid = $n ip_interfaces { eth0 = \"10.9.0.$n\" } fence { power { uml { plug = $n option = \"off\" } } } }"
+		done)
 		}
 	CCS
 	cat >"$dir/bin/fence_uml" <<-AGENT

@@ -2,14 +2,24 @@
 # systems over them. What they write there stays in their memory.
 # shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
 
+debs=(user-mode-linux kmod procps libproc2-0 dmsetup libdevmapper1.02.1 gfs2-utils ocfs2-tools mdadm lvm2 lvm2-lockd dmeventd
+	libdlm3 libaio1 libsanlock-client1 libdevmapper-event1.02.1 liblvm2cmd2.03 ctdb sqlite3 libsqlite3-0 libreadline8
+	stress-ng lib{apparmor1,bsd0,drm2,egl1,expat1,gbm1,gles2,glvnd0,ipsec-mb1,jpeg62-turbo,judydebian1,md0,sctp1,wayland-server0,xxhash0})
+
+# download fetches the packages that $DEBS lacks. An interrupted download leaves no partial file there.
+download() {
+	local p missing=()
+	for p in "${debs[@]}"; do compgen -G "$DEBS/${p}_*.deb" >/dev/null || missing+=("$p"); done
+	((${#missing[@]})) || return 0
+	mkdir "$dir/download"
+	(cd "$dir/download" && apt-get -qq -o APT::Sandbox::User=root -o Acquire::Retries=3 download "${missing[@]}") ||
+		die "cannot download the packages of the nodes: check the network, and run apt-get update"
+	mv "$dir"/download/*.deb "$DEBS/"
+}
+
 packages() {
 	local p pkg=$dir/pkg modules
-	for p in user-mode-linux kmod gfs2-utils ocfs2-tools mdadm lvm2 lvm2-lockd dmeventd \
-		libdlm3 libaio1 libsanlock-client1 libdevmapper-event1.02.1 liblvm2cmd2.03 ctdb sqlite3 libsqlite3-0 libreadline8 \
-		stress-ng lib{apparmor1,bsd0,drm2,egl1,expat1,gbm1,gles2,glvnd0,ipsec-mb1,jpeg62-turbo,judydebian1,md0,sctp1,wayland-server0,xxhash0}; do
-		compgen -G "$DEBS/${p}_*.deb" >/dev/null || (cd "$DEBS" && apt-get -q -o APT::Sandbox::User=root download "$p")
-		dpkg -x "$DEBS/$p"_*.deb "$pkg"
-	done
+	for p in "${debs[@]}"; do dpkg -x "$DEBS/$p"_*.deb "$pkg"; done
 	# /bin is /usr/bin, as on this machine.
 	for p in bin sbin lib; do
 		if [[ -e $pkg/$p ]]; then cp -a "$pkg/$p" "$pkg/usr/" && rm -r "${pkg:?}/$p"; fi

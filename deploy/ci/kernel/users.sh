@@ -24,6 +24,29 @@ gfs2_check() {
 ^(Block|Bitmap at block) ($(IFS='|' && echo "${half[*]}")) |^The bitmap inconsistency was ignored|^RG #.* count inconsistent|^Resource group counts left"
 }
 
+# append_records appends the numbers 1, 2, 3 ... to one file of GFS2 without a pause, and notes on the host which are synced.
+# Only a crash ends it.
+append_records() {
+	perl -MIO::Handle -e 'open my $file, ">", "/gfs2/records.$ENV{NODE}" or die $!; open my $noted, ">", "/share/written/records.$ENV{NODE}" or die $!;
+		for (my $i = 1; ; $i++) { syswrite $file, "$i\n" and $file->sync and syswrite $noted, "$i\n" or die $! }'
+}
+records_read() { head -n "$2" "/gfs2/records.$1"; }
+
+# churn runs churn.pl until stop.
+churn() {
+	touch /run/writing.churn
+	perl /share/churn.pl write >"/share/churn$NODE.log" 2>&1 || touch /run/failed
+	rm /run/writing.churn
+}
+
+# replayed_journals prints the kernel's line for each journal of GFS2 that it has replayed.
+replayed_journals() { dmesg | sed -n 's/.*\(gfs2: .* Replayed [0-9]* of [0-9]* blocks\)/\1/p'; }
+
+# dlm_peers prints with which addresses the DLM has TCP connections. Those on loopback are the node daemon's.
+dlm_peers() {
+	ss -Htn state established '( sport = :21064 or dport = :21064 )' | awk '{ sub(/:[0-9]+$/, "", $4); print $4 ~ /^127\./ ? "gulm_noded" : $4 }' | sort -u
+}
+
 # disk linear|error: the disk of GFS2 works on this node, or fails.
 disk() {
 	local table

@@ -141,6 +141,8 @@ func (s *soak) disturbCluster(ctx context.Context, r *rand.Rand, end time.Time) 
 		if err := s.inject(ctx, r, s.kinds[i]); err != nil {
 			return err
 		}
+		// On a slow host the standby takes all the time, and no other fault would hit a lock server.
+		end = time.Now().Add(max(time.Until(end), s.length/3))
 	}
 	servers := newDeck(r, s.kinds, func(k kind) bool { return k.scope == onServers && k.name != snapshotKind })
 	all := newDeck(r, s.kinds, func(k kind) bool { return k.scope != onApp })

@@ -35,6 +35,12 @@ func TestModulePath(t *testing.T) {
 		t.Fatal(err)
 	}
 	const address = "example.com/team/lock_gulmd"
+	for _, bad := range []string{"https://" + address, "git@example.com:team/gulm", "gulm", "example.com/a#b"} {
+		out, err := exec.Command(filepath.Join(dir, "deploy/tools/module-path.sh"), bad).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "is not a module path") {
+			t.Errorf("%s: %v: %s", bad, err, out)
+		}
+	}
 	if out, err := exec.Command(filepath.Join(dir, "deploy/tools/module-path.sh"), address).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -14,9 +14,15 @@ import (
 // caller owns the result; nothing of the command is kept.
 func (s *State) Apply(index uint64, stamp int64, c Command) Result {
 	s.begin(index, stamp)
+	server := s.entering(c)
 	result := s.apply(index, stamp, c)
 	s.noteCommand(c, &result)
 	s.finish(index, stamp, &result)
+	// A server's return may end its fence although its login is still blocked. Level 1 has the digest of a result
+	// that does not name it then, so it is named afterwards.
+	if server.Name != "" && s.entering(c).State != server.State {
+		result.Node = server.Name
+	}
 	if invariants {
 		s.mustHold(c)
 	}

@@ -199,18 +199,22 @@ func (s *State) serverEntered(c ServerEntered, index uint64, stamp int64) Result
 	if !s.IsServer(c.Server) {
 		return Result{Reason: reason.UnknownNode} // it is about to be removed, and its end is no failure
 	}
-	before, _ := s.members.Node(c.Server)
 	if c.Follows {
 		s.serverReturned(c, index, stamp)
 	}
 	result := s.login(Login{LoginRequest: c.Login(), Configuration: s.Configuration().Version}, index, stamp)
-	if now, _ := s.members.Node(c.Server); now.State != before.State {
-		result.Node = c.Server // its return may end its fence although the login is still blocked
-	}
 	if result.Reason == reason.None {
 		s.enter(c.Server)
 	}
 	return result
+}
+
+// entering returns the lock server that a command logs in, as it is now; the zero value for other commands.
+func (s *State) entering(c Command) (n member.Node) {
+	if entered, ok := c.(ServerEntered); ok {
+		n, _ = s.members.Node(entered.Server)
+	}
+	return n
 }
 
 // serverReturned ends the earlier incarnation of a lock server that answers again, if it needs no

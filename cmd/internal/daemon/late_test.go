@@ -42,8 +42,9 @@ func TestLate_Address(t *testing.T) {
 func TestLate_Disk(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ begin, said, end string }{
-		"read-only": {`mount -t tmpfs -o ro none "$DIR"`, "read-only file system", `mount -o remount,rw "$DIR"`},
-		"full":      {`mount -t tmpfs -o size=1m none "$DIR"`, "no space left on device", `mount -o remount,size=1g "$DIR"`},
+		// With a source, mount does not repeat the old options, whose uid is not valid in the namespace of an ordinary user.
+		"read-only": {`mount -t tmpfs -o ro none "$DIR"`, "read-only file system", `mount -o remount,rw none "$DIR"`},
+		"full":      {`mount -t tmpfs -o size=1m none "$DIR"`, "no space left on device", `mount -o remount,size=1g none "$DIR"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			needNamespaces(t, "ip link set lo up && mount -t tmpfs none "+t.TempDir())

@@ -76,13 +76,20 @@ func (c *catchUp) ask(rpc raft.RPC) raft.RPCResponse {
 }
 
 func (c *catchUp) inTurn(answer func() raft.RPCResponse) raft.RPCResponse {
-	c.turn <- struct{}{}
+	select {
+	case c.turn <- struct{}{}:
+	case <-c.r.transport.stop:
+		return raft.RPCResponse{Error: raft.ErrTransportShutdown}
+	}
 	defer func() { <-c.turn }()
 	if c.r.hasFailed() {
 		return raft.RPCResponse{Error: ErrStopped}
 	}
 	return answer()
 }
+
+// close returns when no request uses the disk or the mark any more. The transport must be closed.
+func (c *catchUp) close() { c.turn <- struct{}{} }
 
 // heartbeat answers in raft's place while raft installs this leader's snapshot, or the master would fence a standby
 // for the length of the transfer. The answer is true: raft stores a newer term before it votes in it. A server whose
@@ -177,6 +184,9 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 	c.incoming.Store(in)
 	a := c.raft(rpc)
 	c.incoming.Store(nil)
+	if c.r.hasFailed() {
+		return raft.RPCResponse{Error: ErrStopped} // raft reports success even if the old log could not be removed
+	}
 	if reply, ok := a.Response.(*raft.InstallSnapshotResponse); !ok || !reply.Success {
 		c.checkNotInstalled(offered, a.Error)
 		return a

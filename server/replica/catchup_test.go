@@ -157,7 +157,9 @@ func (c *lagging) caughtUp() {
 	}
 
 	c.crash(c.lag.name)
-	c.start(c.lag.name)
+	if s := c.start(c.lag.name).Status(); s.Doubtful {
+		c.t.Fatalf("%s is doubtful after a restart: %s", c.lag.name, s.DoubtReason)
+	}
 	c.agree(c.want)
 	c.crash(c.leader().name)
 	c.lead = c.leader()
@@ -280,6 +282,30 @@ func TestStandby_VotesAfterTheLeaderHangsDuringATransfer(t *testing.T) {
 		c.wire.heal()
 		c.caughtUp()
 	})
+}
+
+// A request that is still being handled must not find the stores closed, which would end the process as after a fault.
+func TestStandby_StopsCleanlyDuringATransfer(t *testing.T) {
+	for _, at := range []step{receiving, opening, resetting, appendingOne} {
+		t.Run(string(at), func(t *testing.T) {
+			onEachStore(t, func(t *testing.T, store string) {
+				c := newLagging(t, store)
+				defer c.close()
+				c.crash(c.lag.name)
+				c.outrun()
+				reached := make(chan struct{})
+				c.trap.Store(&trap{c.lag.name, at, func() error { close(reached); time.Sleep(time.Second); return nil }})
+				c.start(c.lag.name)
+				<-reached
+				c.stop(c.lag.name)
+				if len(c.lag.fatal) > 0 {
+					t.Fatal(<-c.lag.fatal)
+				}
+				c.start(c.lag.name)
+				c.caughtUp()
+			})
+		})
+	}
 }
 
 // A standby that the master does not hear is fenced, and would then begin the transfer again.

@@ -54,7 +54,8 @@ func (r *raftLogger) enabled(l hclog.Level) bool {
 
 // Log implements hclog.Logger.
 func (r *raftLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level > hclog.Debug && level != hclog.Off && closedHere(args) {
+	// Snapshots are listed while each one is written.
+	if level > hclog.Debug && level != hclog.Off && (closedHere(args) || msg == "found temporary snapshot") {
 		level = hclog.Debug
 	}
 

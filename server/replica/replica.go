@@ -342,6 +342,7 @@ func (r *Replica) shutdown() error {
 	err := r.raft.Shutdown().Error()
 	close(r.queue)
 	err = errors.Join(err, r.transport.Close(), r.layer.Close())
+	r.catchUp.close()
 
 	// raft drops what waits in its queues when it stops by itself, so calls that
 	// are unanswered after a moment will never be answered.

@@ -3,6 +3,7 @@ package noded
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lock_gulmd/server/gulmtest"
@@ -100,6 +101,7 @@ func stopHangs(t *testing.T, h *hang, shutdown bool, then string) {
 		}
 		k.cluster.Node("n1").Kill()
 		k.cluster.Await(time.Minute, "n1 to be off", func() bool { return !k.cluster.Node("n1").Up() })
+		synctest.Wait() // the old boot cuts the power on a goroutine of its own, which must not hit the new boot
 		k.work.Boot("n1")
 		if err := other.lock(time.Minute); err != nil {
 			t.Errorf("n1 has booted, and its lock is still held: %v", err)

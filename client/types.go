@@ -133,7 +133,7 @@ type Policy int32
 const (
 	// PolicyFence: the node's fence must have succeeded.
 	PolicyFence = Policy(gulmv1.Policy_POLICY_FENCE)
-	// PolicyManual: an operator must acknowledge that the node is down (fence_ack_manual), or that it has
+	// PolicyManual: an operator must acknowledge that the node is down (gulm_tool ack), or that it has
 	// booted again, even if fence agents have succeeded. Until then its locks block all nodes, also its own
 	// next incarnation, and its journal is not replayed. A node that is in such lockspaces only is not
 	// fenced by agents.

@@ -52,7 +52,7 @@ func TestManualMethodNamesTheOperator(t *testing.T) {
 	b := newBench(t)
 	b.agent("fence_x", noStatus+">$dir/ran")
 	err := b.fence(t.Context(), method("people", step("x", "fence_x"), Step{Device: "people", Agent: "fence_manual"}))
-	if err == nil || !strings.Contains(err.Error(), "waits for an operator: switch the machine off, then run fence_ack_manual n1") {
+	if err == nil || !strings.Contains(err.Error(), "waits for an operator: switch the machine off, then run gulm_tool ack n1") {
 		t.Errorf("error %v", err)
 	}
 	b.wantOutcomes("off waits for an operator")

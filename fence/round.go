@@ -65,7 +65,7 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 		return Attempt{}, false
 	case KindOf(s.Agent) == KindOperator:
 		return rd.notRun(method, s, OutcomeOperator, fmt.Sprintf(
-			"switch the machine off, then run fence_ack_manual %s", rd.plan.Node)), true
+			"switch the machine off, then run gulm_tool ack %s", rd.plan.Node)), true
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
 			"node %s did not say at login that its watchdog is armed, so waiting for it proves nothing", rd.plan.Node)), true

@@ -165,7 +165,7 @@ func checkWaiting(t *testing.T, s *gulmv1.StatusReply) {
 		t.Errorf("the ledger shows %d attempts: %v", len(f.GetAttempts()), f.GetAttempts())
 	}
 	said := strings.Join(s.GetWaitingFor(), "\n")
-	for _, want := range []string{"fence of node n1", "1 locks retained", "fence_ack_manual n1", "1 requests wait"} {
+	for _, want := range []string{"fence of node n1", "1 locks retained", "gulm_tool ack n1", "1 requests wait"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("status does not say %q but %q", want, said)
 		}

@@ -291,7 +291,7 @@ func TestAccessIsGivenBackAfterAReboot(t *testing.T) {
 				t.Fatalf("ledger has %+v", o)
 			}
 			waits := strings.Join(w.status(w.Master()).GetWaitingFor(), "; ")
-			if !strings.Contains(waits, "fence_ack_manual n1") || len(w.logs.find("fence rehearsal alarm", "node=n1")) == 0 {
+			if !strings.Contains(waits, "gulm_tool ack n1") || len(w.logs.find("fence rehearsal alarm", "node=n1")) == 0 {
 				t.Errorf("status says %q", waits)
 			}
 

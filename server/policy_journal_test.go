@@ -84,7 +84,7 @@ func TestS2_ManualJournalsUnderANewMaster(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		const first, second = "acknowledgement of node n1 by an operator (fence_ack_manual n1)", "acknowledgement of node n2 by an operator (fence_ack_manual n2)"
+		const first, second = "acknowledgement of node n1 by an operator (gulm_tool ack n1)", "acknowledgement of node n2 by an operator (gulm_tool ack n2)"
 
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Fenced, time.Minute)

@@ -51,7 +51,7 @@ func TestS2_ManualWaitsForAcknowledgement(t *testing.T) {
 		if x.answered() {
 			t.Fatal("the lock was granted without a word")
 		}
-		const text = "acknowledgement of node n1 by an operator (fence_ack_manual n1)"
+		const text = "acknowledgement of node n1 by an operator (gulm_tool ack n1)"
 		if s := w.status(w.Master()); !slices.Contains(s.GetWaitingFor(), text) {
 			t.Errorf("status waits for %q", s.GetWaitingFor())
 		}
@@ -103,7 +103,7 @@ func TestS2_ManualOnlyIsNotFencedByAgents(t *testing.T) {
 		if calls := w.Power.CallsFor("n1"); len(calls) > 0 {
 			t.Errorf("agents were run: %+v", calls)
 		}
-		if s := w.status(w.Master()); !slices.Contains(s.GetWaitingFor(), "acknowledgement of node n1 by an operator (fence_ack_manual n1)") {
+		if s := w.status(w.Master()); !slices.Contains(s.GetWaitingFor(), "acknowledgement of node n1 by an operator (gulm_tool ack n1)") {
 			t.Errorf("status waits for %q", s.GetWaitingFor())
 		}
 		w.Disk.FenceReported("n1", 1)

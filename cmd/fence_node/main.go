@@ -18,7 +18,7 @@
 //
 // Afterwards the run is recorded in the servers' ledger. For the servers it is no proof:
 // if they have expired the node, they fence it themselves and count only their own
-// success, or an acknowledgement by fence_ack_manual.
+// success, or an acknowledgement by gulm_tool ack.
 //
 // Exit status: 0 the node is fenced, 1 it is not, 2 wrong usage or an unusable
 // configuration, 4 nodes.ccs has no such node.

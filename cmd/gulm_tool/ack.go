@@ -9,6 +9,6 @@ import (
 func ackCommand(env *tool.Env) *cobra.Command {
 	cmd := env.AckCommand("ack NODE")
 	cmd.Example = "  gulm_tool ack fs01"
-	cmd.Long += "\nThe same as fence_ack_manual."
+	cmd.Long += "\nThe binary fence_ack_manual, which is not in the packages, does the same."
 	return cmd
 }

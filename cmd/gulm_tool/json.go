@@ -98,7 +98,7 @@ type nodeJSON struct {
 	Sessions []sessionJSON `json:"sessions"`
 	// Fence is the pending or latest fence, null if there was none.
 	Fence *fenceJSON `json:"fence"`
-	// AwaitsOperator: locks that the node held wait for fence_ack_manual. Awaiting counts
+	// AwaitsOperator: locks that the node held wait for gulm_tool ack. Awaiting counts
 	// them when the fence has succeeded.
 	AwaitsOperator bool   `json:"awaits_operator"`
 	Awaiting       uint64 `json:"awaiting"`

@@ -16,7 +16,7 @@ import (
 )
 
 // operatorAck is what servers report for locks that wait for an operator.
-const operatorAck = "acknowledgement of node fs01 by an operator (fence_ack_manual fs01)"
+const operatorAck = "acknowledgement of node fs01 by an operator (gulm_tool ack fs01)"
 
 // awaiting makes the first server report that fs01 is fenced and has logged in again, and
 // that the locks it held wait for an operator.
@@ -80,12 +80,12 @@ func TestManual_realServer(t *testing.T) {
 	if r := run(args("expire", "--yes", "fs01", "--reason", "test")...); r.Code != 0 {
 		t.Fatalf("expire: %+v", r)
 	}
-	if r := run(args("nodeinfo", "fs01")...); !strings.Contains(r.Stdout, "waits for the operator: fence_ack_manual fs01") {
+	if r := run(args("nodeinfo", "fs01")...); !strings.Contains(r.Stdout, "waits for the operator: gulm_tool ack fs01") {
 		t.Errorf("nodeinfo before the proof:\n%s", r.Stdout)
 	}
 	back := loginManual(ctx, t, "fs01", "boot2", address)
 	eventually(t, "the proof", func(r tooltest.Result) bool {
-		return strings.Contains(r.Stdout, "succeeded by reboot") && strings.Contains(r.Stdout, "fence_ack_manual fs01, for 2 locks")
+		return strings.Contains(r.Stdout, "succeeded by reboot") && strings.Contains(r.Stdout, "gulm_tool ack fs01, for 2 locks")
 	}, args("nodeinfo", "fs01")...)
 	for _, ls := range []*client.Lockspace{back, other} {
 		if _, err := ls.TryLock(ctx, "inode", client.CR); !errors.Is(err, client.ErrTryFailed) {

@@ -111,7 +111,7 @@ func TestRealServer(t *testing.T) {
 		t.Errorf("expire an unknown node: %+v", r)
 	}
 	eventually(t, "the fence", func(r tooltest.Result) bool {
-		return r.Code == 0 && strings.Contains(r.Stdout, "forced: test") && strings.Contains(r.Stdout, "fence_ack_manual fs01")
+		return r.Code == 0 && strings.Contains(r.Stdout, "forced: test") && strings.Contains(r.Stdout, "gulm_tool ack fs01")
 	}, args("status")...)
 	select {
 	case err := <-granted:

@@ -50,7 +50,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []Problem {
 	} else if n.GetAwaitsBoot() == 0 {
 		p.Level = Warning
 	}
-	acknowledge := Step{Text: "Make sure that " + name + " is off and stays off, then confirm that", Command: "fence_ack_manual " + name}
+	acknowledge := Step{Text: "Make sure that " + name + " is off and stays off, then confirm that", Command: "gulm_tool ack " + name}
 	switch f := n.GetFence(); {
 	case n.GetAwaitsBoot() > 0:
 		p.What, p.Remedy = "Locks wait for the boot of "+name, "switch it on"

@@ -46,7 +46,7 @@ func (m *Master) accessCut(node string, o fence.Outlet) (cut bool, why string) {
 				default:
 					cut = true
 					if n.CutOff() && !(n.Fence.Rebooted && m.cfg.Cluster().Lock.TrustReboot) {
-						why = "reboot the machine, or confirm with fence_ack_manual " + node + " that nothing of its failed incarnation can still write"
+						why = "reboot the machine, or confirm with gulm_tool ack " + node + " that nothing of its failed incarnation can still write"
 					}
 				}
 			}

@@ -124,7 +124,7 @@ func (e *Edge) faultyFences(s *state.State) (nodes []string) {
 
 // manualText says what a fence waits for whose last method is an operator; the name of the
 // node follows.
-const manualText = "an operator: switch the machine off, then fence_ack_manual "
+const manualText = "an operator: switch the machine off, then gulm_tool ack "
 
 // waitsFor returns what a pending fence or a blocked login waits for, "" if there is none.
 func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot string) string {
@@ -137,7 +137,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 	case paused && n.Fence.Operator == "":
 		return "automatic fencing is paused: gulm_tool fence resume"
 	case needed:
-		return neededText + orReboot + "; or fence_ack_manual " + n.Name
+		return neededText + orReboot + "; or gulm_tool ack " + n.Name
 	case len(n.Fence.Attempts) == 0:
 		return "the first attempt"
 	}
@@ -149,7 +149,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 	if a.Outcome == string(fence.OutcomeOperator) {
 		return manualText + n.Name + orReboot
 	}
-	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or fence_ack_manual %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, n.Name)
+	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, n.Name)
 }
 
 func attemptToWire(a member.Attempt) *gulmv1.FenceAttempt {

@@ -11,7 +11,7 @@ import (
 
 // TestFenceByAnOperatorSaysWhatToDo, in status and in the ledger.
 func TestFenceByAnOperatorSaysWhatToDo(t *testing.T) {
-	const want = "an operator: switch the machine off, then fence_ack_manual n1"
+	const want = "an operator: switch the machine off, then gulm_tool ack n1"
 	outcome := string(fence.OutcomeOperator)
 	n := &member.Node{Name: "n1", State: member.Expired, Fence: member.Fence{Attempts: []member.Attempt{{Outcome: outcome}}}}
 	if got := waitsFor(n, false, false, 0, "; or reboot n1"); got != want+"; or reboot n1" {

@@ -60,10 +60,10 @@ func (e *Edge) entryWaits(s *state.State, number uint32) string {
 // blockedText says what must happen before a node that may still write counts as gone.
 func blockedText(node string, until retained.Condition) string {
 	if until&retained.Boot != 0 {
-		return fmt.Sprintf("boot of the machine of node %s, which shut down with programs that relied on their locks (if it is off for good: fence_ack_manual %s)", node, node)
+		return fmt.Sprintf("boot of the machine of node %s, which shut down with programs that relied on their locks (if it is off for good: gulm_tool ack %s)", node, node)
 	}
 	if until&retained.Operator != 0 {
-		return fmt.Sprintf("acknowledgement of node %s by an operator (fence_ack_manual %s)", node, node)
+		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, node)
 	}
 	return "fence of node " + node
 }

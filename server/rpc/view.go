@@ -193,7 +193,7 @@ func waitingFor(quorate bool, nodes []*gulmv1.Node, waiters uint64, orReboot fun
 		if n.GetNeededForQuorum() {
 			text += "; " + neededText
 		}
-		out = append(out, text+orReboot(n.GetName())+"; or fence_ack_manual "+n.GetName())
+		out = append(out, text+orReboot(n.GetName())+"; or gulm_tool ack "+n.GetName())
 	}
 	for _, n := range nodes {
 		out = append(out, waitForLeases(n)...)

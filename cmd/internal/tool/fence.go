@@ -244,7 +244,7 @@ func describeLocks(n *gulmv1.Node) string {
 // AwaitsOperator returns the command that an operator has to run for a node whose locks wait
 // for an acknowledgement.
 func AwaitsOperator(n *gulmv1.Node) string {
-	text := "waits for the operator: fence_ack_manual " + Line(n.GetName())
+	text := "waits for the operator: gulm_tool ack " + Line(n.GetName())
 	if n.GetAwaiting() > 0 {
 		text += ", for " + Count(n.GetAwaiting(), "lock")
 	}

@@ -71,6 +71,20 @@ func TestTiming_LocksAreLostBeforeTheExpiry(t *testing.T) {
 	}
 }
 
+// TestTiming_RetriesFitTheGracePeriod: a node that begins its longest attempt in vain just when a new master takes over
+// reaches that master in time.
+func TestTiming_RetriesFitTheGracePeriod(t *testing.T) {
+	for g := range permitted() {
+		d, told := nodeOf(t, g)
+		r := timing.ForRetry(told)
+		inOrder := 0 < r.PauseMin && r.PauseMin <= r.PauseMax && 0 < r.Hold && r.Hold < r.Locate && 0 < r.Answer
+		bounded := max(r.Answer, r.Locate, r.Call, d.Attach, d.Unanswered, d.Jeopardy) < r.Longest
+		if !inOrder || !bounded || r.Longest+r.PauseMax+r.Locate > timing.LostSilence(g.Expiry()) {
+			t.Fatalf("heartbeat_rate %v, allowed_misses %d: %+v, %+v", g.HeartbeatRate, g.AllowedMisses, r, d)
+		}
+	}
+}
+
 // TestTiming_ChangedSettings: a node that logged in under other settings than the
 // master has now is told as early as well.
 func TestTiming_ChangedSettings(t *testing.T) {

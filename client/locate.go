@@ -88,8 +88,9 @@ type located struct {
 // find asks all servers for the master and returns the way to it, which may be out of date. The
 // server avoid has failed lately: it is returned only if no other is named. With lost the servers make
 // sure that the master lives, or wait a moment for the next one. If the master does not answer itself,
-// the way leads through a server that knows it.
-func (l *locator) find(ctx context.Context, avoid string, lost bool) (way, error) {
+// the way leads through a server that knows it. After the first answer the others have the time fresh: a server
+// that hangs must not keep the node from asking again.
+func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.Duration) (way, error) {
 	servers := l.known()
 	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan located, len(servers))
@@ -114,6 +115,9 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool) (way, error
 			continue
 		}
 
+		if len(answered) == 0 {
+			defer time.AfterFunc(fresh, cancel).Stop()
+		}
 		answered[a.addr] = true
 		l.learn(a.reply.GetServers()...)
 		if a.isMaster() && a.addr != avoid {
@@ -145,21 +149,21 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool) (way, error
 
 // better returns a better way than the present one: one to another master, or one that leads to the master directly.
 // With lost the present one leaves messages without an answer.
-func (l *locator) better(ctx context.Context, present way, lost bool) (better way, found bool) {
+func (l *locator) better(ctx context.Context, present way, lost bool, limit time.Duration) (better way, found bool) {
 	avoid := present.addr
 	if present.forwards {
 		avoid = ""
 	}
-	probe, cancel := context.WithTimeout(ctx, l.cfg.ProbeLimit)
+	probe, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	w, err := l.find(probe, avoid, lost)
+	w, err := l.find(probe, avoid, lost, limit)
 	if err != nil || w.addr == present.addr {
 		return way{}, false
 	}
 	if !present.forwards {
 		return w, true
 	}
-	probe, cancel = context.WithTimeout(ctx, l.cfg.ProbeLimit)
+	probe, cancel = context.WithTimeout(ctx, limit)
 	defer cancel()
 	return w, !w.forwards && l.ask(probe, w.addr, false).isMaster()
 }
@@ -246,7 +250,7 @@ func (l *locator) callOnce(ctx context.Context, w way, r *route, call func(conte
 		return err
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, r.stretch(l.cfg.CallLimit))
+	ctx, cancel := context.WithTimeout(ctx, r.stretch(l.cfg.retry(r.expiry).Call))
 	defer cancel()
 	err = call(ctx, conn)
 	if err != nil && ctx.Err() != nil {
@@ -308,15 +312,8 @@ type route struct {
 	redirected bool
 	redirects  int // in a row
 	timeouts   int // attempts in a row that took too long
-}
-
-// maxStretch is how often a limit is doubled.
-const maxStretch = 3
-
-// stretch returns a limit of the next attempt, or of the pause before it: twice as long after each one that took too long.
-// Many nodes that begin again and again keep overloaded servers from answering any of them.
-func (r *route) stretch(limit time.Duration) time.Duration {
-	return limit << min(r.timeouts, maxStretch)
+	// expiry is the expiry time of the session that depends on these attempts, 0 if none does.
+	expiry time.Duration
 }
 
 // choose returns the way to try.
@@ -328,9 +325,10 @@ func (l *locator) choose(ctx context.Context, r *route) (way, error) {
 	if r.next.addr != "" {
 		return r.next, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.stretch(l.cfg.ProbeLimit))
+	limit := l.cfg.retry(r.expiry).Locate
+	ctx, cancel := context.WithTimeout(ctx, r.stretch(limit))
 	defer cancel()
-	w, err := l.find(ctx, r.avoid, r.lost)
+	w, err := l.find(ctx, r.avoid, r.lost, limit)
 	if err != nil && ctx.Err() != nil {
 		r.timeouts++
 	}
@@ -373,28 +371,3 @@ func (l *locator) afterFailure(r *route, failed way, err error) {
 	}
 	r.redirects = 0
 }
-
-// pauses grow from min to max. With next 0 the first one is min.
-type pauses struct {
-	min, max, next time.Duration
-}
-
-// wait pauses for a random time between half of the pause and all of it. It returns false if ctx
-// ends first.
-func (p *pauses) wait(ctx context.Context) bool {
-	p.next = min(max(p.next, p.min), p.max)
-	d := p.next/2 + rand.N(p.next/2+1)
-	p.next *= 2
-
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// reset makes the next pause the shortest one.
-func (p *pauses) reset() { p.next = 0 }

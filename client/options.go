@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/timing"
 )
 
 // Defaults and limits of Config.
@@ -109,7 +110,8 @@ type Config struct {
 	// BatchLimit is how many requests one message may have, 1 to 2048, 0 for DefaultBatchLimit.
 	BatchLimit int
 	// PauseMin and PauseMax bound the pause between two attempts to reach a master, 0 for
-	// DefaultPauseMin and DefaultPauseMax.
+	// DefaultPauseMin and DefaultPauseMax. Where the session depends on an attempt, these two defaults and the next two
+	// are shortened to fit the cluster's expiry time; values that are set are not.
 	PauseMin, PauseMax time.Duration
 	// ProbeLimit is how long servers may take to name the master, 0 for DefaultProbeLimit.
 	ProbeLimit time.Duration
@@ -123,6 +125,8 @@ type Config struct {
 	// is none.
 	Watchdog Watchdog
 
+	// explicit has the pauses and limits that the program has set, and 0 for the others.
+	explicit timing.Retry
 	// local: the node daemon at Servers[0] logs this process in.
 	local bool
 	// replaceable: the next process on this machine may log this one out after it has ended.
@@ -214,6 +218,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	setDefault(&c.MaxInFlight, DefaultMaxInFlight)
 	setDefault(&c.BatchLimit, DefaultBatchLimit)
+	c.explicit = timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit}
 	setDefault(&c.PauseMin, DefaultPauseMin)
 	setDefault(&c.PauseMax, max(DefaultPauseMax, c.PauseMin))
 	setDefault(&c.ProbeLimit, DefaultProbeLimit)

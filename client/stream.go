@@ -14,6 +14,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // errSilent ends a stream whose server does not acknowledge heartbeats.
@@ -24,8 +25,8 @@ var errBehind = gulmerr.New(gulmerr.ErrNotMaster, "server knows less than the se
 
 // keepStream keeps one stream to the master until ctx ends or the servers have ended the session.
 func (n *Node) keepStream(ctx context.Context, master way) {
-	route := route{next: master}
-	pause := pauses{min: n.cfg.PauseMin, max: n.cfg.PauseMax}
+	route, retry := route{next: master, expiry: n.expiry}, n.cfg.retry(n.expiry)
+	pause := pauses{min: retry.PauseMin, max: retry.PauseMax}
 	logged := ""
 	for n.health.waitHealthy(ctx) {
 		if n.live.safeFor() > 0 {
@@ -60,8 +61,7 @@ func (n *Node) keepStream(ctx context.Context, master way) {
 			n.log.Warn("master refuses the stream", "peer", w.addr, "err", err)
 		}
 		// The servers, and the node daemon, wait for the next master themselves.
-		if serversWait := useful && time.Since(began) > n.cfg.PauseMax; !route.redirected && !serversWait {
-			pause.max = route.stretch(n.cfg.PauseMax)
+		if serversWait := useful && time.Since(began) > retry.PauseMax; !route.redirected && !serversWait {
 			pause.wait(ctx)
 		}
 	}
@@ -98,10 +98,10 @@ func (n *Node) runStream(ctx context.Context, w way, r *route) (useful bool, err
 	defer silence.stop()
 	s := &stream{
 		node: n, masterConn: masterConn{w, conn}, firstBeat: r.stretch(n.live.Unanswered), silence: silence, late: make(chan struct{}, 1),
-		nextBeat: time.NewTimer(n.live.Beat),
+		nextBeat: time.NewTimer(n.live.Beat), retry: n.cfg.retry(n.expiry),
 	}
 	defer s.nextBeat.Stop()
-	s.answers = newSilenceTimer(r.stretch(answerLimit), func() { signal(s.late) })
+	s.answers = newSilenceTimer(r.stretch(s.retry.Answer), func() { signal(s.late) })
 	defer s.answers.stop()
 	var seeking sync.WaitGroup
 	if !n.cfg.local {
@@ -143,13 +143,11 @@ const (
 	detourMax = time.Minute
 )
 
-// answerLimit is how long a message may be without an answer before the other servers are asked for the master.
-const answerLimit = 500 * time.Millisecond
-
 // stream is one stream to one server.
 type stream struct {
 	node *Node
 	masterConn
+	retry timing.Retry
 	// late has one element when messages have been without an answer for too long.
 	late chan struct{}
 	// answers watches that.
@@ -190,19 +188,21 @@ func (s *stream) run(ctx context.Context, cancel context.CancelCauseFunc) error 
 }
 
 // seekMaster ends the stream when its server leaves messages without an answer and the others have another
-// master. While they have none it asks less and less often.
+// master. While they have none it asks less and less often, once the locks are in jeopardy anyway.
 func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc) {
-	for limit := answerLimit; ; {
+	for limit := s.retry.Answer; ; {
 		select {
 		case <-s.late:
 		case <-ctx.Done():
 			return
 		}
-		if w, found := s.node.servers.better(ctx, s.way, true); found {
+		if w, found := s.node.servers.better(ctx, s.way, true, s.retry.Locate); found {
 			cancel(&betterWay{gulmerr.New(gulmerr.ErrNotMaster, "server has left messages without an answer, %s leads to the master", w.addr), w})
 			return
 		}
-		limit = min(2*limit, s.node.live.Unanswered)
+		if limit = min(2*limit, s.node.live.Unanswered); s.node.live.safeFor() > 0 {
+			limit = s.retry.Answer
+		}
 		s.answers.reset(limit)
 	}
 }
@@ -213,7 +213,7 @@ func (s *stream) seekDirectWay(ctx context.Context, cancel context.CancelCauseFu
 		if !s.forwarded.Load() {
 			continue
 		}
-		if w, found := s.node.servers.better(ctx, s.way, false); found {
+		if w, found := s.node.servers.better(ctx, s.way, false, s.retry.Locate); found {
 			cancel(&betterWay{gulmerr.New(gulmerr.ErrNotMaster, "the master answers at %s", w.addr), w})
 			return
 		}
@@ -408,7 +408,7 @@ func (s *stream) write(ctx context.Context) {
 
 		asks := message.Beat != 0 || len(message.Requests) != 0
 		if asks {
-			s.answers.expect(answerLimit)
+			s.answers.expect(s.retry.Answer)
 		}
 		if asks || message.KernelLocks != nil || message.UnusedLocks != nil {
 			if s.grpc.Send(message) != nil {

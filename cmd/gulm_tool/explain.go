@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -256,7 +255,8 @@ func (x *explainer) addTakeover(e *explanation) {
 
 	// The waiting node has to find the new master. It has the whole grace period for that.
 	waiter, _ := timing.ForNode(ms(x.settings.GetHeartbeatRateMs()), x.expiry) // no error: explain has checked a shorter expiry
-	find := waiter.Attach + client.DefaultPauseMax + client.DefaultProbeLimit + x.limit
+	retry := timing.ForRetry(x.expiry)
+	find := waiter.Attach + retry.PauseMax + retry.Locate + x.limit
 	if more := find - x.expiry; more > 0 {
 		e.takeover = append(e.takeover, term{"find", "the node that waits finds the new master", settingExpiry, 0, 0, more})
 	}

@@ -1,0 +1,62 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"lock_gulmd/proto/timing"
+)
+
+// retry returns the timeouts and the back-off for attempts on which a session with this expiry time depends. With an
+// expiry time of 0 none does. Values that the program has set take precedence.
+func (c *Config) retry(expiry time.Duration) timing.Retry {
+	if expiry == 0 {
+		return timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit}
+	}
+	r := timing.ForRetry(expiry)
+	r.PauseMin = cmp.Or(c.explicit.PauseMin, r.PauseMin)
+	r.PauseMax = cmp.Or(c.explicit.PauseMax, max(r.PauseMax, r.PauseMin))
+	r.Locate = cmp.Or(c.explicit.Locate, r.Locate)
+	r.Call = cmp.Or(c.explicit.Call, r.Call)
+	return r
+}
+
+// maxStretch is how often a timeout is doubled.
+const maxStretch = 3
+
+// stretch returns a timeout of the next attempt: twice as long after each one that timed out, but short enough for the
+// session, if there is one. Many nodes that begin again and again keep overloaded servers from answering any of them.
+func (r *route) stretch(limit time.Duration) time.Duration {
+	stretched := limit << min(r.timeouts, maxStretch)
+	if r.expiry == 0 {
+		return stretched
+	}
+	return max(limit, min(stretched, timing.ForRetry(r.expiry).Longest))
+}
+
+// pauses grow from min to max. With next 0 the first one is min.
+type pauses struct {
+	min, max, next time.Duration
+}
+
+// wait pauses for a random time between half of the pause and all of it. It returns false if ctx
+// ends first.
+func (p *pauses) wait(ctx context.Context) bool {
+	p.next = min(max(p.next, p.min), p.max)
+	d := p.next/2 + rand.N(p.next/2+1)
+	p.next *= 2
+
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// reset makes the next pause the shortest one.
+func (p *pauses) reset() { p.next = 0 }

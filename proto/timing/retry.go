@@ -11,7 +11,7 @@ const (
 	maxCall       = 3 * time.Second
 )
 
-// Retry has the timeouts and the back-off of whoever carries a heartbeat to the master. A new master waits one expiry
+// Retry has the timeouts and the back-off of a node or server that carries a heartbeat to the master. A new master waits one expiry
 // time for each node. When it takes over, the node may just have begun an attempt that will time out. That attempt, the
 // pause after it and the search for the master must fit into this grace period:
 //

@@ -76,6 +76,7 @@ type Node struct {
 	silentServers []*gulmv1.SilentPeer
 	kernelUses    map[string]string     // see ShowKernelUses
 	kernelLocks   []*gulmv1.KernelLocks // not sent yet
+	shownWaits    shownWaits            // see ShowWaits
 	pipe          pipeline
 	seen          position        // the greatest log index that a server has sent
 	doubts        []*gulmv1.Doubt // of which the servers have told, see gulmv1.Holdings

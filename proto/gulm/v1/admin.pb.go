@@ -129,7 +129,7 @@ func (MountState) EnumDescriptor() ([]byte, []int) {
 
 type StatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Leave out nodes and all that waits: only this server counts.
+	// Leave out nodes, and all waits but those of this server and of the doubt.
 	Brief         bool `protobuf:"varint,1,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -196,8 +196,10 @@ type StatusReply struct {
 	UptimeMs   int64  `protobuf:"varint,19,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	Version    string `protobuf:"bytes,20,opt,name=version,proto3" json:"version,omitempty"`
 	Durability string `protobuf:"bytes,21,opt,name=durability,proto3" json:"durability,omitempty"`
-	// Everything that the cluster waits for, one sentence each.
+	// The texts of `waits`. Older servers send only these.
 	WaitingFor []string `protobuf:"bytes,22,rep,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// Everything that the cluster waits for, the limits that it has reached, and its degraded states.
+	Waits []*Wait `protobuf:"bytes,130,rep,name=waits,proto3" json:"waits,omitempty"`
 	// Held byte ranges, waiting requests for ranges, and files with either.
 	Ranges       uint64 `protobuf:"varint,30,opt,name=ranges,proto3" json:"ranges,omitempty"`
 	RangeWaiters uint64 `protobuf:"varint,31,opt,name=range_waiters,json=rangeWaiters,proto3" json:"range_waiters,omitempty"`
@@ -410,6 +412,13 @@ func (x *StatusReply) GetDurability() string {
 func (x *StatusReply) GetWaitingFor() []string {
 	if x != nil {
 		return x.WaitingFor
+	}
+	return nil
+}
+
+func (x *StatusReply) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
 	}
 	return nil
 }
@@ -4583,9 +4592,9 @@ var File_gulm_v1_admin_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
+	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\x1a\x12gulm/v1/wait.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xd3\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xf9\n" +
 	"\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
@@ -4615,7 +4624,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"durability\x18\x15 \x01(\tR\n" +
 	"durability\x12\x1f\n" +
 	"\vwaiting_for\x18\x16 \x03(\tR\n" +
-	"waitingFor\x12\x16\n" +
+	"waitingFor\x12$\n" +
+	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x12\x16\n" +
 	"\x06ranges\x18\x1e \x01(\x04R\x06ranges\x12#\n" +
 	"\rrange_waiters\x18\x1f \x01(\x04R\frangeWaiters\x12\x1f\n" +
 	"\vrange_files\x18  \x01(\x04R\n" +
@@ -5050,110 +5060,112 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(ServerRole)(0),                 // 68: gulm.v1.ServerRole
 	(*Node)(nil),                    // 69: gulm.v1.Node
 	(*Fence)(nil),                   // 70: gulm.v1.Fence
-	(*Resource)(nil),                // 71: gulm.v1.Resource
-	(*RangeFile)(nil),               // 72: gulm.v1.RangeFile
-	(Policy)(0),                     // 73: gulm.v1.Policy
-	(NodeState)(0),                  // 74: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 75: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 76: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 77: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 78: gulm.v1.LocksRequest
+	(*Wait)(nil),                    // 71: gulm.v1.Wait
+	(*Resource)(nil),                // 72: gulm.v1.Resource
+	(*RangeFile)(nil),               // 73: gulm.v1.RangeFile
+	(Policy)(0),                     // 74: gulm.v1.Policy
+	(NodeState)(0),                  // 75: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 76: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 77: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 78: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 79: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
 	68, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	4,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
 	69, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
 	70, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	18, // 4: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	67, // 5: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	11, // 6: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	62, // 7: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
-	71, // 8: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	72, // 9: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	8,  // 10: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	11, // 11: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	12, // 12: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	13, // 13: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	73, // 14: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
-	0,  // 15: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
-	1,  // 16: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	25, // 17: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	26, // 18: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	27, // 19: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	30, // 20: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	74, // 21: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	70, // 22: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	70, // 23: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	31, // 24: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	32, // 25: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	75, // 26: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	35, // 27: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	31, // 28: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	32, // 29: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	47, // 30: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	46, // 31: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	47, // 32: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	46, // 33: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	52, // 34: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	55, // 35: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	62, // 36: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	73, // 37: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	63, // 38: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	76, // 39: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	77, // 40: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	77, // 41: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	66, // 42: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	2,  // 43: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	5,  // 44: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	78, // 45: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	9,  // 46: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	14, // 47: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	16, // 48: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	19, // 49: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	21, // 50: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	23, // 51: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	28, // 52: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	33, // 53: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	36, // 54: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	38, // 55: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	40, // 56: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	48, // 57: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	50, // 58: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	42, // 59: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	44, // 60: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	53, // 61: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	56, // 62: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	58, // 63: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	60, // 64: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	64, // 65: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	3,  // 66: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	6,  // 67: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	7,  // 68: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	10, // 69: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	15, // 70: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	17, // 71: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	20, // 72: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	22, // 73: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	24, // 74: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	29, // 75: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	34, // 76: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	37, // 77: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	39, // 78: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	41, // 79: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	49, // 80: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	51, // 81: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	43, // 82: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	45, // 83: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	54, // 84: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	57, // 85: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	59, // 86: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	61, // 87: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	65, // 88: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	66, // [66:89] is the sub-list for method output_type
-	43, // [43:66] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	71, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	18, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	67, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	11, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	62, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	72, // 9: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	73, // 10: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	8,  // 11: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	11, // 12: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	12, // 13: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	13, // 14: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	74, // 15: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	0,  // 16: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
+	1,  // 17: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
+	25, // 18: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	26, // 19: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	27, // 20: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	30, // 21: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	75, // 22: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	70, // 23: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	70, // 24: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	31, // 25: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	32, // 26: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	76, // 27: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	35, // 28: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	31, // 29: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	32, // 30: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	47, // 31: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	46, // 32: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	47, // 33: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	46, // 34: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	52, // 35: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	55, // 36: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	62, // 37: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	74, // 38: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	63, // 39: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	77, // 40: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	78, // 41: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	78, // 42: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	66, // 43: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	2,  // 44: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
+	5,  // 45: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	79, // 46: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	9,  // 47: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	14, // 48: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	16, // 49: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	19, // 50: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	21, // 51: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	23, // 52: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	28, // 53: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	33, // 54: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	36, // 55: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	38, // 56: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	40, // 57: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	48, // 58: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	50, // 59: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	42, // 60: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	44, // 61: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	53, // 62: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	56, // 63: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	58, // 64: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	60, // 65: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	64, // 66: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	3,  // 67: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	6,  // 68: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	7,  // 69: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	10, // 70: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	15, // 71: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	17, // 72: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	20, // 73: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	22, // 74: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	24, // 75: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	29, // 76: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	34, // 77: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	37, // 78: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	39, // 79: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	41, // 80: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	49, // 81: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	51, // 82: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	43, // 83: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	45, // 84: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	54, // 85: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	57, // 86: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	59, // 87: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	61, // 88: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	65, // 89: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	67, // [67:90] is the sub-list for method output_type
+	44, // [44:67] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_admin_proto_init() }
@@ -5164,6 +5176,7 @@ func file_gulm_v1_admin_proto_init() {
 	file_gulm_v1_core_proto_init()
 	file_gulm_v1_lock_proto_init()
 	file_gulm_v1_types_proto_init()
+	file_gulm_v1_wait_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

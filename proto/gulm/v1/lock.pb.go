@@ -557,7 +557,10 @@ type SessionRequest struct {
 	KernelUses map[string]string `protobuf:"bytes,71,rep,name=kernel_uses,json=kernelUses,proto3" json:"kernel_uses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How many locks the session keeps that no caller uses: with each heartbeat, and of a program of a node daemon when it has
 	// changed. For display.
-	UnusedLocks   *uint64 `protobuf:"varint,72,opt,name=unused_locks,json=unusedLocks,proto3,oneof" json:"unused_locks,omitempty"`
+	UnusedLocks *uint64 `protobuf:"varint,72,opt,name=unused_locks,json=unusedLocks,proto3,oneof" json:"unused_locks,omitempty"`
+	// With a heartbeat: what the node waits for, up to 16, for StatusReply.waits. Each heartbeat replaces the
+	// list, which is only in the master's memory. `node` and `server` are ignored.
+	Waits         []*Wait `protobuf:"bytes,130,rep,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +677,13 @@ func (x *SessionRequest) GetUnusedLocks() uint64 {
 		return *x.UnusedLocks
 	}
 	return 0
+}
+
+func (x *SessionRequest) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
 }
 
 // SilentPeer is a member of a kernel lockspace that has answered a node daemon while both were members, and does
@@ -2260,7 +2270,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xf7\x04\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\x1a\x12gulm/v1/wait.proto\"\x9d\x05\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2274,7 +2284,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\fkernel_locks\x18F \x01(\v2\x14.gulm.v1.KernelLocksR\vkernelLocks\x12H\n" +
 	"\vkernel_uses\x18G \x03(\v2'.gulm.v1.SessionRequest.KernelUsesEntryR\n" +
 	"kernelUses\x12&\n" +
-	"\funused_locks\x18H \x01(\x04H\x00R\vunusedLocks\x88\x01\x01\x1a=\n" +
+	"\funused_locks\x18H \x01(\x04H\x00R\vunusedLocks\x88\x01\x01\x12$\n" +
+	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -2527,15 +2538,16 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	nil,                      // 24: gulm.v1.SessionRequest.KernelUsesEntry
 	nil,                      // 25: gulm.v1.KernelLocksQuery.NodesEntry
 	(*ProbeTrouble)(nil),     // 26: gulm.v1.ProbeTrouble
-	(*LocksRequest)(nil),     // 27: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 28: gulm.v1.Resource
-	(*RangeFile)(nil),        // 29: gulm.v1.RangeFile
-	(Mode)(0),                // 30: gulm.v1.Mode
-	(Policy)(0),              // 31: gulm.v1.Policy
-	(ViewPhase)(0),           // 32: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 33: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 34: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 35: gulm.v1.ViewMember
+	(*Wait)(nil),             // 27: gulm.v1.Wait
+	(*LocksRequest)(nil),     // 28: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 29: gulm.v1.Resource
+	(*RangeFile)(nil),        // 30: gulm.v1.RangeFile
+	(Mode)(0),                // 31: gulm.v1.Mode
+	(Policy)(0),              // 32: gulm.v1.Policy
+	(ViewPhase)(0),           // 33: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 34: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 35: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 36: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
 	12, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
@@ -2546,45 +2558,46 @@ var file_gulm_v1_lock_proto_depIdxs = []int32{
 	8,  // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
 	10, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
 	24, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	27, // 8: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	25, // 9: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	28, // 10: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	29, // 11: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	15, // 12: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
-	14, // 13: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
-	30, // 14: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 15: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	30, // 16: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	31, // 17: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	32, // 18: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 19: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	30, // 20: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	33, // 21: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	18, // 22: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	30, // 23: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 24: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	30, // 25: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	17, // 26: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	19, // 27: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	23, // 28: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	21, // 29: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	22, // 30: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	34, // 31: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 32: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 33: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	6,  // 34: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	32, // 35: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	35, // 36: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	35, // 37: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	15, // 38: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	14, // 39: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 40: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	20, // 41: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	41, // [41:42] is the sub-list for method output_type
-	40, // [40:41] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	27, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	28, // 9: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	25, // 10: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	29, // 11: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	30, // 12: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	15, // 13: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
+	14, // 14: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
+	31, // 15: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 16: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	31, // 17: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	32, // 18: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	33, // 19: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 20: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	31, // 21: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	34, // 22: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	18, // 23: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	31, // 24: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 25: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	31, // 26: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	17, // 27: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	19, // 28: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	23, // 29: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	21, // 30: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	22, // 31: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	35, // 32: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 33: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	9,  // 34: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	6,  // 35: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	33, // 36: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	36, // 37: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	36, // 38: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	15, // 39: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
+	14, // 40: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
+	7,  // 41: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	20, // 42: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	42, // [42:43] is the sub-list for method output_type
+	41, // [41:42] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -2593,6 +2606,7 @@ func file_gulm_v1_lock_proto_init() {
 		return
 	}
 	file_gulm_v1_types_proto_init()
+	file_gulm_v1_wait_proto_init()
 	file_gulm_v1_lock_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1,0 +1,71 @@
+package client
+
+import (
+	"slices"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
+)
+
+// WaitKind says what a NodeWait is about. The lock servers derive severity and remedy from it; they show a
+// kind that they do not know as a warning.
+type WaitKind string
+
+const (
+	// WaitKernelLockspace: a mount, unmount or recovery in a lockspace of the kernel's DLM does not continue.
+	WaitKernelLockspace WaitKind = "node_lockspace"
+	// WaitRecovery: the kernel is recovering a lockspace or file system.
+	WaitRecovery WaitKind = "node_recovery"
+	// WaitDLM: the kernel's DLM cannot be used, so no cluster file system can be mounted.
+	WaitDLM WaitKind = "node_dlm"
+	// WaitRestart: the machine must be rebooted.
+	WaitRestart WaitKind = "node_restart"
+	// WaitWithdrawn: a file system has withdrawn after an error, and must be unmounted.
+	WaitWithdrawn WaitKind = "node_withdrawn"
+	// WaitFcntl: fcntl requests on cluster file systems are not answered.
+	WaitFcntl WaitKind = "node_fcntl"
+)
+
+// NodeWait is something that a node waits for, and that the lock servers cannot see themselves.
+type NodeWait struct {
+	Kind WaitKind
+	// Lockspace may be empty.
+	Lockspace string
+	// Text is one sentence for operators. It is cut to 256 bytes.
+	Text string
+	// Since is when the wait began; zero if that is not known.
+	Since time.Time
+}
+
+// Limits of the protocol. They also keep a heartbeat far below the size limit of a message.
+const (
+	maxShownWaits = 16
+	maxWaitText   = 256
+)
+
+// ShowWaits replaces the list of what this node waits for; only the first 16 count. The list is sent with
+// every heartbeat, so "gulm_tool status" shows it from the next one on, also after a failover. Call it
+// again without a wait when that has ended. It has no effect in an application behind a node daemon.
+func (n *Node) ShowWaits(waits []NodeWait) {
+	shown := slices.Clone(waits[:min(len(waits), maxShownWaits)])
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.shownWaits = shown
+}
+
+type shownWaits []NodeWait
+
+func (all shownWaits) toWire(now time.Time) (out []*gulmv1.Wait) {
+	for _, w := range all {
+		// Invalid UTF-8 would make the whole heartbeat fail.
+		x := &gulmv1.Wait{
+			Kind: text.Clip(string(w.Kind), maxWaitText), Lockspace: text.Clip(w.Lockspace, maxWaitText), Text: text.Clip(w.Text, maxWaitText),
+		}
+		if !w.Since.IsZero() {
+			x.AgeMs = now.Sub(w.Since).Milliseconds()
+		}
+		out = append(out, x)
+	}
+	return out
+}

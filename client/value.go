@@ -19,7 +19,7 @@ const (
 	// allows. What it protects may have changed.
 	Demoted = Status(gulmv1.Status_STATUS_DEMOTED)
 	// ValueNotValid: a holder failed that could have written the value block, or it used
-	// SpoilValue. Value is what was written before.
+	// SpoilValue, or the lock servers may have lost a write. Value is what they have from before.
 	ValueNotValid = Status(gulmv1.Status_STATUS_VALNOTVALID)
 	// OtherMode: the mode is not the requested one, as OrShared or OrDeferred allows. Mode
 	// returns the granted one.

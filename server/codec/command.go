@@ -47,6 +47,7 @@ var commands = [...]commandType{
 	37: typeOf[state.RaiseLevel](),
 	38: typeOf[state.HoldLevel](),
 	39: typeOf[state.ContinueRelease](),
+	40: since(2, typeOf[state.InvalidateValues]()),
 	99: since(1000, nextCommand()),
 }
 

@@ -144,7 +144,7 @@ func (t *Table) checkResource(slot uint32) (int, error) {
 	switch {
 	case live.strong&incompatible != 0:
 		return 0, fmt.Errorf("resource %q: incompatible modes are held by sessions", t.nameOf(r))
-	case n == 0 && (r.value == 0 || !t.space(r.lockspace).KeepValues):
+	case n == 0 && (!r.hasValue() || !t.space(r.lockspace).KeepValues):
 		return 0, fmt.Errorf("resource %q is empty", t.nameOf(r))
 	case counted.shared != r.shared || counted.strong != r.strong:
 		return 0, fmt.Errorf("resource %q counts its modes wrongly", t.nameOf(r))

@@ -10,7 +10,7 @@ import (
 )
 
 // reading are the exported methods of a table that change no lock.
-var reading = strings.Fields(`Begin Changed Check Clone Compare Counters Counts Deadlocks Digest EarlyCallbacks Ended Explain Held HeldByEntry HeldIn IsNull Joined Open
+var reading = strings.Fields(`SetLevel Begin Changed Check Clone Compare Counters Counts Deadlocks Digest EarlyCallbacks Ended Explain Held HeldByEntry HeldIn IsNull Joined Open
 	Query Ranges RangeTest Resource Sessions SetLimits SetSuccessor Space SpaceOf Spaces TakeEvents TakeWaitEnds Waits Walk WalkBlockers
 	WalkHeld WalkQueued WalkWaits Watch Watched`)
 

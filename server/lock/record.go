@@ -61,7 +61,7 @@ type resourceRecord struct {
 	hash       uint32    // of lockspace and name
 	head, tail uint32    // granted queue
 	contention uint32    // slot of its contentionRecord, 0 while no request is queued
-	value      uint32    // slot of the value block, 0 while there is none
+	value      uint32    // slot of the value block; 0 or lostValue while there is none
 	shared     [3]uint32 // how many locks are held in CR, CW and PR
 	strong     modeSet   // PW and EX, which only one lock can hold; see incompatible
 	name       slab.Name

@@ -44,7 +44,7 @@ func (t *Table) sweepResource(slot uint32) {
 	if r.lockspace == 0 || r.head != 0 || r.contention != 0 {
 		return
 	}
-	if r.value != 0 {
+	if r.hasValue() {
 		if t.space(r.lockspace).KeepValues {
 			return
 		}

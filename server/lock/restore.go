@@ -25,6 +25,7 @@ func NewRestore(limits Limits, entries *retained.Table, counters Counters) *Rest
 	t.lastToken = counters.Token
 	t.lastOrder = counters.Order
 	t.lastSpace = counters.Lockspace
+	t.valuesLost = counters.ValuesLost
 	return &Restore{table: t, ranges: byterange.Restore{Frozen: entries.Frozen}}
 }
 
@@ -110,8 +111,10 @@ func (r *Restore) Resource(state *ResourceState) error {
 		copy(v.bytes[:], state.Value)
 		v.version = state.ValueVersion
 		v.invalid = state.ValueInvalid
-	} else if state.ValueVersion != 0 || state.ValueInvalid {
+	} else if state.ValueVersion != 0 || state.ValueInvalid && t.valuesLost == 0 {
 		return fmt.Errorf("resource %q has version %d of no value block", state.Name, state.ValueVersion)
+	} else if state.ValueInvalid {
+		t.resources.Mut(resource).value = lostValue
 	}
 
 	for i := range state.Locks {

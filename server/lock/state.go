@@ -70,6 +70,7 @@ type ResourceState struct {
 	// Value is the value block, empty if there is none.
 	Value        []byte
 	ValueVersion uint64
+	// ValueInvalid is set without a Value only if Counters.ValuesLost is.
 	ValueInvalid bool
 	// Bypasses is how many requests were granted before earlier ones, because their flags
 	// ask for it, since one of those was granted.
@@ -113,6 +114,8 @@ func (e *EndedState) Fields(c *record.Coder) {
 type Counters struct {
 	Token, Order uint64
 	Lockspace    uint32
+	// ValuesLost is the term of the newest InvalidateValues, 0 for none.
+	ValuesLost uint64
 }
 
 // Fields lists the fields for snapshots.
@@ -120,10 +123,14 @@ func (n *Counters) Fields(c *record.Coder) {
 	record.Uint(c, 1, &n.Token)
 	record.Uint(c, 2, &n.Order)
 	record.Uint(c, 3, &n.Lockspace)
+	c.Since(2)
+	record.Uint(c, 4, &n.ValuesLost)
 }
 
 // Counters returns the counters.
-func (t *Table) Counters() Counters { return Counters{t.lastToken, t.lastOrder, t.lastSpace} }
+func (t *Table) Counters() Counters {
+	return Counters{t.lastToken, t.lastOrder, t.lastSpace, t.valuesLost}
+}
 
 // Ended returns the requests that ended and are not acknowledged, by session and in their
 // order; the caller owns the result.
@@ -164,7 +171,8 @@ func (t *Table) resourceState(slot uint32, state *ResourceState) {
 	if r.contention != 0 {
 		state.Bypasses = t.contentions.Get(r.contention).bypasses
 	}
-	if r.value != 0 {
+	state.ValueInvalid = r.value == lostValue
+	if r.hasValue() {
 		v := t.values.Get(r.value)
 		state.Value = v.bytes[:v.length]
 		state.ValueVersion = v.version

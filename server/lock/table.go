@@ -35,6 +35,9 @@ type Table struct {
 	lastToken uint64
 	lastOrder uint64
 
+	valuesLost uint64 // as in Counters
+	level      uint32 // see SetLevel
+
 	releasing      int // locks of retained entries that wait for nothing; see ReleaseRetained
 	converting     int
 	waiting        int
@@ -66,6 +69,10 @@ func New(limits Limits, entries *retained.Table) *Table {
 
 // SetLimits replaces the limits. What exists beyond a lowered limit stays.
 func (t *Table) SetLimits(limits Limits) { t.limits = limits }
+
+// SetLevel says which level the cluster has during the following calls; without it the rules are
+// those of level 1.
+func (t *Table) SetLevel(level uint32) { t.level = level }
 
 // Begin says where in the log the following calls stand: at index, which only
 // grows, and stamped with the master's clock in unix milliseconds (for display).
@@ -139,6 +146,8 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 		lastSpace: t.lastSpace,
 		lastToken: t.lastToken,
 		lastOrder: t.lastOrder,
+
+		valuesLost: t.valuesLost,
 
 		releasing:      t.releasing,
 		converting:     t.converting,

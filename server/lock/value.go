@@ -1,6 +1,9 @@
 package lock
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Value blocks, as in the DLM. A resource has one once it was written,
 // of the length that its lockspace gives it. With ValBlk:
@@ -16,7 +19,8 @@ import "slices"
 // and an Unlock of PW or EX writes. IvValBlk, where a write would be, marks the
 // block as not valid instead, and so does the end of a session or node that held
 // PW or EX. Until the next write every grant that looks at the block is told so
-// (ValNotValid), and still gets the old bytes.
+// (ValNotValid), and still gets the old bytes. When log entries may be lost, all
+// blocks are marked; see InvalidateValues.
 
 // Lengths of value blocks, in bytes.
 const (
@@ -31,6 +35,13 @@ type valueRecord struct {
 	invalid bool
 	bytes   [MaxValueLen]byte
 }
+
+// lostValue stands in resourceRecord.value for a block that has no known write and is not valid. It
+// takes no memory: most resources never have a block.
+const lostValue = math.MaxUint32
+
+// hasValue reports whether the resource has a valueRecord.
+func (r *resourceRecord) hasValue() bool { return r.value != 0 && r.value != lostValue }
 
 // valueUse is what a change of mode does with the value block.
 type valueUse uint8
@@ -78,12 +89,15 @@ func (t *Table) useValue(l *lockRecord, first bool, held Mode, value []byte) ([]
 
 // readValue returns a copy of the value block and whether it is not valid.
 func (t *Table) readValue(resource uint32) ([]byte, Status) {
-	slot := t.resources.Get(resource).value
-	if slot == 0 {
-		return make([]byte, t.valueLen(resource)), 0
+	r, status := t.resources.Get(resource), Status(0)
+	if !r.hasValue() {
+		// Where blocks outlive their locks, a lost entry may have written one of any name.
+		if r.value == lostValue || t.valuesLost != 0 && t.space(r.lockspace).KeepValues {
+			status = ValNotValid
+		}
+		return make([]byte, t.valueLen(resource)), status
 	}
-	v := t.values.Get(slot)
-	status := Status(0)
+	v := t.values.Get(r.value)
 	if v.invalid {
 		status = ValNotValid
 	}
@@ -93,6 +107,8 @@ func (t *Table) readValue(resource uint32) ([]byte, Status) {
 // writeValue writes the value block, or marks it as not valid, as the flags say.
 func (t *Table) writeValue(resource uint32, flags Flags, value []byte) {
 	switch {
+	case flags&IvValBlk != 0 && t.level >= 2: // also a block that was never written
+		t.ensureValue(resource).invalid = true
 	case flags&IvValBlk != 0:
 		t.invalidateValue(resource)
 	case flags&ValBlk != 0:
@@ -106,15 +122,34 @@ func (t *Table) writeValue(resource uint32, flags Flags, value []byte) {
 // invalidateValue marks the value block as not valid, if there is one: a lock in PW or EX
 // was revoked, whose holder may have changed what the block describes.
 func (t *Table) invalidateValue(resource uint32) {
-	if slot := t.resources.Get(resource).value; slot != 0 {
-		t.values.Mut(slot).invalid = true
+	if r := t.resources.Get(resource); r.hasValue() {
+		t.values.Mut(r.value).invalid = true
+	}
+}
+
+// InvalidateValues marks the value block of every resource as not valid, written or not: log entries
+// before the given term, which is not 0, may be lost. In lockspaces with KeepValues that includes
+// resources that come later, since the lost entries may have created them, or the lockspace.
+func (t *Table) InvalidateValues(term uint64) {
+	if invariants {
+		defer t.mustHold()
+	}
+	t.valuesLost = max(t.valuesLost, term)
+	for slot := uint32(1); slot < t.resources.End(); slot++ {
+		switch r := t.resources.Get(slot); {
+		case r.lockspace == 0:
+		case r.value == 0:
+			t.resources.Mut(slot).value = lostValue
+		default:
+			t.invalidateValue(slot)
+		}
 	}
 }
 
 // ensureValue returns the value block for writing.
 func (t *Table) ensureValue(resource uint32) *valueRecord {
-	if slot := t.resources.Get(resource).value; slot != 0 {
-		return t.values.Mut(slot)
+	if r := t.resources.Get(resource); r.hasValue() {
+		return t.values.Mut(r.value)
 	}
 	slot, v := t.values.Alloc()
 	v.length = uint8(t.valueLen(resource))

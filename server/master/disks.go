@@ -21,6 +21,14 @@ func (t *term) foundCluster() error {
 		return nil
 	}
 
+	// Before the founding, so that no later master finds a new cluster at an old level.
+	level, release := t.foundersLevel()
+	if level > t.m.cfg.Machine.ClusterLevel() {
+		if _, err := t.do(t.ctx, state.RaiseLevel{Term: t.number, Level: level, Release: release}); err != nil {
+			return err
+		}
+	}
+
 	for server, generation := range roster.Disks {
 		c.Disks = append(c.Disks, state.Disk{Server: server, Generation: generation})
 	}
@@ -28,7 +36,7 @@ func (t *term) foundCluster() error {
 	if err == nil && result.Reason != reason.None {
 		err = fmt.Errorf("the founding of the cluster is refused: %v", result.Reason)
 	}
-	t.founded = err == nil
+	t.founded = level == 0
 	return err
 }
 

@@ -87,7 +87,10 @@ func (m *Master) DoubtOver() <-chan struct{} {
 func (m *Master) SeenUpTo(s *state.State, term, index uint64) (seen uint64, known bool) {
 	seen, known = s.Doubt().SeenUpTo(term, index)
 	if t := m.serving.Load(); t != nil && known && term > 0 && term < t.number && index > t.before {
-		return t.before, false
+		seen, known = t.before, false
+	}
+	if !known {
+		m.noteLoss(s, term)
 	}
 	return seen, known
 }
@@ -151,7 +154,7 @@ func (t *term) resolveDoubt(ctx context.Context) error {
 			continue
 		}
 
-		result, err := t.do(ctx, state.CloseDoubt{Term: t.number, Reason: why})
+		result, err := t.closeDoubt(ctx, &d, why)
 		if err != nil {
 			return err
 		}

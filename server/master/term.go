@@ -51,9 +51,13 @@ type term struct {
 	claims            claims
 	// stepWaits has what the next step with a lock server waits for, by server.
 	stepWaits sync.Map
-	// founded: the cluster was founded in this term.
+	// founded: the cluster was founded in this term, without knowing the levels of all servers.
 	founded bool
 	raising atomic.Pointer[raising] // nil if the level is not to be raised
+	// lossSeen wakes invalidateAfterLosses.
+	lossSeen chan struct{}
+	// staleValues logs that value blocks cannot be invalidated.
+	staleValues sync.Once
 }
 
 // beginTerm starts a term; done is closed when all its goroutines have ended.
@@ -68,6 +72,7 @@ func (m *Master) beginTerm(parent context.Context, number uint64) *term {
 	t.breaker.gone = map[member.NodeID]time.Time{}
 	t.wakeups = newWakeups()
 	t.doubt = newDoubt()
+	t.lossSeen = make(chan struct{}, 1)
 	t.sessionReports.bySession = map[uint64]SessionReport{}
 	t.returns = returns{since: map[member.NodeID]time.Time{}, away: map[member.NodeID]bool{}}
 	t.claims.byNode, t.claims.sameBoot = map[string]Claim{}, map[string]time.Time{}
@@ -105,7 +110,7 @@ func (t *term) run() error {
 	for _, loop := range []func(context.Context) error{
 		t.batches.propose, t.batches.finish, t.acknowledge, t.watchStalls, t.expireLate, t.fenceExpired, t.unblockLogins,
 		t.rehearseNodes, t.watchAgreement, t.denyTimedOut, t.denyDeadlocks, t.continueReleases, t.shedLocks, t.enterWhenAllowed, t.endLeases,
-		t.writeClock, t.resolveDoubt, t.arrangeServers, t.raiseLevel, t.next,
+		t.writeClock, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}

@@ -46,6 +46,17 @@ func isPresent(p *replica.PeerStatus) bool {
 	return p.Self || p.LastContact >= 0 && p.LastContact < ContactLimit
 }
 
+// foundersLevel is commonLevel for a cluster that is being founded. All its servers ran a moment ago, so it
+// waits briefly for their first answers.
+func (t *term) foundersLevel() (level uint32, release string) {
+	for began := time.Now(); ; {
+		level, release = commonLevel(t.m.cfg.Replica.Status().Peers)
+		if level != 0 || time.Since(began) > upgradePeriod || !sleep(t.ctx, time.Millisecond) {
+			return level, release
+		}
+	}
+}
+
 // raiseLevel raises the cluster's level when all lock servers have known a higher one for some
 // time. In a new cluster there is no old program to go back to.
 func (t *term) raiseLevel(ctx context.Context) error {
@@ -55,7 +66,7 @@ func (t *term) raiseLevel(ctx context.Context) error {
 		if level != next.level {
 			next = raising{level, release, time.Now().Add(raiseDelay)}
 			if t.founded {
-				next.at = time.Now()
+				next.at, t.founded = time.Now(), false
 			}
 		}
 

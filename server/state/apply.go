@@ -31,6 +31,7 @@ func (s *State) Apply(index uint64, stamp int64, c Command) Result {
 
 // begin comes before the change at a log index.
 func (s *State) begin(index uint64, stamp int64) {
+	s.locks.SetLevel(s.Level())
 	s.locks.Begin(index, stamp)
 	s.journals.Begin(index, stamp)
 	s.views.Begin(index, stamp)

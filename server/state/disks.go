@@ -78,8 +78,8 @@ func (r *Replacement) Fields(c *record.Coder) {
 	record.String(c, 2, &r.Operator)
 }
 
-// FoundCluster writes the founding into the log. It is the first command after the first
-// BeginTerm.
+// FoundCluster writes the founding into the log. It follows the first BeginTerm, and the RaiseLevel
+// that gives a new cluster its level.
 type FoundCluster struct {
 	Term    uint64
 	Cluster string

@@ -254,7 +254,9 @@ func (s *State) noteCommand(c Command, r *Result) {
 		}
 		s.note(Event{Kind: ConfigurationChanged, By: c.Operator, Text: text})
 	case RaiseLevel:
-		s.note(Event{Kind: UpgradeFinished, Text: c.Release})
+		if s.disks.Cluster != "" { // else the cluster is being founded
+			s.note(Event{Kind: UpgradeFinished, Text: c.Release})
+		}
 	case OpenDoubt:
 		s.note(Event{Kind: DoubtOpened, Text: strings.Join(c.Absent, ", ")})
 	case CloseDoubt:

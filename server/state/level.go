@@ -60,7 +60,7 @@ func (s *State) Level() uint32 { return max(1, s.upgrade.Level) }
 // Upgrade returns what is known of the cluster's level.
 func (s *State) Upgrade() Upgrade { return s.upgrade }
 
-// applyLevel carries out the commands about the level, and refuses all others.
+// applyLevel carries out the commands about the level and those of later levels, and refuses all others.
 func (s *State) applyLevel(c Command) Result {
 	switch c := c.(type) {
 	case RaiseLevel:
@@ -81,6 +81,8 @@ func (s *State) applyLevel(c Command) Result {
 		}
 		s.upgrade.Held = c.Operator
 		return Result{}
+	case InvalidateValues:
+		return s.invalidateValues(c)
 	}
 	return s.applyNext(c)
 }

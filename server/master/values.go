@@ -1,0 +1,54 @@
+package master
+
+import (
+	"context"
+
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/state"
+)
+
+// closeDoubt commits the end of a doubt. Nodes can show what they hold, but not what a session wrote that has ended
+// since. So only the logs of the missing servers keep the value blocks valid. The blocks are invalidated first, since the
+// end of the doubt grants locks.
+func (t *term) closeDoubt(ctx context.Context, d *state.Doubt, why string) (state.Result, error) {
+	if !t.allLogsShown(d) {
+		if err := t.invalidateValues(ctx); err != nil {
+			return state.Result{}, err
+		}
+	}
+	return t.do(ctx, state.CloseDoubt{Term: t.number, Reason: why})
+}
+
+// noteLoss is for a session that has seen entries of a term which this log lacks. That may be the only sign of the
+// loss: no doubt is opened if all disks have forgotten the entries.
+func (m *Master) noteLoss(s *state.State, term uint64) {
+	if t := m.serving.Load(); t != nil && s.Locks().Counters().ValuesLost <= term {
+		wakeUp(t.lossSeen)
+	}
+}
+
+// invalidateAfterLosses invalidates the value blocks after noteLoss.
+func (t *term) invalidateAfterLosses(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-t.lossSeen:
+		return t.invalidateValues(ctx) // once is enough for a term
+	}
+}
+
+// invalidateValues commits that no value block is valid. At level 1 it can only warn: no command of that level
+// invalidates the block of a lock that is held.
+func (t *term) invalidateValues(ctx context.Context) error {
+	result, err := t.do(ctx, state.InvalidateValues{Term: t.number})
+	if err != nil {
+		return err
+	}
+	if result.Reason == reason.Level {
+		t.staleValues.Do(func() {
+			t.log.Warn("value blocks may be stale, and cannot be invalidated before the upgrade is finished")
+		})
+		return nil
+	}
+	return Refused(result.Reason, "invalidation of the value blocks")
+}

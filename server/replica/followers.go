@@ -15,6 +15,8 @@ type followers struct {
 	since   time.Time // when the term began here
 	settled bool      // an entry of this term is committed and applied here
 	known   map[raft.ServerID]contact
+	// outdated: a server has answered with a newer term.
+	outdated bool
 }
 
 // contact is what a leader knows of one follower.
@@ -49,7 +51,7 @@ func (f *followers) enter(term uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if term > f.term || f.known == nil {
-		f.term, f.since, f.settled = term, time.Now(), false
+		f.term, f.since, f.settled, f.outdated = term, time.Now(), false, false
 		f.known = map[raft.ServerID]contact{}
 	}
 }
@@ -61,6 +63,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.term > args.Term || resp.Term > args.Term {
+		f.outdated = f.outdated || f.term == args.Term
 		return nil
 	}
 
@@ -126,6 +129,14 @@ func (f *followers) contact(name string, term uint64) (contact, bool) {
 	defer f.mu.Unlock()
 	c, ok := f.known[raft.ServerID(name)]
 	return c, ok && f.term == term
+}
+
+// isWorthAsking reports whether a follower has answered since a time, or any server with a newer term. raft ignores the
+// term in the answer to a heartbeat: only another request makes it step down.
+func (f *followers) isWorthAsking(id raft.ServerID, term uint64, since time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.term == term && (f.outdated || f.known[id].when.After(since))
 }
 
 // askedSince counts the followers among peers whose acknowledgement counted, in the given

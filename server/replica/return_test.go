@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +35,39 @@ func TestStandby_GetsEntriesAsSoonAsItIsBack(t *testing.T) {
 			})
 		}
 	}
+}
+
+// raft does not look at the term in the answer to a heartbeat, so only a request with entries can depose a leader.
+func TestLeader_StepsDownForANewerTermAfterFailedRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var noEntries, noElection atomic.Bool
+		c := newStoredCluster(t, inMemory, func(cfg *Config) {
+			cfg.hooks.send = func(_ string, rpc any) error {
+				if _, appends := rpc.(*raft.AppendEntriesRequest); appends && !isHeartbeat(rpc) && noEntries.Load() || !appends && noElection.Load() {
+					return errors.New("lost")
+				}
+				return nil
+			}
+		})
+		defer c.close()
+		lead := c.leader()
+		c.propose(lead, "before")
+		noEntries.Store(true)
+		noElection.Store(true)
+		for _, standby := range c.others(lead) {
+			vote := &raft.RequestVoteRequest{RPCHeader: standby.r.header(), Term: lead.r.Status().Term + 1, LeadershipTransfer: true}
+			standby.r.transport.relay.ask(raft.RPC{Command: vote}) // rejected, but it raises the term
+		}
+		time.Sleep(500 * time.Millisecond)
+
+		noEntries.Store(false)
+		time.Sleep(3 * time.Second)
+		if lead.r.Status().Leading {
+			t.Errorf("still the leader of term %d, although another server has term %d", lead.r.Status().Term, c.others(lead)[0].r.Status().Term)
+		}
+		noElection.Store(false)
+		c.propose(c.leader(), "after")
+	})
 }
 
 // The farther standby is always a little behind the commit index of the moment.

@@ -220,7 +220,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 func (t *transport) awaitReturn(id raft.ServerID, term uint64) {
 	for failed := time.Now(); ; {
 		r := t.raft.Load()
-		if c, ok := t.contact(string(id), term); ok && c.when.After(failed) || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
+		if t.isWorthAsking(id, term, failed) || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
 			return
 		}
 		if !slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id }) {

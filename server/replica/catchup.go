@@ -32,8 +32,8 @@ type catchUp struct {
 
 	// incoming is the snapshot that raft is installing, nil if there is none.
 	incoming atomic.Pointer[incoming]
-	// heard is when a heartbeat was last answered in raft's place, nil before the first.
-	heard atomic.Pointer[time.Time]
+	// heard is the heartbeat that was last answered in raft's place, nil before the first.
+	heard atomic.Pointer[sighting]
 }
 
 // incoming is a snapshot on its way from the leader of a term.
@@ -50,8 +50,8 @@ func newCatchUp(r *Replica, ask func(raft.RPC) raft.RPCResponse) *catchUp {
 // lastContact returns when this follower last heard its leader, the zero time if it never has.
 func (r *Replica) lastContact() time.Time {
 	at := r.raft.LastContact()
-	if heard := r.catchUp.heard.Load(); heard != nil && heard.After(at) {
-		return *heard
+	if heard := r.catchUp.heard.Load(); heard != nil && heard.heard.After(at) {
+		return heard.heard
 	}
 	return at
 }
@@ -63,21 +63,27 @@ func (c *catchUp) ask(rpc raft.RPC) raft.RPCResponse {
 		if cmd.PrevLogEntry == 0 && len(cmd.Entries) == 0 {
 			return c.heartbeat(rpc, cmd)
 		}
-		return c.inTurn(func() raft.RPCResponse { return c.appendEntries(rpc, cmd) })
+		return c.inTurn(rpc, func() raft.RPCResponse { return c.appendEntries(rpc, cmd) })
 
 	case *raft.InstallSnapshotRequest:
 		in := &incoming{term: cmd.Term}
 		reader, drain := in.receive(rpc.Reader, c.r.cfg.Expiry()/3)
 		defer drain()
 		rpc.Reader = reader
-		return c.inTurn(func() raft.RPCResponse { return c.installSnapshot(rpc, cmd, in) })
+		return c.inTurn(rpc, func() raft.RPCResponse { return c.installSnapshot(rpc, cmd, in) })
 	}
-	return c.raft(rpc)
+	return c.askUnlessFull(rpc)
 }
 
-func (c *catchUp) inTurn(answer func() raft.RPCResponse) raft.RPCResponse {
+func (c *catchUp) inTurn(rpc raft.RPC, answer func() raft.RPCResponse) raft.RPCResponse {
+	full, changed := c.r.guard.room.watch()
+	if full {
+		return c.answerFull(rpc)
+	}
 	select {
 	case c.turn <- struct{}{}:
+	case <-changed:
+		return c.answerFull(rpc)
 	case <-c.r.transport.stop:
 		return raft.RPCResponse{Error: raft.ErrTransportShutdown}
 	}
@@ -97,9 +103,14 @@ func (c *catchUp) close() { c.turn <- struct{}{} }
 func (c *catchUp) heartbeat(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
 	in := c.incoming.Load()
 	if in == nil || in.term != cmd.Term || c.r.standing.term() != cmd.Term || time.Since(*in.progress.Load()) > c.r.cfg.StoreStallLimit {
-		return c.raft(rpc)
+		return c.askUnlessFull(rpc)
 	}
-	c.heard.Store(new(time.Now()))
+	return c.answerHeartbeat(cmd)
+}
+
+// answerHeartbeat accepts a heartbeat that raft does not see.
+func (c *catchUp) answerHeartbeat(cmd *raft.AppendEntriesRequest) raft.RPCResponse {
+	c.heard.Store(&sighting{leader: string(cmd.ID), term: cmd.Term, heard: time.Now()})
 	return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: cmd.Term, Success: true}}
 }
 
@@ -189,6 +200,9 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 	}
 	if reply, ok := a.Response.(*raft.InstallSnapshotResponse); !ok || !reply.Success {
 		c.checkNotInstalled(offered, a.Error)
+		if saysFull(a.Error) {
+			c.r.guard.setFull("writing the master's snapshot", uint64(max(cmd.Size, 0)))
+		}
 		return a
 	}
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"syscall"
 
 	"github.com/hashicorp/raft"
 )
@@ -47,7 +46,7 @@ func (f copiedFiles) save(name string, data []byte) error {
 	if err := f.stable.Set(copyKey(name), data); err != nil {
 		return err
 	}
-	if err := f.inner.save(name, data); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err := f.inner.save(name, data); err != nil && !isFull(err) {
 		return err
 	}
 	return nil

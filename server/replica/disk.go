@@ -42,8 +42,9 @@ type disk struct {
 	drop   func(name string) error  // removes a finished snapshot durably
 	tidy   func() error             // removes unfinished snapshots; only for a disk that has been verified
 	files  copiedFiles
-	free   func() (uint64, error) // bytes that are free for this server
-	member *membership            // outside the folder
+	free   func() (Space, error)   // without a level
+	probe  func(size uint64) error // fails unless so many bytes can be allocated
+	member *membership             // outside the folder
 	close  func() error
 
 	// doubts say what the disk may have forgotten. A server that has any must not help
@@ -94,7 +95,8 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 		name:   cfg.Dir,
 		remedy: cfg.remedy(),
 		files:  copiedFiles{inner: folder(cfg.Dir)},
-		free:   func() (uint64, error) { return freeSpace(cfg.Dir) },
+		free:   func() (Space, error) { return freeSpace(cfg.Dir) },
+		probe:  func(size uint64) error { return probeSpace(cfg.Dir, size) },
 		member: member,
 	}
 	if err := d.openStores(cfg, rl, &closers); err != nil {
@@ -146,7 +148,11 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 		}
 	}
 
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(cfg.Dir, snapRetain, rl)
+	var snaps raft.SnapshotStore
+	err = lendInode(cfg.Dir, func() (err error) {
+		snaps, err = raft.NewFileSnapshotStoreWithLogger(cfg.Dir, snapRetain, rl)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -278,7 +284,7 @@ func (f folder) save(name string, data []byte) error {
 		err = tmp.Sync()
 	}
 	if err = errors.Join(err, tmp.Close()); err != nil {
-		return err
+		return errors.Join(err, os.Remove(tmp.Name()))
 	}
 	if err := os.Rename(path+".tmp", path); err != nil {
 		return err

@@ -34,6 +34,7 @@ type contact struct {
 	first   time.Time // when this start was first heard of
 	trusted bool
 	counts  bool
+	full    bool     // its disk
 	shown   position // where its log ended before it took anything in this term
 	// owed is how far an earlier start had acknowledged. raft may have counted that, so
 	// a follower that has forgotten some of it must have all of it again.
@@ -82,7 +83,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 		}
 	}
 
-	c.when, c.trusted, c.counts = now, n.Trusted, n.Counts
+	c.when, c.trusted, c.counts, c.full = now, n.Trusted, n.Counts, n.Space.Full()
 	c.applied, c.digest, c.node = n.Applied, n.Digest, n.Node
 	if n.Counts {
 		c.lease = now
@@ -131,12 +132,12 @@ func (f *followers) contact(name string, term uint64) (contact, bool) {
 	return c, ok && f.term == term
 }
 
-// isWorthAsking reports whether a follower has answered since a time, or any server with a newer term. raft ignores the
-// term in the answer to a heartbeat: only another request makes it step down.
+// isWorthAsking reports whether a follower has answered since a time and can store entries, or any server with a newer term.
+// raft ignores the term in the answer to a heartbeat: only another request makes it step down.
 func (f *followers) isWorthAsking(id raft.ServerID, term uint64, since time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.term == term && (f.outdated || f.known[id].when.After(since))
+	return f.term == term && (f.outdated || f.known[id].when.After(since) && !f.known[id].full)
 }
 
 // askedSince counts the followers among peers whose acknowledgement counted, in the given

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Every connection between servers begins with an exchange, before raft sees it:
@@ -38,7 +39,8 @@ const (
 	fieldFormer            // name of the cluster that the server belonged to
 	fieldLevel             // level, release
 
-	fieldUnused = 9 // nothing uses locks on the machine of a server with an empty disk; no value
+	fieldUnused = 9  // nothing uses locks on the machine of a server with an empty disk; no value
+	fieldDir    = 10 // the data directory
 )
 
 // hello identifies a server and its disk.
@@ -59,6 +61,7 @@ type hello struct {
 
 	Level   uint32 // as in Config
 	Release string
+	Dir     string // the data directory, for display; at most maxName bytes are sent
 }
 
 // verdictCode says why a connection is refused.
@@ -152,6 +155,9 @@ func (h hello) appendFields(b []byte) []byte {
 	if h.Level != 0 {
 		field(fieldLevel, append(binary.BigEndian.AppendUint32(nil, h.Level), h.Release...))
 	}
+	if h.Dir != "" {
+		field(fieldDir, []byte(h.Dir[:min(len(h.Dir), maxName)]))
+	}
 	return b
 }
 
@@ -231,6 +237,8 @@ func (h *hello) setField(number byte, value *cursor) {
 	case fieldOrigin:
 		h.Created = int64(binary.BigEndian.Uint64(value.take(8)))
 		h.Host = string(value.b)
+	case fieldDir:
+		h.Dir = strings.ToValidUTF8(string(value.b), "?")
 	case fieldFormer:
 		h.Former = string(value.b)
 	case fieldUnused:

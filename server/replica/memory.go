@@ -231,7 +231,8 @@ func (m *Memory) open() (*disk, error) {
 		tidy:   func() error { return nil },
 		files:  copiedFiles{memFiles{m, m.files}, memKV{m, m.stable}},
 		member: &membership{files: memFiles{m, m.member}, name: memMember},
-		free:   func() (uint64, error) { return math.MaxUint64, nil },
+		free:   func() (Space, error) { return Space{Free: math.MaxUint64, Inodes: math.MaxUint64}, nil },
+		probe:  func(uint64) error { return nil },
 		close: func() error {
 			m.mu.Lock()
 			defer m.mu.Unlock()

@@ -56,6 +56,8 @@ type answerNote struct {
 	Node bool
 	// Unproven: the sender's disk may have forgotten who has a vote.
 	Unproven bool
+	// Space is the free space of the sender's data directory.
+	Space Space
 }
 
 // position is an entry's place in the log.

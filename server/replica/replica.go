@@ -138,7 +138,8 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 	r.inflight = admission{maxCount: cfg.MaxInFlight, maxBytes: cfg.MaxInFlightBytes}
 	r.guard = newGuard(cfg, r.Fail)
 	st.fail = r.guard.poison
-	r.guard.free, r.guard.leads = d.free, r.leads
+	r.guard.room, r.guard.leads = &st.room, r.leads
+	r.measureRoom()
 	r.fsm = newFSM(r, m)
 
 	if r.registry, err = newRegistry(cfg, d, id, st); err == nil {
@@ -201,6 +202,7 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	r.wg.Go(r.watchLeadership)
 	r.wg.Go(r.watchTrust)
 	r.wg.Go(r.limitLog)
+	r.wg.Go(r.watchRoom)
 	r.wg.Go(r.watchLeader)
 	r.wg.Go(r.succeedLeader)
 

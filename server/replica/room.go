@@ -2,218 +2,185 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-	"syscall"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 const (
-	// roomPoll is how often a server with a full disk looks for room.
+	// roomPoll is how often the free space is measured.
 	roomPoll = time.Second
-	// roomNeeded is how much must be free before it goes on: a file of the log, and some.
+	// roomNeeded is how much must be free before a server with a full disk continues: a file of the log, and some.
 	roomNeeded = 2 * segmentSize
-	// sizePoll is how often the size of the log and the free space are checked.
-	sizePoll = 5 * time.Second
-	// snapshotPause is how long no other snapshot is tried for the size of the log after one that has failed or
-	// has left the log too large.
-	snapshotPause = time.Minute
+	// peerSpaceLimit is how long the free space that another server has reported counts as known. Without a leader
+	// that is reported once in each election.
+	peerSpaceLimit = 10 * time.Second
 )
 
-// isFull reports whether err says that the disk had no room. Nothing was written then, and
-// the call may be repeated.
-func isFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+// errDiskFull fails the requests that a server with a full disk cannot serve or must not send.
+var errDiskFull = errors.New("the disk of the server is full")
+
+// room is the free space of this server and of its peers. The zero value knows nothing.
+type room struct {
+	mu       sync.Mutex
+	measured Space  // never SpaceFull
+	needed   uint64 // as in Space: the disk is full while it is not 0
+	// changed is closed when the disk becomes full or stops being so; nil if no one has asked since.
+	changed chan struct{}
+	peers   map[string]reportedSpace
 }
 
-// waitForRoom blocks one of raft's calls until the disk has room, and returns true. Until
-// then the server is silent for the others, which costs them nothing: it could not take
-// entries. It returns false at once for a leader, which must step down instead, before raft
-// runs, and when the replica closes.
-func (g *guard) waitForRoom(op string) bool {
-	if !g.running.Load() {
-		return false
-	}
-	if g.full.CompareAndSwap(false, true) {
-		g.log.Error("disk is full, the server waits for room", slog.String("call", op))
-	}
-	if g.leads() {
-		return false
-	}
+// reportedSpace is the free space that another server has reported, and when.
+type reportedSpace struct {
+	Space
+	at time.Time
+}
 
+func (m *room) space() Space {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.measured
+	if m.needed > 0 {
+		s.Level, s.Needed = SpaceFull, m.needed
+	}
+	return s
+}
+
+// watch reports whether the disk is full, and returns a channel that is closed when that changes.
+func (m *room) watch() (full bool, changed <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.changed == nil {
+		m.changed = make(chan struct{})
+	}
+	return m.needed > 0, m.changed
+}
+
+// setNeeded marks the disk as full until so many bytes are free, or with 0 as writable. It reports whether that is a
+// change from the one to the other.
+func (m *room) setNeeded(needed uint64) (changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	changed = (needed > 0) != (m.needed > 0)
+	m.needed = needed
+	if changed && m.changed != nil {
+		close(m.changed)
+		m.changed = nil
+	}
+	return changed
+}
+
+// setMeasured stores a measurement and returns the one before.
+func (m *room) setMeasured(s Space) (before Space) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before, m.measured = m.measured, s
+	return before
+}
+
+func (m *room) setPeer(server string, s Space) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.peers == nil {
+		m.peers = map[string]reportedSpace{}
+	}
+	m.peers[server] = reportedSpace{s, time.Now()}
+}
+
+// peer returns what another server has reported lately, or the zero value.
+func (m *room) peer(server string) Space {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.peers[server]; time.Since(p.at) < peerSpaceLimit {
+		return p.Space
+	}
+	return Space{}
+}
+
+// setFull marks the disk as full after op has failed, which needs extra bytes beyond roomNeeded.
+func (g *guard) setFull(op string, extra uint64) {
+	if g.room.setNeeded(roomNeeded + extra) {
+		g.log.Error("disk is full, the server waits for free space", slog.String("dir", g.dir), slog.String("call", op))
+	}
+}
+
+// waitForRoom blocks one of raft's calls while the disk is full, and returns true. raft cannot be given the error
+// instead: a follower that has just removed the end of its log would reject all later entries. waitForRoom returns
+// false at once for a leader, which must step down, and when the replica closes.
+func (g *guard) waitForRoom() bool {
 	for {
+		full, changed := g.room.watch()
+		if !full || g.leads() {
+			return !full
+		}
 		select {
 		case <-g.released:
 			return false
-		case <-time.After(roomPoll):
-		}
-		if free, err := g.free(); err != nil || free >= roomNeeded {
-			g.full.Store(false)
-			g.log.Info("disk has room again, the server goes on")
-			return true
+		case <-changed:
 		}
 	}
 }
 
-// LogStore returns the kind of the log store, LogStoreWAL or LogStoreBolt.
-func (r *Replica) LogStore() string {
-	if r.disk.wal != nil {
-		return LogStoreWAL
-	}
-	return LogStoreBolt
-}
-
-// Free returns the bytes that are free for the data folder. The error is that of the file system.
-func (r *Replica) Free() (uint64, error) { return r.disk.free() }
-
-// freeSpace returns the bytes that are free for this server in dir.
-func freeSpace(dir string) (uint64, error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, &os.PathError{Op: "free space of", Path: dir, Err: err}
-	}
-	return st.Bavail * uint64(st.Bsize), nil
-}
-
-// limitLog keeps the log within MaxLog, and smaller while the disk has little room. It makes a snapshot when a start would
-// have to apply much of the log.
-func (r *Replica) limitLog() {
-	var nextSnapshot time.Time
-	free, err := r.disk.free()
-	short := err == nil && free < r.cfg.WarnFree // Open has said so
-	for {
-		select {
-		case <-r.stop:
-			return
-		case <-time.After(sizePoll):
-		}
-
-		free, err := r.disk.free()
-		if err == nil && free < r.cfg.WarnFree != short {
-			short = !short
-			if short {
-				warnSpace(r.cfg, free)
-			}
-		}
-
-		limit := r.cfg.MaxLog
-		if err == nil && free < r.cfg.MinFree {
-			limit = min(limit, 2*segmentSize)
-		}
-		trimmed := r.trimLog(limit)
-		if trimmed && !r.hasLongTail() || time.Now().Before(nextSnapshot) {
+// watchRoom measures the free space, and lets a server with a full disk continue when there is enough.
+func (r *Replica) watchRoom() {
+	for r.sleep(roomPoll) {
+		now := r.measureRoom()
+		needed := r.guard.room.space().Needed
+		if needed == 0 || now.Level != SpaceUnknown && (now.Free < needed || now.Inodes < inodesNeeded) {
 			continue
 		}
-		if err := r.raft.Snapshot().Error(); err != nil || !r.trimLog(limit) {
-			nextSnapshot = time.Now().Add(snapshotPause)
+		// After any other error the write itself shows what is wrong.
+		if !isFull(r.disk.probe(needed)) {
+			r.guard.room.setNeeded(0)
+			r.log.Info("disk has free space again, the server continues", now.logAttrs(r.disk.name)...)
 		}
 	}
 }
 
-// hasLongTail reports whether the log behind the newest snapshot has more than SnapshotBytes, and is larger than the
-// snapshot. So the work for snapshots stays in proportion to that for the log.
-func (r *Replica) hasLongTail() bool {
-	w := r.disk.wal
-	snaps, err := r.disk.snaps.List()
-	if w == nil || err != nil {
-		return false
+// measureRoom measures the free space, and warns when it has become low.
+func (r *Replica) measureRoom() Space {
+	now := r.disk.measure(r.cfg.WarnFree)
+	if before := r.guard.room.setMeasured(now); now.Level == SpaceLow && before.Level != SpaceLow {
+		r.log.Warn("little space left in the data folder", now.logAttrs(r.disk.name)...)
 	}
-	var newest raft.SnapshotMeta
-	if len(snaps) > 0 {
-		newest = *snaps[0]
-	}
-	return w.sizeBehind(newest.Index) > max(r.cfg.SnapshotBytes, newest.Size)
+	return now
 }
 
-// trimLog removes the oldest files of a log that is larger than limit, until it has half
-// that size, as far as a snapshot covers them. It returns false if the log is still larger
-// than limit.
-func (r *Replica) trimLog(limit uint64) bool {
-	w := r.disk.wal
-	if w == nil || w.diskSize() <= int64(limit) {
-		return true
-	}
-
-	// The newest entries stay for followers with a tail that was never committed: see
-	// Config.TrailingLogs.
-	newest, snap, err := r.disk.newestSnapshot()
-	if err != nil || newest == "" {
-		return false
-	}
-	tail := 2 * uint64(r.cfg.MaxInFlight)
-	last := r.raft.LastIndex()
-	first, end := w.surplus(int64(limit/2), min(snap.Index, last-min(last, tail)))
-	if end == 0 {
-		return false
-	}
-
-	log := &guardedLog{r.guard, r.disk.log, r.cfg.hooks.noCRC}
-	return log.DeleteRange(first, end) == nil && w.diskSize() <= int64(limit)
-}
-
-// diskSize returns the bytes that the log takes.
-func (w *walLog) diskSize() (n int64) {
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	for _, s := range w.segments {
-		n += s.size
-	}
-	return n
-}
-
-// sizeBehind returns the bytes of the entries behind an index.
-func (w *walLog) sizeBehind(index uint64) (n int64) {
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	for _, s := range w.segments {
-		switch {
-		case s.first > index:
-			n += s.end
-		case s.next() > index+1:
-			n += s.end - int64(s.places[index+1-s.first].at)
+// askUnlessFull lets raft answer a request, unless the disk is full or becomes so meanwhile: raft's main goroutine waits
+// for free space then, and the master would fence a server that stays silent. raft may still get the request later, as
+// it would one that the network has delayed.
+func (c *catchUp) askUnlessFull(rpc raft.RPC) raft.RPCResponse {
+	full, changed := c.r.guard.room.watch()
+	if !full {
+		answer := make(chan raft.RPCResponse, 1)
+		go func() { answer <- c.raft(rpc) }()
+		select {
+		case a := <-answer:
+			return a
+		case <-changed:
 		}
 	}
-	return n
+	return c.answerFull(rpc)
 }
 
-// surplus returns the entries of the oldest files that have to go for the log to take no
-// more than keep bytes, but none behind the entry covered; 0 and 0 if there are none.
-func (w *walLog) surplus(keep int64, covered uint64) (first, last uint64) {
-	size := w.diskSize()
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	for _, s := range w.segments {
-		if size <= keep || s.next() > covered+1 {
-			break
+// answerFull answers in raft's place while the disk is full. Such an answer is a sign of life and reports the free space,
+// but counts for no majority: see standing.answer.
+func (c *catchUp) answerFull(rpc raft.RPC) raft.RPCResponse {
+	term := c.r.standing.term()
+	switch cmd := rpc.Command.(type) {
+	case *raft.RequestPreVoteRequest:
+		return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{Term: term}}
+	case *raft.AppendEntriesRequest:
+		if cmd.Term < term {
+			return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: term}}
 		}
-		size -= s.size
-		first, last = w.first, s.next()-1
+		if cmd.PrevLogEntry == 0 && len(cmd.Entries) == 0 {
+			return c.answerHeartbeat(cmd)
+		}
 	}
-	return first, last
-}
-
-// checkSpace refuses to begin a new disk without room. A disk that is in use may be full:
-// its server starts, and waits where it needs room.
-func checkSpace(cfg Config) error {
-	free, err := freeSpace(cfg.Dir)
-	if err != nil {
-		return err
-	}
-	if _, err := os.Stat(filepath.Join(cfg.Dir, voteFile)); err != nil && free < cfg.MinFree {
-		return fmt.Errorf("%w: %d MiB are free in %s, a new data folder needs %d MiB: make room", syscall.ENOSPC, free>>20, cfg.Dir, cfg.MinFree>>20)
-	}
-	if free < cfg.WarnFree {
-		warnSpace(cfg, free)
-	}
-	return nil
-}
-
-func warnSpace(cfg Config, free uint64) {
-	cfg.Log.Warn("little space left in the data folder", slog.String("dir", cfg.Dir), slog.Uint64("free_mib", free>>20))
+	return raft.RPCResponse{Error: errDiskFull}
 }
 
 // leads reports whether raft's main goroutine, on which this must be called, leads.

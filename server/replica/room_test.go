@@ -20,11 +20,12 @@ import (
 type fullDisk struct {
 	logStore
 	full *atomic.Bool
+	err  syscall.Errno
 }
 
 func (d fullDisk) StoreLogs(logs []*raft.Log) error {
 	if d.full.Load() {
-		return &os.PathError{Op: "write", Path: "log", Err: syscall.ENOSPC}
+		return &os.PathError{Op: "write", Path: "log", Err: d.err}
 	}
 	return d.logStore.StoreLogs(logs)
 }
@@ -33,15 +34,17 @@ func (d fullDisk) StoreLogs(logs []*raft.Log) error {
 func fullCluster(t *testing.T, n int) (*cluster, map[string]*atomic.Bool) {
 	full := map[string]*atomic.Bool{}
 	return newCluster(t, n, func(cfg *Config) {
-		f := &atomic.Bool{}
-		full[cfg.Server] = f
+		if full[cfg.Server] == nil {
+			full[cfg.Server] = &atomic.Bool{}
+		}
+		f := full[cfg.Server]
 		cfg.hooks.faults = func(d *disk) {
-			d.log = fullDisk{d.log, f}
-			d.free = func() (uint64, error) {
+			d.log, d.snaps = fullDisk{d.log, f, syscall.ENOSPC}, fullSnaps{d.snaps, f}
+			d.free = func() (Space, error) {
 				if f.Load() {
-					return 0, nil
+					return Space{Inodes: 1 << 20}, nil
 				}
-				return 1 << 40, nil
+				return Space{Free: 1 << 40, Inodes: 1 << 20}, nil
 			}
 		}
 	}), full

@@ -109,6 +109,7 @@ func (r *registry) hello(target string) hello {
 		Host:       r.id.Host,
 		Level:      r.cfg.Level,
 		Release:    r.cfg.Release,
+		Dir:        r.cfg.Dir,
 	}
 	if h.Roster.Cluster == "" {
 		h.Unused = r.cfg.Node == nil || !r.cfg.Node()

@@ -20,6 +20,9 @@ type standing struct {
 	// noteServers is called when the disk has got a list of servers, before that is acknowledged.
 	noteServers func(at position)
 
+	// room goes with each answer. A server whose disk is full counts for no majority.
+	room room
+
 	mu        sync.Mutex
 	mark      mark
 	reason    string    // why the server is doubtful
@@ -136,18 +139,20 @@ func (m *mark) counts(term uint64, leader []byte) bool {
 
 // answer returns the note for an answer to the leader or candidate at addr in a term.
 func (s *standing) answer(term uint64, addr []byte) answerNote {
+	space := s.room.space()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return answerNote{
 		Start:   s.mark.Start,
 		StartID: s.mark.StartID,
 		Trusted: s.mark.Trusted,
-		Counts:  s.mark.counts(term, addr),
+		Counts:  s.mark.counts(term, addr) && !space.Full(),
 		Term:    s.mark.Term,
 		End:     s.mark.End,
 		Silent:  time.Since(s.confirmed),
 
 		Unproven: s.unproven,
+		Space:    space,
 	}
 }
 

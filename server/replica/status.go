@@ -37,6 +37,10 @@ type Status struct {
 	Peers     []PeerStatus
 	Failed    error // why the replica stopped, if it did
 
+	// Dir is the data directory, "" for Memory, and Space its free space.
+	Dir   string
+	Space Space
+
 	// Cluster is the ID that was drawn when the cluster was founded; "" if this server's
 	// disk is empty and belongs to none.
 	Cluster string
@@ -103,6 +107,10 @@ type PeerStatus struct {
 	// has not since this one started.
 	Level   uint32
 	Release string
+	// Dir and Space are the peer's data directory and its free space. The leader hears of them, and so does a
+	// server that stands for election. A peer whose disk is full answers, but counts for no majority.
+	Dir   string
+	Space Space
 }
 
 // Leadership says whether this server leads. When Term grows between two values
@@ -178,6 +186,11 @@ func (r *Replica) Status() Status {
 		s.Failed = *p
 	}
 
+	s.Dir, s.Space = r.cfg.Dir, r.guard.room.space()
+	if s.Space.Full() && !l.Leading {
+		s.Candidate, s.Leader = false, r.leaderWhileFull(s.Leader)
+	}
+
 	if at := r.lastContact(); !at.IsZero() {
 		s.LastContact = time.Since(at)
 	}
@@ -196,6 +209,18 @@ func (r *Replica) Status() Status {
 	s.Peers = r.peerStatus(l)
 	s.Quorate = r.quorate(s)
 	return s
+}
+
+// leaderWhileFull returns the leader of a server whose disk is full, or "". raft hears no heartbeats then, and still
+// names the given one.
+func (r *Replica) leaderWhileFull(named string) string {
+	if time.Since(r.lastContact()) > r.pace.allowed() {
+		return ""
+	}
+	if heard := r.catchUp.heard.Load(); heard != nil && heard.heard.After(r.raft.LastContact()) {
+		return heard.leader
+	}
+	return named
 }
 
 // hasCaughtUp reports whether a machine that has applied the log up to an index is about as far as the one of
@@ -236,7 +261,9 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 		}
 		shown := r.registry.sight(p.Name).hello
 		p.Level, p.Release = shown.Level, shown.Release
+		p.Dir, p.Space = shown.Dir, r.guard.room.peer(p.Name)
 		if p.Self {
+			p.Dir, p.Space = r.cfg.Dir, r.guard.room.space()
 			p.Node = r.cfg.Node != nil && r.cfg.Node()
 			p.Level, p.Release = r.cfg.Level, r.cfg.Release
 		}
@@ -258,7 +285,7 @@ func (r *Replica) quorate(s Status) bool {
 			continue
 		}
 		voters++
-		if p.Self || p.LastContact >= 0 && p.LastContact <= r.cfg.LeaderLease {
+		if p.Self || p.LastContact >= 0 && p.LastContact <= r.cfg.LeaderLease && !p.Space.Full() {
 			heard++
 		}
 	}

@@ -57,15 +57,15 @@ type guard struct {
 
 	// Of a full disk: see waitForRoom.
 	log   *slog.Logger
-	full  atomic.Bool
-	free  func() (uint64, error)
+	dir   string
+	room  *room
 	leads func() bool
 }
 
 func newGuard(cfg Config, fail func(error)) *guard {
 	g := &guard{
 		limit: cfg.StoreStallLimit, noPoison: cfg.hooks.noPoison, fail: fail, released: make(chan struct{}), log: cfg.Log,
-		synced: cfg.Synced, writing: func([]*raft.Log) {},
+		synced: cfg.Synced, writing: func([]*raft.Log) {}, dir: cfg.Dir, room: &room{},
 	}
 	if cfg.hooks.noStallWatch {
 		g.limit = 0
@@ -133,7 +133,10 @@ func (g *guard) watchCall(op string) (done func()) {
 func (g *guard) call(op string, f func() error) error {
 	for {
 		err := g.callOnce(op, f)
-		if !isFull(err) || !g.waitForRoom(op) {
+		if !isFull(err) || !g.running.Load() {
+			return err
+		}
+		if g.setFull(op, 0); !g.waitForRoom() {
 			return err
 		}
 	}
@@ -242,7 +245,11 @@ func (s *guardedLog) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (s *guardedLog) DeleteRange(lo, hi uint64) error {
-	return s.g.call("truncating the log", func() error { return s.inner.DeleteRange(lo, hi) })
+	call := s.g.call
+	if last, err := s.inner.LastIndex(); err == nil && hi < last {
+		call = s.g.callOnce // compaction can be left for later, and must not stop a server that can still append
+	}
+	return call("truncating the log", func() error { return s.inner.DeleteRange(lo, hi) })
 }
 
 // guardedStable is the store of term and vote that raft sees.
@@ -271,8 +278,8 @@ func (s *guardedStable) Get(key []byte) (val []byte, err error) {
 // SetUint64 implements raft.StableStore.
 func (s *guardedStable) SetUint64(key []byte, val uint64) error {
 	// A server that could not take entries must not win an election.
-	if s.g.full.Load() && string(key) == raftTermKey {
-		s.g.waitForRoom("writing the term")
+	if string(key) == raftTermKey {
+		s.g.waitForRoom()
 	}
 
 	err := s.g.call("writing the term", func() error { return s.inner.SetUint64(key, val) })

@@ -103,7 +103,7 @@ func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error
 	var best PeerStatus
 	behind := ""
 	for _, p := range r.peerStatus(l) {
-		ok := p.Voter && !p.Self && !p.Doubtful && p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact
+		ok := p.Voter && !p.Self && !p.Doubtful && !p.Space.Full() && p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact
 		ok = ok && !slices.Contains(avoid, p.Name)
 		// One that has not applied the log since its start would take long to serve.
 		if ok && (p.MatchIndex < committed || !r.hasCaughtUp(p.Applied)) {

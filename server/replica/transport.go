@@ -163,6 +163,10 @@ func connectionEnded(err error) bool {
 }
 
 func (t *transport) beforeSend(id raft.ServerID, rpc any) error {
+	// A server with a full disk must not collect promises, nor keep an election in doubt waiting for it.
+	if _, asks := rpc.(*raft.RequestPreVoteRequest); asks && t.standing.room.space().Full() {
+		return errDiskFull
+	}
 	if t.cfg.hooks.send == nil {
 		return nil
 	}
@@ -255,6 +259,9 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	t.ballots.heardFrom(string(id))
 	if err := t.record(id, args, resp, n, begun); err != nil {
 		return err
+	}
+	if t.standing.room.setPeer(string(id), n.Space); n.Space.Full() && t.leaseLost(args.Term) {
+		return errDiskFull // raft's lease must end: this leader can commit nothing
 	}
 	if n.Counts && resp.Term == args.Term {
 		t.standing.confirm()
@@ -397,9 +404,11 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 func (t *transport) collect(b *ballot, id raft.ServerID, h *raft.RPCHeader, granted bool, err error) (bool, error) {
 	var n answerNote
 	if err == nil {
-		n, err = takeAnswerNote(h)
+		if n, err = takeAnswerNote(h); err == nil {
+			t.standing.room.setPeer(string(id), n.Space)
+		}
 	}
-	if err != nil {
+	if err != nil || n.Space.Full() {
 		b.miss(string(id))
 		return false, err
 	}

@@ -62,7 +62,7 @@ func (l *lineup) voters() (n int) {
 // isReady reports whether a server answers and has about all that is committed.
 func (l *lineup) isReady(p replica.PeerStatus) bool {
 	answers := p.LastContact >= 0 && p.LastContact < ContactLimit && !p.Doubtful && !slices.Contains(l.away, p.Name)
-	return p.Self || answers && p.MatchIndex+caughtUpLag > l.committed
+	return p.Self || answers && !p.Space.Full() && p.MatchIndex+caughtUpLag > l.committed
 }
 
 // checkWithout returns an error unless the servers that have a vote can do without the given one.

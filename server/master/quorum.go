@@ -52,7 +52,7 @@ func spareServers(s replica.Status, away []string, within time.Duration) int {
 		}
 		voters++
 		answers := p.Self || p.LastContact >= 0 && p.LastContact < within
-		if answers && !slices.Contains(away, p.Name) && (!p.Doubtful || p.Counts) {
+		if answers && !slices.Contains(away, p.Name) && (!p.Doubtful || p.Counts) && !p.Space.Full() {
 			reachable++
 		}
 	}
@@ -105,7 +105,7 @@ func (l *lineup) catchingUp(applied uint64) []string {
 		answers := (p.LastContact >= 0 || !p.Voter) && p.LastContact < ContactLimit
 		// One with a new disk stays logged out until it has started to follow.
 		counts := p.Voter && !slices.Contains(l.away, p.Name) && (!p.Doubtful || p.Counts) && p.Applied+caughtUpLag >= applied
-		if answers && !counts && !p.Self && l.wants(p.Name) {
+		if answers && (!counts || p.Space.Full()) && !p.Self && l.wants(p.Name) {
 			servers = append(servers, p.Name)
 		}
 	}

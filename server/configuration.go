@@ -24,6 +24,8 @@ const (
 	filesPeriod = 30 * time.Second
 	// keyPeriod is the pause before a server asks the others again for a key that it lacks.
 	keyPeriod = time.Second
+	// storePeriod is the pause before a server tries again to store a version, as on a full disk.
+	storePeriod = time.Second
 	// acceptedFile is the file in the data folder with the version that was in use last.
 	acceptedFile = "config"
 )
@@ -51,6 +53,14 @@ type configuration struct {
 	newest   state.Configuration // that was read, successfully or not
 	askAgain time.Time           // when other servers are asked for a missing key again
 	keyless  uint64              // the version whose missing key was logged
+	unstored *unstored           // the version in use until it is on the disk, then nil
+}
+
+// unstored is a version that has yet to be stored for the next start.
+type unstored struct {
+	version state.Configuration
+	key     []byte
+	failed  time.Time // the last attempt, zero before the first
 }
 
 // version is one version of the configuration, 0 for what the files say.
@@ -136,6 +146,7 @@ func (c *configuration) now() *ccs.Config { return c.current.Load().Config }
 func (c *configuration) follow(ctx context.Context, complete bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.store()
 	var newest state.Configuration
 	c.machine.View(func(s *state.State) { newest = s.Configuration() })
 	known := newest.Version == c.newest.Version && newest.At == c.newest.At
@@ -160,16 +171,32 @@ func (c *configuration) follow(ctx context.Context, complete bool) {
 	c.changed(config)
 	c.current.Store(&version{config, newest.Version})
 	c.log.Info("new configuration in use", "server", c.opt.Name, "version", newest.Version, "operator", newest.Operator)
-	if !config.IsServer(c.opt.Name) {
-		return // until it is removed, this server starts with the version that names it
+	if config.IsServer(c.opt.Name) { // until it is removed, this server starts with the version that names it
+		c.unstored = &unstored{version: newest, key: key}
 	}
-	err = c.disk.Save(acceptedFile, record.Append(nil, &newest))
+}
+
+// store writes the unstored version, if there is one, after its key. The caller holds mu.
+func (c *configuration) store() {
+	u := c.unstored
+	if u == nil || time.Since(u.failed) < storePeriod {
+		return
+	}
+	err := c.keys.add(u.key)
 	if err == nil {
-		err = c.keys.keepOnly(key)
+		err = c.disk.Save(acceptedFile, record.Append(nil, &u.version))
 	}
-	if err != nil {
-		c.log.Warn("configuration not stored for the next start", "server", c.opt.Name, "version", newest.Version, "err", err)
+	if err == nil {
+		err = c.keys.keepOnly(u.key)
 	}
+	if err == nil {
+		c.unstored = nil
+		return
+	}
+	if u.failed.IsZero() {
+		c.log.Warn("configuration not stored for the next start", "server", c.opt.Name, "version", u.version.Version, "err", err)
+	}
+	u.failed = time.Now()
 }
 
 // askForKey gets the key of a version from the other servers, nil if none gives it.

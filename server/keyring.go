@@ -149,7 +149,8 @@ func (s *Server) fetchKey(ctx context.Context, id string) ([]byte, error) {
 	var errs []error
 	for a := range s.peers.shareKey(ctx, &gulmv1.ShareKeyRequest{Server: s.opt.Name, Id: id}) {
 		if a.err == nil && keyID(a.key) == id {
-			return a.key, s.configuration.keys.add(a.key)
+			_ = s.configuration.keys.add(a.key) // configuration.store tries again, and reports the error
+			return a.key, nil
 		}
 		errs = append(errs, a.err)
 	}

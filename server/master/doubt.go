@@ -281,7 +281,7 @@ func (t *term) expireForgotten(ctx context.Context) error {
 				unfenced++
 			}
 		}
-		waited := s.ReturnBy() == 0 && time.Since(t.doubt.began) > expiry
+		waited := t.returnBy(s) == 0 && time.Since(t.doubt.began) > expiry
 		limits := t.m.breakerLimits()
 		mayFence := waited && !limits.trips(len(s.Vanished())+1, unfenced, len(t.m.fencedNodes()))
 		for _, node := range t.unaccounted(s) {
@@ -419,7 +419,7 @@ func (m *Master) WaitingForDoubt(s *state.State) string {
 		return text + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
 	}
 	text += fmt.Sprintf("; waits until node %s has attached or rebooted, or is fenced", strings.Join(nodes, ", "))
-	if left := m.left(s, s.ReturnBy()); left > 0 {
+	if left := m.left(s, t.returnBy(s)); left > 0 {
 		text += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
 	}
 	return text + remedies(s, nodes)

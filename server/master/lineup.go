@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -23,6 +24,7 @@ type lineup struct {
 	committed uint64
 	// incomplete: the cluster was recovered from one server and serves no node yet.
 	incomplete bool
+	inDoubt    bool
 }
 
 // lineup returns the lineup at this moment.
@@ -31,7 +33,7 @@ func (m *Master) lineup() lineup {
 	l := lineup{self: m.cfg.Server, peers: status.Peers, committed: status.CommitIndex}
 	m.cfg.Machine.View(func(s *state.State) {
 		l.servers, l.disks, l.away = slices.Clone(s.Configuration().Servers), s.Disks().Clone(), ServersAway(s)
-		l.incomplete = len(s.Doubt().FormerServers) > 0
+		l.incomplete, l.inDoubt = len(s.Doubt().FormerServers) > 0, s.Doubt().Open()
 	})
 	return l
 }
@@ -59,10 +61,27 @@ func (l *lineup) voters() (n int) {
 	return n
 }
 
-// isReady reports whether a server answers and has about all that is committed.
-func (l *lineup) isReady(p replica.PeerStatus) bool {
-	answers := p.LastContact >= 0 && p.LastContact < ContactLimit && !p.Doubtful && !slices.Contains(l.away, p.Name)
-	return p.Self || answers && !p.Space.Full() && p.MatchIndex+caughtUpLag > l.committed
+// isReady reports whether a server answers, counts for a majority, and has about all that is committed.
+func (l *lineup) isReady(p replica.PeerStatus) bool { return l.whyNotReady(p) == "" }
+
+// whyNotReady returns what keeps a server from being ready, as the rest of a sentence; "" for nothing. A doubtful server
+// that elected this master counts: none becomes trusted while a doubt is open, and the doubt may wait for the change.
+func (l *lineup) whyNotReady(p replica.PeerStatus) string {
+	switch {
+	case p.Self:
+		return ""
+	case p.LastContact < 0 || p.LastContact >= ContactLimit:
+		return "does not answer, start it"
+	case slices.Contains(l.away, p.Name):
+		return "is logged out or being fenced"
+	case p.Space.Full():
+		return "has a full disk"
+	case p.Doubtful && !p.Counts && l.inDoubt:
+		return "may have lost entries, and does not count before locks are granted again"
+	case p.Doubtful && !p.Counts, p.MatchIndex+caughtUpLag <= l.committed:
+		return "is catching up"
+	}
+	return ""
 }
 
 // checkWithout returns an error unless the servers that have a vote can do without the given one.
@@ -70,14 +89,15 @@ func (l *lineup) checkWithout(server string) error {
 	if !l.peer(server).Voter {
 		return nil
 	}
-	ready := 0
+	var missing []string
 	for _, p := range l.peers {
-		if p.Voter && p.Name != server && l.isReady(p) {
-			ready++
+		if why := l.whyNotReady(p); p.Voter && p.Name != server && why != "" {
+			missing = append(missing, p.Name+" "+why)
 		}
 	}
-	if others := l.voters() - 1; ready <= others/2 {
-		return fmt.Errorf("%d of the %d other servers answer and have all entries, which is no majority: start the others first", ready, others)
+	others := l.voters() - 1
+	if ready := others - len(missing); ready <= others/2 {
+		return fmt.Errorf("%d of the %d other servers are ready, which is no majority: %s", ready, others, strings.Join(missing, "; "))
 	}
 	return nil
 }

@@ -1,8 +1,10 @@
 package master
 
 import (
+	"slices"
 	"time"
 
+	"lock_gulmd/fence"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -25,13 +27,18 @@ func (t *term) timeToReturn(s *state.State) time.Duration {
 
 // awaited returns the nodes that are not fenced yet because they have time to come back after
 // a start of the whole cluster: they have given no sign of life since, and neither their own
-// login nor a request of a living session waits for their fence.
+// login nor a request of a living session waits for their fence. A node that was expired before
+// has no time if its fence may have switched it off, or if a doubt holds up living sessions.
 func (t *term) awaited(s *state.State) map[string]bool {
 	if s.ReturnBy() == 0 {
 		return nil
 	}
 	awaited := map[string]bool{}
+	urgent := t.doubtHoldsUp(s)
 	for _, n := range s.Members().Nodes() {
+		if n.State == member.Expired && (urgent || mayBeSwitchedOff(&n.Fence)) {
+			continue
+		}
 		if n.Awaited && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !t.needsFence(n.Name) {
 			awaited[n.Name] = true
 		}
@@ -54,6 +61,36 @@ func (t *term) awaited(s *state.State) map[string]bool {
 		}
 	}
 	return awaited
+}
+
+// mayBeSwitchedOff reports whether an agent of a pending fence has succeeded, or was interrupted. The
+// machine then is not booting with the others, and only the rest of its fence powers it on.
+func mayBeSwitchedOff(f *member.Fence) bool {
+	return slices.ContainsFunc(f.Attempts, func(a member.Attempt) bool {
+		return a.Open || a.Outcome == member.OutcomeCut || a.Outcome == string(fence.OutcomeCancelled) || fence.Outcome(a.Outcome).OK()
+	})
+}
+
+// doubtHoldsUp reports whether a doubt is open although a session that uses locks has come. Its requests do not reach the
+// state, so they cannot name the nodes that they wait for.
+func (t *term) doubtHoldsUp(s *state.State) bool {
+	return s.Doubt().Open() && slices.ContainsFunc(s.Members().Sessions(), func(x member.Session) bool {
+		return !x.Expired && !x.Flags.Has(member.Server) && t.beats.isHeard(x.Number)
+	})
+}
+
+// returnBy is state.State.ReturnBy for the nodes that an open doubt waits for. It is 0 if all of them were known to have
+// failed, and hold up living sessions. A fenced node has to be fenced again, since a later login may be lost. While the
+// doubt waits for others, that would only interrupt its boot.
+func (t *term) returnBy(s *state.State) int64 {
+	mayBeBooting := func(node string) bool {
+		n, _ := s.Members().Node(node)
+		return n.State != member.Expired && (n.State != member.Fenced || n.Fence.State == member.FenceLeaseEnded)
+	}
+	if s.ReturnBy() == 0 || t.doubtHoldsUp(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
+		return 0
+	}
+	return s.ReturnBy()
 }
 
 // Awaited returns how long a node still has to come back after a start of the whole cluster

@@ -62,6 +62,7 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 	if name == r.cfg.Server {
 		return fmt.Errorf("server %s cannot remove itself: hand leadership over and remove it on the new leader", name)
 	}
+	r.registry.noteChanged(name, r.leadershipNow().Term)
 	if err := r.changeServers(ctx, func() raft.Future { return r.raft.RemoveServer(raft.ServerID(name), 0, 0) }); err != nil {
 		return fmt.Errorf("server %s not removed: %w", name, err)
 	}
@@ -86,6 +87,7 @@ func (r *Replica) Feed(ctx context.Context, name string) error {
 	if !r.Configured(name) || name == r.cfg.Server {
 		return fmt.Errorf("server %s cannot be added by server %s: give the name of another configured server", name, r.cfg.Server)
 	}
+	r.registry.noteChanged(name, r.leadershipNow().Term)
 	// Its old disk may have answered once more after Remove.
 	r.transport.forget(name)
 	if err := r.changeServers(ctx, func() raft.Future { return r.raft.AddNonvoter(raft.ServerID(name), raft.ServerAddress(name), 0, 0) }); err != nil {

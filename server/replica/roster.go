@@ -49,6 +49,8 @@ type registry struct {
 	id     *identity
 	record *memberRecord // kept outside the data folder; nil if there is none
 	sights map[string]sight
+	// changed has the newest term in which this server, as leader, removed or added each server.
+	changed map[string]uint64
 }
 
 func newRegistry(cfg Config, d *disk, id *identity, st *standing) (*registry, error) {
@@ -59,7 +61,7 @@ func newRegistry(cfg Config, d *disk, id *identity, st *standing) (*registry, er
 	if id.Roster.Cluster == "" && cfg.hooks.noHello {
 		id.Roster.Cluster = id.Generation
 	}
-	r := &registry{cfg: cfg, disk: d, standing: st, id: id, record: record, joined: make(chan struct{}), sights: map[string]sight{}}
+	r := &registry{cfg: cfg, disk: d, standing: st, id: id, record: record, joined: make(chan struct{}), sights: map[string]sight{}, changed: map[string]uint64{}}
 	st.noteServers = r.noteServers
 	if !id.isEmpty() {
 		close(r.joined)
@@ -263,6 +265,20 @@ func (r Roster) newDiskText(server string) string {
 	}
 	return fmt.Sprintf("server %s has an empty data folder, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
 		"if the data are lost, run gulm_tool server replace %s, or gulm_tool recover if a majority of the disks is lost", server, server)
+}
+
+// noteChanged records that a server is removed or added in a term.
+func (r *registry) noteChanged(server string, term uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.changed[server] = term
+}
+
+// wasChanged reports whether a server was removed or added in a term.
+func (r *registry) wasChanged(server string, term uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.changed[server] == term
 }
 
 // note keeps what a peer has shown, or why it did not answer.

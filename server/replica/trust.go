@@ -67,11 +67,12 @@ type LogEnd struct {
 
 // ShownLog returns where the log of the server called name ended before it took
 // anything from this leader in its present term. ok is false if this server does not
-// lead or the other one has not answered it in this term.
+// lead or the other one has not answered it in this term. It is also false if the server
+// was removed or added in this term: a new disk does not show what the old one had.
 func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 	l := r.leadershipNow()
 	c, ok := r.transport.contact(name, l.Term)
-	if !ok || !l.Leading {
+	if !ok || !l.Leading || r.registry.wasChanged(name, l.Term) {
 		return LogEnd{}, false
 	}
 	end = LogEnd{Term: c.shown.Term, Index: c.shown.Index}

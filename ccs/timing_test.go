@@ -85,6 +85,18 @@ func TestTiming_RetriesFitTheGracePeriod(t *testing.T) {
 	}
 }
 
+// TestTiming_MasterStepsAsideBeforeJeopardy: the master's disk stalls just before it would acknowledge a heartbeat. Shorter
+// expiry times leave no room for an election, and get a warning.
+func TestTiming_MasterStepsAsideBeforeJeopardy(t *testing.T) {
+	for g := range permitted() {
+		d, _ := nodeOf(t, g)
+		aside := timing.StepAside(g.Expiry())
+		if g.Expiry() >= lowExpiry && d.Beat+d.BeatShift+timing.AckPause(g.HeartbeatRate)+2*aside > d.Jeopardy {
+			t.Fatalf("heartbeat_rate %v, allowed_misses %d: steps aside after %v, %+v", g.HeartbeatRate, g.AllowedMisses, aside, d)
+		}
+	}
+}
+
 // TestTiming_ChangedSettings: a node that logged in under other settings than the
 // master has now is told as early as well.
 func TestTiming_ChangedSettings(t *testing.T) {

@@ -78,7 +78,7 @@ var layers = []rule{
 	{pattern: "server/console", layer: 6, only: []string{"proto/...", "server/diagnosis", "server/waits", "server/web"}},
 	{pattern: "server/metrics", layer: 0, only: []string{}},
 	{pattern: "server/admission", layer: 5, only: []string{"proto/..."}},
-	{pattern: "server/replica", layer: 5, only: []string{"proto/endpoint"}},
+	{pattern: "server/replica", layer: 5, only: []string{"proto/endpoint", "proto/timing"}},
 
 	{pattern: "server/machine", layer: 6, only: []string{"server/...", "proto/..."}, tests: []string{"server/session"}},
 

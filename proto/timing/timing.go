@@ -41,6 +41,10 @@ const (
 	// beatShiftShare is for NodeDeadlines.BeatShift, which has room for AckPause and a round to a majority.
 	beatShiftShare = 8
 
+	// stepAsideShare and maxStepAside are for StepAside, which stays far below the time after which a stalled disk is fatal.
+	stepAsideShare = 12
+	maxStepAside   = 2 * time.Second
+
 	// ServerSlack is added to the age of a lock server's newest sign of life. The
 	// master hears of a lock server through the replicated log only, whose messages
 	// come at the log's pace and not at that of heartbeats.
@@ -119,6 +123,14 @@ func Lateness(heartbeatRate time.Duration) time.Duration { return max(heartbeatR
 //	StallLimit + NodeDeadlines.Beat < expiry
 func StallLimit(heartbeatRate time.Duration) time.Duration {
 	return LookPeriod(heartbeatRate) + Lateness(heartbeatRate)
+}
+
+// StepAside returns how long one write may block the master before it hands over to a standby with a healthy disk. If the
+// expiry time leaves room for an election at all, as much time again remains for that, and for the nodes to find the new master:
+//
+//	NodeDeadlines.Beat + BeatShift + AckPause + 2 x StepAside <= NodeDeadlines.Jeopardy
+func StepAside(expiry time.Duration) time.Duration {
+	return min(max(expiry/stepAsideShare, minLateness), maxStepAside)
 }
 
 // NodeDeadlines are the times that a node keeps. Jeopardy and Lost count from before it

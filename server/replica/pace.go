@@ -73,12 +73,13 @@ func (r *Replica) sightLeader() sighting {
 
 // watchLeader notices when the leader has been silent for longer than the measured delays
 // explain. raft's own timer knows nothing of delays and fires at a random time within two
-// timeouts: while there is a leader it is only the last resort.
+// timeouts: while there is a leader it is only the last resort. A leader watches its own disk.
 func (r *Replica) watchLeader() {
 	interval := r.cfg.HeartbeatTimeout / checksPerTimeout
 	checked := time.Now()
 	var delay time.Duration
 	var last sighting
+	var stalled stall
 	for {
 		select {
 		case <-time.After(interval):
@@ -99,6 +100,7 @@ func (r *Replica) watchLeader() {
 
 		// What came while this process did not run is still to be read.
 		r.judgeLeader(now, checked.Sub(now.heard)-late)
+		r.checkStall(&stalled, interval)
 	}
 }
 

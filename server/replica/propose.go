@@ -176,7 +176,7 @@ func (r *Replica) mayPropose() error {
 		return fmt.Errorf("%w: %w", ErrStopped, *r.failure.Load())
 	case r.raft.State() == raft.Shutdown:
 		return ErrStopped
-	case r.raft.State() != raft.Leader:
+	case r.raft.State() != raft.Leader || r.hasResigned(r.raft.CurrentTerm()):
 		return ErrNotLeader
 	}
 	return nil
@@ -210,7 +210,7 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 		if err := r.mayPropose(); err != nil {
 			return err
 		}
-		if err := r.callRaft(ctx, r.raft.VerifyLeader); err != nil {
+		if err := r.verifyOnce(ctx, since); err != nil {
 			return err
 		}
 		if r.confirmedSince(since) {
@@ -228,6 +228,26 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 	}
 }
 
+// verifyOnce asks raft, which answers on the goroutine that writes the log. Its heartbeats continue during a write, and their
+// answers prove as much: so a slow disk on the leader does not cost the nodes their locks.
+func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
+	done := r.startRaftCall(r.raft.VerifyLeader)
+	poll := time.NewTicker(writePoll)
+	defer poll.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-poll.C:
+		}
+		if r.writes.isPending(r.cfg.StoreStallLimit) && r.confirmedSince(since) {
+			return r.mayPropose()
+		}
+	}
+}
+
 // confirmedSince reports whether this server and the followers that accepted a
 // newer request in its term are a majority.
 func (r *Replica) confirmedSince(since time.Time) bool {
@@ -236,20 +256,26 @@ func (r *Replica) confirmedSince(since time.Time) bool {
 }
 
 func (r *Replica) callRaft(ctx context.Context, call func() raft.Future) error {
-	if !r.inflight.beginOperation(&r.ops) {
-		return ErrStopped
-	}
-	done := make(chan error, 1)
-	r.wg.Go(func() {
-		defer r.ops.done()
-		done <- call().Error()
-	})
 	select {
-	case err := <-done:
-		return r.translateError(err)
+	case err := <-r.startRaftCall(call):
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// startRaftCall makes a call to raft. The channel gets its result.
+func (r *Replica) startRaftCall(call func() raft.Future) <-chan error {
+	done := make(chan error, 1)
+	if !r.inflight.beginOperation(&r.ops) {
+		done <- ErrStopped
+		return done
+	}
+	r.wg.Go(func() {
+		defer r.ops.done()
+		done <- r.translateError(call().Error())
+	})
+	return done
 }
 
 // beginOperation counts one more call to raft, or returns false if the replica is

@@ -48,6 +48,10 @@ type Replica struct {
 	succession *succession
 	caughtUp   atomic.Bool // see isReplaying
 
+	writes        writes
+	steppingAside atomic.Bool                 // stepAside runs
+	resigned      atomic.Pointer[resignation] // the newest one, nil if there was none
+
 	leadership chan Leadership
 	notify     chan bool
 	stop       chan struct{} // closed when Close begins
@@ -170,9 +174,9 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	bare.begin, r.guard.writing = r.transport.ballots.begin, r.transport.ahead.write
 	r.pace, r.catchUp = r.transport.ballots.pace, newCatchUp(r, r.transport.relay.ask)
 
-	logs, err := raft.NewLogCache(logCache, bare)
+	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes})
 	if err == nil {
-		r.raft, err = newRaft(conf, r.fsm, logs, stable, snaps, r.transport)
+		r.raft, err = newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes}, snaps, r.transport)
 	}
 	if err == nil {
 		// From here on a fault calls Fatal; one that came before is reported here.

@@ -127,7 +127,7 @@ func (r *Replica) leadershipNow() Leadership {
 		term := r.raft.CurrentTerm()
 		leading := r.raft.State() == raft.Leader
 		if r.raft.CurrentTerm() == term {
-			return Leadership{leading && !r.hasFailed(), term}
+			return Leadership{leading && !r.hasFailed() && !r.hasResigned(term), term}
 		}
 	}
 }
@@ -203,6 +203,13 @@ func (r *Replica) Status() Status {
 	if s.Leader == "" {
 		s.Successor = r.transfer.successor(r.cfg.ElectionTimeout)
 		s.Awaited, s.AwaitedUntil = r.transport.ballots.waiting()
+	}
+
+	if x := r.resigned.Load(); x != nil && x.term == l.Term {
+		s.Leader = "" // raft still names this server
+		if time.Since(x.at) <= r.cfg.ElectionTimeout {
+			s.Successor = x.successor
+		}
 	}
 
 	s.Replaying = r.isReplaying()

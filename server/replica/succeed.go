@@ -237,7 +237,11 @@ func (r *Replica) succeedLeader() {
 		if lost.leader != last.leader || lost.term != last.term {
 			last, pause = lost, askPause
 		}
-		if !r.sleep(r.turn(lost.leader, lost.term)*standStep) || !r.follows(lost) {
+		wait := r.turn(lost.leader, lost.term) * standStep
+		if r.hasSlowDisk() {
+			wait += askLimit // after all others
+		}
+		if !r.sleep(wait) || !r.follows(lost) {
 			continue
 		}
 		if r.hasMajority(lost) && r.follows(lost) {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -83,11 +86,16 @@ func (r *Replica) letSucceed(ctx context.Context, server string, term uint64) er
 	if err != nil || !leads() {
 		return err
 	}
-	request := &raft.TimeoutNowRequest{RPCHeader: r.header()}
-	if err := r.transport.TimeoutNow(raft.ServerID(server), raft.ServerAddress(server), request, new(raft.TimeoutNowResponse)); err != nil {
-		return err
-	}
-	return await(func() bool { return false })
+	sent := r.askToStand(server)
+	var refusal error
+	err = await(func() bool {
+		select {
+		case refusal = <-sent:
+		default:
+		}
+		return refusal != nil
+	})
+	return cmp.Or(err, refusal)
 }
 
 // errBehind: another server will be able to take over, but is not yet.
@@ -109,8 +117,7 @@ func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error
 		if ok && (p.MatchIndex < committed || !r.hasCaughtUp(p.Applied)) {
 			ok, behind = false, p.Name
 		}
-		// One that is to be removed would soon hand over again.
-		stays, bestStays := r.Configured(p.Name), r.Configured(best.Name)
+		stays, bestStays := r.wouldStay(p.Name), r.wouldStay(best.Name)
 		if ok && (best.Name == "" || stays && !bestStays || stays == bestStays && p.MatchIndex > best.MatchIndex) {
 			best = p
 		}
@@ -123,6 +130,12 @@ func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error
 		return PeerStatus{}, fmt.Errorf("%w: no other server has answered within %v and holds all %d entries", ErrTransferRefused, r.cfg.TransferContact, committed)
 	}
 	return best, nil
+}
+
+// wouldStay reports whether a successor would keep the leadership. One that is to be removed, or whose disk is slow, would
+// soon hand it over again.
+func (r *Replica) wouldStay(server string) bool {
+	return r.Configured(server) && r.transport.latencies.of(server) < timing.StepAside(r.cfg.Expiry())
 }
 
 // AwaitSuccessor returns when another server can take the leadership over at once, unless none is about

@@ -38,6 +38,7 @@ type transport struct {
 	ballots  *ballots
 	ahead    ahead
 	followers
+	latencies latencies
 
 	raft atomic.Pointer[raft.Raft] // nil while it starts
 	wake chan struct{}             // a doubtful server may have caught up
@@ -248,7 +249,13 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term)}.encode())
 	begun := time.Now()
-	if err := withoutOldConnections(func() error { return t.NetworkTransport.AppendEntries(id, target, &noted, resp) }); err != nil {
+	end := func(bool) {}
+	if len(args.Entries) > 0 {
+		end = t.latencies.begin(id)
+	}
+	err := withoutOldConnections(func() error { return t.NetworkTransport.AppendEntries(id, target, &noted, resp) })
+	end(err == nil && resp.Success)
+	if err != nil {
 		return err
 	}
 
@@ -347,11 +354,14 @@ func (t *transport) doubtOpen() bool { return t.cfg.DoubtOpen != nil && t.cfg.Do
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{}.encode())
-	if err := t.NetworkTransport.InstallSnapshot(id, target, &noted, resp, data); err != nil {
+	end := t.latencies.begin(id)
+	err := t.NetworkTransport.InstallSnapshot(id, target, &noted, resp, data)
+	end(false) // its duration says little about the disk
+	if err != nil {
 		t.awaitReturn(id, args.Term)
 		return err
 	}
-	_, err := takeAnswerNote(&resp.RPCHeader)
+	_, err = takeAnswerNote(&resp.RPCHeader)
 	return err
 }
 
@@ -394,7 +404,9 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	if err == nil {
 		noted := *args
 		noted.RPCHeader = withNote(args.RPCHeader, requestNote{Kind: b.plan.kind}.encode())
+		end := t.latencies.begin(id)
 		err = withoutOldConnections(func() error { return t.NetworkTransport.RequestVote(id, target, &noted, resp) })
+		end(err == nil && resp.Granted)
 	}
 	resp.Granted, err = t.collect(b, id, &resp.RPCHeader, resp.Granted, err)
 	return err

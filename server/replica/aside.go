@@ -1,0 +1,120 @@
+package replica
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/proto/timing"
+)
+
+// takeoverWrites is about how many writes, one after the other, an election and a takeover need. A leader waits at least that
+// long for its own write, measured by the disks of its followers. So it stays when all disks are slow.
+const takeoverWrites = 8
+
+// resignation is a term that this server has given up while raft, which waits for the disk, still leads it.
+type resignation struct {
+	term      uint64
+	successor string
+	at        time.Time
+}
+
+// hasResigned reports whether this server has given up the leadership of a term.
+func (r *Replica) hasResigned(term uint64) bool {
+	x := r.resigned.Load()
+	return x != nil && x.term == term
+}
+
+// stall is the write that watchLeader has found in progress at its last check.
+type stall struct {
+	write *time.Time
+	// lasted is the sum of the planned intervals between the checks. A process that was paused does not blame its disk.
+	lasted time.Duration
+}
+
+// checkStall lets a leader step aside whose write lasts too long. It is called once in each interval.
+func (r *Replica) checkStall(s *stall, interval time.Duration) {
+	write := r.writes.began.Load()
+	if write == nil || write != s.write || r.cfg.hooks.noStallWatch {
+		*s = stall{write: write}
+		return
+	}
+	s.lasted += interval
+	l := r.leadershipNow()
+	if !l.Leading || s.lasted < timing.StepAside(r.cfg.Expiry()) {
+		return
+	}
+	successor, found := r.findHealthySuccessor(l, s.lasted)
+	if !found || !r.steppingAside.CompareAndSwap(false, true) {
+		return
+	}
+	r.wg.Go(func() {
+		defer r.steppingAside.Store(false)
+		r.stepAside(l.Term, successor, time.Since(*write))
+	})
+}
+
+// findHealthySuccessor returns a server that a majority without this leader can elect in less time than its write has lasted.
+func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration) (server string, found bool) {
+	others, voters := r.transport.others()
+	var unhealthy []string
+	for _, o := range others {
+		c, known := r.transport.contact(o.Name, l.Term)
+		if !known || !c.trusted || time.Since(c.asked) >= r.cfg.TransferContact || takeoverWrites*r.transport.latencies.of(o.Name) > lasted {
+			unhealthy = append(unhealthy, o.Name)
+		}
+	}
+	if len(others)-len(unhealthy) <= voters/2 {
+		return "", false
+	}
+	best, err := r.findSuccessor(l, unhealthy)
+	return best.Name, err == nil
+}
+
+// stepAside has the successor stand for election, and ends the term for the layer above. Neither needs the disk or raft's main
+// goroutine. Commands under way end with ErrUnknownOutcome when the write returns, as after any loss of leadership.
+func (r *Replica) stepAside(term uint64, successor string, lasted time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.TransferContact)
+	defer cancel()
+	select {
+	case err := <-r.askToStand(successor):
+		if err != nil {
+			r.log.Warn("disk is stalled, and the successor does not take over", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.Any("err", err))
+			<-ctx.Done() // not at each check
+			return
+		}
+	case <-ctx.Done():
+		return
+	}
+
+	r.log.Warn("disk is stalled, this server steps aside", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.Duration("dur", lasted))
+	r.resigned.Store(&resignation{term, successor, time.Now()})
+	select {
+	case r.notify <- false:
+	default: // watchLeadership is about to look
+	}
+	// If the successor fails before it has begun its term, raft would lead on without a master.
+	r.transport.relay.raiseTerm(term+1, r.header())
+}
+
+// askToStand tells a server to stand for election at once. The channel gets the result, which may take RPCTimeout.
+func (r *Replica) askToStand(server string) <-chan error {
+	result := make(chan error, 1)
+	if !r.inflight.beginOperation(&r.ops) {
+		result <- ErrStopped
+		return result
+	}
+	defer r.ops.done()
+	r.wg.Go(func() {
+		request := &raft.TimeoutNowRequest{RPCHeader: r.header()}
+		result <- r.transport.TimeoutNow(raft.ServerID(server), raft.ServerAddress(server), request, new(raft.TimeoutNowResponse))
+	})
+	return result
+}
+
+// hasSlowDisk reports whether this server's last write took so long that it would step aside as the leader.
+func (r *Replica) hasSlowDisk() bool {
+	return time.Duration(r.writes.last.Load()) >= timing.StepAside(r.cfg.Expiry())
+}

@@ -1,0 +1,74 @@
+package replica
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// writePoll is how long a heartbeat waits for raft before a write in progress is taken for the reason.
+const writePoll = 20 * time.Millisecond
+
+// writes times the writes of raft's main goroutine, which does nothing else meanwhile. Each cause of a delay counts: the
+// disk, a truncation or a snapshot that competes with it, or the wait for free space.
+type writes struct {
+	// began is when the write in progress began, nil if there is none.
+	began atomic.Pointer[time.Time]
+	// last is how long the last finished write took.
+	last atomic.Int64
+}
+
+func (w *writes) time(write func() error) error {
+	began := time.Now()
+	w.began.Store(&began)
+	err := write()
+	w.last.Store(int64(time.Since(began)))
+	w.began.Store(nil)
+	return err
+}
+
+// isPending reports whether a write is in progress that began less than limit ago.
+func (w *writes) isPending(limit time.Duration) bool {
+	began := w.began.Load()
+	return began != nil && time.Since(*began) < limit
+}
+
+// timedLog is a log store whose writes are timed.
+type timedLog struct {
+	*markedLog
+	writes *writes
+}
+
+// StoreLog implements raft.LogStore.
+func (s timedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+// StoreLogs implements raft.LogStore.
+func (s timedLog) StoreLogs(logs []*raft.Log) error {
+	return s.writes.time(func() error { return s.markedLog.StoreLogs(logs) })
+}
+
+// DeleteRange implements raft.LogStore. Another goroutine removes the beginning of the log, which matters only when an append
+// waits for it.
+func (s timedLog) DeleteRange(lo, hi uint64) error {
+	if hi < s.standing.end().Index {
+		return s.markedLog.DeleteRange(lo, hi)
+	}
+	return s.writes.time(func() error { return s.markedLog.DeleteRange(lo, hi) })
+}
+
+// timedStable is a store of term and vote whose writes are timed.
+type timedStable struct {
+	raft.StableStore
+	writes *writes
+}
+
+// Set implements raft.StableStore.
+func (s timedStable) Set(key, val []byte) error {
+	return s.writes.time(func() error { return s.StableStore.Set(key, val) })
+}
+
+// SetUint64 implements raft.StableStore.
+func (s timedStable) SetUint64(key []byte, val uint64) error {
+	return s.writes.time(func() error { return s.StableStore.SetUint64(key, val) })
+}

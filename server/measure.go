@@ -14,7 +14,7 @@ import (
 func (s *Server) monitorConfig() monitor.Config {
 	return monitor.Config{
 		Server: s.opt.Name, Version: s.opt.Version, Cluster: s.configuration.now, Machine: s.machine, Master: s.master, Replica: s.replica,
-		Metrics: s.metrics, Connections: s.edge.Connections, Certificates: s.certificateEnds,
+		Metrics: s.metrics, Connections: s.edge.Connections, Certificates: s.certificateEnds, Answers: s.statuses,
 	}
 }
 

@@ -135,6 +135,7 @@ func (s *Server) start() {
 		s.wg.Go(func() { s.web.Run(ctx) })
 	}
 	s.wg.Go(func() { s.countEvents(ctx) })
+	s.wg.Go(func() { s.edge.WatchWaits(ctx) })
 	if s.opt.AlertProgram != "" {
 		s.wg.Go(func() { s.runAlerts(ctx) })
 	}

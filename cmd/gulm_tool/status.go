@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,7 +16,8 @@ import (
 )
 
 func statusCommand(env *tool.Env) *cobra.Command {
-	return &cobra.Command{
+	check := false
+	cmd := &cobra.Command{
 		Use:     "status [HOST]",
 		Example: "  gulm_tool status --json",
 		Short:   "Show lock servers, nodes, fences, and what the cluster waits for",
@@ -25,7 +27,7 @@ the cluster waits for. Contradictions between servers come first. With HOST, ask
 those that it names.
 
 With --json prints one object with the keys
-  cluster state quorate master view quorum disagreements servers nodes pending_fences
+  cluster state problems quorate master view quorum disagreements servers nodes pending_fences
   waiting_for breaker faulty_fences ending_certificates kernel_lockspaces counters
   locks unused_locks waiters resources lockspaces sessions
 Durations (..._ms) are milliseconds, moments (since_ms, wanted_ms, settled_ms,
@@ -33,7 +35,8 @@ start_ms) milliseconds since 1970; "view" is the server that reported all but "s
 
 Exit status: 0 a master serves, with all lock servers; 6 it serves, but a lock server is
 missing or contradicts the others; 3 no master serves, or it grants nothing; 2 wrong
-command line or configuration.`,
+command line or configuration. With --check it is 1 instead of 0 if there is any other
+problem, so 0 means "All is well".`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := askServers(cmd.Context(), env, args)
@@ -48,9 +51,23 @@ command line or configuration.`,
 			if err != nil {
 				return err
 			}
-			return v.shortage()
+			if err := v.shortage(); err != nil || !check {
+				return err
+			}
+			return v.anyProblem()
 		},
 	}
+	cmd.Flags().BoolVar(&check, "check", false, "for monitors: exit with a status other than 0 unless all is well")
+	return cmd
+}
+
+// anyProblem returns the worst problem as an error, nil if all is well.
+func (v *view) anyProblem() error {
+	worst := v.problems[0]
+	if worst.Level == diagnosis.Well {
+		return nil
+	}
+	return &tool.Advised{Err: errors.New(tool.Line(worst.What)), Advice: tool.Line(worst.Remedy)}
 }
 
 // waitingFor returns everything that the cluster waits for, a master and lock servers included.
@@ -61,7 +78,12 @@ func (v *view) waitingFor() []string {
 	}
 	out = append(out, v.waitForServers()...)
 	out = append(out, v.Refusals()...)
-	return append(out, v.Best.GetWaitingFor()...)
+	for _, w := range v.Waits() {
+		if !slices.Contains(out, w.GetText()) {
+			out = append(out, w.GetText())
+		}
+	}
+	return out
 }
 
 // waitForMaster says why no master serves: too few servers answer, or what those are that do.

@@ -6,6 +6,31 @@ groups:
     rules:
       - record: cluster:masters:count
         expr: sum by (cluster) (gulm_server_role{role="master"}) or 0 * count by (cluster) (up{job="gulm"})
+      # The master's list of problems, which is that of gulm_tool status. Kinds that have an alert of their own
+      # below are left out, so a new kind alerts without a change of these rules.
+      - record: cluster_kind_level:problems:max
+        expr: >
+          max by (cluster, kind, level) (
+            gulm_problems{kind!~"fence_(pending|failed|manual|needs_server|ineffective)|fencing_paused.*|journal_(replay|not_replayed)|certificate"} > 0
+            and on (cluster, instance) gulm_server_role{role="master"} == 1)
+          unless on (cluster, kind) (
+            gulm_problems{kind=~"server_(down|stopped|not_ready)"} and on (cluster) ALERTS{alertname="GulmNoSpareServer"})
+          unless on (cluster, kind) (
+            gulm_problems{kind="fence_device"} and on (cluster) ALERTS{alertname="GulmNodeCannotBeFenced"})
+      - alert: GulmStopped
+        expr: max by (cluster, kind) (cluster_kind_level:problems:max{level="stopped"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Locks are not granted until an operator acts: {{ $labels.kind }}"
+          action: "gulm_tool status"
+      - alert: GulmDegraded
+        expr: max by (cluster, kind) (cluster_kind_level:problems:max{level="warning"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster is degraded: {{ $labels.kind }}"
+          action: "gulm_tool status"
       # An election takes 1 to 5 s, and two scrapes may see two masters or none for a moment.
       - alert: GulmNoMaster
         expr: max_over_time(cluster:masters:count[1m]) == 0 or min_over_time(cluster:masters:count[1m]) > 1

@@ -201,3 +201,30 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a}
             exp_annotations: {summary: "90% of max_locks are used; at 100 % requests are refused", action: "gulm_tool nodelist shows which node has most; raise max_locks"}
+
+  # The master's problems alert by level. A standby that is cut off has its own view, which does not count.
+  - interval: 1m
+    input_series:
+      - {series: 'gulm_server_role{cluster="c",instance="lk1",role="master"}', values: 1x20}
+      - {series: 'gulm_server_role{cluster="c",instance="lk2",role="master"}', values: 0x20}
+      - {series: 'gulm_problems{cluster="c",instance="lk1",kind="members_partitioned",level="stopped"}', values: 0 0 1x18}
+      - {series: 'gulm_problems{cluster="c",instance="lk1",kind="fence_failed",level="stopped"}', values: 1x20}
+      - {series: 'gulm_problems{cluster="c",instance="lk1",kind="unknown",level="warning"}', values: 1x20}
+      - {series: 'gulm_problems{cluster="c",instance="lk1",kind="server_down",level="warning"}', values: 1x20}
+      - {series: 'gulm_problems{cluster="c",instance="lk1",kind="mount",level="handled"}', values: 1x20}
+      - {series: 'gulm_problems{cluster="c",instance="lk2",kind="no_quorum",level="stopped"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: GulmStopped}
+      - eval_time: 4m
+        alertname: GulmStopped
+        exp_alerts:
+          - exp_labels: {cluster: c, kind: members_partitioned, severity: critical}
+            exp_annotations: {summary: "Locks are not granted until an operator acts: members_partitioned", action: gulm_tool status}
+      - {eval_time: 9m, alertname: GulmDegraded}
+      - eval_time: 11m
+        alertname: GulmDegraded
+        exp_alerts:
+          - exp_labels: {cluster: c, kind: unknown, severity: warning}
+            exp_annotations: {summary: "The cluster is degraded: unknown", action: gulm_tool status}
+          - exp_labels: {cluster: c, kind: server_down, severity: warning}
+            exp_annotations: {summary: "The cluster is degraded: server_down", action: gulm_tool status}

@@ -112,7 +112,7 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 	best := cluster.Best
 	p := &Picture{
 		NowMs: now.UnixMilli(), Cluster: best.GetCluster(), Server: c.Server, View: best.GetServer(), Master: cluster.Serving.GetServer(),
-		Term: best.GetTerm(), Quorum: int(best.GetQuorum()), Spare: cluster.Spare(), Problems: cluster.Problems(now),
+		Term: best.GetTerm(), Quorum: cluster.Quorum(), Spare: cluster.Spare(), Problems: cluster.Problems(now),
 		Locks: best.GetLocks() + best.GetRanges(), Spaces: best.GetLockspaces(),
 	}
 	resources, files := c.Contended(maxContended)

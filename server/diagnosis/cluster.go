@@ -156,10 +156,29 @@ func (c *Cluster) Reported(name string) *gulmv1.ServerStatus {
 // cannot be reached from here, the master's word counts, unless nothing listens there.
 func (c *Cluster) takesPart(a *Answer) bool {
 	known := c.Reported(a.Name)
-	if a.Status != nil {
-		return !known.GetNoVote() && a.Status.GetQuorate() && a.Status.GetMaster() == c.Serving.GetServer()
+	catchesUp := slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindCatchingUp), func(w *gulmv1.Wait) bool { return w.GetServer() == a.Name })
+	switch {
+	case known.GetNoVote() || catchesUp:
+		return false
+	case a.Status != nil:
+		return a.Status.GetQuorate() && a.Status.GetMaster() == c.Serving.GetServer()
 	}
 	return known.GetReachable() && !known.GetLoggedOut() && !errors.Is(a.Err, syscall.ECONNREFUSED)
+}
+
+// Quorum returns how many lock servers must take part: a majority of those that have a vote. The configuration
+// may have more, such as one that was added and has not started yet.
+func (c *Cluster) Quorum() int {
+	voters := 0
+	for _, s := range c.Serving.GetServers() {
+		if !s.GetNoVote() {
+			voters++
+		}
+	}
+	if voters == 0 {
+		return int(c.Best.GetQuorum())
+	}
+	return voters/2 + 1
 }
 
 // Missing returns the servers that do not take part although a master serves.
@@ -178,7 +197,7 @@ func (c *Cluster) Spare() int {
 	if c.Serving == nil {
 		return 0
 	}
-	return max(0, len(c.Answers)-len(c.Missing())-int(c.Serving.GetQuorum()))
+	return max(0, len(c.Answers)-len(c.Missing())-c.Quorum())
 }
 
 // Refusals returns why servers refuse each other, as all of them report it. They report it for some

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,75 +10,85 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// longReplay is how long the replay of a journal may take before it is a reason to look.
-const longReplay = 10 * time.Minute
-
 // pause says that automatic fencing is paused.
-func (c *Cluster) pause() []Problem {
+func (c *Cluster) pause() []finding {
 	b := c.Best.GetBreaker()
 	if !b.GetPaused() {
 		return nil
 	}
-	p := Problem{Level: Warning, SinceMs: b.GetSinceMs(), What: "Fencing is paused", Remedy: "resume it when the cause is removed"}
+	f := finding{kind: KindPaused, sinceMs: b.GetSinceMs(), details: []string{b.GetReason()}, harmless: true}
 	if b.GetOperator() != "" {
-		p.What, p.Remedy = "Fencing is paused by "+b.GetOperator(), "resume it when the work is done"
+		f.kind, f.values = KindPausedForWork, []string{"{operator}", b.GetOperator()}
 	}
-	p.Effect = sentence(b.GetReason())
 	if b.GetMissing() > 0 || len(c.Best.GetPendingFences()) > 0 {
-		p.Level = Stopped
-		p.Effect += " Until then the locks of failed nodes are retained."
+		f.harmless, f.details = false, append(f.details, "Until then the locks of failed nodes are retained")
 	}
-	p.Steps = []Step{{Text: "Then", Command: "gulm_tool fence resume"}}
-	return []Problem{p}
+	return []finding{f}
 }
 
 // failedNode says what has to happen before the locks of a failed node are released.
-func (c *Cluster) failedNode(n *gulmv1.Node) []Problem {
+func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	expired := n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED
 	if !expired && !n.GetAwaitsOperator() && n.GetAwaitsBoot() == 0 {
 		return nil
 	}
-	name := n.GetName()
-	p := Problem{Level: Stopped, Node: name, SinceMs: n.GetFence().GetWantedMs(), Effect: "It holds no locks."}
 	retained := n.GetLocks()
 	if !expired {
 		retained = n.GetAwaiting()
 	}
+	x := finding{node: n.GetName(), sinceMs: n.GetFence().GetWantedMs(), details: []string{"It holds no locks"}, harmless: retained == 0}
 	if retained > 0 {
-		p.Effect = "Its " + Count(int(retained), "lock is", "locks are") + " retained until then."
-	} else if n.GetAwaitsBoot() == 0 {
-		p.Level = Warning
+		x.details = []string{"Its " + Count(int(retained), "lock is", "locks are") + " retained until then"}
 	}
-	acknowledge := Step{Text: "Make sure that " + name + " is off and stays off, then confirm that", Command: "gulm_tool ack " + name}
 	switch f := n.GetFence(); {
 	case n.GetAwaitsBoot() > 0:
-		p.What, p.Remedy = "Locks wait for the boot of "+name, "switch it on"
-		p.Effect = "Programs that relied on their locks were running when it shut down."
-		p.Steps = []Step{{Text: "If it is off for good, confirm that", Command: acknowledge.Command}}
+		x.kind, x.details, x.harmless = KindBoot, nil, false
 	case n.GetAwaitsOperator() && (!expired || n.GetNoAgents()):
-		p.What, p.Remedy = name+" failed", "make sure that it is off, and confirm that"
-		p.Steps = []Step{acknowledge}
+		x.kind = KindOperator
 	case n.GetNoAgents():
-		p.Level, p.What, p.Remedy = Handled, name+" failed, and its leases end soon", "wait"
+		x.kind = KindLease
 	case c.Best.GetBreaker().GetPaused() && f.GetOperator() == "":
-		p.Level, p.What = Handled, name+" failed and is not fenced while fencing is paused"
+		x.kind = KindFencePaused
 	case n.GetNeededForQuorum():
-		p.What, p.Remedy = name+" failed and is not fenced, since its lock server is needed", "start another lock server"
-		p.Steps = append(startSteps("On another lock server"), acknowledge)
+		x.kind = KindFenceNeedsServer
 	case asksOperator(f):
-		p.What, p.Remedy = name+" failed", "switch it off by hand, and confirm that"
-		p.Steps = []Step{acknowledge}
+		x.kind = KindFenceManual
 	case f.GetRounds() < 2:
-		p.Level, p.What, p.Remedy = Handled, name+" failed and is being fenced", "wait"
+		x.kind = KindFence
 	default:
-		reports := failedDevices(f)
-		p.What, p.Remedy = name+" failed and cannot be fenced", "repair a fence device, or switch "+name+" off by hand"
-		p.Steps = []Step{
-			{Text: "Either repair " + deviceNames(reports) + "; the lock servers try again by themselves", Command: "gulm_tool fence show " + name, Reports: reports},
-			{Text: "Or switch " + name + " off, make sure that it stays off, and confirm that", Command: acknowledge.Command},
+		x.kind, x.reports = KindFenceFailed, failedDevices(f)
+		x.values = []string{"{devices}", deviceNames(x.reports)}
+	}
+	return []finding{x}
+}
+
+// attachTime is how long after its login a session may be without a stream.
+const attachTime = 2 * time.Second
+
+// silentNodes names the nodes that are logged in but miss heartbeats or have no stream to the master, as after a
+// failover. The master does not know what they wait for.
+func (c *Cluster) silentNodes(now time.Time) []finding {
+	if c.Serving.GetBreaker().GetPaused() && c.Serving.GetBreaker().GetMissing() > 0 {
+		return nil // the pause says so
+	}
+	detached := func(s *gulmv1.Session) bool {
+		own := s.GetProgram() == nil && !s.GetServer() && !s.GetUnimportant()
+		return own && !s.GetAttached() && now.Sub(time.UnixMilli(s.GetSinceMs())).Abs() >= attachTime
+	}
+	var names []string
+	f := finding{kind: KindSilent}
+	for _, n := range c.Serving.GetNodes() {
+		missing := !n.GetServer() && slices.Contains(c.Serving.GetBreaker().GetMissingNodes(), n.GetName())
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && (missing || slices.ContainsFunc(n.GetSessions(), detached)) {
+			names = append(names, n.GetName())
+			f.age = max(f.age, time.Duration(n.GetLastBeatMs())*time.Millisecond)
 		}
 	}
-	return []Problem{p}
+	if len(names) == 0 {
+		return nil
+	}
+	f.values = []string{"{nodes}", list(names, "and")}
+	return []finding{f}
 }
 
 // asksOperator reports whether the last fence method that was tried is an operator.
@@ -133,29 +142,22 @@ func deviceNames(reports []Report) string {
 }
 
 // journals are about the journals of failed nodes that are fenced.
-func (c *Cluster) journals(now time.Time) (all []Problem) {
+func (c *Cluster) journals(now time.Time) (all []finding) {
 	for _, space := range c.Best.GetDirtyJournals() {
 		for _, j := range space.GetJournals() {
-			p := Problem{Level: Handled, Node: j.GetNode(), SinceMs: now.UnixMilli() - j.GetAgeMs()}
-			replayed := time.Duration(j.GetAgeMs()) * time.Millisecond
-			switch by := j.GetRecoverer(); {
-			case by != "" && replayed < longReplay:
-				p.What, p.Remedy = fmt.Sprintf("%s replays the journal of %s", by, j.GetNode()), "wait"
-			case by != "":
-				p.Level = Warning
-				p.What = fmt.Sprintf("%s has been replaying the journal of %s for %d minutes", by, j.GetNode(), int(replayed.Minutes()))
-				p.Remedy = "look at its kernel log"
+			f := finding{
+				kind: KindNoReplay, node: j.GetNode(), lockspace: space.GetLockspace(), sinceMs: now.UnixMilli() - j.GetAgeMs(),
+				age: time.Duration(j.GetAgeMs()) * time.Millisecond, details: []string{"Locks that it protects are retained until then"},
+			}
+			switch {
+			case j.GetRecoverer() != "":
+				f.kind, f.values = KindReplay, []string{"{by}", j.GetRecoverer()}
 			case c.isFailed(j.GetNode()):
 				continue // it is fenced first
-			default:
-				p.Level = Stopped
-				p.What, p.Remedy = "The journal of "+j.GetNode()+" is not replayed", "mount "+space.GetLockspace()+" on a node"
-				p.Effect = sentence(j.GetError())
+			case j.GetError() != "":
+				f.details = []string{j.GetError()}
 			}
-			if p.Effect == "" {
-				p.Effect = "Locks that it protects are retained until then."
-			}
-			all = append(all, p)
+			all = append(all, f)
 		}
 	}
 	return all

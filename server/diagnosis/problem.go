@@ -2,12 +2,12 @@ package diagnosis
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"lock_gulmd/proto/identity"
 )
@@ -28,6 +28,9 @@ const (
 
 // levelWords are the levels in JSON.
 var levelWords = [...]string{"well", "handled", "warning", "stopped"}
+
+// Word returns the name of a level in JSON and in metrics.
+func (l Level) Word() string { return levelWords[l] }
 
 // MarshalText returns the word for a level.
 func (l Level) MarshalText() ([]byte, error) { return []byte(levelWords[l]), nil }
@@ -55,6 +58,8 @@ const (
 // Problem is something that is wrong, or that all is well.
 type Problem struct {
 	Level Level `json:"level"`
+	// Kind is empty if all is well, and in the entry that counts the problems which are not listed.
+	Kind Kind `json:"kind"`
 	// Service is what the problem leaves of the service.
 	Service Service `json:"-"`
 	// Title is one sentence: what is wrong, and what to do.
@@ -93,37 +98,54 @@ const (
 	maxNames    = 5
 )
 
-// Problems returns the problems at a time, the worst first; at least one, which says so if all is well.
-func (c *Cluster) Problems(now time.Time) []Problem {
-	var all []Problem
+// All returns every problem at a time, the worst first; none if all is well. Their titles are not set.
+func (c *Cluster) All(now time.Time) []Problem {
+	var found []finding
 	if c.Serving == nil {
-		all = append(all, c.noMaster())
+		found = append(found, c.noMaster())
 	}
-	all = append(all, c.doubt()...)
-	all = append(all, c.pause()...)
-	all = append(all, c.missingServers()...)
+	found = append(found, c.pause()...)
+	found = append(found, c.missingServers()...)
 	for _, n := range c.Best.GetNodes() {
-		all = append(all, c.failedNode(n)...)
+		found = append(found, c.failedNode(n)...)
 	}
 	if len(c.Contradictions) > 0 {
-		all = append(all, Problem{
-			Level: Warning, Service: NotRedundant, What: "The lock servers contradict each other", Remedy: "look at their logs",
-			Effect: sentences(c.Contradictions), Steps: []Step{{Text: "On each lock server", Command: logCommand}},
-		})
+		found = append(found, finding{kind: KindContradiction, details: c.Contradictions})
 	}
-	all = append(all, c.journals(now)...)
-	all = append(all, c.warnings(now)...)
+	found = slices.Concat(found, c.journals(now), c.silentNodes(now), c.unknownServers(), c.warnings(now))
 
-	if c.Serving == nil {
-		all = append(all[:1], afterwards(all[1:])...)
+	var all []Problem
+	for _, f := range c.addWaits(found, now) {
+		p := f.problem()
+		if c.Serving == nil && p.Node != "" {
+			p.Level, p.Remedy, p.Steps = Handled, "", nil
+			p.Effect = "This continues when locks are granted again."
+		}
+		all = append(all, p)
 	}
+	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(b.urgency(), a.urgency()) })
+	return all
+}
+
+// urgency orders problems by level. Within a level, what stops the whole cluster comes first.
+func (p *Problem) urgency() int {
+	if p.Service == NotServing {
+		return 2*int(p.Level) + 1
+	}
+	return 2 * int(p.Level)
+}
+
+// Problems returns the problems at a time, the worst first; at least one, which says so if all is well.
+func (c *Cluster) Problems(now time.Time) []Problem {
+	all := c.All(now)
 	if len(all) == 0 {
 		all = append(all, c.well())
 	}
-	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(b.Level, a.Level) })
-	if more := len(all) - maxProblems; more > 0 {
+	if len(all) > maxProblems {
+		rest := all[maxProblems:]
+		worst := slices.MaxFunc(rest, func(a, b Problem) int { return cmp.Compare(a.Service, b.Service) })
 		all = append(all[:maxProblems], Problem{
-			Level: all[maxProblems].Level, Service: all[maxProblems].Service, What: Count(more, "more problem", "more problems"), Remedy: "solve these first",
+			Level: rest[0].Level, Service: worst.Service, What: Count(len(rest), "more problem", "more problems"), Remedy: "solve these first",
 		})
 	}
 	for i := range all {
@@ -133,19 +155,6 @@ func (c *Cluster) Problems(now time.Time) []Problem {
 		for k := range p.Steps {
 			p.Steps[k].Reports = append([]Report{}, p.Steps[k].Reports...)
 		}
-	}
-	return all
-}
-
-// afterwards turns problems into what goes on when a master serves again.
-func afterwards(all []Problem) []Problem {
-	for i := range all {
-		p := &all[i]
-		if p.Node == "" {
-			continue
-		}
-		p.Level, p.Remedy, p.Steps = Handled, "", nil
-		p.Effect = "This continues when locks are granted again."
 	}
 	return all
 }
@@ -164,141 +173,26 @@ func (c *Cluster) well() Problem {
 	return Problem{Level: Well, What: "All is well", Remedy: "there is nothing to do", Effect: spare}
 }
 
-// noMaster says why no lock is granted, and which lock servers to start.
-func (c *Cluster) noMaster() Problem {
-	p := Problem{Level: Stopped, Service: NotServing, What: "No locks are granted"}
-	var silent []string
-	reached := false // a machine without an answer may still run its lock server
-	for _, a := range c.Answers {
-		if a.Status == nil {
-			silent = append(silent, a.Name)
-			reached = reached || !errors.Is(a.Err, syscall.ECONNREFUSED)
-		}
-	}
-	start := func(needed int) string {
-		if reached {
-			return "start " + some(silent, needed) + ", or repair the network"
-		}
-		return "start " + some(silent, needed)
-	}
-
-	answering := len(c.Answers) - len(silent)
-	if answering == 0 {
-		p.What, p.Remedy = "No lock server answers", start(len(silent)/2+1)
-		p.Steps = startSteps("On each lock server")
-		return p
-	}
-	quorum, refusals := int(c.Best.GetQuorum()), c.Refusals()
-	switch needed := quorum - answering; {
-	case needed > 0:
-		p.Remedy = start(needed)
-		p.Effect = fmt.Sprintf("%d of %d lock servers must reach each other; %s. Nodes still hold their locks when the servers are back.",
-			quorum, len(c.Answers), Count(answering, "answers", "answer"))
-		p.Steps = startSteps("On each lock server that is down")
-	case len(refusals) > 0:
-		p.What, p.Remedy = "No locks are granted, since the lock servers refuse each other", "correct what they name"
-		p.Effect = sentences(refusals)
-	default:
-		p.Level = Handled
-		p.What, p.Remedy = "No locks are granted while the lock servers elect a master", "wait some seconds"
-		p.Effect = "Nodes still hold their locks afterwards."
-		p.Steps = []Step{{Text: "If it lasts, the log of each lock server says why", Command: logCommand}}
-	}
-	return p
-}
-
-const (
-	startCommand = "systemctl start lock_gulmd"
-	logCommand   = "journalctl -u lock_gulmd -n 50"
-)
-
-func startSteps(where string) []Step {
-	return []Step{{Text: where, Command: startCommand}, {Text: "If it does not stay up, its log says why", Command: logCommand}}
-}
-
-// doubt says that a new master grants nothing yet, since committed entries may be lost.
-func (c *Cluster) doubt() []Problem {
-	if !c.Serving.GetInDoubt() {
-		return nil
-	}
-	p := Problem{Level: Stopped, Service: NotServing, What: "No locks are granted, since committed entries may be lost", Remedy: "start what is missing"}
-	if waits := c.Serving.GetWaitingFor(); len(waits) > 0 {
-		p.Effect = sentence(waits[0])
-	}
-	return []Problem{p}
-}
-
-// missingServers names the lock servers that take no part although a master serves.
-func (c *Cluster) missingServers() []Problem {
-	missing := c.Missing()
-	if len(missing) == 0 {
-		return nil
-	}
-	var down, stopped, others []string
-	for _, a := range missing {
-		switch known := c.Reported(a.Name); {
-		case a.Status != nil:
-			others = append(others, a.Name)
-		case known.GetLoggedOut():
-			stopped = append(stopped, a.Name)
-		default:
-			down = append(down, a.Name)
-		}
-	}
-
-	p := Problem{Level: Warning, Service: NotRedundant}
-	switch {
-	case len(down) > 0:
-		p.What, p.Remedy = servers(down)+" down", "start "+itOrThem(down)
-	case len(stopped) > 0:
-		p.What, p.Remedy = servers(stopped)+" stopped", "start "+itOrThem(stopped)+" again"
-	default:
-		p.Level = Handled
-		p.What, p.Remedy = servers(others)+" not ready yet", "wait"
-	}
-	if start := slices.Concat(down, stopped); len(start) > 0 {
-		p.Steps = []Step{{Text: "On " + list(start, "and"), Command: startCommand}}
-	} else {
-		p.Steps = []Step{{Text: "If it lasts, see what the lock servers wait for", Command: "gulm_tool status"}}
-	}
-
-	spare := "If one more fails, no lock is granted"
-	if n := c.Spare(); n > 0 {
-		spare = Count(n, "more may fail", "more may fail")
-	}
-	p.Effect = fmt.Sprintf("%d of %d lock servers take part. %s.", len(c.Answers)-len(missing), len(c.Answers), spare)
-	return []Problem{p}
-}
-
 // warnings are about what works now and will fail later.
-func (c *Cluster) warnings(now time.Time) (all []Problem) {
+func (c *Cluster) warnings(now time.Time) (all []finding) {
 	for _, n := range c.Best.GetNodes() {
 		for _, s := range n.GetSessions() {
 			for _, t := range s.GetTroubles() {
-				all = append(all, Problem{
-					Level: Warning, Node: n.GetName(), SinceMs: t.GetSinceMs(),
-					What: fmt.Sprintf("The probe %s fails on %s", t.GetProbe(), n.GetName()), Remedy: "repair that before the node is fenced",
-					Effect: sentence(t.GetError()), Steps: []Step{{Text: "When its heartbeats stop", Command: "gulm_tool nodeinfo " + n.GetName()}},
+				all = append(all, finding{
+					kind: KindProbe, node: n.GetName(), sinceMs: t.GetSinceMs(), values: []string{"{probe}", t.GetProbe()}, details: []string{t.GetError()},
 				})
 			}
 		}
 	}
 	if nodes := c.Best.GetFaultyFences(); len(nodes) > 0 {
-		all = append(all, Problem{
-			Level: Warning, What: "Fence devices of " + list(nodes, "and") + " do not work", Remedy: "repair them before a node fails",
-			Effect: "Until then the locks of a failed node would stay retained.",
-			Steps:  []Step{{Text: "What the devices say", Command: "gulm_tool fence list"}},
-		})
+		all = append(all, finding{kind: KindFenceDevice, values: []string{"{nodes}", list(nodes, "and")}})
 	}
 	if ends := c.EndingCertificates(now); len(ends) > 0 {
 		var names []string
 		for _, e := range ends {
 			names = append(names, e.ID+" on "+time.UnixMilli(e.EndsMs).UTC().Format(time.DateOnly))
 		}
-		all = append(all, Problem{
-			Level: Warning, What: "Certificates end soon", Remedy: "renew them", Effect: "They are those of " + list(names, "and") + ".",
-			Steps: []Step{{Text: "Where the CA is", Command: "gulm_tool cert renew"}},
-		})
+		all = append(all, finding{kind: KindCertificate, details: []string{"They are those of " + list(names, "and")}})
 	}
 	return all
 }
@@ -382,5 +276,6 @@ func sentence(text string) string {
 	if text == "" {
 		return ""
 	}
-	return strings.ToUpper(text[:1]) + strings.TrimRight(text[1:], ".") + "."
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + strings.TrimRight(text[size:], ".") + "."
 }

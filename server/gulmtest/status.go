@@ -7,12 +7,14 @@ import (
 	"io"
 	"net"
 	"strings"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 )
 
@@ -23,6 +25,19 @@ func (c *Cluster) Status(name string) (reply *gulmv1.StatusReply, err error) {
 		return err
 	})
 	return reply, err
+}
+
+// Diagnose asks all servers for their status, each from its own machine, and judges the answers as gulm_tool does.
+func (c *Cluster) Diagnose() *diagnosis.Cluster {
+	var answers []diagnosis.Answer
+	for _, name := range c.config().Lock.Servers {
+		a := diagnosis.Answer{Name: name, Err: syscall.ECONNREFUSED}
+		if c.Server(name) != nil {
+			a.Status, a.Err = c.Status(name)
+		}
+		answers = append(answers, a)
+	}
+	return diagnosis.New(answers)
 }
 
 // ask calls a server as gulm_tool does from the server's own machine.

@@ -97,7 +97,7 @@ type Master struct {
 	// missing and loggedIn are what the serving term counted last.
 	missing atomic.Pointer[[]string]
 	// unreachable says which members of kernel lockspaces did not reach each other when the serving term looked last.
-	unreachable atomic.Pointer[[]string]
+	unreachable atomic.Pointer[networkWaits]
 	loggedIn    atomic.Int64
 	counters    counters
 	// disagreement says why a new master does not serve yet, nil for no reason.

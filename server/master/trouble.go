@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -32,6 +33,16 @@ type SessionReport struct {
 	Uses map[string]string
 	// Unused is how many locks it keeps that no caller uses.
 	Unused uint64
+	// Waits are what the node waits for.
+	Waits []NodeWait
+}
+
+// NodeWait is a wait that a node has reported with its newest heartbeat.
+type NodeWait struct {
+	Kind            diagnosis.Kind
+	Lockspace, Text string
+	// Since is when it began, by this server's clock.
+	Since time.Time
 }
 
 // sessionReports are the newest ones of all sessions.

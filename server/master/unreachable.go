@@ -7,7 +7,10 @@ import (
 	"strings"
 	"time"
 
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
 )
@@ -64,6 +67,8 @@ type cut struct {
 	awaited bool
 	// broken: a pair does not reach each other on any address, as one of them says.
 	broken bool
+	// longest is the longest such silence.
+	longest time.Duration
 }
 
 // findCut puts together what the members of a lockspace say of each other. A pair counts only if both say that the other
@@ -80,6 +85,7 @@ func (t *term) findCut(members []view.Member, expiry time.Duration) (c cut) {
 			pair := [2]uint32{a.Number, b.Number}
 			silent := min(there.Silent, back.Silent)
 			c.broken = c.broken || there.Silent > 0 || back.Silent > 0
+			c.longest = max(c.longest, there.Silent, back.Silent)
 			if silent >= expiry/2 {
 				c.doubtful = append(c.doubtful, pair)
 			}
@@ -114,7 +120,7 @@ func describePath(a, b *view.Member, there, back SilentPeer) string {
 }
 
 // describeServers says on which addresses lock servers do not answer nodes, although they do on others.
-func (t *term) describeServers(l *look) (out []string) {
+func (t *term) describeServers(l *look) (out []*gulmv1.Wait) {
 	nodes := map[string][]string{} // by address
 	for _, x := range l.sessions {
 		for _, address := range t.sessionReports.silentPeer(&view.Member{Session: x.Number}, &view.Member{}).Addresses {
@@ -127,7 +133,8 @@ func (t *term) describeServers(l *look) (out []string) {
 		if more := len(silent) - maxNames; more > 0 {
 			names += fmt.Sprintf(" and %d more", more)
 		}
-		out = append(out, fmt.Sprintf("network: the lock server at %s does not answer %s, but on another address", address, names))
+		what := fmt.Sprintf("network: the lock server at %s does not answer %s, but on another address", address, names)
+		out = append(out, diagnosis.KindPathDown.Wait(what, 0))
 	}
 	return out
 }
@@ -144,13 +151,15 @@ type verdict struct {
 	why string
 	// reached: all members still reach each other on other addresses.
 	reached bool
+	// kind is how the status reports it.
+	kind diagnosis.Kind
 }
 
 // addUnreachable adds nodes to the suspects that give signs of life, but keep members of a kernel lockspace waiting,
 // since the network between them is cut. It adds those of one lockspace: their fence may be enough for the others.
 func (t *term) addUnreachable(l *look) {
 	expiry := max(t.settings.expiry, l.longest)
-	var waits []string
+	var waits []*gulmv1.Wait
 	verdicts := map[string]verdict{}
 	for _, sp := range l.spaces {
 		c := t.findCut(sp.members, expiry)
@@ -171,7 +180,9 @@ func (t *term) addUnreachable(l *look) {
 			t.log.Warn("members of a kernel lockspace do not reach each other", "lockspace", sp.name, "reason", reason)
 		}
 		for i := range c.paths {
-			waits = append(waits, fmt.Sprintf("network of lockspace %q: %s%s", sp.name, c.paths[i], v.why))
+			w := v.kind.Wait(fmt.Sprintf("network of lockspace %q: %s%s", sp.name, c.paths[i], v.why), c.longest)
+			w.Lockspace = text.Valid(sp.name)
+			waits = append(waits, w)
 		}
 		if len(l.suspects) == 0 && v.why == "" && t.isSettled(&v, &c, sp.members, expiry) {
 			t.suspectGroup(l, sp, &v, &c)
@@ -184,7 +195,7 @@ func (t *term) addUnreachable(l *look) {
 	}
 	t.verdicts = verdicts
 	waits = append(waits, t.describeServers(l)...)
-	t.m.unreachable.Store(&waits)
+	t.m.unreachable.Store((*networkWaits)(&waits))
 }
 
 // judge returns which nodes have to be fenced if all paths stay as they are.
@@ -193,6 +204,7 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 	for i := range members {
 		if slices.ContainsFunc(l.of(members[i].Node), func(x watched) bool { return x.Number == members[i].Session && x.silent > missing }) {
 			v.why = "; node " + members[i].Node + " is silent to the lock servers, too"
+			v.kind = diagnosis.KindMemberSilent
 			return v
 		}
 	}
@@ -202,6 +214,14 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 		v.why = "; no node is fenced, since more than half of the members would have to be: repair the network, or expire nodes with gulm_tool expire"
 	case len(group) > 0 && !c.awaited:
 		v.why = "; no node is fenced, since the kernel's DLM does not need the network now"
+	}
+	switch {
+	case v.reached:
+		v.kind = diagnosis.KindPathDown
+	case !ok || len(group) > 0 && c.awaited:
+		v.kind = diagnosis.KindPartitioned
+	default:
+		v.kind = diagnosis.KindUnreachable
 	}
 	v.group = group
 	return v
@@ -242,11 +262,21 @@ func (t *term) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
 	}
 }
 
-// Unreachable says which members of kernel lockspaces did not reach each other when this master last looked, and
-// why no node is fenced for it, one sentence each; nothing if this server does not serve.
-func (m *Master) Unreachable() []string {
+type networkWaits []*gulmv1.Wait
+
+// NetworkWaits says which members of kernel lockspaces did not reach each other when this master last looked, and
+// why no node is fenced for it; nothing if this server does not serve. The caller does not change the records.
+func (m *Master) NetworkWaits() []*gulmv1.Wait {
 	if waits := m.unreachable.Load(); m.Serving() && waits != nil {
 		return *waits
 	}
 	return nil
+}
+
+// Unreachable returns the texts of NetworkWaits.
+func (m *Master) Unreachable() (texts []string) {
+	for _, w := range m.NetworkWaits() {
+		texts = append(texts, w.GetText())
+	}
+	return texts
 }

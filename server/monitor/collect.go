@@ -1,6 +1,8 @@
 package monitor
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lock_gulmd/proto/identity"
@@ -29,7 +31,7 @@ var (
 
 // serverGauges are all of them.
 var serverGauges = []*prometheus.Desc{
-	buildInfo, serverRole, spareServers, servers, term, commitIndex, appliedIndex, dataFree, certificateEnds, connections,
+	buildInfo, serverRole, spareServers, servers, term, commitIndex, appliedIndex, dataFree, certificateEnds, connections, problems,
 }
 
 // Describe implements prometheus.Collector.
@@ -79,7 +81,7 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 	m.collectCertificates(out)
 
 	m.refresh()
-	for _, x := range *m.numbers.Load() {
+	for _, x := range slices.Concat(*m.numbers.Load(), *m.problems.Load()) {
 		out <- x
 	}
 	m.cfg.Metrics.Collect(out) // last: reading the state begins the counters of new nodes

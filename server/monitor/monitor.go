@@ -6,6 +6,7 @@
 package monitor
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/metrics"
@@ -32,7 +34,7 @@ const (
 	readLimit = time.Second
 )
 
-// Config has the parts of a server that a Monitor reads. All fields are required.
+// Config has the parts of a server that a Monitor reads. All fields except Answers are required.
 type Config struct {
 	Server, Version string
 	// Cluster returns the configuration that this server uses at present.
@@ -45,6 +47,8 @@ type Config struct {
 	Connections func() int
 	// Certificates returns when the certificates end that this server knows.
 	Certificates func() map[identity.ID]time.Time
+	// Answers asks all lock servers for their status, as the console does.
+	Answers func(context.Context) []diagnosis.Answer
 }
 
 // Monitor answers requests. Use New and Close.
@@ -57,8 +61,8 @@ type Monitor struct {
 	// readAt is when the state was read last, and done is closed when the newest attempt has ended.
 	readAt time.Time
 	done   chan struct{}
-	// numbers are what was read last.
-	numbers atomic.Pointer[[]prometheus.Metric]
+	// numbers and problems are what was read last.
+	numbers, problems atomic.Pointer[[]prometheus.Metric]
 }
 
 // New returns a Monitor.
@@ -66,6 +70,7 @@ func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, registry: prometheus.NewRegistry(), done: make(chan struct{})}
 	close(m.done)
 	m.numbers.Store(&[]prometheus.Metric{})
+	m.problems.Store(&[]prometheus.Metric{})
 	m.registry.MustRegister(m, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -110,6 +115,7 @@ func (m *Monitor) refresh() {
 			m.reading.Go(func() {
 				defer close(done)
 				m.numbers.Store(m.readState())
+				m.problems.Store(m.readProblems())
 			})
 		}
 	default:

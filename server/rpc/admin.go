@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
@@ -36,7 +37,7 @@ func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.Sta
 	s := e.cfg.Replica.Status()
 	reply := &gulmv1.StatusReply{
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Term: s.Term, Master: s.Leader,
-		Quorate: s.Quorate, Quorum: uint32(e.cfg.Cluster().Quorum()), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
+		Quorate: s.Quorate, Quorum: e.quorum(s), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
 		UptimeMs: time.Since(e.started).Milliseconds(), Version: e.cfg.Version, Durability: e.cfg.Cluster().Lock.Durability,
 		Refusals: e.cfg.Refusals(), Level: e.cfg.Machine.Level,
 	}
@@ -51,7 +52,7 @@ func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.Sta
 		reply.Servers = e.serverStatus(s, st.ServersLeft())
 		reply.Breaker, reply.FaultyFences = e.breaker(st.Breaker()), e.faultyFences(st)
 		if text := e.cfg.Master.WaitingForDoubt(st); text != "" {
-			reply.InDoubt, reply.WaitingFor = true, []string{text}
+			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(text, 0)}
 		}
 	})
 
@@ -60,37 +61,55 @@ func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.Sta
 	}
 
 	reply.UnusedLocks = min(e.cfg.Master.UnusedLocks(), reply.GetLocks()) // the nodes may have unlocked some since
-	if req.GetBrief() {
-		return reply, nil
+	if !req.GetBrief() {
+		e.addCluster(reply)
 	}
+	for _, w := range e.serverWaits(s) {
+		if !req.GetBrief() || w.GetServer() == e.cfg.Server {
+			reply.Waits = append(reply.Waits, w)
+		}
+	}
+	for _, w := range reply.GetWaits() {
+		reply.WaitingFor = append(reply.WaitingFor, w.GetText())
+	}
+	return reply, nil
+}
 
-	spaces := e.viewSpaces()
-	reply.KernelLockspaces = ofKernels(spaces)
+// addCluster adds nodes and lockspaces to a status, and what they wait for.
+func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
+	spaces, journals := e.viewSpaces(), e.journalSpaces()
+	reply.KernelLockspaces, reply.DirtyJournals = ofKernels(spaces), dirtyJournals(journals)
 	reply.Nodes = e.nodes()
 	reply.PendingFences = pendingFences(reply.GetNodes())
 	reply.Counters = e.cfg.Master.Counters()
-	waiters := reply.GetWaiters() + reply.GetRangeWaiters()
 	orReboot := func(node string) (text string) {
 		e.cfg.Machine.View(func(st *state.State) { text = e.orReboot(st, node) })
 		return text
 	}
-	reply.WaitingFor = append(reply.WaitingFor, waitForResume(reply.GetBreaker())...)
-	reply.WaitingFor = append(reply.WaitingFor, waitingFor(s.Quorate, reply.GetNodes(), waiters, orReboot)...)
-	reply.WaitingFor = append(reply.WaitingFor, e.waitForReturns()...)
-	reply.WaitingFor = append(reply.WaitingFor, e.waitForLogins()...)
-	journals := e.journalSpaces()
-	reply.DirtyJournals = dirtyJournals(journals)
-	reply.WaitingFor = append(reply.WaitingFor, waitForJournals(journals)...)
-	reply.WaitingFor = append(reply.WaitingFor, waitForMembers(spaces)...)
-	reply.WaitingFor = append(reply.WaitingFor, e.cfg.Master.Unreachable()...)
-	reply.WaitingFor = append(reply.WaitingFor, e.waitForNames()...)
-	if text := e.cfg.Master.Disagreement(); text != "" {
-		reply.WaitingFor = append(reply.WaitingFor, "a majority of the lock servers with the same state: "+text)
+	reply.Waits = slices.Concat(
+		reply.GetWaits(),
+		waitForResume(reply.GetBreaker()),
+		waitForFailed(reply.GetNodes(), orReboot),
+		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
+		e.waitForReturns(),
+		e.waitForLogins(),
+		e.ineffectiveFences(reply.GetNodes()),
+		waitForJournals(journals),
+		waitForMembers(spaces),
+		e.cfg.Master.NetworkWaits(),
+		e.waitForNames(),
+		e.reachedLimits(),
+		e.waitsOfNodes(reply.GetNodes()),
+	)
+}
+
+// quorum returns the majority of the servers that have a vote, or of the configured ones before there is a log.
+func (e *Edge) quorum(s replica.Status) uint32 {
+	voters := slices.DeleteFunc(slices.Clone(s.Peers), func(p replica.PeerStatus) bool { return !p.Voter })
+	if len(voters) == 0 {
+		return uint32(e.cfg.Cluster().Quorum())
 	}
-	reply.WaitingFor = append(reply.WaitingFor, waitForServers(s, time.Now())...)
-	reply.WaitingFor = append(reply.WaitingFor, s.Waits...)
-	reply.WaitingFor = append(reply.WaitingFor, e.cfg.Master.ServerSteps()...)
-	return reply, nil
+	return uint32(len(voters)/2 + 1)
 }
 
 func pendingFences(nodes []*gulmv1.Node) (out []*gulmv1.Fence) {

@@ -108,6 +108,8 @@ type Edge struct {
 	// forwarder forwards calls to the master, by its name.
 	forwarder     *forward.Forwarder
 	kernelQueries kernelQueries
+	history       waitHistory
+	rejections    rejections
 
 	gulmv1.UnimplementedLockServiceServer
 	gulmv1.UnimplementedCoreServiceServer
@@ -164,6 +166,9 @@ func (e *Edge) Connections() int { return e.limiter.Connections() }
 // countRefusal counts a connection or a call that was refused.
 func (e *Edge) countRefusal(reason string) {
 	e.cfg.Metrics.ConnectionsRefused.WithLabelValues("core", reason).Inc()
+	if reason == "limit" {
+		e.rejections.noteConnection()
+	}
 }
 
 // connectionOwner returns whose certificate a connection has shown, "" for none.

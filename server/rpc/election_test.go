@@ -23,7 +23,10 @@ func TestWaitForServers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := strings.Join(waitForServers(tt.status, now), "\n")
+			got := ""
+			for _, w := range waitForServers(tt.status, now) {
+				got += w.GetText() + "\n"
+			}
 			if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}

@@ -7,6 +7,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/state"
 )
@@ -95,17 +96,18 @@ func dirtyJournals(all []*gulmv1.JournalSpace) (out []*gulmv1.JournalSpace) {
 }
 
 // waitForJournals names what waits for journals, one sentence each.
-func waitForJournals(all []*gulmv1.JournalSpace) []string {
-	var out []string
+func waitForJournals(all []*gulmv1.JournalSpace) (out []*gulmv1.Wait) {
 	for _, sp := range all {
 		for _, j := range sp.GetJournals() {
 			if isDirty(j) {
-				out = append(out, fmt.Sprintf("journal %d of node %s in lockspace %q: %s", j.GetJid(), j.GetNode(), sp.GetLockspace(), j.GetWaitsFor()))
+				what := fmt.Sprintf("journal %d of node %s in lockspace %q: %s", j.GetJid(), j.GetNode(), sp.GetLockspace(), j.GetWaitsFor())
+				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindJournal, j.GetNode(), what, millis(j.GetAgeMs()))))
 			}
 		}
 		for _, m := range sp.GetMounts() {
 			if m.GetState() == gulmv1.MountState_MOUNT_STATE_WAITING {
-				out = append(out, fmt.Sprintf("mount of lockspace %q on node %s: %s", sp.GetLockspace(), m.GetNode(), m.GetWaitsFor()))
+				what := fmt.Sprintf("mount of lockspace %q on node %s: %s", sp.GetLockspace(), m.GetNode(), m.GetWaitsFor())
+				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindMount, m.GetNode(), what, millis(m.GetAgeMs()))))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -27,8 +28,7 @@ func (e *Edge) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {
 }
 
 // waitForLeases describes the leases of an expired node that have not ended.
-func waitForLeases(n *gulmv1.Node) []string {
-	var out []string
+func waitForLeases(n *gulmv1.Node) (out []*gulmv1.Wait) {
 	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
 		return nil
 	}
@@ -37,7 +37,8 @@ func waitForLeases(n *gulmv1.Node) []string {
 		if l.GetLocks() == 0 {
 			what = "the login of the node is blocked"
 		}
-		out = append(out, fmt.Sprintf("%s in lockspace %q; %s; no fence", leaseText(n.GetName(), l.GetLeftMs()), l.GetLockspace(), what))
+		text := fmt.Sprintf("%s in lockspace %q; %s; no fence", leaseText(n.GetName(), l.GetLeftMs()), l.GetLockspace(), what)
+		out = append(out, inLockspace(l.GetLockspace(), nodeWait(diagnosis.KindLease, n.GetName(), text, 0)))
 	}
 	return out
 }

@@ -66,7 +66,9 @@ func (e *Edge) Session(stream sessionStream) error {
 		}
 		box = granting
 	}
-	return e.send(ctx, stream, box)
+	err = e.send(ctx, stream, box)
+	e.rejections.noteStreamEnd(attach.GetNode(), err)
+	return err
 }
 
 // attach checks who wants the session and gives it an outbox that begins with

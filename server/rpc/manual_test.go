@@ -20,8 +20,8 @@ func TestFenceByAnOperatorSaysWhatToDo(t *testing.T) {
 	wire := &gulmv1.Node{
 		Name: "n1", State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: &gulmv1.Fence{Attempts: []*gulmv1.FenceAttempt{{Outcome: outcome}}},
 	}
-	got := waitingFor(true, []*gulmv1.Node{wire}, 0, func(string) string { return "" })
-	if len(got) != 1 || !strings.HasSuffix(got[0], "waits for "+want) {
+	got := waitForFailed([]*gulmv1.Node{wire}, func(string) string { return "" })
+	if len(got) != 1 || !strings.HasSuffix(got[0].GetText(), "waits for "+want) {
 		t.Errorf("status says %q", got)
 	}
 }

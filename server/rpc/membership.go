@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
 )
@@ -146,15 +147,15 @@ func fenceProgress(s *state.State, node string) string {
 }
 
 // waitForMembers names the members for which views wait, one sentence each.
-func waitForMembers(spaces []*gulmv1.LockspaceInfo) []string {
-	var out []string
+func waitForMembers(spaces []*gulmv1.LockspaceInfo) (out []*gulmv1.Wait) {
 	for _, sp := range spaces {
 		name := strconv.Quote(sp.GetLockspace())
 		if use := sp.GetUsedFor(); use != "" {
 			name += " (" + use + ")"
 		}
 		for _, what := range sp.GetView().GetWaitsFor() {
-			out = append(out, fmt.Sprintf("change of the members of lockspace %s: %s", name, what))
+			what = fmt.Sprintf("change of the members of lockspace %s: %s", name, what)
+			out = append(out, inLockspace(sp.GetLockspace(), diagnosis.KindMembers.Wait(what, millis(sp.GetView().GetAgeMs()))))
 		}
 	}
 	return out

@@ -9,6 +9,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -106,15 +107,15 @@ var conflictTexts = [...]string{
 }
 
 // waitForNames lists the logins that are refused because two machines use one name, or may.
-func (e *Edge) waitForNames() []string {
-	var out []string
+func (e *Edge) waitForNames() (out []*gulmv1.Wait) {
 	for _, n := range e.cfg.Cluster().Nodes {
 		c, refused := e.cfg.Master.Claim(n.Name)
 		if !refused || c.Conflict == master.NoConflict {
 			continue
 		}
-		out = append(out, fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node has not logged out and is not fenced%s",
-			n.Name, c.Address, c.BootID, conflictTexts[c.Conflict]))
+		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node has not logged out and is not fenced%s",
+			n.Name, c.Address, c.BootID, conflictTexts[c.Conflict])
+		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 	}
 	return out
 }
@@ -202,7 +203,7 @@ func (e *Edge) breaker(b state.Breaker) *gulmv1.Breaker {
 }
 
 // waitForResume describes a pause of automatic fencing.
-func waitForResume(b *gulmv1.Breaker) []string {
+func waitForResume(b *gulmv1.Breaker) []*gulmv1.Wait {
 	if !b.GetPaused() {
 		return nil
 	}
@@ -210,8 +211,9 @@ func waitForResume(b *gulmv1.Breaker) []string {
 	if b.GetOperator() != "" {
 		who = " by " + b.GetOperator()
 	}
-	return []string{fmt.Sprintf("automatic fencing is PAUSED%s: %s; %d of %d nodes are missing; their locks stay held; "+
-		"gulm_tool fence resume ends the pause", who, b.GetReason(), b.GetMissing(), b.GetLoggedIn())}
+	text := fmt.Sprintf("automatic fencing is PAUSED%s: %s; %d of %d nodes are missing; their locks stay held; "+
+		"gulm_tool fence resume ends the pause", who, b.GetReason(), b.GetMissing(), b.GetLoggedIn())
+	return []*gulmv1.Wait{diagnosis.KindPaused.Wait(text, sinceMillis(b.GetSinceMs()))}
 }
 
 // services counts the sessions, without those of the lock servers themselves.

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -140,11 +142,11 @@ func (e *Edge) orReboot(s *state.State, node string) string {
 const neededText = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
 
 // waitForReturns describes the nodes that have not come back since the whole cluster started.
-func (e *Edge) waitForReturns() (out []string) {
+func (e *Edge) waitForReturns() (out []*gulmv1.Wait) {
 	e.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			if left, awaited := e.cfg.Master.Awaited(s, &n); awaited {
-				out = append(out, awaitedText(n.Name, left))
+				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(n.Name, left), 0))
 			}
 		}
 	})
@@ -158,24 +160,37 @@ func awaitedText(node string, left time.Duration) string {
 }
 
 // waitForLogins describes the fenced nodes that cannot log in yet.
-func (e *Edge) waitForLogins() (out []string) {
+func (e *Edge) waitForLogins() (out []*gulmv1.Wait) {
 	e.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			if left, blocked := e.cfg.Master.LoginBlockedFor(s, &n); blocked {
-				out = append(out, fmt.Sprintf("settle time of node %s: it is fenced, but an abandoned fence attempt may still cut it off; "+
-					"it may log in after about %v and a check of its fence devices", n.Name, left.Round(time.Second)))
+				text := fmt.Sprintf("settle time of node %s: it is fenced, but an abandoned fence attempt may still cut it off; "+
+					"it may log in after about %v and a check of its fence devices", n.Name, left.Round(time.Second))
+				out = append(out, nodeWait(diagnosis.KindLoginDelayed, n.Name, text, sinceMillis(n.Fence.Settled)))
 			}
 		}
 	})
 	return out
 }
 
-// waitingFor names everything that is waited for, one sentence each.
-func waitingFor(quorate bool, nodes []*gulmv1.Node, waiters uint64, orReboot func(string) string) []string {
-	var out []string
-	if !quorate {
-		out = append(out, "quorum: this server is part of no majority; requests wait, nothing is expired or fenced")
+// ineffectiveFences names the fenced nodes whose login was rejected, since they have not booted although their power
+// was reported as cut.
+func (e *Edge) ineffectiveFences(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+	events := sync.OnceValue(func() []state.Event { return e.cfg.Machine.EventsAfter(0) })
+	for _, n := range nodes {
+		lied := func(x state.Event) bool {
+			return x.Kind == state.FenceLied && x.Node == n.GetName() && x.Incarnation == n.GetIncarnation()
+		}
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetPower() && slices.ContainsFunc(events(), lied) {
+			text := "reboot of node " + n.GetName() + ": it cannot log in with the boot id that it had before its fence"
+			out = append(out, nodeWait(diagnosis.KindFenceIneffective, n.GetName(), text, 0))
+		}
 	}
+	return out
+}
+
+// waitForFailed describes what must happen before the locks of failed nodes are released.
+func waitForFailed(nodes []*gulmv1.Node, orReboot func(string) string) (out []*gulmv1.Wait) {
 	for _, n := range nodes {
 		if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || n.GetNoAgents() {
 			continue
@@ -185,7 +200,7 @@ func waitingFor(quorate bool, nodes []*gulmv1.Node, waiters uint64, orReboot fun
 		if k := len(f.GetAttempts()); k > 0 {
 			a := f.GetAttempts()[k-1]
 			if a.GetOutcome() == string(fence.OutcomeOperator) {
-				out = append(out, text+", waits for "+manualText+n.GetName()+orReboot(n.GetName()))
+				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text+", waits for "+manualText+n.GetName()+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
 				continue
 			}
 			text += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), n.GetName())
@@ -193,21 +208,27 @@ func waitingFor(quorate bool, nodes []*gulmv1.Node, waiters uint64, orReboot fun
 		if n.GetNeededForQuorum() {
 			text += "; " + neededText
 		}
-		out = append(out, text+orReboot(n.GetName())+"; or gulm_tool ack "+n.GetName())
+		text += orReboot(n.GetName()) + "; or gulm_tool ack " + n.GetName()
+		out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text, sinceMillis(f.GetWantedMs())))
 	}
 	for _, n := range nodes {
 		out = append(out, waitForLeases(n)...)
 	}
 	for _, n := range nodes {
 		if n.GetAwaitsOperator() {
-			out = append(out, blockedText(n.GetName(), retained.Operator))
+			out = append(out, nodeWait(diagnosis.KindOperator, n.GetName(), blockedText(n.GetName(), retained.Operator), 0))
 		}
 		if n.GetAwaitsBoot() > 0 {
-			out = append(out, blockedText(n.GetName(), retained.Boot))
+			out = append(out, nodeWait(diagnosis.KindBoot, n.GetName(), blockedText(n.GetName(), retained.Boot), 0))
 		}
 	}
-	if waiters > 0 {
-		out = append(out, fmt.Sprintf("locks: %d requests wait, see gulm_tool locks --contended", waiters))
-	}
 	return out
+}
+
+// waitForLocks describes ordinary contention.
+func waitForLocks(waiters uint64) []*gulmv1.Wait {
+	if waiters == 0 {
+		return nil
+	}
+	return []*gulmv1.Wait{diagnosis.KindContention.Wait(fmt.Sprintf("locks: %d requests wait, see gulm_tool locks --contended", waiters), 0)}
 }

@@ -1,0 +1,131 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
+)
+
+// finding is one instance of a kind, before its rule is applied.
+type finding struct {
+	kind                    Kind
+	node, lockspace, server string
+	// sinceMs is when it began, and age for how long it has lasted; each is 0 if it is not known. Only the age
+	// decides about the level, since it does not depend on two clocks.
+	sinceMs int64
+	age     time.Duration
+	// details are sentences about this instance.
+	details []string
+	// values are pairs of further placeholders and their values.
+	values []string
+	// reports belong to the first step.
+	reports []Report
+	// harmless: no lock waits for it, so it is a warning at most.
+	harmless bool
+}
+
+// maxDetails is how many sentences of one finding are shown.
+const maxDetails = 5
+
+// problem applies the finding's rule.
+func (f *finding) problem() Problem {
+	r := rules[f.kind]
+	if r.rise != nil && f.age >= r.rise.after {
+		r.level, r.what, r.remedy = r.rise.level, cmp.Or(r.rise.what, r.what), r.rise.remedy
+	}
+	if f.harmless {
+		r.level = min(r.level, Warning)
+	}
+
+	// A replacer makes one pass, so a value that looks like a placeholder stays as it is.
+	pairs := append([]string{"{node}", f.node, "{lockspace}", f.lockspace, "{server}", f.server, "{age}", duration(f.age)}, f.values...)
+	words := strings.NewReplacer(slices.Clone(pairs)...)
+	for i := 1; i < len(pairs); i += 2 {
+		pairs[i] = text.ShellWord(pairs[i])
+	}
+	shell := strings.NewReplacer(pairs...)
+
+	details := f.details
+	if more := len(details) - maxDetails; more > 0 {
+		details = append(details[:maxDetails:maxDetails], fmt.Sprintf("and %d more", more))
+	}
+	p := Problem{
+		Kind: f.kind, Level: r.level, Service: r.service, Node: f.node, SinceMs: f.sinceMs,
+		What: words.Replace(r.what), Remedy: words.Replace(r.remedy), Effect: strings.TrimSpace(sentences(details) + " " + r.effect),
+	}
+	for _, s := range r.steps {
+		p.Steps = append(p.Steps, Step{Text: words.Replace(s.Text), Command: shell.Replace(s.Command)})
+	}
+	if len(p.Steps) > 0 {
+		p.Steps[0].Reports = f.reports
+	}
+	return p
+}
+
+// duration returns "40 seconds", "25 minutes".
+func duration(d time.Duration) string {
+	if d < 2*time.Minute {
+		return Count(int(d.Seconds()), "second", "seconds")
+	}
+	return Count(int(d.Minutes()), "minute", "minutes")
+}
+
+// Waits returns the records of the server that knows most, and those that the others have about themselves.
+func (c *Cluster) Waits() []*gulmv1.Wait {
+	all := waitsOf(c.Best)
+	for _, a := range c.Answers {
+		if a.Status == c.Best {
+			continue
+		}
+		for _, w := range waitsOf(a.Status) {
+			if w.GetServer() == a.Name {
+				all = append(all, w)
+			}
+		}
+	}
+	return all
+}
+
+// addWaits adds a finding for every record that no derived finding explains. Records of one kind about the same
+// thing share a finding.
+func (c *Cluster) addWaits(derived []finding, now time.Time) []finding {
+	type key struct {
+		kind                    Kind
+		node, lockspace, server string
+	}
+	all, places := slices.Clone(derived), map[key]int{}
+	for _, w := range c.Waits() {
+		k, age := key{Kind(w.GetKind()).known(), w.GetNode(), w.GetLockspace(), w.GetServer()}, ageOf(w)
+		if rules[k.kind].level == Well {
+			continue
+		}
+		if i := slices.IndexFunc(derived, func(f finding) bool { return f.node == k.node && slices.Contains(rules[f.kind].explains, k.kind) }); i >= 0 {
+			if k.kind == all[i].kind {
+				all[i].age = max(all[i].age, age)
+			}
+			continue
+		}
+		if _, found := places[k]; !found {
+			places[k] = len(all)
+			all = append(all, finding{kind: k.kind, node: k.node, lockspace: k.lockspace, server: k.server})
+		}
+		f := &all[places[k]]
+		f.details = append(f.details, w.GetText())
+		if age > f.age {
+			f.age, f.sinceMs = age, now.Add(-age).UnixMilli()
+		}
+	}
+	return all
+}
+
+func ageOf(w *gulmv1.Wait) time.Duration { return time.Duration(w.GetAgeMs()) * time.Millisecond }
+
+// ofKind returns those of the records that have one of the kinds.
+func ofKind(all []*gulmv1.Wait, kinds ...Kind) []*gulmv1.Wait {
+	return slices.DeleteFunc(slices.Clone(all), func(w *gulmv1.Wait) bool { return !slices.Contains(kinds, Kind(w.GetKind())) })
+}

@@ -1,0 +1,116 @@
+package diagnosis
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// Kind identifies a wait, a reached limit or a degraded state. Kinds appear in the protocol, in JSON and as
+// labels of metrics, so they are never renamed. Each has a row in rules.
+type Kind string
+
+// Kinds that lock servers report in StatusReply.waits.
+const (
+	KindContention       Kind = "contention"
+	KindQuorum           Kind = "quorum"
+	KindTakeover         Kind = "takeover"
+	KindElectionDelayed  Kind = "election_delayed"
+	KindStatesDiffer     Kind = "states_differ"
+	KindDoubt            Kind = "log_loss"
+	KindCommitStalled    Kind = "commit_stalled"
+	KindEmptyDirectory   Kind = "empty_data_directory"
+	KindCatchingUp       Kind = "server_catching_up"
+	KindServerChange     Kind = "server_change"
+	KindPathDown         Kind = "network_path_down"
+	KindPaused           Kind = "fencing_paused"
+	KindFence            Kind = "fence_pending"
+	KindLease            Kind = "lease"
+	KindOperator         Kind = "awaits_operator"
+	KindBoot             Kind = "awaits_boot"
+	KindNotReturned      Kind = "not_returned"
+	KindLoginDelayed     Kind = "login_delayed"
+	KindFenceIneffective Kind = "fence_ineffective"
+	KindNameConflict     Kind = "name_conflict"
+	KindJournal          Kind = "journal"
+	KindMount            Kind = "mount"
+	KindMembers          Kind = "membership_change"
+	KindMemberSilent     Kind = "member_silent"
+	KindUnreachable      Kind = "members_unreachable"
+	KindPartitioned      Kind = "members_partitioned"
+	KindMaxLocks         Kind = "max_locks"
+	KindMaxResources     Kind = "max_resources"
+	KindMaxLockspaces    Kind = "max_lockspaces"
+	KindMaxSessions      Kind = "max_sessions"
+	KindNodeShare        Kind = "share_of_limit"
+	KindQueueLimit       Kind = "queue_limit"
+	KindConnectionLimit  Kind = "connection_limit"
+)
+
+// Kinds that nodes report; see client.WaitKind.
+const (
+	KindNodeLockspace Kind = "node_lockspace"
+	KindNodeRecovery  Kind = "node_recovery"
+	KindNodeDLM       Kind = "node_dlm"
+	KindNodeRestart   Kind = "node_restart"
+	KindNodeWithdrawn Kind = "node_withdrawn"
+	KindNodeFcntl     Kind = "node_fcntl"
+	KindNodeOther     Kind = "node_other"
+)
+
+// Kinds that this package derives from other fields of the answers, or from missing answers.
+const (
+	KindNoAnswer         Kind = "no_answer"
+	KindNoQuorum         Kind = "no_quorum"
+	KindNoCluster        Kind = "no_cluster"
+	KindRefusedQuorum    Kind = "no_quorum_refused"
+	KindElection         Kind = "election"
+	KindServerDown       Kind = "server_down"
+	KindServerStopped    Kind = "server_stopped"
+	KindServerNotReady   Kind = "server_not_ready"
+	KindServerUnknown    Kind = "server_unknown"
+	KindRefused          Kind = "servers_refused"
+	KindContradiction    Kind = "servers_contradict"
+	KindPausedForWork    Kind = "fencing_paused_by_operator"
+	KindFencePaused      Kind = "fence_paused"
+	KindFenceNeedsServer Kind = "fence_needs_server"
+	KindFenceManual      Kind = "fence_manual"
+	KindFenceFailed      Kind = "fence_failed"
+	KindFenceDevice      Kind = "fence_device"
+	KindReplay           Kind = "journal_replay"
+	KindNoReplay         Kind = "journal_not_replayed"
+	KindSilent           Kind = "heartbeats_missing"
+	KindProbe            Kind = "probe"
+	KindCertificate      Kind = "certificate"
+	// KindUnknown stands for a kind of a newer server, or a sentence of an older one that is not recognized.
+	KindUnknown Kind = "unknown"
+)
+
+// Kinds returns all kinds, sorted.
+func Kinds() []Kind { return slices.Sorted(maps.Keys(rules)) }
+
+// Level returns the level with which a problem of this kind begins.
+func (k Kind) Level() Level { return rules[k.known()].level }
+
+// Wait returns a record of this kind. The caller adds the node, lockspace or server that it concerns.
+func (k Kind) Wait(text string, age time.Duration) *gulmv1.Wait {
+	return &gulmv1.Wait{Kind: string(k), Text: text, AgeMs: max(0, age.Milliseconds())}
+}
+
+// FromNode returns the kind to record for one that a node has sent. A node can choose only among the kinds
+// that describe itself.
+func FromNode(kind string) Kind {
+	if rules[Kind(kind)].fromNode {
+		return Kind(kind)
+	}
+	return KindNodeOther
+}
+
+func (k Kind) known() Kind {
+	if _, ok := rules[k]; ok {
+		return k
+	}
+	return KindUnknown
+}

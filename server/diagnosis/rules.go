@@ -1,0 +1,283 @@
+package diagnosis
+
+import "time"
+
+// rule says how severe a kind is, and what to do. Its texts may contain {node}, {server}, {lockspace}, {age},
+// and what finding.values adds. In a command the values are quoted for the shell.
+type rule struct {
+	// level is Well for a kind that is no problem.
+	level   Level
+	service Service
+	// what and remedy are the halves of the title. effect follows the finding's own text.
+	what, remedy, effect string
+	steps                []Step
+	// rise is what applies instead when the problem has lasted; nil if nothing changes.
+	rise *rise
+	// explains are the kinds of records about the same node to which a derived finding of this kind adds detail.
+	// They are not listed again.
+	explains []Kind
+	// fromNode: nodes may report it.
+	fromNode bool
+}
+
+// rise replaces a rule's level and remedy at an age, and its what unless that is empty.
+type rise struct {
+	after        time.Duration
+	level        Level
+	what, remedy string
+}
+
+// Ages at which problems rise. Each is well above the time that the step takes in a healthy cluster.
+const (
+	longCommit   = 15 * time.Second
+	longElection = 30 * time.Second
+	longSilence  = time.Minute
+	longRecovery = 2 * time.Minute
+	longFence    = 3 * time.Minute // an agent may take a minute, and there are often two methods
+	longCatchUp  = 5 * time.Minute
+	longReplay   = 10 * time.Minute
+)
+
+const (
+	startCommand = "systemctl start lock_gulmd"
+	logCommand   = "journalctl -u lock_gulmd -n 50"
+	ackCommand   = "gulm_tool ack {node}"
+)
+
+// Steps that several rules share.
+var (
+	whyItExits   = Step{Text: "If it does not stay up, its log says why", Command: logCommand}
+	acknowledge  = Step{Text: "Make sure that {node} is off and stays off, then confirm that", Command: ackCommand}
+	serverLogs   = []Step{{Text: "On each lock server", Command: logCommand}}
+	serverLog    = []Step{{Text: "On {server}", Command: logCommand}}
+	electionLogs = []Step{{Text: "If it lasts, the log of each lock server says why", Command: logCommand}}
+	startServers = []Step{{Text: "On {start}", Command: startCommand}}
+	resume       = []Step{{Text: "Then", Command: "gulm_tool fence resume"}}
+	showFence    = []Step{{Text: "What the fence devices say", Command: "gulm_tool fence show {node}"}}
+	showJournals = []Step{{Text: "The journals and mounts", Command: "gulm_tool journals"}}
+	showMembers  = []Step{{Text: "The members of each lockspace", Command: "gulm_tool lockspaces"}}
+	showUsage    = []Step{{Text: "The locks and sessions of each node", Command: "gulm_tool nodelist"}}
+	nodeLogs     = []Step{
+		{Text: "On {node}, the log of the node daemon", Command: "journalctl -u gulm_noded -n 50"},
+		{Text: "And that of the kernel", Command: "journalctl -k -n 50"},
+	}
+)
+
+// What derived findings explain.
+var (
+	ofNoMaster   = []Kind{KindQuorum, KindTakeover}
+	ofFailedNode = []Kind{KindFence, KindLease, KindOperator, KindBoot, KindJournal}
+)
+
+// rules is the one place that judges a kind.
+var rules = map[Kind]rule{
+	KindContention: {level: Well},
+	KindUnknown: {
+		level: Warning, what: "A lock server reports a problem that is not known here", remedy: "read what it says", steps: serverLogs,
+	},
+
+	// No lock is granted.
+	KindNoAnswer: {
+		level: Stopped, service: NotServing, what: "No lock server answers", remedy: "start {start}",
+		steps: []Step{{Text: "On each lock server", Command: startCommand}, whyItExits},
+	},
+	KindNoQuorum: {
+		level: Stopped, service: NotServing, what: "No locks are granted", remedy: "start {start}", explains: ofNoMaster,
+		effect: "Nodes still hold their locks when the servers are back.",
+		steps:  []Step{{Text: "On each lock server that is down", Command: startCommand}, whyItExits},
+	},
+	KindNoCluster: {
+		level: Stopped, service: NotServing, what: "No locks are granted, since the data directory of {servers} is empty",
+		remedy: "mount the right disk, or do what is said below", explains: []Kind{KindQuorum, KindEmptyDirectory}, steps: serverLogs,
+	},
+	KindRefusedQuorum: {
+		level: Stopped, service: NotServing, what: "No locks are granted, since the lock servers refuse each other",
+		remedy: "correct what they name", explains: []Kind{KindQuorum, KindEmptyDirectory},
+	},
+	KindElection: {
+		level: Handled, service: NotServing, what: "No locks are granted while the lock servers elect a master", remedy: "wait some seconds",
+		effect: "Nodes still hold their locks afterwards.", steps: electionLogs, explains: ofNoMaster,
+		rise: &rise{longElection, Stopped, "No locks are granted, since no master has been elected for {age}", "check the network and the disks of the lock servers"},
+	},
+	KindQuorum: {
+		level: Warning, service: NotRedundant, what: "A lock server is part of no majority", remedy: "check the network", steps: serverLogs,
+	},
+	KindTakeover: {
+		level: Handled, what: "A new master is taking over", remedy: "wait some seconds", steps: electionLogs,
+		rise: &rise{longElection, Warning, "", "read its log"},
+	},
+	KindElectionDelayed: {
+		level: Handled, what: "The election waits for an absent lock server", remedy: "start it, or wait",
+		steps: []Step{{Text: "On that server", Command: startCommand}},
+	},
+	KindStatesDiffer: {
+		level: Stopped, service: NotServing, what: "No locks are granted, since the states of the lock servers differ",
+		remedy: "start those that are down", steps: serverLogs,
+	},
+	KindDoubt: {
+		level: Stopped, service: NotServing, what: "No locks are granted, since committed entries may be lost", remedy: "start what is missing",
+	},
+	KindCommitStalled: {
+		level: Handled, service: NotServing, what: "No locks are granted, since the master cannot commit", remedy: "wait some seconds",
+		steps: serverLogs, rise: &rise{longCommit, Stopped, "", "check the disks of the lock servers"},
+	},
+
+	// Lock servers.
+	KindServerDown:    {level: Warning, service: NotRedundant, what: "{servers} down", remedy: "start {them}", steps: startServers},
+	KindServerStopped: {level: Warning, service: NotRedundant, what: "{servers} stopped", remedy: "start {them} again", steps: startServers},
+	KindServerNotReady: {
+		level: Handled, service: NotRedundant, what: "{servers} not ready yet", remedy: "wait",
+		steps: []Step{{Text: "If it lasts, see what the lock servers wait for", Command: "gulm_tool status"}},
+		rise:  &rise{longCatchUp, Warning, "{servers} not ready after {age}", "check disks, network and logs"},
+	},
+	KindServerUnknown: {
+		level: Warning, what: "Lock server {server} takes part, but gives no status here", remedy: "check the network to it",
+		effect: "Its own problems are not known.", steps: serverLog,
+	},
+	KindRefused: {level: Warning, what: "Lock servers refuse each other", remedy: "correct what they name"},
+	KindContradiction: {
+		level: Warning, service: NotRedundant, what: "The lock servers contradict each other", remedy: "look at their logs", steps: serverLogs,
+	},
+	KindEmptyDirectory: {
+		level: Warning, what: "Lock server {server} has an empty data directory", remedy: "mount the right disk, or do what is said below",
+		steps: serverLog,
+	},
+	KindCatchingUp: {
+		level: Handled, what: "Lock server {server} has no vote until it has caught up", remedy: "wait", steps: serverLog,
+		rise: &rise{longCatchUp, Warning, "Lock server {server} has had no vote for {age}", "check its disk and network"},
+	},
+	KindServerChange: {
+		level: Handled, what: "The set of lock servers is changing", remedy: "wait",
+		rise: &rise{longCatchUp, Warning, "A change of the lock servers is not complete after {age}", "do what it waits for"},
+	},
+	KindPathDown: {level: Warning, what: "A redundant network is down", remedy: "repair it before the other one fails"},
+
+	// Failed nodes.
+	KindPaused: {level: Stopped, what: "Fencing is paused", remedy: "resume it when the cause is removed", steps: resume, explains: []Kind{KindPaused}},
+	KindPausedForWork: {
+		level: Stopped, what: "Fencing is paused by {operator}", remedy: "resume it when the work is done", steps: resume, explains: []Kind{KindPaused},
+	},
+	KindFence: {
+		level: Handled, what: "{node} failed and is being fenced", remedy: "wait", explains: ofFailedNode,
+		rise: &rise{longFence, Stopped, "{node} failed and is not fenced after {age}", "check its fence devices"},
+	},
+	KindFencePaused: {level: Handled, what: "{node} failed and is not fenced while fencing is paused", explains: ofFailedNode},
+	KindFenceNeedsServer: {
+		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "start another lock server",
+		steps: []Step{{Text: "On another lock server", Command: startCommand}, whyItExits, acknowledge}, explains: ofFailedNode,
+	},
+	KindFenceManual: {
+		level: Stopped, what: "{node} failed", remedy: "switch it off by hand, and confirm that", steps: []Step{acknowledge}, explains: ofFailedNode,
+	},
+	KindFenceFailed: {
+		level: Stopped, what: "{node} failed and cannot be fenced", remedy: "repair a fence device, or switch {node} off by hand", explains: ofFailedNode,
+		steps: []Step{
+			{Text: "Either repair {devices}; the lock servers try again by themselves", Command: "gulm_tool fence show {node}"},
+			{Text: "Or switch {node} off, make sure that it stays off, and confirm that", Command: ackCommand},
+		},
+	},
+	KindLease: {level: Handled, what: "{node} failed, and its leases end soon", remedy: "wait", explains: ofFailedNode},
+	KindOperator: {
+		level: Stopped, what: "{node} failed", remedy: "make sure that it is off, and confirm that", steps: []Step{acknowledge}, explains: ofFailedNode,
+	},
+	KindBoot: {
+		level: Stopped, what: "Locks wait for the boot of {node}", remedy: "switch it on", explains: ofFailedNode,
+		effect: "Programs that relied on their locks were running when it shut down.",
+		steps:  []Step{{Text: "If it is off for good, confirm that", Command: ackCommand}},
+	},
+	KindNotReturned: {level: Handled, what: "{node} has not come back since the cluster started", remedy: "start it, or wait for its fence"},
+	KindLoginDelayed: {
+		level: Handled, what: "{node} is fenced and may not log in yet", remedy: "wait", steps: showFence,
+		rise: &rise{longReplay, Warning, "{node} cannot log in {age} after its fence", "check its fence devices"},
+	},
+	KindFenceIneffective: {
+		level: Stopped, what: "{node} kept running although its power was reported as cut", remedy: "reboot it, and correct its outlets in nodes.ccs",
+		effect: "Two machines may have written at once: check the data.", steps: showFence,
+	},
+
+	// Nodes that are logged in.
+	KindNameConflict: {level: Warning, what: "Two machines may use the name {node}", remedy: "rename one, or wait for the fence of the earlier boot"},
+	KindSilent: {
+		level: Handled, what: "The master has no contact with {nodes}", remedy: "wait",
+		effect: "A node that stays silent is fenced. What it waits for is not known meanwhile.",
+		rise:   &rise{longSilence, Warning, "", "check the node and its network"},
+	},
+	KindProbe: {
+		level: Warning, what: "The probe {probe} fails on {node}", remedy: "repair that before the node is fenced",
+		steps: []Step{{Text: "When its heartbeats stop", Command: "gulm_tool nodeinfo {node}"}},
+	},
+	KindFenceDevice: {
+		level: Warning, what: "Fence devices of {nodes} do not work", remedy: "repair them before a node fails",
+		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "What the devices say", Command: "gulm_tool fence list"}},
+	},
+	KindCertificate: {
+		level: Warning, what: "Certificates end soon", remedy: "renew them", steps: []Step{{Text: "Where the CA is", Command: "gulm_tool cert renew"}},
+	},
+
+	// File systems.
+	KindReplay: {
+		level: Handled, what: "{by} replays the journal of {node}", remedy: "wait", explains: []Kind{KindJournal},
+		rise: &rise{longReplay, Warning, "{by} has been replaying the journal of {node} for {age}", "look at its kernel log"},
+	},
+	KindNoReplay: {level: Stopped, what: "The journal of {node} is not replayed", remedy: "mount {lockspace} on a node", explains: []Kind{KindJournal}},
+	KindJournal:  {level: Warning, what: "The journal of {node} is not replayed", remedy: "do what it waits for", steps: showJournals},
+	KindMount: {
+		level: Handled, what: "{node} waits to mount {lockspace}", remedy: "wait", steps: showJournals,
+		rise: &rise{longRecovery, Warning, "{node} has been waiting to mount {lockspace} for {age}", "do what it waits for"},
+	},
+	KindMembers: {
+		level: Handled, what: "Lockspace {lockspace} is suspended while its members change", remedy: "wait", steps: showMembers,
+		rise: &rise{longRecovery, Stopped, "Lockspace {lockspace} has been suspended for {age}", "check the nodes that it waits for"},
+	},
+	KindMemberSilent: {
+		level: Handled, what: "A member of lockspace {lockspace} does not answer", remedy: "wait",
+		rise: &rise{longSilence, Warning, "", "check the node and its network"},
+	},
+	KindUnreachable: {
+		level: Warning, what: "Members of lockspace {lockspace} do not reach each other", remedy: "repair the network", steps: showMembers,
+	},
+	KindPartitioned: {
+		level: Stopped, what: "Lockspace {lockspace} hangs, since its members do not reach each other", remedy: "repair the network", steps: showMembers,
+	},
+
+	// Limits.
+	KindMaxLocks: {
+		level: Stopped, what: "New locks are rejected, since max_locks is reached", remedy: "release locks, or raise it in cluster.ccs", steps: showUsage,
+	},
+	KindMaxResources: {
+		level: Stopped, what: "Locks on new resources are rejected, since max_resources is reached", remedy: "release locks, or raise it in cluster.ccs",
+		steps: showUsage,
+	},
+	KindMaxLockspaces: {
+		level: Stopped, what: "New lockspaces are rejected, since max_lockspaces is reached", remedy: "leave some, or raise it in cluster.ccs",
+		steps: showMembers,
+	},
+	KindMaxSessions: {
+		level: Stopped, what: "Logins are rejected, since max_sessions is reached", remedy: "stop applications, or raise it in cluster.ccs", steps: showUsage,
+	},
+	KindNodeShare: {
+		level: Warning, what: "{node} has used its share of a limit", remedy: "stop applications there, or raise the limit in cluster.ccs", steps: showUsage,
+	},
+	KindQueueLimit: {
+		level: Warning, what: "A session of {node} has exceeded the limit of a queue", remedy: "check its application",
+		steps: []Step{{Text: "The sessions of the node", Command: "gulm_tool nodeinfo {node}"}},
+	},
+	KindConnectionLimit: {
+		level: Warning, what: "Lock server {server} rejects connections or calls", remedy: "stop the client that makes too many", steps: serverLog,
+	},
+
+	// Reported by nodes.
+	KindNodeLockspace: {
+		level: Warning, fromNode: true, what: "A kernel lockspace waits on {node}", remedy: "remove the cause", steps: nodeLogs,
+		rise: &rise{longSilence, Stopped, "A kernel lockspace has been waiting on {node} for {age}", "remove the cause, or reboot the node"},
+	},
+	KindNodeRecovery: {
+		level: Handled, fromNode: true, what: "{node} is recovering a file system", remedy: "wait", steps: nodeLogs,
+		rise: &rise{longRecovery, Stopped, "The recovery of a file system on {node} is not complete after {age}", "check its storage and its kernel log"},
+	},
+	KindNodeDLM:       {level: Warning, fromNode: true, what: "{node} cannot use the kernel's DLM", remedy: "remove the cause", steps: nodeLogs},
+	KindNodeRestart:   {level: Stopped, fromNode: true, what: "{node} must be rebooted", remedy: "reboot it", steps: nodeLogs},
+	KindNodeWithdrawn: {level: Stopped, fromNode: true, what: "A file system has withdrawn on {node}", remedy: "unmount it there", steps: nodeLogs},
+	KindNodeFcntl:     {level: Stopped, fromNode: true, what: "fcntl locks are not granted on {node}", remedy: "remove the cause", steps: nodeLogs},
+	KindNodeOther:     {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
+}

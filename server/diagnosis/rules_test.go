@@ -1,0 +1,152 @@
+package diagnosis_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+)
+
+func headline(answers []diagnosis.Answer) diagnosis.Problem {
+	return diagnosis.New(answers).Problems(time.Now())[0]
+}
+
+// TestKinds_haveRules: every constant of the type has a row, and only contention is healthy.
+func TestKinds_haveRules(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var declared []diagnosis.Kind
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`\bKind\w+\s+(?:Kind\s+)?= "(\w+)"`).FindAllSubmatch(source, -1) {
+			declared = append(declared, diagnosis.Kind(m[1]))
+		}
+	}
+	if slices.Sort(declared); !slices.Equal(declared, diagnosis.Kinds()) {
+		t.Errorf("declared:   %v\nwith a row: %v", declared, diagnosis.Kinds())
+	}
+
+	for _, kind := range diagnosis.Kinds() {
+		answers := healthy()
+		answers[0].Status.Waits = []*gulmv1.Wait{kind.Wait("something", 24*time.Hour)}
+		p := headline(answers)
+		switch {
+		case (p.Level == diagnosis.Well) != (kind == diagnosis.KindContention):
+			t.Errorf("%s has the level %s", kind, p.Level.Word())
+		case p.Level >= diagnosis.Warning && p.Remedy == "":
+			t.Errorf("%s has no remedy", kind)
+		case p.Level == diagnosis.Handled && !slices.Contains(endsAtDeadline, kind):
+			t.Errorf("%s still says %q after a day", kind, p.Title)
+		}
+	}
+}
+
+// endsAtDeadline are the kinds that never rise: a timer ends them, or another problem names their cause.
+var endsAtDeadline = []diagnosis.Kind{diagnosis.KindElectionDelayed, diagnosis.KindLease, diagnosis.KindNotReturned, diagnosis.KindFencePaused}
+
+func TestWaits_unknownKindIsAWarning(t *testing.T) {
+	answers := healthy()
+	answers[0].Status.Waits = []*gulmv1.Wait{{Kind: "of_next_year", Text: "état {node}"}}
+	if p := headline(answers); p.Level != diagnosis.Warning || p.Kind != diagnosis.KindUnknown || p.Effect != "État {node}." {
+		t.Errorf("%+v", p)
+	}
+}
+
+// TestWaits_ofStandby: what a standby says about itself counts, its view of the cluster does not.
+func TestWaits_ofStandby(t *testing.T) {
+	answers := healthy()
+	w := diagnosis.KindMaxLocks.Wait("an old view", 0)
+	answers[1].Status.Waits = []*gulmv1.Wait{w}
+	if p := headline(answers); p.Level != diagnosis.Well {
+		t.Errorf("%+v", p)
+	}
+	w.Kind, w.Server = string(diagnosis.KindConnectionLimit), "lk2"
+	if p := headline(answers); p.Kind != diagnosis.KindConnectionLimit {
+		t.Errorf("%+v", p)
+	}
+	stop(&answers[1], errors.New("no answer"))
+	if p := headline(answers); p.Kind != diagnosis.KindServerUnknown {
+		t.Errorf("without its answer: %+v", p)
+	}
+}
+
+// TestWaits_releasedSentences has one sentence of each source in the servers that send no records.
+func TestWaits_releasedSentences(t *testing.T) {
+	const network = `network of lockspace "dlm:a b": `
+	for sentence, want := range map[string]diagnosis.Kind{
+		"locks: 3 requests wait, see gulm_tool locks --contended": "",
+		"something else": diagnosis.KindUnknown,
+		"automatic fencing is PAUSED by anna: work; 0 of 3 nodes are missing":                                                                          diagnosis.KindPaused,
+		"fence of node n1 (incarnation 3, 3 locks retained): round 1; or fence_ack_manual n1":                                                          diagnosis.KindFence,
+		`lease of node n1 to end in lockspace "a"; 2 locks retained; no fence`:                                                                         diagnosis.KindLease,
+		"acknowledgement of node n1 by an operator (fence_ack_manual n1)":                                                                              diagnosis.KindOperator,
+		"boot of the machine of node n1, which shut down with programs that relied on their locks":                                                     diagnosis.KindBoot,
+		"node n1 has not come back since the whole cluster started: it is fenced in 5m0s":                                                              diagnosis.KindNotReturned,
+		"settle time of node n1: it is fenced, but an abandoned fence attempt may still cut it":                                                        diagnosis.KindLoginDelayed,
+		"login of node n1 from 10.0.0.1 (boot id x): another boot of the node has not logged out":                                                      diagnosis.KindNameConflict,
+		`journal 1 of node n1 in lockspace "fs": a node to mount`:                                                                                      diagnosis.KindJournal,
+		`mount of lockspace "fs" on node n2: a journal`:                                                                                                diagnosis.KindMount,
+		`change of the members of lockspace "dlm:a" (GFS2 /a): node n1, which has not stopped yet`:                                                     diagnosis.KindMembers,
+		network + "nodes n1 and n2 do not reach each other on a and b for 9s; no node is fenced, since more than half of the members would have to be": diagnosis.KindPartitioned,
+		network + "node n1 does not answer node n2 on a for 9s":                                                                                        diagnosis.KindUnreachable,
+		network + "node n1 does not answer node n2 on a for 4s; node n1 is silent to the lock servers, too":                                            diagnosis.KindMemberSilent,
+		network + "node n1 does not answer node n2 on a, but on another address":                                                                       diagnosis.KindPathDown,
+		"network: the lock server at a does not answer n1, but on another address":                                                                     diagnosis.KindPathDown,
+		"network: lock server lk2 does not answer lk1 on a, but on another address":                                                                    diagnosis.KindPathDown,
+		"a majority of the lock servers with the same state: lk2 differs":                                                                              diagnosis.KindStatesDiffer,
+		"an answer of lock server lk3, for another 4s":                                                                                                 diagnosis.KindElectionDelayed,
+		"lock server lk9 to catch up: its disk may have forgotten entries of the log":                                                                  diagnosis.KindCatchingUp,
+		"server lk1 has an empty data folder, which does not belong to the cluster":                                                                    diagnosis.KindEmptyDirectory,
+		"server lk4 to be added": diagnosis.KindServerChange,
+	} {
+		answers := healthy()
+		answers[0].Status.WaitingFor = []string{sentence}
+		p := headline(answers)
+		if p.Kind != want || (p.Level == diagnosis.Well) != (want == "") {
+			t.Errorf("%q is %s, want %s", sentence, p.Kind, want)
+		}
+		if strings.Contains(sentence, " of node n1") && p.Node != "n1" || strings.HasPrefix(sentence, network) && want != diagnosis.KindPathDown && !strings.Contains(p.Title, "dlm:a b") {
+			t.Errorf("%q becomes %+v", sentence, p)
+		}
+	}
+}
+
+// TestProblems_manyKeepTheService: the exit status does not depend on how many problems are listed.
+func TestProblems_manyKeepTheService(t *testing.T) {
+	answers := healthy()
+	for i := range 30 {
+		w := diagnosis.KindNodeRestart.Wait("x", 0)
+		w.Node = fmt.Sprint("n", i)
+		answers[0].Status.Waits = append(answers[0].Status.Waits, w)
+	}
+	answers[2].Status.Quorate = false
+	got := diagnosis.New(answers).Problems(time.Now())
+	if last := got[len(got)-1]; len(got) != 21 || last.Service != diagnosis.NotRedundant {
+		t.Errorf("%d problems, the last is %+v", len(got), last)
+	}
+}
+
+// TestProblems_longElection: "wait some seconds" does not stay.
+func TestProblems_longElection(t *testing.T) {
+	answers := healthy()
+	for _, a := range answers {
+		a.Status.Role, a.Status.Quorate = gulmv1.ServerRole_SERVER_ROLE_PENDING, false
+		a.Status.Waits = []*gulmv1.Wait{diagnosis.KindQuorum.Wait("quorum", time.Minute)}
+	}
+	if got := diagnosis.New(answers).Problems(time.Now()); len(got) != 1 || got[0].Kind != diagnosis.KindElection || got[0].Level != diagnosis.Stopped {
+		t.Errorf("%+v", got)
+	}
+}

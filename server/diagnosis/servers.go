@@ -1,0 +1,104 @@
+package diagnosis
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// noMaster says why no master serves.
+func (c *Cluster) noMaster() finding {
+	var silent, empty []string
+	network := "" // a machine without an answer may still run its lock server
+	for _, a := range c.Answers {
+		switch {
+		case a.Status == nil:
+			silent = append(silent, a.Name)
+			if !errors.Is(a.Err, syscall.ECONNREFUSED) {
+				network = ", or repair the network"
+			}
+		case len(ofKind(waitsOf(a.Status), KindEmptyDirectory)) > 0:
+			empty = append(empty, a.Name)
+		}
+	}
+
+	answering, quorum := len(c.Answers)-len(silent), c.Quorum()
+	switch {
+	case answering == 0:
+		return finding{kind: KindNoAnswer, values: []string{"{start}", some(silent, len(silent)/2+1) + network}}
+	case answering < quorum:
+		return finding{
+			kind: KindNoQuorum, values: []string{"{start}", some(silent, quorum-answering) + network},
+			details: []string{fmt.Sprintf("%d of %d lock servers must reach each other; %s", quorum, len(c.Answers), Count(answering, "answers", "answer"))},
+		}
+	case answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
+		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
+		for _, w := range ofKind(c.Waits(), KindEmptyDirectory) {
+			if !slices.Contains(f.details, w.GetText()) {
+				f.details = append(f.details, w.GetText())
+			}
+		}
+		return f
+	case len(c.Refusals()) > 0:
+		return finding{kind: KindRefusedQuorum, details: c.Refusals()}
+	}
+	f := finding{kind: KindElection}
+	for _, w := range ofKind(waitsOf(c.Best), KindQuorum, KindTakeover) {
+		f.age = max(f.age, ageOf(w))
+	}
+	return f
+}
+
+// missingServers names the lock servers that take no part although a master serves.
+func (c *Cluster) missingServers() []finding {
+	missing := c.Missing()
+	if len(missing) == 0 {
+		return nil
+	}
+	var down, stopped, others []string
+	var age time.Duration
+	for _, a := range missing {
+		switch known := c.Reported(a.Name); {
+		case a.Status != nil:
+			others = append(others, a.Name)
+			for _, w := range ofKind(waitsOf(a.Status), KindQuorum) {
+				age = max(age, ageOf(w))
+			}
+		case known.GetLoggedOut():
+			stopped = append(stopped, a.Name)
+		default:
+			down = append(down, a.Name)
+		}
+	}
+
+	f, named := finding{kind: KindServerNotReady, age: age}, others
+	switch {
+	case len(down) > 0:
+		f.kind, named = KindServerDown, down
+	case len(stopped) > 0:
+		f.kind, named = KindServerStopped, stopped
+	}
+	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(slices.Concat(down, stopped), "and")}
+
+	spare := "If one more fails, no lock is granted"
+	if n := c.Spare(); n > 0 {
+		spare = fmt.Sprintf("%d more may fail", n)
+	}
+	f.details = []string{fmt.Sprintf("%d of %d lock servers take part", len(c.Answers)-len(missing), len(c.Answers)), spare}
+	if refusals := c.Refusals(); len(refusals) > 0 {
+		return []finding{f, {kind: KindRefused, details: refusals}}
+	}
+	return []finding{f}
+}
+
+// unknownServers names the lock servers that the master hears, but that gave no answer.
+func (c *Cluster) unknownServers() (all []finding) {
+	for i := range c.Answers {
+		if a := &c.Answers[i]; c.Serving != nil && a.Status == nil && c.takesPart(a) {
+			all = append(all, finding{kind: KindServerUnknown, server: a.Name})
+		}
+	}
+	return all
+}

@@ -1,0 +1,13 @@
+package lock
+
+// Full says which limits of a table are reached, so that new requests are refused.
+type Full struct{ Locks, Resources, Lockspaces bool }
+
+// Full returns the limits that are reached.
+func (t *Table) Full() Full {
+	return Full{
+		Locks:      overLimit(t.records(), t.limits.Locks),
+		Resources:  overLimit(max(t.resources.Used()-t.releasing, 0), t.limits.Resources),
+		Lockspaces: overLimit(len(t.spaces), t.limits.Lockspaces),
+	}
+}

@@ -1,0 +1,67 @@
+package rpc
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/master"
+)
+
+const (
+	// maxNodeWaits is how many waits are kept of a session, and shown of a node.
+	maxNodeWaits = 16
+	// manyNodeWaits bounds the status: beyond that many, further nodes show one wait each.
+	manyNodeWaits = 512
+)
+
+// nodeWaitsFromWire returns the waits that a heartbeat reports.
+func nodeWaitsFromWire(in []*gulmv1.Wait, now time.Time) (out []master.NodeWait) {
+	for _, w := range in[:min(len(in), maxNodeWaits)] {
+		out = append(out, master.NodeWait{
+			Kind: diagnosis.FromNode(w.GetKind()), Lockspace: printable(w.GetLockspace()), Text: printable(w.GetText()),
+			Since: now.Add(-millis(w.GetAgeMs())),
+		})
+	}
+	return out
+}
+
+// printable makes a node's text one short line without control characters, whichever program displays it.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text.Clip(s, maxTroubleText))
+}
+
+// waitsOfNodes returns what the nodes that are logged in have reported last. The name is that of the session's
+// login, so no node can speak for another. Applications behind a node daemon may belong to any user, and do not count.
+func (e *Edge) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+	for _, n := range nodes {
+		var reported []master.NodeWait
+		for _, s := range n.GetSessions() {
+			if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && s.GetProgram() == nil {
+				reported = append(reported, e.cfg.Master.LastReport(s.GetSession()).Waits...)
+			}
+		}
+		limit := maxNodeWaits
+		if len(out) >= manyNodeWaits {
+			limit = 1
+		}
+		for _, w := range reported[:min(len(reported), limit)] {
+			where := ""
+			if w.Lockspace != "" {
+				where = fmt.Sprintf(" for lockspace %q", w.Lockspace)
+			}
+			what := fmt.Sprintf("node %s reports%s: %s", n.GetName(), where, w.Text)
+			out = append(out, inLockspace(w.Lockspace, nodeWait(w.Kind, n.GetName(), what, time.Since(w.Since))))
+		}
+	}
+	return out
+}

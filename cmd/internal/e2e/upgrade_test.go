@@ -19,9 +19,10 @@ import (
 	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/codec"
 )
 
-// upgraded is a farm whose servers run the program of the latest release, or the present one with one level more.
+// upgraded is a farm whose servers run the program of the latest release, or a newer one.
 type upgraded struct {
 	*clustertest.Cluster
 	// released and next are the two versions' lock_gulmd, older and newer their levels.
@@ -29,10 +30,11 @@ type upgraded struct {
 	older, newer   uint32
 }
 
-// newUpgraded builds both versions. Node daemons and gulm_tool are those of the release.
+// newUpgraded builds the release. The newer version is the present one, or, while that has no level of its own, the one
+// with the next level. Node daemons and gulm_tool are those of the release.
 func newUpgraded(t *testing.T, nodes ...string) *upgraded {
 	t.Helper()
-	f := &upgraded{newer: 1000}
+	f := &upgraded{newer: codec.Newest, next: binary(t, localcluster.ServerBinary)}
 	var commit string
 	for file, value := range map[string]any{"commit": &commit, "level": &f.older} {
 		text, err := os.ReadFile(filepath.Join(root, "deploy/released", file))
@@ -63,7 +65,10 @@ func newUpgraded(t *testing.T, nodes ...string) *upgraded {
 	for _, name := range []string{"gulm_noded", "gulm_tool"} {
 		f.Binaries[name] = filepath.Join(bin, name)
 	}
-	f.released, f.next = filepath.Join(bin, "lock_gulmd"), nextServer(t)
+	f.released = filepath.Join(bin, "lock_gulmd")
+	if f.newer == f.older {
+		f.newer, f.next = 1000, nextServer(t)
+	}
 	return f
 }
 
@@ -165,9 +170,8 @@ func (f *upgraded) startNode(node string) (check func()) {
 	}
 }
 
-// TestUpgrade takes a cluster of real processes from the latest release to the present program with one level more, which
-// writes commands and snapshots that the release does not know: with masters of both versions, a node
-// failure in between, and back once. In the end the old program is refused. A node stays with the release.
+// TestUpgrade takes a cluster of real processes from the latest release to a version with a higher level: with masters
+// of both versions, a node failure in between, and a rollback of all servers. In the end the old program is refused. A node stays with the release.
 func TestUpgrade(t *testing.T) {
 	f := newUpgraded(t, "fs01", "fs02", "fs03", "fs04")
 	names := []string{"lk1", "lk2", "lk3"}
@@ -196,14 +200,17 @@ func TestUpgrade(t *testing.T) {
 		f.FailNode(f.Master(), []string{"fs02", "fs03"}[i])
 		time.Sleep(3 * time.Second) // in which a newer master would write several commands
 	}
-	install("lk1", f.older)
-	for _, name := range names {
-		install(name, f.newer)
-	}
+	install("lk2", f.newer)
+	install("lk3", f.newer)
 	checkNode()
 
 	t.Log("until the upgrade is finished, the old program can come back")
-	install("lk3", f.older)
+	for _, name := range names {
+		install(name, f.older)
+	}
+	checkNode()
+	install("lk1", f.newer)
+	install("lk2", f.newer)
 	if _, err := f.Admin(f.Master()).FinishUpgrade(t.Context(), &gulmv1.FinishUpgradeRequest{Operator: "test", Level: f.newer}); err == nil || !strings.Contains(err.Error(), "upgrade lk3") {
 		t.Errorf("finished although lk3 is older: %v", err)
 	}

@@ -19,8 +19,12 @@ func (d *disk) readHistory() (*history, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.name, h.newest, err = d.newestSnapshot(); err != nil {
+	snapshots, err := d.snapshots()
+	if err != nil {
 		return nil, err
+	}
+	if len(snapshots) > 0 {
+		h.name, h.newest = snapshots[0].name, snapshots[0].at
 	}
 	if first == 0 {
 		h.begin, h.anchors = h.newest.Index+1, []position{h.newest}
@@ -31,16 +35,14 @@ func (d *disk) readHistory() (*history, error) {
 	if err != nil {
 		return nil, err
 	}
-	names, err := d.names()
 	var before position
-	for _, name := range names {
-		term, index, _, _ := parseSnapshotName(name) // newestSnapshot has checked the names
-		if index == first-1 && term > before.Term {
-			before = position{term, index}
+	for _, s := range snapshots {
+		if s.at.Index == first-1 && s.at.Term > before.Term {
+			before = s.at
 		}
 	}
 	h.begin, h.anchors = first, []position{h.newest, {term, first}, before}
-	return h, err
+	return h, nil
 }
 
 // has reports whether an entry is certainly part of the history. For a compacted one a later entry of the same term is

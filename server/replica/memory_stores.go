@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -175,14 +176,7 @@ func (s memSnaps) List() (metas []*raft.SnapshotMeta, err error) {
 }
 
 func compareMeta(a, b *raft.SnapshotMeta) int {
-	va, vb := [3]uint64{a.Term, a.Index}, [3]uint64{b.Term, b.Index}
-	switch {
-	case less(va, vb):
-		return -1
-	case less(vb, va):
-		return 1
-	}
-	return bytes.Compare([]byte(a.ID), []byte(b.ID))
+	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.ID, b.ID))
 }
 
 func (s memSnaps) Open(id string) (meta *raft.SnapshotMeta, rc io.ReadCloser, err error) {

@@ -194,20 +194,16 @@ func (id *identity) finishBeginning(d *disk) error {
 			return err
 		}
 	}
-	names, err := d.names()
+	snapshots, err := d.snapshots()
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		term, _, _, err := parseSnapshotName(name)
-		if err != nil {
-			return d.damaged("%w", err)
-		}
-		if counts == (term == id.Begun.Term) {
+	for _, s := range snapshots {
+		if counts == (s.at.Term == id.Begun.Term) {
 			continue
 		}
-		if err := d.drop(name); err != nil {
-			return fmt.Errorf("snapshot %s belongs to another cluster and cannot be removed: %w", name, err)
+		if err := d.drop(s.name); err != nil {
+			return fmt.Errorf("snapshot %s belongs to another cluster and cannot be removed: %w", s.name, err)
 		}
 	}
 	if !counts {

@@ -1,12 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash"
 	"hash/crc32"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -144,35 +146,40 @@ func parseSnapshotName(id string) (term, index, msec uint64, err error) {
 	return v[0], v[1], v[2], nil
 }
 
-// newestSnapshot returns the newest snapshot as raft orders them, whether or not raft can
-// read it, and its last entry; "" if there is none.
-func (d *disk) newestSnapshot() (newest string, at position, err error) {
-	names, err := d.names()
-	if err != nil {
-		return "", position{}, err
-	}
-
-	var best [3]uint64
-	for _, name := range names {
-		term, index, msec, err := parseSnapshotName(name)
-		if err != nil {
-			return "", position{}, d.damaged("%w", err)
-		}
-		v := [3]uint64{term, index, msec}
-		if newest == "" || less(best, v) {
-			newest, best = name, v
-		}
-	}
-	return newest, position{best[0], best[1]}, nil
+// storedSnapshot is a finished snapshot, whether or not raft can read it.
+type storedSnapshot struct {
+	name string
+	at   position // its last entry
+	msec uint64   // when it was made
 }
 
-func less(a, b [3]uint64) bool {
-	for i := range a {
-		if a[i] != b[i] {
-			return a[i] < b[i]
-		}
+// snapshots returns the finished snapshots as raft orders them, the newest first.
+func (d *disk) snapshots() ([]storedSnapshot, error) {
+	names, err := d.names()
+	if err != nil {
+		return nil, err
 	}
-	return false
+	all := make([]storedSnapshot, len(names))
+	for i, name := range names {
+		s := &all[i]
+		if s.at.Term, s.at.Index, s.msec, err = parseSnapshotName(name); err != nil {
+			return nil, d.damaged("%w", err)
+		}
+		s.name = name
+	}
+	slices.SortFunc(all, func(a, b storedSnapshot) int {
+		return cmp.Or(cmp.Compare(b.at.Term, a.at.Term), cmp.Compare(b.at.Index, a.at.Index), cmp.Compare(b.msec, a.msec))
+	})
+	return all, nil
+}
+
+// newestSnapshot returns the newest snapshot and its last entry; "" if there is none.
+func (d *disk) newestSnapshot() (newest string, at position, err error) {
+	all, err := d.snapshots()
+	if len(all) == 0 {
+		return "", position{}, err
+	}
+	return all[0].name, all[0].at, nil
 }
 
 // snapSink seals a snapshot when it is closed, and discards one that is not whole or not the newest.

@@ -77,7 +77,7 @@ type Config struct {
 	Stream StreamLayer
 	Log    *slog.Logger // default: discard
 
-	// LogStore is "wal" (default) or "bolt". A folder keeps the one it began with.
+	// LogStore is "wal" (default) or "bolt". Open converts the log of the other store.
 	LogStore string
 	// Memory, when set, replaces Dir: everything is kept in memory. For tests.
 	Memory *Memory
@@ -157,11 +157,11 @@ type Config struct {
 
 	SnapshotInterval  time.Duration // how often it is checked whether a snapshot is due (up to twice this)
 	SnapshotThreshold uint64        // entries since the last snapshot that make one due
-	SnapshotBytes     int64         // the same for their bytes, unless the last snapshot is larger. It does not apply to LogStoreBolt.
+	SnapshotBytes     int64         // the same for their bytes, unless the last snapshot is larger.
 	TrailingLogs      uint64        // entries kept behind a snapshot; >= 2 x MaxInFlight
 	// MaxLog is how many bytes the log may take on the disk before it is trimmed further
 	// than TrailingLogs says, after a snapshot if necessary. The newest 2 x MaxInFlight
-	// entries are always kept. It does not apply to LogStoreBolt.
+	// entries are always kept.
 	MaxLog           uint64
 	MaxAppendEntries int   // entries per request to a follower and per local write, 1 to 1024
 	MaxInFlight      int   // commands proposed and not yet applied, and the longest uncommitted tail that may grow

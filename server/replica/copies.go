@@ -176,8 +176,7 @@ func (d *disk) readEnds() (e ends, err error) {
 	return e, err
 }
 
-// termAt returns the term of the log's entry index, 0 if there is none: a bolt log of
-// release 0.1.0 may have a gap up to the newest snapshot.
+// termAt returns the term of the log's entry index, 0 if there is none.
 func (d *disk) termAt(index uint64) (uint64, error) {
 	var l raft.Log
 	if err := d.log.GetLog(index, &l); err != nil && !absent(err) {

@@ -117,16 +117,21 @@ func (f folderOf) flip(t *testing.T, name, command string) {
 // usedServer is a lone server that has been stopped after several starts: "a" and "b" are in
 // a snapshot and in the log, "c" to "e" behind it.
 type usedServer struct {
-	t          *testing.T
-	name       string
-	dir, marks string
-	now, old   folderOf // old is the folder before the last start
-	mark       folderOf
+	t           *testing.T
+	name, store string
+	dir, marks  string
+	now, old    folderOf // old is the folder before the last start
+	mark        folderOf
 }
 
 func newUsedServer(t *testing.T, name string) *usedServer {
 	t.Helper()
-	s := &usedServer{t: t, name: name, dir: memoryDir(t), marks: memoryDir(t)}
+	return newUsedServerOn(t, name, LogStoreWAL)
+}
+
+func newUsedServerOn(t *testing.T, name, store string) *usedServer {
+	t.Helper()
+	s := &usedServer{t: t, name: name, store: store, dir: memoryDir(t), marks: memoryDir(t)}
 	s.run(nil, "command a")
 	s.run(func(r *Replica) {
 		must(t, r.raft.Snapshot().Error())
@@ -140,7 +145,7 @@ func newUsedServer(t *testing.T, name string) *usedServer {
 }
 
 func (s *usedServer) config(log *countingHandler) Config {
-	cfg := realConfig(s.t, s.dir, LogStoreWAL)
+	cfg := realConfig(s.t, s.dir, s.store)
 	cfg.Server, cfg.Servers, cfg.MarkDir = s.name, []Peer{{s.name, "lk1"}}, s.marks
 	cfg.Log = log.logger()
 	return cfg

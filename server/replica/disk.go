@@ -6,28 +6,23 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 )
 
 // Names inside the data folder.
 const (
-	lockFile      = "lock"
-	voteFile      = "vote" // term, vote, copies of the small files
-	boltLogFile   = "log.bolt"
-	walFolder     = "log.wal"
-	snapFolder    = "snapshots" // named by raft
-	identityFile  = "identity.json"
-	peersFile     = "peers.json"
-	snapRetain    = 2
-	boltOpenLimit = 5 * time.Second
+	lockFile     = "lock"
+	voteFile     = "vote" // term, vote, copies of the small files
+	boltLogFile  = "log.bolt"
+	walFolder    = "log.wal"
+	snapFolder   = "snapshots" // named by raft
+	identityFile = "identity.json"
+	peersFile    = "peers.json"
+	snapRetain   = 2
 )
 
 // disk is everything that one server keeps.
@@ -35,7 +30,8 @@ type disk struct {
 	name   string // for messages: the folder
 	remedy string // for messages: see Config.remedy
 	log    logStore
-	wal    *walLog // the log, if it is kept in files whose number can be limited
+	file   fileLog // the same log; nil for Memory
+	store  string  // its kind; "" for Memory
 	stable raft.StableStore
 	snaps  raft.SnapshotStore
 	names  func() ([]string, error) // names of all finished snapshots, readable or not
@@ -117,36 +113,10 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 		d.doubts = append(d.doubts, stable.doubt)
 	}
 
-	if err := sameLogStore(cfg); err != nil {
-		return err
+	if err := d.openLog(cfg); err != nil {
+		return fmt.Errorf("log: %w", err)
 	}
-
-	switch cfg.LogStore {
-	case LogStoreBolt:
-		if err := checkBolt(filepath.Join(cfg.Dir, boltLogFile)); err != nil {
-			return d.damaged("%s: %w", boltLogFile, err)
-		}
-		s, err := openBolt(filepath.Join(cfg.Dir, boltLogFile))
-		if err != nil {
-			return fmt.Errorf("log: %w", err)
-		}
-		closers.add(s.Close)
-		d.log = boltLog{s}
-	default:
-		path := filepath.Join(cfg.Dir, walFolder)
-		if err := os.MkdirAll(path, 0o700); err != nil {
-			return err
-		}
-		s, err := openWAL(path, cfg.hooks.segmentSize)
-		if err != nil {
-			return fmt.Errorf("log: %w", err)
-		}
-		closers.add(s.Close)
-		d.log, d.wal, d.lost, d.lostFile = s, s, s.lost, s.lostFile
-		if s.doubt != "" {
-			d.doubts = append(d.doubts, s.doubt)
-		}
-	}
+	closers.add(func() error { return d.file.Close() }) // switchStore may replace it
 
 	var snaps raft.SnapshotStore
 	err = lendInode(cfg.Dir, func() (err error) {
@@ -161,52 +131,6 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 	d.drop = func(name string) error { return dropSnapshot(filepath.Join(cfg.Dir, snapFolder), name) }
 	d.tidy = func() error { return removeUnfinished(filepath.Join(cfg.Dir, snapFolder)) }
 	return syncFolder(cfg.Dir)
-}
-
-// sameLogStore refuses to begin a second log beside the one in use.
-func sameLogStore(cfg Config) error {
-	other, otherName := walFolder, LogStoreWAL
-	if cfg.LogStore == LogStoreWAL {
-		other, otherName = boltLogFile, LogStoreBolt
-	}
-	if _, err := os.Stat(filepath.Join(cfg.Dir, other)); err == nil {
-		return fmt.Errorf("the log is kept in store %q, the configuration says %q: change it back, or stop this server, move the folder away, %s", otherName, cfg.LogStore, cfg.remedy())
-	}
-	return nil
-}
-
-// checkBolt reads the whole file, if there is one. bbolt panics on a damaged page, in a goroutine of
-// its own if it finds that while it opens the file for writing.
-func checkBolt(path string) (err error) {
-	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
-		return nil // it is about to be made
-	}
-
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // pages behind the end of the file
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%v", p)
-		}
-	}()
-
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: boltOpenLimit, ReadOnly: true})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	return db.View(func(tx *bbolt.Tx) error {
-		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
-			return b.ForEach(func(_, _ []byte) error { return nil })
-		})
-	})
-}
-
-func openBolt(path string) (*raftboltdb.BoltStore, error) {
-	return raftboltdb.New(raftboltdb.Options{
-		Path: path,
-		// The list of free pages is rebuilt when the file is opened.
-		BoltOptions: &bbolt.Options{Timeout: boltOpenLimit, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-	})
 }
 
 // snapshotNames lists the finished snapshots in path.

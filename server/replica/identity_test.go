@@ -340,12 +340,8 @@ func TestRealFiles(t *testing.T) {
 			if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) {
 				t.Errorf("after a restart the machine holds %q", got)
 			}
-			other := LogStoreBolt
-			if store == LogStoreBolt {
-				other = LogStoreWAL
-			}
-			if _, err := Open(realConfig(t, dir, other), &tape{}); err == nil || !strings.Contains(err.Error(), "change it back") {
-				t.Errorf("another log store gave %v", err)
+			if got := write(t, realConfig(t, dir, otherStore(store))).got(); !slices.Equal(got, []string{"a", "b", "c"}) {
+				t.Errorf("with the other log store the machine holds %q", got)
 			}
 		})
 	}

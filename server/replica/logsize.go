@@ -36,7 +36,7 @@ func (r *Replica) limitLog() {
 // hasLongTail reports whether the log behind the newest snapshot has more than SnapshotBytes, and is larger than the
 // snapshot. So the work for snapshots stays in proportion to that for the log.
 func (r *Replica) hasLongTail() bool {
-	w := r.disk.wal
+	w := r.disk.file
 	snaps, err := r.disk.snaps.List()
 	if w == nil || err != nil {
 		return false
@@ -48,11 +48,11 @@ func (r *Replica) hasLongTail() bool {
 	return w.sizeBehind(newest.Index) > max(r.cfg.SnapshotBytes, newest.Size)
 }
 
-// trimLog removes the oldest files of a log that is larger than limit, until it has half
+// trimLog removes the oldest entries of a log that is larger than limit, until it has half
 // that size, as far as a snapshot covers them. It returns false if the log is still larger
 // than limit.
 func (r *Replica) trimLog(limit uint64) bool {
-	w := r.disk.wal
+	w := r.disk.file
 	if w == nil || w.diskSize() <= int64(limit) {
 		return true
 	}
@@ -72,45 +72,4 @@ func (r *Replica) trimLog(limit uint64) bool {
 
 	log := &guardedLog{r.guard, r.disk.log, r.cfg.hooks.noCRC}
 	return log.DeleteRange(first, end) == nil && w.diskSize() <= int64(limit)
-}
-
-// diskSize returns the bytes that the log takes.
-func (w *walLog) diskSize() (n int64) {
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	for _, s := range w.segments {
-		n += s.size
-	}
-	return n
-}
-
-// sizeBehind returns the bytes of the entries behind an index.
-func (w *walLog) sizeBehind(index uint64) (n int64) {
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	for _, s := range w.segments {
-		switch {
-		case s.first > index:
-			n += s.end
-		case s.next() > index+1:
-			n += s.end - int64(s.places[index+1-s.first].at)
-		}
-	}
-	return n
-}
-
-// surplus returns the entries of the oldest files that have to go for the log to take no
-// more than keep bytes, but none behind the entry covered; 0 and 0 if there are none.
-func (w *walLog) surplus(keep int64, covered uint64) (first, last uint64) {
-	size := w.diskSize()
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	for _, s := range w.segments {
-		if size <= keep || s.next() > covered+1 {
-			break
-		}
-		size -= s.size
-		first, last = w.first, s.next()-1
-	}
-	return first, last
 }

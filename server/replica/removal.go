@@ -35,29 +35,25 @@ func (r *Replica) checkRemoved(from uint64) {
 // dropSnapshots removes the snapshots that hold the entry with the given index, but only if the rest of the disk
 // has all that they contain: the log from its first entry on, or behind an older snapshot that is intact.
 func (d *disk) dropSnapshots(from uint64) error {
-	names, err := d.names()
+	snapshots, err := d.snapshots()
 	if err != nil {
 		return err
 	}
 	var lost []string
-	var kept string
-	var keptAt position
-	for _, name := range names {
-		term, index, _, err := parseSnapshotName(name)
-		switch at := (position{term, index}); {
-		case err != nil:
-			return err
-		case index >= from:
-			lost = append(lost, name)
-		case keptAt.before(at):
-			kept, keptAt = name, at
+	var kept storedSnapshot
+	for _, s := range snapshots {
+		switch {
+		case s.at.Index >= from:
+			lost = append(lost, s.name)
+		case kept.name == "":
+			kept = s
 		}
 	}
 	if len(lost) == 0 {
 		return nil
 	}
 
-	if !d.rebuildsFrom(kept, keptAt) {
+	if !d.rebuildsFrom(kept.name, kept.at) {
 		return d.onlyLostSnapshot(lost[0])
 	}
 	for _, name := range lost {
@@ -83,13 +79,24 @@ func (d *disk) onlyLostSnapshot(name string) error {
 	return d.damaged("snapshot %s holds entries that the cluster has lost, and the state before them cannot be rebuilt", name)
 }
 
-// verifyAndTidy removes unfinished snapshots once the disk is known to be good. On a damaged one they may be the only
-// copy of the state.
-func (d *disk) verifyAndTidy() error {
+// verifyAndTidy removes unfinished snapshots and switches the log store once the disk is known to be good. On a damaged
+// one they may be the only copy of the state.
+func (d *disk) verifyAndTidy(cfg Config) error {
+	if cfg.hooks.noVerify {
+		return nil
+	}
 	if err := d.verifyData(); err != nil {
 		return err
 	}
-	return errors.Join(d.tidy(), d.dropBeforeGap())
+	if b, bolt := d.file.(*boltLog); bolt {
+		if err := b.dropLost(); err != nil {
+			return err
+		}
+	}
+	if err := d.tidy(); err != nil {
+		return err
+	}
+	return d.switchStore(cfg)
 }
 
 // dropSupersededLog removes a log that does not lead up to the newest snapshot, which must have been verified. That

@@ -117,10 +117,8 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 	if err != nil {
 		return nil, err
 	}
-	if !cfg.hooks.noVerify {
-		if err := d.verifyAndTidy(); err != nil {
-			return nil, errors.Join(err, st.keeper.close())
-		}
+	if err := d.verifyAndTidy(cfg); err != nil {
+		return nil, errors.Join(err, st.keeper.close())
 	}
 
 	r := &Replica{
@@ -176,7 +174,7 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 
 	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes})
 	if err == nil {
-		r.raft, err = newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes}, snaps, r.transport)
+		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes}, snaps, r.transport)
 	}
 	if err == nil {
 		// From here on a fault calls Fatal; one that came before is reported here.
@@ -215,10 +213,10 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 }
 
 // newRaft turns the panics of raft.NewRaft into errors.
-func newRaft(conf *raft.Config, f raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
+func (d *disk) newRaft(conf *raft.Config, f raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", ErrDamaged, p)
+			err = d.damaged("the log cannot be replayed: %v", p)
 		}
 	}()
 	return raft.NewRaft(conf, f, logs, stable, snaps, t)

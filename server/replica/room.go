@@ -134,7 +134,7 @@ func (r *Replica) watchRoom() {
 		// After any other error the write itself shows what is wrong.
 		if !isFull(r.disk.probe(needed)) {
 			r.guard.room.setNeeded(0)
-			r.log.Info("disk has free space again, the server continues", now.logAttrs(r.disk.name)...)
+			r.log.Info("disk has free space again, the server continues", slog.String("dir", r.disk.name), slog.Uint64("free_mib", now.Free>>20))
 		}
 	}
 }
@@ -143,7 +143,8 @@ func (r *Replica) watchRoom() {
 func (r *Replica) measureRoom() Space {
 	now := r.disk.measure(r.cfg.WarnFree)
 	if before := r.guard.room.setMeasured(now); now.Level == SpaceLow && before.Level != SpaceLow {
-		r.log.Warn("little space left in the data folder", now.logAttrs(r.disk.name)...)
+		r.log.Warn("little space left in the data folder", slog.String("dir", r.disk.name), slog.Uint64("free_mib", now.Free>>20),
+			slog.Uint64("free_inodes", now.Inodes))
 	}
 	return now
 }

@@ -167,7 +167,11 @@ func TestElectionsDoNotFillTheDisk(t *testing.T) {
 
 // Large commands fill the log long before there are enough of them for a snapshot.
 func TestLargeCommandsDoNotFillTheDisk(t *testing.T) {
-	cfg := realConfig(t, memoryDir(t), LogStoreWAL)
+	onEachFileStore(t, testLargeCommandsDoNotFillTheDisk)
+}
+
+func testLargeCommandsDoNotFillTheDisk(t *testing.T, store string) {
+	cfg := realConfig(t, memoryDir(t), store)
 	cfg.MaxLog, cfg.MaxInFlight = 1<<20, 4
 	cfg.hooks.segmentSize = 64 << 10
 	r, err := Open(cfg, &tape{})
@@ -188,11 +192,11 @@ func TestLargeCommandsDoNotFillTheDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !r.trimLog(cfg.MaxLog) {
-				t.Fatalf("after %d commands the log takes %d KiB", i, r.disk.wal.diskSize()>>10)
+				t.Fatalf("after %d commands the log takes %d KiB", i, r.disk.file.diskSize()>>10)
 			}
 		}
 	}
-	if n := r.disk.wal.diskSize(); n > 2<<20 {
+	if n := r.disk.file.diskSize(); n > 2<<20 {
 		t.Errorf("the log takes %d KiB", n>>10)
 	}
 	must(t, r.Close(context.Background()))
@@ -206,7 +210,11 @@ func TestLargeCommandsDoNotFillTheDisk(t *testing.T) {
 // Large commands make a start slow long before there are enough of them for a snapshot. One is due when their bytes since the
 // last are more than SnapshotBytes, and more than that one has.
 func TestLargeCommandsMakeASnapshotDue(t *testing.T) {
-	cfg := realConfig(t, memoryDir(t), LogStoreWAL)
+	onEachFileStore(t, testLargeCommandsMakeASnapshotDue)
+}
+
+func testLargeCommandsMakeASnapshotDue(t *testing.T, store string) {
+	cfg := realConfig(t, memoryDir(t), store)
 	cfg.SnapshotBytes = 200 << 10
 	cfg.hooks.segmentSize = 64 << 10
 	r, err := Open(cfg, &tape{})
@@ -228,7 +236,8 @@ func TestLargeCommandsMakeASnapshotDue(t *testing.T) {
 			must(t, r.raft.Snapshot().Error())
 		}
 	}
-	if want := []int{20, 40, 80}; !slices.Equal(due, want) {
+	// In bolt's pages a command takes 12 KiB.
+	if want := map[string][]int{LogStoreWAL: {20, 40, 80}, LogStoreBolt: {17, 34, 63}}[store]; !slices.Equal(due, want) {
 		t.Errorf("a snapshot is due after %v commands, want %v", due, want)
 	}
 }

@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -129,13 +128,4 @@ func checkSpace(cfg Config) error {
 		return fmt.Errorf("%w: %d MiB are free in %s, a new data folder needs %d MiB: make room", syscall.ENOSPC, s.Free>>20, cfg.Dir, cfg.MinFree>>20)
 	}
 	return nil
-}
-
-// logAttrs returns what the log says about the free space of dir.
-func (s Space) logAttrs(dir string) []any {
-	attrs := []any{slog.String("dir", dir), slog.Uint64("free_mib", s.Free>>20)}
-	if s.FewInodes() {
-		attrs = append(attrs, slog.Uint64("free_inodes", s.Inodes))
-	}
-	return attrs
 }

@@ -41,7 +41,7 @@ type walLog struct {
 	doubt    string   // what else the log may have lost, or ""
 }
 
-var _ logStore = (*walLog)(nil)
+var _ fileLog = (*walLog)(nil)
 
 // openWAL opens the log in dir, which must exist, or begins an empty one, in segments of
 // the given size. Damaged entries are no error: see lost and doubt.
@@ -387,3 +387,46 @@ func (w *walLog) deleteFrom(lo uint64) error {
 	}
 	return w.setCut(0)
 }
+
+// diskSize returns the bytes that the log takes.
+func (w *walLog) diskSize() (n int64) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, s := range w.segments {
+		n += s.size
+	}
+	return n
+}
+
+// sizeBehind returns the bytes of the entries behind an index.
+func (w *walLog) sizeBehind(index uint64) (n int64) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, s := range w.segments {
+		switch {
+		case s.first > index:
+			n += s.end
+		case s.next() > index+1:
+			n += s.end - int64(s.places[index+1-s.first].at)
+		}
+	}
+	return n
+}
+
+// surplus returns the entries of the oldest files that have to go for the log to take no
+// more than keep bytes, but none behind the entry covered; 0 and 0 if there are none.
+func (w *walLog) surplus(keep int64, covered uint64) (first, last uint64) {
+	size := w.diskSize()
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, s := range w.segments {
+		if size <= keep || s.next() > covered+1 {
+			break
+		}
+		size -= s.size
+		first, last = w.first, s.next()-1
+	}
+	return first, last
+}
+
+func (w *walLog) damage() logDamage { return logDamage{w.lost, w.lostFile, w.doubt} }

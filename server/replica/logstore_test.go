@@ -1,0 +1,170 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// onEachFileStore runs a test with each store that keeps files.
+func onEachFileStore(t *testing.T, test func(t *testing.T, store string)) {
+	t.Helper()
+	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
+		t.Run(store, func(t *testing.T) { test(t, store) })
+	}
+}
+
+// serves starts the server with a store. It must be trusted, hold the commands of newUsedServer, and have no other log.
+func (s *usedServer) serves(store string) {
+	s.t.Helper()
+	s.store = store
+	held, doubted := s.run(func(r *Replica) {
+		if r.LogStore() != store {
+			s.t.Errorf("the store is %s", r.LogStore())
+		}
+	})
+	if got := fmt.Sprint(held); got != "[command a command b command c command d command e]" || doubted {
+		s.t.Errorf("with %s the machine holds %s, doubtful: %v", store, got, doubted)
+	}
+	if _, err := os.Stat(filepath.Join(s.dir, switchFile)); err == nil || hasLog(s.dir, otherStore(store)) {
+		s.t.Errorf("with %s another log remains", store)
+	}
+}
+
+func TestSwitchStore(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, from string) {
+		s := newUsedServerOn(t, "lk1", from)
+		for _, store := range []string{otherStore(from), otherStore(from), from} {
+			s.serves(store)
+		}
+	})
+}
+
+// switched returns the directory right after a switch, before the new log has got an entry.
+func (s *usedServer) switched(to string) folderOf {
+	s.t.Helper()
+	s.now.write(s.t, s.dir)
+	cfg := Config{Dir: s.dir, LogStore: to, hooks: hooks{segmentSize: 64 << 10}}.withDefaults()
+	d, err := openDisk(cfg, newRaftLogger(cfg.Log))
+	must(s.t, err)
+	must(s.t, errors.Join(d.switchStore(cfg), d.close()))
+	return readFolder(s.t, s.dir)
+}
+
+func TestSwitchStore_Interrupted(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, from string) {
+		s, to := newUsedServerOn(t, "lk1", from), otherStore(from)
+		after := s.switched(to)
+		both, copying, removing := s.now.clone(), s.now.clone(), after.clone()
+		maps.Copy(both, after)
+		copying[switchFile], removing[switchFile+"/keys"] = []byte("half"), nil
+		for _, f := range []folderOf{copying, both, removing} {
+			for _, store := range []string{from, to} {
+				f.write(t, s.dir)
+				s.mark.write(t, s.marks)
+				s.serves(store)
+			}
+		}
+	})
+}
+
+// A log that someone has put back must not replace the newer one.
+func TestSwitchStore_TwoDifferentLogs(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, from string) {
+		s := newUsedServerOn(t, "lk1", from)
+		s.serves(otherStore(from))
+		f := readFolder(t, s.dir)
+		f.replace(logPath("", from), s.now)
+		f.write(t, s.dir)
+		for _, s.store = range []string{from, otherStore(from)} {
+			if _, err := Open(s.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "are different logs") {
+				t.Errorf("opened with %v", err)
+			}
+		}
+		must(t, os.RemoveAll(logPath(s.dir, from)))
+		s.serves(from)
+	})
+}
+
+// Damage is neither copied nor forgotten.
+func TestSwitchStore_DamagedLog(t *testing.T) {
+	s := newUsedServer(t, "lk1")
+	segment, _ := s.now.segment(t)
+	s.store = LogStoreBolt
+
+	f := s.now.clone()
+	f.flip(t, segment, "command c")
+	f.write(t, s.dir)
+	if _, err := Open(s.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || hasLog(s.dir, LogStoreBolt) || !hasLog(s.dir, LogStoreWAL) {
+		t.Errorf("opened with %v", err)
+	}
+
+	f = s.now.clone()
+	f.flip(t, segment, "command e")
+	f.write(t, s.dir)
+	s.mark.write(t, s.marks)
+	if held, doubted := s.run(nil); len(held) != 4 || !doubted || !hasLog(s.dir, LogStoreBolt) {
+		t.Errorf("the machine holds %q, doubtful: %v", held, doubted)
+	}
+}
+
+func TestSwitchStore_WithoutFreeSpace(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, from string) {
+		synctest.Test(t, func(t *testing.T) {
+			dir, log := memoryDir(t), &countingHandler{}
+			write(t, realConfig(t, dir, from), "a")
+			cfg := realConfig(t, dir, otherStore(from))
+			cfg.Log = log.logger()
+			cfg.hooks.faults = func(d *disk) { d.free = func() (Space, error) { return Space{Free: roomNeeded}, nil } }
+			if got := write(t, cfg, "b").got(); len(got) != 2 || log.matching("log store not switched") != 1 || hasLog(dir, cfg.LogStore) {
+				t.Errorf("the machine holds %q", got)
+			}
+			if got := write(t, realConfig(t, dir, cfg.LogStore)).got(); len(got) != 2 || hasLog(dir, from) {
+				t.Errorf("with free space the machine holds %q", got)
+			}
+		})
+	})
+}
+
+// A standby's log is empty right after it has installed a snapshot.
+func TestSwitchStore_EmptyLog(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, from string) {
+		d := newContractDisk(t, from)
+		must(t, errors.Join(d.stable.SetUint64([]byte(raftTermKey), 1), d.log.Set(generationKey, []byte("disk"))))
+		must(t, errors.Join(d.log.StoreLogs(entries(1, 9, 1)), d.log.DeleteRange(1, 9)))
+		d.cfg.LogStore = otherStore(from)
+		must(t, d.switchStore(d.cfg))
+		d.reopen()
+		if d.holds(nil); len(d.doubts) > 0 || d.store == from {
+			t.Errorf("store %s, doubts %q", d.store, d.doubts)
+		}
+	})
+}
+
+func TestSwitchStore_OneServerAfterTheOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stores := map[string]string{"lk1": LogStoreWAL, "lk2": LogStoreBolt, "lk3": LogStoreWAL}
+		c := newStoredCluster(t, LogStoreWAL, func(cfg *Config) { cfg.LogStore = stores[cfg.Server] })
+		defer c.close()
+		var want []string
+		for _, p := range slices.Concat(c.peers, c.peers) {
+			want = append(want, fmt.Sprint(len(want)))
+			c.propose(c.leader(), want[len(want)-1])
+			c.crash(p.Name)
+			stores[p.Name] = otherStore(stores[p.Name])
+			if r := c.start(p.Name); r.LogStore() != stores[p.Name] || r.Status().Doubtful {
+				t.Fatalf("%s has store %s: %+v", p.Name, r.LogStore(), r.Status())
+			}
+			time.Sleep(3 * time.Second)
+			c.leader()
+			c.agree(want)
+		}
+	})
+}

@@ -142,9 +142,6 @@ func bindIdentity(cfg Config, d *disk) (*identity, error) {
 	if id.isEmpty() && hasState && !cfg.hooks.noHello {
 		return nil, d.damaged("%s is older than the log", identityFile)
 	}
-	if err := id.checkParts(d, marks); err != nil {
-		return nil, err
-	}
 	if !id.Bootstrapped {
 		first, err := d.log.FirstIndex()
 		if err != nil {
@@ -154,7 +151,10 @@ func bindIdentity(cfg Config, d *disk) (*identity, error) {
 		if err != nil {
 			return nil, err
 		}
-		id.Bootstrapped = first > 0 || len(snapshots) > 0 // from now on an empty log is a damaged one
+		id.Bootstrapped = first > 0 || d.lost > 0 || len(snapshots) > 0 // from now on an empty log is a damaged one
+	}
+	if err := id.checkParts(d, marks); err != nil {
+		return nil, err
 	}
 	return id, id.recordStart(d)
 }

@@ -92,16 +92,18 @@ func compareDisks(was, now knownDisk, h hello) verdict {
 	}
 
 	cure := fmt.Sprintf("; stop it and give it the right disk, or, if that is lost, an empty folder and gulm_tool server replace %s", h.Server)
-	old := verdict{verdictOldDisk, fmt.Sprintf("server %s runs on a restored or copied disk (start %d, known is start %d)%s", h.Server, now.Starts, was.Starts, cure)}
-	if now.Starts <= was.Starts {
-		return old
+	old := func(format string, args ...any) verdict {
+		return verdict{verdictOldDisk, fmt.Sprintf("server %s runs on a restored or copied disk (%s)%s", h.Server, fmt.Sprintf(format, args...), cure)}
+	}
+	if now.Starts < was.Starts {
+		return old("its newest start is number %d, but start %d was seen already", now.Starts, was.Starts)
 	}
 	back := now.Starts - was.Starts
 	if back >= uint64(len(h.StartIDs)) {
 		return verdict{verdictOldDisk, fmt.Sprintf("server %s was started %d times since it was last seen, too often to tell its disk from a copy%s", h.Server, back, cure)}
 	}
 	if hex.EncodeToString(h.StartIDs[back][:]) != was.StartID {
-		return old
+		return old("it does not have the start number %d that was seen, but another one", was.Starts)
 	}
 	return verdict{}
 }

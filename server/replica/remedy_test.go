@@ -1,0 +1,48 @@
+package replica
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+)
+
+// A disk that has joined a cluster learns only at its next start that it has had entries. They must be checked then.
+func TestOpen_DamagedLogOfANewDisk(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, store string) {
+		s := newUsedServerOn(t, "lk1", store)
+		f := s.now.clone()
+		f.remove(snapFolder)
+		f.write(t, s.dir)
+		cfg := s.config(&countingHandler{}).withDefaults()
+		d, err := openDisk(cfg, newRaftLogger(cfg.Log))
+		must(t, err)
+		id := parseIdentity(f[identityFile])
+		id.Bootstrapped, id.Roster.Version = false, 1
+		must(t, errors.Join(id.save(d.files), d.close()))
+
+		f = readFolder(t, s.dir)
+		for name, b := range f {
+			f[name] = bytes.ReplaceAll(b, []byte("command c"), []byte("command C"))
+		}
+		f.write(t, s.dir)
+		_, err = Open(s.config(&countingHandler{}), &tape{})
+		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), logPath(s.dir, store)) || !strings.Contains(err.Error(), "move the folder away") {
+			t.Errorf("opened with %v", err)
+		}
+	})
+}
+
+func TestCompareDisks_SaysWhatDiffers(t *testing.T) {
+	was := knownDisk{Starts: 4, StartID: "0400000000000000"}
+	for starts, want := range map[uint64]string{
+		3: "its newest start is number 3, but start 4 was seen already",
+		4: "it does not have the start number 4 that was seen, but another one",
+		5: "it does not have the start number 4 that was seen, but another one",
+	} {
+		v := compareDisks(was, knownDisk{Starts: starts}, hello{Server: "lk2", StartIDs: []startID{{9}, {8}}})
+		if !strings.Contains(v.Text, "server lk2 runs on a restored or copied disk ("+want+")") {
+			t.Errorf("start %d: %s", starts, v.Text)
+		}
+	}
+}

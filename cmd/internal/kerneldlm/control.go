@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dlmmaster"
+	"lock_gulmd/cmd/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -66,7 +67,9 @@ type Config struct {
 	Kernel Kernel
 	// Master answers the kernel if the lock servers manage its locks.
 	Master *dlmmaster.Master
-	Log    *slog.Logger
+	// Waits gets what operators should see in the status; it may be nil.
+	Waits *nodewait.List
+	Log   *slog.Logger
 }
 
 // Controller controls the DLM of one machine.
@@ -87,6 +90,8 @@ type Controller struct {
 	notes  *notes
 	spaces map[string]*space
 	failed error
+	// foreign are lockspaces that the kernel had before any node daemon controlled it.
+	foreign []string
 }
 
 // New reads what the process before has left. The kernel is controlled after Start.
@@ -199,6 +204,7 @@ func (c *Controller) takeOver() {
 	if err != nil && c.ctx.Err() == nil {
 		c.Log.Error("dlm of the kernel is not controlled", "err", err)
 	}
+	c.Waits.Track(waitControl, "the node daemon does not control the kernel's DLM", err)
 }
 
 // findOwn returns what the kernel is told of this node. The next process needs no lock server for it.
@@ -262,6 +268,7 @@ func (c *Controller) restore() error {
 		if len(present) > 0 {
 			c.failed = gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces of before: %v", present)
 			c.Log.Error("machine has to be restarted", "err", c.failed)
+			c.Waits.Set(waitFailed, c.failed.Error())
 			return nil
 		}
 		c.notes.Incarnation = c.servers.Incarnation()
@@ -299,6 +306,7 @@ func (c *Controller) restore() error {
 	for _, name := range present {
 		if c.notes.Lockspaces[name] == nil {
 			c.Log.Warn("kernel lockspace is not controlled, it is older than the node daemon", "lockspace", name)
+			c.foreign = append(c.foreign, name)
 		}
 	}
 	return nil
@@ -373,6 +381,7 @@ func (c *Controller) rescan() {
 		}
 	}
 	waiting, err := c.waiting()
+	c.Waits.Track(waitUevents, "uevents were lost, so mounts and unmounts may wait", err)
 	if err != nil {
 		c.Log.Error("kernel lockspaces may wait, uevents were lost", "err", err)
 		return

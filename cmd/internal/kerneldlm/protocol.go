@@ -47,6 +47,7 @@ func (c *Controller) followCluster() {
 	}
 	if err = errors.Join(err, c.addPeer(own.Number, c.servers.Incarnation(), own.Addresses)); err != nil {
 		c.Log.Error("dlm of the kernel does not know the new addresses of this node, restart the machine", "err", err)
+		c.Waits.Track(waitAddresses, "the kernel's DLM does not know the new addresses of this node", err)
 		return
 	}
 	c.Log.Info("dlm of the kernel shares its locks in another way", "protocol", own.DLM.String())
@@ -63,12 +64,14 @@ var sctpSettings = [][2]string{{"rto_max", "2000"}, {"hb_interval", "1000"}, {"a
 // prepareProtocol prepares the kernel for its first mount over SCTP. If it does not have that, it refuses all mounts, and
 // the log says what is to be done. The caller holds mu.
 func (c *Controller) prepareProtocol() {
+	c.Waits.Clear(waitSCTP)
 	if c.notes.Own.DLM != client.DLMOverSCTP {
 		return
 	}
 	if err := c.Kernel.LoadSCTP(); err != nil {
 		c.Log.Error("cluster file systems cannot be mounted", "err", fmt.Errorf("over several networks the DLM needs SCTP, which this kernel "+
 			"does not have: install its module sctp, or give each node one address that survives the loss of a network, such as that of a bond: %w", err))
+		c.Waits.Track(waitSCTP, "over several networks the DLM needs the kernel module sctp: install it, and restart gulm_noded", err)
 		return
 	}
 	for _, s := range sctpSettings {

@@ -71,9 +71,12 @@ func (s *space) view() client.View {
 // repeated, also by the next process.
 func (s *space) run() {
 	defer close(s.ended)
+	wait := spaceWait(client.WaitKernelLockspace, s.name, causeStep)
+	defer s.Waits.Clear(wait)
 	failing := false
 	for {
 		next, err := s.step(s.ctx)
+		s.Waits.Track(wait, "a mount, unmount or recovery does not continue", err)
 		switch {
 		case s.ctx.Err() != nil:
 			return
@@ -119,10 +122,14 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		return s.leaveKernel(ctx)
 	}
 	if !s.entered {
-		switch err := s.views.EnterViews(ctx, s.onView); {
-		case errors.Is(err, client.ErrInUse): // the others still recover what this node left before it booted
+		wait := spaceWait(client.WaitRecovery, s.name, causeStep)
+		err := s.views.EnterViews(ctx, s.onView)
+		if errors.Is(err, client.ErrInUse) {
+			s.Waits.Set(wait, "the mount waits until the other members have recovered what this node left before it booted")
 			return enterPause, nil
-		case err != nil:
+		}
+		s.Waits.Clear(wait)
+		if err != nil {
 			return 0, err
 		}
 		s.entered = true
@@ -346,6 +353,7 @@ func (s *space) leaveViews(withdrawn bool) {
 	}
 	if err != nil {
 		s.Log.Error("kernel lockspace cannot be left", "lockspace", s.name, "err", err)
+		s.Waits.Track(spaceWait(client.WaitKernelLockspace, s.name, causeLeave), "the lockspace cannot be left; restart gulm_noded", err)
 		return
 	}
 	s.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/cmd/internal/nodewait"
 	"lock_gulmd/proto/kernelname"
 )
 
@@ -90,7 +91,9 @@ func readOCFS2(k Kernel, disk string) string {
 const usesPeriod = 3 * time.Second
 
 func (c *Controller) watchUses() {
+	var waits map[nodewait.Key]string
 	for pause(c.ctx, usesPeriod) {
+		waits = c.pollWaits(waits)
 		c.servers.ShowKernelUses(c.uses())
 	}
 }

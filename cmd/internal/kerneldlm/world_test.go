@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -149,6 +150,7 @@ func (m *machine) startFor(writes int64) {
 	p.writes.Store(writes)
 	c, err := New(Config{
 		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: p, Log: slog.New(slog.NewTextHandler(m.w.t.Output(), nil)).With("node", m.number),
+		Waits: &nodewait.List{},
 	})
 	if err != nil {
 		m.w.t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dlmmaster"
 	"lock_gulmd/cmd/internal/kerneldlm"
+	"lock_gulmd/cmd/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -18,6 +19,7 @@ func openDLM(s *Settings, log *slog.Logger) (*kerneldlm.Controller, error) {
 	}
 	return kerneldlm.New(kerneldlm.Config{
 		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, Kernel: kerneldlm.Linux{}, Master: dlmmaster.New(dlmmaster.Config{Dir: s.RunDir, Listen: listenDLM, Log: log}), Log: log,
+		Waits: &nodewait.List{},
 	})
 }
 
@@ -25,6 +27,7 @@ func openDLM(s *Settings, log *slog.Logger) (*kerneldlm.Controller, error) {
 func (d *nodeDaemon) startDLM() {
 	if d.dlm != nil {
 		d.fcntl.node.Store(d.forwarder.node)
+		d.dlm.Waits.ShowWith(d.forwarder.node.ShowWaits)
 		d.dlm.Start(kerneldlm.Session{Node: d.forwarder.node})
 	}
 }

@@ -27,7 +27,7 @@ func (d *nodeDaemon) startFcntl() *fcntlLocks {
 		return nil
 	}
 	l := &fcntlLocks{dlm: d.dlm}
-	server := plock.New(plock.Config{Dir: d.settings.RunDir, Open: l.open, Spaces: l, Timeout: d.settings.FcntlTimeout, Log: d.log})
+	server := plock.New(plock.Config{Dir: d.settings.RunDir, Open: l.open, Spaces: l, Timeout: d.settings.FcntlTimeout, Waits: d.dlm.Waits, Log: d.log})
 	var ctx context.Context
 	ctx, l.stop = context.WithCancel(context.Background())
 	l.running.Go(func() {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/nodewait"
 )
 
 // Spaces are the lockspaces of the kernel's DLM that this node has joined.
@@ -33,7 +34,9 @@ type Config struct {
 	Spaces Spaces
 	// Timeout is how long the lock servers may be silent before requests end that do not wait for other processes.
 	Timeout time.Duration
-	Log     *slog.Logger
+	// Waits gets the failures because of which requests are not answered; it may be nil.
+	Waits *nodewait.List
+	Log   *slog.Logger
 
 	// before is set by tests; see requestFile.
 	before func()
@@ -122,6 +125,7 @@ func New(cfg Config) *Server {
 func (s *Server) open() bool {
 	for failed := false; ; {
 		err := s.openAll()
+		s.trackDevice(err)
 		if err == nil {
 			return true
 		}
@@ -135,6 +139,14 @@ func (s *Server) open() bool {
 		case <-time.After(time.Second):
 		}
 	}
+}
+
+// trackDevice shows in the status whether requests can be read. A machine without the device has none.
+func (s *Server) trackDevice(err error) {
+	if errors.Is(err, fs.ErrNotExist) || s.ctx.Err() != nil {
+		err = nil
+	}
+	s.cfg.Waits.Track(nodewait.Key{Kind: client.WaitFcntl}, "the kernel's requests cannot be read", err)
 }
 
 func (s *Server) openAll() (err error) {
@@ -249,6 +261,7 @@ func (s *Server) read() {
 	s.reading = true
 	s.running.Go(func() {
 		n, err := s.device.Read(buffers)
+		s.trackDevice(err)
 		if err != nil && s.ctx.Err() == nil {
 			s.cfg.Log.Error("fcntl requests cannot be read", "err", err)
 			time.Sleep(retryPeriod)

@@ -77,7 +77,7 @@ func duration(d time.Duration) string {
 
 // Waits returns the records of the server that knows most, and those that the others have about themselves.
 func (c *Cluster) Waits() []*gulmv1.Wait {
-	all := waitsOf(c.Best)
+	all := slices.DeleteFunc(slices.Clone(waitsOf(c.Best)), c.isSecondHand)
 	for _, a := range c.Answers {
 		if a.Status == c.Best {
 			continue

@@ -94,6 +94,10 @@ var rules = map[Kind]rule{
 		level: Stopped, service: NotServing, what: "No locks are granted, since the lock servers refuse each other",
 		remedy: "correct what they name", explains: []Kind{KindQuorum, KindEmptyDirectory},
 	},
+	KindFullQuorum: {
+		level: Stopped, service: NotServing, what: "No locks are granted, since the disk is full on {servers}", remedy: "free space there",
+		effect: "The servers then continue by themselves.", explains: []Kind{KindQuorum, KindTakeover, KindDiskFull},
+	},
 	KindElection: {
 		level: Handled, service: NotServing, what: "No locks are granted while the lock servers elect a master", remedy: "wait some seconds",
 		effect: "Nodes still hold their locks afterwards.", steps: electionLogs, explains: ofNoMaster,
@@ -125,6 +129,14 @@ var rules = map[Kind]rule{
 	// Lock servers.
 	KindServerDown:    {level: Warning, service: NotRedundant, what: "{servers} down", remedy: "start {them}", steps: startServers},
 	KindServerStopped: {level: Warning, service: NotRedundant, what: "{servers} stopped", remedy: "start {them} again", steps: startServers},
+	KindDiskLow: {
+		level: Warning, what: "The disk of lock server {server} is nearly full", remedy: "free space there",
+		effect: "With a full disk the server does not count for the quorum.",
+	},
+	KindDiskFull: {
+		level: Warning, service: NotRedundant, what: "The disk of lock server {server} is full", remedy: "free space there",
+		effect: "The server does not count for the quorum until then, and continues by itself.",
+	},
 	KindServerNotReady: {
 		level: Handled, service: NotRedundant, what: "{servers} not ready yet", remedy: "wait",
 		steps: []Step{{Text: "If it lasts, see what the lock servers wait for", Command: "gulm_tool status"}},

@@ -10,7 +10,7 @@ import (
 
 // noMaster says why no master serves.
 func (c *Cluster) noMaster() finding {
-	var silent, empty []string
+	var silent, empty, full []string
 	network := "" // a machine without an answer may still run its lock server
 	for _, a := range c.Answers {
 		switch {
@@ -21,6 +21,8 @@ func (c *Cluster) noMaster() finding {
 			}
 		case len(ofKind(waitsOf(a.Status), KindEmptyDirectory)) > 0:
 			empty = append(empty, a.Name)
+		case c.hasFullDisk(a.Name):
+			full = append(full, a.Name)
 		}
 	}
 
@@ -41,6 +43,8 @@ func (c *Cluster) noMaster() finding {
 			}
 		}
 		return f
+	case len(full) > 0 && answering-len(empty)-len(full) < quorum:
+		return c.fullDisks()
 	case len(c.Refusals()) > 0:
 		return finding{kind: KindRefusedQuorum, details: c.Refusals()}
 	}
@@ -54,13 +58,11 @@ func (c *Cluster) noMaster() finding {
 // missingServers names the lock servers that take no part although a master serves.
 func (c *Cluster) missingServers() []finding {
 	missing := c.Missing()
-	if len(missing) == 0 {
-		return nil
-	}
 	var down, stopped, others []string
 	var age time.Duration
 	for _, a := range missing {
 		switch known := c.Reported(a.Name); {
+		case c.hasFullDisk(a.Name): // its record says so
 		case a.Status != nil:
 			others = append(others, a.Name)
 			for _, w := range ofKind(waitsOf(a.Status), KindQuorum) {
@@ -79,6 +81,8 @@ func (c *Cluster) missingServers() []finding {
 		f.kind, named = KindServerDown, down
 	case len(stopped) > 0:
 		f.kind, named = KindServerStopped, stopped
+	case len(others) == 0:
+		return nil
 	}
 	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(slices.Concat(down, stopped), "and")}
 

@@ -32,6 +32,7 @@ func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
 		out = append(out, diagnosis.KindTakeover.Wait("lock server "+s.Server+" to take over as master", 0))
 	}
 	out = append(out, waitForServers(s, time.Now())...)
+	out = append(out, waitForSpace(s)...)
 	for _, text := range s.Waits {
 		kind := diagnosis.KindUnknown
 		switch {

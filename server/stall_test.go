@@ -82,3 +82,47 @@ func TestStall_MasterWithoutSuccessor(t *testing.T) {
 		})
 	}
 }
+
+// TestStall_ServerIsNotFenced: a stall below the fatal limit costs no machine, neither the master's nor a standby's.
+func TestStall_ServerIsNotFenced(t *testing.T) {
+	opt, slow := stalling(gulmtest.ClusterOptions{FenceServers: true}, 9500*time.Millisecond)
+	bubble(t, opt, func(t *testing.T, w *world) {
+		n1 := w.boot("n1")
+		for i, server := range []string{w.Master(), w.Master()} { // a standby the second time
+			time.Sleep(5 * time.Second)
+			slow.Store(server)
+			n1.take(fmt.Sprint("r", i), client.EX)
+			time.Sleep(15 * time.Second)
+		}
+		if calls := w.Power.Calls(); len(calls) > 0 {
+			t.Errorf("fence calls: %v", calls)
+		}
+		w.checkNoJeopardy(n1)
+		w.agree()
+	})
+}
+
+// TestStall_AllDisksSlow: requests are slow, but the master stays and held locks are safe.
+func TestStall_AllDisksSlow(t *testing.T) {
+	var delay atomic.Int64
+	opt := gulmtest.ClusterOptions{FenceServers: true, OnStore: func(_ string, stored bool, _ state.Command) {
+		if !stored {
+			time.Sleep(time.Duration(delay.Load()))
+		}
+	}}
+	bubble(t, opt, func(t *testing.T, w *world) {
+		idle, busy := w.boot("n1"), w.boot("n2")
+		idle.take("held", client.EX)
+		master := w.Master()
+		term := w.status(master).GetTerm()
+		for i, d := range []time.Duration{time.Second, time.Second, 3 * time.Second, 4 * time.Second, 0} {
+			delay.Store(int64(d))
+			busy.take(fmt.Sprint("r", i), client.EX)
+		}
+		if now := w.status(master).GetTerm(); now != term {
+			t.Errorf("term %d, was %d", now, term)
+		}
+		w.checkNoJeopardy(idle, busy)
+		w.checkNoneExpired()
+	})
+}

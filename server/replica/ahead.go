@@ -112,6 +112,18 @@ func (a *ahead) forget(id raft.ServerID) {
 	delete(a.fed, id)
 }
 
+// isBusy reports whether a follower has not answered its newest entries yet.
+func (a *ahead) isBusy() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, f := range a.fed {
+		if f.busy != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // close returns when all requests have ended. There are no later ones.
 func (a *ahead) close() {
 	a.mu.Lock()

@@ -42,18 +42,38 @@ func (r *Replica) checkStall(s *stall, interval time.Duration) {
 		return
 	}
 	s.lasted += interval
-	l := r.leadershipNow()
-	if !l.Leading || s.lasted < timing.StepAside(r.cfg.Expiry()) {
+	if l := r.leadershipNow(); l.Leading && s.lasted >= timing.StepAside(r.cfg.Expiry()) {
+		r.tryStepAside(l, s.lasted, "write is stalled for "+time.Since(*write).Round(time.Millisecond).String())
+	}
+}
+
+// stepAsideFull finds a successor for a leader that raft is about to depose because its disk is full. The followers would wait for
+// their timeout. It runs on raft's main goroutine.
+func (r *Replica) stepAsideFull() {
+	if !r.guard.running.Load() || !r.leads() {
 		return
 	}
-	successor, found := r.findHealthySuccessor(l, s.lasted)
-	if !found || !r.steppingAside.CompareAndSwap(false, true) {
+	// A follower that has the entries sent ahead would not vote for one that lacks them.
+	limit := timing.StepAside(r.cfg.Expiry())
+	for began := time.Now(); r.transport.ahead.isBusy() && time.Since(began) < limit/takeoverWrites; {
+		time.Sleep(transferPoll)
+	}
+	r.tryStepAside(r.leadershipNow(), limit, "disk is full")
+}
+
+// tryStepAside begins to step aside if there is a successor, given that the leader's write takes so long.
+func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, reason string) {
+	successor, found := r.findHealthySuccessor(l, lasted)
+	if !found || !r.inflight.beginOperation(&r.ops) {
 		return
 	}
-	r.wg.Go(func() {
-		defer r.steppingAside.Store(false)
-		r.stepAside(l.Term, successor, time.Since(*write))
-	})
+	defer r.ops.done()
+	if r.steppingAside.CompareAndSwap(false, true) {
+		r.wg.Go(func() {
+			defer r.steppingAside.Store(false)
+			r.stepAside(l.Term, successor, reason)
+		})
+	}
 }
 
 // findHealthySuccessor returns a server that a majority without this leader can elect in less time than its write has lasted.
@@ -75,13 +95,13 @@ func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration) (serv
 
 // stepAside has the successor stand for election, and ends the term for the layer above. Neither needs the disk or raft's main
 // goroutine. Commands under way end with ErrUnknownOutcome when the write returns, as after any loss of leadership.
-func (r *Replica) stepAside(term uint64, successor string, lasted time.Duration) {
+func (r *Replica) stepAside(term uint64, successor, reason string) {
 	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.TransferContact)
 	defer cancel()
 	select {
 	case err := <-r.askToStand(successor):
 		if err != nil {
-			r.log.Warn("disk is stalled, and the successor does not take over", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.Any("err", err))
+			r.log.Warn("master cannot write, and its successor does not take over", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.Any("err", err))
 			<-ctx.Done() // not at each check
 			return
 		}
@@ -89,14 +109,16 @@ func (r *Replica) stepAside(term uint64, successor string, lasted time.Duration)
 		return
 	}
 
-	r.log.Warn("disk is stalled, this server steps aside", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.Duration("dur", lasted))
+	r.log.Warn("master cannot write and steps aside", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.String("reason", reason))
 	r.resigned.Store(&resignation{term, successor, time.Now()})
 	select {
 	case r.notify <- false:
 	default: // watchLeadership is about to look
 	}
 	// If the successor fails before it has begun its term, raft would lead on without a master.
-	r.transport.relay.raiseTerm(term+1, r.header())
+	if r.raft.State() == raft.Leader {
+		r.transport.relay.raiseTerm(term+1, r.header())
+	}
 }
 
 // askToStand tells a server to stand for election at once. The channel gets the result, which may take RPCTimeout.

@@ -1,12 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -161,7 +163,7 @@ func TestAside_StalledLeaderIsReplaced(t *testing.T) {
 					t.Fatalf("%v after the stall of %s began, %v lead", asideLimit, m.name, leading)
 				}
 				next := c.members[leading[0]]
-				if s, l := m.r.Status(), <-m.r.Leadership(); l.Leading || s.Leader != "" || s.Successor != next.name {
+				if s, l := m.r.Status(), <-m.r.Leadership(); l.Leading || cmp.Or(s.Leader, s.Successor) != next.name {
 					t.Errorf("the stalled server says %+v, leader %q, successor %q", l, s.Leader, s.Successor)
 				}
 				if _, err := m.r.Propose([]byte("late")); !errors.Is(err, ErrNotLeader) {
@@ -257,7 +259,7 @@ func TestAside_CutOffLeaderIsNotConfirmed(t *testing.T) {
 
 // TestAside_AllDisksSlow: no other server would do better, so there is no election.
 func TestAside_AllDisksSlow(t *testing.T) {
-	for _, x := range [][2]time.Duration{{550, 550}, {400, 700}, {100, 800}} {
+	for _, x := range [][2]time.Duration{{550, 550}, {100, 800}, {2000, 2000}, {1000, 4000}} {
 		t.Run(fmt.Sprintf("%d to %d ms", x[0], x[1]), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disks := slowDisks{}
@@ -368,5 +370,54 @@ func TestTransfer_SuccessorDoesNotAnswer(t *testing.T) {
 		if took := time.Since(began); took > DefaultElectionTimeout+100*time.Millisecond {
 			t.Errorf("commands waited for %v", took)
 		}
+	})
+}
+
+// TestAside_StalledServerIsOnlyHeard: until it has stored the new term, the answers of the former leader are a sign of life, but
+// neither confirm the new leader nor show a log.
+func TestAside_StalledServerIsOnlyHeard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disks := slowDisks{}
+		c := newCluster(t, 3, disks.tune)
+		defer c.close()
+		m := c.settledLeader()
+		disks[m.name].stallOnce(8 * time.Second)
+		_, err := m.r.Propose([]byte("stalled"))
+		must(t, err)
+		stalled := m.r.raft.LastIndex() + 1
+		time.Sleep(5 * time.Second)
+		next := c.leaderBut(m)
+		check := func(writing bool) {
+			t.Helper()
+			for _, p := range next.r.Status().Peers {
+				if p.Name == m.name && (p.LastContact < 0 || p.LastContact > DefaultTransferContact || p.Counts == writing) {
+					t.Errorf("writing: %v; the new leader knows %+v", writing, p)
+				}
+			}
+			if end, shown := next.r.ShownLog(m.name); shown == writing || shown && end.Index != stalled {
+				t.Errorf("writing entry %d: %v; log shown: %v, %+v", stalled, writing, shown, end)
+			}
+		}
+		check(true)
+		time.Sleep(4 * time.Second)
+		check(false)
+	})
+}
+
+// TestAside_FullDisk: a leader whose write finds no free space has a successor at once, not after the followers' timeout.
+func TestAside_FullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, logs, _ := faultyCluster(t, nil)
+		defer c.close()
+		m := c.settledLeader()
+		term := m.r.Status().Term
+		logs[m.name].err.Store(new(error(syscall.ENOSPC)))
+		_, err := m.r.Propose([]byte("no space"))
+		must(t, err)
+		time.Sleep(50 * time.Millisecond)
+		if leading := c.leading(); len(leading) != 1 || c.members[leading[0]].r.Status().Term != term+1 {
+			t.Errorf("%v lead after the disk of %s has become full in term %d", leading, m.name, term)
+		}
+		logs[m.name].err.Store(nil)
 	})
 }

@@ -103,7 +103,7 @@ func (c *catchUp) close() { c.turn <- struct{}{} }
 func (c *catchUp) heartbeat(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
 	in := c.incoming.Load()
 	if in == nil || in.term != cmd.Term || c.r.standing.term() != cmd.Term || time.Since(*in.progress.Load()) > c.r.cfg.StoreStallLimit {
-		return c.askUnlessFull(rpc)
+		return c.askUnlessWriting(rpc, cmd)
 	}
 	return c.answerHeartbeat(cmd)
 }

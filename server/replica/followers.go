@@ -36,6 +36,7 @@ type contact struct {
 	counts  bool
 	full    bool     // its disk
 	shown   position // where its log ended before it took anything in this term
+	greeted bool     // shown is known
 	// owed is how far an earlier start had acknowledged. raft may have counted that, so
 	// a follower that has forgotten some of it must have all of it again.
 	owed uint64
@@ -70,11 +71,12 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 
 	now := time.Now()
 	c, ok := f.known[id]
-	switch {
-	case n.Start < c.start:
+	if n.Start < c.start {
 		return errOldStart
-	case !ok:
-		c.shown = n.End
+	}
+	// A server that has not stored this term may still be writing entries of an earlier one. With a full disk it cannot.
+	if !c.greeted && (n.Term >= args.Term || n.Space.Full()) {
+		c.shown, c.greeted = n.End, true
 	}
 	if n.Start > c.start || !ok {
 		c.start, c.startID, c.first, c.goal = n.Start, n.StartID, now, 0

@@ -147,6 +147,7 @@ func (y *relay) acknowledge(h *raft.RPCHeader, ok bool, term uint64, addr []byte
 		y.cfg.Log.Info("server has caught up and is trusted again", slog.String("server", y.cfg.Server), slog.Uint64("term", term))
 	}
 	n := y.standing.answer(term, addr)
+	n.Counts = n.Counts && n.Term >= term // else raft has not seen the request, and may still acknowledge an earlier leader
 	if ok && n.Counts {
 		y.standing.confirm()
 	}

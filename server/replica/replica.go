@@ -172,7 +172,7 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	bare.begin, r.guard.writing = r.transport.ballots.begin, r.transport.ahead.write
 	r.pace, r.catchUp = r.transport.ballots.pace, newCatchUp(r, r.transport.relay.ask)
 
-	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes})
+	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes, r.stepAsideFull})
 	if err == nil {
 		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes}, snaps, r.transport)
 	}

@@ -206,8 +206,8 @@ func (r *Replica) Status() Status {
 	}
 
 	if x := r.resigned.Load(); x != nil && x.term == l.Term {
-		s.Leader = "" // raft still names this server
-		if time.Since(x.at) <= r.cfg.ElectionTimeout {
+		s.Leader = r.leaderWhileFull("") // raft still names this server
+		if s.Leader == "" && time.Since(x.at) <= r.cfg.ElectionTimeout {
 			s.Successor = x.successor
 		}
 	}

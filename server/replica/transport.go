@@ -203,10 +203,8 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 			t.awaitReturn(id, args.Term)
 		}
 	}()
-	if _, met := t.contact(string(id), args.Term); !met && !heartbeat {
-		// The first answer in a term shows the follower's log before it takes anything.
-		greeting := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}
-		if err := t.append(id, target, greeting, new(raft.AppendEntriesResponse)); err != nil {
+	if !heartbeat {
+		if err := t.greet(id, target, args); err != nil {
 			return err
 		}
 	}
@@ -218,6 +216,26 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		return nil
 	}
 	return t.holdBack(id, args, resp)
+}
+
+// greet returns when a follower has shown its log in this term, which it must do before it takes anything, or is in a newer term.
+func (t *transport) greet(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest) error {
+	greeted := func() bool { c, ok := t.contact(string(id), args.Term); return ok && c.greeted }
+	for !greeted() {
+		var resp raft.AppendEntriesResponse
+		if err := t.append(id, target, &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}, &resp); err != nil {
+			return err
+		}
+		if _, current := t.contact(string(id), args.Term); greeted() || !current || resp.Term > args.Term {
+			break
+		}
+		select {
+		case <-time.After(returnPoll): // its disk is stalled
+		case <-t.stop:
+			return raft.ErrTransportShutdown
+		}
+	}
+	return nil
 }
 
 // awaitReturn holds the failure of a request back until the follower answers a heartbeat, or is no longer this leader's

@@ -72,7 +72,7 @@ type LogEnd struct {
 func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 	l := r.leadershipNow()
 	c, ok := r.transport.contact(name, l.Term)
-	if !ok || !l.Leading || r.registry.wasChanged(name, l.Term) {
+	if !ok || !c.greeted || !l.Leading || r.registry.wasChanged(name, l.Term) {
 		return LogEnd{}, false
 	}
 	end = LogEnd{Term: c.shown.Term, Index: c.shown.Index}

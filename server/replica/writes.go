@@ -17,6 +17,8 @@ type writes struct {
 	began atomic.Pointer[time.Time]
 	// last is how long the last finished write took.
 	last atomic.Int64
+	// ofTerm: the write in progress stores a newer term.
+	ofTerm atomic.Bool
 }
 
 func (w *writes) time(write func() error) error {
@@ -34,10 +36,33 @@ func (w *writes) isPending(limit time.Duration) bool {
 	return began != nil && time.Since(*began) < limit
 }
 
+// askUnlessWriting lets raft answer a heartbeat, unless it is busy with a write. Otherwise slow disks would end the leader's
+// lease, and a stall below StoreStallLimit would get the machine fenced. The answer is true: raft stores a newer term before
+// it votes in it. To the leader of a term that is not stored yet it is only a sign of life: see relay.acknowledge.
+func (c *catchUp) askUnlessWriting(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
+	answer := make(chan raft.RPCResponse, 1)
+	go func() { answer <- c.askUnlessFull(rpc) }()
+	poll := time.NewTicker(writePoll)
+	defer poll.Stop()
+	for w := &c.r.writes; ; {
+		select {
+		case a := <-answer:
+			return a
+		case <-poll.C:
+		}
+		leaving := w.ofTerm.Load() // before the term is read, which that write changes
+		if term := c.r.standing.term(); w.isPending(c.r.cfg.StoreStallLimit) && (cmd.Term > term || cmd.Term == term && !leaving) {
+			return c.answerHeartbeat(cmd)
+		}
+	}
+}
+
 // timedLog is a log store whose writes are timed.
 type timedLog struct {
 	*markedLog
 	writes *writes
+	// full is called when entries were not stored for lack of space, before raft learns that.
+	full func()
 }
 
 // StoreLog implements raft.LogStore.
@@ -45,7 +70,11 @@ func (s timedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l
 
 // StoreLogs implements raft.LogStore.
 func (s timedLog) StoreLogs(logs []*raft.Log) error {
-	return s.writes.time(func() error { return s.markedLog.StoreLogs(logs) })
+	err := s.writes.time(func() error { return s.markedLog.StoreLogs(logs) })
+	if isFull(err) {
+		s.full()
+	}
+	return err
 }
 
 // DeleteRange implements raft.LogStore. Another goroutine removes the beginning of the log, which matters only when an append
@@ -70,5 +99,7 @@ func (s timedStable) Set(key, val []byte) error {
 
 // SetUint64 implements raft.StableStore.
 func (s timedStable) SetUint64(key []byte, val uint64) error {
+	s.writes.ofTerm.Store(string(key) == raftTermKey)
+	defer s.writes.ofTerm.Store(false)
 	return s.writes.time(func() error { return s.StableStore.SetUint64(key, val) })
 }

@@ -152,6 +152,7 @@ type JoinOptions struct {
 	// not. Do not set both.
 	Exclusive, Existing bool
 	// KeepValues keeps value blocks of resources without a lock. It counts when the lockspace is created.
+	// Once the lock servers may have lost log entries, blocks that were never written have ValueNotValid.
 	KeepValues bool
 	// FairRanges grants byte ranges first come, first served: a free range is not granted either while an
 	// earlier request that conflicts waits. Without it only held ranges conflict, as on Linux, and readers

@@ -117,6 +117,7 @@ func (d *badDisks) liar(name string) bool {
 var diskFaults = []fault{
 	{6, "power lost", (*Chaos).losePower},
 	{6, "grant known to two servers", (*Chaos).losePowerAfterCut},
+	{2, "disk lost in a blackout", (*Chaos).loseDiskInBlackout},
 }
 
 // shortestLog is how many entries a disk keeps at least. A server that has none takes part in founding
@@ -156,6 +157,36 @@ func (x *Chaos) losePowerAfterCut() bool {
 
 	x.rnd.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	return x.cutPower(others)
+}
+
+// loseDiskInBlackout cuts the power of all servers, one of which comes back with an empty disk. The others elect a master
+// in doubt, and the operator replaces the disk at once.
+func (x *Chaos) loseDiskInBlackout() bool {
+	lost := x.anyServer()
+	if len(x.servers()) < 3 || !x.hasDisk(lost, "") || x.disks.anyBad() || !x.disks.wipe(lost) {
+		return false
+	}
+	for _, name := range x.servers() {
+		x.Cluster.PowerOffServer(name)
+	}
+	x.Cluster.WipeServer(lost)
+	delete(x.disks.copies, lost)
+	x.Cluster.Net.HealAll()
+	x.Cluster.Await(mendLimit, "the new disk of "+lost, func() bool {
+		x.superviseServers()
+		x.restartServer()
+		x.letDiskIn()
+		return x.disks.wipedServer() == ""
+	})
+
+	if master := x.Cluster.Server(x.Cluster.Master()); master != nil {
+		master.View(func(s *state.State) {
+			if s.Doubt().Open() {
+				x.Seed.Campaign.Sometimes.Hit("disk replaced in doubt")
+			}
+		})
+	}
+	return true
 }
 
 // cutPower cuts the power of servers and starts them again in their order. The first one may

@@ -9,8 +9,8 @@ import (
 )
 
 // TestSimulation_badDisks is TestSimulation with lock servers that lose their power, and one
-// disk at a time that forgets or lies then. No two nodes write under incompatible locks, and all
-// nodes get back to work without an operator.
+// disk at a time that forgets or lies then. No two nodes write under incompatible locks, no stale value block
+// is read as valid, and all nodes get back to work without an operator.
 func TestSimulation_badDisks(t *testing.T) {
 	t.Parallel()
 	campaign := NewCampaign(t)
@@ -21,7 +21,8 @@ func TestSimulation_badDisks(t *testing.T) {
 	}
 	if runs >= enough {
 		campaign.Sometimes.Require(t, "power lost", "disk lost the end of its log", "disk has older log",
-			"disk has older term and vote", "disk has older snapshots", "disk lies", "server noticed that its disk lies", snapshotInstalled)
+			"disk has older term and vote", "disk has older snapshots", "disk lies", "server noticed that its disk lies", snapshotInstalled,
+			"value block not valid", "disk replaced in doubt")
 	}
 }
 
@@ -39,7 +40,7 @@ func simulateBadDisks(t *testing.T, seed *Seed) {
 	c := NewCluster(t, seed.N, opt)
 	defer c.Close()
 
-	w := &Workload{Cluster: c, Seed: seed, Careful: rnd.IntN(2) == 0}
+	w := &Workload{Cluster: c, Seed: seed, Careful: rnd.IntN(2) == 0, Values: true}
 	if rnd.IntN(3) == 0 {
 		w.Journals = opt.Nodes
 	}

@@ -35,10 +35,13 @@ type Workload struct {
 	Ranges bool
 	// Views lets nodes also be members of a lockspace, which stop and start together.
 	Views bool
+	// Values lets nodes also write value blocks, and check that none is stale and valid.
+	Values bool
 
 	mu         sync.Mutex
-	done       map[string]int // completed rounds by node
-	keptMounts chan struct{}  // closed by Calm
+	done       map[string]int         // completed rounds by node
+	keptMounts chan struct{}          // closed by Calm
+	written    [valueResources]uint64 // the highest token whose write to a value block was acknowledged
 }
 
 // KeepMounts stops nodes from unmounting and withdrawing.
@@ -85,6 +88,9 @@ func (w *Workload) run(ctx context.Context, boot *Boot) {
 	all.Go(func() { w.watch(ctx, n) })
 	if w.Views {
 		all.Go(func() { w.takePart(ctx, boot, n) })
+	}
+	if w.Values {
+		all.Go(func() { w.useValues(ctx, boot, n) })
 	}
 	if w.Journals > 0 {
 		w.runMounted(ctx, boot, n)

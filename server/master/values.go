@@ -20,9 +20,9 @@ func (t *term) closeDoubt(ctx context.Context, d *state.Doubt, why string) (stat
 }
 
 // noteLoss is for a session that has seen entries of a term which this log lacks. That may be the only sign of the
-// loss: no doubt is opened if all disks have forgotten the entries.
+// loss: no doubt is opened if all disks have forgotten the entries. While one is open, closeDoubt decides.
 func (m *Master) noteLoss(s *state.State, term uint64) {
-	if t := m.serving.Load(); t != nil && s.Locks().Counters().ValuesLost <= term {
+	if t := m.serving.Load(); t != nil && !s.Doubt().Open() && s.Locks().Counters().ValuesLost <= term {
 		wakeUp(t.lossSeen)
 	}
 }

@@ -61,6 +61,10 @@ func (x *Chaos) Run(d time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var operator sync.WaitGroup
 	operator.Go(func() { x.bootNodes(ctx) })
+	if x.Workload.Program == nil { // the check uses the nodes' own sessions
+		check := &statusCheck{cluster: c, diagnose: c.Diagnose, report: func(text string) { c.t.Errorf("%s%s", text, c.describe()) }}
+		operator.Go(func() { check.run(ctx) })
+	}
 	defer operator.Wait()
 	defer cancel()
 

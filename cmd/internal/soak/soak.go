@@ -185,6 +185,11 @@ func (s *soak) exercise(ctx context.Context) error {
 	if err := s.awaitRecovery(ctx); err != nil {
 		return err
 	}
+	// Without this, a status that never says so would pass watchStatus.
+	if err := s.await(ctx, recoveryLimit, `"All is well"`, s.checkWell); err != nil {
+		return err
+	}
+	s.background.Go(func() { s.fail(s.watchStatus(ctx)) })
 	s.logf("the cluster works")
 	end := time.Now().Add(s.length)
 

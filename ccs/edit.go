@@ -151,7 +151,7 @@ func MoveServer(src Source, name string, to netip.Addr) (Source, error) {
 	}
 	n, _ := e.cfg.Node(name)
 	if len(n.Addrs) > 1 {
-		return src, fmt.Errorf("lock server %s has several addresses, %s: change them in %s, and run gulm_tool config apply", name, n.Address(), NodesFile)
+		return src, fmt.Errorf("lock server %s has several addresses, %s: change them in %s, and run gulm_tool config apply DIR", name, n.Address(), NodesFile)
 	}
 	for _, faces := range e.node(name).sections("ip_interfaces") {
 		for _, it := range faces.items {

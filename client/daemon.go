@@ -69,7 +69,7 @@ func checkDaemon(ctx context.Context, cfg *Config) error {
 	}
 	if _, statErr := os.Stat(filepath.Join(filepath.Dir(cfg.Socket), proofFile)); errors.Is(statErr, fs.ErrNotExist) {
 		return gulmerr.New(ErrUnavailable, "no node daemon listens at %s, and none has run since this machine booted: start it "+
-			"(systemctl start gulm_noded), or set Config.Cluster, Node and Servers to log in without it", cfg.Socket)
+			"(systemctl start gulm_noded)", cfg.Socket)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func readFolder(dir string) (*configFolder, error) {
 			if err != nil || f.version != 0 && f.version != version {
 				return nil, &tool.Advised{
 					Err:    gulmerr.New(gulmerr.ErrBadConfig, "%s has files of several versions: %s is of version %s, %s of version %d", dir, file.name, text[at[2]:at[3]], named, f.version),
-					Advice: "write the present version to another folder with gulm_tool config pull, and repeat your changes there",
+					Advice: "write the present version to another folder with gulm_tool config pull DIR, and repeat your changes there",
 				}
 			}
 			f.version, named = version, file.name
@@ -71,7 +71,7 @@ func readFolder(dir string) (*configFolder, error) {
 func (f *configFolder) outdated(present uint64) error {
 	return &tool.Advised{
 		Err:    gulmerr.New(gulmerr.ErrWrongState, "the files in %s were made from version %d, the cluster has version %d: nothing was applied", f.dir, f.version, present),
-		Advice: "see gulm_tool config history; write the present version to another folder with gulm_tool config pull, and repeat your changes there",
+		Advice: "see gulm_tool config history; write the present version to another folder with gulm_tool config pull DIR, and repeat your changes there",
 	}
 }
 

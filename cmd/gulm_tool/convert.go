@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 func convertCommand(env *tool.Env) *cobra.Command {
@@ -74,7 +75,7 @@ func printConverted(env *tool.Env, file, dir string, notes []string, complete bo
 	if !complete {
 		return nil
 	}
-	_, err := fmt.Fprintf(env.Stdout, "%s is converted to %s: see it with lock_gulmd --config %s --check\n", file, dir, dir)
+	_, err := fmt.Fprintf(env.Stdout, "%s is converted to %s: see it with lock_gulmd --config %s --check\n", file, dir, text.ShellWord(dir))
 	return err
 }
 

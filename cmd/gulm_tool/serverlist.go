@@ -157,5 +157,5 @@ func portHint(address string) string {
 	if !strings.Contains(address, ":") {
 		return ""
 	}
-	return ": ports are changed with gulm_tool config apply"
+	return ": ports are changed with gulm_tool config apply DIR"
 }

@@ -55,7 +55,7 @@ var layers = []rule{
 	{pattern: "proto/gulm/v1", layer: 2},
 	{pattern: "proto/dial", layer: 2, only: []string{"proto/endpoint"}},
 	{pattern: "proto/forward", layer: 2, only: []string{}},
-	{pattern: "proto/text", layer: 2, only: []string{}, tests: []string{"proto/gulm/v1"}},
+	{pattern: "proto/text", layer: 2, only: []string{}, tests: []string{"proto/gulm/v1", "cmd/proctest"}},
 	{pattern: "fence/procstat", layer: 0, std: true},
 	{pattern: "cmd/internal/version", layer: 0, std: true},
 	{pattern: "cmd/internal/systemd", layer: 0, std: true},

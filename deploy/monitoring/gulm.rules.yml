@@ -92,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A journal of {{ $labels.lockspace }} is not replayed for {{ $value | humanizeDuration }}"
-          action: "gulm_tool journals {{ $labels.lockspace }}"
+          action: "gulm_tool journals"
       - alert: GulmNodeUnsteady
         expr: sum by (cluster, node) (increase(gulm_node_heartbeats_late_total[1h])) > 5
         labels: {severity: warning}

@@ -133,7 +133,7 @@ tests:
         alertname: GulmJournalNotReplayed
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, lockspace: data}
-            exp_annotations: {summary: "A journal of data is not replayed for 12m 0s", action: "gulm_tool journals data"}
+            exp_annotations: {summary: "A journal of data is not replayed for 12m 0s", action: "gulm_tool journals"}
       - {eval_time: 33m, alertname: GulmJournalNotReplayed}
 
   - name: late heartbeats are counted across masters

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -56,9 +57,9 @@ func lockDetail(s *scene, r *gulmv1.Resource, files []*gulmv1.RangeFile) *LockDe
 	}
 	out := &LockDetail{Chain: []Link{}, Held: []Claim{}, Queue: []Claim{}}
 	out.Lockspace, out.Name, _ = p.name()
-	out.Command = "gulm_tool locks --lockspace " + quote(out.Lockspace)
+	out.Command = "gulm_tool locks --lockspace " + text.ShellWord(out.Lockspace)
 	if !strings.HasPrefix(out.Name, `"`) {
-		out.Command += " --prefix " + quote(out.Name)
+		out.Command += " --prefix " + text.ShellWord(out.Name)
 	}
 	add := func(waits bool, c Claim) {
 		switch {
@@ -124,17 +125,6 @@ func endOfChain(c *Cause) string {
 		return "and runs"
 	}
 	return "(" + c.Title + ": " + c.Note + ")"
-}
-
-// quote makes a text one word of a shell.
-func quote(text string) string {
-	for _, r := range text {
-		plain := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' || r == '.' || r == ':'
-		if !plain {
-			return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-		}
-	}
-	return text
 }
 
 // NodeDetail is all about one node.

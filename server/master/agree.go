@@ -78,7 +78,7 @@ func (c *comparison) String() string {
 		text += fmt.Sprintf(" differs from that of %s", strings.Join(names, ", "))
 	}
 	if len(c.silent) > 0 {
-		text += fmt.Sprintf("; %s must answer, or be replaced with \"gulm_tool server replace\"", strings.Join(c.silent, ", "))
+		text += fmt.Sprintf("; %s must answer, or be replaced with \"gulm_tool server replace NAME\"", strings.Join(c.silent, ", "))
 	}
 	return text
 }

@@ -18,7 +18,7 @@ const (
 	blockedByReturn = "the lock server is back and held no locks"
 	blockedByBoot   = "the machine has booted again and is about to log in"
 	blockedByStart  = "the cluster has just started, the machine has time to come back"
-	blockedByQuorum = "without this machine the lock servers have no quorum; start another server, or run gulm_tool ack"
+	blockedByQuorum = "without this machine the lock servers have no quorum; start another server, or run gulm_tool ack NODE"
 )
 
 // fenceBlocked returns why the fence of an incarnation must not begin at the moment, ""
@@ -97,7 +97,7 @@ func (t *term) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member
 	if leasesOnly {
 		log.Warn("node is not fenced by agents: its locks stay retained until its lease ends")
 	} else {
-		log.Warn("node is not fenced by agents: its locks stay retained until an operator acknowledges with gulm_tool ack")
+		log.Warn("node is not fenced by agents: its locks stay retained until an operator acknowledges with gulm_tool ack NODE")
 	}
 	<-ctx.Done()
 }
@@ -118,7 +118,7 @@ func (t *term) handOver(ctx context.Context, log *slog.Logger) {
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
 		} else if ctx.Err() == nil {
-			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack",
+			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack NODE",
 				"err", err)
 		}
 		sleep(ctx, t.m.fencePause(round))

@@ -56,7 +56,7 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 	plan, ok := t.m.cfg.Cluster().FencePlan(l.Node)
 	if !ok {
 		return proof, gulmerr.New(gulmerr.ErrUnknownNode,
-			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack", l.Node)
+			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %[1]s", l.Node)
 	}
 
 	// The intent is committed, and after that the leadership confirmed, before any agent

@@ -211,7 +211,7 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 	group, ok := view.Separate(numbersOf(members), c.doubtful)
 	switch {
 	case !ok:
-		v.why = "; no node is fenced, since more than half of the members would have to be: repair the network, or expire nodes with gulm_tool expire"
+		v.why = "; no node is fenced, since more than half of the members would have to be: repair the network, or expire nodes with gulm_tool expire NODE --reason TEXT"
 	case len(group) > 0 && !c.awaited:
 		v.why = "; no node is fenced, since the kernel's DLM does not need the network now"
 	}

@@ -120,7 +120,7 @@ func mayFound(server string, s sight, without bool) error {
 	case s.err != nil:
 		return fmt.Errorf("server %s does not answer (%w): start it, or leave it out with --without %s", server, s.err, server)
 	case s.hello.Roster.Cluster != "":
-		return fmt.Errorf("server %s has the data of a cluster: let the other servers in with gulm_tool server replace, or stop it and move its data folder away", server)
+		return fmt.Errorf("server %s has the data of a cluster: let the other servers in with gulm_tool server replace NAME, or stop it and move its data folder away", server)
 	case s.refusal.Code != verdictUnfounded:
 		return errors.New(s.refusal.Text)
 	case without:

@@ -95,7 +95,7 @@ func (r *Replica) mayRecover(saved bool) error {
 	case s.Failed != nil:
 		return s.Failed
 	case s.Leading, s.Leader != "":
-		return errors.New("the cluster has a master: let new disks in with gulm_tool server replace")
+		return errors.New("the cluster has a master: let new disks in with gulm_tool server replace NAME")
 	case saved && r.registry.isMember():
 		return fmt.Errorf("server %s has data: recover from these, or stop it, move its data folder away and start it again", self)
 	case !saved && !r.registry.isMember():

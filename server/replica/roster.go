@@ -264,7 +264,7 @@ func (r Roster) newDiskText(server string) string {
 		return fmt.Sprintf("server %s is new to the cluster: the master lets it in by itself if the configuration of the cluster names it, else run gulm_tool server replace %s", server, server)
 	}
 	return fmt.Sprintf("server %s has an empty data folder, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
-		"if the data are lost, run gulm_tool server replace %s, or gulm_tool recover if a majority of the disks is lost", server, server)
+		"if the data are lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, server)
 }
 
 // noteChanged records that a server is removed or added in a term.

@@ -122,9 +122,10 @@ func (e *Edge) faultyFences(s *state.State) (nodes []string) {
 	return nodes
 }
 
-// manualText says what a fence waits for whose last method is an operator; the name of the
-// node follows.
-const manualText = "an operator: switch the machine off, then gulm_tool ack "
+// manualText says what a fence waits for whose last method is an operator.
+func manualText(node string) string {
+	return "an operator: switch the machine off, then gulm_tool ack " + node
+}
 
 // waitsFor returns what a pending fence or a blocked login waits for, "" if there is none.
 func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot string) string {
@@ -147,7 +148,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 		return fmt.Sprintf("%s/%s %s, which runs", a.Method, a.Device, a.Agent)
 	}
 	if a.Outcome == string(fence.OutcomeOperator) {
-		return manualText + n.Name + orReboot
+		return manualText(n.Name) + orReboot
 	}
 	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, n.Name)
 }

@@ -141,7 +141,7 @@ func fenceProgress(s *state.State, node string) string {
 	}
 	last := &attempts[len(attempts)-1]
 	if last.Outcome == string(fence.OutcomeOperator) {
-		return " (" + manualText + node + ")"
+		return " (" + manualText(node) + ")"
 	}
 	return fmt.Sprintf(" (%s, round %d)", last.Agent, n.Fence.Rounds)
 }

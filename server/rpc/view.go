@@ -200,7 +200,7 @@ func waitForFailed(nodes []*gulmv1.Node, orReboot func(string) string) (out []*g
 		if k := len(f.GetAttempts()); k > 0 {
 			a := f.GetAttempts()[k-1]
 			if a.GetOutcome() == string(fence.OutcomeOperator) {
-				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text+", waits for "+manualText+n.GetName()+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
+				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text+", waits for "+manualText(n.GetName())+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
 				continue
 			}
 			text += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), n.GetName())

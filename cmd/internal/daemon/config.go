@@ -179,7 +179,7 @@ func configure(cmd *commandLine) (*configuration, []string) {
 		} else if err != nil {
 			faults = append(faults, strings.Split(err.Error(), "\n")...)
 			if errors.Is(err, fs.ErrNotExist) {
-				faults = append(faults, "make certificates with gulm_tool cert; or, to try things out on loopback addresses only, use --development")
+				faults = append(faults, "make certificates, see gulm_tool help cert; or, to try things out on loopback addresses only, use --development")
 			}
 		}
 	}

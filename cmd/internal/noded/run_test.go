@@ -64,6 +64,17 @@ func TestRun_oneAtATime(t *testing.T) {
 	f.noneFenced()
 }
 
+// TestRun_adviceQuotesTheLockspace: the command in the advice can be pasted.
+func TestRun_adviceQuotesTheLockspace(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	f.run("n1", "echo held; read x", "--lockspace", "night jobs").reads(t, "held")
+	b := f.run("n1", "echo held", "--lockspace", "night jobs", "--wait", "0")
+	b.ends(t)
+	if said := strings.Join(strings.Fields(b.Log.String()), " "); !strings.Contains(said, "gulm_tool locks --lockspace 'night jobs'") {
+		t.Errorf("it says %s", said)
+	}
+}
+
 // TestRun_childrenKeepTheLock also if the daemon is killed meanwhile.
 func TestRun_childrenKeepTheLock(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")

@@ -182,7 +182,7 @@ func (s *Settings) complete() error {
 	if !s.Development {
 		cluster, name, err := client.TLSIdentity(s.TLSCert)
 		if err != nil {
-			return fmt.Errorf("%w: make one with gulm_tool cert issue, or name its file in tls_cert", err)
+			return fmt.Errorf("%w: make one with gulm_tool cert issue node/NAME, or name its file in tls_cert", err)
 		}
 		if s.Cluster != "" && s.Cluster != cluster || s.Name != "" && s.Name != name {
 			return fmt.Errorf("certificate %s is that of node %q of cluster %q, not of %q of %q: leave cluster and name out", s.TLSCert, name, cluster, s.Name, s.Cluster)

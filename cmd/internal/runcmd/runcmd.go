@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 // Exit statuses of the tool itself, as timeout and env have them. Others are those of the command.
@@ -119,8 +120,13 @@ func (j *job) run(ctx context.Context, args []string) error {
 	case errors.As(err, &own):
 		return err
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
-		advice := "gulm_tool locks --lockspace " + j.lockspace + " shows which program holds it"
+		advice := "gulm_tool locks --lockspace " + text.ShellWord(j.lockspace) + " shows which program holds it"
 		return &tool.StatusError{Status: ExitNotObtained, Err: &tool.Advised{Err: err, Advice: advice}}
+	case errors.Is(err, gulmerr.ErrUnavailable):
+		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
+		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs"})
+	case errors.Is(err, gulmerr.ErrPermission):
+		return failed(&tool.Advised{Err: err, Advice: "run it as a user whom gulm_noded.toml allows this socket and lockspace"})
 	}
 	return failed(err)
 }

@@ -181,34 +181,33 @@ func (h *Hub) deliverToSessions(a *machine.Applied) {
 			i++
 		}
 		if o := h.boxes[session]; o != nil {
-			o.add(r.Replies[from:i], nil)
-			h.touched = append(h.touched, o)
+			h.touch(o).add(r.Replies[from:i], nil)
 		}
 	}
 
 	for i := range r.Events {
 		if o := h.boxes[uint64(r.Events[i].Session)]; o != nil && !o.wasEarly(&r.Events[i]) {
-			o.add(nil, r.Events[i:i+1])
-			h.touched = append(h.touched, o)
+			h.touch(o).add(nil, r.Events[i:i+1])
 		}
 	}
 
 	for i := range r.Journals {
 		if o := h.boxes[r.Journals[i].Session]; o != nil {
-			o.addJournal(r.Journals[i])
-			h.touched = append(h.touched, o)
+			h.touch(o).addJournal(r.Journals[i])
 		}
 	}
 	for i := range r.Views {
 		if o := h.boxes[r.Views[i].Session]; o != nil {
-			o.addView(r.Views[i])
-			h.touched = append(h.touched, o)
+			h.touch(o).addView(r.Views[i])
 		}
 	}
 
 	// The index promises that everything up to it has been added, so it comes last.
 	for _, o := range h.touched {
 		o.advance(a.Index)
+		o.touched = false
+		o.filling.Unlock()
+		o.wake.send()
 	}
 	clear(h.touched)
 	h.touched = h.touched[:0]
@@ -219,6 +218,17 @@ func (h *Hub) deliverToSessions(a *machine.Applied) {
 			delete(h.boxes, session)
 		}
 	}
+}
+
+// touch keeps Take away from an outbox until it has the index of the present command: a session that got a grant with an
+// older index would not notice if that entry were lost.
+func (h *Hub) touch(o *Outbox) *Outbox {
+	if !o.touched {
+		o.touched = true
+		o.filling.Lock()
+		h.touched = append(h.touched, o)
+	}
+	return o
 }
 
 // endReason returns the error for sessions that command c has ended.
@@ -249,6 +259,9 @@ type Outbox struct {
 	// early are the newest callbacks of CallBack. The hub's mutex guards them.
 	early     [maxEarly]earlyCallback
 	earlyNext int
+	// touched: the outbox is in the hub's list of that name, and the hub holds filling. The hub's mutex guards it.
+	touched bool
+	filling sync.Mutex
 
 	mu      sync.Mutex
 	waiting Message
@@ -263,6 +276,8 @@ type Message struct {
 	Views    []view.Event
 	// Index is the log index up to which everything has been told.
 	Index uint64
+	// Beyond: it may also have a part of the results of a later entry.
+	Beyond bool
 	// Beat is the highest beat acknowledged, 0 for none.
 	Beat uint64
 	// Shed asks the session to give back locks that it only caches.
@@ -276,6 +291,8 @@ func (o *Outbox) Wake() <-chan struct{} { return o.wake }
 
 // Take empties the outbox. Once it is closed and empty it returns the reason.
 func (o *Outbox) Take() (Message, error) {
+	o.filling.Lock()
+	defer o.filling.Unlock()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m := o.waiting
@@ -332,10 +349,10 @@ func (o *Outbox) advance(index uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.err != nil {
+		o.waiting.Beyond = true
 		return
 	}
 	o.waiting.Index = index
-	o.wake.send()
 }
 
 func (o *Outbox) add(replies []state.Reply, events []lock.Event) {

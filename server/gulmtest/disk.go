@@ -69,20 +69,22 @@ type Write struct {
 type Disk struct {
 	start time.Time
 
-	mu         sync.Mutex
-	rand       *rand.Rand
-	base       time.Duration
-	jitter     time.Duration
-	blocks     map[string]*block
-	dead       map[string]uint64 // by node: the newest incarnation that cannot write
-	reported   map[string]uint64 // by node: the newest whose fence was said to have succeeded
-	journals   []*journalBlock   // by jid
-	mounting   map[string]bool   // boots that have asked for a mount and do not know of it
-	asks       map[string]int    // how often a boot has asked for one
-	cutReplays int               // replays that ended with their machine
-	writes     int
-	violations []Violation
-	dropped    int // violations beyond maxViolations
+	mu       sync.Mutex
+	rand     *rand.Rand
+	base     time.Duration
+	jitter   time.Duration
+	blocks   map[string]*block
+	dead     map[string]uint64 // by node: the newest incarnation that cannot write
+	reported map[string]uint64 // by node: the newest whose fence was said to have succeeded
+	journals []*journalBlock   // by jid
+	mounting map[string]bool   // boots that have asked for a mount and do not know of it
+	asks     map[string]int    // how often a boot has asked for one
+	// serversForgot: see haveServersForgotten.
+	serversForgot bool
+	cutReplays    int // replays that ended with their machine
+	writes        int
+	violations    []Violation
+	dropped       int // violations beyond maxViolations
 }
 
 // block is what the disk knows about one resource.

@@ -222,6 +222,14 @@ func (d *Disk) ServersForgot() {
 	for _, j := range d.journals {
 		clear(j.recovered)
 	}
+	d.serversForgot = true
+}
+
+// haveServersForgotten reports whether ServersForgot was called.
+func (d *Disk) haveServersForgotten() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.serversForgot
 }
 
 // Replaying reports whether a live node is replaying a journal.

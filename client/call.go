@@ -357,6 +357,9 @@ func (l *claim) grantCall(c *call, mode Mode, token uint64) {
 		l.status = 0
 	}
 	l.mode, l.token, l.phase = mode, token, lockHeld
+	if c.isLock() {
+		l.lockedBy = c.req.msg.GetSeq()
+	}
 	if l.in != nil {
 		l.space.cache.granted(l)
 	}

@@ -87,9 +87,10 @@ func (n *Node) keepLogin() error {
 		n.takesOver = true
 		n.lastLock = uint64(n.cfg.SinceBoot().Microseconds()) // above the numbers of the earlier process
 		n.lastOwner, n.firstLock = n.lastLock, n.lastLock+1
-		return nil
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if n.witnesses, err = openWitnesses(n.cfg.RunDir, n.takesOver); err != nil || n.takesOver {
 		return err
 	}
 	return replaceFile(path, n.loginID)
@@ -229,23 +230,4 @@ func (n *Node) ProgramLogin(req *gulmv1.LoginRequest) *gulmv1.LoginRequest {
 	req.Cluster, req.Node, req.BootId, req.Hardware, req.Container = own.GetCluster(), own.GetNode(), own.GetBootId(), own.GetHardware(), own.GetContainer()
 	req.Program.Daemon, req.Program.DaemonLoginId = n.session, n.loginID
 	return req
-}
-
-// programs returns the sessions of the node daemon's programs, nil for another process.
-func (n *Node) programs() *gulmv1.Programs {
-	if n.cfg.Programs == nil {
-		return nil
-	}
-	return &gulmv1.Programs{Sessions: n.cfg.Programs()}
-}
-
-// doubtedPrograms returns the programs while the servers wait for them, nil otherwise.
-func (n *Node) doubtedPrograms() *gulmv1.Programs {
-	n.mu.Lock()
-	paused := n.pipe.paused
-	n.mu.Unlock()
-	if !paused {
-		return nil
-	}
-	return n.programs()
 }

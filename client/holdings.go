@@ -1,7 +1,6 @@
 package client
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -31,8 +30,8 @@ func aboutLock(op gulmv1.Op) bool { return op >= gulmv1.Op_OP_LOCK && op <= gulm
 // reads reports whether a request changes nothing.
 func reads(op gulmv1.Op) bool { return op == gulmv1.Op_OP_QUERY || op == gulmv1.Op_OP_RANGE_TEST }
 
-// locksPerReport bounds a message with holdings.
-const locksPerReport = 16384
+// locksPerReport keeps a message with holdings below the servers' limit of 1 MiB, also with the longest names.
+const locksPerReport = 2048
 
 // holdings returns what the node holds and waits for, in as many messages as are needed.
 func (n *Node) holdings() []*gulmv1.SessionRequest {
@@ -42,7 +41,9 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 	for _, l := range n.locks {
 		waits := l.call != nil && l.call.queued
 		if waits || l.phase == lockHeld || l.phase == lockUnused {
-			locks = append(locks, &gulmv1.HeldLock{Lock: l.number, Mode: gulmv1.Mode(l.mode), Waits: waits})
+			locks = append(locks, &gulmv1.HeldLock{
+				Lock: l.number, Mode: gulmv1.Mode(l.mode), Waits: waits, Lockspace: l.space.number, Name: []byte(l.name),
+			})
 		}
 	}
 
@@ -53,7 +54,7 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 	}
 	others := n.pipe.others.newest
 	if n.pipe.others.fresh {
-		others = position{n.seen.term, math.MaxUint64}
+		others = position{n.seen.term, unplaced}
 	}
 	return append(parts, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{
 		Locks: locks, OthersTerm: others.term, OthersIndex: others.index, Doubts: n.doubts, Last: true,
@@ -64,6 +65,7 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 func (n *Node) resume(a *gulmv1.Attached) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.seenMore = n.seenMore && n.seen.term == a.GetTerm()
 	n.seen = position{a.GetTerm(), a.GetSeenIndex()}
 	n.applied = a.GetApplied()
 	n.kernelLocks = nil // another stream has the question
@@ -94,11 +96,12 @@ func (n *Node) resume(a *gulmv1.Attached) {
 
 // corrections returns the requests after which the servers have all locks as this node has them.
 func (n *Node) corrections(a *gulmv1.Attached) []*request {
-	asked := map[uint64]bool{} // locks with a request that the servers get again
-	for _, r := range slices.Concat(n.pipe.window, n.pipe.queue) {
+	asked := map[uint64]*request{} // for each lock the first request that the servers get again
+	for _, r := range slices.Backward(slices.Concat(n.pipe.window, n.pipe.queue)) {
 		if aboutLock(r.msg.GetOp()) {
-			asked[r.msg.GetLock()] = true
+			asked[r.msg.GetLock()] = r
 		}
+		r.grantLost = r.grantLost || r.lockedBy > a.GetApplied()
 	}
 	var requests []*request
 	add := func(op gulmv1.Op, lock uint64, mode Mode) {
@@ -106,9 +109,11 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 	}
 
 	for _, d := range a.GetDiffering() {
-		l := n.locks[d.GetLock()]
+		l, r := n.locks[d.GetLock()], asked[d.GetLock()]
 		switch {
-		case asked[d.GetLock()]:
+		case r != nil && r.isForNewLock(a.GetApplied()), l != nil && l.call != nil && l.call.isLock() && l.call.isLost(a.GetApplied()):
+			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL) // the servers have an earlier lock with this number
+		case r != nil, l == nil && n.mayBeEarlier(d):
 		case l == nil:
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL)
 		case l.call != nil && !l.call.isLost(a.GetApplied()):
@@ -131,6 +136,26 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 		}
 	}
 	return requests
+}
+
+// isForNewLock reports whether the request is about a lock of which the servers have not heard; applied is the newest
+// request that they know.
+func (r *request) isForNewLock(applied uint64) bool {
+	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && (!r.sent || r.msg.GetSeq() > applied)
+}
+
+// mayBeEarlier reports whether a lock that this process does not know may be one of an earlier process, and still in use.
+// Then only Release or ReleaseEarlier may end it.
+func (n *Node) mayBeEarlier(d *gulmv1.HeldLock) bool {
+	if n.firstLock == 0 || d.GetLock() < FirstOwnNumber {
+		return d.GetLock() < n.firstLock
+	}
+	for _, ls := range n.spaces {
+		if ls.recalled && (ls.number == d.GetLockspace() || d.GetLockspace() == 0) { // older servers name no lockspace
+			return false
+		}
+	}
+	return true
 }
 
 // isLost reports whether the servers have queued the call's request and lost it since; applied is the

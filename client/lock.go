@@ -37,8 +37,9 @@ type claim struct {
 	number uint64
 
 	// The node's lock protects the rest.
-	token uint64
-	call  *call // the request that has no final answer, nil for none
+	token    uint64
+	lockedBy uint64 // see request
+	call     *call  // the request that has no final answer, nil for none
 	*lockExtras
 	*cachedLock
 	status Status // of the newest grant

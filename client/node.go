@@ -44,6 +44,8 @@ type Node struct {
 	feeder *feeder // nil without a watchdog
 	// closeProof closes the file with the proof of life, nil without one.
 	closeProof func() error
+	// witnesses is nil unless this is the node daemon.
+	witnesses *witnesses
 	// family is the file that child processes inherit, nil for none. For a process that logs in by itself
 	// loginDir is its folder; see former.go.
 	family   *os.File
@@ -79,6 +81,7 @@ type Node struct {
 	shownWaits    shownWaits            // see ShowWaits
 	pipe          pipeline
 	seen          position        // the greatest log index that a server has sent
+	seenMore      bool            // see gulmv1.Attach
 	doubts        []*gulmv1.Doubt // of which the servers have told, see gulmv1.Holdings
 	applied       uint64          // when the stream began, the servers had applied the requests up to this
 	lastLock      uint64
@@ -438,6 +441,9 @@ func (n *Node) stop() {
 func (n *Node) closeFiles() {
 	if n.closeProof != nil {
 		_ = n.closeProof()
+	}
+	if n.witnesses != nil {
+		n.witnesses.close()
 	}
 	n.closeFamily()
 }

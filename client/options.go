@@ -63,6 +63,8 @@ type Config struct {
 	RunDir string
 	// Programs is set by the node daemon only: it returns the sessions of the programs that are logged in.
 	Programs func() []uint64
+	// ProgramNames is set by the node daemon only: it returns their names for display, by session.
+	ProgramNames func() map[uint64]string
 	// OnKernelLocks is set by the node daemon only: the servers ask for locks of this machine's kernel. It does not
 	// wait; the answer goes to Node.SendKernelLocks.
 	OnKernelLocks func(*gulmv1.KernelLocksQuery)

@@ -37,6 +37,14 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	return l
 }
 
+// Recalled says that Recall has been called for all locks of earlier processes in this lockspace that are still in use. Until
+// then, an unlock that the servers have lost is not repeated for a lock with WithNumber: it could be one of those.
+func (ls *Lockspace) Recalled() {
+	ls.node.mu.Lock()
+	defer ls.node.mu.Unlock()
+	ls.recalled = true
+}
+
 // Release ends a lock, or a request for one, that an earlier process has left; see Recall. Its value block becomes not valid if
 // that process could have written it. The number is free when the channel is closed.
 func (ls *Lockspace) Release(number uint64) <-chan struct{} {

@@ -18,6 +18,10 @@ type request struct {
 	// sent: the request has a number, and is sent again until it is answered.
 	sent     bool
 	answered bool
+	// lockedBy is, for an UNLOCK, the number of the request that took the lock, 0 if that is not known. grantLost: the
+	// servers have lost that request, so that nothing is left to unlock.
+	lockedBy  uint64
+	grantLost bool
 	// done, unless nil, is called once with the reply, or with the error that ended the
 	// session. The node's lock is held.
 	done func(*gulmv1.Reply, error)
@@ -149,6 +153,9 @@ func (p *pipeline) handleReply(reply *gulmv1.Reply) {
 
 	r.answered = true
 	p.releaseSlot(r)
+	if r.grantLost {
+		reply = &gulmv1.Reply{Seq: seq, Outcome: gulmv1.Outcome_OUTCOME_UNLOCKED}
+	}
 	if op := r.msg.GetOp(); !aboutLock(op) && !reads(op) && reply.GetOutcome() != gulmv1.Outcome_OUTCOME_REFUSED {
 		p.others.fresh = true
 	}

@@ -224,14 +224,15 @@ func (s *stream) seekDirectWay(ctx context.Context, cancel context.CancelCauseFu
 func (s *stream) attach() error {
 	n := s.node
 	n.mu.Lock()
-	seen, confirmed := n.seen, n.pipe.confirmed
+	seen, seenMore, confirmed := n.seen, n.seenMore, n.pipe.confirmed
 	n.mu.Unlock()
 
-	// If Send fails, Recv returns the reason.
-	_ = s.grpc.Send(&gulmv1.SessionRequest{Attach: &gulmv1.Attach{
-		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.term, SeenIndex: seen.index, Confirmed: confirmed,
-		ExpiryMs: n.expiry.Milliseconds(),
-	}, Confirmed: confirmed, Programs: n.programs()})
+	attach := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{
+		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.term, SeenIndex: seen.index, SeenMore: seenMore,
+		Confirmed: confirmed, ExpiryMs: n.expiry.Milliseconds(),
+	}, Confirmed: confirmed}
+	n.addPrograms(attach, 0)
+	_ = s.grpc.Send(attach) // if that fails, Recv returns the reason
 	first, err := s.grpc.Recv()
 	if first.GetReport() {
 		for _, part := range n.holdings() {
@@ -327,6 +328,12 @@ func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 	if n.err != nil {
 		return nil
 	}
+	if w := n.witnesses; w != nil {
+		if err := w.note(w.own, n.seen.term, message); err != nil {
+			return err
+		}
+	}
+	n.seenMore = n.seenMore || tells(message)
 
 	for _, r := range message.GetReplies() {
 		if r.GetReason() == reasonOutOfOrder {
@@ -346,7 +353,7 @@ func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 		n.handleViewEvent(e)
 	}
 	if index := message.GetIndex(); index != 0 {
-		n.seen.index = index
+		n.seen.index, n.seenMore = index, false
 		if n.pipe.others.fresh {
 			n.pipe.others.newest, n.pipe.others.fresh = n.seen, false
 		}
@@ -390,7 +397,9 @@ func (s *stream) write(ctx context.Context) {
 			s.beatAt.Store(int64(now.Sub(n.live.base)))
 			if message.Beat = n.live.nextBeat(); message.Beat != 0 {
 				message.Troubles = n.health.troubles(now)
-				message.Programs = n.doubtedPrograms()
+				if term := n.doubtTerm(); term != 0 {
+					n.addPrograms(message, term)
+				}
 			}
 		}
 		n.mu.Lock()

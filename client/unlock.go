@@ -103,7 +103,7 @@ func (l *Lock) startUnlock(flags Flag, done func(*gulmv1.Reply, error)) (context
 func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.remove()
 	push := func(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
-		l.space.node.pipe.push(&request{done: done, msg: &gulmv1.Request{
+		l.space.node.pipe.push(&request{done: done, lockedBy: l.lockedBy, msg: &gulmv1.Request{
 			Op: gulmv1.Op_OP_UNLOCK, Lock: l.number, Flags: uint32(flags), Value: value,
 		}})
 	}

@@ -9,6 +9,12 @@ type Known struct {
 	Waits bool
 }
 
+// IsElsewhere reports whether a session has a lock with this ID on another resource than the named one.
+func (t *Table) IsElsewhere(s Session, id ID, lockspace uint32, name []byte) bool {
+	slot := t.findLock(s, id)
+	return slot != 0 && t.locks.Get(slot).resource != t.findResource(lockspace, name)
+}
+
 // Compare compares the table with what a session knows of its locks; each lock is named once. It
 // returns the locks of the table that are otherwise there, in the order in which they came, as the
 // table has them. The lock of the result lost is one that the session holds, and the table does not

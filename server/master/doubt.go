@@ -24,14 +24,16 @@ type doubt struct {
 	over  chan struct{} // closed when no doubt is open
 
 	mu sync.Mutex
-	// judged are the sessions whose holdings are known, and accounted the nodes that had only such
-	// sessions at some moment.
-	judged    map[uint64]bool
+	// cleared are the holders that have nothing which this log lacks, and accounted the nodes that had only such
+	// holders at some moment.
+	cleared   map[holder]bool
 	accounted map[string]bool
-	// programs are those that the node daemons have named, by the session of the daemon. Their logins
-	// may be lost. released has such sessions, with their node, that hold nothing.
+	// programs are those that the node daemons have listed last, by the session of the daemon. Their logins
+	// may be lost, so names has what the daemons call them.
 	programs map[uint64][]uint64
-	released map[lostProgram]bool
+	names    map[holder]string
+	// leftUnknown says, by the session of a node daemon, whether it cannot vouch for what has no process; see Vouch.
+	leftUnknown map[uint64]bool
 	// refused are the nodes that hold something unknown. They are expired when they have learned that
 	// their locks are lost.
 	refused map[string]refusal
@@ -40,12 +42,6 @@ type doubt struct {
 	answering, daemons map[string]bool
 	// majority is when a majority of the servers first took part, as of the last look.
 	majority time.Time
-}
-
-// lostProgram is a session of a node that the state does not know.
-type lostProgram struct {
-	node    string
-	session uint64
 }
 
 // maxToldExpiry bounds what a node can say about its expiry time.
@@ -67,8 +63,8 @@ func (r *refusal) isOver(longest time.Duration) bool {
 
 func newDoubt() *doubt {
 	return &doubt{
-		began: time.Now(), over: make(chan struct{}), judged: map[uint64]bool{}, accounted: map[string]bool{}, refused: map[string]refusal{},
-		programs: map[uint64][]uint64{}, released: map[lostProgram]bool{},
+		began: time.Now(), over: make(chan struct{}), cleared: map[holder]bool{}, accounted: map[string]bool{}, refused: map[string]refusal{},
+		programs: map[uint64][]uint64{}, names: map[holder]string{}, leftUnknown: map[uint64]bool{},
 	}
 }
 
@@ -95,41 +91,6 @@ func (m *Master) SeenUpTo(s *state.State, term, index uint64) (seen uint64, know
 	return seen, known
 }
 
-// Judged records that all that a session holds is known here, or that it is about to hold nothing.
-func (m *Master) Judged(session uint64) {
-	t := m.serving.Load()
-	if t == nil {
-		return
-	}
-	t.doubt.mu.Lock()
-	t.doubt.judged[session] = true
-	t.doubt.mu.Unlock()
-
-	m.cfg.Machine.View(func(s *state.State) {
-		if x, known := s.Members().Session(session); known && s.Doubt().Open() {
-			t.isAccounted(s, x.Node)
-		}
-	})
-}
-
-// SetPrograms records the programs that a node daemon names.
-func (m *Master) SetPrograms(daemon uint64, programs []uint64) {
-	if t := m.serving.Load(); t != nil {
-		t.doubt.mu.Lock()
-		defer t.doubt.mu.Unlock()
-		t.doubt.programs[daemon] = programs
-	}
-}
-
-// ReleasedLost records that a session of a node which the state does not know holds nothing.
-func (m *Master) ReleasedLost(node string, session uint64) {
-	if t := m.serving.Load(); t != nil {
-		t.doubt.mu.Lock()
-		defer t.doubt.mu.Unlock()
-		t.doubt.released[lostProgram{node, session}] = true
-	}
-}
-
 // resolveDoubt ends the open doubt, if there is one, as soon as nothing that is lost can matter.
 func (t *term) resolveDoubt(ctx context.Context) error {
 	var d state.Doubt
@@ -144,6 +105,9 @@ func (t *term) resolveDoubt(ctx context.Context) error {
 	for sleep(ctx, t.lookPeriod()) {
 		t.noteServers()
 		if err := t.spareServers(ctx); err != nil {
+			return err
+		}
+		if err := t.repeatLogouts(ctx); err != nil {
 			return err
 		}
 		why := t.nothingLost(&d)
@@ -197,20 +161,6 @@ func (t *term) allLogsShown(d *state.Doubt) bool {
 	return d.Opened == t.number && len(d.Absent) > 0
 }
 
-// unaccounted returns the nodes that may hold something that the servers have lost, by name: of the
-// configuration, and those that only the state still knows.
-func (t *term) unaccounted(s *state.State) []string {
-	nodes := t.m.fencedNodes()
-	for _, n := range s.Members().Nodes() {
-		if n.State == member.LoggedIn || n.State == member.Expired {
-			nodes = append(nodes, n.Name)
-		}
-	}
-	slices.Sort(nodes)
-
-	return slices.DeleteFunc(slices.Compact(nodes), func(node string) bool { return t.isAccounted(s, node) })
-}
-
 // noteServers records which lock servers answer. The replicated log must not be asked while the state
 // is being looked at.
 func (t *term) noteServers() {
@@ -229,47 +179,11 @@ func (t *term) noteServers() {
 	t.doubt.answering, t.doubt.daemons = answering, daemons
 }
 
-// isAccounted reports whether a node holds nothing that the servers have lost: it was fenced or
-// acknowledged since, or all its sessions have shown what they hold. A lock server has if it answers,
-// and then also its machine, unless a node daemon runs there.
-func (t *term) isAccounted(s *state.State, node string) bool {
-	d := t.doubt
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if _, settled := slices.BinarySearch(s.Doubt().Settled, node); settled {
-		return true
-	}
-	if _, refused := d.refused[node]; refused || d.accounted[node] {
-		return !refused
-	}
-
-	answers := d.answering[node]
-	shown := answers && !d.daemons[node]
-	for _, x := range s.Members().Sessions() {
-		if x.Node != node {
-			continue
-		}
-		if x.Expired || !d.judged[x.Number] && !(answers && x.Flags.Has(member.Server)) {
-			return false
-		}
-		for _, p := range d.programs[x.Number] {
-			if !d.judged[p] && !d.released[lostProgram{node, p}] {
-				return false
-			}
-		}
-		shown = shown || !x.Flags.Has(member.Server)
-	}
-	if shown {
-		d.accounted[node] = true
-	}
-	return shown
-}
-
 // expireForgotten expires nodes that hold something unknown, and one node that is not logged in and
-// has not come since the cluster started: its login may be lost. The breaker limits how many of the
-// latter are fenced at a time.
+// has not come since the cluster started: its login may be lost. It refuses nodes with holders that have stayed unknown
+// for too long. The breaker limits how many of the latter two are fenced at a time.
 func (t *term) expireForgotten(ctx context.Context) error {
-	due := map[string]string{} // with the reason
+	due, unknown := map[string]string{}, map[string]string{} // with the reason
 	t.m.cfg.Machine.View(func(s *state.State) {
 		if s.Breaker().Paused || t.isIncomplete(s) {
 			return
@@ -277,7 +191,7 @@ func (t *term) expireForgotten(ctx context.Context) error {
 		expiry := t.m.longestExpiry(s)
 		unfenced := 1 // the next one
 		for _, n := range s.Members().Nodes() {
-			if n.State == member.Expired {
+			if _, refused := t.refusalOf(n.Name); n.State == member.Expired || refused && n.State == member.LoggedIn {
 				unfenced++
 			}
 		}
@@ -296,16 +210,29 @@ func (t *term) expireForgotten(ctx context.Context) error {
 			case mayFence && (n.State != member.LoggedIn || t.lacksDaemon(s, node)):
 				due[node] = "it has not come since entries were lost, and its login may be among them"
 				mayFence = false
+			case mayFence && t.patienceLeft(s) == 0:
+				unknown[node] = "it has not shown what it holds since entries were lost"
+				mayFence = false
 			}
 		}
 	})
 
+	for node, why := range unknown {
+		t.refuse(node, why, 0)
+		t.log.Error("locks of a node are still unknown, it is expired soon", "node", node, "reason", why)
+	}
 	for node, why := range due {
 		if _, err := t.expireUnheard(ctx, node, why); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// patienceLeft returns how long the holders of a living node may still be unknown: they may continue or end by
+// themselves, or an operator ends them. They get the time that machines get to boot.
+func (t *term) patienceLeft(s *state.State) time.Duration {
+	return max(max(t.m.cfg.Cluster().Lock.FenceStartDelay, t.m.longestExpiry(s))-time.Since(t.doubt.began), 0)
 }
 
 // lacksDaemon reports whether a node daemon runs on the machine of a lock server, and the state does not
@@ -350,17 +277,8 @@ func (m *Master) Refuse(ctx context.Context, node, why string, expiry time.Durat
 	if err != nil {
 		return err
 	}
-	t.doubt.mu.Lock()
-	r, known := t.doubt.refused[node]
-	if !known {
-		r = refusal{at: time.Now(), why: why}
-	}
-	r.expiry = max(r.expiry, min(expiry, maxToldExpiry))
-	t.doubt.refused[node] = r
-	t.doubt.mu.Unlock()
-
-	if !known {
-		t.beats.forceStopAcks(m.sessions(node))
+	r, first := t.refuse(node, why, expiry)
+	if first {
 		t.log.Error("node holds something that the servers have lost, it is expired soon", "node", node, "reason", why)
 	}
 	if r.isOver(t.longestExpiry()) {
@@ -373,6 +291,23 @@ func (m *Master) Refuse(ctx context.Context, node, why string, expiry time.Durat
 		}
 	}
 	return gulmerr.New(gulmerr.ErrUnavailable, "node %s is expired soon, since %s", node, why)
+}
+
+// refuse stops acknowledging the heartbeats of a node.
+func (t *term) refuse(node, why string, expiry time.Duration) (r refusal, first bool) {
+	t.doubt.mu.Lock()
+	r, known := t.doubt.refused[node]
+	if !known {
+		r = refusal{at: time.Now(), why: why}
+	}
+	r.expiry = max(r.expiry, min(expiry, maxToldExpiry))
+	t.doubt.refused[node] = r
+	t.doubt.mu.Unlock()
+
+	if !known {
+		t.beats.forceStopAcks(t.m.sessions(node))
+	}
+	return r, !known
 }
 
 // LoggedIn records the first sign of life of a new session. If its node is refused, the session is expired
@@ -422,7 +357,26 @@ func (m *Master) WaitingForDoubt(s *state.State) string {
 	if left := m.left(s, t.returnBy(s)); left > 0 {
 		text += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
 	}
-	return text + remedies(s, nodes)
+	return text + t.waitingForHolders(s, nodes) + remedies(s, nodes)
+}
+
+// maxNamedHolders keeps the sentence readable.
+const maxNamedHolders = 8
+
+// waitingForHolders names the holders for which the daemons of these nodes cannot vouch.
+func (t *term) waitingForHolders(s *state.State, nodes []string) string {
+	var names []string
+	for _, node := range nodes {
+		names = append(names, t.unknownHolders(s, node)...)
+	}
+	if more := len(names) - maxNamedHolders; more > 0 {
+		names = append(names[:maxNamedHolders], fmt.Sprintf("%d more", more))
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the locks of %s are unknown: end such an application, or continue it if it is stopped, otherwise its node is fenced in %v",
+		strings.Join(names, ", "), t.patienceLeft(s).Round(time.Second))
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that

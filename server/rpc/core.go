@@ -186,7 +186,9 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 		return nil, e.confirmed(ctx, err)
 	}
 
-	e.cfg.Master.Judged(found.Number) // it gives up all that it holds
+	if !req.GetEnded() || found.Program.OnEnd != member.KeepLocks {
+		e.cfg.Master.Judged(found.Number) // it gives up all that it holds
+	}
 	result, err := e.cfg.Master.Do(ctx, state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()})
 	if err != nil {
 		return nil, err

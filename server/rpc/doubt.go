@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/lock"
+	"lock_gulmd/server/master"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
 )
@@ -27,7 +30,12 @@ func (e *Edge) askHoldings(stream sessionStream, a *gulmv1.Attach) (*gulmv1.Hold
 		return nil, e.notMaster()
 	}
 	known := false
-	e.cfg.Machine.View(func(s *state.State) { _, known = e.cfg.Master.SeenUpTo(s, a.GetSeenTerm(), a.GetSeenIndex()) })
+	e.cfg.Machine.View(func(s *state.State) {
+		_, known = e.cfg.Master.SeenUpTo(s, a.GetSeenTerm(), a.GetSeenIndex())
+		if known && a.GetSeenMore() && s.Doubt().Open() { // without a doubt this is an ordinary failover
+			_, known = s.Doubt().SeenUpTo(a.GetSeenTerm(), math.MaxUint64)
+		}
+	})
 	if known {
 		return nil, nil
 	}
@@ -66,17 +74,56 @@ func (e *Edge) compareHoldings(s *state.State, number uint64, h *gulmv1.Holdings
 	}
 
 	locks := make([]lock.Known, 0, len(h.GetLocks()))
+	unnamed := false
 	for _, l := range h.GetLocks() {
-		locks = append(locks, lock.Known{ID: lock.ID(l.GetLock()), Mode: small[lock.Mode](l.GetMode()), Waits: l.GetWaits()})
+		known := lock.Known{ID: lock.ID(l.GetLock()), Mode: small[lock.Mode](l.GetMode()), Waits: l.GetWaits()}
+		unnamed = unnamed || l.GetLockspace() == 0
+		if l.GetLockspace() == 0 || !s.Locks().IsElsewhere(lock.Session(number), known.ID, l.GetLockspace(), l.GetName()) {
+			locks = append(locks, known)
+		} else if !known.Waits || known.Mode != lock.NL {
+			return nil, fmt.Sprintf("lock %d of session %d", known.ID, number)
+		}
+	}
+	if unnamed {
+		e.log.Warn("client of an older version: its locks are compared by number only, upgrade it", "session", number)
 	}
 	differ, unknown := s.Locks().Compare(lock.Session(number), locks)
 	if unknown != 0 {
 		return nil, fmt.Sprintf("lock %d of session %d", unknown, number)
 	}
 	for _, l := range differ {
-		differing = append(differing, &gulmv1.HeldLock{Lock: uint64(l.ID), Mode: gulmv1.Mode(l.Mode), Waits: l.Waits})
+		differing = append(differing, &gulmv1.HeldLock{
+			Lock: uint64(l.ID), Mode: gulmv1.Mode(l.Mode), Waits: l.Waits, Lockspace: s.Locks().SpaceOf(lock.Session(number), l.ID),
+		})
 	}
 	return differing, ""
+}
+
+// takePrograms tells the master what a node daemon says about the other holders on its machine. The sender has proved
+// that the session is its own.
+func (e *Edge) takePrograms(s *state.State, sender *member.Session, message *gulmv1.SessionRequest) {
+	if sender.Program.Daemon != 0 {
+		return // any local user can be a program, and the daemon forwards its messages unread
+	}
+	if v := message.GetVouch(); v != nil {
+		programs := make([]master.ProgramSeen, 0, len(v.GetPrograms()))
+		for _, p := range v.GetPrograms() {
+			programs = append(programs, master.ProgramSeen{Session: p.GetSession(), Name: p.GetName(), Seen: positionFromWire(p.GetSeen())})
+		}
+		e.cfg.Master.Vouch(s, sender, positionFromWire(v.GetLeft()), programs)
+	} else if message.GetPrograms() != nil && message.GetAttach() != nil {
+		e.log.Warn("node daemon of an older version: it cannot vouch for jobs or for its time before a restart, upgrade it", "node", sender.Node)
+	}
+	if message.GetPrograms() != nil {
+		e.cfg.Master.SetPrograms(sender.Number, message.GetPrograms().GetSessions())
+	}
+}
+
+func positionFromWire(p *gulmv1.Position) *master.Position {
+	if p == nil {
+		return nil
+	}
+	return &master.Position{Term: p.GetTerm(), Index: p.GetIndex()}
 }
 
 // refuseNode refuses the node of a session that holds something which the state does not know. The
@@ -109,7 +156,7 @@ func (e *Edge) waitForGrants(ctx context.Context, stream sessionStream, box *ses
 		case <-ctx.Done():
 			return nil, streamEnd(ctx)
 		case <-over:
-			box, attached, err := e.attach(ctx, again, nil)
+			box, attached, err := e.attach(ctx, &gulmv1.SessionRequest{Attach: again}, nil)
 			if err != nil {
 				return nil, err
 			}

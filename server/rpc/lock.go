@@ -37,10 +37,7 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err != nil {
 		return err
 	}
-	if first.GetPrograms() != nil {
-		e.cfg.Master.SetPrograms(attach.GetSession(), first.GetPrograms().GetSessions())
-	}
-	box, attached, err := e.attach(stream.Context(), attach, held)
+	box, attached, err := e.attach(stream.Context(), first, held)
 	if err != nil {
 		return err
 	}
@@ -74,9 +71,9 @@ func (e *Edge) Session(stream sessionStream) error {
 // attach checks who wants the session and gives it an outbox that begins with
 // what changed since it last saw anything. While a doubt is open it begins with nothing. held is
 // what the session holds if it has seen entries that are lost: if the state does not know all of
-// it, the node is expired. Otherwise a.Node is the session's node afterwards.
-func (e *Edge) attach(ctx context.Context, a *gulmv1.Attach, held *gulmv1.Holdings) (*session.Outbox, *gulmv1.Attached, error) {
-	term := e.cfg.Master.Term()
+// it, the node is expired. Otherwise Attach.Node is the session's node afterwards.
+func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *gulmv1.Holdings) (*session.Outbox, *gulmv1.Attached, error) {
+	a, term := first.GetAttach(), e.cfg.Master.Term()
 	if term == 0 {
 		return nil, nil, e.notMaster()
 	}
@@ -107,6 +104,7 @@ func (e *Edge) attach(ctx context.Context, a *gulmv1.Attach, held *gulmv1.Holdin
 		attached.Doubt = s.Doubt().Open()
 		attached.NewestDoubt = &gulmv1.Doubt{Term: s.Doubt().Term, Index: s.Doubt().BeforeIndex}
 		if attached.Doubt {
+			e.takePrograms(s, &found, first)
 			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: seen})
 			return
 		}
@@ -167,8 +165,12 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if message.GetBeat() != 0 || message.UnusedLocks != nil {
 			e.cfg.Master.Reported(number, reportFromWire(message))
 		}
-		if message.GetPrograms() != nil {
-			e.cfg.Master.SetPrograms(number, message.GetPrograms().GetSessions())
+		if message != first && (message.GetPrograms() != nil || message.GetVouch() != nil) {
+			e.cfg.Machine.View(func(s *state.State) {
+				if x, known := s.Members().Session(number); known {
+					e.takePrograms(s, &x, message)
+				}
+			})
 		}
 		if message.GetKernelLocks() != nil {
 			e.kernelQueries.add(number, message.GetKernelLocks())
@@ -243,6 +245,9 @@ func nextReply(m *session.Message, nodes func() map[uint64]string) (*gulmv1.Sess
 	reply.Journals = journalsToWire(m.Journals)
 	reply.Views = viewsToWire(m.Views)
 	reply.Index, reply.Beat, reply.Shed, reply.KernelLocks = m.Index, m.Beat, m.Shed, m.KernelLocks
+	if m.Beyond {
+		reply.Index = 0 // the session would take it for the position of these replies
+	}
 	return reply, false
 }
 

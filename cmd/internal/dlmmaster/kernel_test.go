@@ -28,6 +28,8 @@ type kernel struct {
 	// daemon starts a process of the node daemon, and returns what kills it.
 	daemon func() (kill func())
 	kill   func()
+	// fenced: the newest daemon was never served, since the servers had lost entries.
+	fenced bool
 
 	mu      sync.Mutex
 	locks   map[uint32]*lkb
@@ -155,6 +157,9 @@ func (k *kernel) stop() {
 
 // restart does both, as for a view with the same members.
 func (k *kernel) restart(generation uint32) {
+	if k.fenced {
+		return
+	}
 	k.space.Stop()
 	k.send(aboutRecovery, &recovery{step: askStatus, turn: k.turn}) // of the recovery before
 	time.Sleep(time.Millisecond)

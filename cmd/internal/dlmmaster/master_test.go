@@ -70,6 +70,9 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 			t.Error(err)
 		}
 		locks, err := node.Join(ctx, "fs", client.JoinOptions{OnResult: s.OnResult, OnBlocking: s.OnBlocking})
+		if k.fenced = boot.IsFencedForLoss(err); k.fenced {
+			return func() { m.Close(); _ = node.Close() }
+		}
 		if err != nil {
 			t.Error(err)
 		}

@@ -114,7 +114,8 @@ func (s *Space) answer(r *recovery) error {
 		return err
 	}
 	s.valueLen, s.flags = own.valueLen, own.flags
-	if r.result&locksTold != 0 && s.former != nil {
+	if r.result&locksTold != 0 && s.locks != nil {
+		s.locks.Recalled()
 		s.dropFormer()
 	}
 	status := ownBits | r.result&ownBits<<1

@@ -104,6 +104,7 @@ func (s *Space) HasFormer() bool {
 type Locks interface {
 	StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error)
 	Recall(number uint64, name string, held, wanted client.Mode, flags client.Flag) *client.Lock
+	Recalled()
 	Release(number uint64) <-chan struct{}
 }
 

@@ -200,10 +200,14 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 		}
 		session = reply.GetSession()
 	}
-	return f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
+	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		_, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended})
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return f.node.ForgetProgram(session, ended && r.OnEnd == client.KeepLocks)
 }
 
 // Logout logs a program out.
@@ -246,15 +250,18 @@ func (f *forwarder) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv
 	return reply, err
 }
 
-// forward returns the handler of a method whose streams are forwarded unread. Only the first message is
-// read, which admit may refuse.
-func (f *forwarder) forward(method string, admit func(context.Context, *forward.Frame) error) grpc.StreamHandler {
+// admission may refuse a stream by its first message. It returns the stream on which the program gets the replies.
+type admission func(program grpc.ServerStream, first *forward.Frame) (grpc.ServerStream, error)
+
+// forward returns the handler of a method whose streams are forwarded unchanged.
+func (f *forwarder) forward(method string, admit admission) grpc.StreamHandler {
 	return func(_ any, program grpc.ServerStream) error {
 		first := &forward.Frame{}
 		if err := program.RecvMsg(first); err != nil {
 			return err
 		}
-		if err := admit(program.Context(), first); err != nil {
+		program, err := admit(program, first)
+		if err != nil {
 			return err
 		}
 		addr, err := f.master(program.Context())
@@ -266,13 +273,44 @@ func (f *forwarder) forward(method string, admit func(context.Context, *forward.
 }
 
 // admitSession lets only the process that has logged in use its session.
-func (f *forwarder) admitSession(ctx context.Context, first *forward.Frame) error {
+func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame) (grpc.ServerStream, error) {
 	message := &gulmv1.SessionRequest{}
 	if err := first.Read(message); err != nil {
-		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
-	_, err := f.own(ctx, message.GetAttach().GetLoginId())
-	return err
+	r, err := f.own(program.Context(), message.GetAttach().GetLoginId())
+	if err != nil {
+		return nil, err
+	}
+	session := f.programs.session(r)
+	if session == 0 || session != message.GetAttach().GetSession() {
+		return nil, gulmerr.New(gulmerr.ErrPermission, "session %d is not that of %v", message.GetAttach().GetSession(), r)
+	}
+	return witnessed{program, f.node.WitnessProgram(session)}, nil
 }
 
-func admitAll(context.Context, *forward.Frame) error { return nil }
+func admitAll(program grpc.ServerStream, _ *forward.Frame) (grpc.ServerStream, error) {
+	return program, nil
+}
+
+// witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.
+type witnessed struct {
+	grpc.ServerStream
+	note func(*gulmv1.SessionReply) error
+}
+
+// SendMsg implements grpc.ServerStream.
+func (w witnessed) SendMsg(message any) error {
+	frame, ok := message.(*forward.Frame)
+	if !ok {
+		return gulmerr.New(gulmerr.ErrInternal, "message of type %T is not forwarded", message)
+	}
+	reply := &gulmv1.SessionReply{}
+	if err := frame.Read(reply); err != nil {
+		return err
+	}
+	if err := w.note(reply); err != nil {
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon cannot pass on a reply: %v", err)
+	}
+	return w.ServerStream.SendMsg(frame)
+}

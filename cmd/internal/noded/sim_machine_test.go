@@ -257,6 +257,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 	d.forwarder.node, err = m.boot.Dial(alive, func(cfg *client.Config) {
 		own := d.config()
 		cfg.Process, cfg.Unimportant, cfg.RunDir, cfg.Programs = own.Process, own.Unimportant, own.RunDir, own.Programs
+		cfg.ProgramNames = own.ProgramNames
 		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
 		cfg.SinceBoot = m.sinceBoot(0)
 	})

@@ -90,7 +90,8 @@ func (m *machine) start() {
 		return
 	}
 	m.client = node
-	if _, err = node.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}}); err != nil {
+	_, err = node.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}})
+	if err != nil && !m.boot.IsFencedForLoss(err) {
 		m.t.Errorf("%v", err)
 	}
 	var once sync.Once

@@ -544,9 +544,11 @@ type SessionRequest struct {
 	// The answer to SessionReply.report, in as many messages as are needed.
 	Holdings *Holdings `protobuf:"bytes,66,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	// Of a node daemon: its programs, with `attach`, and with each heartbeat while Attached.doubt. As
-	// long as the servers may have lost entries, each of them must attach or end before anything is
-	// granted.
+	// long as the servers may have lost entries, each of them must attach, end or be vouched for before
+	// anything is granted, and the servers log out those that are not listed.
 	Programs *Programs `protobuf:"bytes,68,opt,name=programs,proto3" json:"programs,omitempty"`
+	// Of a node daemon, whenever it sends `programs`.
+	Vouch *Vouch `protobuf:"bytes,80,opt,name=vouch,proto3" json:"vouch,omitempty"`
 	// With a heartbeat: the lock servers that do not answer on all their addresses, and of a node daemon the other members
 	// of its kernel lockspaces, up to 64. They are only in the master's memory.
 	SilentPeers []*SilentPeer `protobuf:"bytes,69,rep,name=silent_peers,json=silentPeers,proto3" json:"silent_peers,omitempty"`
@@ -647,6 +649,13 @@ func (x *SessionRequest) GetHoldings() *Holdings {
 func (x *SessionRequest) GetPrograms() *Programs {
 	if x != nil {
 		return x.Programs
+	}
+	return nil
+}
+
+func (x *SessionRequest) GetVouch() *Vouch {
+	if x != nil {
+		return x.Vouch
 	}
 	return nil
 }
@@ -984,6 +993,177 @@ func (x *Programs) GetSessions() []uint64 {
 	return nil
 }
 
+// Vouch says up to where in the log the holders on a machine have got replies and events, for those that cannot
+// attach. A missing position is unknown.
+type Vouch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Earlier processes of the node daemon, and programs that have left locks to their successors.
+	Left *Position `protobuf:"bytes,1,opt,name=left,proto3" json:"left,omitempty"`
+	// With heartbeats only. From then on the daemon passes on no reply or event of an earlier term.
+	Programs      []*ProgramSeen `protobuf:"bytes,2,rep,name=programs,proto3" json:"programs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Vouch) Reset() {
+	*x = Vouch{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Vouch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Vouch) ProtoMessage() {}
+
+func (x *Vouch) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Vouch.ProtoReflect.Descriptor instead.
+func (*Vouch) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Vouch) GetLeft() *Position {
+	if x != nil {
+		return x.Left
+	}
+	return nil
+}
+
+func (x *Vouch) GetPrograms() []*ProgramSeen {
+	if x != nil {
+		return x.Programs
+	}
+	return nil
+}
+
+// ProgramSeen is what a node daemon has passed on to a program.
+type ProgramSeen struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Seen    *Position              `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
+	// For display, since the servers may have lost the login.
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgramSeen) Reset() {
+	*x = ProgramSeen{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgramSeen) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgramSeen) ProtoMessage() {}
+
+func (x *ProgramSeen) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgramSeen.ProtoReflect.Descriptor instead.
+func (*ProgramSeen) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ProgramSeen) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *ProgramSeen) GetSeen() *Position {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
+func (x *ProgramSeen) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// Position is a log index, and the term of the master that has sent it.
+type Position struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Position) Reset() {
+	*x = Position{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Position) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Position) ProtoMessage() {}
+
+func (x *Position) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Position.ProtoReflect.Descriptor instead.
+func (*Position) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Position) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Position) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // Attach binds the stream to a session and requests the events since `seen_index`.
 type Attach struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -997,14 +1177,16 @@ type Attach struct {
 	// The name of the session's node.
 	Node string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
 	// LoginReply.expiry_ms: the servers may have lost the login, and the configuration at that time.
-	ExpiryMs      int64 `protobuf:"varint,7,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`
+	ExpiryMs int64 `protobuf:"varint,7,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`
+	// Replies or events came after seen_index, in a message without an index.
+	SeenMore      bool `protobuf:"varint,8,opt,name=seen_more,json=seenMore,proto3" json:"seen_more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1198,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1211,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Attach) GetSession() uint64 {
@@ -1081,6 +1263,13 @@ func (x *Attach) GetExpiryMs() int64 {
 	return 0
 }
 
+func (x *Attach) GetSeenMore() bool {
+	if x != nil {
+		return x.SeenMore
+	}
+	return false
+}
+
 // Holdings are what a session holds and waits for.
 type Holdings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1100,7 +1289,7 @@ type Holdings struct {
 
 func (x *Holdings) Reset() {
 	*x = Holdings{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1301,7 @@ func (x *Holdings) String() string {
 func (*Holdings) ProtoMessage() {}
 
 func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1314,7 @@ func (x *Holdings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
 func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Holdings) GetLocks() []*HeldLock {
@@ -1174,7 +1363,7 @@ type Doubt struct {
 
 func (x *Doubt) Reset() {
 	*x = Doubt{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1375,7 @@ func (x *Doubt) String() string {
 func (*Doubt) ProtoMessage() {}
 
 func (x *Doubt) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1388,7 @@ func (x *Doubt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubt.ProtoReflect.Descriptor instead.
 func (*Doubt) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Doubt) GetTerm() uint64 {
@@ -1223,14 +1412,18 @@ type HeldLock struct {
 	// What is held, NL for nothing.
 	Mode Mode `protobuf:"varint,2,opt,name=mode,proto3,enum=gulm.v1.Mode" json:"mode,omitempty"`
 	// A request for the lock, or for another mode, waits.
-	Waits         bool `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
+	Waits bool `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
+	// The resource, since the number of a lock may be used again. Older clients send neither, and the servers send
+	// only the lockspace.
+	Lockspace     uint32 `protobuf:"varint,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Name          []byte `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeldLock) Reset() {
 	*x = HeldLock{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1435,7 @@ func (x *HeldLock) String() string {
 func (*HeldLock) ProtoMessage() {}
 
 func (x *HeldLock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1448,7 @@ func (x *HeldLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLock.ProtoReflect.Descriptor instead.
 func (*HeldLock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HeldLock) GetLock() uint64 {
@@ -1277,6 +1470,20 @@ func (x *HeldLock) GetWaits() bool {
 		return x.Waits
 	}
 	return false
+}
+
+func (x *HeldLock) GetLockspace() uint32 {
+	if x != nil {
+		return x.Lockspace
+	}
+	return 0
+}
+
+func (x *HeldLock) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
 }
 
 type Request struct {
@@ -1335,7 +1542,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1554,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1567,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Request) GetSeq() uint64 {
@@ -1541,7 +1748,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1760,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1773,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Reply) GetSeq() uint64 {
@@ -1667,7 +1874,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1886,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1899,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Holder) GetNode() string {
@@ -1756,7 +1963,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1975,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1988,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Event) GetLock() uint64 {
@@ -1873,7 +2080,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +2092,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +2105,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SessionReply) GetReplies() []*Reply {
@@ -2003,7 +2210,7 @@ type JournalEvent struct {
 
 func (x *JournalEvent) Reset() {
 	*x = JournalEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2222,7 @@ func (x *JournalEvent) String() string {
 func (*JournalEvent) ProtoMessage() {}
 
 func (x *JournalEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2235,7 @@ func (x *JournalEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEvent.ProtoReflect.Descriptor instead.
 func (*JournalEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JournalEvent) GetKind() JournalEventKind {
@@ -2090,7 +2297,7 @@ type ViewEvent struct {
 
 func (x *ViewEvent) Reset() {
 	*x = ViewEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2309,7 @@ func (x *ViewEvent) String() string {
 func (*ViewEvent) ProtoMessage() {}
 
 func (x *ViewEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2322,7 @@ func (x *ViewEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewEvent.ProtoReflect.Descriptor instead.
 func (*ViewEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ViewEvent) GetLockspace() uint32 {
@@ -2182,7 +2389,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2401,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2414,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Attached) GetApplied() uint64 {
@@ -2270,7 +2477,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\x1a\x12gulm/v1/wait.proto\"\x9d\x05\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\x1a\x12gulm/v1/wait.proto\"\xc3\x05\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2279,7 +2486,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\btroubles\x18A \x03(\v2\x15.gulm.v1.ProbeTroubleR\btroubles\x12\x18\n" +
 	"\astopped\x18C \x03(\x04R\astopped\x12-\n" +
 	"\bholdings\x18B \x01(\v2\x11.gulm.v1.HoldingsR\bholdings\x12-\n" +
-	"\bprograms\x18D \x01(\v2\x11.gulm.v1.ProgramsR\bprograms\x126\n" +
+	"\bprograms\x18D \x01(\v2\x11.gulm.v1.ProgramsR\bprograms\x12$\n" +
+	"\x05vouch\x18P \x01(\v2\x0e.gulm.v1.VouchR\x05vouch\x126\n" +
 	"\fsilent_peers\x18E \x03(\v2\x13.gulm.v1.SilentPeerR\vsilentPeers\x127\n" +
 	"\fkernel_locks\x18F \x01(\v2\x14.gulm.v1.KernelLocksR\vkernelLocks\x12H\n" +
 	"\vkernel_uses\x18G \x03(\v2'.gulm.v1.SessionRequest.KernelUsesEntryR\n" +
@@ -2316,7 +2524,17 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vrange_files\x18\x06 \x03(\v2\x12.gulm.v1.RangeFileR\n" +
 	"rangeFiles\"&\n" +
 	"\bPrograms\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xc8\x01\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"`\n" +
+	"\x05Vouch\x12%\n" +
+	"\x04left\x18\x01 \x01(\v2\x11.gulm.v1.PositionR\x04left\x120\n" +
+	"\bprograms\x18\x02 \x03(\v2\x14.gulm.v1.ProgramSeenR\bprograms\"b\n" +
+	"\vProgramSeen\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
+	"\x04seen\x18\x02 \x01(\v2\x11.gulm.v1.PositionR\x04seen\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"4\n" +
+	"\bPosition\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xe5\x01\n" +
 	"\x06Attach\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1d\n" +
@@ -2325,7 +2543,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\tseen_term\x18\x05 \x01(\x04R\bseenTerm\x12\x1c\n" +
 	"\tconfirmed\x18\x04 \x01(\x04R\tconfirmed\x12\x12\n" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x12\x1b\n" +
-	"\texpiry_ms\x18\a \x01(\x03R\bexpiryMs\"\xb3\x01\n" +
+	"\texpiry_ms\x18\a \x01(\x03R\bexpiryMs\x12\x1b\n" +
+	"\tseen_more\x18\b \x01(\bR\bseenMore\"\xb3\x01\n" +
 	"\bHoldings\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.gulm.v1.HeldLockR\x05locks\x12\x1f\n" +
 	"\vothers_term\x18\x02 \x01(\x04R\n" +
@@ -2335,11 +2554,13 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04last\x18\x05 \x01(\bR\x04last\"1\n" +
 	"\x05Doubt\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"W\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x89\x01\n" +
 	"\bHeldLock\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\x04R\x04lock\x12!\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x14\n" +
-	"\x05waits\x18\x03 \x01(\bR\x05waits\"\xe1\x04\n" +
+	"\x05waits\x18\x03 \x01(\bR\x05waits\x12\x1c\n" +
+	"\tlockspace\x18\x04 \x01(\rR\tlockspace\x12\x12\n" +
+	"\x04name\x18\x05 \x01(\fR\x04name\"\xe1\x04\n" +
 	"\aRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\x02op\x18\x02 \x01(\x0e2\v.gulm.v1.OpR\x02op\x12\x12\n" +
@@ -2509,7 +2730,7 @@ func file_gulm_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_gulm_v1_lock_proto_goTypes = []any{
 	(KernelDLM)(0),           // 0: gulm.v1.KernelDLM
 	(Op)(0),                  // 1: gulm.v1.Op
@@ -2523,81 +2744,88 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	(*KernelLocksQuery)(nil), // 9: gulm.v1.KernelLocksQuery
 	(*KernelLocks)(nil),      // 10: gulm.v1.KernelLocks
 	(*Programs)(nil),         // 11: gulm.v1.Programs
-	(*Attach)(nil),           // 12: gulm.v1.Attach
-	(*Holdings)(nil),         // 13: gulm.v1.Holdings
-	(*Doubt)(nil),            // 14: gulm.v1.Doubt
-	(*HeldLock)(nil),         // 15: gulm.v1.HeldLock
-	(*Request)(nil),          // 16: gulm.v1.Request
-	(*Reply)(nil),            // 17: gulm.v1.Reply
-	(*Holder)(nil),           // 18: gulm.v1.Holder
-	(*Event)(nil),            // 19: gulm.v1.Event
-	(*SessionReply)(nil),     // 20: gulm.v1.SessionReply
-	(*JournalEvent)(nil),     // 21: gulm.v1.JournalEvent
-	(*ViewEvent)(nil),        // 22: gulm.v1.ViewEvent
-	(*Attached)(nil),         // 23: gulm.v1.Attached
-	nil,                      // 24: gulm.v1.SessionRequest.KernelUsesEntry
-	nil,                      // 25: gulm.v1.KernelLocksQuery.NodesEntry
-	(*ProbeTrouble)(nil),     // 26: gulm.v1.ProbeTrouble
-	(*Wait)(nil),             // 27: gulm.v1.Wait
-	(*LocksRequest)(nil),     // 28: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 29: gulm.v1.Resource
-	(*RangeFile)(nil),        // 30: gulm.v1.RangeFile
-	(Mode)(0),                // 31: gulm.v1.Mode
-	(Policy)(0),              // 32: gulm.v1.Policy
-	(ViewPhase)(0),           // 33: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 34: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 35: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 36: gulm.v1.ViewMember
+	(*Vouch)(nil),            // 12: gulm.v1.Vouch
+	(*ProgramSeen)(nil),      // 13: gulm.v1.ProgramSeen
+	(*Position)(nil),         // 14: gulm.v1.Position
+	(*Attach)(nil),           // 15: gulm.v1.Attach
+	(*Holdings)(nil),         // 16: gulm.v1.Holdings
+	(*Doubt)(nil),            // 17: gulm.v1.Doubt
+	(*HeldLock)(nil),         // 18: gulm.v1.HeldLock
+	(*Request)(nil),          // 19: gulm.v1.Request
+	(*Reply)(nil),            // 20: gulm.v1.Reply
+	(*Holder)(nil),           // 21: gulm.v1.Holder
+	(*Event)(nil),            // 22: gulm.v1.Event
+	(*SessionReply)(nil),     // 23: gulm.v1.SessionReply
+	(*JournalEvent)(nil),     // 24: gulm.v1.JournalEvent
+	(*ViewEvent)(nil),        // 25: gulm.v1.ViewEvent
+	(*Attached)(nil),         // 26: gulm.v1.Attached
+	nil,                      // 27: gulm.v1.SessionRequest.KernelUsesEntry
+	nil,                      // 28: gulm.v1.KernelLocksQuery.NodesEntry
+	(*ProbeTrouble)(nil),     // 29: gulm.v1.ProbeTrouble
+	(*Wait)(nil),             // 30: gulm.v1.Wait
+	(*LocksRequest)(nil),     // 31: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 32: gulm.v1.Resource
+	(*RangeFile)(nil),        // 33: gulm.v1.RangeFile
+	(Mode)(0),                // 34: gulm.v1.Mode
+	(Policy)(0),              // 35: gulm.v1.Policy
+	(ViewPhase)(0),           // 36: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 37: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 38: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 39: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
-	12, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
-	16, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
-	26, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
-	13, // 3: gulm.v1.SessionRequest.holdings:type_name -> gulm.v1.Holdings
+	15, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
+	19, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
+	29, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
+	16, // 3: gulm.v1.SessionRequest.holdings:type_name -> gulm.v1.Holdings
 	11, // 4: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
-	8,  // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
-	10, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	24, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	27, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	28, // 9: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	25, // 10: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	29, // 11: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	30, // 12: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	15, // 13: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
-	14, // 14: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
-	31, // 15: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 16: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	31, // 17: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	32, // 18: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	33, // 19: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 20: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	31, // 21: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	34, // 22: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	18, // 23: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	31, // 24: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 25: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	31, // 26: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	17, // 27: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	19, // 28: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	23, // 29: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	21, // 30: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	22, // 31: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	35, // 32: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 33: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 34: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	6,  // 35: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	33, // 36: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	36, // 37: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	36, // 38: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	15, // 39: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	14, // 40: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 41: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	20, // 42: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	42, // [42:43] is the sub-list for method output_type
-	41, // [41:42] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	12, // 5: gulm.v1.SessionRequest.vouch:type_name -> gulm.v1.Vouch
+	8,  // 6: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
+	10, // 7: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
+	27, // 8: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	30, // 9: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	31, // 10: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	28, // 11: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	32, // 12: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	33, // 13: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	14, // 14: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
+	13, // 15: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
+	14, // 16: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
+	18, // 17: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
+	17, // 18: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
+	34, // 19: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 20: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	34, // 21: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	35, // 22: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	36, // 23: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 24: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	34, // 25: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	37, // 26: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	21, // 27: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	34, // 28: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 29: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	34, // 30: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	20, // 31: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	22, // 32: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	26, // 33: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	24, // 34: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	25, // 35: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	38, // 36: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 37: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	9,  // 38: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	6,  // 39: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	36, // 40: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	39, // 41: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	39, // 42: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	18, // 43: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
+	17, // 44: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
+	7,  // 45: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	23, // 46: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	46, // [46:47] is the sub-list for method output_type
+	45, // [45:46] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -2614,7 +2842,7 @@ func file_gulm_v1_lock_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_lock_proto_rawDesc), len(file_gulm_v1_lock_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   19,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,179 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// daemonIn starts a process of the node daemon, as far as its witnesses go.
+func daemonIn(t *testing.T, dir string, takesOver bool) *Node {
+	t.Helper()
+	w, err := openWitnesses(dir, takesOver)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(w.close)
+	return &Node{cfg: Config{Programs: func() []uint64 { return []uint64{7} }}, witnesses: w}
+}
+
+func grantAt(index uint64) *gulmv1.SessionReply {
+	return &gulmv1.SessionReply{Replies: []*gulmv1.Reply{{}}, Index: index}
+}
+
+// passOn passes messages of the master of a term on to the program.
+func passOn(t *testing.T, n *Node, term uint64, messages ...*gulmv1.SessionReply) func(*gulmv1.SessionReply) error {
+	t.Helper()
+	note := n.WitnessProgram(7)
+	for _, m := range append([]*gulmv1.SessionReply{{Attached: &gulmv1.Attached{Term: term}}}, messages...) {
+		if err := note(m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return note
+}
+
+func receive(t *testing.T, n *Node, term uint64, m *gulmv1.SessionReply) {
+	t.Helper()
+	if err := n.witnesses.note(n.witnesses.own, term, m); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantVouch(t *testing.T, n *Node, left, program string) {
+	t.Helper()
+	show := func(p *gulmv1.Position) string {
+		switch {
+		case p == nil:
+			return "unknown"
+		case p.GetIndex() == unplaced:
+			return fmt.Sprint(p.GetTerm(), "/any")
+		}
+		return fmt.Sprint(p.GetTerm(), "/", p.GetIndex())
+	}
+	m := &gulmv1.SessionRequest{}
+	n.addPrograms(m, 1)
+	if l, p := show(m.GetVouch().GetLeft()), show(m.GetVouch().GetPrograms()[0].GetSeen()); l != left || p != program {
+		t.Errorf("left %s, program %s; want %s, %s", l, p, left, program)
+	}
+}
+
+func TestVouch_SurvivesRestarts(t *testing.T) {
+	dir := t.TempDir()
+	n := daemonIn(t, dir, false)
+	wantVouch(t, n, "0/0", "0/0")
+	receive(t, n, 2, grantAt(10))
+	passOn(t, n, 2, grantAt(12), &gulmv1.SessionReply{Index: 20})
+	wantVouch(t, n, "0/0", "2/12")
+	for range 2 {
+		wantVouch(t, daemonIn(t, dir, true), "2/10", "2/12")
+	}
+	wantVouch(t, daemonIn(t, dir, false), "0/0", "0/0")
+}
+
+func TestVouch_MessageWithoutIndex(t *testing.T) {
+	dir := t.TempDir()
+	n := daemonIn(t, dir, false)
+	note := passOn(t, n, 2, grantAt(12), grantAt(0))
+	receive(t, n, 2, grantAt(0))
+	wantVouch(t, n, "0/0", "2/any")
+	if err := note(&gulmv1.SessionReply{Index: 15}); err != nil {
+		t.Fatal(err)
+	}
+	n = daemonIn(t, dir, true)
+	wantVouch(t, n, "2/any", "2/15")
+	receive(t, n, 2, &gulmv1.SessionReply{Index: 30})
+	wantVouch(t, n, "2/30", "2/15")
+}
+
+func TestVouch_MissingRecordsAreUnknown(t *testing.T) {
+	for name, spoil := range map[string]func(dir string) error{
+		"removed": func(dir string) error { return os.RemoveAll(filepath.Join(dir, seenDir)) },
+		"damaged": func(dir string) error {
+			return errors.Join(os.Truncate(filepath.Join(dir, seenDir, "7"), 9), os.WriteFile(filepath.Join(dir, seenDir, "own"), make([]byte, witnessBytes), 0o600))
+		},
+		"an older daemon ran since": func(dir string) error {
+			f, err := os.OpenFile(filepath.Join(dir, proofFile), os.O_WRONLY, 0)
+			if err != nil {
+				return err
+			}
+			_, err = f.WriteAt(proof{1, time.Hour}.encode(), 0)
+			return errors.Join(err, f.Close())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			prove := func() {
+				w, err := newProofWriter(dir, 1, func() time.Duration { return time.Minute })
+				if err != nil || errors.Join(w.write(0), w.file.Close()) != nil {
+					t.Fatal("no proof of life is written")
+				}
+			}
+			passOn(t, daemonIn(t, dir, false), 2, grantAt(12))
+			prove()
+			wantVouch(t, daemonIn(t, dir, true), "0/0", "2/12")
+			if err := spoil(dir); err != nil {
+				t.Fatal(err)
+			}
+			for range 2 {
+				wantVouch(t, daemonIn(t, dir, true), "unknown", "unknown")
+				prove()
+			}
+
+			t.Log("the end of a log without a doubt covers them")
+			n := daemonIn(t, dir, true)
+			receive(t, n, 3, &gulmv1.SessionReply{Index: 40})
+			wantVouch(t, n, "3/40", "3/40")
+			wantVouch(t, daemonIn(t, dir, true), "3/40", "unknown")
+		})
+	}
+}
+
+func TestVouch_WithoutFreeSpace(t *testing.T) {
+	dir := t.TempDir()
+	n := daemonIn(t, dir, false)
+	note := passOn(t, n, 2, grantAt(12))
+	if err := n.witnesses.programs[7].file.Close(); err != nil { // the next write fails
+		t.Fatal(err)
+	}
+	if err := note(grantAt(13)); err != nil {
+		t.Errorf("the reply is not passed on: %v", err)
+	}
+	wantVouch(t, n, "0/0", "2/13")
+	wantVouch(t, daemonIn(t, dir, true), "0/0", "unknown")
+}
+
+func TestVouch_LateReplyOfAFormerMaster(t *testing.T) {
+	n := daemonIn(t, t.TempDir(), false)
+	former := passOn(t, n, 2, grantAt(12))
+	n.addPrograms(&gulmv1.SessionRequest{}, 0)
+	if err := former(grantAt(13)); err != nil {
+		t.Errorf("before the daemon has vouched: %v", err)
+	}
+	n.addPrograms(&gulmv1.SessionRequest{}, 5)
+	if former(grantAt(14)) == nil {
+		t.Error("a grant is passed on after the daemon has vouched without it")
+	}
+	passOn(t, n, 5, grantAt(14))
+	wantVouch(t, n, "0/0", "5/14")
+}
+
+func TestVouch_EndedProgram(t *testing.T) {
+	for leavesLocks, left := range map[bool]string{false: "0/0", true: "2/12"} {
+		dir := t.TempDir()
+		n := daemonIn(t, dir, false)
+		passOn(t, n, 2, grantAt(12))
+		if err := n.ForgetProgram(7, leavesLocks); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(filepath.Join(dir, seenDir, "7")); err == nil {
+			t.Error("its file remains")
+		}
+		wantVouch(t, daemonIn(t, dir, true), left, "unknown")
+	}
+}

@@ -1,0 +1,99 @@
+package client
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"math"
+	"os"
+)
+
+// unplaced is the index of a position after which replies or events came without an index.
+const unplaced = math.MaxUint64
+
+func (p position) before(q position) bool {
+	return p.term < q.term || p.term == q.term && p.index < q.index
+}
+
+// witness keeps a log position in a file of the run directory, for the next process of the node daemon.
+type witness struct {
+	// path is empty once the witness is removed.
+	path string
+	// file is nil until the first store.
+	file *os.File
+	at   position
+	// known: nothing was seen beyond at. Otherwise an earlier process has left no record, and at is only a lower bound.
+	known bool
+	// stored: the file has at. Otherwise there is no file, which the next process takes for unknown.
+	stored bool
+}
+
+// witnessBytes is the size of the file: term, index and their checksum.
+const witnessBytes = 8 + 8 + 4
+
+// loadWitness reads a file. Without a valid one the position is unknown.
+func loadWitness(path string) *witness {
+	w := &witness{path: path}
+	b, err := os.ReadFile(path)
+	if err == nil && len(b) == witnessBytes && crc32.ChecksumIEEE(b[:16]) == binary.LittleEndian.Uint32(b[16:]) {
+		w.at = position{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
+		w.known, w.stored = true, true
+	}
+	return w
+}
+
+// advance moves the position forward. An index also replaces unplaced, since it covers all that was sent before it.
+func (w *witness) advance(to position) error {
+	if w.at.before(to) || w.at == (position{to.term, unplaced}) && to.index != unplaced {
+		w.at = to
+	} else if w.stored {
+		return nil
+	}
+	return w.store()
+}
+
+// store writes the file, or else removes it: a full run directory must not stop the node. It fails only if an outdated
+// file remains.
+func (w *witness) store() error {
+	if w.path == "" {
+		return nil
+	}
+	if w.stored = w.known && w.write() == nil; w.stored {
+		return nil
+	}
+	w.close()
+	if err := os.Remove(w.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("client: cannot record the log position: %w", err)
+	}
+	return nil
+}
+
+func (w *witness) write() (err error) {
+	if w.file == nil {
+		if w.file, err = os.OpenFile(w.path, os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
+			return err
+		}
+	}
+	var b [witnessBytes]byte
+	binary.LittleEndian.PutUint64(b[:], w.at.term)
+	binary.LittleEndian.PutUint64(b[8:], w.at.index)
+	binary.LittleEndian.PutUint32(b[16:], crc32.ChecksumIEEE(b[:16]))
+	_, err = w.file.WriteAt(b[:], 0)
+	return err
+}
+
+func (w *witness) close() {
+	if w.file != nil {
+		_ = w.file.Close() // all is written
+		w.file = nil
+	}
+}
+
+// remove removes the file for good.
+func (w *witness) remove() {
+	w.close()
+	_ = os.Remove(w.path) // session numbers are not used again, so a file that stays is never read
+	w.path = ""
+}

@@ -1,0 +1,246 @@
+package noded
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/gulmtest"
+)
+
+// outage is a cluster with two node daemons, whose lock servers are about to lose power.
+type outage struct {
+	*simulation
+	t *testing.T
+}
+
+func inOutage(t *testing.T, servers int, test func(o *outage)) {
+	for seed := range gulmtest.Seeds(t, 1) {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			s := newSimulation(t, seed, dir, "", false)
+			s.start(gulmtest.ClusterOptions{Servers: servers, Nodes: 2, Settings: "fence_start_delay = 45.0"}, 0)
+			defer s.cluster.Close()
+			time.Sleep(5 * time.Second) // the node daemons log in
+			test(&outage{s, t})
+		})
+	}
+}
+
+// job is an application with a lock.
+type job struct {
+	*simulated
+	machine *machine
+	node    *client.Node
+}
+
+// lock starts an application that waits for a lock in EX. It returns nil if that is not granted in time.
+func (o *outage) lock(machine, name string, onEnd client.ProgramEnd, limit time.Duration) *job {
+	j := &job{machine: o.machine(machine)}
+	j.simulated = j.machine.start()
+	ctx, cancel := context.WithTimeout(o.t.Context(), limit)
+	defer cancel()
+	var err error
+	if j.node, err = j.machine.dial(ctx, j.simulated, name, onEnd, 0); err != nil {
+		j.machine.end(j.simulated)
+		return nil
+	}
+	space, err := j.node.Join(ctx, "jobs", client.JoinOptions{})
+	if err == nil {
+		_, err = space.Lock(ctx, name, client.EX)
+	}
+	if err != nil {
+		j.exit()
+		return nil
+	}
+	return j
+}
+
+// hold is lock on n1, for the lock "backup", which is free.
+func (o *outage) hold(onEnd client.ProgramEnd) *job {
+	j := o.lock("n1", "backup", onEnd, time.Minute)
+	if j == nil {
+		o.t.Fatal("a free lock is not granted")
+	}
+	return j
+}
+
+// isGranted reports whether n2 gets a lock in time.
+func (o *outage) isGranted(name string, limit time.Duration) bool {
+	j := o.lock("n2", name, client.ReleaseLocks, limit)
+	if j != nil {
+		j.exit()
+	}
+	return j != nil
+}
+
+func (o *outage) wantFenced(want bool) {
+	o.t.Helper()
+	if fenced := len(o.cluster.Power.CallsFor("n1")) > 0; fenced != want || len(o.cluster.Power.CallsFor("n2")) > 0 {
+		o.t.Errorf("n1 was fenced: %v, want %v; n2: %d times", fenced, want, len(o.cluster.Power.CallsFor("n2")))
+	}
+}
+
+// lose loses the entries of f. The former master returns once the others have opened a doubt.
+func (o *outage) lose(f func()) {
+	if off := o.cluster.LoseEntries(f); off != "" {
+		time.AfterFunc(10*time.Second, func() { o.cluster.StartServer(off) })
+	}
+}
+
+// exec replaces the application by a command that keeps the lock.
+func (j *job) exec() {
+	j.host.Crash()
+	_ = j.node.Close()
+}
+
+func (j *job) exit() {
+	j.machine.end(j.simulated)
+	_ = j.node.Close()
+}
+
+// leaveChildren ends the application, whose children keep the family file locked.
+func (j *job) leaveChildren() { j.machine.end(j.simulated) }
+
+// muteHolders are the ways in which an application keeps its lock without a stream.
+var muteHolders = map[string]func(*job){
+	"exec":     (*job).exec,
+	"stopped":  func(j *job) { j.pause() },
+	"children": (*job).leaveChildren,
+}
+
+func (j *job) finish() {
+	j.resume()
+	j.exit()
+}
+
+func TestDoubt_BlackoutDisturbsNoJob(t *testing.T) {
+	for name, mute := range muteHolders {
+		for _, servers := range []int{1, 3} {
+			for _, restart := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s, %d servers, daemon restarts: %v", name, servers, restart), func(t *testing.T) {
+					inOutage(t, servers, func(o *outage) {
+						j := o.hold(client.ReleaseLocks)
+						mute(j)
+						if restart {
+							time.AfterFunc(time.Second, j.machine.killDaemon)
+						}
+						for range 2 {
+							o.cluster.Blackout(8*time.Second, 10*time.Second)
+							if !o.isGranted("free", 2*o.cluster.Config.Expiry()) {
+								o.t.Fatal("nothing is granted within two expiry times")
+							}
+						}
+						if o.isGranted("backup", time.Minute) {
+							o.t.Error("the lock of the job has moved")
+						}
+						j.finish()
+						if !o.isGranted("backup", 5*time.Second) {
+							o.t.Error("the lock outlives the job")
+						}
+						o.wantFenced(false)
+					})
+				})
+			}
+		}
+	}
+}
+
+// The servers have lost the job's grant, and the job cannot say what it holds.
+func TestDoubt_WaitsForAJobWithALostGrant(t *testing.T) {
+	for name, mute := range muteHolders {
+		for _, ends := range []bool{false, true} {
+			for _, restart := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s, ends: %v, daemon restarts: %v", name, ends, restart), func(t *testing.T) {
+					inOutage(t, 3, func(o *outage) {
+						var j *job
+						o.lose(func() { j = o.hold(client.ReleaseLocks); mute(j) })
+						if restart {
+							j.machine.killDaemon()
+						}
+						if o.isGranted("backup", 30*time.Second) {
+							o.t.Fatal("two holders")
+						}
+						o.wantFenced(false)
+						o.wantWait(fmt.Sprintf("backup[%d] on n1", j.pid))
+
+						limit := o.cluster.Config.Lock.FenceStartDelay
+						if ends {
+							j.host.Crash() // a stopped one is killed
+							j.finish()
+							limit = o.cluster.Config.Expiry()
+						}
+						if !o.isGranted("backup", limit) {
+							o.t.Error("the doubt does not end")
+						}
+						o.wantFenced(!ends)
+						j.finish()
+					})
+				})
+			}
+		}
+	}
+}
+
+func (o *outage) wantWait(text string) {
+	o.t.Helper()
+	status, err := o.cluster.Status(o.cluster.Master())
+	if waits := strings.Join(status.GetWaitingFor(), "\n"); err != nil || !strings.Contains(waits, text) {
+		o.t.Errorf("the status does not name %q: %s (%v)", text, waits, err)
+	}
+}
+
+// The servers have lost the logout of a job, which the node daemon has forgotten.
+func TestDoubt_LostLogoutIsRepeated(t *testing.T) {
+	for _, servers := range []int{1, 3} {
+		inOutage(t, servers, func(o *outage) {
+			j, other := o.hold(client.ReleaseLocks), o.lock("n1", "other", client.ReleaseLocks, time.Minute)
+			other.exec()
+			o.lose(func() { j.exit(); time.Sleep(100 * time.Millisecond) })
+			if !o.isGranted("backup", time.Minute) || o.isGranted("other", 10*time.Second) {
+				o.t.Error("want the lock of the ended job released, and that of the running one held")
+			}
+			o.wantFenced(false)
+		})
+	}
+}
+
+// An application has left its lock to its successor, so no process holds it.
+func TestDoubt_KeptLock(t *testing.T) {
+	for name, x := range map[string]struct{ grantLost, endLost, endsLater bool }{
+		"known":                       {},
+		"the end is lost":             {endLost: true},
+		"grant and end are lost":      {grantLost: true, endLost: true},
+		"the grant is lost, it exits": {grantLost: true, endsLater: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inOutage(t, 3, func(o *outage) {
+				var j *job
+				steps := func(lost bool) {
+					if x.grantLost == lost {
+						j = o.hold(client.KeepLocks)
+						j.exec()
+					}
+					if x.endLost == lost && !x.endsLater {
+						j.exit()
+						time.Sleep(100 * time.Millisecond)
+					}
+				}
+				steps(false)
+				o.lose(func() { steps(true) })
+				if x.endsLater {
+					time.Sleep(15 * time.Second)
+					j.exit()
+				}
+				if moved := o.isGranted("backup", 90*time.Second); moved != x.grantLost {
+					o.t.Errorf("the lock has moved: %v", moved)
+				}
+				o.wantFenced(x.grantLost)
+			})
+		})
+	}
+}

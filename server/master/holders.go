@@ -1,0 +1,203 @@
+package master
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/state"
+)
+
+// A node is accounted for when each of its holders is cleared: the holder has nothing that this log lacks. The table
+// in deploy/docs/safety.md says who vouches for each kind.
+
+// holder is a session of a node. Its login may be lost, so that the state does not know it.
+type holder struct {
+	node    string
+	session uint64
+}
+
+// Position is a place in the log as a node has seen it.
+type Position struct{ Term, Index uint64 }
+
+// ProgramSeen is what a node daemon has passed on to one of its programs.
+type ProgramSeen struct {
+	Session uint64
+	// Name is for display.
+	Name string
+	// Seen is nil if the daemon does not know.
+	Seen *Position
+}
+
+// Judged records that all that a session holds is known here, or that it is about to hold nothing.
+func (m *Master) Judged(session uint64) {
+	t := m.serving.Load()
+	if t == nil {
+		return
+	}
+	m.cfg.Machine.View(func(s *state.State) {
+		if x, known := s.Members().Session(session); known && s.Doubt().Open() {
+			t.doubt.clear(holder{x.Node, session})
+			t.isAccounted(s, x.Node)
+		}
+	})
+}
+
+// ReleasedLost records that a session of a node which the state does not know holds nothing.
+func (m *Master) ReleasedLost(node string, session uint64) {
+	if t := m.serving.Load(); t != nil {
+		t.doubt.clear(holder{node, session})
+	}
+}
+
+func (d *doubt) clear(h holder) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.cleared[h] = true
+}
+
+// SetPrograms records all programs of a node daemon, which has proved that the session is its own.
+func (m *Master) SetPrograms(daemon uint64, programs []uint64) {
+	if t := m.serving.Load(); t != nil {
+		t.doubt.mu.Lock()
+		defer t.doubt.mu.Unlock()
+		t.doubt.programs[daemon] = programs
+	}
+}
+
+// Vouch takes the positions of a node daemon for the holders that cannot speak. left covers what its machine holds
+// without a process, and is nil if the daemon does not know. Call it before Judged and SetPrograms for the same message.
+func (m *Master) Vouch(s *state.State, daemon *member.Session, left *Position, programs []ProgramSeen) {
+	t := m.serving.Load()
+	if t == nil || !s.Doubt().Open() {
+		return
+	}
+	isKnown := func(p *Position) (known bool) {
+		if p != nil {
+			_, known = m.SeenUpTo(s, p.Term, p.Index)
+		}
+		return known
+	}
+	d := t.doubt
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leftUnknown[daemon.Number] = !isKnown(left)
+	for _, p := range programs {
+		h := holder{daemon.Node, p.Session}
+		if isKnown(p.Seen) {
+			d.cleared[h] = true
+		} else {
+			d.names[h] = member.Clip(p.Name)
+		}
+	}
+}
+
+// unaccounted returns the nodes that may hold something that the servers have lost, by name: of the
+// configuration, and those that only the state still knows.
+func (t *term) unaccounted(s *state.State) []string {
+	nodes := t.m.fencedNodes()
+	for _, n := range s.Members().Nodes() {
+		if n.State == member.LoggedIn || n.State == member.Expired {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	slices.Sort(nodes)
+
+	return slices.DeleteFunc(slices.Compact(nodes), func(node string) bool { return t.isAccounted(s, node) })
+}
+
+// isAccounted reports whether a node holds nothing that the servers have lost: it was fenced or
+// acknowledged since, or all its holders are cleared. A lock server is if it answers,
+// and then also its machine, unless a node daemon runs there.
+func (t *term) isAccounted(s *state.State, node string) bool {
+	d := t.doubt
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, settled := slices.BinarySearch(s.Doubt().Settled, node); settled {
+		return true
+	}
+	if _, refused := d.refused[node]; refused || d.accounted[node] {
+		return !refused
+	}
+
+	answers := d.answering[node]
+	shown := answers && !d.daemons[node]
+	for _, x := range s.Members().Sessions() {
+		if x.Node != node {
+			continue
+		}
+		isServer := x.Flags.Has(member.Server)
+		if x.Expired || !d.cleared[holder{node, x.Number}] && (!answers || !isServer) || len(d.unknownBehind(s, &x)) > 0 {
+			return false
+		}
+		shown = shown || !isServer
+	}
+	if shown {
+		d.accounted[node] = true
+	}
+	return shown
+}
+
+// unknownBehind names the holders behind a node daemon that are not cleared. The caller holds mu.
+func (d *doubt) unknownBehind(s *state.State, daemon *member.Session) (names []string) {
+	if d.leftUnknown[daemon.Number] {
+		names = append(names, "the kernel or an ended application")
+	}
+	for _, number := range d.programs[daemon.Number] {
+		h := holder{daemon.Node, number}
+		switch x, known := s.Members().Session(number); {
+		case d.cleared[h]:
+		case known && x.Node == h.node:
+			names = append(names, fmt.Sprintf("%s[%d]", x.Process, x.Program.PID))
+		case d.names[h] != "":
+			names = append(names, d.names[h])
+		default:
+			names = append(names, fmt.Sprintf("session %d", number))
+		}
+	}
+	return names
+}
+
+// unknownHolders names the holders of a node for which its daemon cannot vouch, as "backup[4711] on fs01".
+func (t *term) unknownHolders(s *state.State, node string) (names []string) {
+	t.doubt.mu.Lock()
+	defer t.doubt.mu.Unlock()
+	for _, x := range s.Members().Sessions() {
+		if x.Node != node || x.Expired {
+			continue
+		}
+		for _, name := range t.doubt.unknownBehind(s, &x) {
+			names = append(names, name+" on "+node)
+		}
+	}
+	return names
+}
+
+// repeatLogouts ends the sessions of programs that their node daemon does not list: their logout is lost, and no one else
+// would end them. A daemon records a program before it logs it in, so only a login in this term can be newer than the list.
+func (t *term) repeatLogouts(ctx context.Context) error {
+	var gone []uint64
+	t.m.cfg.Machine.View(func(s *state.State) {
+		t.doubt.mu.Lock()
+		defer t.doubt.mu.Unlock()
+		for _, x := range s.Members().Sessions() {
+			listed, hasList := t.doubt.programs[x.Program.Daemon]
+			if hasList && !x.Expired && s.Seen(x.Number) <= t.before && !slices.Contains(listed, x.Number) {
+				gone = append(gone, x.Number)
+			}
+		}
+	})
+	for _, session := range gone {
+		// Whether it had logged out by itself is lost, too. Ended keeps the locks that it may have wanted to leave.
+		result, err := t.do(ctx, state.Logout{Session: session, Ended: true})
+		if err != nil {
+			return err
+		}
+		if result.Reason == reason.None {
+			t.log.Warn("lost logout of a program repeated", "node", result.Node, "session", session)
+		}
+	}
+	return nil
+}

@@ -1866,6 +1866,97 @@ func (x *RangeConflict) GetNode() string {
 	return ""
 }
 
+// Wait is one wait, reached limit or degraded state.
+type Wait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the kinds in package server/diagnosis, such as "max_locks". A reader treats a kind
+	// that it does not know as a warning.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// One sentence, for display only.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The node, lockspace and lock server concerned; each may be empty. A lock server's waits
+	// that name itself count even if another one is the master.
+	Node      string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Lockspace string `protobuf:"bytes,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Server    string `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`
+	// For how long it has lasted, 0 if that is not known.
+	AgeMs         int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Wait) Reset() {
+	*x = Wait{}
+	mi := &file_gulm_v1_types_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Wait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Wait) ProtoMessage() {}
+
+func (x *Wait) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Wait.ProtoReflect.Descriptor instead.
+func (*Wait) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Wait) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Wait) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Wait) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Wait) GetLockspace() string {
+	if x != nil {
+		return x.Lockspace
+	}
+	return ""
+}
+
+func (x *Wait) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *Wait) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
 var File_gulm_v1_types_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_types_proto_rawDesc = "" +
@@ -1969,7 +2060,14 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x1a\n" +
 	"\bretained\x18\x06 \x01(\bR\bretained\x12\x18\n" +
 	"\awaiting\x18\a \x01(\bR\awaiting\x12\x12\n" +
-	"\x04node\x18\b \x01(\tR\x04node*T\n" +
+	"\x04node\x18\b \x01(\tR\x04node\"\x8f\x01\n" +
+	"\x04Wait\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12\x1c\n" +
+	"\tlockspace\x18\x04 \x01(\tR\tlockspace\x12\x16\n" +
+	"\x06server\x18\x05 \x01(\tR\x06server\x12\x15\n" +
+	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs*T\n" +
 	"\x04Mode\x12\v\n" +
 	"\aMODE_NL\x10\x00\x12\v\n" +
 	"\aMODE_CR\x10\x01\x12\v\n" +
@@ -2065,7 +2163,7 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_gulm_v1_types_proto_goTypes = []any{
 	(Mode)(0),             // 0: gulm.v1.Mode
 	(Flag)(0),             // 1: gulm.v1.Flag
@@ -2090,10 +2188,11 @@ var file_gulm_v1_types_proto_goTypes = []any{
 	(*RangeFile)(nil),     // 20: gulm.v1.RangeFile
 	(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
 	(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
-	nil,                   // 23: gulm.v1.Error.MetadataEntry
+	(*Wait)(nil),          // 23: gulm.v1.Wait
+	nil,                   // 24: gulm.v1.Error.MetadataEntry
 }
 var file_gulm_v1_types_proto_depIdxs = []int32{
-	23, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
+	24, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding
 	18, // 2: gulm.v1.Resource.locks:type_name -> gulm.v1.Lock
 	8,  // 3: gulm.v1.Resource.policy:type_name -> gulm.v1.Policy
@@ -2124,7 +2223,7 @@ func file_gulm_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_types_proto_rawDesc), len(file_gulm_v1_types_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

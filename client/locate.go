@@ -28,6 +28,8 @@ type locator struct {
 	cfg *Config
 	// network is the number of the address of each server that is tried first.
 	network atomic.Uint32
+	// expiry is the expiry time of the session, also of one that is about to be taken over; 0 without one.
+	expiry atomic.Int64
 
 	mu      sync.Mutex
 	servers []string // the configured ones, then those that servers have named
@@ -37,9 +39,10 @@ type locator struct {
 // are those of all servers.
 func (l *locator) replace(servers []*gulmv1.ServerAddress) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	l.servers = slices.Clone(l.cfg.Servers)
 	l.add(servers)
+	l.mu.Unlock()
+	l.remember()
 }
 
 // learn adds the addresses that a server has named.
@@ -108,7 +111,7 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 	for range servers {
 		a := <-answers
 		if a.err != nil {
-			if errors.Is(a.err, ErrWrongCluster) {
+			if errors.Is(a.err, ErrWrongCluster) && slices.Contains(l.cfg.Servers, a.addr) { // a learned address may be outdated
 				return way{}, a.err
 			}
 			results = append(results, fmt.Sprintf("%s: %v", a.addr, a.err))
@@ -220,8 +223,13 @@ func roleName(r gulmv1.ServerRole) string {
 // withMaster calls the master until the call succeeds, fails with a final error, or ctx ends. The
 // error then contains the last reason, too. withMaster returns the way to the master.
 func (l *locator) withMaster(ctx context.Context, operation string, call func(context.Context, *grpc.ClientConn) error) (way, error) {
-	var route route
-	pause := pauses{min: l.cfg.PauseMin, max: l.cfg.PauseMax}
+	return l.withMasterInTime(ctx, operation, 0, call)
+}
+
+// withMasterInTime is withMaster for a call on which a session with this expiry time depends.
+func (l *locator) withMasterInTime(ctx context.Context, operation string, expiry time.Duration, call func(context.Context, *grpc.ClientConn) error) (way, error) {
+	route, retry := route{expiry: expiry}, l.cfg.retry(expiry)
+	pause := pauses{min: retry.PauseMin, max: retry.PauseMax}
 	waits := newWaitLog(l.cfg, operation)
 	for {
 		w, err := l.choose(ctx, &route)
@@ -236,7 +244,9 @@ func (l *locator) withMaster(ctx context.Context, operation string, call func(co
 			return way{}, fmt.Errorf("%s: %w", operation, err)
 		}
 		waits.report(err)
-		pause.max = route.stretch(l.cfg.PauseMax)
+		if route.expiry == 0 {
+			pause.max = route.stretch(l.cfg.PauseMax)
+		}
 		if !route.redirected && !pause.wait(ctx) || ctx.Err() != nil {
 			return way{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), err)
 		}
@@ -255,6 +265,9 @@ func (l *locator) callOnce(ctx context.Context, w way, r *route, call func(conte
 	err = call(ctx, conn)
 	if err != nil && ctx.Err() != nil {
 		r.timeouts++
+		if r.slowCalls++; r.slowCalls > maxStretch {
+			r.expiry = 0 // a master has had time to expire the session, and may need longer for any login
+		}
 	}
 	return gulmerr.FromStatus(err)
 }
@@ -312,6 +325,7 @@ type route struct {
 	redirected bool
 	redirects  int // in a row
 	timeouts   int // attempts in a row that took too long
+	slowCalls  int // calls to a master that did
 	// expiry is the expiry time of the session that depends on these attempts, 0 if none does.
 	expiry time.Duration
 }

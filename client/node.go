@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // loginIDBytes is the length of a login ID.
@@ -164,7 +166,11 @@ func newNode(cfg *Config) (*Node, error) {
 	}
 	_, _ = rand.Read(n.loginID) // never fails
 	if cfg.RunDir != "" {
-		return n, n.keepLogin()
+		err := n.keepLogin()
+		if expiry := n.servers.recall(n.takesOver); n.takesOver {
+			n.servers.expiry.Store(int64(cmp.Or(expiry, timing.DefaultExpiry)))
+		}
+		return n, err
 	}
 	if cfg.replaceable {
 		n.showLogin()
@@ -184,7 +190,7 @@ func (c *Config) loginCall() string {
 // login logs in, and tries again after errors that may pass.
 func (n *Node) login(ctx context.Context) (master way, reply *gulmv1.LoginReply, err error) {
 	unsure := false // a server may have logged the node in without an answer
-	master, err = n.servers.withMaster(ctx, n.cfg.loginCall(), func(ctx context.Context, conn *grpc.ClientConn) error {
+	master, err = n.servers.withMasterInTime(ctx, n.cfg.loginCall(), time.Duration(n.servers.expiry.Load()), func(ctx context.Context, conn *grpc.ClientConn) error {
 		var err error
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest())
 		unsure = unsure || ctx.Err() != nil
@@ -246,7 +252,9 @@ func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) 
 	}
 	n.session, n.incarnation = reply.GetSession(), reply.GetIncarnation()
 	n.expiry = time.Duration(reply.GetExpiryMs()) * time.Millisecond
+	n.servers.expiry.Store(int64(n.expiry))
 	n.servers.learn(reply.GetServers()...)
+	n.servers.remember()
 
 	inFlight := n.cfg.MaxInFlight
 	if most := reply.GetMaxInFlight(); most > 0 {

@@ -15,11 +15,11 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
-// DefaultProbes returns the probes for Config.Probes nil. Every 10 s the node starts a process and
-// writes a file into the directory for temporary files; each may fail for 30 s. Every 30 s it sends a
-// request through the servers' log and waits for the reply, which may fail for 2 min.
+// DefaultProbes returns the probes for Config.Probes nil. Every 10 s the node starts a process, which may
+// fail for 30 s. Every 30 s it sends a request through the servers' log and waits for the reply, which may
+// fail for 2 min. A program whose work needs a directory adds a FileProbe for it.
 func DefaultProbes() []Probe {
-	return []Probe{ProcessProbe(""), FileProbe(""), RoundTripProbe()}
+	return []Probe{ProcessProbe(""), RoundTripProbe()}
 }
 
 // noProgram does not exist. It is started on machines without a program for ProcessProbe.
@@ -82,7 +82,8 @@ func (s *starter) run(ctx context.Context, _ *Node) error {
 }
 
 // FileProbe writes a small file into a directory, syncs and removes it. That fails if the disk is full,
-// read-only, or does not answer. "" means the directory for temporary files.
+// read-only, or does not answer. "" means the directory for temporary files: any user who fills it can then get the
+// machine fenced.
 func FileProbe(dir string) Probe {
 	if dir == "" {
 		dir = os.TempDir()

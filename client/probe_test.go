@@ -273,3 +273,17 @@ func TestFileProbe(t *testing.T) {
 		t.Fatalf("without the directory: %v", err)
 	}
 }
+
+// TestDefaultProbes_NoTemporaryDirectory: a program that logs in with the defaults does not depend on it.
+func TestDefaultProbes_NoTemporaryDirectory(t *testing.T) {
+	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
+	cfg := newFake(t, 1).config("n1")
+	cfg.Probes = nil
+	n, err := Dial(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(n.Trouble(), n.Logout(t.Context())); err != nil {
+		t.Error(err)
+	}
+}

@@ -13,7 +13,7 @@ import (
 // expiry time of 0 none does. Values that the program has set take precedence.
 func (c *Config) retry(expiry time.Duration) timing.Retry {
 	if expiry == 0 {
-		return timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit}
+		return timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit, Connect: connectTimeout}
 	}
 	r := timing.ForRetry(expiry)
 	r.PauseMin = cmp.Or(c.explicit.PauseMin, r.PauseMin)

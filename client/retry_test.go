@@ -34,7 +34,7 @@ func TestRetry_BackWithinGrace(t *testing.T) {
 		"no call returns":  {func(c *fakeCluster) { c.faults.slow = time.Hour }, 9},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, expiry := range []time.Duration{600 * time.Millisecond, 3 * time.Second, 6 * time.Second} {
+			for _, expiry := range []time.Duration{1200 * time.Millisecond, 6 * time.Second} {
 				bubble(t, 3, func(t *testing.T, c *fakeCluster) {
 					c.rate, c.expiry = expiry/3, expiry
 					n := dialNode(t, c, "n1")

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
@@ -27,7 +26,7 @@ const (
 	keepaliveTime = 10 * time.Second
 	// keepaliveTimeout is how long such a check may take.
 	keepaliveTimeout = 5 * time.Second
-	// connectTimeout bounds one attempt to connect.
+	// connectTimeout bounds one attempt to connect while there is no session.
 	connectTimeout = 2 * time.Second
 )
 
@@ -55,10 +54,7 @@ func (l *locator) connect(w way) (*grpc.ClientConn, error) {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: keepaliveTime, Timeout: keepaliveTimeout, PermitWithoutStream: true,
 		}),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: cfg.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: cfg.PauseMax},
-			MinConnectTimeout: connectTimeout,
-		}),
+		dial.WithRetry(cfg.retry(time.Duration(l.expiry.Load()))),
 	}
 	if w.forwards {
 		options = append(options, forward.Allow()...)

@@ -22,6 +22,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/rpc"
@@ -128,6 +129,7 @@ func (p *peers) dialOptions(name string) []grpc.DialOption {
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig(),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
+		dial.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
 	}
 	if p.opt.Dial != nil {
 		options = append(options, grpc.WithContextDialer(p.opt.Dial))

@@ -53,7 +53,7 @@ var layers = []rule{
 	{pattern: "server/journal", layer: 3, std: true},
 	{pattern: "server/state", layer: 4, std: true, tests: []string{"server/codec"}},
 	{pattern: "proto/gulm/v1", layer: 2},
-	{pattern: "proto/dial", layer: 2, only: []string{"proto/endpoint"}},
+	{pattern: "proto/dial", layer: 2, only: []string{"proto/endpoint", "proto/timing"}},
 	{pattern: "proto/forward", layer: 2, only: []string{}},
 	{pattern: "proto/text", layer: 2, only: []string{}, tests: []string{"proto/gulm/v1", "cmd/proctest"}},
 	{pattern: "fence/procstat", layer: 0, std: true},

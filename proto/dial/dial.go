@@ -3,11 +3,22 @@ package dial
 
 import (
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
 	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/timing"
 )
+
+// WithRetry bounds how long a connection takes to notice that its server is back. By default gRPC waits up to two minutes
+// between attempts, and fails all calls meanwhile.
+func WithRetry(r timing.Retry) grpc.DialOption {
+	return grpc.WithConnectParams(grpc.ConnectParams{
+		Backoff:           backoff.Config{BaseDelay: r.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: r.PauseMax},
+		MinConnectTimeout: r.Connect,
+	})
+}
 
 // NewClient is grpc.NewClient for a lock server with one or several addresses. It uses the first path that works: the next one is
 // tried, too, when an attempt has failed or taken 250 ms.

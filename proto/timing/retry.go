@@ -9,7 +9,14 @@ const (
 	maxAnswer     = 500 * time.Millisecond
 	maxLocate     = time.Second
 	maxCall       = 3 * time.Second
+	maxConnect    = 2 * time.Second
 )
+
+// minConnect leaves a busy machine time for a TLS handshake, also with a short expiry time.
+const minConnect = time.Second
+
+// DefaultExpiry is the expiry time of the default settings, for a node that has not been told another.
+const DefaultExpiry = 6 * time.Second
 
 // Retry has the timeouts and the back-off of a node or server that carries a heartbeat to the master. A new master waits one expiry
 // time for each node. When it takes over, the node may just have begun an attempt that will time out. That attempt, the
@@ -26,6 +33,8 @@ type Retry struct {
 	Locate, Hold time.Duration
 	// Call is the timeout of one attempt to take a session over.
 	Call time.Duration
+	// Connect is the timeout of one attempt to connect.
+	Connect time.Duration
 	// Longest bounds every timeout, however often it was extended for overloaded servers. It is above Jeopardy, so it cuts off
 	// no answer that could still make the node safe.
 	Longest time.Duration
@@ -42,6 +51,7 @@ func ForRetry(expiry time.Duration) Retry {
 		Locate:   locate,
 		Hold:     locate / 2,
 		Call:     min(6*twelfth, maxCall),
+		Connect:  min(max(4*twelfth, minConnect), maxConnect),
 		Longest:  7 * twelfth,
 	}
 }

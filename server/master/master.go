@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/reason"
@@ -36,10 +37,15 @@ const (
 	takeoverWait = time.Second
 	// settingsPeriod is how often a master looks whether its settings have changed.
 	settingsPeriod = 500 * time.Millisecond
-	// LocateWait is how long a server waits for a master before it answers a node that has lost its own. Nodes
-	// wait longer for the answer.
+	// LocateWait is the upper bound of LocateHold.
 	LocateWait = 500 * time.Millisecond
 )
+
+// LocateHold returns how long a server waits for a master before it answers a node that has lost its own. Nodes
+// wait longer for the answer.
+func LocateHold(c *ccs.Config) time.Duration {
+	return min(LocateWait, timing.ForRetry(c.Expiry()).Hold)
+}
 
 // Config says what a Master works with. Fields without a default are required.
 type Config struct {

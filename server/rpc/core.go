@@ -21,7 +21,7 @@ import (
 // Locate returns the name of this server, its role, and the master if it is known.
 func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
 	if req.GetLost() {
-		limited, cancel := context.WithTimeout(ctx, master.LocateWait)
+		limited, cancel := context.WithTimeout(ctx, master.LocateHold(e.cfg.Cluster()))
 		defer cancel()
 		e.cfg.Master.AwaitTakeover(limited, time.Now())
 	}

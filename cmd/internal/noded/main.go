@@ -149,9 +149,11 @@ func lockFolder(dir string) (unlock func(), err error) {
 		_ = f.Close()
 		return nil, gulmerr.New(gulmerr.ErrInUse, "another node daemon runs on this machine: process %s (%s)", strings.TrimSpace(string(pid)), path)
 	}
-	_ = f.Truncate(0)
-	_, err = fmt.Fprintln(f, os.Getpid())
-	return func() { _ = f.Close() }, err
+	// The number is for messages only. A full directory must not keep this process from taking the session over.
+	if n, err := fmt.Fprintln(f, os.Getpid()); err == nil {
+		_ = f.Truncate(int64(n))
+	}
+	return func() { _ = f.Close() }, nil
 }
 
 // nodeDaemon is one run of the node daemon.
@@ -180,17 +182,18 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	return d, err
 }
 
-// config returns how the node logs in, without its certificate. Its last probe stops the heartbeats when a
-// program has ended whose end means the failure of the node.
+// config returns how the node logs in, without its certificate. Its probes test only what locks need: any user can
+// use up processes or temporary space. The last one stops the heartbeats when a program has ended whose end means
+// the failure of the node.
 func (d *nodeDaemon) config() client.Config {
 	s := d.settings
 	return client.Config{
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
 		Programs: d.programs.sessions, ProgramNames: d.programs.names, OnKernelLocks: d.listKernelLocks,
-		Probes: append(client.DefaultProbes(), client.Probe{
+		Probes: []client.Probe{client.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
 			Run: func(context.Context, *client.Node) error { return d.failure() },
-		}),
+		}},
 		Watchdog: client.Watchdog{Path: s.Watchdog, Timeout: s.WatchdogTimeout},
 	}
 }

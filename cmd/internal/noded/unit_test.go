@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // TestUnit: the systemd unit in deploy fits the program.
@@ -54,8 +55,16 @@ func TestUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const lost = 5 * time.Second // by default
-	if watchdog < 2*watchdogPeriod || watchdog+abort > lost-time.Second {
-		t.Errorf("WatchdogSec=%v and TimeoutAbortSec=%v, fed every %v", watchdog, abort, watchdogPeriod)
+	restart, err := time.ParseDuration(settings["RestartSec"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := timing.ForNode(timing.DefaultExpiry/3, timing.DefaultExpiry)
+	if err != nil {
+		t.Fatal(err)
+	}
+	back := d.Beat + watchdog + abort + restart + timing.ForRetry(timing.DefaultExpiry).Locate
+	if watchdog < 2*watchdogPeriod || back > d.Lost {
+		t.Errorf("WatchdogSec=%v, fed every %v: the next process is logged in %v after the last heartbeat, locks are lost after %v", watchdog, watchdogPeriod, back, d.Lost)
 	}
 }

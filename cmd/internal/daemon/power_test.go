@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica"
 )
 
 // TestPowerCut_ForgottenLock: a lock is known to two servers of three. Both lose power, the
@@ -36,6 +37,7 @@ func TestPowerCut_ForgottenLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	forget := f.logBeforeNow(witness)
 	if _, err := space.Lock(t.Context(), "x", client.EX); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +45,7 @@ func TestPowerCut_ForgottenLock(t *testing.T) {
 	t.Logf("%s and %s lose power, the disk of %s loses the end of its log", master, witness, witness)
 	f.PowerCut(master)
 	f.PowerCut(witness)
-	zeroEnd(t, filepath.Join(f.Machine(witness).DataDir, "log.wal"), 300)
+	forget()
 	f.StartServer(witness)
 	f.Procs[cut].Signal(syscall.SIGCONT)
 	proctest.Eventually(f.T, func() string {
@@ -66,9 +68,24 @@ func TestPowerCut_ForgottenLock(t *testing.T) {
 	}
 }
 
+// logBeforeNow returns what makes a stopped server's log forget the write that comes next.
+func (f *farm) logBeforeNow(name string) (forget func()) {
+	f.T.Helper()
+	dir := f.Machine(name).DataDir
+	if localcluster.LogStore() == replica.LogStoreWAL {
+		return func() { zeroEnd(f.T, filepath.Join(dir, "log.wal"), 300) }
+	}
+	// The pages of a bolt file fit together only while the server does not write.
+	f.Procs[name].Signal(syscall.SIGSTOP)
+	older, err := os.ReadFile(filepath.Join(dir, "log.bolt"))
+	f.Procs[name].Signal(syscall.SIGCONT)
+	f.Must(err)
+	return func() { f.Must(os.WriteFile(filepath.Join(dir, "log.bolt"), older, 0o600)) }
+}
+
 // zeroEnd overwrites the last n bytes that the newest file of a log has, apart from the
 // zeros with which it may end.
-func zeroEnd(t *testing.T, dir string, n int) {
+func zeroEnd(t testing.TB, dir string, n int) {
 	t.Helper()
 	var newest string
 	var at time.Time

@@ -22,16 +22,18 @@ import (
 	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/replica"
 )
 
 // Two stories of lock servers with one bad disk, told with real processes. Each once gave one exclusive
 // lock to two nodes. Run them with -count=20 after changes to server/replica: how the disk is bad is
 // chosen at random.
 
-// voteFile has a server's term and vote, logFolder its log.
+// voteFile has a server's term and vote, logFolder or boltFile its log.
 const (
 	voteFile  = "vote"
 	logFolder = "log.wal"
+	boltFile  = "log.bolt"
 )
 
 // badDiskFarm has two nodes, whose writes under one exclusive lock are watched.
@@ -108,6 +110,12 @@ func (f *badDiskFarm) copyLog(name string) map[string][]byte {
 	files, err := filepath.Glob(filepath.Join(f.dataDir(name), logFolder, "*"))
 	if err != nil {
 		f.T.Fatal(err)
+	}
+	if localcluster.LogStore() == replica.LogStoreBolt {
+		// Its pages fit together only while the server does not write.
+		files = []string{filepath.Join(f.dataDir(name), boltFile)}
+		f.Procs[name].Signal(syscall.SIGSTOP)
+		defer f.Procs[name].Signal(syscall.SIGCONT)
 	}
 	log := map[string][]byte{}
 	for _, file := range files {
@@ -308,7 +316,7 @@ func TestBadDisk_endOfLog(t *testing.T) {
 
 			f.PowerCut(master)
 			f.PowerCut(witness)
-			if rand.IntN(2) == 0 {
+			if localcluster.LogStore() == replica.LogStoreWAL && rand.IntN(2) == 0 {
 				t.Log("the log has lost its end")
 				f.forgetSince(witness, path, end)
 			} else {

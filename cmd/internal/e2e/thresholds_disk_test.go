@@ -31,7 +31,9 @@ const (
 // TestThresholds_DataDirectory crosses the thresholds that bound what a server keeps on its disk.
 func TestThresholds_DataDirectory(t *testing.T) {
 	t.Parallel()
-	concurrently(t, map[string]func(*testing.T){"log-size": crossLogSize, "free-space": crossFreeSpace, "start-ids": crossStartIDs})
+	concurrently(t, map[string]func(*testing.T){
+		"log-size": crossLogSize, "bolt-size": crossBoltSize, "free-space": crossFreeSpace, "start-ids": crossStartIDs,
+	})
 }
 
 // walFiles returns the number of segments in a data directory, their bytes, and the index with which the oldest begins.
@@ -68,7 +70,7 @@ func (c *defaultCluster) waitTrimmed(dataDir string, index uint64, limit int64) 
 // crossLogSize writes few and large entries, so that only their bytes can cause snapshots and trimming.
 func crossLogSize(t *testing.T) {
 	const kib = 64
-	c := startDefaultCluster(t, localcluster.Config{})
+	c := startDefaultCluster(t, localcluster.Config{ServerArgs: []string{"--log-store", replica.LogStoreWAL}})
 	ls := c.join("n1", client.JoinOptions{})
 	held := c.lockMany(ls, "before", 100)
 	_, standbys := c.roles()
@@ -115,10 +117,45 @@ func crossLogSize(t *testing.T) {
 	c.checkHeld(append(held, c.makeMaster(standby, ls)...))
 }
 
+// crossBoltSize is crossLogSize for bolt. Its file does not shrink, but stops growing once the log is trimmed.
+func crossBoltSize(t *testing.T) {
+	const kib, mib = 64, 1024 / 64
+	c := startDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}, ServerArgs: []string{"--log-store", replica.LogStoreBolt}})
+	held := c.lockMany(c.join("n1", client.JoinOptions{}), "held", 100)
+	m := c.Machine("lk1")
+	snapshotAfter := func(entries int) {
+		before := c.status().GetCommitIndex()
+		c.appendEntries(entries, kib)
+		c.wait("a snapshot for the bytes of the log", func(context.Context) error {
+			if newestSnapshot(m) <= before {
+				return fmt.Errorf("snapshots at %v, want one after %d", snapshotIndexes(m), before)
+			}
+			return nil
+		})
+	}
+	fileSize := func() int64 {
+		info, err := os.Stat(filepath.Join(m.DataDir, boltFile))
+		c.must(err)
+		return info.Size()
+	}
+
+	snapshotAfter(replica.DefaultMaxLog >> 20 * mib)
+	// The size is checked before a snapshot is made, so after two more the log has been trimmed.
+	snapshotAfter(20 * mib)
+	snapshotAfter(20 * mib)
+	before := fileSize()
+	c.appendEntries(48*mib, kib)
+	if after := fileSize(); after > before+16<<20 { // bbolt's step
+		t.Errorf("the file has grown from %d to %d MiB", before>>20, after>>20)
+	}
+	c.restart()
+	c.checkHeld(held)
+}
+
 // crossFreeSpace runs a server on a file system that has little more than MinFree.
 func crossFreeSpace(t *testing.T) {
 	const mount = `mkdir -p "$0" && mount -t tmpfs -o size=140m,mode=700 none "$0"`
-	c := newDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}})
+	c := newDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}, ServerArgs: []string{"--log-store", replica.LogStoreWAL}})
 	m := c.Machine("lk1")
 	if out, err := withOwnMounts(mount, m.DataDir).CombinedOutput(); err != nil {
 		proctest.Missing(t, "a user namespace that may mount a tmpfs: %v: %s", err, out)

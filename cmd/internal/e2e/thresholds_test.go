@@ -226,10 +226,7 @@ func (c *defaultCluster) each(n int, f func(i int) error) error {
 // which must have logged in: each is an entry of its own and many share one sync, whereas lock requests share an entry.
 func (c *defaultCluster) appendEntries(n, kib int) {
 	c.t.Helper()
-	request := &gulmv1.RecordFenceRequest{Node: "n1", Fence: &gulmv1.ManualFence{}}
-	for range kib {
-		request.Fence.Attempts = append(request.Fence.Attempts, &gulmv1.FenceAttempt{Outcome: "failed", Output: strings.Repeat("x", 1024)})
-	}
+	request := largeRequest(kib)
 	var done atomic.Int64
 	c.wait("the entries", func(ctx context.Context) error { // a busy host may cause an election
 		admin := c.admin()
@@ -241,6 +238,15 @@ func (c *defaultCluster) appendEntries(n, kib int) {
 			return err
 		})
 	})
+}
+
+// largeRequest becomes a log entry of about kib KiB that changes little in the state.
+func largeRequest(kib int) *gulmv1.RecordFenceRequest {
+	request := &gulmv1.RecordFenceRequest{Node: "n1", Fence: &gulmv1.ManualFence{}}
+	for range kib {
+		request.Fence.Attempts = append(request.Fence.Attempts, &gulmv1.FenceAttempt{Outcome: "failed", Output: strings.Repeat("x", 1024)})
+	}
+	return request
 }
 
 // join logs in as a node and joins the lockspace "fs".

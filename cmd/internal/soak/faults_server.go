@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // This file has the faults and planned changes of one lock server.
@@ -143,20 +145,36 @@ func (f *fault) fullDisk(m *machine) error {
 		return strings.Count(f.Process(m.service(roleServer).name()).Log(), "disk is full")
 	}
 	before := complaints()
-	// The server needs space only when its log needs the next file.
-	flood := f.pick(nodedNames).service(roleFlood)
-	if err := errors.Join(m.withFile(filler, fill), flood.start()); err != nil {
-		return err
-	}
-	err := f.await(f.ctx, lagLimit, m.Name+" to notice its full disk", func(context.Context) error {
+	err := f.await(f.ctx, recoveryLimit, m.Name+" to notice its full disk", func(ctx context.Context) error {
 		// Again and again, since the server frees space when it trims its log.
 		if err := m.withFile(filler, fill); err != nil || complaints() > before {
 			return err
 		}
-		return errors.New("its log does not say so")
+		// The server needs space only when its log outgrows its files.
+		return errors.Join(errors.New("its log does not say so"), f.growLog(ctx))
 	})
-	flood.remove()
 	return errors.Join(err, sleep(f.ctx, 2*beyondExpiry), m.withFile(filler, os.Remove))
+}
+
+// growLog adds 4 MiB to the log with few entries: reports of a manual fence that has failed, which change nothing else.
+func (f *fault) growLog(ctx context.Context) error {
+	const entries, kib = 64, 64
+	request := &gulmv1.RecordFenceRequest{Node: directNames[0], Fence: &gulmv1.ManualFence{}}
+	for range kib {
+		request.Fence.Attempts = append(request.Fence.Attempts, &gulmv1.FenceAttempt{Outcome: "failed", Output: strings.Repeat("x", 1024)})
+	}
+	master, err := f.MasterStatus(ctx)
+	if err != nil {
+		return err
+	}
+	conn, err := f.Machine(master.GetServer()).Dial()
+	if err != nil {
+		return err
+	}
+	for i := 0; i < entries && err == nil; i++ {
+		_, err = gulmv1.NewAdminServiceClient(conn).RecordFence(ctx, request)
+	}
+	return errors.Join(err, conn.Close())
 }
 
 // operate runs a command of gulm_tool until it succeeds, as an operator would who is told to wait.

@@ -106,6 +106,9 @@ step_e2e() {
 		sed -nE 's#^([^ ]+)\.test .*/cmd/proctest .*#\1#p' <<<"$imports"
 	} | sort -u)
 	run go test -tags e2e -count=1 -timeout 30m "${packages[@]}"
+	# Again on the other log store. The tests left out choose their stores themselves, or take too long to run twice.
+	run env GULM_LOG_STORE=bolt go test -tags e2e -count=1 -timeout 10m \
+		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestFaults|TestReadme|TestWeek' ./cmd/internal/daemon ./cmd/internal/e2e
 }
 
 # The checks of the tree and the pure packages (TestPure holds them to it) have no goroutine that the race detector could watch.

@@ -13,7 +13,6 @@ import (
 
 // TestUpgrade_switchStore: the present server converts a log of the release, and the release opens the result.
 func TestUpgrade_switchStore(t *testing.T) {
-	t.Parallel()
 	f := newUpgraded(t, "fs01")
 	const wal, bolt = replica.LogStoreWAL, replica.LogStoreBolt
 	start := func(name, binary, store string) {

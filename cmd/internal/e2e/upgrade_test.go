@@ -47,7 +47,11 @@ func newUpgraded(t *testing.T, nodes ...string) *upgraded {
 	}
 
 	git, tar := proctest.Need(t, "git"), proctest.Need(t, "tar")
-	source, bin := t.TempDir(), t.TempDir()
+	// The build cache depends on the path of the source. Tests that call this do not run in parallel.
+	source, bin := filepath.Join(binDir, "released"), t.TempDir()
+	if err := os.MkdirAll(source, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	archive := filepath.Join(source, "source.tar")
 	if out, err := exec.Command(git, "-c", "safe.directory=*", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
 		proctest.Missing(t, "the released commit %s; get it with git fetch --unshallow: %v: %s", commit, err, out)

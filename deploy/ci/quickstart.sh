@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs the commands of deploy/docs/quickstart.md as they are written. packages.sh makes the roots of the machines "desk", "lk1", "lk2" and
-# "lk3" in FOLDER, and calls this script with a network and processes of its own:
+# Runs the commands of deploy/docs/quickstart.md as they are written, then those that status prints when a fence fails.
+# packages.sh makes the roots of the machines "desk", "lk1", "lk2" and "lk3" in FOLDER, and calls this script with a network and
+# processes of its own:
 #
 #   quickstart.sh FOLDER
 #
@@ -68,6 +69,7 @@ for n in 1 2 3; do
 		call=$(cat)
 		[[ $call =~ action=(on|off|status) ]] || exec /usr/sbin/fence_apc_snmp "$@" <<<"$call"
 		action=${BASH_REMATCH[1]}
+		[[ ! -e /power/broken ]] || { echo "no route to the power strip" >&2; exit 1; }
 		[[ $call =~ (port|plug)=([0-9]) ]]
 		outlet=/power/${BASH_REMATCH[2]}
 		if [[ $action == status ]]; then
@@ -107,6 +109,25 @@ check "number of commands" 10 "$(($(grep -c '^```$' deploy/docs/quickstart.md) /
 on_desk 'declare -x PS4="+ "; set -x; . /commands; set +x; declare -px >/environment' >"$dir/commands.log" 2>&1 || die "$(tail -n 50 "$dir/commands.log")"
 check "the job that waited for the fence" "lk1 has the lock" "$(tail -n 2 "$dir/commands.log" | head -n 1)"
 
+step "paste the advice for a fence that fails"
+soon 120 on_desk '. /environment; ssh root@lk3 gulm_tool run --wait 2s --lock trial -- true && gulm_tool status --check'
+on_desk 'ssh -f root@lk3 gulm_tool run --lock emergency -- sleep 3600' >/dev/null 2>&1
+soon 60 on_desk '. /environment; gulm_tool locks | grep emergency'
+touch "$dir/power/broken"
+on_desk '. /environment; gulm_tool expire lk3 --reason trial --yes' >/dev/null
+soon 120 on_desk '. /environment; gulm_tool status >/status || true; grep "lk3 failed and cannot be fenced" /status'
+echo off >"$dir/power/3" # by hand, as the advice says
+soon 60 grep off "$dir/power/3.is"
+# The commands of the first problem. The one that asks for a confirmation gets the node's name.
+mapfile -t advice < <(awk '/^(!|\.\.)/ { problem++ } problem == 1 && /^     [a-z_]+ / && !/ says: /' "$desk/status" | grep -E '^ +(gulm|fence)_')
+check "commands in the advice" 2 "${#advice[@]}"
+for command in "${advice[@]}"; do
+	on_desk ". /environment; echo lk3 | timeout 60 $command" >"$dir/advice.log" 2>&1 || die "$command: $(<"$dir/advice.log")"
+done
+check "the job after the advice" released "$(on_desk 'ssh root@lk1 gulm_tool run --wait 60s --lock emergency -- echo released')"
+rm "$dir/power/broken"
+echo on >"$dir/power/3"
+
 # It is refused until lk3 is back.
-soon 60 on_desk '. /environment; gulm_tool shutdown lk1'
+soon 120 on_desk '. /environment; gulm_tool shutdown lk1'
 on_desk 'ssh root@lk1 VERSION=$VERSION /source/deploy/ci/packages.sh inside'

@@ -18,6 +18,7 @@ import (
 	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -172,6 +173,7 @@ func TestStream_RepliesNeverConfirmed(t *testing.T) {
 		if !is(err, gulmerr.ErrUnconfirmed) || !strings.Contains(err.Error(), "set confirmed") {
 			t.Fatalf("the stream ended with %v", err)
 		}
+		w.checkHeadline(diagnosis.KindQueueLimit, diagnosis.Warning)
 
 		if applied := r.attach(0).GetAttached().GetApplied(); applied != 3 {
 			t.Fatalf("%d requests were applied, want 3", applied)

@@ -25,6 +25,8 @@ const (
 	KindDiskLow          Kind = "disk_nearly_full"
 	KindDiskFull         Kind = "disk_full"
 	KindCatchingUp       Kind = "server_catching_up"
+	KindLagging          Kind = "server_lagging"
+	KindLogSize          Kind = "log_size"
 	KindServerChange     Kind = "server_change"
 	KindPathDown         Kind = "network_path_down"
 	KindPaused           Kind = "fencing_paused"

@@ -158,6 +158,13 @@ var rules = map[Kind]rule{
 		level: Handled, what: "Lock server {server} has no vote until it has caught up", remedy: "wait", steps: serverLog,
 		rise: &rise{longCatchUp, Warning, "Lock server {server} has had no vote for {age}", "check its disk and network"},
 	},
+	KindLagging: {
+		level: Handled, what: "Lock server {server} is behind", remedy: "wait", steps: serverLog,
+		rise: &rise{longSilence, Warning, "Lock server {server} has taken no log entry for {age}", "check its disk and network"},
+	},
+	KindLogSize: {
+		level: Warning, what: "The log of lock server {server} stays above its size limit", remedy: "find out why it writes no snapshot", steps: serverLog,
+	},
 	KindServerChange: {
 		level: Handled, what: "The set of lock servers is changing", remedy: "wait",
 		rise: &rise{longCatchUp, Warning, "A change of the lock servers is not complete after {age}", "do what it waits for"},

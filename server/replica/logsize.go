@@ -24,6 +24,9 @@ func (r *Replica) limitLog() {
 			limit = min(limit, 2*segmentSize)
 		}
 		trimmed := r.trimLog(limit)
+		if w := r.disk.file; w != nil {
+			r.logSize.Store(w.diskSize())
+		}
 		if trimmed && !r.hasLongTail() || space.Full() || time.Now().Before(nextSnapshot) {
 			continue
 		}
@@ -32,6 +35,9 @@ func (r *Replica) limitLog() {
 		}
 	}
 }
+
+// LogSize returns the bytes that the log took when it was last checked, and Config.MaxLog. It does not wait for the disk.
+func (r *Replica) LogSize() (size, limit uint64) { return uint64(r.logSize.Load()), r.cfg.MaxLog }
 
 // hasLongTail reports whether the log behind the newest snapshot has more than SnapshotBytes, and is larger than the
 // snapshot. So the work for snapshots stays in proportion to that for the log.

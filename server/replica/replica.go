@@ -47,6 +47,8 @@ type Replica struct {
 	transfer   transfer
 	succession *succession
 	caughtUp   atomic.Bool // see isReplaying
+	// logSize: see LogSize.
+	logSize atomic.Int64
 
 	writes        writes
 	steppingAside atomic.Bool                 // stepAside runs

@@ -9,6 +9,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
 )
 
@@ -17,6 +18,10 @@ const (
 	watchPeriod = time.Second
 	// commitLimit is how long commands may be in flight with none applied before the status says so.
 	commitLimit = 3 * time.Second
+	// lagLimit is the same for a standby that is behind and takes no entry.
+	lagLimit = 5 * time.Second
+	// oversizeLimit is the same for a log above its size limit, which is normal until the next snapshot is written.
+	oversizeLimit = time.Minute
 )
 
 // serverWaits returns what this server waits for, and what it knows of the others. Records that name this
@@ -49,11 +54,8 @@ func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
 	out = append(out, e.rejections.waits(s.Server)...)
 	e.history.setAges(out)
 
-	if stalled := e.history.commitStall(s); stalled >= commitLimit {
-		text := fmt.Sprintf("commit: master %s has committed nothing for %v, with %d commands in flight", s.Server, stalled.Round(time.Second), s.InFlight)
-		out = append(out, diagnosis.KindCommitStalled.Wait(text, stalled))
-	}
-	return out
+	logSize, logLimit := e.cfg.Replica.LogSize()
+	return append(out, e.history.stalls(s, logSize, logLimit)...)
 }
 
 // WatchWaits notes when the waits of this server begin and end, so that their ages are right, until ctx ends.
@@ -75,10 +77,8 @@ type waitHistory struct {
 	mu sync.Mutex
 	// began is when each of the present waits was first seen, by kind and server.
 	began map[[2]string]time.Time
-	// busySince is since when this master has had commands in flight while its applied index stayed at
-	// applied; zero if it had none at the last look.
-	busySince time.Time
-	applied   uint64
+	// standing has the numbers that should have moved at the last look, and since when they have not.
+	standing map[standstill]time.Time
 }
 
 // setAges gives the present waits their ages, and forgets those that have ended.
@@ -97,18 +97,47 @@ func (h *waitHistory) setAges(present []*gulmv1.Wait) {
 	h.began = began
 }
 
-// commitStall returns for how long this server has led with commands in flight and none applied.
-func (h *waitHistory) commitStall(s replica.Status) time.Duration {
+// standstill is a number of a server that should move, with its value.
+type standstill struct {
+	kind   diagnosis.Kind
+	server string
+	value  uint64
+}
+
+// stalls returns the records of what is normal for a moment, but has lasted: commands in flight with none applied,
+// a standby that answers and takes no entries, and a log above its size limit.
+func (h *waitHistory) stalls(s replica.Status, logSize, logLimit uint64) (out []*gulmv1.Wait) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !s.Leading || s.InFlight == 0 {
-		h.busySince = time.Time{}
-		return 0
+	now, standing := time.Now(), map[standstill]time.Time{}
+	note := func(x standstill, limit time.Duration, text string) {
+		since, known := h.standing[x]
+		if !known {
+			since = now
+		}
+		if standing[x] = since; now.Sub(since) >= limit {
+			w := x.kind.Wait(text, now.Sub(since))
+			w.Server = x.server
+			out = append(out, w)
+		}
 	}
-	if h.busySince.IsZero() || s.AppliedIndex != h.applied {
-		h.busySince, h.applied = time.Now(), s.AppliedIndex
+	if s.Leading && s.InFlight > 0 {
+		note(standstill{diagnosis.KindCommitStalled, "", s.AppliedIndex}, commitLimit,
+			fmt.Sprintf("commit: master %s has %d commands in flight, and commits none", s.Server, s.InFlight))
 	}
-	return time.Since(h.busySince)
+	for _, p := range s.Peers {
+		answers := p.LastContact >= 0 && p.LastContact < master.ContactLimit
+		if s.Leading && !p.Self && p.Voter && answers && p.MatchIndex < s.CommitIndex && !p.Doubtful && !p.Space.Full() {
+			note(standstill{diagnosis.KindLagging, p.Name, p.MatchIndex}, lagLimit,
+				fmt.Sprintf("lock server %s to take log entries: it stays at %d of %d", p.Name, p.MatchIndex, s.CommitIndex))
+		}
+	}
+	if logSize > logLimit {
+		note(standstill{diagnosis.KindLogSize, s.Server, 0}, oversizeLimit,
+			fmt.Sprintf("a snapshot on lock server %s: its log has %d MiB, the limit is %d MiB", s.Server, logSize>>20, logLimit>>20))
+	}
+	h.standing = standing
+	return out
 }
 
 func serverWait(kind diagnosis.Kind, server, text string) *gulmv1.Wait {

@@ -168,10 +168,16 @@ func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession)
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.pid, c.uid, c.started, req.GetProcess()
 	r.OnEnd, r.Lockspaces = client.ProgramEnd(req.GetProgram().GetOnEnd()), c.socket.lockspaces
 	r.Daemon, r.Lease = daemon.number, newLeaseDeadlines(time.Duration(req.GetProgram().GetLeaseMs())*time.Millisecond, daemon.expiry)
-	if err := p.save(r); err != nil {
-		return nil, err
+	err := p.save(r)
+	if err == nil {
+		err = p.makeFamily(r)
 	}
-	if err := p.makeFamily(r); err != nil {
+	if errors.Is(err, unix.ENOSPC) {
+		path := filepath.Join(p.dir, recordDir, id)
+		_, _ = os.Remove(path), os.Remove(path+".new") // at most one of them exists
+		return nil, gulmerr.New(gulmerr.ErrLimit, "the run directory of the node daemon, %s, is full: free some space there", p.dir)
+	}
+	if err != nil {
 		return nil, err
 	}
 	p.byID[id] = r

@@ -3,10 +3,14 @@ package soak
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // This file has the faults that hit several machines at once, or a fence halfway.
@@ -127,10 +131,26 @@ func (f *fault) fencePowerCut() error {
 		return err
 	}
 	f.say("%s, by the master %s", standbys[0].Name, master.Name)
-	f.extraTime = lostAgentTime
-	return f.interruptFence(standbys[0], func(off func()) error {
+	err = f.interruptFence(standbys[0], func(off func()) error {
 		off()
 		f.logLoss.Store(true)
 		return master.crash(true)
+	})
+	if err == nil {
+		err = f.awaitRecovery(f.ctx)
+	}
+	if err != nil {
+		return err
+	}
+
+	// The standby votes again at once. Until it is also logged in, a further failure of it is not fenced.
+	return f.await(f.ctx, recoveryLimit+lostAgentTime, "the login of "+standbys[0].Name, func(ctx context.Context) error {
+		status, err := f.MasterStatus(ctx)
+		if err == nil && !slices.ContainsFunc(status.GetNodes(), func(n *gulmv1.Node) bool {
+			return n.GetName() == standbys[0].Name && n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN
+		}) {
+			err = fmt.Errorf("the master waits for %q", status.GetWaitingFor())
+		}
+		return err
 	})
 }

@@ -65,6 +65,7 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 func (n *Node) resume(a *gulmv1.Attached) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.pipe.spoilLostWrites(n.seen.term, a.GetValuesLost())
 	n.seenMore = n.seenMore && n.seen.term == a.GetTerm()
 	n.seen = position{a.GetTerm(), a.GetSeenIndex()}
 	n.applied = a.GetApplied()

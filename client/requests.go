@@ -18,6 +18,8 @@ type request struct {
 	// sent: the request has a number, and is sent again until it is answered.
 	sent     bool
 	answered bool
+	// firstTerm is the term of the stream on which it was first sent; 0 until another stream is attached.
+	firstTerm uint64
 	// lockedBy is, for an UNLOCK, the number of the request that took the lock, 0 if that is not known. grantLost: the
 	// servers have lost that request, so that nothing is left to unlock.
 	lockedBy  uint64

@@ -150,9 +150,14 @@ func TestDoubt_ValuesStayValidIfNothingIsLost(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Nodes: 2}, func(t *testing.T, w *world) {
 		kept := w.boot("n1").space("kept", client.JoinOptions{KeepValues: true})
 		w.writeValue(kept, "r", "v1")
+		resent := w.lockValue(kept, "resent", client.EX)
 		w.agree()
 		master := w.Master()
 		w.PowerOffServer(master)
+		resent.SetValue([]byte("v1"))
+		if err := resent.Unlock(client.Value); err != nil {
+			t.Fatal(err)
+		}
 		w.ForgetSince(w.others(master)[0], w.CopyDisk(w.others(master)[0]))
 		if !w.status(w.AwaitMaster(time.Minute)).GetInDoubt() {
 			t.Fatal("no doubt is open")
@@ -160,6 +165,7 @@ func TestDoubt_ValuesStayValidIfNothingIsLost(t *testing.T) {
 		time.Sleep(2 * expiry)
 		w.StartServer(master)
 		w.wantValue(kept, "r", "v1")
+		w.wantValue(kept, "resent", "v1")
 		w.wantValue(kept, "unwritten", "")
 	})
 }
@@ -218,5 +224,27 @@ func TestLevel_NewClusterHasItBeforeItServes(t *testing.T) {
 		if got := w.level(); got != codec.Newest {
 			t.Errorf("level %d, want %d", got, codec.Newest)
 		}
+	})
+}
+
+// TestDoubt_ResentWriteIsNotValid: the servers had applied a write whose reply did not arrive, and a later one of another
+// node. Both are lost. The first is sent again, and must not pass for the newest.
+func TestDoubt_ResentWriteIsNotValid(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
+		a, b := w.boot("n1"), w.boot("n2")
+		b.take("r", client.NL)
+		l := w.lockValue(a.Lockspace, "r", client.EX)
+		w.loseEntries(func() {
+			w.Net.CutOneWay("lk1", "n1")
+			l.SetValue([]byte("v1"))
+			if err := l.Unlock(client.Value); err != nil {
+				t.Fatal(err)
+			}
+			w.writeValue(b.Lockspace, "r", "v2")
+		})
+		w.wantValue(b.Lockspace, "r", notValid)
+		w.writeValue(a.Lockspace, "r", "v3")
+		w.wantValue(b.Lockspace, "r", "v3")
+		w.checkNoneExpired()
 	})
 }

@@ -2382,7 +2382,10 @@ type Attached struct {
 	NewestDoubt *Doubt `protobuf:"bytes,7,opt,name=newest_doubt,json=newestDoubt,proto3" json:"newest_doubt,omitempty"`
 	// The lock server that forwards the stream to the master, empty if it comes directly. The session
 	// comes directly as soon as it can.
-	ForwardedBy   string `protobuf:"bytes,8,opt,name=forwarded_by,json=forwardedBy,proto3" json:"forwarded_by,omitempty"`
+	ForwardedBy string `protobuf:"bytes,8,opt,name=forwarded_by,json=forwardedBy,proto3" json:"forwarded_by,omitempty"`
+	// The newest term in which all value blocks were invalidated because entries may be lost, 0 for none. A write
+	// that was first sent in an earlier term is sent again with FLAG_IVVALBLK: later writes may be lost with it.
+	ValuesLost    uint64 `protobuf:"varint,9,opt,name=values_lost,json=valuesLost,proto3" json:"values_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2471,6 +2474,13 @@ func (x *Attached) GetForwardedBy() string {
 		return x.ForwardedBy
 	}
 	return ""
+}
+
+func (x *Attached) GetValuesLost() uint64 {
+	if x != nil {
+		return x.ValuesLost
+	}
+	return 0
 }
 
 var File_gulm_v1_lock_proto protoreflect.FileDescriptor
@@ -2643,7 +2653,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x03 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12-\n" +
 	"\amembers\x18\x04 \x03(\v2\x13.gulm.v1.ViewMemberR\amembers\x12'\n" +
-	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\x88\x02\n" +
+	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xa9\x02\n" +
 	"\bAttached\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2653,7 +2663,9 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04lost\x18\x05 \x01(\bR\x04lost\x12/\n" +
 	"\tdiffering\x18\x06 \x03(\v2\x11.gulm.v1.HeldLockR\tdiffering\x121\n" +
 	"\fnewest_doubt\x18\a \x01(\v2\x0e.gulm.v1.DoubtR\vnewestDoubt\x12!\n" +
-	"\fforwarded_by\x18\b \x01(\tR\vforwardedBy*h\n" +
+	"\fforwarded_by\x18\b \x01(\tR\vforwardedBy\x12\x1f\n" +
+	"\vvalues_lost\x18\t \x01(\x04R\n" +
+	"valuesLost*h\n" +
 	"\tKernelDLM\x12\x1a\n" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +

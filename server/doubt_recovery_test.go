@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -129,12 +130,12 @@ func TestReplace_AfterLateServerInDoubt(t *testing.T) {
 	})
 }
 
-// TestFence_UnderWayProceedsAfterPowerCut: the agent may have switched the machine off, so it cannot be booting. No node
-// needs to wait for it.
+// TestFence_UnderWayProceedsAfterPowerCut: the agent may have switched the machine off, so that it is not booting. No
+// request needs to wait for its locks.
 func TestFence_UnderWayProceedsAfterPowerCut(t *testing.T) {
 	for _, victim := range []string{"lk3", "n1"} {
 		t.Run(victim, func(t *testing.T) {
-			bubble(t, gulmtest.ClusterOptions{Nodes: 2, FenceServers: true}, func(t *testing.T, w *world) {
+			bubble(t, gulmtest.ClusterOptions{Nodes: 3, FenceServers: true}, func(t *testing.T, w *world) {
 				w.awaitServers()
 				w.boot("n1").take("a", client.EX)
 				w.boot("n2").take("b", client.EX)
@@ -150,8 +151,12 @@ func TestFence_UnderWayProceedsAfterPowerCut(t *testing.T) {
 
 				w.cutAllPower()
 				w.cutServers(w.others(victim)...)
+				w.Node("n3").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
+					_, _ = boot.Dial(ctx) // a join would wait for the end of the doubt
+					<-ctx.Done()
+				})
 				w.awaitState(victim, member.Fenced, 2*expiry)
-				time.Sleep(startDelay / 2)
+				time.Sleep(5 * expiry)
 				w.checkFencedOnly(victim)
 			})
 		})

@@ -36,6 +36,7 @@ func (t *term) fenceBlocked(l member.NodeID) string {
 		returns = s.ReturnEndsFence(l.Node)
 		away = ServersAway(s)
 	})
+	expected := t.returns.expected(l, t.m.follows(l.Node)) // also while it waits for another reason, to see it come back
 	switch {
 	case incomplete:
 		return blockedByRecovery
@@ -45,7 +46,7 @@ func (t *term) fenceBlocked(l member.NodeID) string {
 		return blockedByStart
 	case returns && t.m.follows(l.Node):
 		return blockedByReturn // it is about to enter, which ends the fence
-	case t.hasRebooted(l), t.returns.expected(l, t.m.follows(l.Node)):
+	case t.hasRebooted(l), expected:
 		return blockedByBoot
 	case !t.m.QuorumWithout(l.Node, away):
 		return blockedByQuorum

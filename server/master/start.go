@@ -27,16 +27,16 @@ func (t *term) timeToReturn(s *state.State) time.Duration {
 
 // awaited returns the nodes that are not fenced yet because they have time to come back after
 // a start of the whole cluster: they have given no sign of life since, and neither their own
-// login nor a request of a living session waits for their fence. A node that was expired before
-// has no time if its fence may have switched it off, or if a doubt holds up living sessions.
+// login nor a request of a living session waits for their fence. For a node that was expired before, see
+// resumesAtStart.
 func (t *term) awaited(s *state.State) map[string]bool {
 	if s.ReturnBy() == 0 {
 		return nil
 	}
 	awaited := map[string]bool{}
-	urgent := t.doubtHoldsUp(s)
+	back := t.nodesBack(s)
 	for _, n := range s.Members().Nodes() {
-		if n.State == member.Expired && (urgent || mayBeSwitchedOff(&n.Fence)) {
+		if n.State == member.Expired && resumesAtStart(&n.Fence, back, s.Doubt().Open()) {
 			continue
 		}
 		if n.Awaited && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !t.needsFence(n.Name) {
@@ -63,20 +63,29 @@ func (t *term) awaited(s *state.State) map[string]bool {
 	return awaited
 }
 
-// mayBeSwitchedOff reports whether an agent of a pending fence has succeeded, or was interrupted. The
-// machine then is not booting with the others, and only the rest of its fence powers it on.
-func mayBeSwitchedOff(f *member.Fence) bool {
-	return slices.ContainsFunc(f.Attempts, func(a member.Attempt) bool {
-		return a.Open || a.Outcome == member.OutcomeCut || a.Outcome == string(fence.OutcomeCancelled) || fence.Outcome(a.Outcome).OK()
+// resumesAtStart reports whether a pending fence does not wait for its machine to boot. After an agent has succeeded,
+// only the rest of the fence powers the machine on. After one was interrupted, it may be off or booting, so the fence
+// resumes when other nodes are back. So does any fence in a doubt: requests then do not reach the state, and cannot name
+// the nodes that they wait for.
+func resumesAtStart(f *member.Fence, nodesBack, inDoubt bool) bool {
+	return nodesBack && inDoubt || slices.ContainsFunc(f.Attempts, func(a member.Attempt) bool {
+		interrupted := a.Open || a.Outcome == member.OutcomeCut || a.Outcome == string(fence.OutcomeCancelled)
+		return fence.Outcome(a.Outcome).OK() || interrupted && nodesBack
 	})
 }
 
-// doubtHoldsUp reports whether a doubt is open although a session that uses locks has come. Its requests do not reach the
-// state, so they cannot name the nodes that they wait for.
-func (t *term) doubtHoldsUp(s *state.State) bool {
-	return s.Doubt().Open() && slices.ContainsFunc(s.Members().Sessions(), func(x member.Session) bool {
+// nodesBack reports whether a session that uses locks came more than returnGrace ago. Machines that boot together come
+// back together, so the others get that moment.
+func (t *term) nodesBack(s *state.State) bool {
+	uses := func(x member.Session) bool {
 		return !x.Expired && !x.Flags.Has(member.Server) && t.beats.isHeard(x.Number)
-	})
+	}
+	if !slices.ContainsFunc(s.Members().Sessions(), uses) {
+		return false
+	}
+	now := time.Now()
+	t.firstBack.CompareAndSwap(nil, &now)
+	return now.Sub(*t.firstBack.Load()) > returnGrace
 }
 
 // returnBy is state.State.ReturnBy for the nodes that an open doubt waits for. It is 0 if all of them were known to have
@@ -87,7 +96,7 @@ func (t *term) returnBy(s *state.State) int64 {
 		n, _ := s.Members().Node(node)
 		return n.State != member.Expired && (n.State != member.Fenced || n.Fence.State == member.FenceLeaseEnded)
 	}
-	if s.ReturnBy() == 0 || t.doubtHoldsUp(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
+	if s.ReturnBy() == 0 || t.nodesBack(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
 		return 0
 	}
 	return s.ReturnBy()

@@ -54,6 +54,8 @@ type term struct {
 	// founded: the cluster was founded in this term, without knowing the levels of all servers.
 	founded bool
 	raising atomic.Pointer[raising] // nil if the level is not to be raised
+	// firstBack is when nodesBack first found a session, nil before.
+	firstBack atomic.Pointer[time.Time]
 	// lossSeen wakes invalidateAfterLosses.
 	lossSeen chan struct{}
 	// staleValues logs that value blocks cannot be invalidated.

@@ -141,7 +141,8 @@ func TestDoubt_BeforeTheKernelHasToldItsLocks(t *testing.T) {
 		b.hold("free")
 		select {
 		case <-waits.results:
-			t.Fatal("both nodes hold the lock")
+			t.Error("both nodes hold the lock")
+			return
 		case <-time.After(10 * time.Second):
 		}
 		a.restart(2)
@@ -164,7 +165,8 @@ func keepsUntilUnlock(t *testing.T, c *gulmtest.Cluster, held *lkb, other *kerne
 	waits := other.lock(held.name, client.EX, 0)
 	select {
 	case <-waits.results:
-		t.Fatal("both nodes hold the lock")
+		t.Error("both nodes hold the lock")
+		return
 	case <-time.After(10 * time.Second):
 	}
 	held.release()

@@ -231,6 +231,7 @@ func (l *locator) withMasterInTime(ctx context.Context, operation string, expiry
 	route, retry := route{expiry: expiry}, l.cfg.retry(expiry)
 	pause := pauses{min: retry.PauseMin, max: retry.PauseMax}
 	waits := newWaitLog(l.cfg, operation)
+	var reason error // of the newest attempt that ctx has not cut short
 	for {
 		w, err := l.choose(ctx, &route)
 		if err == nil {
@@ -243,12 +244,15 @@ func (l *locator) withMasterInTime(ctx context.Context, operation string, expiry
 		if ctx.Err() == nil && !isTemporary(err) {
 			return way{}, fmt.Errorf("%s: %w", operation, err)
 		}
+		if deadline, limited := ctx.Deadline(); reason == nil || ctx.Err() == nil && (!limited || time.Now().Before(deadline)) {
+			reason = err
+		}
 		waits.report(err)
 		if route.expiry == 0 {
 			pause.max = route.stretch(l.cfg.PauseMax)
 		}
 		if !route.redirected && !pause.wait(ctx) || ctx.Err() != nil {
-			return way{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), err)
+			return way{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), reason)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -77,6 +78,9 @@ func checkDaemon(ctx context.Context, cfg *Config) error {
 // loginFile has the login ID of the node daemon's session.
 const loginFile = "login"
 
+// endedFile takes its place when the servers have ended the session, until a later one logs out: programs may still run.
+const endedFile = "ended"
+
 // keepLogin takes the login ID of the process that ran before in the same folder, or keeps the new one
 // for the next process. The folder does not outlive the boot.
 func (n *Node) keepLogin() error {
@@ -99,8 +103,10 @@ func (n *Node) keepLogin() error {
 // HasLogin reports whether the node daemon with this run folder is logged in, or has ended without a
 // logout since the machine booted.
 func HasLogin(runDir string) bool {
-	_, err := os.Stat(filepath.Join(runDir, loginFile))
-	return !errors.Is(err, fs.ErrNotExist)
+	return slices.ContainsFunc([]string{loginFile, endedFile}, func(name string) bool {
+		_, err := os.Stat(filepath.Join(runDir, name))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
 }
 
 // replaceFile replaces a file as a whole.
@@ -143,14 +149,19 @@ func (n *Node) openProof(reply *gulmv1.LoginReply) error {
 }
 
 // forgetLogin is for a session that has ended: the next process starts a new one.
-func (n *Node) forgetLogin() {
+func (n *Node) forgetLogin(loggedOut bool) {
 	if err := n.hideLogin(); err != nil {
 		n.log.Warn("login file of an ended session is not removed", "err", err)
 	}
 	if n.cfg.RunDir == "" {
 		return
 	}
-	if err := os.Remove(filepath.Join(n.cfg.RunDir, loginFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	ended := filepath.Join(n.cfg.RunDir, endedFile)
+	err := os.Rename(filepath.Join(n.cfg.RunDir, loginFile), ended)
+	if loggedOut && (err == nil || errors.Is(err, fs.ErrNotExist)) { // the stream may have seen the end first
+		err = os.Remove(ended)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.log.Warn("login file of an ended session is not removed", "err", err)
 	}
 }

@@ -401,7 +401,7 @@ func (n *Node) Logout(ctx context.Context) error {
 	}
 	n.stop()
 	if err == nil {
-		n.forgetLogin()
+		n.forgetLogin(true)
 		n.log.Info("node logged out")
 	}
 	return err
@@ -459,7 +459,7 @@ func (n *Node) closeFiles() {
 // expire ends the node when the servers have ended its session.
 func (n *Node) expire(why error) {
 	_ = n.end(StateExpired, why)
-	n.forgetLogin()
+	n.forgetLogin(false)
 	n.cancel()
 }
 

@@ -56,20 +56,20 @@ func newProofWriter(dir string, session uint64, sinceBoot func() time.Duration) 
 	return &proofWriter{f, session, sinceBoot}, nil
 }
 
-// write records a heartbeat that was sent at a time before now. See lastWriterKeptWitnesses for the second copy.
+// write records a heartbeat that was sent at a time before now. See formerDaemon for the second copy.
 func (w *proofWriter) write(age time.Duration) error {
 	_, err := w.file.WriteAt(bytes.Repeat(proof{w.session, w.sinceBoot() - age}.encode(), 2), 0)
 	return err
 }
 
-// lastWriterKeptWitnesses reports false if a node daemon of a version without witnesses ran last, as after a rollback, so
-// that they are outdated. Such a daemon writes only the first copy of the proof.
-func lastWriterKeptWitnesses(dir string) bool {
+// formerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one has kept
+// witnesses. One of an older version, as after a rollback, leaves them outdated, and writes only the first copy of the proof.
+func formerDaemon(dir string) (ran, keptWitnesses bool) {
 	b, err := os.ReadFile(filepath.Join(dir, proofFile))
 	if err != nil {
-		return errors.Is(err, fs.ErrNotExist)
+		return !errors.Is(err, fs.ErrNotExist), false
 	}
-	return len(b) == 0 || len(b) == 2*proofBytes && bytes.Equal(b[:proofBytes], b[proofBytes:])
+	return true, len(b) == 0 || len(b) == 2*proofBytes && bytes.Equal(b[:proofBytes], b[proofBytes:])
 }
 
 // proofReader reads the file for a local program.

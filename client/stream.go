@@ -298,6 +298,9 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		return err
 	}
 
+	if message.GetIndex() != 0 && n.witnesses != nil && n.cfg.Programs != nil {
+		n.witnesses.boundPrograms(n.cfg.Programs)
+	}
 	if servers := message.GetServers(); len(servers) > 0 {
 		n.servers.replace(servers)
 		n.kernelDLM.Store(int32(message.GetKernelDlm()))

@@ -20,7 +20,8 @@ const seenDir = "seen"
 
 // witnesses are the records of a node daemon.
 type witnesses struct {
-	dir string
+	dir     string
+	bounded sync.Once
 
 	mu sync.Mutex
 	// own is what this process has seen of the daemon's session. It reports that by itself, and its successor takes it
@@ -39,10 +40,12 @@ type witnesses struct {
 	closed bool
 }
 
-// openWitnesses begins with the records of the process before if this one takes its session over.
+// openWitnesses continues the records of the process before, also in a new session: the login of the former one may be
+// lost while its programs still run.
 func openWitnesses(runDir string, takesOver bool) (*witnesses, error) {
 	w := &witnesses{dir: filepath.Join(runDir, seenDir), programs: map[uint64]*witness{}}
-	if !takesOver || !lastWriterKeptWitnesses(runDir) {
+	ran, keptWitnesses := formerDaemon(runDir)
+	if !keptWitnesses {
 		if err := os.RemoveAll(w.dir); err != nil {
 			return nil, fmt.Errorf("client: cannot remove outdated log positions: %w", err)
 		}
@@ -50,8 +53,9 @@ func openWitnesses(runDir string, takesOver bool) (*witnesses, error) {
 	_ = os.Mkdir(w.dir, 0o700) // without it there are no files, which is safe
 
 	w.own, w.left = loadWitness(filepath.Join(w.dir, "own")), loadWitness(filepath.Join(w.dir, "left"))
-	if !takesOver {
-		w.bound, w.own.known, w.left.known = &position{}, true, true
+	w.left.known = w.left.known || !ran
+	if !takesOver || !ran { // an ended session holds nothing
+		w.own.at, w.own.known = position{}, true
 	}
 	if err := w.leave(w.own); err != nil {
 		return nil, err
@@ -85,10 +89,22 @@ func (w *witnesses) positionOf(x *witness) (at position, known bool) {
 func (w *witnesses) program(session uint64) *witness {
 	x := w.programs[session]
 	if x == nil {
-		x = loadWitness(filepath.Join(w.dir, strconv.FormatUint(session, 10)))
+		x = w.load(session)
 		w.programs[session] = x
 	}
 	return x
+}
+
+// peek is program for a session that may have ended meanwhile, of which nothing is to be kept.
+func (w *witnesses) peek(session uint64) *witness {
+	if x := w.programs[session]; x != nil {
+		return x
+	}
+	return w.load(session)
+}
+
+func (w *witnesses) load(session uint64) *witness {
+	return loadWitness(filepath.Join(w.dir, strconv.FormatUint(session, 10)))
 }
 
 // tells reports whether a message may change what a session holds.
@@ -135,6 +151,23 @@ func (w *witnesses) boundLeft() error {
 	return w.left.advance(*w.bound)
 }
 
+// boundPrograms records the bound for the programs without a record, so that the next process has it, too. It does so
+// once.
+func (w *witnesses) boundPrograms(list func() []uint64) {
+	w.bounded.Do(func() {
+		sessions := list()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		for _, session := range sessions {
+			if x := w.peek(session); !x.known && !w.closed {
+				x.at, x.known = w.positionOf(x)
+				_ = x.store() // there is no file that could be outdated
+				x.close()
+			}
+		}
+	})
+}
+
 // vouch returns the positions for the master of a term. Those of programs come only with a term.
 func (w *witnesses) vouch(term uint64, programs []uint64) *gulmv1.Vouch {
 	w.mu.Lock()
@@ -151,7 +184,7 @@ func (w *witnesses) vouch(term uint64, programs []uint64) *gulmv1.Vouch {
 	}
 	w.term = max(w.term, term)
 	for _, session := range programs {
-		v.Programs = append(v.Programs, &gulmv1.ProgramSeen{Session: session, Seen: toWire(w.program(session))})
+		v.Programs = append(v.Programs, &gulmv1.ProgramSeen{Session: session, Seen: toWire(w.peek(session))})
 	}
 	return v
 }
@@ -164,6 +197,18 @@ func (w *witnesses) close() {
 	w.left.close()
 	for _, x := range w.programs {
 		x.close()
+	}
+}
+
+// BeginProgram is for the node daemon, when a program has its session and cannot have attached yet.
+func (n *Node) BeginProgram(session uint64) {
+	if w := n.witnesses; w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if x := w.program(session); !x.known && !w.closed {
+			x.known = true
+			_ = x.store() // there is no file that could be outdated
+		}
 	}
 }
 

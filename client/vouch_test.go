@@ -19,6 +19,10 @@ func daemonIn(t *testing.T, dir string, takesOver bool) *Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.close)
+	proof, err := newProofWriter(dir, 1, func() time.Duration { return time.Minute })
+	if err != nil || errors.Join(proof.write(0), proof.file.Close()) != nil {
+		t.Fatal("no proof of life is written")
+	}
 	return &Node{cfg: Config{Programs: func() []uint64 { return []uint64{7} }}, witnesses: w}
 }
 
@@ -66,6 +70,8 @@ func wantVouch(t *testing.T, n *Node, left, program string) {
 func TestVouch_SurvivesRestarts(t *testing.T) {
 	dir := t.TempDir()
 	n := daemonIn(t, dir, false)
+	wantVouch(t, n, "0/0", "unknown")
+	n.BeginProgram(7)
 	wantVouch(t, n, "0/0", "0/0")
 	receive(t, n, 2, grantAt(10))
 	passOn(t, n, 2, grantAt(12), &gulmv1.SessionReply{Index: 20})
@@ -73,7 +79,7 @@ func TestVouch_SurvivesRestarts(t *testing.T) {
 	for range 2 {
 		wantVouch(t, daemonIn(t, dir, true), "2/10", "2/12")
 	}
-	wantVouch(t, daemonIn(t, dir, false), "0/0", "0/0")
+	wantVouch(t, daemonIn(t, dir, false), "2/10", "2/12")
 }
 
 func TestVouch_MessageWithoutIndex(t *testing.T) {
@@ -108,28 +114,21 @@ func TestVouch_MissingRecordsAreUnknown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			prove := func() {
-				w, err := newProofWriter(dir, 1, func() time.Duration { return time.Minute })
-				if err != nil || errors.Join(w.write(0), w.file.Close()) != nil {
-					t.Fatal("no proof of life is written")
-				}
-			}
 			passOn(t, daemonIn(t, dir, false), 2, grantAt(12))
-			prove()
 			wantVouch(t, daemonIn(t, dir, true), "0/0", "2/12")
 			if err := spoil(dir); err != nil {
 				t.Fatal(err)
 			}
 			for range 2 {
 				wantVouch(t, daemonIn(t, dir, true), "unknown", "unknown")
-				prove()
 			}
 
 			t.Log("the end of a log without a doubt covers them")
 			n := daemonIn(t, dir, true)
 			receive(t, n, 3, &gulmv1.SessionReply{Index: 40})
 			wantVouch(t, n, "3/40", "3/40")
-			wantVouch(t, daemonIn(t, dir, true), "3/40", "unknown")
+			n.witnesses.boundPrograms(n.cfg.Programs)
+			wantVouch(t, daemonIn(t, dir, true), "3/40", "3/40")
 		})
 	}
 }
@@ -175,5 +174,19 @@ func TestVouch_EndedProgram(t *testing.T) {
 			t.Error("its file remains")
 		}
 		wantVouch(t, daemonIn(t, dir, true), left, "unknown")
+	}
+}
+
+// The lock server on the same machine must not take the node for idle between two sessions of the daemon.
+func TestHasLogin_UntilALogout(t *testing.T) {
+	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes)}
+	for _, loggedOut := range []bool{false, true} {
+		if err := n.keepLogin(); err != nil || n.takesOver {
+			t.Fatalf("takes over: %v, %v", n.takesOver, err)
+		}
+		n.witnesses.close()
+		if n.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
+			t.Errorf("logged out: %v, and HasLogin says the opposite", loggedOut)
+		}
 	}
 }

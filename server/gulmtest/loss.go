@@ -9,8 +9,9 @@ import (
 )
 
 // LoseEntries makes a cluster of one or three servers lose the log entries that f causes, by a single bad disk. Of three,
-// one standby is cut off meanwhile, the other one forgets, and the master stays powered off: its name is returned.
-func (c *Cluster) LoseEntries(f func()) (off string) {
+// one standby is cut off meanwhile, the other one forgets, and the master loses power. It returns at once, and that
+// server starts again when the others have elected a master without it.
+func (c *Cluster) LoseEntries(f func()) {
 	c.t.Helper()
 	time.Sleep(2 * time.Second) // until the standbys have everything
 	master := c.AwaitMaster(time.Minute)
@@ -19,7 +20,7 @@ func (c *Cluster) LoseEntries(f func()) (off string) {
 		disk := c.CopyDisk(master)
 		f()
 		c.ForgetSince(master, disk)
-		return ""
+		return
 	}
 
 	forgetful, apart := standbys[0], standbys[1:]
@@ -29,7 +30,15 @@ func (c *Cluster) LoseEntries(f func()) (off string) {
 	c.PowerOffServer(master)
 	c.ForgetSince(forgetful, disk)
 	c.Net.HealAll()
-	return master
+	c.startAfterElection(master)
+}
+
+func (c *Cluster) startAfterElection(name string) {
+	if c.Master() != "" {
+		c.StartServer(name)
+		return
+	}
+	time.AfterFunc(100*time.Millisecond, func() { c.startAfterElection(name) })
 }
 
 // Blackout cuts the power of all lock servers, whose disks lose nothing. After the outage they start one after the

@@ -22,6 +22,8 @@ import (
 type doubt struct {
 	began time.Time
 	over  chan struct{} // closed when no doubt is open
+	// suspected are the nodes that were refused only because their holders stayed unknown. Only resolveDoubt uses it.
+	suspected []string
 
 	mu sync.Mutex
 	// cleared are the holders that have nothing which this log lacks, and accounted the nodes that had only such
@@ -126,10 +128,23 @@ func (t *term) resolveDoubt(ctx context.Context) error {
 			return fmt.Errorf("end of the doubt is refused: %v", result.Reason)
 		}
 		t.log.Warn("locks are granted again", "reason", why, "dur", time.Since(t.doubt.began))
+		t.spareSuspected()
 		close(t.doubt.over)
 		return nil
 	}
 	return nil
+}
+
+// spareSuspected acknowledges heartbeats again if the missing servers have ended the doubt before the expiry.
+func (t *term) spareSuspected() {
+	for _, node := range t.doubt.suspected {
+		t.doubt.mu.Lock()
+		delete(t.doubt.refused, node)
+		t.doubt.mu.Unlock()
+		if n, _ := t.m.node(node); n.State == member.LoggedIn {
+			t.beats.resumeAcks(t.m.sessions(node))
+		}
+	}
 }
 
 // nothingLost returns why a doubt can end, "" if it cannot yet. Unless all logs are known it lasts for
@@ -219,6 +234,7 @@ func (t *term) expireForgotten(ctx context.Context) error {
 
 	for node, why := range unknown {
 		t.refuse(node, why, 0)
+		t.doubt.suspected = append(t.doubt.suspected, node)
 		t.log.Error("locks of a node are still unknown, it is expired soon", "node", node, "reason", why)
 	}
 	for node, why := range due {

@@ -75,9 +75,10 @@ func (m *Master) Vouch(s *state.State, daemon *member.Session, left *Position, p
 		return
 	}
 	isKnown := func(p *Position) (known bool) {
-		if p != nil {
-			_, known = m.SeenUpTo(s, p.Term, p.Index)
+		if p == nil || p.Term < s.Doubt().BeforeTerm { // a holder that cannot speak keeps its position through many terms
+			return p != nil
 		}
+		_, known = m.SeenUpTo(s, p.Term, p.Index)
 		return known
 	}
 	d := t.doubt

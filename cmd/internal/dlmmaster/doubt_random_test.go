@@ -42,8 +42,7 @@ func loseSteps(t *testing.T, c *gulmtest.Cluster, a, b *kernel, rnd *rand.Rand) 
 	steps(rnd.IntN(8))
 	restart(2)
 	lost := rnd.IntN(4)
-	off := c.LoseEntries(func() { steps(lost) })
-	time.AfterFunc(10*time.Second, func() { c.StartServer(off) })
+	c.LoseEntries(func() { steps(lost) })
 	restart(3)
 
 	if !b.isGrantedWithin("free", 10*time.Minute) {

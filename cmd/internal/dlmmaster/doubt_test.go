@@ -41,13 +41,6 @@ func wantFenced(t *testing.T, c *gulmtest.Cluster, want bool) {
 	}
 }
 
-// lose loses the entries of f, and starts the former master again once the others have a doubt open.
-func lose(c *gulmtest.Cluster, f func()) {
-	off := c.LoseEntries(f)
-	c.AwaitMaster(time.Minute)
-	c.StartServer(off)
-}
-
 // The kernel gives a new lock the lowest free number.
 func TestDoubt_NumberUsedAgain(t *testing.T) {
 	for name, x := range map[string]struct {
@@ -64,8 +57,7 @@ func TestDoubt_NumberUsedAgain(t *testing.T) {
 			run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 				l := a.hold("x")
 				var after func()
-				off := c.LoseEntries(func() { l.release(); after = x.lost(a) })
-				time.AfterFunc(10*time.Second, func() { c.StartServer(off) })
+				c.LoseEntries(func() { l.release(); after = x.lost(a) })
 				after()
 				if !b.isGrantedWithin("y", time.Minute) || !b.isGrantedWithin("x", time.Minute) {
 					t.Error("n2 does not get both locks")
@@ -80,7 +72,7 @@ func TestDoubt_NumberUsedAgainByAWaitingRequest(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x, y := a.hold("x"), b.hold("y")
 		var waits *lkb
-		lose(c, func() {
+		c.LoseEntries(func() {
 			x.release()
 			waits = a.lock("y", client.EX, 0)
 			time.Sleep(100 * time.Millisecond)
@@ -97,8 +89,7 @@ func TestDoubt_NumberUsedAgainByAWaitingRequest(t *testing.T) {
 func TestDoubt_NewDaemon(t *testing.T) {
 	t.Run("the lock is lost", func(t *testing.T) {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-			off := c.LoseEntries(func() { a.hold("y") })
-			time.AfterFunc(10*time.Second, func() { c.StartServer(off) })
+			c.LoseEntries(func() { a.hold("y") })
 			a.kill()
 			started := make(chan struct{})
 			go func() { defer close(started); a.kill = a.daemon() }()
@@ -114,8 +105,7 @@ func TestDoubt_NewDaemon(t *testing.T) {
 	t.Run("the lock is known", func(t *testing.T) {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			y := a.hold("y")
-			off := c.LoseEntries(func() { b.hold("other").release() })
-			time.AfterFunc(10*time.Second, func() { c.StartServer(off) })
+			c.LoseEntries(func() { b.hold("other").release() })
 			a.kill()
 			a.kill = a.daemon()
 			a.restart(2)
@@ -131,7 +121,7 @@ func TestDoubt_BeforeTheKernelHasToldItsLocks(t *testing.T) {
 		a.kill()
 		a.kill = a.daemon()
 		var waits *lkb
-		lose(c, func() { // n1 attaches again, and so sees the end of the log
+		c.LoseEntries(func() { // n1 attaches again, and so sees the end of the log
 			waits = b.lock("y", client.EX, 0)
 			time.Sleep(100 * time.Millisecond)
 			c.Net.Partition([]string{"n1"}, []string{c.Master()}, gulmtest.Reset)
@@ -153,7 +143,7 @@ func TestDoubt_BeforeTheKernelHasToldItsLocks(t *testing.T) {
 
 		// Now the daemon knows all locks, and repeats a lost unlock.
 		z := a.hold("z")
-		lose(c, z.release)
+		c.LoseEntries(z.release)
 		b.hold("z")
 		wantFenced(t, c, false)
 	})

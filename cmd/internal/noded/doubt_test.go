@@ -3,6 +3,8 @@ package noded
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -85,13 +87,6 @@ func (o *outage) wantFenced(want bool) {
 	}
 }
 
-// lose loses the entries of f. The former master returns once the others have opened a doubt.
-func (o *outage) lose(f func()) {
-	if off := o.cluster.LoseEntries(f); off != "" {
-		time.AfterFunc(10*time.Second, func() { o.cluster.StartServer(off) })
-	}
-}
-
 // exec replaces the application by a command that keeps the lock.
 func (j *job) exec() {
 	j.host.Crash()
@@ -158,7 +153,7 @@ func TestDoubt_WaitsForAJobWithALostGrant(t *testing.T) {
 				t.Run(fmt.Sprintf("%s, ends: %v, daemon restarts: %v", name, ends, restart), func(t *testing.T) {
 					inOutage(t, 3, func(o *outage) {
 						var j *job
-						o.lose(func() { j = o.hold(client.ReleaseLocks); mute(j) })
+						o.cluster.LoseEntries(func() { j = o.hold(client.ReleaseLocks); mute(j) })
 						if restart {
 							j.machine.killDaemon()
 						}
@@ -200,7 +195,7 @@ func TestDoubt_LostLogoutIsRepeated(t *testing.T) {
 		inOutage(t, servers, func(o *outage) {
 			j, other := o.hold(client.ReleaseLocks), o.lock("n1", "other", client.ReleaseLocks, time.Minute)
 			other.exec()
-			o.lose(func() { j.exit(); time.Sleep(100 * time.Millisecond) })
+			o.cluster.LoseEntries(func() { j.exit(); time.Sleep(100 * time.Millisecond) })
 			if !o.isGranted("backup", time.Minute) || o.isGranted("other", 10*time.Second) {
 				o.t.Error("want the lock of the ended job released, and that of the running one held")
 			}
@@ -231,7 +226,7 @@ func TestDoubt_KeptLock(t *testing.T) {
 					}
 				}
 				steps(false)
-				o.lose(func() { steps(true) })
+				o.cluster.LoseEntries(func() { steps(true) })
 				if x.endsLater {
 					time.Sleep(15 * time.Second)
 					j.exit()
@@ -243,4 +238,93 @@ func TestDoubt_KeptLock(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The login of the daemon is lost as well, so its next process starts a new session.
+func TestDoubt_LostLoginOfTheDaemon(t *testing.T) {
+	for _, onEnd := range []client.ProgramEnd{client.ReleaseLocks, client.KeepLocks} {
+		inOutage(t, 3, func(o *outage) {
+			var j *job
+			o.cluster.LoseEntries(func() {
+				o.machine("n1").stopDaemon()
+				time.Sleep(1500 * time.Millisecond)
+				j = o.hold(onEnd)
+				if j.exec(); onEnd == client.KeepLocks {
+					j.exit()
+					time.Sleep(100 * time.Millisecond)
+				}
+			})
+			if !o.isGranted("backup", 90*time.Second) {
+				o.t.Error("the doubt does not end")
+			}
+			o.wantFenced(true)
+			j.finish()
+		})
+	}
+}
+
+// forgetPositions leaves the run directory as a daemon of an older version does, and restarts the daemon.
+func (o *outage) forgetPositions(m *machine) {
+	m.killDaemon()
+	if err := os.RemoveAll(filepath.Join(m.runDir, "seen")); err != nil {
+		o.t.Error(err)
+	}
+}
+
+func TestDoubt_JobOlderThanTheUpgrade(t *testing.T) {
+	inOutage(t, 1, func(o *outage) {
+		j := o.hold(client.ReleaseLocks)
+		j.exec()
+		o.forgetPositions(j.machine)
+		time.Sleep(5 * time.Second)
+		time.AfterFunc(time.Second, j.machine.killDaemon)
+		o.cluster.Blackout(3*time.Second, 0)
+		if !o.isGranted("free", 2*o.cluster.Config.Expiry()) {
+			o.t.Error("nothing is granted within two expiry times")
+		}
+		j.finish()
+	})
+}
+
+// The last lock server shows that nothing is lost just before a node with an unknown job is expired.
+func TestDoubt_UnknownJobIsSparedIfNothingIsLost(t *testing.T) {
+	inOutage(t, 3, func(o *outage) {
+		j := o.hold(client.ReleaseLocks)
+		j.pause()
+		time.AfterFunc(time.Second, func() { o.forgetPositions(j.machine) })
+		servers := o.cluster.Config.Lock.Servers
+		for _, name := range servers {
+			o.cluster.PowerOffServer(name)
+		}
+		time.Sleep(3 * time.Second)
+		o.cluster.StartServer(servers[0])
+		o.cluster.StartServer(servers[1])
+		o.cluster.Await(time.Minute, "acknowledged heartbeats", func() bool { return j.node.Valid() == nil && o.cluster.Master() != "" })
+		time.Sleep(10 * time.Second)
+		o.cluster.Await(time.Minute, "the refusal", func() bool { return j.node.State() != client.StateSafe })
+
+		o.cluster.StartServer(servers[2])
+		time.Sleep(20 * time.Second)
+		if err := j.node.Valid(); err != nil || !o.isGranted("free", time.Second) {
+			o.t.Errorf("the lock of the job: %v; or nothing is granted", err)
+		}
+		o.wantFenced(false)
+		j.finish()
+	})
+}
+
+// An application with KeepLocks logs in during a doubt, and exits before it gets anything.
+func TestDoubt_ApplicationThatHeldNothing(t *testing.T) {
+	inOutage(t, 1, func(o *outage) {
+		time.AfterFunc(time.Second, o.machine("n1").killDaemon)
+		o.cluster.Blackout(3*time.Second, 0)
+		if o.lock("n1", "backup", client.KeepLocks, 5*time.Second) != nil {
+			o.t.Error("a lock is granted during the doubt")
+		}
+		time.Sleep(300 * time.Millisecond)
+		o.cluster.Blackout(time.Second, 0)
+		if !o.isGranted("free", 2*o.cluster.Config.Expiry()) {
+			o.t.Error("nothing is granted within two expiry times")
+		}
+	})
 }

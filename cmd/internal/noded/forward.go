@@ -146,6 +146,9 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		}
 		return nil, err
 	}
+	if r.Session == 0 {
+		f.node.BeginProgram(reply.GetSession())
+	}
 	reply.Daemon, reply.Servers = f.node.Session(), nil
 	return reply, f.programs.loggedIn(r, reply.GetSession())
 }
@@ -207,7 +210,7 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 	if err != nil {
 		return err
 	}
-	return f.node.ForgetProgram(session, ended && r.OnEnd == client.KeepLocks)
+	return f.node.ForgetProgram(session, ended && r.OnEnd == client.KeepLocks && r.Session != 0)
 }
 
 // Logout logs a program out.

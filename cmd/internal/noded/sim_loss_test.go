@@ -122,10 +122,7 @@ func (s *simulation) loseEntries() {
 		loses := rnd.IntN(3) > 0
 		if loses {
 			s.hit("entries lost")
-			if off := c.LoseEntries(func() { time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond) }); off != "" {
-				time.Sleep(10 * time.Second)
-				c.StartServer(off)
-			}
+			c.LoseEntries(func() { time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond) })
 		} else {
 			s.hit("blackout")
 			c.Blackout(time.Duration(rnd.IntN(10))*time.Second, time.Duration(rnd.IntN(10))*time.Second)

@@ -18,12 +18,11 @@ func TestDoubt_NewDaemon(t *testing.T) {
 				if !lost {
 					a.want(t, 7, all, granted)
 				}
-				off := c.LoseEntries(func() {
+				c.LoseEntries(func() {
 					if lost {
 						a.want(t, 7, all, granted)
 					}
 				})
-				time.AfterFunc(10*time.Second, func() { c.StartServer(off) })
 				m[0].life.limit(0)
 				<-m[0].ended
 				got := make(chan int32, 1)

@@ -264,7 +264,7 @@ func (c *configuration) setDiffering(now *version, keys []string) {
 	before := c.differing.Swap(&keys)
 	if len(keys) > 0 && !slices.Equal(*before, keys) {
 		c.log.Warn("configuration files of this machine are ignored where they differ from the cluster's configuration: "+
-			"apply them with gulm_tool config apply DIR, or replace them with gulm_tool config pull DIR",
+			"apply them with gulm_tool config apply <dir>, or replace them with gulm_tool config pull <dir>",
 			"server", c.opt.Name, "version", now.number, "keys", keys)
 	}
 }

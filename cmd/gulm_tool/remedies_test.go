@@ -68,7 +68,7 @@ func readPackages(t *testing.T) *installation {
 	return in
 }
 
-// value stands for whatever a message fills in.
+// value stands for a name or number that a message fills in.
 const value = "VALUE"
 
 var (
@@ -77,7 +77,7 @@ var (
 	commandEnd   = regexp.MustCompile(`[;,)"\n` + "`" + `]|[.:](\s|$)`)
 	formatVerb   = regexp.MustCompile(`%(\[\d\])?[sqvd]|\{\{.*?\}\}|\{\w+\}`)
 	// argument tells arguments from the words of a sentence that continues after a command.
-	argument = regexp.MustCompile(`^([A-Z][A-Z/]+|\S*[/\d]\S*|ca)$`)
+	argument = regexp.MustCompile(`^([A-Z][A-Z/]+|<[a-z]+>|\S*[/\d]\S*|ca)$`)
 	// requiredFlag is a flag outside brackets in a command's usage line, or a choice of flags in braces.
 	requiredFlag = regexp.MustCompile(`\[[^]]*\]|\{[^}]*\}|--[a-z-]+`)
 )

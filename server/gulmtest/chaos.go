@@ -61,10 +61,7 @@ func (x *Chaos) Run(d time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var operator sync.WaitGroup
 	operator.Go(func() { x.bootNodes(ctx) })
-	if x.Workload.Program == nil { // the check uses the nodes' own sessions
-		check := &statusCheck{cluster: c, diagnose: c.Diagnose, report: func(text string) { c.t.Errorf("%s%s", text, c.describe()) }}
-		operator.Go(func() { check.run(ctx) })
-	}
+	operator.Go(func() { x.checkStatus(ctx) })
 	defer operator.Wait()
 	defer cancel()
 
@@ -82,7 +79,6 @@ func (x *Chaos) Run(d time.Duration) {
 			c.Net.HealAll()
 		}
 	}
-
 	if c.t.Failed() {
 		return
 	}

@@ -33,6 +33,14 @@ type statusCheck struct {
 	failing map[*client.Node]time.Time
 }
 
+// checkStatus runs a statusCheck until ctx ends, if the nodes log in by themselves: it uses their sessions.
+func (x *Chaos) checkStatus(ctx context.Context) {
+	if c := x.Cluster; x.Workload.Program == nil {
+		check := &statusCheck{cluster: c, diagnose: c.Diagnose, report: func(text string) { c.t.Errorf("%s%s", text, c.describe()) }}
+		check.run(ctx)
+	}
+}
+
 // run checks until ctx ends.
 func (s *statusCheck) run(ctx context.Context) {
 	var probes sync.WaitGroup

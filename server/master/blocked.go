@@ -98,7 +98,7 @@ func (t *term) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member
 	if leasesOnly {
 		log.Warn("node is not fenced by agents: its locks stay retained until its lease ends")
 	} else {
-		log.Warn("node is not fenced by agents: its locks stay retained until an operator acknowledges with gulm_tool ack NODE")
+		log.Warn("node is not fenced by agents: its locks stay retained until an operator acknowledges with gulm_tool ack <node>")
 	}
 	<-ctx.Done()
 }
@@ -119,7 +119,7 @@ func (t *term) handOver(ctx context.Context, log *slog.Logger) {
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
 		} else if ctx.Err() == nil {
-			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack NODE",
+			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack <node>",
 				"err", err)
 		}
 		sleep(ctx, t.m.fencePause(round))

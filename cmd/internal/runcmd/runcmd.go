@@ -126,7 +126,7 @@ func (j *job) run(ctx context.Context, args []string) error {
 		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
 		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs"})
 	case errors.Is(err, gulmerr.ErrPermission):
-		return failed(&tool.Advised{Err: err, Advice: "run it as a user whom gulm_noded.toml allows this socket and lockspace"})
+		return failed(&tool.Advised{Err: err, Advice: "see in gulm_noded.toml which users may use this socket and lockspace"})
 	}
 	return failed(err)
 }

@@ -233,7 +233,7 @@ func TestDiagnosis_FencedNodeCannotLogIn(t *testing.T) {
 // TestNodeWaits: a node's wait is shown without a log entry, rises, survives a failover with no healthy gap, and ends.
 func TestNodeWaits(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		n1 := w.boot("n1")
+		n1 := w.boot("n1", func(c *client.Config) { c.Unimportant = true }) // as a node daemon
 		time.Sleep(2 * expiry)
 		before := w.status(w.Master()).GetCommitIndex()
 		n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "journal 2", Since: time.Now()}})

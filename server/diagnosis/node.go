@@ -72,7 +72,7 @@ func (c *Cluster) silentNodes(now time.Time) []finding {
 		return nil // the pause says so
 	}
 	detached := func(s *gulmv1.Session) bool {
-		own := s.GetProgram() == nil && !s.GetServer() && !s.GetUnimportant()
+		own := s.GetProgram() == nil && !s.GetServer()
 		return own && !s.GetAttached() && now.Sub(time.UnixMilli(s.GetSinceMs())).Abs() >= attachTime
 	}
 	var names []string

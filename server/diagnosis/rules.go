@@ -218,7 +218,7 @@ var rules = map[Kind]rule{
 	KindNameConflict: {level: Warning, what: "Two machines may use the name {node}", remedy: "rename one, or wait for the fence of the earlier boot"},
 	KindSilent: {
 		level: Handled, what: "The master has no contact with {nodes}", remedy: "wait",
-		effect: "A node that stays silent is fenced. What it waits for is not known meanwhile.",
+		effect: "What a node waits for is not known meanwhile. If it stays silent, its sessions end or it is fenced.",
 		rise:   &rise{longSilence, Warning, "", "check the node and its network"},
 	},
 	KindProbe: {

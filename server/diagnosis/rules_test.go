@@ -150,3 +150,18 @@ func TestProblems_longElection(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// TestProblems_nodeDaemonWithoutStream: its session is unimportant, but what it waits for is unknown without a stream.
+// Its applications have none of their own while they are stopped.
+func TestProblems_nodeDaemonWithoutStream(t *testing.T) {
+	answers := healthy()
+	daemon := &gulmv1.Session{Session: 1, Unimportant: true, Attached: true}
+	answers[0].Status.Nodes[0].Sessions = []*gulmv1.Session{daemon, {Session: 2, Program: &gulmv1.Program{Daemon: 1}}}
+	if p := headline(answers); p.Level != diagnosis.Well {
+		t.Errorf("with a stream: %+v", p)
+	}
+	daemon.Attached = false
+	if p := headline(answers); p.Kind != diagnosis.KindSilent {
+		t.Errorf("without a stream: %+v", p)
+	}
+}

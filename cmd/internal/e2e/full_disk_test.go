@@ -40,7 +40,7 @@ func TestFullDisk(t *testing.T) {
 func fillThreeDisks(c *smallDisks) {
 	ls := c.join("n1", client.JoinOptions{})
 	held := c.lockMany(ls, "held", 10)
-	master, standbys := c.roles()
+	_, standbys := c.roles()
 	standby := standbys[0]
 
 	c.t.Log("a standby, which then starts again")
@@ -58,7 +58,7 @@ func fillThreeDisks(c *smallDisks) {
 	c.agree()
 
 	c.t.Log("the master")
-	master, _ = c.roles()
+	master, _ := c.roles()
 	c.runOut(master)
 	c.staysLoggedIn(master)
 	held = c.checkHeld(held)

@@ -141,9 +141,9 @@ func TestRemember_TakeoverWithinGrace(t *testing.T) {
 		c.servers[c.addr(2)].hang = true
 		cfg := daemonConfig(t, c)
 		runDaemon(t, cfg, false)
-		for i := range time.Duration(8) {
+		for i := range 8 {
 			c.elect("")
-			away := 20*time.Second + i*c.expiry/7
+			away := 20*time.Second + time.Duration(i)*c.expiry/7
 			time.AfterFunc(away, func() { c.elect(c.addr(0)) })
 			n, err := Dial(shortly(t, away+c.expiry/3), cfg)
 			if err != nil {

@@ -27,7 +27,7 @@ func TestRetry_BackWithinGrace(t *testing.T) {
 	for name, x := range map[string]struct {
 		begin func(c *fakeCluster)
 		// twelfths is the part of the expiry time that the node may need.
-		twelfths time.Duration
+		twelfths int
 	}{
 		"no quorum":        {func(*fakeCluster) {}, 2},
 		"one server hangs": {func(c *fakeCluster) { c.servers[c.addr(2)].hang = true }, 4},
@@ -38,12 +38,12 @@ func TestRetry_BackWithinGrace(t *testing.T) {
 				bubble(t, 3, func(t *testing.T, c *fakeCluster) {
 					c.rate, c.expiry = expiry/3, expiry
 					n := dialNode(t, c, "n1")
-					for i := range time.Duration(8) {
+					for i := range 8 {
 						c.with(func(*faults) { c.master = ""; x.begin(c) })
 						c.cut(gulmerr.ErrUnavailable)
-						time.Sleep(6*expiry + i*expiry/7)
+						time.Sleep(6*expiry + time.Duration(i)*expiry/7)
 						c.with(func(f *faults) { c.master, f.slow = c.addr(0), 0 })
-						if took := awaitStream(t, n); took > x.twelfths*expiry/12 {
+						if took := awaitStream(t, n); took > time.Duration(x.twelfths)*expiry/12 {
 							t.Fatalf("expiry %v: back %v after the new master", expiry, took)
 						}
 						time.Sleep(expiry)

@@ -41,8 +41,8 @@ func TestStall_MasterStepsAside(t *testing.T) {
 			bubble(t, opt, func(t *testing.T, w *world) {
 				idle, busy := w.boot("n1"), w.boot("n2")
 				idle.take("held", client.EX)
-				for i := range time.Duration(6) {
-					time.Sleep(15*time.Second + i*rate/9)
+				for i := range 6 {
+					time.Sleep(15*time.Second + time.Duration(i)*rate/9)
 					old, began := w.Master(), time.Now()
 					slow.Store(old)
 					busy.take(fmt.Sprint("r", i), client.EX)

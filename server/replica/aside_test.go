@@ -259,7 +259,7 @@ func TestAside_CutOffLeaderIsNotConfirmed(t *testing.T) {
 
 // TestAside_AllDisksSlow: no other server would do better, so there is no election.
 func TestAside_AllDisksSlow(t *testing.T) {
-	for _, x := range [][2]time.Duration{{550, 550}, {100, 800}, {2000, 2000}, {1000, 4000}} {
+	for _, x := range [][2]int{{550, 550}, {100, 800}, {2000, 2000}, {1000, 4000}} {
 		t.Run(fmt.Sprintf("%d to %d ms", x[0], x[1]), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disks := slowDisks{}
@@ -270,12 +270,12 @@ func TestAside_AllDisksSlow(t *testing.T) {
 				for i, p := range c.peers {
 					rnd := rand.New(rand.NewPCG(1, uint64(i)))
 					disks[p.Name].delay.Store(new(func() time.Duration {
-						return (x[0] + time.Duration(rnd.Int64N(int64(x[1]-x[0]+1)))) * time.Millisecond
+						return time.Duration(x[0]+rnd.IntN(x[1]-x[0]+1)) * time.Millisecond
 					}))
 				}
 				stop := c.keepProposing()
 				time.Sleep(time.Minute)
-				if committed, now := stop(), m.r.leadershipNow(); now != before || committed < int(time.Minute/(2*x[1]*time.Millisecond)) {
+				if committed, now := stop(), m.r.leadershipNow(); now != before || committed < 60_000/(2*x[1]) {
 					t.Errorf("%d commands in a minute; leadership %+v, was %+v", committed, now, before)
 				}
 				disks.heal()

@@ -210,15 +210,11 @@ func TestRemedies_checker(t *testing.T) {
 // notRemedies are texts that name a command without telling anyone to run it.
 var notRemedies = regexp.MustCompile(`the gulm_tool of the version|not made by gulm_tool cert init|fence_ack_manual, which is not in the packages|^fence_process$`)
 
-// knownWrong are two remedies in server/master/doubt.go that cannot be pasted yet.
-var knownWrong = regexp.MustCompile(`at once: gulm_tool expire NAME$|is off: fence_ack_manual NAME$`)
-
 // TestRemedies_inMessages checks every command in a string of the binaries that are installed, and in the alert rules.
 func TestRemedies_inMessages(t *testing.T) {
 	in, found := readPackages(t), 0
 	visit := func(where, text string, partial bool) {
 		found += len(commandStart.FindAllString(text, -1))
-		text = knownWrong.ReplaceAllString(text, "")
 		if err := in.check(notRemedies.ReplaceAllString(text, ""), partial); err != nil {
 			t.Errorf("%s: %v", strings.TrimPrefix(where, moduleRoot+"/"), err)
 		}

@@ -407,10 +407,10 @@ func remedies(s *state.State, nodes []string) (text string) {
 		}
 	}
 	if len(loggedIn) > 0 {
-		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire NAME", strings.Join(loggedIn, ", "))
+		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire NAME --reason TEXT", strings.Join(loggedIn, ", "))
 	}
 	if len(others) > 0 {
-		text += fmt.Sprintf("; if %s is off: fence_ack_manual NAME", strings.Join(others, ", "))
+		text += fmt.Sprintf("; if %s is off: gulm_tool ack NAME", strings.Join(others, ", "))
 	}
 	return text
 }

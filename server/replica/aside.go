@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -43,7 +44,7 @@ func (r *Replica) checkStall(s *stall, interval time.Duration) {
 	}
 	s.lasted += interval
 	if l := r.leadershipNow(); l.Leading && s.lasted >= timing.StepAside(r.cfg.Expiry()) {
-		r.tryStepAside(l, s.lasted, "write is stalled for "+time.Since(*write).Round(time.Millisecond).String())
+		r.tryStepAside(l, s.lasted, write, "write is stalled for "+time.Since(*write).Round(time.Millisecond).String())
 	}
 }
 
@@ -58,12 +59,13 @@ func (r *Replica) stepAsideFull() {
 	for began := time.Now(); r.transport.ahead.isBusy() && time.Since(began) < limit/takeoverWrites; {
 		time.Sleep(transferPoll)
 	}
-	r.tryStepAside(r.leadershipNow(), limit, "disk is full")
+	r.tryStepAside(r.leadershipNow(), limit, nil, "disk is full")
 }
 
-// tryStepAside begins to step aside if there is a successor, given that the leader's write takes so long.
-func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, reason string) {
-	successor, found := r.findHealthySuccessor(l, lasted)
+// tryStepAside begins to step aside if there is a successor, given that the leader's write takes so long. While
+// that write is in progress the leader could still stay, so it first makes sure that the other disks are fast now.
+func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, write *time.Time, reason string) {
+	successor, found := r.findHealthySuccessor(l, lasted, nil)
 	if !found || !r.inflight.beginOperation(&r.ops) {
 		return
 	}
@@ -71,18 +73,26 @@ func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, reason string
 	if r.steppingAside.CompareAndSwap(false, true) {
 		r.wg.Go(func() {
 			defer r.steppingAside.Store(false)
-			r.stepAside(l.Term, successor, reason)
+			if write != nil {
+				successor, found = r.findHealthySuccessor(l, lasted, r.probeDisks(l.Term, lasted/takeoverWrites))
+				found = found && r.writes.began.Load() == write
+			}
+			if found {
+				r.stepAside(l.Term, successor, reason)
+			}
 		})
 	}
 }
 
 // findHealthySuccessor returns a server that a majority without this leader can elect in less time than its write has lasted.
-func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration) (server string, found bool) {
+// slow are servers that do not count.
+func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration, slow []string) (server string, found bool) {
 	others, voters := r.transport.others()
 	var unhealthy []string
 	for _, o := range others {
 		c, known := r.transport.contact(o.Name, l.Term)
-		if !known || !c.trusted || time.Since(c.asked) >= r.cfg.TransferContact || takeoverWrites*r.transport.latencies.of(o.Name) > lasted {
+		isSlow := slices.Contains(slow, o.Name) || takeoverWrites*r.transport.latencies.of(o.Name) > lasted
+		if !known || !c.trusted || time.Since(c.asked) >= r.cfg.TransferContact || isSlow {
 			unhealthy = append(unhealthy, o.Name)
 		}
 	}
@@ -91,6 +101,46 @@ func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration) (serv
 	}
 	best, err := r.findSuccessor(l, unhealthy)
 	return best.Name, err == nil
+}
+
+// probeDisks returns the voters that do not make a synced write within limit. Their earlier writes prove nothing if all disks
+// have become slow since, and an election on slow disks would outlast the nodes' locks.
+func (r *Replica) probeDisks(term uint64, limit time.Duration) (slow []string) {
+	others, _ := r.transport.others()
+	written := make(chan string, len(others))
+	for _, o := range others {
+		slow = append(slow, o.Name)
+		if known := r.transport.latencies.of(o.Name); known <= limit {
+			r.wg.Go(func() {
+				if r.probeDiskOf(raft.ServerID(o.Name), term, known) {
+					written <- o.Name
+				}
+			})
+		}
+	}
+	for timeout := time.After(limit); len(slow) > 0; {
+		select {
+		case name := <-written:
+			slow = slices.DeleteFunc(slow, func(s string) bool { return s == name })
+		case <-timeout:
+			return slow
+		}
+	}
+	return nil
+}
+
+// probeDiskOf reports whether a follower has answered a probe. A quick answer does not lower the known latency, since an older
+// version makes no write.
+func (r *Replica) probeDiskOf(id raft.ServerID, term uint64, known time.Duration) bool {
+	request := &raft.AppendEntriesRequest{RPCHeader: withNote(r.header(), requestNote{Probe: true}.encode()), Term: term}
+	if r.transport.beforeSend(id, request) != nil {
+		return false
+	}
+	began, end := time.Now(), r.transport.latencies.begin(id)
+	var resp raft.AppendEntriesResponse
+	err := r.transport.NetworkTransport.AppendEntries(id, raft.ServerAddress(id), request, &resp)
+	end(err == nil && time.Since(began) > known)
+	return err == nil && resp.Success
 }
 
 // stepAside has the successor stand for election, and ends the term for the layer above. Neither needs the disk or raft's main
@@ -111,6 +161,7 @@ func (r *Replica) stepAside(term uint64, successor, reason string) {
 
 	r.log.Warn("master cannot write and steps aside", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.String("reason", reason))
 	r.resigned.Store(&resignation{term, successor, time.Now()})
+	r.transport.resigned.Store(term)
 	select {
 	case r.notify <- false:
 	default: // watchLeadership is about to look

@@ -111,7 +111,7 @@ func (s *ballots) join(request any, p plan, pre bool, others []Peer, voters int)
 			b.others = append(b.others, o.Name)
 		}
 		s.open[request] = b
-		time.AfterFunc(max(s.cfg.ElectionTimeout, s.pace.allowed())/2, b.expire)
+		time.AfterFunc(max(s.cfg.ElectionTimeout/2, s.pace.allowed()/2, s.pace.forVotes()), b.expire)
 	}
 
 	if b.calls++; b.calls >= len(b.others) {

@@ -33,6 +33,8 @@ const (
 type requestNote struct {
 	Kind    electionKind // of RequestVote and RequestPreVote
 	Trusted startID      // the leader declares the server of this start trusted
+	// Probe, with a heartbeat: the receiver makes a synced write before it answers. Release 0.1.0 answers without one.
+	Probe bool
 }
 
 // answerNote goes with an answer.

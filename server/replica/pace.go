@@ -36,6 +36,23 @@ func adaptDelay(known, seen, passed time.Duration) time.Duration {
 type pace struct {
 	least, most, lease time.Duration
 	silence            atomic.Int64
+	voteWrite          atomic.Pointer[timedWrite] // the newest one, nil before
+}
+
+type timedWrite struct {
+	took  time.Duration
+	ended time.Time
+}
+
+func (p *pace) noteVoteWrite(took time.Duration) { p.voteWrite.Store(&timedWrite{took, time.Now()}) }
+
+// forVotes returns how long the others may need for their votes if their disks are as slow as this one: raft makes three
+// writes for a vote. It is 0 unless this server is writing its own vote, or has just done so.
+func (p *pace) forVotes() time.Duration {
+	if w := p.voteWrite.Load(); w != nil && time.Since(w.ended) < 2*w.took {
+		return 5 * w.took
+	}
+	return 0
 }
 
 func newPace(cfg Config) *pace {
@@ -120,10 +137,11 @@ func (r *Replica) judgeLeader(of sighting, silence time.Duration) {
 		r.setTimeouts(r.pace.patience())
 		return
 	}
-	// Only once: raft's timers start again with each change.
-	if r.raft.ReloadableConfig().HeartbeatTimeout >= r.pace.patience() {
-		r.setTimeouts(allowed)
+	// The first timeout is lowered only once: raft's timers start again with each such change.
+	if present := r.raft.ReloadableConfig().HeartbeatTimeout; present < r.pace.patience() {
+		allowed = present
 	}
+	r.setTimeouts(allowed)
 }
 
 // turn returns this server's place among the followers of a leader. It is another one in
@@ -154,7 +172,8 @@ func (c Config) raftTimeouts(silence time.Duration) (heartbeat, election time.Du
 func (r *Replica) setTimeouts(silence time.Duration) {
 	conf := r.raft.ReloadableConfig()
 	heartbeat, election := r.cfg.raftTimeouts(silence)
-	if conf.HeartbeatTimeout == heartbeat {
+	election = max(election, r.pace.forVotes())
+	if conf.HeartbeatTimeout == heartbeat && conf.ElectionTimeout == election {
 		return
 	}
 	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeat, election

@@ -25,6 +25,8 @@ type relay struct {
 	lost func() []byte
 	// promise keeps the next vote for a candidate, and reports false if another one has it.
 	promise func(candidate string) bool
+	// probe makes one synced write. It is set before run.
+	probe func(raft.RPC) raft.RPCResponse
 	// committed is what the leader has committed, as far as this server has heard.
 	committed atomic.Uint64
 }
@@ -81,6 +83,11 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 
 	switch cmd := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		if note.Probe {
+			if a := y.probe(rpc); a.Error != nil {
+				return a
+			}
+		}
 		a := ask(rpc)
 		if r, ok := a.Response.(*raft.AppendEntriesResponse); ok {
 			if r.Success {
@@ -105,7 +112,8 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 		}
 		a := ask(rpc)
 		if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok {
-			r.Granted = r.Granted && (note.Kind != electNow || y.promise(candidate))
+			// The vote may have been given while the request waited for a slow write, and its promise has run out since.
+			r.Granted = r.Granted && (note.Kind != electNow || y.standing.voteTerm() < cmd.Term && y.promise(candidate))
 			r.RPCHeader = withNote(r.RPCHeader, y.standing.answer(cmd.Term, nil).encode())
 		}
 		return a

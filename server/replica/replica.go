@@ -176,7 +176,7 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 
 	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes, r.stepAsideFull})
 	if err == nil {
-		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes}, snaps, r.transport)
+		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes, r.pace}, snaps, r.transport)
 	}
 	if err == nil {
 		// From here on a fault calls Fatal; one that came before is reported here.
@@ -199,6 +199,7 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.observe))
 	r.transport.raft.Store(r.raft)
 	r.registry.bootstrap = r.bootstrap
+	r.transport.relay.probe = r.catchUp.probeDisk
 	go r.transport.relay.run(r.catchUp.ask)
 	r.layer.start()
 	r.wg.Go(r.submitQueued)

@@ -165,6 +165,13 @@ func (s *standing) end() position {
 	return s.mark.End
 }
 
+// voteTerm returns the newest term in which this server has voted.
+func (s *standing) voteTerm() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mark.VoteTerm
+}
+
 // term returns the newest term that is on the disk.
 func (s *standing) term() uint64 {
 	s.mu.Lock()

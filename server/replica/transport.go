@@ -39,6 +39,8 @@ type transport struct {
 	ahead    ahead
 	followers
 	latencies latencies
+	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it.
+	resigned atomic.Uint64
 
 	raft atomic.Pointer[raft.Raft] // nil while it starts
 	wake chan struct{}             // a doubtful server may have caught up
@@ -263,6 +265,9 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 		return err
 	}
 
+	if t.resigned.Load() == args.Term {
+		return raft.ErrNotLeader // its heartbeats would keep the others from an election if the successor fails
+	}
 	t.enter(args.Term)
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term)}.encode())

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,8 @@ type writes struct {
 	last atomic.Int64
 	// ofTerm: the write in progress stores a newer term.
 	ofTerm atomic.Bool
+	// storingTerm keeps probeDisk from writing an older term after raft's.
+	storingTerm sync.Mutex
 }
 
 func (w *writes) time(write func() error) error {
@@ -90,16 +93,44 @@ func (s timedLog) DeleteRange(lo, hi uint64) error {
 type timedStable struct {
 	raft.StableStore
 	writes *writes
+	pace   *pace
+}
+
+func (s timedStable) time(write func() error) error {
+	err := s.writes.time(write)
+	s.pace.noteVoteWrite(time.Duration(s.writes.last.Load()))
+	return err
 }
 
 // Set implements raft.StableStore.
 func (s timedStable) Set(key, val []byte) error {
-	return s.writes.time(func() error { return s.StableStore.Set(key, val) })
+	return s.time(func() error { return s.StableStore.Set(key, val) })
 }
 
 // SetUint64 implements raft.StableStore.
 func (s timedStable) SetUint64(key []byte, val uint64) error {
 	s.writes.ofTerm.Store(string(key) == raftTermKey)
 	defer s.writes.ofTerm.Store(false)
-	return s.writes.time(func() error { return s.StableStore.SetUint64(key, val) })
+	return s.time(func() error {
+		s.writes.storingTerm.Lock()
+		defer s.writes.storingTerm.Unlock()
+		return s.StableStore.SetUint64(key, val)
+	})
+}
+
+// probeDisk stores the present term again, after the entries that are being written. That shows the leader how fast this
+// server could vote now.
+func (c *catchUp) probeDisk(rpc raft.RPC) raft.RPCResponse {
+	return c.inTurn(rpc, func() raft.RPCResponse {
+		r := c.r
+		r.writes.storingTerm.Lock()
+		defer r.writes.storingTerm.Unlock()
+		return raft.RPCResponse{Error: r.guard.callOnce("writing the term", func() error {
+			term, err := r.disk.stable.GetUint64([]byte(raftTermKey))
+			if err != nil {
+				return err
+			}
+			return r.disk.stable.SetUint64([]byte(raftTermKey), term)
+		})}
+	})
 }

@@ -163,7 +163,7 @@ func (x *Chaos) losePowerAfterCut() bool {
 // in doubt, and the operator replaces the disk at once.
 func (x *Chaos) loseDiskInBlackout() bool {
 	lost := x.anyServer()
-	if len(x.servers()) < 3 || !x.hasDisk(lost, "") || x.disks.anyBad() || !x.disks.wipe(lost) {
+	if len(x.servers()) < 3 || !x.allDisksProven() || !x.hasDisk(lost, "") || x.disks.anyBad() || !x.disks.wipe(lost) {
 		return false
 	}
 	for _, name := range x.servers() {
@@ -187,6 +187,22 @@ func (x *Chaos) loseDiskInBlackout() bool {
 		})
 	}
 	return true
+}
+
+// allDisksProven reports whether every server has been a trusted member for long enough to have recorded that outside its
+// disk. Without that record its disk counts as a second bad one after a power cut.
+func (x *Chaos) allDisksProven() bool {
+	allTrusted := func() bool {
+		return !slices.ContainsFunc(x.servers(), func(name string) bool {
+			s := x.Cluster.Server(name)
+			return s == nil || s.Status().Doubtful
+		})
+	}
+	if !allTrusted() || x.appliedByAll() < shortestLog {
+		return false
+	}
+	time.Sleep(2 * time.Second)
+	return allTrusted()
 }
 
 // cutPower cuts the power of servers and starts them again in their order. The first one may

@@ -169,7 +169,11 @@ func (p *peers) leave(ctx context.Context, master string, force bool) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	_, err = c.Leave(ctx, &gulmv1.LeaveRequest{Server: p.opt.Name, Force: force})
+	request := &gulmv1.LeaveRequest{Server: p.opt.Name, Force: force}
+	if _, err = c.Leave(ctx, request); errors.Is(gulmerr.FromStatus(err), gulmerr.ErrUnavailable) {
+		// The connection may be one to the master's machine before its reboot, which only its first use shows.
+		_, err = c.Leave(ctx, request)
+	}
 	return gulmerr.FromStatus(err)
 }
 

@@ -39,7 +39,7 @@ func (t *term) awaited(s *state.State) map[string]bool {
 		if n.State == member.Expired && resumesAtStart(&n.Fence, back, s.Doubt().Open()) {
 			continue
 		}
-		if n.Awaited && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !t.needsFence(n.Name) {
+		if n.Awaited && n.Name != t.predecessor && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !t.needsFence(n.Name) {
 			awaited[n.Name] = true
 		}
 	}

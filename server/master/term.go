@@ -41,6 +41,8 @@ type term struct {
 	clockAtStart int64
 	// before is the log index of the last command before the term.
 	before uint64
+	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
+	predecessor string
 	// began is when this server was elected, and masterSeen when it had last seen a master, zero
 	// if it has seen none since its start.
 	began, masterSeen time.Time
@@ -142,7 +144,11 @@ func (t *term) takeover() error {
 	t.beats.ackPause = timing.AckPause(t.settings.heartbeatRate)
 
 	var await time.Duration
-	t.m.cfg.Machine.View(func(s *state.State) { t.before, await = s.Index(), t.timeToReturn(s) })
+	t.m.cfg.Machine.View(func(s *state.State) {
+		if t.before, await = s.Index(), t.timeToReturn(s); await == 0 {
+			t.predecessor = s.Master()
+		}
+	})
 	result, err := t.do(t.ctx, state.BeginTerm{
 		Term: t.number, Server: t.m.cfg.Server, Limits: LimitsOf(t.m.cfg.Cluster()), Await: await.Milliseconds(),
 	})

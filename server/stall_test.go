@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -105,8 +106,11 @@ func TestStall_ServerIsNotFenced(t *testing.T) {
 // TestStall_AllDisksSlow: requests are slow, but the master stays and held locks are safe.
 func TestStall_AllDisksSlow(t *testing.T) {
 	var delay atomic.Int64
-	opt := gulmtest.ClusterOptions{FenceServers: true, OnStore: func(_ string, stored bool, _ state.Command) {
-		if !stored {
+	var writing sync.Map // by server: a write of several commands is slow once, not once for each
+	opt := gulmtest.ClusterOptions{FenceServers: true, OnStore: func(server string, stored bool, _ state.Command) {
+		if stored {
+			writing.Delete(server)
+		} else if _, again := writing.LoadOrStore(server, true); !again {
 			time.Sleep(time.Duration(delay.Load()))
 		}
 	}}

@@ -24,9 +24,12 @@ groups:
         annotations:
           summary: "Locks are not granted until an operator acts: {{ $labels.kind }}"
           action: "gulm_tool status"
+      # Ten minutes in all. The offset keeps a rolling restart from showing as a pending alert.
       - alert: GulmDegraded
-        expr: max by (cluster, kind) (cluster_kind_level:problems:max{level="warning"})
-        for: 10m
+        expr: >
+          max by (cluster, kind) (
+            cluster_kind_level:problems:max{level="warning"} and cluster_kind_level:problems:max offset 5m)
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The cluster is degraded: {{ $labels.kind }}"

@@ -23,6 +23,7 @@ import (
 
 // scaled are times and numbers of the rules that are too large for a test, with those that it has instead.
 var scaled = []struct{ alert, rule, test string }{
+	{"GulmDegraded", "offset 5m", "offset 1s"},
 	{"GulmNoMaster", "[1m]", "[3s]"},
 	{"GulmNoSpareServer", "[5m]", "[3s]"},
 	{"GulmFencePending", "> 120", "> 1"},
@@ -45,6 +46,7 @@ func testRules(t *testing.T) string {
 	rules = replaceIn(t, rules, "GulmElectionsOften", "gulm_term offset 15m", "min_over_time(gulm_term[15m])")
 
 	short := strings.ReplaceAll(rules, "cluster:masters", "cluster:masters_scaled")
+	short = strings.ReplaceAll(short, "problems:max", "problems_scaled:max")
 	short = strings.ReplaceAll(short, "labels: {", `labels: {scaled: "yes", `)
 	for _, s := range scaled {
 		short = replaceIn(t, short, s.alert, s.rule, s.test)
@@ -200,17 +202,18 @@ func nodeFaults(f *faults, farm *farm) {
 	}
 	f.await(f.T, fmt.Sprintf(`sum(gulm_node_locks{cluster=%q}) == %d`, f.cluster, nodes), true)
 	f.before("GulmLocksNearLimit", "GulmLockWaitsLong", "GulmNodeUnsteady", "GulmFencePending", "GulmJournalNotReplayed", "GulmFenceLied",
-		"GulmNodeCannotBeFenced", "GulmFencingPaused")
+		"GulmNodeCannotBeFenced", "GulmFencingPaused", "GulmStopped")
 
 	farm.breakOutlet("fs02")
 	farm.nodes["fs02"].End(syscall.SIGKILL)
 	farm.nodes["fs03"].End(syscall.SIGKILL)
 	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGSTOP)
-	farm.startNode("fs07", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "root of fs00")
+	farm.startNode("fs07", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "root of fs00") // max_locks is reached
 	time.Sleep(5 * time.Second) // of the eight until it is expired
 	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGCONT)
 	f.after("GulmNodeUnsteady")
 	f.after("GulmLocksNearLimit")
+	f.after("GulmStopped")
 	f.after("GulmLockWaitsLong")
 	f.after("GulmFencePending")
 	f.after("GulmJournalNotReplayed")

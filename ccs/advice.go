@@ -68,8 +68,8 @@ func (l *loader) adviseOnParams(file string, line int, d *Device, params []Param
 	for _, p := range params {
 		key, wait := sameKey(p.Key), secondsOf(p)
 		switch {
-		case fence.Unsent(p.Key, p.Value) != "":
-			l.warn(file, line, fmt.Sprintf("%s = %s of fence device %q is not passed on, since %s", p.Key, quote(p.Value), d.Name, fence.Unsent(p.Key, p.Value)),
+		case fence.UnsentTo(d.Agent, p.Key, p.Value) != "":
+			l.warn(file, line, fmt.Sprintf("%s = %s of fence device %q is not passed on, since %s", p.Key, quote(p.Value), d.Name, fence.UnsentTo(d.Agent, p.Key, p.Value)),
 				"remove it")
 		case waitKeys[key] && wait > timeout:
 			l.warn(file, line, fmt.Sprintf("%s (%s) of fence device %q is longer than the timeout of its agent (%s), which is extended by it", p.Key, showSeconds(wait), d.Name, showSeconds(timeout)),

@@ -272,7 +272,7 @@ func (c *agentCheck) params(file string, line int, d *Device, params []Param, m 
 		key := sameKey(p.Key)
 		about, ok := known[key]
 		switch {
-		case sentByServers[key] || fence.Unsent(p.Key, p.Value) != "":
+		case sentByServers[key] || fence.UnsentTo(d.Agent, p.Key, p.Value) != "":
 		case !ok:
 			cure := didYouMean(p.Key, names, "remove it")
 			if today, old := oldNames[foldKey(p.Key)]; old && (today == "" || known[today].Name != "") && !set[today] {

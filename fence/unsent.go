@@ -36,3 +36,12 @@ func Unsent(key, value string) string {
 	}
 	return why
 }
+
+// UnsentTo is Unsent for one agent. fence_sbd is sent method = cycle: that is its reset
+// message, and its off cannot be checked either.
+func UnsentTo(agent, key, value string) string {
+	if baseName(agent) == "fence_sbd" && newerKey(key) == "method" {
+		return ""
+	}
+	return Unsent(key, value)
+}

@@ -19,6 +19,8 @@ type Hooks struct {
 	// Trust returns what is known of an outlet. Without it every outlet counts as
 	// TrustSeen.
 	Trust func(Outlet) Trust
+	// DeferPowerOn ends the round at the proof. The caller switches the node on; see PowerSwitcher.
+	DeferPowerOn bool
 }
 
 // Trust is what is known of an outlet's reports about a node.

@@ -18,6 +18,8 @@ type round struct {
 	silent map[string]bool // agents that printed no metadata in this round
 	// rehearsal lets fences use a device first, since nothing waits for a rehearsal.
 	rehearsal bool
+	// powerOn: the round comes after the fence, and an on is announced and may be late like an off.
+	powerOn bool
 }
 
 // runMethod runs the steps of one method in order and stops at the first that
@@ -52,7 +54,9 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 		return err
 	}
 	for _, s := range steps[first:] {
-		rd.switchOn(ctx, m.Name, s)
+		if !rd.hooks.DeferPowerOn {
+			rd.switchOn(ctx, m.Name, s)
+		}
 	}
 	return nil
 }
@@ -291,7 +295,8 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	if s.Command {
 		j.node = rd.plan.Node
 	}
-	if cuts && rd.hooks.Begin != nil {
+	switches := cuts || rd.powerOn && action == actionOn
+	if switches && rd.hooks.Begin != nil {
 		a.Start = time.Now()
 		if j.permit, err = rd.hooks.Begin(ctx, a); err != nil {
 			a.fail(OutcomeNotStarted, fmt.Sprintf("it may not be started: %v", err))
@@ -304,7 +309,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 		a.Late = true
 	}
 	// What sends nothing to a device leaves nothing that could take effect later.
-	a.Late = a.Late && cuts && KindOf(s.Agent) != KindWait
+	a.Late = a.Late && switches && KindOf(s.Agent) != KindWait
 	return a
 }
 

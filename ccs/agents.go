@@ -14,8 +14,7 @@ const processAgent = "fence_process"
 // provesPower reports whether the success of an agent proves that the machine lost its
 // power. It is the default of the key "proves".
 func provesPower(agent string) bool {
-	kind := fence.KindOf(agent)
-	return kind == fence.KindPower && agentName(agent) != processAgent || agentName(agent) == fence.WatchdogAgent
+	return fence.KindOf(agent).Stops() && agentName(agent) != processAgent || fence.FormerlyPower(agent)
 }
 
 // noFenceActions are actions of agents that only read.

@@ -190,7 +190,7 @@ func (l *loader) checkMethod(n *Node, m Method, used map[string]bool) {
 		}
 
 		kind := fence.KindOf(d.Agent)
-		if kind == fence.KindAccess && len(l.cfg.Lock.Servers) > 1 {
+		if kind == fence.KindAccess && !fence.FormerlyPower(d.Agent) && len(l.cfg.Lock.Servers) > 1 {
 			l.fault(NodesFile, use.line,
 				fmt.Sprintf("%s uses device %q, whose agent %s %s and cannot reboot the node", where, d.Name, agentName(d.Agent), fence.Does(d.Agent)),
 				"clusters with several lock servers need agents that do, such as fence_ipmilan or a power switch")
@@ -198,7 +198,7 @@ func (l *loader) checkMethod(n *Node, m Method, used map[string]bool) {
 		if !onActions[action] && kind != fence.KindAsk {
 			stops = true
 		}
-		if kind == fence.KindPower && (action == "reboot" || action == "") {
+		if (kind == fence.KindPower || kind == fence.KindHypervisor) && (action == "reboot" || action == "") {
 			reboots++
 		}
 	}

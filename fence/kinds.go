@@ -1,67 +1,120 @@
 package fence
 
-// Kind is what an agent does when it is asked for off.
+// Kind is what an agent does to a machine. It decides what counts as proof.
 type Kind int
 
-// The kinds. An agent that is not known by name cuts the power.
+// The kinds. An agent that is not known by name or by its metadata cuts the power.
 const (
 	// KindPower: the agent switches the machine off, and on again.
 	KindPower Kind = iota
 	// KindAccess: it cuts the machine off the storage. The machine runs on.
 	KindAccess
-	// KindWait: it sends nothing, and waits until the machine has ended by itself.
+	// KindWait: it sends nothing, and waits for the message of the machine's crashed kernel.
 	KindWait
 	// KindOperator: there is no program; an operator switches the machine off.
 	KindOperator
 	// KindAsk: its success does not mean that anything was cut off. It may stand
 	// in a method beside others, and forbid it.
 	KindAsk
+	// KindHypervisor: like KindPower, but it also reports a suspended machine as off,
+	// does not stop that machine, and resumes it when it is asked for on.
+	KindHypervisor
+	// KindReset: it can only reset the machine, as SBD does, and has no status that means anything.
+	KindReset
+	// KindWatchdog: it sends nothing, and waits until the machine's watchdog must have reset it.
+	KindWatchdog
 )
 
-// known is what is known of agents by their names.
-var known = map[string]struct {
-	kind Kind
-	does string // completes "the agent ..."
-}{
-	"fence_brocade":   {KindAccess, "closes a port of a Fibre Channel switch"},
-	"fence_cisco_mds": {KindAccess, "closes a port of a Fibre Channel switch"},
-	"fence_mcdata":    {KindAccess, "closes a port of a Fibre Channel switch"},
-	"fence_sanbox2":   {KindAccess, "closes a port of a Fibre Channel switch"},
-	"fence_vixel":     {KindAccess, "closes a port of a Fibre Channel switch"},
-	"fence_ifmib":     {KindAccess, "closes a network port"},
-	"fence_gnbd":      {KindAccess, "revokes the export of a network block device"},
-	"fence_compute":   {KindAccess, "marks a host as down in its cloud"},
-	"fence_mpath":     {KindAccess, "removes SCSI reservations"},
-	"fence_scsi":      {KindAccess, "removes SCSI reservations"},
+// evidence is what shows that a step has done its work.
+type evidence int
 
-	KdumpAgent:    {KindWait, "waits for the message of a crashed kernel"},
-	WatchdogAgent: {KindWait, "waits for the watchdog of the node"},
+const (
+	// byNothing: the success of the step proves nothing.
+	byNothing evidence = iota
+	// byStatus: the outlet reports off, and is known to be the node's.
+	byStatus
+	// byChange: the outlet reports on, the agent switches it off, and it reports off, all in one round.
+	byChange
+	// byRun: one whole run of the agent exits with 0.
+	byRun
+	// byOperator: an operator acknowledges the fence.
+	byOperator
+)
 
-	ManualAgent: {KindOperator, "waits for an operator"},
-
-	"fence_crosslink":       {KindAsk, "takes a node for dead that does not answer a ping"},
-	"fence_evacuate":        {KindAsk, "only moves virtual machines away"},
-	"fence_heuristics_ping": {KindAsk, "only checks whether a fence may be tried"},
-	"fence_rcd_serial":      {KindAsk, "pulls a reset line and cannot tell whether that worked"},
+// rule is how the agents of one kind fence.
+type rule struct {
+	// name and proof are the kind and its evidence in the words of the manual.
+	name, proof string
+	evidence    evidence
+	// action is what the agent is asked for in place of off and reboot; empty if the step decides.
+	action string
+	// sends: the agent sends a command to a device, so a run that failed may still take effect.
+	sends bool
+	// powerOn: the outlet may be switched on after the proof, because the machine can then only boot.
+	powerOn bool
+	// stops: after the proof the machine can come back only with another boot ID.
+	stops bool
+	// restarts: the machine boots again without a power-on by the lock servers.
+	restarts bool
+	// timed: the proof is that time has passed, which holds only for a machine that is not suspended.
+	timed bool
 }
 
-// Names of agents that are treated in a way of their own.
-const (
-	// ManualAgent stands for an operator in fence.ccs.
-	ManualAgent = "fence_manual"
-	// KdumpAgent waits until the crashed kernel of the node says that it dumps its memory.
-	KdumpAgent = "fence_kdump"
-	// HypervisorAgent means by nodename the host of the virtual machine that it fences.
-	HypervisorAgent = "fence_pve"
-)
+// rules is the one place that says what counts as proof.
+var rules = map[Kind]rule{
+	KindPower: {
+		name: "power", proof: "`status` reports off, and the outlet has reported on for this node before",
+		evidence: byStatus, sends: true, powerOn: true, stops: true,
+	},
+	KindHypervisor: {
+		name: "hypervisor", proof: "`status` reports on, the agent stops the machine, and `status` reports off, all in one attempt",
+		evidence: byChange, sends: true, powerOn: true, stops: true,
+	},
+	KindReset: {
+		name: "reset", proof: "one whole run of `reboot` exits with 0",
+		evidence: byRun, action: actionReboot, sends: true, stops: true, restarts: true, timed: true,
+	},
+	KindAccess: {
+		name: "fabric", proof: "`status` reports off, and the port has reported on for this node before",
+		evidence: byStatus, action: actionOff, sends: true,
+	},
+	KindWatchdog: {
+		name: "watchdog", proof: "the watchdog that the node reported as armed must have fired",
+		evidence: byRun, action: actionOff, stops: true, restarts: true, timed: true,
+	},
+	KindWait: {
+		name: "kdump", proof: "the crashed kernel has sent its message",
+		evidence: byRun, action: actionOff, restarts: true,
+	},
+	KindOperator: {
+		name: "manual", proof: "an operator runs `gulm_tool ack`",
+		evidence: byOperator, action: actionOff, restarts: true,
+	},
+	KindAsk: {name: "check", proof: "none; its failure fails the method", sends: true},
+}
 
-// KindOf returns the kind of an agent, by its name without folder and ending.
-func KindOf(agent string) Kind { return known[baseName(agent)].kind }
+// String returns the name of the kind in the manual.
+func (k Kind) String() string { return rules[k].name }
 
-// Does completes the sentence "the agent ..." for an agent that does not cut the
-// power; empty for the others.
-func Does(agent string) string { return known[baseName(agent)].does }
+// Stops reports whether a machine that was fenced by an agent of this kind can come back only
+// with another boot ID.
+func (k Kind) Stops() bool { return rules[k].stops }
 
-// ownRegister are agents that cut off the storage in a way that only the node itself, or its
-// owner, can undo: servers cannot register the keys of a node, or start a process again.
-var ownRegister = map[string]bool{"fence_mpath": true, "fence_scsi": true, "fence_process": true}
+// Kind returns the kind of the step's agent.
+func (s Step) Kind() Kind {
+	if kind := KindOf(s.Agent); kind != KindPower {
+		return kind
+	}
+	return s.Declared
+}
+
+func (s Step) rule() rule { return rules[s.Kind()] }
+
+// ResetOnly reports whether the step's agent can only reset the machine, as fence_sbd does. It is
+// run once, for reboot, and is never asked for status or on.
+func (s Step) ResetOnly() bool { return s.Kind() == KindReset }
+
+// MayPowerOn reports whether the step's device may be asked for on after the node's locks have moved,
+// provided that the step's own method gave the proof. It is false for a fabric and for SBD. A hypervisor
+// may be asked only for the machine that the method has stopped; Method.Expand has no other on.
+func (s Step) MayPowerOn() bool { return s.rule().powerOn && !s.AccessOnly && !s.Command }

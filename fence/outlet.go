@@ -85,13 +85,18 @@ func (s Step) withAction(action string) Step {
 // only an off can be checked: some agents report a reboot as done when the device has
 // accepted it. A machine with two feeds that are switched off and on one after the other
 // never loses power, so no feed is switched on before all were off.
+//
+// The locks of the node may have moved when an on is run. So an on is left out if it could
+// give the node its storage back, erase a reset message, or resume a suspended machine.
 func (m Method) Expand() []Step {
 	var steps, on []Step
 	for _, s := range m.Steps {
 		switch {
 		case s.Action() == actionOn:
-			on = append(on, s)
-		case s.Action() == actionReboot && s.cuts():
+			if m.Sends(s) {
+				on = append(on, s)
+			}
+		case s.Action() == actionReboot && s.MayPowerOn():
 			steps = append(steps, s.withAction(actionOff))
 			on = append(on, s.withAction(actionOn))
 		default:
@@ -99,4 +104,18 @@ func (m Method) Expand() []Step {
 		}
 	}
 	return append(steps, on...)
+}
+
+// Sends reports whether a step of the method is run at all. Only an on may not be; see Expand.
+func (m Method) Sends(s Step) bool {
+	return s.Action() != actionOn || s.MayPowerOn() && (s.rule().evidence != byChange || m.switchesOff(s))
+}
+
+// switchesOff reports whether the method switches off the outlet that a step addresses, by this
+// device or by another one with the same agent and address.
+func (m Method) switchesOff(s Step) bool {
+	return slices.ContainsFunc(m.Steps, func(off Step) bool {
+		off.Device = s.Device
+		return off.cuts() && off.Kind() == s.Kind() && off.Outlet() == s.Outlet()
+	})
 }

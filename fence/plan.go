@@ -35,6 +35,9 @@ type Step struct {
 	// AccessOnly: the device cuts the machine off the storage only, and the
 	// machine runs on. It is not switched on again by a fence.
 	AccessOnly bool
+	// Declared is the kind of the agent according to the configuration or to its metadata. It
+	// counts only for an agent that would otherwise be taken for a power switch; see Kind.
+	Declared Kind
 	// Command: the agent is a program of the site that gets the name of the node
 	// as its only argument and no input, and decides itself how to fence. Exit
 	// status 0 means that the node is fenced; nothing else is asked of it.
@@ -49,7 +52,7 @@ type Step struct {
 //
 // Names that mean the same become one, so that a success is checked under each of
 // them: reset and cycle are a reboot, disable is off. A device that
-// cannot reboot a machine is asked for off instead.
+// cannot reboot a machine is asked for off instead, and one that can only reset it for reboot.
 func (s Step) Action() string {
 	action := actionReboot
 	for _, p := range s.Params {
@@ -69,8 +72,11 @@ func (s Step) Action() string {
 	case "enable":
 		action = actionOn
 	}
-	kind := KindOf(s.Agent)
-	if action == actionReboot && kind != KindAsk && (kind != KindPower || s.AccessOnly || s.Command) {
+	switch r := s.rule(); {
+	case action != actionOff && action != actionReboot:
+	case r.action != "":
+		return r.action
+	case r.powerOn && !s.MayPowerOn():
 		return actionOff
 	}
 	return action
@@ -79,21 +85,20 @@ func (s Step) Action() string {
 // cuts reports whether the step takes the node's access away.
 func (s Step) cuts() bool {
 	action := s.Action()
-	return (action == actionOff || action == actionReboot) && KindOf(s.Agent) != KindAsk
+	return (action == actionOff || action == actionReboot) && s.rule().evidence != byNothing
 }
 
 // hasOutlet reports whether the step addresses a device that may be asked for the
 // power of the node, or for its access.
 func (s Step) hasOutlet() bool {
-	kind := KindOf(s.Agent)
-	return s.cuts() && !s.Command && (kind == KindPower || kind == KindAccess)
+	by := s.rule().evidence
+	return s.cuts() && !s.Command && (by == byStatus || by == byChange)
 }
 
 // reopens reports whether the servers can give the node its access back by the step's
 // device, after the device has cut it.
 func (s Step) reopens() bool {
-	kind := KindOf(s.Agent)
-	return s.hasOutlet() && (kind == KindAccess || s.AccessOnly) && !ownRegister[baseName(s.Agent)]
+	return s.hasOutlet() && !s.MayPowerOn() && !ownRegister[baseName(s.Agent)]
 }
 
 // Method is one way to fence a node. It succeeds only when every step does.

@@ -67,13 +67,13 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 	switch {
 	case !s.cuts():
 		return Attempt{}, false
-	case KindOf(s.Agent) == KindOperator:
+	case s.rule().evidence == byOperator:
 		return rd.notRun(method, s, OutcomeOperator, fmt.Sprintf(
 			"switch the machine off, then run gulm_tool ack %s", rd.plan.Node)), true
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
 			"node %s did not say at login that its watchdog is armed, so waiting for it proves nothing", rd.plan.Node)), true
-	case rd.hooks.trust(s.Outlet()) == TrustWrong:
+	case s.hasOutlet() && rd.hooks.trust(s.Outlet()) == TrustWrong:
 		return rd.notRun(method, s, OutcomeNotBelieved, fmt.Sprintf(
 			"outlet %v reported off while node %s lived, so it is another machine's, or not the node's only feed: correct fence.ccs or the cabling, then rehearse",
 			s.Outlet(), rd.plan.Node)), true
@@ -309,7 +309,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 		a.Late = true
 	}
 	// What sends nothing to a device leaves nothing that could take effect later.
-	a.Late = a.Late && switches && KindOf(s.Agent) != KindWait
+	a.Late = a.Late && switches && s.rule().sends
 	return a
 }
 

@@ -66,7 +66,7 @@ func (m Method) Validate(node string) error {
 			errs = append(errs, fmt.Errorf("%w: step %d, device %q: %w", ErrPlan, i+1, s.Device, err))
 		}
 		cuts = cuts || s.cuts()
-		if !s.cuts() || s.Action() != actionReboot {
+		if !s.MayPowerOn() || s.Action() != actionReboot {
 			continue
 		}
 		if rebooted[s.Outlet()] {
@@ -95,7 +95,7 @@ func (s Step) validate(node string) error {
 	if _, err := s.verifyMode(); err != nil {
 		return err
 	}
-	if s.Action() == actionOn && (s.AccessOnly || KindOf(s.Agent) == KindAccess) {
+	if s.Action() == actionOn && (s.AccessOnly || KindOf(s.Agent) == KindAccess && !FormerlyPower(s.Agent)) {
 		return errors.New("it gives the node its access back while the machine still runs; remove the step")
 	}
 	if s.Command && !validName(node) {

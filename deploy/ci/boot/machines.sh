@@ -27,7 +27,7 @@ debian() {
 	printf '#!/bin/sh\nexit 101\n' >"$DEBIAN.new/usr/sbin/policy-rc.d" # starts nothing
 	chmod +x "$DEBIAN.new/usr/sbin/policy-rc.d"
 	DEBIAN_FRONTEND=noninteractive chroot "$DEBIAN.new" apt-get install -qy --no-install-recommends \
-		corosync pacemaker pacemaker-cli-utils resource-agents psmisc fence-agents ipmitool openipmi openssh-server open-iscsi sg3-utils tgt
+		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd resource-agents psmisc fence-agents ipmitool openipmi openssh-server open-iscsi sg3-utils tgt
 	rm "$DEBIAN.new/usr/sbin/policy-rc.d"
 	mv "$DEBIAN.new" "$DEBIAN"
 }

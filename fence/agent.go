@@ -2,13 +2,10 @@ package fence
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 )
@@ -153,49 +150,4 @@ func (a *Attempt) logTo(log *slog.Logger, n int) {
 		return
 	}
 	log.Warn("fence agent failed", append(args, "code", a.ExitCode, "tail", a.Tail, "err", a.Reason)...)
-}
-
-// lookPath finds the program of an agent: an absolute path is taken as it is, a
-// bare name is looked for in the absolute folders of list.
-func lookPath(list, agent string) (string, error) {
-	if err := checkAgent(agent); err != nil {
-		return "", err
-	}
-	if filepath.IsAbs(agent) {
-		return agent, checkExecutable(agent)
-	}
-
-	var unusable error
-	for _, dir := range filepath.SplitList(list) {
-		if !filepath.IsAbs(dir) {
-			continue
-		}
-		program := filepath.Join(dir, agent)
-		err := checkExecutable(program)
-		if err == nil {
-			return program, nil
-		}
-		if unusable == nil && !errors.Is(err, os.ErrNotExist) {
-			unusable = err
-		}
-	}
-
-	if unusable != nil {
-		return "", unusable
-	}
-	return "", fmt.Errorf("agent %s is in none of %s; %s", agent, list, Remedy(agent))
-}
-
-// checkExecutable returns why a program cannot be run, nil if it can.
-func checkExecutable(program string) error {
-	info, err := os.Stat(program)
-	switch {
-	case err != nil:
-		return err
-	case !info.Mode().IsRegular():
-		return fmt.Errorf("agent %s is not a file", program)
-	case info.Mode().Perm()&0o111 == 0:
-		return fmt.Errorf("agent %s is not executable", program)
-	}
-	return nil
 }

@@ -2,9 +2,7 @@ package client
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,21 +21,11 @@ type proof struct {
 	sent    time.Duration
 }
 
-// proofBytes is the length of an encoded proof: both numbers and a checksum, since a reader may see
-// half of a change.
-const proofBytes = 8 + 8 + 4
-
-func (p proof) encode() []byte {
-	b := binary.LittleEndian.AppendUint64(nil, p.session)
-	b = binary.LittleEndian.AppendUint64(b, uint64(p.sent))
-	return binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
-}
+func (p proof) encode() []byte { return encodePair(p.session, uint64(p.sent)) }
 
 func decodeProof(b []byte) (proof, bool) {
-	if len(b) != proofBytes || crc32.ChecksumIEEE(b[:16]) != binary.LittleEndian.Uint32(b[16:]) {
-		return proof{}, false
-	}
-	return proof{binary.LittleEndian.Uint64(b), time.Duration(binary.LittleEndian.Uint64(b[8:]))}, true
+	session, sent, ok := decodePair(b)
+	return proof{session, time.Duration(sent)}, ok
 }
 
 // proofWriter writes the file for a node daemon.
@@ -69,7 +57,7 @@ func formerDaemon(dir string) (ran, keptWitnesses bool) {
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist), false
 	}
-	return true, len(b) == 0 || len(b) == 2*proofBytes && bytes.Equal(b[:proofBytes], b[proofBytes:])
+	return true, len(b) == 0 || len(b) == 2*pairBytes && bytes.Equal(b[:pairBytes], b[pairBytes:])
 }
 
 // proofReader reads the file for a local program.
@@ -90,7 +78,7 @@ func newProofReader(socket string, session uint64, sinceBoot func() time.Duratio
 
 // readProof reads the file.
 func readProof(f *os.File) (proof, bool) {
-	b := make([]byte, proofBytes)
+	b := make([]byte, pairBytes)
 	for range 3 { // the daemon may be writing
 		if _, err := f.ReadAt(b, 0); err != nil {
 			return proof{}, false

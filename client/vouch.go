@@ -87,11 +87,8 @@ func (w *witnesses) positionOf(x *witness) (at position, known bool) {
 
 // program returns the witness of a program's session. The caller holds mu.
 func (w *witnesses) program(session uint64) *witness {
-	x := w.programs[session]
-	if x == nil {
-		x = w.load(session)
-		w.programs[session] = x
-	}
+	x := w.peek(session)
+	w.programs[session] = x
 	return x
 }
 

@@ -101,7 +101,7 @@ func TestVouch_MissingRecordsAreUnknown(t *testing.T) {
 	for name, spoil := range map[string]func(dir string) error{
 		"removed": func(dir string) error { return os.RemoveAll(filepath.Join(dir, seenDir)) },
 		"damaged": func(dir string) error {
-			return errors.Join(os.Truncate(filepath.Join(dir, seenDir, "7"), 9), os.WriteFile(filepath.Join(dir, seenDir, "own"), make([]byte, witnessBytes), 0o600))
+			return errors.Join(os.Truncate(filepath.Join(dir, seenDir, "7"), 9), os.WriteFile(filepath.Join(dir, seenDir, "own"), make([]byte, pairBytes), 0o600))
 		},
 		"an older daemon ran since": func(dir string) error {
 			f, err := os.OpenFile(filepath.Join(dir, proofFile), os.O_WRONLY, 0)

@@ -1,10 +1,8 @@
 package client
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"math"
 	"os"
@@ -30,15 +28,12 @@ type witness struct {
 	stored bool
 }
 
-// witnessBytes is the size of the file: term, index and their checksum.
-const witnessBytes = 8 + 8 + 4
-
 // loadWitness reads a file. Without a valid one the position is unknown.
 func loadWitness(path string) *witness {
 	w := &witness{path: path}
 	b, err := os.ReadFile(path)
-	if err == nil && len(b) == witnessBytes && crc32.ChecksumIEEE(b[:16]) == binary.LittleEndian.Uint32(b[16:]) {
-		w.at = position{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
+	if term, index, ok := decodePair(b); ok && err == nil {
+		w.at = position{term, index}
 		w.known, w.stored = true, true
 	}
 	return w
@@ -76,11 +71,7 @@ func (w *witness) write() (err error) {
 			return err
 		}
 	}
-	var b [witnessBytes]byte
-	binary.LittleEndian.PutUint64(b[:], w.at.term)
-	binary.LittleEndian.PutUint64(b[8:], w.at.index)
-	binary.LittleEndian.PutUint32(b[16:], crc32.ChecksumIEEE(b[:16]))
-	_, err = w.file.WriteAt(b[:], 0)
+	_, err = w.file.WriteAt(encodePair(w.at.term, w.at.index), 0)
 	return err
 }
 

@@ -23,8 +23,8 @@ type resignation struct {
 }
 
 // hasResigned reports whether this server has given up the leadership of a term.
-func (r *Replica) hasResigned(term uint64) bool {
-	x := r.resigned.Load()
+func (t *transport) hasResigned(term uint64) bool {
+	x := t.resigned.Load()
 	return x != nil && x.term == term
 }
 
@@ -160,8 +160,7 @@ func (r *Replica) stepAside(term uint64, successor, reason string) {
 	}
 
 	r.log.Warn("master cannot write and steps aside", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.String("reason", reason))
-	r.resigned.Store(&resignation{term, successor, time.Now()})
-	r.transport.resigned.Store(term)
+	r.transport.resigned.Store(&resignation{term, successor, time.Now()})
 	select {
 	case r.notify <- false:
 	default: // watchLeadership is about to look

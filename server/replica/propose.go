@@ -176,7 +176,7 @@ func (r *Replica) mayPropose() error {
 		return fmt.Errorf("%w: %w", ErrStopped, *r.failure.Load())
 	case r.raft.State() == raft.Shutdown:
 		return ErrStopped
-	case r.raft.State() != raft.Leader || r.hasResigned(r.raft.CurrentTerm()):
+	case r.raft.State() != raft.Leader || r.transport.hasResigned(r.raft.CurrentTerm()):
 		return ErrNotLeader
 	}
 	return nil

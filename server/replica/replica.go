@@ -51,8 +51,7 @@ type Replica struct {
 	logSize atomic.Int64
 
 	writes        writes
-	steppingAside atomic.Bool                 // stepAside runs
-	resigned      atomic.Pointer[resignation] // the newest one, nil if there was none
+	steppingAside atomic.Bool // stepAside runs
 
 	leadership chan Leadership
 	notify     chan bool

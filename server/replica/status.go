@@ -127,7 +127,7 @@ func (r *Replica) leadershipNow() Leadership {
 		term := r.raft.CurrentTerm()
 		leading := r.raft.State() == raft.Leader
 		if r.raft.CurrentTerm() == term {
-			return Leadership{leading && !r.hasFailed() && !r.hasResigned(term), term}
+			return Leadership{leading && !r.hasFailed() && !r.transport.hasResigned(term), term}
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (r *Replica) Status() Status {
 		s.Awaited, s.AwaitedUntil = r.transport.ballots.waiting()
 	}
 
-	if x := r.resigned.Load(); x != nil && x.term == l.Term {
+	if x := r.transport.resigned.Load(); x != nil && x.term == l.Term {
 		s.Leader = r.leaderWhileFull("") // raft still names this server
 		if s.Leader == "" && time.Since(x.at) <= r.cfg.ElectionTimeout {
 			s.Successor = x.successor

@@ -39,8 +39,9 @@ type transport struct {
 	ahead    ahead
 	followers
 	latencies latencies
-	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it.
-	resigned atomic.Uint64
+	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it;
+	// nil if there was none.
+	resigned atomic.Pointer[resignation]
 
 	raft atomic.Pointer[raft.Raft] // nil while it starts
 	wake chan struct{}             // a doubtful server may have caught up
@@ -265,7 +266,7 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 		return err
 	}
 
-	if t.resigned.Load() == args.Term {
+	if t.hasResigned(args.Term) {
 		return raft.ErrNotLeader // its heartbeats would keep the others from an election if the successor fails
 	}
 	t.enter(args.Term)

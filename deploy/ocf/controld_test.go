@@ -15,6 +15,7 @@ import (
 const (
 	success       = 0
 	errGeneric    = 1
+	errArgs       = 2
 	errInstalled  = 5
 	errConfigured = 6
 	notRunning    = 7
@@ -22,14 +23,15 @@ const (
 
 // programs are stand-ins for what the agent calls. systemctl keeps the state of the daemon in the file state.
 var programs = map[string]string{
-	"ocf-shellfuncs": `OCF_SUCCESS=0 OCF_ERR_GENERIC=1 OCF_ERR_UNIMPLEMENTED=3 OCF_ERR_INSTALLED=5 OCF_ERR_CONFIGURED=6 OCF_NOT_RUNNING=7
+	"ocf-shellfuncs": `OCF_SUCCESS=0 OCF_ERR_GENERIC=1 OCF_ERR_ARGS=2 OCF_ERR_UNIMPLEMENTED=3 OCF_ERR_INSTALLED=5 OCF_ERR_CONFIGURED=6 OCF_NOT_RUNNING=7
 ocf_exit_reason() { echo "$1" >&2; }
 ocf_is_true() { case $1 in true | yes | 1 | on) true ;; *) false ;; esac; }`,
 	"crm_attribute": `#!/bin/sh
-cat "$DIR/stonith-enabled" 2>/dev/null || echo true`,
+cat "$DIR/$4" 2>/dev/null || echo true`,
 	"gulm_noded": `#!/bin/sh
-[ "$1" = --check ] && shift
-[ $# = 0 ] || [ "$1" = --log-level ] || { echo "unknown option $1" >&2; exit 2; }`,
+[ "$1" = --check ] && shift && check=yes
+[ $# = 0 ] || [ "$1" = --log-level ] || { echo "unknown option $1" >&2; exit 2; }
+[ -z "$check" ] || ! cat "$DIR/fault" 2>/dev/null || exit 2`,
 	"systemctl": `#!/bin/sh
 echo "$*" >>"$DIR/calls"
 case $1 in

@@ -23,11 +23,22 @@ inside() {
 	/etc/init.d/gulm_noded stop # it logs out, so it needs the lock servers
 
 	check "version" "lock_gulmd v$VERSION" "$(lock_gulmd --version)"
-	man -w lock_gulmd gulm_tool-status nodes.ccs >/dev/null
+	man -w lock_gulmd gulm_tool-status nodes.ccs gulm-fence_watchdog >/dev/null
+
+	step "an upgrade leaves a running lock server its agents, and Pacemaker its own"
+	echo theirs >/usr/sbin/fence_watchdog
+	rm -f /usr/sbin/fence_pacemaker
+	cp /bin/sleep /tmp/lock_gulmd
+	/tmp/lock_gulmd 600 &
+	dpkg -i /packages/lock-gulmd_*.deb >/dev/null
+	kill $!
+	check "fence_pacemaker" /usr/libexec/gulm/fence_pacemaker "$(readlink -e /usr/sbin/fence_pacemaker)"
 
 	step "remove them"
 	dpkg --purge lock-gulmd gulm-noded gulm-tools 2>&1 | grep -v "not empty so not removed" | grep -i "warning\|error" && die "the removal complains"
 	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* /etc/init.d/*gulm* /usr/share/doc/*gulm* 2>/dev/null || true)"
+	check "agents that are left" "" "$(ls -d /usr/libexec/gulm /usr/sbin/fence_pacemaker 2>/dev/null || true)"
+	check "Pacemaker's fence_watchdog" theirs "$(</usr/sbin/fence_watchdog)"
 	test -d /var/lib/gulm || die "the removal took the data of the lock server with it"
 
 	step "read, install and remove the RPM packages"
@@ -72,6 +83,10 @@ same() {
 
 step "lintian"
 printf '%s\0' "$dir"/packages/*.deb | xargs -0 -n 1 -P 0 lintian --fail-on error,warning --suppress-tags-from-file deploy/package/lintian.txt
+
+step "names that belong to Pacemaker, corosync and the fence agents"
+for package in "$dir"/packages/*.deb; do dpkg-deb --fsys-tarfile "$package" | tar -t; done >"$dir/files"
+check "such files" "" "$(grep -E '/(s?bin|man8)/fence_|libcmap\.so|resource\.d/(heartbeat|pacemaker)' "$dir/files" | grep -vw fence_node || true)"
 
 step "links of the documents"
 dpkg-deb -x "$dir"/packages/gulm-tools_*.deb "$dir/tools"

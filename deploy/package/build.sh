@@ -58,7 +58,7 @@ while read -ra pages; do
 		done
 	done
 done <<-'PAGES'
-	lock-gulmd lock_gulmd.8 *.5 fence_watchdog.8 fence_pacemaker.8
+	lock-gulmd lock_gulmd.8 *.5 gulm-fence_*.8
 	gulm-noded gulm_noded.8
 	gulm-tools gulm_tool*.8 gulm_bench*.8 fence_node.8
 PAGES

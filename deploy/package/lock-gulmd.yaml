@@ -15,13 +15,14 @@ depends: [gulm-tools, passwd]
 recommends: [fence-agents]
 scripts:
   preinstall: deploy/package/scripts/account.sh
-  postinstall: deploy/package/scripts/server-installed.sh
   preremove: deploy/package/scripts/server-removes.sh
   postremove: deploy/package/scripts/server-removed.sh
 contents:
   - {src: bin/lock_gulmd, dst: /usr/sbin/lock_gulmd}
-  - {src: bin/fence_watchdog, dst: /usr/sbin/fence_watchdog}
-  - {src: bin/fence_pacemaker, dst: /usr/sbin/fence_pacemaker}
+  # Not in /usr/sbin, where Pacemaker has a fence_watchdog and takes every fence_* for an agent of its own.
+  - {dst: /usr/libexec/gulm, type: dir}
+  - {src: bin/fence_watchdog, dst: /usr/libexec/gulm/fence_watchdog}
+  - {src: bin/fence_pacemaker, dst: /usr/libexec/gulm/fence_pacemaker}
   - {src: deploy/systemd/lock_gulmd.service, dst: /lib/systemd/system/lock_gulmd.service}
   - {src: deploy/init.d/lock_gulmd, dst: /etc/init.d/lock_gulmd, type: config|noreplace, file_info: {mode: 0755}}
   - {dst: /etc/gulm, type: dir}
@@ -30,10 +31,15 @@ contents:
   - {src: copyright, dst: /usr/share/doc/lock-gulmd/copyright}
   - {src: NEWS.gz, dst: /usr/share/doc/lock-gulmd/NEWS.gz}
 overrides:
+  deb:
+    scripts:
+      postinstall: deploy/package/scripts/server-installed.sh
   rpm:
     depends: [gulm-tools, shadow-utils]
     recommends: [fence-agents-all]
 rpm:
+  scripts:
+    posttrans: deploy/package/scripts/server-installed.sh # RPM removes the older package's files after postinstall
   compression: zstd
   summary: Cluster lock server
   group: System Environment/Daemons

@@ -8,5 +8,8 @@ remove | 0)
 	elif command -v invoke-rc.d >/dev/null; then
 		invoke-rc.d lock_gulmd stop
 	fi
+	for agent in fence_watchdog fence_pacemaker; do # the links of an upgrade
+		[ "$(readlink "/usr/sbin/$agent")" != "/usr/libexec/gulm/$agent" ] || unlink "/usr/sbin/$agent"
+	done
 	;;
 esac

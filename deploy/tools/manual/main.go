@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -26,6 +27,9 @@ var programs = []program{
 	{"fence_watchdog", "fence agent that waits for the watchdog of a node"},
 	{"fence_pacemaker", "fence agent that lets Pacemaker fence a node"},
 }
+
+// pageNames are those of the agents, which are not in PATH. Pacemaker has a page fence_watchdog.
+var pageNames = map[string]string{"fence_watchdog": "gulm-fence_watchdog", "fence_pacemaker": "gulm-fence_pacemaker"}
 
 // configuration is the document with the sections of the configuration files.
 const configuration = "deploy/docs/configuration.md"
@@ -77,7 +81,7 @@ func programPages(folder string) ([]page, error) {
 		if err != nil {
 			return nil, err
 		}
-		top := fromHelp(p.name, p.about, help)
+		top := fromHelp(cmp.Or(pageNames[p.name], p.name), p.about, help)
 		pages = append(pages, top)
 		for _, c := range top.commands {
 			if c.name == "help" {

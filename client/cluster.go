@@ -94,23 +94,28 @@ func (ls *Lockspace) Members(ctx context.Context) ([]NodeInfo, error) {
 }
 
 func (n *Node) listNodes(ctx context.Context, req *gulmv1.NodesRequest) (list []NodeInfo, err error) {
-	ask := func(ctx context.Context, conn *grpc.ClientConn) error {
+	err = n.askMaster(ctx, "list nodes", func(ctx context.Context, conn *grpc.ClientConn) error {
 		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, req)
 		list = nil
 		for _, node := range reply.GetNodes() {
 			list = append(list, nodeInfo(node))
 		}
 		return err
-	}
+	})
+	return list, err
+}
+
+// askMaster makes a call that only reads, on the session's connection if that works.
+func (n *Node) askMaster(ctx context.Context, what string, ask func(context.Context, *grpc.ClientConn) error) error {
 	if m := n.master.Load(); m != nil { // a new connection takes long while the machine is busy
 		limited, cancel := context.WithTimeout(ctx, n.cfg.CallLimit)
 		defer cancel()
 		if ask(limited, m.conn) == nil {
-			return list, nil
+			return nil
 		}
 	}
-	_, err = n.servers.withMaster(ctx, "list nodes", ask)
-	return list, err
+	_, err := n.servers.withMaster(ctx, what, ask)
+	return err
 }
 
 // WatchNodes returns all nodes of the cluster, and then each that changes, until ctx or the session ends:

@@ -220,6 +220,9 @@ func (e *Edge) ownSession(ctx context.Context, number uint64, loginID []byte) (f
 
 // Nodes lists all nodes of the configuration.
 func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.NodesReply, error) {
+	if node := req.GetFenceOf(); node != "" {
+		return &gulmv1.NodesReply{FenceStops: e.cfg.Master.FenceStops(node)}, nil
+	}
 	nodes := e.nodes()
 	if len(req.GetLockspace()) == 0 {
 		return &gulmv1.NodesReply{Nodes: nodes}, nil

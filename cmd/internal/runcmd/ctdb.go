@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,6 +32,8 @@ const (
 	ctdbWait = 10 * time.Second
 	// parentPeriod is how often it looks whether CTDB still runs.
 	parentPeriod = 500 * time.Millisecond
+	// methodsPeriod is how often it asks whether the node's fence methods have changed.
+	methodsPeriod = 2 * time.Second
 )
 
 const ctdbLong = `Takes the cluster lock of CTDB, and keeps it until CTDB ends it or has ended. CTDB calls it if
@@ -40,6 +44,9 @@ ctdb.conf has, in the section [cluster], the same line on all nodes:
 It needs gulm_noded on this machine, and neither settings nor a certificate. A node that fails while
 it has the lock is fenced before another one gets it. LOCK is its name, ctdb by default: give one if
 several CTDB clusters use the same lock servers.
+
+While the lock servers are unreachable it keeps the lock if every fence method of this node stops the
+machine. Otherwise it exits when the lock is in doubt. It always exits when its session ends.
 
 It prints 0 when it has the lock, 1 if another node has it, 2 if the lock servers do not answer within
 10 s, and 3 after any other error.`
@@ -61,7 +68,8 @@ func CTDBCommand(env *tool.Env) *cobra.Command {
 	}
 }
 
-// holdForCTDB holds the lock until ctx ends, the process parent has ended, or the lock is in doubt.
+// holdForCTDB holds the lock until ctx ends, the process parent has ended, or the lock may be another
+// node's while this machine runs.
 func holdForCTDB(ctx context.Context, out io.Writer, parent int, name string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -69,16 +77,20 @@ func holdForCTDB(ctx context.Context, out io.Writer, parent int, name string) er
 	defer timer.Stop()
 
 	held := false
-	err := client.RunLocked(ctx, name, func(ctx context.Context) error {
+	err := client.RunLocked(ctx, name, func(certain context.Context) error {
+		lock := client.LockFrom(certain)
+		stops, err := lock.Lockspace().Node().FenceStops(certain)
 		if !timer.Stop() {
 			return context.Cause(ctx)
+		}
+		if err != nil {
+			return err
 		}
 		held = true
 		if _, err := io.WriteString(out, ctdbHeld); err != nil {
 			return err
 		}
-		awaitEnd(ctx, parent)
-		return nil
+		return keep(ctx, lock, stops, parent)
 	}, client.WithConfig(client.Config{Process: "ctdb-lock"}), client.WithWait(0))
 
 	answer := ctdbError
@@ -94,15 +106,52 @@ func holdForCTDB(ctx context.Context, out io.Writer, parent int, name string) er
 	return errors.Join(err, printed)
 }
 
-// awaitEnd returns when ctx or the process parent has ended.
-func awaitEnd(ctx context.Context, parent int) {
+// keep returns when ctx or the process parent has ended, or the lock must be given up. stops is the first answer of FenceStops.
+func keep(ctx context.Context, lock *client.Lock, stops bool, parent int) error {
+	var outlastsDoubt atomic.Bool
+	outlastsDoubt.Store(stops)
+	ctx, cancel := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	node := lock.Lockspace().Node()
+	asking.Go(func() { followMethods(ctx, node.FenceStops, &outlastsDoubt) })
+
 	ticker := time.NewTicker(parentPeriod)
 	defer ticker.Stop()
 	for os.Getppid() == parent {
+		changed := lock.Context().Done() // before Valid, so that no change falls between them
+		switch err := lock.Valid(); {
+		case err == nil:
+		case !errors.Is(err, client.ErrLost) || !outlastsDoubt.Load():
+			return nil // RunLocked reports why
+		case !node.DaemonListens(context.WithoutCancel(ctx)): // nothing else would report the end of the session
+			return errors.New("the node daemon has lost its session, or does not run")
+		default:
+			changed = nil
+		}
+		select {
+		case <-ticker.C:
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return nil
+}
+
+// followMethods keeps the newest answer of ask in stops, until ctx ends.
+func followMethods(ctx context.Context, ask func(context.Context) (bool, error), stops *atomic.Bool) {
+	ticker := time.NewTicker(methodsPeriod)
+	defer ticker.Stop()
+	for {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
+		}
+		if answer, err := ask(ctx); err == nil {
+			stops.Store(answer)
 		}
 	}
 }

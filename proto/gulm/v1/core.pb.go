@@ -753,7 +753,9 @@ func (*LogoutReply) Descriptor() ([]byte, []int) {
 type NodesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, only nodes with a session that has joined the lockspace of this name.
-	Lockspace     []byte `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Lockspace []byte `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	// If set, the reply lists no nodes, and has fence_stops for the node of this name.
+	FenceOf       string `protobuf:"bytes,2,opt,name=fence_of,json=fenceOf,proto3" json:"fence_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -795,9 +797,18 @@ func (x *NodesRequest) GetLockspace() []byte {
 	return nil
 }
 
+func (x *NodesRequest) GetFenceOf() string {
+	if x != nil {
+		return x.FenceOf
+	}
+	return ""
+}
+
 type NodesReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Nodes         []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Nodes []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The node of NodesRequest.fence_of has fence methods, and each of them stops the machine.
+	FenceStops    bool `protobuf:"varint,2,opt,name=fence_stops,json=fenceStops,proto3" json:"fence_stops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -837,6 +848,13 @@ func (x *NodesReply) GetNodes() []*Node {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *NodesReply) GetFenceStops() bool {
+	if x != nil {
+		return x.FenceStops
+	}
+	return false
 }
 
 type Node struct {
@@ -1719,12 +1737,15 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
 	"\bshutdown\x18\x03 \x01(\bR\bshutdown\x12\x14\n" +
 	"\x05ended\x18\x04 \x01(\bR\x05ended\"\r\n" +
-	"\vLogoutReply\",\n" +
+	"\vLogoutReply\"G\n" +
 	"\fNodesRequest\x12\x1c\n" +
-	"\tlockspace\x18\x01 \x01(\fR\tlockspace\"1\n" +
+	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
+	"\bfence_of\x18\x02 \x01(\tR\afenceOf\"R\n" +
 	"\n" +
 	"NodesReply\x12#\n" +
-	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\"\xad\x05\n" +
+	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
+	"\vfence_stops\x18\x02 \x01(\bR\n" +
+	"fenceStops\"\xad\x05\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +

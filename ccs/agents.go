@@ -11,12 +11,6 @@ import (
 // processAgent kills a process in the place of a machine, whose boot id stays the same.
 const processAgent = "fence_process"
 
-// provesPower reports whether the success of an agent proves that the machine lost its
-// power. It is the default of the key "proves".
-func provesPower(agent string) bool {
-	return fence.KindOf(agent).Stops() && agentName(agent) != processAgent || fence.FormerlyPower(agent)
-}
-
 // noFenceActions are actions of agents that only read.
 var noFenceActions = map[string]bool{
 	"status": true, "monitor": true, "list": true, "list_status": true,

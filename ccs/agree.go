@@ -128,7 +128,7 @@ func (c *Config) values() []setValue {
 		path := "fence_devices/" + d.Name
 		a.add(path+"/agent", quote(d.Agent))
 		a.add(path+"/timeout", secondsValue(d.Timeout).text)
-		a.add(path+"/proves", quote(d.proves()))
+		a.add(path+"/proves", quote(d.proves))
 		a.addParams(path, d.Params)
 	}
 

@@ -238,5 +238,8 @@ func (l *loader) checkPlans() {
 				l.fault(NodesFile, n.Methods[j].line, text, "change the method or its devices")
 			}
 		}
+		for _, f := range l.cfg.proofFaults(n, plan) {
+			l.warn(f.File, f.Line, f.Text, f.Cure)
+		}
 	}
 }

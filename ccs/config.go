@@ -161,6 +161,8 @@ type Device struct {
 	// Power: when the agent succeeds the machine has lost its power, so it comes back with
 	// another boot id. Otherwise the machine is only cut off.
 	Power bool
+	// proves is the value of that key, as written or by default.
+	proves string
 
 	line      int
 	provesSet bool

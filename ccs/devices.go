@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"lock_gulmd/fence"
 )
 
 // Bounds of a device's timeout in seconds.
@@ -57,15 +59,14 @@ func (l *loader) readDevice(s *section) Device {
 			d.Agent = l.readAgent(s, it)
 		}
 	}
+	d.proves = defaultProves(d.Agent)
 	for _, it := range s.items {
 		if it.key == "proves" {
 			l.readProves(s, it, &d)
 		}
 	}
+	d.Power = d.proves != wordAccess && fence.KindOf(d.Agent).Stops()
 
-	if !d.provesSet {
-		d.Power = provesPower(d.Agent)
-	}
 	if !found {
 		cure := `write agent = "fence_ipmilan", or the agent that fits the device`
 		if near := suggest("agent", keys); near != "" {

@@ -58,6 +58,7 @@ func (c *Config) CheckAgents(ctx context.Context, runner *fence.Runner) []Fault 
 		}
 	}
 	for i := range c.Nodes {
+		check.refinedMethods(&c.Nodes[i])
 		for _, m := range c.Nodes[i].Methods {
 			for _, use := range m.Uses {
 				if meta, ok := usable[use.Device]; ok {
@@ -98,9 +99,12 @@ func (c *agentCheck) device(ctx context.Context, d Device) (fence.Metadata, bool
 	case found.err != nil:
 		c.warn(FenceFile, d.line, fmt.Sprintf("%s does not describe itself (%v), so neither its parameters nor its success can be checked", where, found.err),
 			fmt.Sprintf("see that it runs (echo action=metadata | %s), and that it ends with 0 only when the machine is off", d.Agent))
+		c.kind(&d, found.Metadata)
 		return found.Metadata, false
-	case !slices.Contains(found.Actions, "off") && fence.KindOf(d.Agent) != fence.KindAsk:
+	case !slices.Contains(found.Actions, "off") && !d.needsNoOff(found.Metadata):
 		c.warn(FenceFile, d.line, where+" has no action off, so it cannot fence", "use another agent")
+	default:
+		c.kind(&d, found.Metadata)
 	}
 	c.params(FenceFile, d.line, &d, d.Params, found.Metadata)
 	c.programs(&d, found.Metadata)

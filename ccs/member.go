@@ -3,11 +3,9 @@ package ccs
 import (
 	"fmt"
 	"strings"
-
-	"lock_gulmd/fence"
 )
 
-// Values of switches and of the key "proves" of a device.
+// Values of switches.
 const (
 	wordYes     = "yes"
 	wordNo      = "no"
@@ -15,8 +13,6 @@ const (
 	wordServers = "servers"
 	wordNodes   = "nodes"
 	wordAsk     = "ask"
-	wordPower   = "power"
-	wordAccess  = "access"
 )
 
 // switchSetting is one key of lock_gulm that has two values.
@@ -73,39 +69,6 @@ func (l *loader) readSwitch(s *section, set switchSetting, it item) {
 		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is neither %s nor %s", it.key, quote(text), set.on, set.off),
 			fmt.Sprintf(`write %s = %q or %s = %q`, it.key, set.on, it.key, set.off))
 	}
-}
-
-// readProves reads the key proves of a device.
-func (l *loader) readProves(s *section, it item, d *Device) {
-	if it.sec != nil {
-		l.fault(s.file, it.line, `"proves" is a value, not a section`, `write proves = "power" or proves = "access"`)
-		return
-	}
-	text, ok := l.str(s, it)
-	if !ok {
-		return
-	}
-	switch strings.ToLower(text) {
-	case wordPower:
-		d.Power, d.provesSet = true, true
-		if does := fence.Does(d.Agent); does != "" && !provesPower(d.Agent) {
-			l.fault(s.file, it.line, fmt.Sprintf("the fence device %q cannot prove that a machine lost its power: %s %s", s.name, agentName(d.Agent), does),
-				`write proves = "access" or remove the line`)
-		}
-	case wordAccess:
-		d.Power, d.provesSet = false, true
-	default:
-		l.fault(s.file, it.line, fmt.Sprintf("proves = %s of fence device %q is unknown", quote(text), s.name),
-			`write "power" if the machine has lost its power when the agent succeeds, "access" if it is only cut off`)
-	}
-}
-
-// proves returns the value of the key "proves".
-func (d *Device) proves() string {
-	if d.Power {
-		return wordPower
-	}
-	return wordAccess
 }
 
 // checkFenceMethods checks that every node that may be fenced has a fence method.

@@ -59,7 +59,7 @@ func (c *Config) tree(file string) *section {
 			s := top.add(d.Name)
 			s.set("agent", stringValue(d.Agent))
 			if d.provesSet {
-				s.set("proves", stringValue(d.proves()))
+				s.set("proves", stringValue(d.proves))
 			}
 			fillParams(s, d.Timeout, d.Params)
 		}

@@ -5,8 +5,8 @@
 // The one promise is that success is never claimed without proof. A method has
 // succeeded when every one of its steps has: the agent was started, ended by
 // itself within its timeout with exit status 0, its output could be read to
-// the end, and, after an off, the agent's own status action says that the plug
-// is off. Everything else, a method without steps included, is a failure.
+// the end, and it has given the proof that its Kind requires, such as a status
+// of off. Everything else, a method without steps included, is a failure.
 //
 // The master decides when to fence, how often to repeat a round, and what follows from
 // a success; Backoff only computes the pause between rounds. An operator's

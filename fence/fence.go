@@ -69,6 +69,9 @@ const (
 	// and the device has never reported on for this node; or that it reported
 	// off while the node lived. It may be another machine's plug.
 	OutcomeNotBelieved Outcome = "not believed"
+	// OutcomeMayBeSuspended means that a hypervisor reported the machine as off before
+	// it was stopped, as it does for one that is suspended, and has not reported on since.
+	OutcomeMayBeSuspended Outcome = "may be suspended"
 	// OutcomeOperator means that the method is an operator, who has not acknowledged
 	// yet that the machine is off.
 	OutcomeOperator Outcome = "waits for an operator"

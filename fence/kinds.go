@@ -43,9 +43,9 @@ const (
 
 // rule is how the agents of one kind fence.
 type rule struct {
-	// name and proof are the kind and its evidence in the words of the manual.
-	name, proof string
-	evidence    evidence
+	// name is that of the kind in the manual.
+	name     string
+	evidence evidence
 	// action is what the agent is asked for in place of off and reboot; empty if the step decides.
 	action string
 	// sends: the agent sends a command to a device, so a run that failed may still take effect.
@@ -62,35 +62,14 @@ type rule struct {
 
 // rules is the one place that says what counts as proof.
 var rules = map[Kind]rule{
-	KindPower: {
-		name: "power", proof: "`status` reports off, and the outlet has reported on for this node before",
-		evidence: byStatus, sends: true, powerOn: true, stops: true,
-	},
-	KindHypervisor: {
-		name: "hypervisor", proof: "`status` reports on, the agent stops the machine, and `status` reports off, all in one attempt",
-		evidence: byChange, sends: true, powerOn: true, stops: true,
-	},
-	KindReset: {
-		name: "reset", proof: "one whole run of `reboot` exits with 0",
-		evidence: byRun, action: actionReboot, sends: true, stops: true, restarts: true, timed: true,
-	},
-	KindAccess: {
-		name: "fabric", proof: "`status` reports off, and the port has reported on for this node before",
-		evidence: byStatus, action: actionOff, sends: true,
-	},
-	KindWatchdog: {
-		name: "watchdog", proof: "the watchdog that the node reported as armed must have fired",
-		evidence: byRun, action: actionOff, stops: true, restarts: true, timed: true,
-	},
-	KindWait: {
-		name: "kdump", proof: "the crashed kernel has sent its message",
-		evidence: byRun, action: actionOff, restarts: true,
-	},
-	KindOperator: {
-		name: "manual", proof: "an operator runs `gulm_tool ack`",
-		evidence: byOperator, action: actionOff, restarts: true,
-	},
-	KindAsk: {name: "check", proof: "none; its failure fails the method", sends: true},
+	KindPower:      {name: "power", evidence: byStatus, sends: true, powerOn: true, stops: true},
+	KindHypervisor: {name: "hypervisor", evidence: byChange, sends: true, powerOn: true, stops: true},
+	KindReset:      {name: "reset", evidence: byRun, action: actionReboot, sends: true, stops: true, restarts: true, timed: true},
+	KindAccess:     {name: "fabric", evidence: byStatus, action: actionOff, sends: true},
+	KindWatchdog:   {name: "watchdog", evidence: byRun, action: actionOff, stops: true, restarts: true, timed: true},
+	KindWait:       {name: "kdump", evidence: byRun, action: actionOff, restarts: true},
+	KindOperator:   {name: "manual", evidence: byOperator, action: actionOff, restarts: true},
+	KindAsk:        {name: "check", sends: true},
 }
 
 // String returns the name of the kind in the manual.
@@ -118,3 +97,6 @@ func (s Step) ResetOnly() bool { return s.Kind() == KindReset }
 // provided that the step's own method gave the proof. It is false for a fabric and for SBD. A hypervisor
 // may be asked only for the machine that the method has stopped; Method.Expand has no other on.
 func (s Step) MayPowerOn() bool { return s.rule().powerOn && !s.AccessOnly && !s.Command }
+
+// Stops reports whether the success of the step means that the machine can come back only with another boot ID.
+func (s Step) Stops() bool { return s.cuts() && s.rule().stops && !s.AccessOnly }

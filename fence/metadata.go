@@ -37,6 +37,8 @@ type Metadata struct {
 	Actions []string
 	// Params are the parameters that it takes, under their old and new names.
 	Params []MetadataParam
+	// Unfences: its action on is to be run on the node itself, or whenever the node starts, as for storage.
+	Unfences bool
 }
 
 // MetadataParam is one parameter of an agent.
@@ -68,7 +70,9 @@ func parseMetadata(text []byte) Metadata {
 	var agent struct {
 		XMLName xml.Name `xml:"resource-agent"`
 		Actions []struct {
-			Name string `xml:"name,attr"`
+			Name      string `xml:"name,attr"`
+			OnTarget  string `xml:"on_target,attr"`
+			Automatic string `xml:"automatic,attr"`
 		} `xml:"actions>action"`
 		Params []struct {
 			Name     string `xml:"name,attr"`
@@ -92,6 +96,7 @@ func parseMetadata(text []byte) Metadata {
 	var m Metadata
 	for _, a := range agent.Actions {
 		m.Actions = append(m.Actions, a.Name)
+		m.Unfences = m.Unfences || a.Name == actionOn && (a.OnTarget == "1" || a.Automatic == "1")
 	}
 	for _, p := range agent.Params {
 		param := MetadataParam{Name: p.Name, Type: p.Content.Type, Required: p.Required == "1" && p.Content.Default == nil}

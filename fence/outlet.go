@@ -119,3 +119,16 @@ func (m Method) switchesOff(s Step) bool {
 		return off.cuts() && off.Kind() == s.Kind() && off.Outlet() == s.Outlet()
 	})
 }
+
+// Reboots reports whether the machine boots again after the method has fenced it. That is assumed of an
+// operator and of a program of the site, since the lock servers cannot know what these do.
+func (m Method) Reboots() bool {
+	steps := m.Expand()
+	if slices.ContainsFunc(steps, func(s Step) bool { return s.cuts() && s.MayPowerOn() }) {
+		return slices.ContainsFunc(steps, func(s Step) bool { return s.Action() == actionOn && m.switchesOff(s) })
+	}
+	return slices.ContainsFunc(steps, func(s Step) bool {
+		r := s.rule()
+		return s.cuts() && (s.Command || r.restarts && r.stops == s.Stops())
+	})
+}

@@ -125,4 +125,10 @@ type Plan struct {
 	// Expiry is the longest expiry time that the node was given at login, for the
 	// same methods.
 	Expiry time.Duration
+	// MayBeSuspended: during this fence a hypervisor has reported the machine as off, and not as
+	// on since. Then no method is run that only waits for the machine to reset itself.
+	MayBeSuspended bool
+	// Released: the node's locks are not known to be held or retained, so a machine that may be
+	// suspended is not started.
+	Released bool
 }

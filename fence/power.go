@@ -22,7 +22,7 @@ var _ PowerSwitcher = (*Runner)(nil)
 
 // powersOn reports whether the step is a power-on that may be sent after the node's locks have moved.
 func (s Step) powersOn() bool {
-	return s.Action() == actionOn && KindOf(s.Agent) == KindPower && !s.AccessOnly
+	return s.Action() == actionOn && s.MayPowerOn()
 }
 
 // cutsPower reports whether the step leaves the machine without power until it is switched on.
@@ -90,7 +90,7 @@ func (p Plan) expanded(method string) []Step {
 
 // PowerOn implements PowerSwitcher.
 func (r *Runner) PowerOn(ctx context.Context, plan Plan, feed Feed, askFirst bool, hooks Hooks) error {
-	if !slices.Contains(plan.Feeds(), feed) {
+	if plan = r.classified(ctx, plan, feed.Device); !slices.Contains(plan.Feeds(), feed) {
 		return fmt.Errorf("%w: method %s of node %s does not switch it on by device %s", ErrPlan, feed.Method, plan.Node, feed.Device)
 	}
 	rd := &round{runner: r, plan: plan, report: &Report{}, hooks: hooks, powerOn: true}

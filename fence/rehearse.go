@@ -28,6 +28,7 @@ func (r *Runner) Rehearse(ctx context.Context, plan Plan, seen func(Sighting)) e
 
 // Reopen implements Rehearser.
 func (r *Runner) Reopen(ctx context.Context, plan Plan, o Outlet) error {
+	plan = r.classified(ctx, plan, o.Device)
 	rd := &round{runner: r, plan: plan, report: &Report{}}
 	for _, m := range plan.Methods {
 		for _, s := range m.Steps {

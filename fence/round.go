@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 )
@@ -33,11 +32,15 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	}
 
 	// One unfit step refuses the whole method before anything is touched.
+	m = rd.runner.refine(m)
 	steps := m.Expand()
 	for _, s := range steps {
 		if a, unfit := rd.refuseUnfit(m.Name, s); unfit {
-			rd.recordAttempt(a)
-			return errors.New(a.String())
+			return rd.conclude(a)
+		}
+		if s.cuts() && rd.waitsInVain(steps) {
+			return rd.conclude(rd.notRun(m.Name, s, OutcomeMayBeSuspended, fmt.Sprintf(
+				"the hypervisor reported node %s as off and has not started it, and waiting does not reset a suspended machine", rd.plan.Node)))
 		}
 	}
 
@@ -53,8 +56,9 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	if err := rd.checkOff(ctx, m.Name, steps[:first]); err != nil {
 		return err
 	}
-	for _, s := range steps[first:] {
-		if !rd.hooks.DeferPowerOn {
+	// The check may have read metadata that was not to be had before.
+	for _, s := range rd.runner.refine(m).Expand() {
+		if s.Action() == actionOn && !rd.hooks.DeferPowerOn {
 			rd.switchOn(ctx, m.Name, s)
 		}
 	}
@@ -93,39 +97,13 @@ func (rd *round) notRun(method string, s Step, o Outcome, reason string) Attempt
 	return a
 }
 
-// runStep runs one step and records its attempt. An outlet that has never reported
-// on for the node is asked for its power first: only if it goes from on to off does
-// its success prove anything.
-func (rd *round) runStep(ctx context.Context, method string, s Step) error {
-	doubtful := s.hasOutlet() && rd.hooks.trust(s.Outlet()) == TrustUnknown
-	if doubtful {
-		switch rd.readPower(ctx, method, s) {
-		case PowerOff:
-			a := rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s))
-			rd.recordAttempt(a)
-			return errors.New(a.String())
-		case PowerOn:
-			doubtful = false
-		}
-	}
-
-	a := rd.runAgent(ctx, method, s, s.Action(), nil)
-	if doubtful && a.Outcome.OK() && a.wasOff {
-		a.fail(OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s))
-	}
+// conclude records an attempt, and returns it as an error unless it has succeeded.
+func (rd *round) conclude(a Attempt) error {
 	rd.recordAttempt(a)
 	if !a.Outcome.OK() {
 		return errors.New(a.String())
 	}
 	return nil
-}
-
-// alreadyOff matches what agents write when the power was off before they acted.
-var alreadyOff = regexp.MustCompile(`(?i)already\s+(powered\s+)?off`)
-
-// neverSeenOn returns the reason why an outlet that is off proves nothing.
-func neverSeenOn(node string, s Step) string {
-	return fmt.Sprintf("outlet %v was off already and has never reported on for node %s, so it may be another machine's", s.Outlet(), node)
 }
 
 // switchOn switches one feed of a fenced node on again. A failure is recorded and
@@ -146,8 +124,7 @@ func (rd *round) checkOff(ctx context.Context, method string, steps []Step) erro
 		can, a := rd.canAsk(ctx, method, s)
 		if !a.Outcome.OK() {
 			a.Reason += "; an off is checked by default: if the agent has no metadata, set verify = \"no\" for device " + s.Device
-			rd.recordAttempt(a)
-			return errors.New(a.String())
+			return rd.conclude(a)
 		}
 		if !can && s.hasOutlet() {
 			rd.runner.log().Warn("off not checked: agent has no status action", "node", rd.plan.Node, "method", method, "device", s.Device, "agent", s.Agent)
@@ -159,9 +136,8 @@ func (rd *round) checkOff(ctx context.Context, method string, steps []Step) erro
 		a = rd.runAgent(ctx, method, s, actionStatus, nil)
 		rd.reportPower(a, s, s.reopens())
 		a.requireOff()
-		rd.recordAttempt(a)
-		if !a.Outcome.OK() {
-			return errors.New(a.String())
+		if err := rd.conclude(a); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -272,6 +248,9 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	if cuts && s.needsWatchdog() {
 		s = s.armed(rd.plan, rd.runner.timeout())
 	}
+	if cuts {
+		s = s.resetting()
+	}
 	a := Attempt{
 		Node: rd.plan.Node, Method: method, Device: s.Device, Agent: s.Agent,
 		Action: action, Start: time.Now(), ExitCode: -1,
@@ -295,7 +274,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	if s.Command {
 		j.node = rd.plan.Node
 	}
-	switches := cuts || rd.powerOn && action == actionOn
+	switches := cuts || action == actionOn && (rd.powerOn || s.rule().evidence == byChange && s.cuts())
 	if switches && rd.hooks.Begin != nil {
 		a.Start = time.Now()
 		if j.permit, err = rd.hooks.Begin(ctx, a); err != nil {

@@ -32,8 +32,13 @@ func (p Plan) Runs(trust func(Outlet) Trust) [][]StepRuns {
 		var steps []StepRuns
 		for _, s := range m.Expand() {
 			r := StepRuns{Step: s, Cuts: s.cuts()}
-			if s.hasOutlet() && trust(s.Outlet()) == TrustUnknown {
+			change := s.hasOutlet() && s.rule().evidence == byChange
+			doubtful := s.hasOutlet() && trust(s.Outlet()) == TrustUnknown
+			if change || doubtful {
 				r.Actions = askPower(s, r.Actions)
+			}
+			if change && !doubtful && s.MayPowerOn() {
+				r.Actions = append(r.Actions, actionOn, actionStatus)
 			}
 			r.Actions = append(r.Actions, s.Action())
 			if s.hasOutlet() {

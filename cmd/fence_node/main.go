@@ -171,6 +171,7 @@ func load(o options, stderr io.Writer) (*ccs.Config, *fence.Runner, error) {
 // status.
 func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.Plan, stdout, stderr io.Writer) int {
 	plan.Watchdog, plan.Expiry = s.watchdog()
+	plan.Released = !s.keepsLocks()
 	report, err := runner.Run(ctx, plan, fence.Hooks{
 		End:   func(a fence.Attempt) { printAttempt(stdout, a) },
 		Trust: s.trust,

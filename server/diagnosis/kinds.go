@@ -37,6 +37,7 @@ const (
 	KindNotReturned      Kind = "not_returned"
 	KindLoginDelayed     Kind = "login_delayed"
 	KindFenceIneffective Kind = "fence_ineffective"
+	KindFenceNoReboot    Kind = "fence_no_reboot"
 	KindNameConflict     Kind = "name_conflict"
 	KindJournal          Kind = "journal"
 	KindMount            Kind = "mount"

@@ -229,6 +229,11 @@ var rules = map[Kind]rule{
 		level: Warning, what: "Fence devices of {nodes} do not work", remedy: "repair them before a node fails",
 		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "What the devices say", Command: "gulm_tool fence list"}},
 	},
+	KindFenceNoReboot: {
+		level: Warning, what: "Fence methods do not reboot their nodes", remedy: "change them in nodes.ccs and fence.ccs",
+		effect: "A cluster with several lock servers needs methods that do: a fenced machine does not come back by itself.",
+		steps:  []Step{{Text: "On a lock server, the files and lines", Command: "lock_gulmd --check"}},
+	},
 	KindCertificate: {
 		level: Warning, what: "Certificates end soon", remedy: "renew them", steps: []Step{{Text: "Where the CA is", Command: "gulm_tool cert renew"}},
 	},

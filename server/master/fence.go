@@ -73,6 +73,8 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 		plan.Expiry = time.Duration(expiry) * time.Millisecond
 	})
 
+	plan.MayBeSuspended = t.m.leftSuspended(plan, l)
+
 	log.Info("fence begins", "methods", len(plan.Methods))
 	var method string
 	var started int64 // when the newest attempt was recorded
@@ -96,7 +98,7 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 		Seen:  func(x fence.Sighting) { t.recordSighting(ctx, log, x) },
 		Trust: func(o fence.Outlet) fence.Trust { return t.m.Trust(l.Node, o) },
 	})
-	for _, m := range plan.Methods {
+	for _, m := range t.m.Refine(plan).Methods {
 		if m.Name == method && m.Power {
 			proof.Power = true
 		}

@@ -94,6 +94,7 @@ func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
 		e.waitForReturns(),
 		e.waitForLogins(),
 		e.ineffectiveFences(reply.GetNodes()),
+		e.methodsWithoutReboot(),
 		waitForJournals(journals),
 		waitForMembers(spaces),
 		e.cfg.Master.NetworkWaits(),

@@ -86,7 +86,7 @@ func runApplication(application string, args []string) (err error) {
 // withPDU gives each machine an outlet of its own name on the device "pdu". Its agent appends each call to the file
 // calls of the cluster's directory, and fails for outlets that have a file broken.NAME there.
 func withPDU(cfg localcluster.Config) localcluster.Config {
-	cfg.Devices = `pdu { agent = "fence_pdu" action = "off" passwd = "monday" }`
+	cfg.Devices = `pdu { agent = "fence_pdu" proves = "power" passwd = "monday" }`
 	cfg.Methods = func(machine string) string { return fmt.Sprintf("power { pdu { port = %q } }", machine) }
 	cfg.Scripts = map[string]string{"fence_pdu": pduAgent}
 	return cfg

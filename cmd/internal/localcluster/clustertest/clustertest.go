@@ -17,10 +17,10 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-// recorder is a fence agent that succeeds at once. It has no metadata, and appends the node to the file that Fenced reads.
+// recorder is a fence agent that succeeds at once. It has no metadata, and for an off appends the node to the file that Fenced reads.
 const recorder = `#!/bin/sh
 call=$(cat)
-case $call in *action=metadata*) exit ;; esac
+case $call in *action=metadata* | *action=on*) exit ;; esac
 echo "$call" | sed -n 's/^nodename=//p' >>"${0%/*}/../fenced"
 `
 
@@ -42,7 +42,7 @@ func New(t testing.TB, cfg localcluster.Config) *Cluster {
 	}
 	cfg.Dir = t.TempDir()
 	if cfg.Devices == "" {
-		cfg.Devices = `switch { agent = "fence_record" action = "off" verify = "no" }`
+		cfg.Devices = `switch { agent = "fence_record" proves = "power" verify = "no" }`
 		cfg.Scripts = map[string]string{"fence_record": recorder}
 	}
 	local, err := localcluster.New(cfg)

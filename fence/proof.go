@@ -1,0 +1,150 @@
+package fence
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// alreadyOff matches what agents write when the power was off before they acted.
+var alreadyOff = regexp.MustCompile(`(?i)already\s+(powered\s+)?off`)
+
+// runStep runs one step that comes before the check, and collects what its kind needs as proof.
+func (rd *round) runStep(ctx context.Context, method string, s Step) error {
+	switch {
+	case !s.hasOutlet():
+		return rd.conclude(rd.runAgent(ctx, method, s, s.Action(), nil))
+	case s.rule().evidence == byChange:
+		return rd.stopRunning(ctx, method, s)
+	}
+	return rd.switchOff(ctx, method, s)
+}
+
+// switchOff runs a step whose proof is a status of off. An outlet that has never reported on for the
+// node is asked first: only if it goes from on to off does its success prove anything.
+func (rd *round) switchOff(ctx context.Context, method string, s Step) error {
+	doubtful := rd.hooks.trust(s.Outlet()) == TrustUnknown
+	if doubtful {
+		switch rd.readPower(ctx, method, s) {
+		case PowerOff:
+			return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
+		case PowerOn:
+			doubtful = false
+		}
+	}
+
+	a := rd.runAgent(ctx, method, s, s.Action(), nil)
+	if doubtful && a.Outcome.OK() && a.wasOff {
+		a.fail(OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s))
+	}
+	return rd.conclude(a)
+}
+
+// neverSeenOn returns the reason why an outlet that is off proves nothing.
+func neverSeenOn(node string, s Step) string {
+	return fmt.Sprintf("outlet %v was off already and has never reported on for node %s, so it may be another machine's", s.Outlet(), node)
+}
+
+// stopRunning runs a step whose proof is a change from on to off. No earlier attempt counts: after
+// one that was interrupted, a machine that it stopped cannot be told from one that is suspended.
+func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
+	if err := rd.requireRunning(ctx, method, s); err != nil {
+		return err
+	}
+	a := rd.runAgent(ctx, method, s, s.Action(), nil)
+	if a.Outcome.OK() && a.wasOff {
+		rd.plan.MayBeSuspended = true
+		a.fail(OutcomeMayBeSuspended, fmt.Sprintf("outlet %v was off before the agent acted, which is also what a suspended machine reports", s.Outlet()))
+	}
+	return rd.conclude(a)
+}
+
+// requireRunning returns nil when the outlet of a step has reported on. A machine that is reported off is
+// started first, while its locks are retained: the agent would not stop a suspended one.
+func (rd *round) requireRunning(ctx context.Context, method string, s Step) error {
+	can, a := rd.canAsk(ctx, method, s)
+	if !a.Outcome.OK() {
+		return rd.conclude(a)
+	}
+	if !can {
+		return rd.conclude(rd.notRun(method, s, OutcomeRefused,
+			"the agent's metadata lists no status action, so a stopped machine cannot be told from a suspended one; if it has one, set verify = \"yes\""))
+	}
+
+	a = rd.runAgent(ctx, method, s, actionStatus, nil)
+	switch power := rd.reportPower(a, s, false); {
+	case power == PowerNone:
+		return rd.conclude(a)
+	case power == PowerOff && rd.hooks.trust(s.Outlet()) == TrustUnknown:
+		return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
+	case power == PowerOff:
+		rd.plan.MayBeSuspended = true
+		if err := rd.conclude(rd.start(ctx, method, s)); err != nil {
+			return err
+		}
+	}
+	rd.plan.MayBeSuspended = false
+	return nil
+}
+
+// start starts or resumes the machine of a step, and returns a successful attempt if it then reports on.
+func (rd *round) start(ctx context.Context, method string, s Step) Attempt {
+	const what = "outlet %v reports off, which is also what a suspended machine reports, and the machine is not started to find out, since %s"
+	switch {
+	case rd.plan.Released:
+		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "its locks may have moved"))
+	case !s.MayPowerOn():
+		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), `the device has proves = "access"`))
+	}
+
+	a := rd.runAgent(ctx, method, s, actionOn, nil)
+	if a.Outcome.OK() && rd.readPower(ctx, method, s) != PowerOn {
+		a.fail(OutcomeMayBeSuspended, fmt.Sprintf("the agent reported success, but outlet %v does not report on", s.Outlet()))
+		a.Late = true
+	}
+	return a
+}
+
+// waitsInVain reports whether the proof of a method is only that time has passed, although the machine
+// may be suspended. Its watchdog does not count then, and an on that was given up may still resume it.
+func (rd *round) waitsInVain(steps []Step) bool {
+	return rd.plan.MayBeSuspended && !slices.ContainsFunc(steps, func(s Step) bool { return s.cuts() && !s.rule().timed })
+}
+
+// LeftSuspended reports whether the earlier attempts of a pending fence, oldest first, have left open
+// whether the machine is suspended; see Plan.MayBeSuspended. Device, Action and Outcome of each are used.
+func (p Plan) LeftSuspended(attempts []Attempt) bool {
+	suspends := map[string]bool{} // by device
+	for _, m := range p.Methods {
+		for _, s := range m.Steps {
+			suspends[s.Device] = s.rule().evidence == byChange
+		}
+	}
+	for _, a := range slices.Backward(attempts) {
+		switch {
+		case a.Outcome == OutcomeMayBeSuspended:
+			return true
+		case !suspends[a.Device]:
+		case a.Action == actionOn:
+			return !a.Outcome.OK()
+		case a.Action == actionOff && a.Outcome != OutcomeRefused && a.Outcome != OutcomeNotBelieved:
+			return false // it is sent only to a machine that has reported on
+		}
+	}
+	return false
+}
+
+// resetting returns the step with what fence_sbd needs to write a reset message and then wait for
+// msgwait. Its own timeout is shorter than the usual msgwait; that of the step limits the run.
+func (s Step) resetting() Step {
+	if baseName(s.Agent) != SBDAgent {
+		return s
+	}
+	set := []Param{{Key: "method", Value: "cycle"}, {Key: "disable_timeout", Value: "1"}}
+	rest := slices.DeleteFunc(slices.Clone(s.Params), func(p Param) bool {
+		return slices.ContainsFunc(set, func(q Param) bool { return q.Key == newerKey(p.Key) })
+	})
+	s.Params = append(rest, set...)
+	return s
+}

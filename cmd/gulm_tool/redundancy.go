@@ -18,7 +18,9 @@ func (v *view) waitForServers() []string {
 		switch {
 		case v.Reported(a.Name).GetLoggedOut():
 			why = "it was stopped: start it again"
-		case v.Reported(a.Name).GetNoVote():
+		case v.HasFullDisk(a.Name):
+			why = "its disk is full"
+		case v.Reported(a.Name).GetNoVote(), a.Status.GetQuorate() && a.Status.GetMaster() == v.Serving.GetServer():
 			why = "it has no vote yet"
 		case a.Status.GetQuorate():
 			why = fmt.Sprintf("its master is %s, not %s", a.Status.GetMaster(), v.Serving.GetServer())

@@ -158,7 +158,7 @@ func (c *Cluster) takesPart(a *Answer) bool {
 	known := c.Reported(a.Name)
 	catchesUp := slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindCatchingUp), func(w *gulmv1.Wait) bool { return w.GetServer() == a.Name })
 	switch {
-	case known.GetNoVote() || catchesUp || c.hasFullDisk(a.Name):
+	case known.GetNoVote() || catchesUp || c.HasFullDisk(a.Name):
 		return false
 	case a.Status != nil:
 		return a.Status.GetQuorate() && a.Status.GetMaster() == c.Serving.GetServer()

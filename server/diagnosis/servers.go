@@ -21,7 +21,7 @@ func (c *Cluster) noMaster() finding {
 			}
 		case len(ofKind(waitsOf(a.Status), KindEmptyDirectory)) > 0:
 			empty = append(empty, a.Name)
-		case c.hasFullDisk(a.Name):
+		case c.HasFullDisk(a.Name):
 			full = append(full, a.Name)
 		}
 	}
@@ -62,7 +62,7 @@ func (c *Cluster) missingServers() []finding {
 	var age time.Duration
 	for _, a := range missing {
 		switch known := c.Reported(a.Name); {
-		case c.hasFullDisk(a.Name): // its record says so
+		case c.HasFullDisk(a.Name): // its record says so
 		case a.Status != nil:
 			others = append(others, a.Name)
 			for _, w := range ofKind(waitsOf(a.Status), KindQuorum) {

@@ -14,8 +14,8 @@ func (c *Cluster) isSecondHand(w *gulmv1.Wait) bool {
 	})
 }
 
-// hasFullDisk reports whether a lock server waits for free space.
-func (c *Cluster) hasFullDisk(server string) bool {
+// HasFullDisk reports whether a lock server waits for free space.
+func (c *Cluster) HasFullDisk(server string) bool {
 	return slices.ContainsFunc(ofKind(c.Waits(), KindDiskFull), func(w *gulmv1.Wait) bool { return w.GetServer() == server })
 }
 

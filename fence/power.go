@@ -1,10 +1,12 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Feed names the steps of one method that switch a node on by one device.
@@ -26,7 +28,7 @@ func (s Step) powersOn() bool {
 }
 
 // cutsPower reports whether the step leaves the machine without power until it is switched on.
-func (s Step) cutsPower() bool { return s.cuts() && s.withAction(actionOn).powersOn() }
+func (s Step) cutsPower() bool { return s.cuts() && s.MayPowerOn() }
 
 // Feeds returns the feeds in the order in which they are switched on. Later methods come first: they are the
 // ones that worked, and the BMC of an earlier one may have no power before its PDU is on.
@@ -42,33 +44,51 @@ func (p Plan) Feeds() []Feed {
 	return feeds
 }
 
-// OwedAfter returns the devices that have to switch the node on once a method has sent an off to one of its
+// OwedAfter returns the feeds that have to switch the node on once a method has sent an off to one of its
 // devices: that one, and those that the method uses only to switch on. A device that the method has not
 // reached is not among them, since its outlet may have been rejected as another machine's.
-func (p Plan) OwedAfter(method, device string) []string {
+func (p Plan) OwedAfter(method, device string) []Feed {
 	steps := p.expanded(method)
-	var devices []string
+	var feeds []Feed
 	for _, f := range p.Feeds() {
 		cuts := slices.ContainsFunc(steps, func(s Step) bool { return s.Device == f.Device && s.cuts() })
 		if f.Method == method && (f.Device == device || !cuts) {
-			devices = append(devices, f.Device)
+			feeds = append(feeds, f)
 		}
 	}
-	return devices
+	return feeds
 }
 
-// StayOff returns the methods that must not switch the node on after another one has proved the fence: all, if
-// that one is meant to leave the machine off.
+// StayOff returns the methods that must not switch the node on after another one, or with "" none, has proved
+// the fence. A hypervisor would resume a machine that is only suspended. And if the method of the proof is meant
+// to leave the machine off, no other one may undo that.
 func (p Plan) StayOff(proof string) []string {
 	proved := p.expanded(proof)
 	leavesOff := slices.ContainsFunc(proved, Step.cutsPower) && !slices.ContainsFunc(proved, Step.powersOn)
 	var methods []string
 	for _, m := range p.Methods {
-		if m.Name != proof && leavesOff {
+		resumes := slices.ContainsFunc(m.Steps, func(s Step) bool { return s.Kind() == KindHypervisor })
+		if m.Name != proof && (leavesOff || resumes) {
 			methods = append(methods, m.Name)
 		}
 	}
 	return methods
+}
+
+// LeftOff returns the feeds that a round may have switched off and has not switched on again, without those
+// that must stay off.
+func (p Plan) LeftOff(r Report) []Feed {
+	var feeds []Feed
+	for _, a := range r.Attempts {
+		switch {
+		case a.Action == actionOff && (a.Outcome.OK() || a.Late):
+			feeds = append(feeds, p.OwedAfter(a.Method, a.Device)...)
+		case a.Action == actionOn && a.Outcome.OK():
+			feeds = slices.DeleteFunc(feeds, func(f Feed) bool { return f == Feed{a.Method, a.Device} })
+		}
+	}
+	stayOff := p.StayOff(r.Method)
+	return slices.DeleteFunc(p.Feeds(), func(f Feed) bool { return !slices.Contains(feeds, f) || slices.Contains(stayOff, f.Method) })
 }
 
 // CutsPower reports whether an off of the given outlet leaves the node without power.
@@ -76,6 +96,16 @@ func (p Plan) CutsPower(o Outlet) bool {
 	return slices.ContainsFunc(p.Methods, func(m Method) bool {
 		return slices.ContainsFunc(m.Steps, func(s Step) bool { return s.cutsPower() && s.Outlet() == o })
 	})
+}
+
+// PowerOnTimeout returns the longest timeout of the steps of a feed.
+func (p Plan) PowerOnTimeout(f Feed) (longest time.Duration) {
+	for _, s := range p.expanded(f.Method) {
+		if s.Device == f.Device && s.powersOn() {
+			longest = max(longest, cmp.Or(s.Timeout, defaultTimeout))
+		}
+	}
+	return longest
 }
 
 // expanded returns the steps of a method in the order of Expand, nil if there is no such method.

@@ -71,16 +71,22 @@ func TestPlan_WhatIsOwed(t *testing.T) {
 		method("pdus", rebootBy("a", "fence_apc"), rebootBy("b", "fence_apc"), step("wake", "fence_x").withAction(actionOn)),
 		method("fabric", rebootBy("san", "fence_brocade")),
 		method("off", step("a", "fence_apc")),
+		method("sbd", rebootBy("disk", "fence_sbd"), step("disk", "fence_sbd").withAction(actionOn)),
+		method("vm", rebootBy("vc", "fence_vmware_rest")),
 	}}
-	if got, want := plan.Feeds(), []Feed{{"pdus", "a"}, {"pdus", "b"}, {"pdus", "wake"}, {"bmc", "bmc"}}; !slices.Equal(got, want) {
+	if got, want := plan.Feeds(), []Feed{{"vm", "vc"}, {"pdus", "a"}, {"pdus", "b"}, {"pdus", "wake"}, {"bmc", "bmc"}}; !slices.Equal(got, want) {
 		t.Errorf("feeds %v, want %v", got, want)
 	}
-	for off, want := range map[Feed]string{{"bmc", "bmc"}: "bmc", {"pdus", "a"}: "a wake", {"fabric", "san"}: "", {"off", "a"}: ""} {
-		if got := strings.Join(plan.OwedAfter(off.Method, off.Device), " "); got != want {
+	for off, want := range map[Feed]string{{"bmc", "bmc"}: "bmc", {"pdus", "a"}: "a wake", {"fabric", "san"}: "", {"off", "a"}: "", {"sbd", "disk"}: ""} {
+		var devices []string
+		for _, f := range plan.OwedAfter(off.Method, off.Device) {
+			devices = append(devices, f.Device)
+		}
+		if got := strings.Join(devices, " "); got != want {
 			t.Errorf("owed after an off by %v: %q, want %q", off, got, want)
 		}
 	}
-	for proof, want := range map[string]string{"bmc": "", "pdus": "", "fabric": "", "off": "bmc pdus fabric"} {
+	for proof, want := range map[string]string{"": "vm", "pdus": "vm", "fabric": "vm", "sbd": "vm", "vm": "", "off": "bmc pdus fabric sbd vm"} {
 		if got := strings.Join(plan.StayOff(proof), " "); got != want {
 			t.Errorf("after a proof by %s the methods %q must not switch on, want %q", proof, got, want)
 		}

@@ -33,6 +33,11 @@ type Behaviour struct {
 	// Access: the switch cuts off the access to the storage only, and reports off until it
 	// is reopened.
 	Access bool
+	// Lands: an off that is cancelled during Delay takes effect at its end nevertheless.
+	Lands bool
+	// OnDelay passes before an on takes effect, and OnFails makes it fail.
+	OnDelay time.Duration
+	OnFails bool
 }
 
 // Call is one call of Fence.
@@ -58,11 +63,14 @@ type Switch struct {
 	// returns nil, from the goroutine that called Fence and without any lock
 	// held. It must not change while the switch is in use.
 	PowerOff func(node string)
+	// PoweredOn is the same for an on. Without it the test starts machines itself, and an on does nothing.
+	PoweredOn func(node string)
 
 	mu        sync.Mutex
 	behaviour map[string]Behaviour
 	calls     []*Call
 	asked     map[string]int
+	off       map[string]bool
 }
 
 var (
@@ -144,7 +152,11 @@ func (s *Switch) run(ctx context.Context, call *Call, hooks fence.Hooks) (cut bo
 	}
 
 	b := s.takeBehaviour(plan.Node)
+	lands := time.Now().Add(b.Delay)
 	if err := wait(ctx, b); err != nil {
+		if b.Lands {
+			time.AfterFunc(time.Until(lands), func() { s.Cut(plan.Node) })
+		}
 		reportEnd(hooks, attempt(call, 0, fence.OutcomeCancelled, err.Error(), b.Late))
 		return false, notFenced(err)
 	}
@@ -155,8 +167,8 @@ func (s *Switch) run(ctx context.Context, call *Call, hooks fence.Hooks) (cut bo
 		return false, notFenced(errors.New("told to fail"))
 	}
 
-	if !b.Lie && s.PowerOff != nil {
-		s.PowerOff(plan.Node)
+	if !b.Lie {
+		s.Cut(plan.Node)
 	}
 	reportEnd(hooks, attempt(call, 0, fence.OutcomeOK, "", false))
 	if b.Access {
@@ -166,6 +178,9 @@ func (s *Switch) run(ctx context.Context, call *Call, hooks fence.Hooks) (cut bo
 				Node: plan.Node, Method: plan.Methods[0].Name, Agent: step.Agent, Outlet: step.Outlet(), Power: fence.PowerOff, Cut: true, Start: time.Now(),
 			})
 		}
+	}
+	if feeds := plan.Feeds(); len(feeds) > 0 && s.PoweredOn != nil && !hooks.DeferPowerOn {
+		_ = s.switchOn(ctx, onAttempt(plan, feeds[0]), hooks) // the node is fenced even if it stays off
 	}
 	return !b.Lie, nil
 }

@@ -15,8 +15,11 @@ import (
 
 // This file has the faults that hit several machines at once, or a fence halfway.
 
-// lostAgentTime is how much longer a fenced machine must wait for its login if the agent was lost with its master.
-const lostAgentTime = 65 * time.Second
+// agentTimeout is the timeout of the PDU. It is below the default, since recoveries wait for it.
+const agentTimeout = 20 * time.Second
+
+// lostAgentTime is how much longer a fenced machine must wait for its power-on and login if the agent was lost with its master.
+const lostAgentTime = agentTimeout + 15*time.Second
 
 func (f *fault) quorumLoss() error {
 	const length = 20 * time.Second
@@ -131,6 +134,7 @@ func (f *fault) fencePowerCut() error {
 		return err
 	}
 	f.say("%s, by the master %s", standbys[0].Name, master.Name)
+	f.extraTime = lostAgentTime
 	err = f.interruptFence(standbys[0], func(off func()) error {
 		off()
 		f.logLoss.Store(true)

@@ -67,8 +67,8 @@ var kinds = []kind{
 	{"blackout-lost-disk", false, onServers, (*fault).blackoutWithLostDisk, "all lock servers lose power, one its disk: server replace"},
 	{"noded-one-server", false, onServers, (*fault).nodedWithOneServer, "a node daemon restarts while the one server in its settings is stopped"},
 
-	{"fence-overtaken", false, onServers, (*fault).fenceOvertaken, "a node boots while a slow PDU is about to turn it off"},
-	{"fence-failover", false, onServers, (*fault).fenceFailover, "the master is killed between the off and the on of a fence"},
+	{"fence-overtaken", true, onServers, (*fault).fenceOvertaken, "a node boots while a slow PDU is about to turn it off"},
+	{"fence-failover", true, onServers, (*fault).fenceFailover, "the master is killed between the off and the on of a fence"},
 	{"fence-power-cut", false, onServers, (*fault).fencePowerCut, "the master loses power between the off and the on of a standby"},
 }
 

@@ -72,7 +72,7 @@ func newSoak(dir, bin string, o options) (*soak, error) {
 	c, err := localcluster.New(localcluster.Config{
 		Dir: dir, Name: clusterName, TLS: true, Binaries: binaries, Self: []string{asWorker, asAgent},
 		Servers: slices.Clone(serverNames[:3]), Nodes: slices.Concat(directNames, nodedNames, []string{loadName}),
-		Devices:    fmt.Sprintf("pdu { agent = %q socket = %q }", asAgent, socket),
+		Devices:    fmt.Sprintf("pdu { agent = %q socket = %q timeout = %.0f }", asAgent, socket, agentTimeout.Seconds()),
 		Methods:    func(name string) string { return fmt.Sprintf("power { pdu { port = %q } }", name) },
 		ServerArgs: []string{"--log-store", o.logStore, "--http-listen", "127.0.0.1:40042"},
 		Env:        []string{"TMPDIR=/run/tmp", "XDG_RUNTIME_DIR=/run"},

@@ -18,7 +18,8 @@
 //
 // Afterwards the run is recorded in the servers' ledger. For the servers it is no proof:
 // if they have expired the node, they fence it themselves and count only their own
-// success, or an acknowledgement by gulm_tool ack.
+// success, or an acknowledgement by gulm_tool ack. They do finish a power-on that has failed
+// or was interrupted.
 //
 // Exit status: 0 the node is fenced, 1 it is not, 2 wrong usage or an unusable
 // configuration, 4 nodes.ccs has no such node.
@@ -177,6 +178,10 @@ func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.P
 		Trust: s.trust,
 	})
 	s.record(report)
+	for _, feed := range plan.LeftOff(report) {
+		fmt.Fprintf(stderr, "fence_node: device %s may have left %s off: switch it on, unless gulm_tool status says that the lock servers do\n",
+			feed.Device, plan.Node)
+	}
 
 	if report.Fenced {
 		fmt.Fprintf(stdout, "%s: fenced by %s\n", plan.Node, report.Method)

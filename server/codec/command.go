@@ -48,6 +48,9 @@ var commands = [...]commandType{
 	38: typeOf[state.HoldLevel](),
 	39: typeOf[state.ContinueRelease](),
 	40: since(2, typeOf[state.InvalidateValues]()),
+	45: since(2, typeOf[state.PowerOnStarted]()),
+	46: since(2, typeOf[state.PowerOnEnded]()),
+	47: since(2, typeOf[state.PowerOnSettled]()),
 	99: since(1000, nextCommand()),
 }
 

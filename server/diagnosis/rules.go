@@ -129,6 +129,10 @@ var rules = map[Kind]rule{
 	// Lock servers.
 	KindServerDown:    {level: Warning, service: NotRedundant, what: "{servers} down", remedy: "start {them}", steps: startServers},
 	KindServerStopped: {level: Warning, service: NotRedundant, what: "{servers} stopped", remedy: "start {them} again", steps: startServers},
+	KindServerOff: {
+		level: Warning, service: NotRedundant, what: "Lock server {node} is off after its fence", remedy: "{remedy}", steps: showFence,
+		explains: []Kind{KindPowerOn, KindPowerOnFailed, KindMachineOff},
+	},
 	KindDiskLow: {
 		level: Warning, what: "The disk of lock server {server} is nearly full", remedy: "free space there",
 		effect: "With a full disk the server does not count for the quorum.",
@@ -208,6 +212,26 @@ var rules = map[Kind]rule{
 	KindLoginDelayed: {
 		level: Handled, what: "{node} is fenced and may not log in yet", remedy: "wait", steps: showFence,
 		rise: &rise{longReplay, Warning, "{node} cannot log in {age} after its fence", "check its fence devices"},
+	},
+	KindPowerOn: {
+		level: Handled, what: "{node} may be off after its fence, and will be switched on", remedy: "wait", steps: showFence,
+		rise: &rise{longReplay, Warning, "{node} is not switched on {age} after its fence", "check its fence devices"},
+	},
+	KindPowerOnFailed: {
+		level: Warning, what: "{node} is off after its fence", remedy: "repair its fence device, or switch it on by hand",
+		steps: []Step{showFence[0], {Text: "If it is to stay off, confirm that", Command: ackCommand}},
+	},
+	KindPowerOnLate: {
+		level: Handled, what: "The fence of {node} waits for the end of an earlier power-on", remedy: "wait", steps: showFence,
+		rise: &rise{longFence, Stopped, "", "wait, or switch {node} off by hand and acknowledge its fence"},
+	},
+	KindFeedOff: {
+		level: Warning, what: "{node} runs, but one of its outlets may still be off after a fence", remedy: "repair that fence device",
+		steps: []Step{showFence[0], {Text: "To end the retries", Command: ackCommand}},
+	},
+	KindMachineOff: {
+		level: Warning, what: "{node} is off after its fence", remedy: "switch it on",
+		steps: []Step{{Text: "If it is on again, let the lock servers ask its outlets", Command: "gulm_tool fence rehearse {node}"}},
 	},
 	KindFenceIneffective: {
 		level: Stopped, what: "{node} kept running although its power was reported as cut", remedy: "reboot it, and correct its outlets in nodes.ccs",

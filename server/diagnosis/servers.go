@@ -6,16 +6,21 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // noMaster says why no master serves.
 func (c *Cluster) noMaster() finding {
-	var silent, empty, full []string
+	var silent, off, empty, full []string
 	network := "" // a machine without an answer may still run its lock server
 	for _, a := range c.Answers {
 		switch {
 		case a.Status == nil:
 			silent = append(silent, a.Name)
+			if c.offRecord(&a) != nil {
+				off = append(off, a.Name)
+			}
 			if !errors.Is(a.Err, syscall.ECONNREFUSED) {
 				network = ", or repair the network"
 			}
@@ -31,10 +36,14 @@ func (c *Cluster) noMaster() finding {
 	case answering == 0:
 		return finding{kind: KindNoAnswer, values: []string{"{start}", some(silent, len(silent)/2+1) + network}}
 	case answering < quorum:
-		return finding{
+		f := finding{
 			kind: KindNoQuorum, values: []string{"{start}", some(silent, quorum-answering) + network},
 			details: []string{fmt.Sprintf("%d of %d lock servers must reach each other; %s", quorum, len(c.Answers), Count(answering, "answers", "answer"))},
 		}
+		if len(off) > 0 {
+			f.details = append(f.details, "A fence has switched off "+list(off, "and")+": without a master, switch "+itOrThem(off)+" on by hand")
+		}
+		return f
 	case answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
 		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
 		for _, w := range ofKind(c.Waits(), KindEmptyDirectory) {
@@ -58,11 +67,14 @@ func (c *Cluster) noMaster() finding {
 // missingServers names the lock servers that take no part although a master serves.
 func (c *Cluster) missingServers() []finding {
 	missing := c.Missing()
+	var off []finding
 	var down, stopped, others []string
 	var age time.Duration
 	for _, a := range missing {
 		switch known := c.Reported(a.Name); {
 		case c.HasFullDisk(a.Name): // its record says so
+		case c.offRecord(a) != nil:
+			off = append(off, c.serverOff(c.offRecord(a)))
 		case a.Status != nil:
 			others = append(others, a.Name)
 			for _, w := range ofKind(waitsOf(a.Status), KindQuorum) {
@@ -82,19 +94,46 @@ func (c *Cluster) missingServers() []finding {
 	case len(stopped) > 0:
 		f.kind, named = KindServerStopped, stopped
 	case len(others) == 0:
-		return nil
+		return off
 	}
 	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(slices.Concat(down, stopped), "and")}
 
+	f.details = c.redundancy()
+	if refusals := c.Refusals(); len(refusals) > 0 {
+		return append(off, f, finding{kind: KindRefused, details: refusals})
+	}
+	return append(off, f)
+}
+
+// redundancy says how many lock servers take part, and how many more may fail.
+func (c *Cluster) redundancy() []string {
 	spare := "If one more fails, no lock is granted"
 	if n := c.Spare(); n > 0 {
 		spare = fmt.Sprintf("%d more may fail", n)
 	}
-	f.details = []string{fmt.Sprintf("%d of %d lock servers take part", len(c.Answers)-len(missing), len(c.Answers)), spare}
-	if refusals := c.Refusals(); len(refusals) > 0 {
-		return []finding{f, {kind: KindRefused, details: refusals}}
+	return []string{fmt.Sprintf("%d of %d lock servers take part", len(c.Answers)-len(c.Missing()), len(c.Answers)), spare}
+}
+
+// offRecord returns the record that says that a fence has switched off the machine of a lock server, nil if there
+// is none or the server has answered.
+func (c *Cluster) offRecord(a *Answer) *gulmv1.Wait {
+	for _, w := range ofKind(waitsOf(c.Best), KindPowerOn, KindPowerOnFailed, KindMachineOff) {
+		if w.GetNode() == a.Name && a.Status == nil {
+			return w
+		}
 	}
-	return []finding{f}
+	return nil
+}
+
+// serverOff is the finding for such a record.
+func (c *Cluster) serverOff(w *gulmv1.Wait) finding {
+	remedy := "switch it on"
+	if Kind(w.GetKind()) == KindPowerOn {
+		remedy = "wait until the master has switched it on"
+	}
+	return finding{
+		kind: KindServerOff, node: w.GetNode(), age: ageOf(w), values: []string{"{remedy}", remedy}, details: append(c.redundancy(), w.GetText()),
+	}
 }
 
 // unknownServers names the lock servers that the master hears, but that gave no answer.

@@ -333,21 +333,6 @@ func (x *Chaos) breakConnections() bool {
 	return true
 }
 
-// breakFencer lets the next fences of a node fail, take long, hang, or lie.
-func (x *Chaos) breakFencer() bool {
-	b := sim.Behaviour{Delay: time.Duration(x.rnd.IntN(15)) * time.Second}
-	switch x.rnd.IntN(3) {
-	case 0:
-		b.Fail = 1 + x.rnd.IntN(3)
-	case 1:
-		b.Hang = true
-	case 2:
-		b.Lie = x.Lies
-	}
-	x.Cluster.Power.Set(x.anyNode(), b)
-	return true
-}
-
 // removeFaults undoes all faults.
 func (x *Chaos) removeFaults() {
 	x.Workload.KeepMounts()
@@ -389,6 +374,7 @@ func (x *Chaos) checkRecovery() {
 
 	c.Await(mendLimit, "the end of all fences", func() bool { return x.pendingFences() == 0 })
 	x.countFences()
+	x.checkPower()
 	c.Await(mendLimit, "the end of all recoveries", x.allReplayed)
 	c.Await(mendLimit, "the end of all changes of members", x.viewsReady)
 	x.Seed.Campaign.Sometimes.Add("recoverer died", c.Disk.RecoverersDied())

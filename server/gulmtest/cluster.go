@@ -50,6 +50,8 @@ type ClusterOptions struct {
 	Settings string
 	// Proves is what the fence device's success proves, "" for the default.
 	Proves string
+	// PowerOn gives the switch an on, which Power.Off shows. The test still starts the machine.
+	PowerOn bool
 	// Log gets what servers and nodes log; nil discards it.
 	Log *slog.Logger
 	// OnStore is called when a server is about to put a command on its disk, and
@@ -130,6 +132,10 @@ func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 		c.checkTold(node)
 		c.Node(node).die()
 		cut(node)
+	}
+
+	if opt.PowerOn {
+		c.Power.PoweredOn = func(string) {}
 	}
 
 	config, err := ccs.Parse(c.writeConfig())

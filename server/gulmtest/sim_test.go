@@ -74,7 +74,7 @@ func TestSimulation_journals(t *testing.T) {
 
 func simulate(t *testing.T, seed *Seed, journals, changes bool) {
 	rnd := seed.Rand("shape")
-	opt := ClusterOptions{Servers: []int{1, 3, 3, 3, 5}[rnd.IntN(5)], Nodes: 2 + rnd.IntN(3)}
+	opt := ClusterOptions{Servers: []int{1, 3, 3, 3, 5}[rnd.IntN(5)], Nodes: 2 + rnd.IntN(3), PowerOn: true}
 	opt.FenceServers = rnd.IntN(2) == 0
 	if changes {
 		opt.Servers, opt.Spares = max(opt.Servers, fewestServers), 2

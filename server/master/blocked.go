@@ -18,6 +18,7 @@ const (
 	blockedByReturn = "the lock server is back and held no locks"
 	blockedByBoot   = "the machine has booted again and is about to log in"
 	blockedByStart  = "the cluster has just started, the machine has time to come back"
+	blockedByOn     = "an earlier power-on may still take effect"
 	blockedByQuorum = "without this machine the lock servers have no quorum; start another server, or run gulm_tool ack NODE"
 )
 
@@ -28,6 +29,7 @@ const (
 func (t *term) fenceBlocked(l member.NodeID) string {
 	incomplete, paused, awaited, returns := false, false, false, false
 	var away []string
+	var onSettles int64
 	t.m.cfg.Machine.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		incomplete = t.isIncomplete(s)
@@ -35,6 +37,7 @@ func (t *term) fenceBlocked(l member.NodeID) string {
 		awaited = t.awaited(s)[l.Node]
 		returns = s.ReturnEndsFence(l.Node)
 		away = ServersAway(s)
+		onSettles = n.Ledger.PowerOn.Settles()
 	})
 	expected := t.returns.expected(l, t.m.follows(l.Node)) // also while it waits for another reason, to see it come back
 	switch {
@@ -48,6 +51,8 @@ func (t *term) fenceBlocked(l member.NodeID) string {
 		return blockedByReturn // it is about to enter, which ends the fence
 	case t.hasRebooted(l), expected:
 		return blockedByBoot
+	case t.clock() < onSettles:
+		return blockedByOn
 	case !t.m.QuorumWithout(l.Node, away):
 		return blockedByQuorum
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"time"
 
 	"lock_gulmd/fence"
@@ -21,20 +22,34 @@ const startLimit = 5 * time.Second
 // fenceExpired fences expired nodes, with one worker for each node, so that a node that
 // cannot be fenced delays no other. The worker is stopped when the fence is no longer
 // pending, for example because an operator acknowledged it.
-func (t *term) fenceExpired(ctx context.Context) error {
-	return t.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.Members().Pending() }, t.fenceNode)
+func (t *term) fenceExpired(loop context.Context) error {
+	pending := func(s *state.State) []member.NodeID { return s.Members().Pending() }
+	return t.runWorkers(loop, pending, func(ctx context.Context, l member.NodeID) {
+		agents, cancel := outlast(loop, ctx, func() time.Duration { return t.timeToFinish(l) })
+		defer cancel()
+		t.fenceNode(ctx, agents, l)
+	})
+}
+
+// timeToFinish returns how long an agent may go on after its fence has ended without it. A fence_command that is
+// overtaken by a reboot may be between its off and its on, and only it knows how to finish. Its timeout bounds it.
+func (t *term) timeToFinish(l member.NodeID) time.Duration {
+	if n, _ := t.m.node(l.Node); n.Fence.State == member.FenceSucceeded && t.m.cfg.Cluster().Lock.FenceCommand != "" {
+		return math.MaxInt64
+	}
+	return 0
 }
 
 // fenceNode runs the node's fence methods, round after round, until one of them
-// succeeds or ctx ends.
-func (t *term) fenceNode(ctx context.Context, l member.NodeID) {
+// succeeds or ctx ends. Agents run with the other context.
+func (t *term) fenceNode(ctx, agents context.Context, l member.NodeID) {
 	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
 	defer t.returns.forget(l)
 	for round := 0; ctx.Err() == nil; round++ {
 		if !t.waitUntilFenceable(ctx, log, l) {
 			return
 		}
-		proof, err := t.fenceOnce(ctx, log, l)
+		proof, err := t.fenceOnce(agents, log, l)
 		if err == nil {
 			t.commitProof(ctx, log, proof)
 			return
@@ -52,7 +67,7 @@ func (t *term) fenceNode(ctx context.Context, l member.NodeID) {
 // fenceOnce runs the node's fence methods once and returns the proof of the one that
 // succeeded.
 func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID) (state.FenceSucceeded, error) {
-	proof := state.FenceSucceeded{Term: t.number, NodeID: l}
+	var proof state.FenceSucceeded // none
 	plan, ok := t.m.cfg.Cluster().FencePlan(l.Node)
 	if !ok {
 		return proof, gulmerr.New(gulmerr.ErrUnknownNode,
@@ -67,7 +82,9 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
 		return proof, translate(err)
 	}
+	defers := false
 	t.m.cfg.Machine.View(func(s *state.State) {
+		defers = t.m.defersPowerOn(s)
 		timeout, expiry := s.Members().Watchdog(l)
 		plan.Watchdog = time.Duration(timeout) * time.Millisecond
 		plan.Expiry = time.Duration(expiry) * time.Millisecond
@@ -76,13 +93,23 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 	plan.MayBeSuspended = t.m.leftSuspended(plan, l)
 
 	log.Info("fence begins", "methods", len(plan.Methods))
+	return t.runMethods(ctx, log, l, plan, defers)
+}
+
+// runMethods runs a plan and records what it does. With defers it ends at the proof, and the power-on is owed.
+func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, defers bool) (state.FenceSucceeded, error) {
+	proof := state.FenceSucceeded{Term: t.number, NodeID: l}
 	var method string
 	var started int64 // when the newest attempt was recorded
 	number := 0
 	err := t.m.cfg.Fencer.Fence(ctx, plan, fence.Hooks{
+		DeferPowerOn: defers,
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			started = a.Start.UnixMilli()
-			return t.beginAttempt(ctx, log, l, a)
+			if defers {
+				return t.beginAttempt(ctx, log, l, a, feedsOf(plan.OwedAfter(a.Method, a.Device)))
+			}
+			return t.beginAttempt(ctx, log, l, a, nil)
 		},
 		End: func(a fence.Attempt) {
 			number++
@@ -103,6 +130,9 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 			proof.Power = true
 		}
 	}
+	if defers {
+		proof.StayOff = plan.StayOff(method)
+	}
 	return proof, err
 }
 
@@ -115,15 +145,15 @@ func (t *term) doOrRefuse(ctx context.Context, c state.Command, l member.NodeID)
 	return Refused(result.Reason, "fence of %s", l.Node)
 }
 
-// beginAttempt records that an agent is about to start, and then verifies once more that
+// beginAttempt records that an agent is about to start, with the power-on that it makes owed, and then verifies that
 // this server is the master. If the server stands still after that for longer than the
 // permit is valid, the agent is not started.
-func (t *term) beginAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt) (fence.Permit, error) {
+func (t *term) beginAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, owed []member.Feed) (fence.Permit, error) {
 	if why := t.fenceBlocked(l); why != "" {
 		return fence.Permit{}, errors.New(why)
 	}
 	started := state.FenceStarted{
-		Term: t.number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(),
+		Term: t.number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(), PowerOn: owed,
 	}
 	if err := t.commitStart(ctx, started); err != nil {
 		return fence.Permit{}, err
@@ -154,13 +184,18 @@ func (t *term) commitStart(ctx context.Context, c state.FenceStarted) error {
 
 func agentText(a fence.Attempt) string { return a.Agent + " " + a.Action }
 
-// recordAttempt writes the end of an attempt into the ledger. The fence goes on if that
-// fails, and the end is reported later: an attempt without one keeps the node from logging in.
-func (t *term) recordAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, started int64) {
-	end := member.Attempt{
+// attemptOf converts an attempt to the ledger's form.
+func attemptOf(a fence.Attempt) member.Attempt {
+	return member.Attempt{
 		Method: a.Method, Device: a.Device, Agent: agentText(a), Outcome: string(a.Outcome), Output: attemptText(a),
 		Start: a.Start.UnixMilli(), Duration: a.Duration.Milliseconds(), Late: a.Late,
 	}
+}
+
+// recordAttempt writes the end of an attempt into the ledger. The fence goes on if that
+// fails, and the end is reported later: an attempt without one keeps the node from logging in.
+func (t *term) recordAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, started int64) {
+	end := attemptOf(a)
 	result, err := t.do(ctx, state.FenceAttempted{Term: t.number, NodeID: l, Attempt: end})
 	if err == nil && result.Reason == reason.None {
 		return

@@ -223,7 +223,7 @@ func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error)
 // NoteManual records a fence that an operator ran by hand in the ledger. Errors as for
 // Do, and ErrUnknownNode.
 func (m *Master) NoteManual(ctx context.Context, node string, f member.ManualFence) error {
-	result, err := m.Do(ctx, state.FenceManual{Node: node, ManualFence: f})
+	result, err := m.Do(ctx, m.manualCommand(node, f))
 	if err == nil {
 		err = Refused(result.Reason, "node %s", node)
 	}

@@ -114,7 +114,7 @@ func (t *term) run() error {
 	for _, loop := range []func(context.Context) error{
 		t.batches.propose, t.batches.finish, t.acknowledge, t.watchStalls, t.expireLate, t.fenceExpired, t.unblockLogins,
 		t.rehearseNodes, t.watchAgreement, t.denyTimedOut, t.denyDeadlocks, t.continueReleases, t.shedLocks, t.enterWhenAllowed, t.endLeases,
-		t.writeClock, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
+		t.powerOnNodes, t.writeClock, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}

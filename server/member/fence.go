@@ -123,6 +123,10 @@ func (r *Registry) BeginFence(l NodeID) reason.Reason {
 	if n == nil {
 		return reason.NotPending
 	}
+	if n.Fence.Rounds == 0 {
+		// Not at the expiry: a reboot may end this fence before it has touched a feed that is still off.
+		n.Ledger.PowerOn.cancel()
+	}
 	n.Fence.cut()
 	n.Fence.Rounds++
 	return reason.None
@@ -142,6 +146,9 @@ func (r *Registry) SettleFence(l NodeID, as FenceState, by string, stamp int64) 
 	n.Fence.State = as
 	n.Fence.By = clip(by)
 	n.Fence.Settled = stamp
+	if as != FenceSucceeded {
+		n.Ledger.PowerOn.cancel()
+	}
 	n.Ledger.unblock()
 	n.Ledger.Held = n.Fence.Late
 	n.enter(Fenced, stamp)

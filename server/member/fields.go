@@ -112,6 +112,8 @@ func (l *Ledger) Fields(c *record.Coder) {
 	record.Bool(c, 4, &l.Held)
 	record.Int(c, 5, &l.BlockedUntil)
 	record.Uint(c, 6, &l.Waits)
+	c.Since(2)
+	record.Nested(c, 7, &l.PowerOn)
 }
 
 // Fields lists the answer of a fence device.

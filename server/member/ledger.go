@@ -41,6 +41,8 @@ type Ledger struct {
 	// a master began to count for this incarnation.
 	BlockedUntil int64
 	Waits        uint32
+	// PowerOn is what fences have left to do.
+	PowerOn PowerOn
 }
 
 // Outlet is what a fence device last said of the node's power.
@@ -86,6 +88,7 @@ func (l Ledger) clone() Ledger {
 		l.Past[i].Attempts = slices.Clone(l.Past[i].Attempts)
 	}
 	l.Outlets = slices.Clone(l.Outlets)
+	l.PowerOn.Owed = slices.Clone(l.PowerOn.Owed)
 	l.Manual = slices.Clone(l.Manual)
 	for i := range l.Manual {
 		l.Manual[i].Attempts = slices.Clone(l.Manual[i].Attempts)
@@ -260,7 +263,7 @@ func (l *Ledger) see(o Outlet, living bool) {
 	switch {
 	case o.Power == powerOn && (living || !o.Wrong):
 		o.On, o.Wrong = true, false
-	case o.Power == powerOff && living && !o.Cut:
+	case o.Power == powerOff && living && !o.Cut && !l.PowerOn.owesBy(o.Device): // else it runs on another feed
 		o.On, o.Wrong = false, true
 	}
 	if known {

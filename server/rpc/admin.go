@@ -93,6 +93,7 @@ func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
 		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
 		e.waitForReturns(),
 		e.waitForLogins(),
+		e.waitForPower(),
 		e.ineffectiveFences(reply.GetNodes()),
 		e.methodsWithoutReboot(),
 		waitForJournals(journals),

@@ -71,6 +71,7 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 	out.State, out.Incarnation, out.BootId, out.SinceMs = gulmv1.NodeState(n.State), n.Incarnation, n.BootID, n.Since
 	out.Held = n.Ledger.Held
 	out.AwaitsOperator = s.NeedsOperator(name)
+	out.PowerOnOwed = n.PowerOnDue()
 	out.Awaiting, out.AwaitsBoot = s.RetainedBy(name, retained.Operator), s.RetainedBy(name, retained.Boot)
 	out.NoAgents = n.State == member.Expired && !s.NeedsAgents(name)
 	if n.Fence.State != member.FenceNone {

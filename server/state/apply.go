@@ -71,11 +71,7 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 	case FenceStarted, FenceReported, FenceSeen, FenceReleased, FenceManual:
 		return s.applyLedger(c)
 	case FenceSucceeded:
-		result := s.settleFence(c.Term, c.NodeID, member.FenceSucceeded, c.By, stamp)
-		if result.Reason == reason.None && c.Power {
-			s.members.NotePower(c.NodeID)
-		}
-		return result
+		return s.proveFence(c, stamp)
 	case FenceAcknowledged:
 		return s.acknowledge(c, stamp)
 	case LeaseEnded:

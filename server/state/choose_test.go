@@ -149,6 +149,9 @@ func (c *chooser) fence(s *state.State) state.Command {
 		}
 	}
 
+	if s.Level() >= 2 && pick(6) == 0 {
+		return c.powerOn(s)
+	}
 	switch pick(16) {
 	case 0:
 		return state.FenceBegin{Term: term, NodeID: id}

@@ -60,6 +60,8 @@ func (s *State) NextDeadline() (next int64) {
 	}
 	for _, n := range s.members.Nodes() {
 		consider(n.Ledger.BlockedUntil)
+		consider(n.Ledger.PowerOn.NotBefore)
+		consider(n.Ledger.PowerOn.Settles())
 		if n.State != member.Expired {
 			continue
 		}

@@ -177,6 +177,8 @@ type FenceSucceeded struct {
 	By string
 	// Power: the fence cut the machine's power.
 	Power bool
+	// StayOff are the methods whose power-on is cancelled. It needs level 2.
+	StayOff []string
 }
 
 // Fields lists the command.
@@ -185,6 +187,8 @@ func (f *FenceSucceeded) Fields(c *record.Coder) {
 	record.Nested(c, 2, &f.NodeID)
 	record.String(c, 3, &f.By)
 	record.Bool(c, 4, &f.Power)
+	c.Since(2)
+	record.Strings(c, 5, &f.StayOff)
 }
 
 // FenceAcknowledged reports that an operator has acknowledged that a failed node is gone.
@@ -209,6 +213,8 @@ type FenceStarted struct {
 	Method, Device, Agent string
 	// Start is unix milliseconds.
 	Start int64
+	// PowerOn are the feeds that are owed from now on. It needs level 2.
+	PowerOn []member.Feed
 }
 
 // Fields lists the command.
@@ -219,6 +225,8 @@ func (f *FenceStarted) Fields(c *record.Coder) {
 	record.String(c, 4, &f.Device)
 	record.String(c, 5, &f.Agent)
 	record.Int(c, 6, &f.Start)
+	c.Since(2)
+	record.List(c, 7, &f.PowerOn)
 }
 
 // FenceSeen notes what fence devices said of a node's power.
@@ -255,12 +263,21 @@ func (f *FenceReleased) Fields(c *record.Coder) {
 type FenceManual struct {
 	Node string
 	member.ManualFence
+	// PowerOn are the feeds that it has left off, NotBefore is as in member.PowerOn, and StayOff as in
+	// FenceSucceeded. They need level 2.
+	PowerOn   []member.Feed
+	NotBefore int64
+	StayOff   []string
 }
 
 // Fields lists the command.
 func (f *FenceManual) Fields(c *record.Coder) {
 	record.String(c, 1, &f.Node)
 	record.Nested(c, 2, &f.ManualFence)
+	c.Since(2)
+	record.List(c, 3, &f.PowerOn)
+	record.Int(c, 4, &f.NotBefore)
+	record.Strings(c, 5, &f.StayOff)
 }
 
 // Check carries the digest that the master had after an index, for the replicas

@@ -67,13 +67,13 @@ func (s *State) settleFence(term uint64, l member.NodeID, as member.FenceState, 
 	return Result{Node: l.Node, Ended: ended}
 }
 
-// acknowledge settles a pending fence because an operator acknowledged that the node is gone,
+// acknowledgeFailure settles a pending fence because an operator acknowledged that the node is gone,
 // or, if the fence has succeeded already, releases what waits for the operator beyond that.
 // Refused with NotPending if nothing does, or if the acknowledgement names another incarnation
 // than the last that failed. For a node whose machine has shut down it says that the machine is off.
 // While a doubt is open it also says that a node which is not logged in
 // holds nothing that the servers have forgotten.
-func (s *State) acknowledge(c FenceAcknowledged, stamp int64) Result {
+func (s *State) acknowledgeFailure(c FenceAcknowledged, stamp int64) Result {
 	n, known := s.members.Node(c.Node)
 	if s.doubt.Open() && c.Term == s.term && n.State != member.LoggedIn && n.State != member.Expired {
 		s.settleDoubt(c.Node)

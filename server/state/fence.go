@@ -14,7 +14,11 @@ func (s *State) applyLedger(c Command) Result {
 			return Result{Reason: reason.Paused}
 		}
 		return s.ledger(c.Term, c.Node, func() reason.Reason {
-			return s.members.StartAttempt(c.NodeID, member.Attempt{Method: c.Method, Device: c.Device, Agent: c.Agent, Start: c.Start})
+			why := s.members.StartAttempt(c.NodeID, member.Attempt{Method: c.Method, Device: c.Device, Agent: c.Agent, Start: c.Start})
+			if why == reason.None {
+				s.owePowerOn(c.Node, c.PowerOn, 0)
+			}
+			return why
 		})
 	case FenceReported:
 		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.CorrectAttempt(c.NodeID, c.Attempt) })
@@ -27,6 +31,8 @@ func (s *State) applyLedger(c Command) Result {
 			s.retained.FenceSucceeded(c.Node) // its machine had shut down
 			s.releaseRetained()
 		}
+		s.members.StayOff(c.Node, c.StayOff)
+		s.owePowerOn(c.Node, c.PowerOn, c.NotBefore)
 		return s.ledger(s.term, c.Node, func() reason.Reason { return s.members.NoteManual(c.Node, c.ManualFence) })
 	}
 	return Result{Reason: reason.Invalid}
@@ -47,5 +53,17 @@ func (s *State) beginFence(c FenceBegin) Result {
 	if result.Reason == reason.None {
 		s.doubt.FormerServers = nil
 	}
+	return result
+}
+
+func (s *State) proveFence(c FenceSucceeded, stamp int64) Result {
+	result := s.settleFence(c.Term, c.NodeID, member.FenceSucceeded, c.By, stamp)
+	if result.Reason != reason.None {
+		return result
+	}
+	if c.Power {
+		s.members.NotePower(c.NodeID)
+	}
+	s.members.StayOff(c.Node, c.StayOff)
 	return result
 }

@@ -83,6 +83,8 @@ func (s *State) applyLevel(c Command) Result {
 		return Result{}
 	case InvalidateValues:
 		return s.invalidateValues(c)
+	case PowerOnStarted, PowerOnEnded, PowerOnSettled:
+		return s.applyPowerOn(c)
 	}
 	return s.applyNext(c)
 }

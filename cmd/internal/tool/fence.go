@@ -29,7 +29,8 @@ func (e *Env) AckCommand(use string) *cobra.Command {
 		Use:   use,
 		Short: "Confirm by hand that a node is fenced",
 		Long: `Acknowledges the pending fence of NODE: you confirm that the machine is switched off,
-or cut off from the shared disk. Its locks are then released. Your name is recorded.`,
+or cut off from the shared disk. Its locks are then released. Your name is recorded.
+The lock servers do not switch the machine on afterwards.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.acknowledge(cmd.Context(), args[0], yes)
@@ -125,7 +126,7 @@ func (c *Cluster) Nodes(ctx context.Context) ([]*gulmv1.Node, error) {
 }
 
 // pending returns the node of a name or an address if its fence is pending, or if the fence has succeeded but
-// retained locks wait for the operator's acknowledgement.
+// retained locks wait for the operator's acknowledgement, or the machine is to be switched on.
 func (c *Cluster) pending(ctx context.Context, name string) (*gulmv1.Node, error) {
 	ctx, cancel := c.env.Limit(ctx)
 	defer cancel()
@@ -142,7 +143,7 @@ func (c *Cluster) pending(ctx context.Context, name string) (*gulmv1.Node, error
 			continue
 		}
 		pending := n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_WANTED || n.GetAwaitsOperator()
-		if !pending && !mayHoldLost(n) {
+		if !pending && !mayHoldLost(n) && !n.GetPowerOnOwed() {
 			return nil, gulmerr.New(gulmerr.ErrNotPending, "no fence of node %s is pending: it is %s%s", name, NodeState(n.GetState()), latestFence(n.GetFence()))
 		}
 		return n, nil
@@ -204,6 +205,9 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 	switch {
 	case f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED:
 		fmt.Fprintf(w, "node %s is expired (incarnation %d) and its fence is pending\n", Line(n.GetName()), n.GetIncarnation())
+	case !n.GetAwaitsOperator() && !mayHoldLost(n):
+		fmt.Fprintf(w, "node %s is %s and is to be switched on after its fence; your acknowledgement cancels that\n", Line(n.GetName()), NodeState(n.GetState()))
+		return
 	case !n.GetAwaitsOperator():
 		fmt.Fprintf(w, "node %s is %s; the lock servers may have lost entries of their log, and it may hold locks that were in them\n",
 			Line(n.GetName()), NodeState(n.GetState()))

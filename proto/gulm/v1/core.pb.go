@@ -903,8 +903,10 @@ type Node struct {
 	CertificateEndsMs int64 `protobuf:"varint,75,opt,name=certificate_ends_ms,json=certificateEndsMs,proto3" json:"certificate_ends_ms,omitempty"`
 	// True while it is expired and not fenced, since the quorum needs its lock server.
 	NeededForQuorum bool `protobuf:"varint,76,opt,name=needed_for_quorum,json=neededForQuorum,proto3" json:"needed_for_quorum,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// True while the master is to switch it on after a fence. An acknowledgement cancels that.
+	PowerOnOwed   bool `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -1080,6 +1082,13 @@ func (x *Node) GetCertificateEndsMs() int64 {
 func (x *Node) GetNeededForQuorum() bool {
 	if x != nil {
 		return x.NeededForQuorum
+	}
+	return false
+}
+
+func (x *Node) GetPowerOnOwed() bool {
+	if x != nil {
+		return x.PowerOnOwed
 	}
 	return false
 }
@@ -1745,7 +1754,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"NodesReply\x12#\n" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
-	"fenceStops\"\xad\x05\n" +
+	"fenceStops\"\xd1\x05\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -1770,7 +1779,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x06leases\x18< \x03(\v2\x0e.gulm.v1.LeaseR\x06leases\x12\x16\n" +
 	"\x06number\x18J \x01(\rR\x06number\x12.\n" +
 	"\x13certificate_ends_ms\x18K \x01(\x03R\x11certificateEndsMs\x12*\n" +
-	"\x11needed_for_quorum\x18L \x01(\bR\x0fneededForQuorum\"m\n" +
+	"\x11needed_for_quorum\x18L \x01(\bR\x0fneededForQuorum\x12\"\n" +
+	"\rpower_on_owed\x18Z \x01(\bR\vpowerOnOwed\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +

@@ -1,0 +1,210 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// powerOnGrace is how long a newer fence lets a running on finish. One that is killed costs the settle time.
+const powerOnGrace = 5 * time.Second
+
+// defersPowerOn reports whether fences end at their proof, and leave the power-on to powerOnNodes.
+func (m *Master) defersPowerOn(s *state.State) bool {
+	_, can := m.cfg.Fencer.(fence.PowerSwitcher)
+	return can && s.Level() >= 2
+}
+
+// feedsOf converts feeds to the ledger's form.
+func feedsOf(feeds []fence.Feed) (out []member.Feed) {
+	for _, f := range feeds {
+		out = append(out, member.Feed(f))
+	}
+	return out
+}
+
+// outlast returns a context that ends with parent, or some time after ctx. How long is asked when ctx ends.
+func outlast(parent, ctx context.Context, howLong func() time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(parent)
+	stop := context.AfterFunc(ctx, func() {
+		sleep(longer, howLong())
+		cancel()
+	})
+	return longer, func() { stop(); cancel() }
+}
+
+// powerOnNodes switches on the machines that fences have switched off, with one worker for each. A pause of
+// fencing does not stop it.
+func (t *term) powerOnNodes(loop context.Context) error {
+	switcher, ok := t.m.cfg.Fencer.(fence.PowerSwitcher)
+	if !ok {
+		<-loop.Done()
+		return nil
+	}
+	due := func(s *state.State) []member.NodeID { return s.Members().PowerOnsDue() }
+	return t.runWorkers(loop, due, func(ctx context.Context, l member.NodeID) {
+		agents, cancel := outlast(loop, ctx, func() time.Duration {
+			if n, _ := t.m.node(l.Node); n.State == member.Expired {
+				return powerOnGrace
+			}
+			return 0
+		})
+		defer cancel()
+		p := powerOn{term: t, id: l, switcher: switcher, log: t.log.With("node", l.Node, "incarnation", l.Incarnation)}
+		p.run(ctx, agents)
+	})
+}
+
+// powerOn is the worker for one machine.
+type powerOn struct {
+	term     *term
+	id       member.NodeID
+	switcher fence.PowerSwitcher
+	log      *slog.Logger
+}
+
+// run switches the feeds on, round after round, until ctx ends. Agents run with the other context.
+//
+// A device with a late off may not answer before the machine has power: a BMC behind a PDU. So the first round
+// follows the first settle time. A feed is done only after a round that began with the login unblocked.
+func (p *powerOn) run(ctx, agents context.Context) {
+	t := p.term
+	for round, tried := 0, false; p.awaitSettled(ctx, tried); tried = true {
+		n, _ := t.m.node(p.id.Node)
+		plan, _ := t.m.cfg.Cluster().FencePlan(n.Name)
+		// Only straight after an undisturbed fence is the machine known to be off.
+		askFirst := tried || n.State != member.Fenced || n.Fence.Late || n.Ledger.PowerOn.Settles() > t.clock()
+		failed := false
+		for _, feed := range inOrder(n.Ledger.PowerOn.Owed, plan) {
+			err := p.switchOn(agents, plan, feed, askFirst)
+			if ctx.Err() != nil {
+				return
+			}
+			if errors.Is(err, fence.ErrPlan) && n.State == member.LoggedIn {
+				err = nil // the machine runs, and the configuration no longer has this feed
+			}
+			if err != nil || !n.Ledger.Held {
+				failed = !p.settle(ctx, feed, err) || failed
+			}
+		}
+		if failed {
+			t.m.pauseFence(ctx, t.m.fencePause(round))
+			round++
+		}
+	}
+}
+
+// awaitSettled waits until no late off is expected any more, and returns false if ctx ends first. For the first
+// round one settle time is enough, even if a device does not answer after it.
+func (p *powerOn) awaitSettled(ctx context.Context, tried bool) bool {
+	t := p.term
+	var first int64 // the end of the first wait
+	for ctx.Err() == nil {
+		n, _ := t.m.node(p.id.Node)
+		if first == 0 {
+			first = n.Ledger.BlockedUntil
+		}
+		waitsAgain := first != 0 && t.clock() >= first && n.Ledger.BlockedUntil > first
+		settled := !n.Ledger.Held || waitsAgain && !tried
+		if n.PowerOnDue() && settled && t.clock() >= n.Ledger.PowerOn.NotBefore && !t.m.Incomplete() {
+			return true
+		}
+		sleep(ctx, fenceBlockedPeriod)
+	}
+	return false
+}
+
+// inOrder returns the owed feeds in the order of the plan, after those that it does not have.
+func inOrder(owed []member.Feed, plan fence.Plan) []member.Feed {
+	all := plan.Feeds()
+	return slices.SortedStableFunc(slices.Values(owed), func(a, b member.Feed) int {
+		return slices.Index(all, fence.Feed(a)) - slices.Index(all, fence.Feed(b))
+	})
+}
+
+// switchOn runs the steps of one feed. Like an off, each is committed first and runs under a permit, so that a
+// newer fence knows of it under any master.
+func (p *powerOn) switchOn(ctx context.Context, plan fence.Plan, feed member.Feed, askFirst bool) error {
+	t := p.term
+	settle := t.m.cfg.Cluster().Lock.FenceSettleTime
+	var until int64 // of the agent that may have been announced, 0 for none
+	return p.switcher.PowerOn(ctx, plan, fence.Feed(feed), askFirst, fence.Hooks{
+		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
+			// The permit runs from before the commit, however long that takes: Until counts from here.
+			permit, now := fence.PermitFor(startLimit), t.clock()
+			until = now + (startLimit + plan.PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
+			err := t.doOrRefuse(ctx, state.PowerOnStarted{Term: t.number, NodeID: p.id, Feed: feed, Clock: now, Until: until}, p.id)
+			if err == nil {
+				p.log.Info("fence agent starts", "method", a.Method, "device", a.Device, "agent", a.Agent, "action", a.Action)
+			}
+			return permit, err
+		},
+		End: func(a fence.Attempt) {
+			t.m.cfg.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
+			end := state.PowerOnEnded{Term: t.number, NodeID: p.id, Attempt: attemptOf(a), Clock: t.clock(), Until: until}
+			if a.Late {
+				end.Late = end.Clock + settle.Milliseconds()
+			}
+			if until != 0 {
+				_, _ = t.do(t.ctx, end) // if it is lost, a newer fence waits longer
+			}
+			until = 0
+		},
+		Seen: func(x fence.Sighting) { t.recordSighting(ctx, p.log, x) },
+	})
+}
+
+// settle commits how a feed has ended, and reports whether it is done.
+func (p *powerOn) settle(ctx context.Context, feed member.Feed, failure error) bool {
+	c := state.PowerOnSettled{Term: p.term.number, NodeID: p.id, Feed: feed}
+	if failure != nil {
+		c.Failure = failure.Error()
+		p.log.Error("node is fenced but not switched on, will retry", "method", feed.Method, "device", feed.Device, "err", failure)
+	} else {
+		p.log.Info("node switched on", "method", feed.Method, "device", feed.Device)
+	}
+	return p.term.doOrRefuse(ctx, c, p.id) == nil && failure == nil
+}
+
+// PowerOnSettlesIn returns how long the fence of a node still waits for an earlier on, 0 if it does not. Call it
+// in the View that n is from.
+func (m *Master) PowerOnSettlesIn(s *state.State, n *member.Node) time.Duration {
+	return m.left(s, n.Ledger.PowerOn.Settles())
+}
+
+// manualCommand returns the command that records a fence by hand, with the power-on that it has left undone.
+func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceManual {
+	c := state.FenceManual{Node: node, ManualFence: f}
+	t, defers := m.serving.Load(), false
+	m.cfg.Machine.View(func(s *state.State) { defers = m.defersPowerOn(s) })
+	if t == nil || !defers {
+		return c
+	}
+
+	report := fence.Report{Node: node, Fenced: f.Fenced}
+	for _, a := range f.Attempts {
+		_, action, _ := strings.Cut(a.Agent, " ") // see agentText
+		report.Attempts = append(report.Attempts, fence.Attempt{
+			Method: a.Method, Device: a.Device, Action: action, Outcome: fence.Outcome(a.Outcome), Late: a.Late,
+		})
+		if f.Fenced {
+			report.Method = a.Method // the round has ended with the method that succeeded
+		}
+		if a.Late {
+			c.NotBefore = t.clock() + m.cfg.Cluster().Lock.FenceSettleTime.Milliseconds()
+		}
+	}
+	plan, _ := m.cfg.Cluster().FencePlan(node)
+	c.PowerOn = feedsOf(plan.LeftOff(report))
+	if f.Fenced {
+		c.StayOff = plan.StayOff(report.Method)
+	}
+	return c
+}

@@ -120,12 +120,13 @@ func (p Plan) expanded(method string) []Step {
 
 // PowerOn implements PowerSwitcher.
 func (r *Runner) PowerOn(ctx context.Context, plan Plan, feed Feed, askFirst bool, hooks Hooks) error {
-	if plan = r.classified(ctx, plan, feed.Device); !slices.Contains(plan.Feeds(), feed) {
+	if !slices.Contains(plan.Feeds(), feed) {
 		return fmt.Errorf("%w: method %s of node %s does not switch it on by device %s", ErrPlan, feed.Method, plan.Node, feed.Device)
 	}
 	rd := &round{runner: r, plan: plan, report: &Report{}, hooks: hooks, powerOn: true}
 	var errs []error
-	for _, s := range plan.expanded(feed.Method) {
+	// The metadata, which this server may not have read yet, can show that the device is a fabric or only resets.
+	for _, s := range r.classified(ctx, plan, feed.Device).expanded(feed.Method) {
 		if s.Device == feed.Device && s.powersOn() {
 			errs = append(errs, rd.powerOnStep(ctx, feed.Method, s, askFirst))
 		}
@@ -134,9 +135,10 @@ func (r *Runner) PowerOn(ctx context.Context, plan Plan, feed Feed, askFirst boo
 }
 
 // powerOnStep runs one step of a feed. A device that does not answer a status is sent nothing: an on that
-// fails may still take effect, and the node's next fence would have to wait for it.
+// fails may still take effect, and the node's next fence would have to wait for it. Nor is an unknown agent
+// that does not answer when it is asked for its metadata.
 func (rd *round) powerOnStep(ctx context.Context, method string, s Step, askFirst bool) error {
-	if askFirst {
+	if _, described := rd.runner.recall(s.Agent); askFirst || s.unclassified() && !described {
 		outlet := s.withAction(actionOff) // only what cuts has an outlet
 		can, a := rd.canAsk(ctx, method, outlet)
 		if can {

@@ -26,6 +26,7 @@ func TestPowerOn(t *testing.T) {
 	blind := strings.Replace(outlet, `<action name="status"/>`, "", 1)
 	mute := strings.Replace(outlet, "exit 2", "exit 1", 1)
 	broken := strings.Replace(outlet, "on) >$dir/on", "on) exit 1", 1)
+	fabric := strings.Replace(outlet, `<action name="off"/>`, `<action name="off"/><action name="on" automatic="1" on_target="1"/>`, 1)
 	for name, tt := range map[string]struct {
 		agent, asked                string
 		ask, on, refuse, fail, late bool
@@ -35,6 +36,7 @@ func TestPowerOn(t *testing.T) {
 		"reports on":       {agent: outlet, ask: true, on: true, asked: "status"},
 		"has no status":    {agent: blind, ask: true, asked: "begin on"},
 		"does not answer":  {agent: mute, ask: true, asked: "status", fail: true},
+		"is a fabric":      {agent: fabric},
 		"fails":            {agent: broken, asked: "begin on", fail: true, late: true},
 		"may not be tried": {agent: outlet, refuse: true, asked: "begin", fail: true},
 	} {

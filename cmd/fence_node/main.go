@@ -178,7 +178,7 @@ func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.P
 		Trust: s.trust,
 	})
 	s.record(report)
-	for _, feed := range plan.LeftOff(report) {
+	for _, feed := range runner.Refine(plan).LeftOff(report) {
 		fmt.Fprintf(stderr, "fence_node: device %s may have left %s off: switch it on, unless gulm_tool status says that the lock servers do\n",
 			feed.Device, plan.Node)
 	}

@@ -107,7 +107,7 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			started = a.Start.UnixMilli()
 			if defers {
-				return t.beginAttempt(ctx, log, l, a, feedsOf(plan.OwedAfter(a.Method, a.Device)))
+				return t.beginAttempt(ctx, log, l, a, feedsOf(t.m.Refine(plan).OwedAfter(a.Method, a.Device)))
 			}
 			return t.beginAttempt(ctx, log, l, a, nil)
 		},
@@ -131,7 +131,7 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 		}
 	}
 	if defers {
-		proof.StayOff = plan.StayOff(method)
+		proof.StayOff = t.m.Refine(plan).StayOff(method)
 	}
 	return proof, err
 }

@@ -202,6 +202,7 @@ func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceMan
 		}
 	}
 	plan, _ := m.cfg.Cluster().FencePlan(node)
+	plan = m.Refine(plan)
 	c.PowerOn = feedsOf(plan.LeftOff(report))
 	if f.Fenced {
 		c.StayOff = plan.StayOff(report.Method)

@@ -29,7 +29,7 @@ func (e *Edge) waitForPower() (out []*gulmv1.Wait) {
 				}
 			case n.State == member.Fenced:
 				plan, _ := cluster.FencePlan(n.Name)
-				if o, off := leftOff(&n, plan, cluster.IsServer(n.Name)); off {
+				if o, off := leftOff(&n, e.cfg.Master.Refine(plan), cluster.IsServer(n.Name)); off {
 					text := fmt.Sprintf("machine of node %s is off since its fence: outlet %v reports off, and the lock servers do not switch it on", n.Name, o)
 					out = append(out, nodeWait(diagnosis.KindMachineOff, n.Name, text, sinceMillis(n.Fence.Settled)))
 				}

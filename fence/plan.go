@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"context"
 	"strings"
 	"time"
 )
@@ -131,4 +132,6 @@ type Plan struct {
 	// Released: the node's locks are not known to be held or retained, so a machine that may be
 	// suspended is not started.
 	Released bool
+	// MayReopen is asked right before Reopen starts an agent, as Hooks.Begin is in a fence. It may be nil.
+	MayReopen func(context.Context) (Permit, error)
 }

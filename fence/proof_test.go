@@ -262,3 +262,18 @@ func TestUnknownAgent_KindIsFromItsMetadata(t *testing.T) {
 		})
 	}
 }
+
+func TestReopen_NeedsAPermit(t *testing.T) {
+	b := newBench(t)
+	b.agent("fence_brocade", outlet)
+	port := step("switch", "fence_brocade", "plug", "4")
+	plan := Plan{Node: "n1", Methods: []Method{method("m", port)}}
+	for _, refusal := range []error{errors.New("the node has failed again"), nil} {
+		b.wantNoFile("on")
+		plan.MayReopen = func(context.Context) (Permit, error) { return Permit{}, refusal }
+		if err := b.runner.Reopen(t.Context(), plan, port.Outlet()); (err == nil) != (refusal == nil) {
+			t.Errorf("refusal %v: error %v", refusal, err)
+		}
+	}
+	b.wantWords("asked", "on status")
+}

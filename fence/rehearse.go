@@ -29,7 +29,10 @@ func (r *Runner) Rehearse(ctx context.Context, plan Plan, seen func(Sighting)) e
 // Reopen implements Rehearser.
 func (r *Runner) Reopen(ctx context.Context, plan Plan, o Outlet) error {
 	plan = r.classified(ctx, plan, o.Device)
-	rd := &round{runner: r, plan: plan, report: &Report{}}
+	rd := &round{runner: r, plan: plan, report: &Report{}, powerOn: true}
+	if plan.MayReopen != nil {
+		rd.hooks.Begin = func(ctx context.Context, _ Attempt) (Permit, error) { return plan.MayReopen(ctx) }
+	}
 	for _, m := range plan.Methods {
 		for _, s := range m.Steps {
 			if s.Outlet() != o || !s.reopens() {

@@ -1,12 +1,15 @@
 package server_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
 )
 
 func TestDiagnosis_FenceMethodDoesNotReboot(t *testing.T) {
@@ -14,7 +17,7 @@ func TestDiagnosis_FenceMethodDoesNotReboot(t *testing.T) {
 		w.boot("n1")
 		time.Sleep(expiry)
 		w.checkShown(diagnosis.KindFenceNoReboot, diagnosis.Warning)
-		if said := strings.Join(w.status(w.Master()).GetWaitingFor(), "\n"); !strings.Contains(said, "of node n1") {
+		if said := fmt.Sprint(w.status(w.Master()).GetWaits()); !strings.Contains(said, "of node n1") {
 			t.Errorf("status says %q", said)
 		}
 	})
@@ -22,4 +25,29 @@ func TestDiagnosis_FenceMethodDoesNotReboot(t *testing.T) {
 		w.boot("n1")
 		w.awaitWell()
 	})
+}
+
+// TestS2_FenceOutwaitsReopen: a rebooted node fails while its port may be reopening. The port still reports off, but
+// an on may be on its way. Once the port has reported on, a fence does not wait.
+func TestS2_FenceOutwaitsReopen(t *testing.T) {
+	for _, reopened := range []bool{false, true} {
+		bubble(t, gulmtest.ClusterOptions{Proves: "access"}, func(t *testing.T, w *world) {
+			w.Power.Set("n1", sim.Behaviour{Access: true})
+			w.boot("n1", bootID("first"))
+			time.Sleep(2 * firstRehearse)
+			w.kill("n1")
+			w.awaitState("n1", member.Fenced, time.Minute)
+			w.boot("n1", bootID("second"))
+			if reopened {
+				time.Sleep(2 * firstRehearse)
+			}
+
+			killed := time.Now()
+			w.Node("n1").Kill()
+			w.awaitState("n1", member.Fenced, 5*time.Minute)
+			if took := time.Since(killed); (took < time.Minute+settle) != reopened || reopened && took > 2*expiry {
+				t.Errorf("reopened: %t, fenced after %v", reopened, took)
+			}
+		})
+	}
 }

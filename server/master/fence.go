@@ -45,8 +45,9 @@ func (t *term) timeToFinish(l member.NodeID) time.Duration {
 func (t *term) fenceNode(ctx, agents context.Context, l member.NodeID) {
 	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
 	defer t.returns.forget(l)
+	began := time.Now()
 	for round := 0; ctx.Err() == nil; round++ {
-		if !t.waitUntilFenceable(ctx, log, l) {
+		if !t.waitUntilFenceable(ctx, log, l) || !t.outwaitReopen(ctx, log, l, began) {
 			return
 		}
 		proof, err := t.fenceOnce(agents, log, l)

@@ -1,7 +1,12 @@
 package master
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
 	"strings"
+	"time"
 
 	"lock_gulmd/fence"
 	"lock_gulmd/server/member"
@@ -25,4 +30,55 @@ func (m *Master) leftSuspended(plan fence.Plan, l member.NodeID) bool {
 		attempts[i] = fence.Attempt{Device: a.Device, Action: action, Outcome: fence.Outcome(a.Outcome)}
 	}
 	return plan.LeftSuspended(attempts)
+}
+
+// mayReopen returns the permit to give an incarnation its access back by an outlet. The device may have been busy
+// since that was decided, and the node may have failed meanwhile.
+func (t *term) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (fence.Permit, error) {
+	permit := fence.PermitFor(startLimit)
+	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
+		return fence.Permit{}, translate(err)
+	}
+	cut, why := t.m.accessCut(l.Node, o)
+	if n, _ := t.m.node(l.Node); !cut || why != "" || n.State != member.LoggedIn || n.Incarnation != l.Incarnation {
+		return fence.Permit{}, fmt.Errorf("incarnation %d of node %s is no longer logged in and cut off", l.Incarnation, l.Node)
+	}
+	return permit, nil
+}
+
+// reopenSettles returns for how long after the expiry of a node, or after a failover, an on may still give it
+// its access back; 0 if none can have been sent. Until then the port's off proves nothing. Such an on is not in
+// the ledger, but it is sent only while the ledger has the outlet as cut by a fence that is known to have ended.
+func (m *Master) reopenSettles(l member.NodeID) (wait time.Duration) {
+	n, _ := m.node(l.Node)
+	past := n.Ledger.Past
+	if len(n.Fence.Attempts) > 0 || len(past) == 0 { // attempts follow the wait
+		return 0
+	}
+	if last := &past[len(past)-1]; !last.Rebooted && last.AcknowledgedBy == "" {
+		return 0
+	}
+
+	cluster := m.cfg.Cluster()
+	plan, _ := cluster.FencePlan(l.Node)
+	for _, method := range plan.Methods {
+		for _, s := range method.Steps {
+			o := s.Outlet()
+			if slices.ContainsFunc(n.Ledger.Outlets, func(known member.Outlet) bool { return known.Cut && known.Print == o.Print }) {
+				wait = max(wait, startLimit+s.Timeout+cluster.Lock.FenceSettleTime)
+			}
+		}
+	}
+	return wait
+}
+
+// outwaitReopen waits until no on can give the node its access back any more, and returns false if ctx ends first.
+// The fence has been pending in this term since began.
+func (t *term) outwaitReopen(ctx context.Context, log *slog.Logger, l member.NodeID, began time.Time) bool {
+	left := t.m.reopenSettles(l) - time.Since(began)
+	if left <= 0 {
+		return true
+	}
+	log.Warn("fence waits", "reason", "an earlier on may still give the node its access back", "dur", left)
+	return sleep(ctx, left)
 }

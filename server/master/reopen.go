@@ -24,6 +24,7 @@ func (t *term) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, pl
 		return false
 	}
 
+	plan.MayReopen = func(ctx context.Context) (fence.Permit, error) { return t.mayReopen(ctx, l, x.Outlet) }
 	if err := t.m.cfg.Rehearser.Reopen(ctx, plan, x.Outlet); err != nil {
 		x.Alarm = fmt.Sprintf("the node cannot get its access to the storage back: %v", err)
 		return false

@@ -70,7 +70,9 @@ func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.Sta
 		}
 	}
 	for _, w := range reply.GetWaits() {
-		reply.WaitingFor = append(reply.WaitingFor, w.GetText())
+		if w.GetKind() != string(diagnosis.KindFenceNoReboot) { // an alarm about the configuration, for which nothing waits
+			reply.WaitingFor = append(reply.WaitingFor, w.GetText())
+		}
 	}
 	return reply, nil
 }

@@ -81,6 +81,7 @@ type Node struct {
 	kernelUses    map[string]string     // see ShowKernelUses
 	kernelLocks   []*gulmv1.KernelLocks // not sent yet
 	shownWaits    shownWaits            // see ShowWaits
+	watchdogAlarm watchdogAlarm
 	pipe          pipeline
 	seen          position        // the greatest log index that a server has sent
 	seenMore      bool            // see gulmv1.Attach
@@ -126,6 +127,11 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 			return nil, err
 		}
 	}
+	if cfg.idle, err = openIdleness(&cfg); err != nil {
+		return nil, err
+	}
+	cfg.early = feedBeforeLogin(&cfg)
+	defer cfg.early.close()
 	waits := newWaitLog(&cfg, cfg.loginCall())
 	pause := pauses{min: cfg.PauseMin, max: cfg.PauseMax}
 	for {
@@ -215,7 +221,7 @@ func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	return &gulmv1.LoginRequest{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, BootId: n.cfg.BootID, LoginId: n.loginID, Process: n.cfg.Process,
 		Unimportant: n.cfg.Unimportant, Locked: n.cfg.Locked, Container: n.cfg.Container != nil && *n.cfg.Container,
-		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver,
+		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver, WatchdogUse: n.cfg.firstWatchdogUse(),
 	}
 }
 
@@ -286,7 +292,7 @@ func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) 
 	}
 	err = awaitProbes(ctx, probed, probes)
 	if err == nil {
-		err = n.startWatchdog(ctx)
+		err = n.startWatchdog(ctx, reply.GetWatchdog())
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTimeout)
@@ -440,6 +446,7 @@ func (n *Node) stop() {
 	n.running.Wait()
 	if n.feeder != nil {
 		n.feeder.end(false) // changes nothing after a successful Logout
+		n.cfg.idle.close()
 	}
 	n.closeFiles()
 	n.events.close()

@@ -65,6 +65,9 @@ type Config struct {
 	Programs func() []uint64
 	// ProgramNames is set by the node daemon only: it returns their names for display, by session.
 	ProgramNames func() map[uint64]string
+	// Holds is set by the node daemon only, if its watchdog is to be fed while it is idle. It reports true from before the
+	// servers can grant anything to a program or the kernel until they have confirmed the end of that.
+	Holds func() bool
 	// OnKernelLocks is set by the node daemon only: the servers ask for locks of this machine's kernel. It does not
 	// wait; the answer goes to Node.SendKernelLocks.
 	OnKernelLocks func(*gulmv1.KernelLocksQuery)
@@ -135,8 +138,11 @@ type Config struct {
 	replaceable bool
 	// hardware is what Machine stands for, as the servers compare it.
 	hardware string
+	// idle and early are set by Dial; they outlast its attempts. Both may be nil.
+	idle  *idleness
+	early *earlyFeeder
 
-	// suspended and armWatchdog are set by tests; see newClock and the function armWatchdog.
+	// suspended and armWatchdog are set by tests; see newClock and watchdogHost.arm.
 	suspended   func() time.Duration
 	armWatchdog func(path string, timeout time.Duration) (armedWatchdog, time.Duration, error)
 }

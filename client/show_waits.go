@@ -25,6 +25,8 @@ const (
 	WaitWithdrawn WaitKind = "node_withdrawn"
 	// WaitFcntl: fcntl requests on cluster file systems are not answered.
 	WaitFcntl WaitKind = "node_fcntl"
+	// WaitWatchdog: Config.Watchdog names something that would not reset the machine. The library reports it by itself.
+	WaitWatchdog WaitKind = "node_watchdog"
 )
 
 // NodeWait is something that a node waits for, and that the lock servers cannot see themselves.

@@ -410,7 +410,7 @@ func (s *stream) write(ctx context.Context) {
 		message.Confirmed = n.pipe.confirmed
 		if message.Beat != 0 {
 			message.Stopped, message.KernelUses = n.stopped, n.kernelUses
-			message.Waits = n.shownWaits.toWire(now)
+			message.Waits = n.watchdogAlarm.before(n.shownWaits).toWire(now)
 			message.SilentPeers = slices.Concat(n.silentPeers, n.silentServers)
 		}
 		if now := n.unusedLocks(); beats && (message.Beat != 0 || now != unused) {

@@ -8,10 +8,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"google.golang.org/grpc"
-
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // DefaultWatchdogTimeout is the default of Watchdog.Timeout.
@@ -32,21 +28,60 @@ const (
 // It is armed when the node is logged in, and then fed only while the locks are held and no probe has
 // stopped the heartbeats. After the locks are lost, the machine is reset within twice the timeout: the
 // kernel may delay a feed by almost one timeout. The servers know that time and may take its end as
-// proof that the node cannot write any more.
+// proof that the node cannot write any more. An outage of the lock servers resets the machine, too.
 //
 // Only Logout disarms it, and only if the servers have confirmed the logout while the locks were still
 // held. After Close, a crash, an expiry or a late Logout the machine is reset.
+//
+// If Path names something that would not reset the machine, such as /dev/null or a regular file, the node runs without a
+// watchdog: it withdraws what earlier processes of its incarnation have reported, "gulm_tool status" shows an alarm, and
+// Node.WatchdogAlarm returns it.
 //
 // Do not use it on machines that are suspended, or virtual machines that their host may pause: the
 // watchdog stands still then, and the servers do not know that.
 type Watchdog struct {
 	// Path is the device, usually /dev/watchdog; "" means none. No other program may have it open, as
-	// systemd does with RuntimeWatchdogSec.
+	// systemd does with RuntimeWatchdogSec. A socket is taken for Proxmox's watchdog-mux, which only a systemd
+	// service with FileDescriptorStoreMax=1 can use. A named pipe is taken for a program that does the work of a watchdog.
 	Path string
 	// Timeout is after how long without a feed the device resets the machine, 1 s to 12 h, rounded up
 	// to seconds; 0 means DefaultWatchdogTimeout. Some devices have a fixed timeout, which is used then.
 	Timeout time.Duration
 }
+
+// WatchdogInfo is what Watchdog.Inspect has found.
+type WatchdogInfo struct {
+	// ResetWithin is the longest time from the loss of the locks to the reset, unless the device has a fixed timeout.
+	ResetWithin time.Duration
+	// Warning says what cannot be verified, "" for nothing.
+	Warning string
+}
+
+// Inspect looks at Path without opening it, which would arm the watchdog. The error says why Dial would fail or
+// run without a watchdog.
+func (w Watchdog) Inspect() (WatchdogInfo, error) {
+	setDefault(&w.Timeout, DefaultWatchdogTimeout)
+	if err := w.check(); err != nil {
+		return WatchdogInfo{}, err
+	}
+	return localHost(&Config{}).inspect(w.Path, w.Timeout)
+}
+
+// check returns what is wrong with the settings.
+func (w *Watchdog) check() error {
+	if w.Path == "" || w.Timeout >= minWatchdogTimeout && w.Timeout <= maxWatchdogTimeout {
+		return nil
+	}
+	return fmt.Errorf("client: Config.Watchdog.Timeout is %v, must be %v to %v: %w",
+		w.Timeout, minWatchdogTimeout, maxWatchdogTimeout, ErrInvalid)
+}
+
+var (
+	// errNoMagicClose refuses a device that stops when this process dies, just when it is needed.
+	errNoMagicClose = errors.New("this watchdog is disarmed when its process dies, so it proves nothing; use one that knows magic close")
+	// errNoWatchdog is for a path with which the node runs unarmed.
+	errNoWatchdog = errors.New("not a usable watchdog")
+)
 
 // armedWatchdog is an open device.
 type armedWatchdog interface {
@@ -58,13 +93,33 @@ type armedWatchdog interface {
 
 // feeder feeds the node's watchdog.
 type feeder struct {
-	node    *Node
 	log     *slog.Logger
 	timeout time.Duration
+	idle    *idleness
 
 	mu       sync.Mutex
+	node     *Node         // nil before the login; see feedBeforeLogin
 	device   armedWatchdog // nil after the end
 	starving bool
+}
+
+// newFeeder arms the watchdog. The error may wrap errNoWatchdog.
+func newFeeder(cfg *Config) (*feeder, error) {
+	w, log := cfg.Watchdog, cfg.Log.With("node", cfg.Node, "device", cfg.Watchdog.Path)
+	arm := cfg.armWatchdog
+	if arm == nil {
+		h := localHost(cfg)
+		if info, _ := h.inspect(w.Path, w.Timeout); info.Warning != "" {
+			log.Warn("watchdog cannot be verified", "reason", info.Warning)
+		}
+		arm = h.arm
+	}
+	device, timeout, err := arm(w.Path, w.Timeout)
+	if err != nil {
+		return nil, fmt.Errorf("watchdog %s: %w", w.Path, err)
+	}
+	log.Info("watchdog is armed", "dur", timeout)
+	return &feeder{log: log, timeout: timeout, idle: cfg.idle, device: device}, nil
 }
 
 // mayFeed reports whether the watchdog may be fed at this moment. After the beginning of Logout that
@@ -81,50 +136,6 @@ func (l *liveness) mayFeed() bool {
 	return l.probeErr == nil && until != 0 && int64(now.Sub(l.base)) < until
 }
 
-// startWatchdog arms the watchdog of a node whose locks are safe, and then tells the servers, who may
-// rely on it from that moment.
-func (n *Node) startWatchdog(ctx context.Context) error {
-	w := n.cfg.Watchdog
-	if w.Path == "" {
-		return nil
-	}
-	arm := n.cfg.armWatchdog
-	if arm == nil {
-		arm = armWatchdog
-	}
-	device, timeout, err := arm(w.Path, w.Timeout)
-	if err != nil {
-		return fmt.Errorf("watchdog %s: %w", w.Path, err)
-	}
-
-	n.feeder = &feeder{node: n, log: n.log.With("device", w.Path), timeout: timeout, device: device}
-	n.feeder.log.Info("watchdog is armed", "dur", timeout)
-	n.running.Go(func() { n.feeder.run(n.ctx) })
-	if err := n.announceWatchdog(ctx, timeout); err != nil {
-		return fmt.Errorf("tell the servers of the watchdog: %w", err)
-	}
-	return nil
-}
-
-// announceWatchdog logs in again with the time that the machine can outlive its locks. The same login
-// ID finds the session, or starts a new one if the session has ended meanwhile.
-func (n *Node) announceWatchdog(ctx context.Context, timeout time.Duration) error {
-	req := n.loginRequest()
-	req.WatchdogMs = 2 * timeout.Milliseconds()
-	var reply *gulmv1.LoginReply
-	_, err := n.servers.withMaster(ctx, n.cfg.loginCall(), func(ctx context.Context, conn *grpc.ClientConn) error {
-		var err error
-		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, req)
-		return err
-	})
-	if err == nil && reply.GetSession() != n.session {
-		n.abandonLogin(ctx)
-		err = ErrNoSession
-		n.expire(err)
-	}
-	return err
-}
-
 // run feeds the watchdog until ctx ends.
 func (f *feeder) run(ctx context.Context) {
 	ticker := time.NewTicker(f.timeout / feedsPerTimeout)
@@ -139,31 +150,39 @@ func (f *feeder) run(ctx context.Context) {
 	}
 }
 
-// feed feeds the watchdog if the node's locks are held, and logs when that changes.
+// isIdle reports whether the machine need not be reset although it has no proof of life. The caller holds mu.
+func (f *feeder) isIdle() bool {
+	return (f.node == nil || f.node.health.failure() == nil) && f.idle.holdsNothing()
+}
+
+// feed feeds the watchdog if the node's locks are held or it is idle, and logs when that changes.
 func (f *feeder) feed() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.device == nil {
 		return
 	}
-	allowed := f.node.live.mayFeed()
-	err := cmp.Or(f.node.health.failure(), f.node.live.check())
-	if allowed {
+	var err error
+	switch n := f.node; {
+	case n != nil && n.live.mayFeed(), f.isIdle():
 		err = f.device.feed()
+	case n != nil:
+		err = cmp.Or(n.health.failure(), n.live.check(), ErrLost)
+	default:
+		err = ErrLost
 	}
 
-	starving := !allowed || err != nil
-	switch {
+	switch starving := err != nil; {
 	case starving == f.starving:
 	case starving:
 		f.log.Error("watchdog is not fed: it will reset this machine", "dur", f.timeout, "err", err)
 	default:
 		f.log.Warn("watchdog is fed again")
 	}
-	f.starving = starving
+	f.starving = err != nil
 }
 
-// end disarms the watchdog if the servers have confirmed the logout while the locks were held.
+// end disarms the watchdog if the servers have confirmed the logout while the locks were held, or the node is idle.
 // Otherwise the watchdog stays armed.
 func (f *feeder) end(confirmed bool) {
 	f.mu.Lock()
@@ -173,9 +192,12 @@ func (f *feeder) end(confirmed bool) {
 	}
 	device := f.device
 	f.device = nil
-	if !confirmed || !f.node.live.mayFeed() {
+	if inTime := confirmed && f.node.live.mayFeed(); !inTime && !f.isIdle() {
 		f.log.Error("watchdog stays armed: it will reset this machine", "dur", f.timeout, "err", device.leaveArmed())
 		return
+	}
+	if confirmed { // the logout may have left orphans
+		_ = f.idle.end() // a record that stays is used only by a process that logs in again at once
 	}
 	if err := device.disarm(); err != nil {
 		f.log.Error("cannot disarm the watchdog: it may reset this machine", "dur", f.timeout, "err", err)
@@ -183,15 +205,3 @@ func (f *feeder) end(confirmed bool) {
 	}
 	f.log.Info("watchdog is disarmed")
 }
-
-// check returns what is wrong with the settings.
-func (w *Watchdog) check() error {
-	if w.Path == "" || w.Timeout >= minWatchdogTimeout && w.Timeout <= maxWatchdogTimeout {
-		return nil
-	}
-	return fmt.Errorf("client: Config.Watchdog.Timeout is %v, must be %v to %v: %w",
-		w.Timeout, minWatchdogTimeout, maxWatchdogTimeout, ErrInvalid)
-}
-
-// errNoMagicClose refuses a device that stops when this process dies, just when it is needed.
-var errNoMagicClose = errors.New("this watchdog is disarmed when its process dies, so it proves nothing; use one that knows magic close")

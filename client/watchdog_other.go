@@ -7,7 +7,17 @@ import (
 	"time"
 )
 
-// armWatchdog fails: only the watchdogs of Linux are supported.
-func armWatchdog(string, time.Duration) (armedWatchdog, time.Duration, error) {
-	return nil, 0, errors.New("watchdogs are supported on Linux only")
+var errOnlyLinux = errors.New("watchdogs are supported on Linux only")
+
+// watchdogHost has no watchdogs: only those of Linux are supported.
+type watchdogHost struct{}
+
+func localHost(*Config) *watchdogHost { return &watchdogHost{} }
+
+func (*watchdogHost) inspect(string, time.Duration) (WatchdogInfo, error) {
+	return WatchdogInfo{}, errOnlyLinux
+}
+
+func (*watchdogHost) arm(string, time.Duration) (armedWatchdog, time.Duration, error) {
+	return nil, 0, errOnlyLinux
 }

@@ -1,11 +1,8 @@
 package client
 
 import (
-	"errors"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -256,37 +253,4 @@ func TestWatchdog_OtherSession(t *testing.T) {
 			t.Fatal("the watchdog of a life that is over was disarmed")
 		}
 	})
-}
-
-// TestArmWatchdog uses a file instead of a device.
-func TestArmWatchdog(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "watchdog")
-	if _, _, err := armWatchdog(path, time.Second); !errors.Is(err, os.ErrNotExist) {
-		t.Fatalf("without a device: %v", err)
-	}
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for clean, want := range map[bool]string{true: "..V", false: ".."} {
-		if err := os.Truncate(path, 0); err != nil {
-			t.Fatal(err)
-		}
-		d, timeout, err := armWatchdog(path, 7*time.Second)
-		if err != nil || timeout != 7*time.Second {
-			t.Fatalf("%v, %v", timeout, err)
-		}
-		if err := errors.Join(d.feed(), d.feed()); err != nil {
-			t.Fatal(err)
-		}
-		end := d.leaveArmed
-		if clean {
-			end = d.disarm
-		}
-		if err := end(); err != nil {
-			t.Fatal(err)
-		}
-		if text, err := os.ReadFile(path); err != nil || strings.TrimSpace(string(text)) != want {
-			t.Fatalf("the device got %q, want %q (%v)", text, want, err)
-		}
-	}
 }

@@ -80,6 +80,9 @@ func WatchdogOf(params []Param) Watchdog {
 // needsWatchdog reports whether the step relies on the node's watchdog.
 func (s Step) needsWatchdog() bool { return baseName(s.Agent) == WatchdogAgent }
 
+// UsesWatchdog reports whether the method relies on the node's watchdog.
+func (m Method) UsesWatchdog() bool { return slices.ContainsFunc(m.Steps, Step.needsWatchdog) }
+
 // armed returns the step with the node's expiry time and watchdog timeout among its
 // parameters, and with a timeout that is longer than the wait.
 func (s Step) armed(plan Plan, timeout time.Duration) Step {

@@ -67,6 +67,7 @@ const (
 	KindNodeRestart   Kind = "node_restart"
 	KindNodeWithdrawn Kind = "node_withdrawn"
 	KindNodeFcntl     Kind = "node_fcntl"
+	KindNodeWatchdog  Kind = "node_watchdog"
 	KindNodeOther     Kind = "node_other"
 )
 

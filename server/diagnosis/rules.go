@@ -327,5 +327,10 @@ var rules = map[Kind]rule{
 	KindNodeRestart:   {level: Stopped, fromNode: true, what: "{node} must be rebooted", remedy: "reboot it", steps: nodeLogs},
 	KindNodeWithdrawn: {level: Stopped, fromNode: true, what: "A file system has withdrawn on {node}", remedy: "unmount it there", steps: nodeLogs},
 	KindNodeFcntl:     {level: Stopped, fromNode: true, what: "fcntl locks are not granted on {node}", remedy: "remove the cause", steps: nodeLogs},
-	KindNodeOther:     {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
+	KindNodeWatchdog: {
+		level: Warning, fromNode: true, what: "{node} cannot be fenced by its watchdog", remedy: "correct gulm_noded.toml there",
+		effect: "If it fails and has no other fence method, its locks stay retained.",
+		steps:  []Step{{Text: "On {node}", Command: "gulm_noded --check"}},
+	},
+	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

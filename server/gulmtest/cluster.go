@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/fence"
 	"lock_gulmd/server"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/member"
@@ -52,6 +53,9 @@ type ClusterOptions struct {
 	Proves string
 	// PowerOn gives the switch an on, which Power.Off shows. The test still starts the machine.
 	PowerOn bool
+	// Agent is that of the fence device, and Fencer what the servers run for it; both are the PowerSwitch by default.
+	Agent  string
+	Fencer fence.Fencer
 	// Log gets what servers and nodes log; nil discards it.
 	Log *slog.Logger
 	// OnStore is called when a server is about to put a command on its disk, and
@@ -123,6 +127,9 @@ func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 	}
 
 	c.Power = NewPowerSwitch(c.Net, c.Disk, c.incarnation)
+	if opt.Fencer == nil {
+		c.opt.Fencer = c.Power
+	}
 	cut := c.Power.PowerOff
 	c.Power.PowerOff = func(node string) {
 		if c.servers[node] != nil {
@@ -259,7 +266,7 @@ func (c *Cluster) TryStartServer(name string) error {
 	daemon := h.boots == 0 && slices.Contains(c.opt.Daemons, name)
 	s, err := server.Open(c.withStores(h, server.Options{
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
-		Insecure: true, Fencer: c.Power, Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
+		Insecure: true, Fencer: c.opt.Fencer, Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon },
 		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name,
 	}))

@@ -1,6 +1,7 @@
 package gulmtest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -80,7 +81,7 @@ func (c *Cluster) writeConfig() ccs.Source {
 		strings.Join(servers, ", "), c.opt.HeartbeatRate.Seconds(), c.opt.AllowedMisses, fenceServers, c.opt.Settings)
 	return ccs.Source{
 		Cluster: []byte(cluster), Nodes: []byte("nodes {\n" + nodes.String() + "}\n"),
-		Fence: []byte("fence_devices { switch { agent = \"fence_sim\"" + proves + " } }\n"),
+		Fence: []byte("fence_devices { switch { agent = \"" + cmp.Or(c.opt.Agent, "fence_sim") + "\"" + proves + " } }\n"),
 	}
 }
 

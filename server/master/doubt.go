@@ -276,7 +276,7 @@ func (t *term) expireUnheard(ctx context.Context, node, why string) (reason.Reas
 	if n, _ := t.m.node(node); n.State == member.LoggedIn {
 		id.Incarnation = n.Incarnation
 	}
-	result, err := t.do(ctx, state.Expire{Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: why})
+	result, err := t.do(ctx, state.Expire{Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: why, Unknown: t.m.feedsIdle(id)})
 	if err == nil && result.Reason == reason.None {
 		t.m.counters.expired.Add(1)
 		t.log.Warn("node expired", "node", node, "reason", why)

@@ -84,12 +84,7 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 		return proof, translate(err)
 	}
 	defers := false
-	t.m.cfg.Machine.View(func(s *state.State) {
-		defers = t.m.defersPowerOn(s)
-		timeout, expiry := s.Members().Watchdog(l)
-		plan.Watchdog = time.Duration(timeout) * time.Millisecond
-		plan.Expiry = time.Duration(expiry) * time.Millisecond
-	})
+	t.m.cfg.Machine.View(func(s *state.State) { defers, plan = t.m.defersPowerOn(s), withWatchdog(plan, s, l) })
 
 	plan.MayBeSuspended = t.m.leftSuspended(plan, l)
 

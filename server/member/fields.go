@@ -21,6 +21,9 @@ func (req *LoginRequest) Fields(c *record.Coder) {
 	record.String(c, 9, &req.Hardware)
 	record.Nested(c, 10, &req.Program)
 	record.Nested(c, 11, &req.Number)
+	c.Since(2)
+	record.Uint(c, 12, &req.WatchdogUse)
+	c.Since(1) // state.Login goes on with older fields
 }
 
 // Fields lists what the configuration says about the number of a node.
@@ -42,6 +45,8 @@ func (s *Session) Fields(c *record.Coder) {
 	record.Uint(c, 9, &s.Flags)
 	record.Int(c, 10, &s.Since)
 	record.Nested(c, 11, &s.Program)
+	c.Since(2)
+	record.Bool(c, 12, &s.FeedsIdle)
 }
 
 // Fields lists what is known of a local program.

@@ -318,18 +318,6 @@ func (r *Registry) NoteManual(node string, m ManualFence) reason.Reason {
 	return reason.None
 }
 
-// Watchdog returns the longest watchdog timeout that a session of the incarnation said
-// that it has armed, and the longest expiry time that one was told, both in
-// milliseconds.
-func (r *Registry) Watchdog(l NodeID) (timeout, expiry int64) {
-	for _, s := range r.sessions {
-		if s.Node == l.Node && s.Incarnation == l.Incarnation {
-			timeout, expiry = max(timeout, s.Watchdog), max(expiry, s.Expiry)
-		}
-	}
-	return timeout, expiry
-}
-
 // check returns why a ledger cannot be that of n.
 func (l *Ledger) check(n *Node) error {
 	if len(l.Past) > MaxPast || len(l.Outlets) > MaxOutlets || len(l.Manual) > MaxManual {

@@ -16,7 +16,9 @@ type LoginRequest struct {
 	Expiry int64
 	// Watchdog is as in Session.
 	Watchdog int64
-	Flags    SessionFlags
+	// WatchdogUse says what Watchdog means for a session that exists.
+	WatchdogUse WatchdogUse
+	Flags       SessionFlags
 	// Replaces is the incarnation that a refused login was told is still logged in; see
 	// Rebooted.
 	Replaces uint64
@@ -56,15 +58,16 @@ func (r *Registry) numberOf(node string, want Numbering) (uint32, bool) {
 }
 
 // Login starts a session and, if the node was not logged in, its next incarnation. A repeated
-// LoginID of the same boot gets the session that it has, with the longer of both watchdogs and
-// expiry times: a process arms its watchdog after it has logged in. There may be maxSessions, 0 for no limit;
+// LoginID of the same boot gets the session that it has, with the longer of both expiry times and
+// the watchdog that its WatchdogUse says: a process arms its watchdog after it has logged in. There may be maxSessions, 0 for no limit;
 // the last quarter of them is for nodes that have less than their Share.
 //
 // Refused with Invalid, MaxSessions, NodeShare, NotFenced (the node is expired and its fence pending), Unsettled
 // (the node is fenced, but an abandoned fence attempt may still take effect), FenceLied (the
 // fence reported that the node lost its power, but its boot ID is the same), StaleIncarnation
 // (another boot of the node, or another machine with its name, is logged in and must expire
-// first), NoSession (the node daemon of the program is not logged in) or NodeNumber.
+// first), NoSession (the node daemon of the program is not logged in, or the session whose watchdog is
+// to be replaced has ended) or NodeNumber.
 func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSessions uint64) (Session, reason.Reason) {
 	if !req.valid() {
 		return Session{}, reason.Invalid
@@ -76,12 +79,13 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 		if i := r.findLogin(n.Name, req.LoginID); i >= 0 {
 			n.Seen = index
 			s := &r.sessions[i]
-			s.Watchdog, s.Expiry = max(s.Watchdog, req.Watchdog), max(s.Expiry, req.Expiry)
+			s.Expiry = max(s.Expiry, req.Expiry)
+			r.noteWatchdog(s, &req)
 			return *s, reason.None
 		}
 	}
 
-	if !r.hasDaemon(&req) {
+	if !r.hasDaemon(&req) || req.WatchdogUse >= WatchdogAlways { // its process may have logged out and disarmed the watchdog
 		return Session{}, reason.NoSession
 	}
 	if why := r.checkRoom(req.Node, maxSessions); why != reason.None {
@@ -118,9 +122,10 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 	r.lastSession++
 	s := Session{
 		Number: r.lastSession, Node: n.Name, Incarnation: n.Incarnation,
-		LoginID: req.LoginID, Process: req.Process, Expiry: req.Expiry, Watchdog: req.Watchdog,
+		LoginID: req.LoginID, Process: req.Process, Expiry: req.Expiry,
 		Flags: req.Flags, Since: stamp, Program: req.Program,
 	}
+	r.noteWatchdog(&s, &req)
 	r.sessions = append(r.sessions, s)
 	return s, reason.None
 }
@@ -164,7 +169,7 @@ func (req *LoginRequest) valid() bool {
 	within := func(text string, shortest, longest int) bool { return len(text) >= shortest && len(text) <= longest }
 	texts := within(req.Node, 1, MaxNodeName) && within(req.BootID, 1, MaxBootID) && within(req.Process, 0, MaxProcess) &&
 		within(req.Hardware, 0, MaxHardware)
-	watchdog := req.Watchdog >= 0 && req.Watchdog <= MaxWatchdog
+	watchdog := req.Watchdog >= 0 && req.Watchdog <= MaxWatchdog && req.WatchdogUse <= WatchdogWithdrawn
 	login := req.LoginID != LoginID{} && req.Flags.Has(Server) == (req.LoginID == ServerLogin())
 	return texts && watchdog && login && req.Flags&^allFlags == 0 && req.Program.valid()
 }

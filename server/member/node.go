@@ -81,8 +81,10 @@ type Session struct {
 	Expiry int64
 	// Watchdog is the timeout of the machine's watchdog, milliseconds, 0 if the process has
 	// armed none: the machine is reset at the latest Expiry + Watchdog after the last sign
-	// of life. It never becomes shorter.
+	// of life. See WatchdogUse.
 	Watchdog int64
+	// FeedsIdle: the machine is not reset while this node daemon holds nothing. Never set without Watchdog.
+	FeedsIdle bool
 	// Expired is true once the node expired.
 	Expired bool
 	// Flags say what the service is.

@@ -58,7 +58,7 @@ func (r *Registry) checkSession(i int, n *Node) error {
 		return fmt.Errorf("has no number from 1 to %d", r.lastSession)
 	case i > 0 && r.sessions[i-1].Number == s.Number:
 		return errors.New("exists twice")
-	case s.Watchdog < 0 || s.Watchdog > MaxWatchdog:
+	case s.Watchdog < 0 || s.Watchdog > MaxWatchdog || s.FeedsIdle && s.Watchdog == 0:
 		return fmt.Errorf("has a watchdog timeout of %d ms", s.Watchdog)
 	case s.Incarnation != n.Incarnation:
 		return fmt.Errorf("is of incarnation %d, the node of %d", s.Incarnation, n.Incarnation)

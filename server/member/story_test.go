@@ -108,7 +108,7 @@ func (p *player) run(verb string, words []string, numbers map[string]uint64) (st
 		if len(words) > 3 {
 			req.Process = words[3]
 		}
-		req.Watchdog = int64(numbers["watchdog"])
+		req.Watchdog, req.WatchdogUse = int64(numbers["watchdog"]), WatchdogUse(numbers["use"])
 		req.Flags, req.Replaces = SessionFlags(numbers["flags"]), numbers["replaces"]
 		if l, ok := r.Rebooted(req); ok {
 			return fmt.Sprintf("proves that %s/%d is gone\n", l.Node, l.Incarnation), nil
@@ -210,7 +210,7 @@ func show(r *Registry) string {
 	for _, x := range r.Sessions() {
 		fmt.Fprintf(&b, "session %d: %.10s/%d %q", x.Number, x.Node, x.Incarnation, x.Process)
 		if x.Watchdog != 0 {
-			fmt.Fprintf(&b, ", watchdog %d", x.Watchdog)
+			fmt.Fprintf(&b, ", watchdog %d%s", x.Watchdog, textIf(x.FeedsIdle, " unless idle"))
 		}
 		if x.Flags != 0 {
 			fmt.Fprintf(&b, ", flags %d", x.Flags)

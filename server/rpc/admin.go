@@ -104,6 +104,7 @@ func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
 		e.waitForNames(),
 		e.reachedLimits(),
 		e.waitsOfNodes(reply.GetNodes()),
+		e.waitForWatchdogs(),
 	)
 }
 

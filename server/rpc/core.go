@@ -28,6 +28,7 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 	s := e.cfg.Replica.Status()
 	reply := &gulmv1.LocateReply{
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Servers: e.servers(),
+		Level: e.cfg.Machine.ClusterLevel(),
 	}
 	for _, server := range reply.Servers {
 		if server.GetName() == s.Leader && (!s.Leading || e.cfg.Master.Serving()) {
@@ -58,7 +59,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login := state.Login{Configuration: version, TakesOver: req.GetTakesOver(), LoginRequest: member.LoginRequest{Node: req.GetNode(), BootID: req.GetBootId(), Process: req.GetProcess()}}
 	cluster := e.cfg.Cluster() // which may change meanwhile
 	login.Expiry = cluster.Expiry().Milliseconds()
-	login.Watchdog = req.GetWatchdogMs()
+	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), e.watchdogUse(req)
 	login.Flags = flagsOf(req)
 	if cluster.IsUnfenced(req.GetNode()) {
 		login.Flags |= member.Unfenced
@@ -89,6 +90,8 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		HeartbeatRateMs: min(cluster.Lock.HeartbeatRate.Milliseconds(), result.Login.Expiry), ExpiryMs: result.Login.Expiry,
 		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.servers(),
 		Cluster: cluster.Name, Node: req.GetNode(),
+		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse)},
+		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
 	}, nil
 }
 
@@ -180,7 +183,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	}
 	found, gone, err := e.ownSession(ctx, req.GetSession(), req.GetLoginId())
 	if gone {
-		return &gulmv1.LogoutReply{}, e.confirmed(ctx, nil)
+		return &gulmv1.LogoutReply{NoOrphans: e.hasNoOrphans(req.GetNode())}, e.confirmed(ctx, nil)
 	}
 	if err != nil {
 		return nil, e.confirmed(ctx, err)
@@ -203,7 +206,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 		}
 	}
 	e.log.Info("node logged out", "server", e.cfg.Server, "node", found.Node, "incarnation", found.Incarnation, "session", found.Number)
-	return &gulmv1.LogoutReply{}, nil
+	return &gulmv1.LogoutReply{NoOrphans: e.hasNoOrphans(req.GetNode())}, nil
 }
 
 // ownSession returns the caller's session; gone is true if it does not exist.

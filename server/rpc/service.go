@@ -141,10 +141,10 @@ func (e *Edge) nodesInTheWay(server string) error {
 	switch {
 	case len(locked) > 0:
 		return gulmerr.New(gulmerr.ErrLastQuorum, "without %s the lock servers have no quorum, and these services must log out first: %s; "+
-			"end them, or use --force", server, list(locked))
+			"end them, or use --force%s", server, list(locked), e.watchdogResets())
 	case len(others) > 0:
 		return gulmerr.New(gulmerr.ErrLastQuorum, "without %s the lock servers have no quorum and nodes are logged in (%s): "+
-			"unmount there first, or use --force", server, list(others))
+			"unmount there first, or use --force%s", server, list(others), e.watchdogResets())
 	}
 	return nil
 }

@@ -82,6 +82,7 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 		out.Locks = s.RetainedBy(name, retained.Blocked)
 		out.NeededForQuorum = e.needed(name, master.ServersAway(s))
 	}
+	proves := master.WatchdogProves(s, member.GuardOf(sessions))
 	for _, x := range sessions {
 		locks, _, _ := s.Locks().Held(lock.Session(x.Number))
 		out.Locks += uint64(locks)
@@ -91,6 +92,9 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 			Unimportant: x.Flags.Has(member.Unimportant), Locked: x.Flags.Has(member.Locked), Container: x.Flags.Has(member.Container),
 			Server: x.Flags.Has(member.Server), SinceMs: x.Since, Program: programToWire(&x.Program),
 			Stopped: slices.Contains(e.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
+		}
+		if !proves {
+			w.WatchdogMs = 0 // fence_node would rely on it
 		}
 		if at, ok := e.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {
 			w.LastBeatMs = max(0, time.Since(at).Milliseconds()) // a server is taken as newer than it was heard of

@@ -237,6 +237,9 @@ func (s *State) expire(c Expire, index uint64, stamp int64) Result {
 	s.members.NoteSilence(c.NodeID, c.Heard)
 	s.members.NoteOperator(c.NodeID, c.Operator)
 	s.members.NoteAlive(c.NodeID, c.Alive)
+	if c.Unknown {
+		s.members.VoidIdleWatchdog(c.Node)
+	}
 	if c.Operator == "" {
 		s.vanish(c.NodeID)
 	}

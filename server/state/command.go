@@ -111,6 +111,9 @@ type Expire struct {
 	Heard int64
 	// Alive: the node sends heartbeats, and learns only from this that its locks are lost.
 	Alive bool
+	// Unknown: the node may hold something that the servers have lost, so a watchdog that is fed while it
+	// is idle proves nothing.
+	Unknown bool
 }
 
 // Fields lists the command.
@@ -124,6 +127,8 @@ func (e *Expire) Fields(c *record.Coder) {
 	record.String(c, 7, &e.Operator)
 	record.Int(c, 8, &e.Heard)
 	record.Bool(c, 9, &e.Alive)
+	c.Since(2)
+	record.Bool(c, 10, &e.Unknown)
 }
 
 // FenceBegin notes the intent to run the fence methods of an expired node from

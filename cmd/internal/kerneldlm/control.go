@@ -408,6 +408,7 @@ func (c *Controller) join(name string) {
 				c.Log.Error("kernel lockspace is not noted", "lockspace", name, "err", err)
 			}
 			c.follow(name)
+			c.spaces[name].unanswered = true
 		}
 		c.mu.Unlock()
 		if s == nil || note != nil && !note.Leaving {

@@ -28,6 +28,8 @@ type space struct {
 	note  *spaceNote
 	news  chan struct{}
 	ended chan struct{}
+	// unanswered: the kernel began to join under this process, and the servers have not answered. Guarded by mu.
+	unanswered bool
 
 	// Only run uses these. leaveViews uses views, which do not change any more then.
 	views     Views
@@ -116,6 +118,7 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		if err != nil {
 			return s.refuse(err)
 		}
+		s.answered()
 		s.views = views
 	}
 	if note.Left {

@@ -31,7 +31,9 @@ type forwarder struct {
 	programs *programs
 	// share is how many programs one user may have.
 	share int
-	log   *slog.Logger
+	// feedsIdle: see Settings.WatchdogFeedIdle.
+	feedsIdle bool
+	log       *slog.Logger
 	// calls forwards them to the server with the daemon's own stream.
 	calls *forward.Forwarder
 
@@ -147,6 +149,9 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		return nil, err
 	}
 	if r.Session == 0 {
+		if err := f.checkAdmission(); err != nil {
+			return nil, err
+		}
 		f.node.BeginProgram(reply.GetSession())
 	}
 	reply.Daemon, reply.Servers = f.node.Session(), nil
@@ -203,9 +208,13 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 		}
 		session = reply.GetSession()
 	}
+	noteOrphans := f.node.WitnessLogout()
 	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		_, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended})
-		return err
+		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name()})
+		if err != nil {
+			return err
+		}
+		return noteOrphans(reply.GetNoOrphans())
 	})
 	if err != nil {
 		return err

@@ -68,6 +68,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		return ExitConfig
 	}
 	if *check {
+		s.checkWatchdog(stderr)
 		fmt.Fprintf(stdout, "node %s of cluster %s: the settings are good\n", s.Name, s.Cluster)
 		return ExitOK
 	}
@@ -178,7 +179,7 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 		return nil, err
 	}
 	d.programs, err = newPrograms(s.RunDir, d.forwarder, k, log)
-	d.forwarder.programs = d.programs
+	d.forwarder.programs, d.forwarder.feedsIdle = d.programs, s.WatchdogFeedIdle && s.Watchdog != ""
 	return d, err
 }
 
@@ -187,15 +188,19 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 // the failure of the node.
 func (d *nodeDaemon) config() client.Config {
 	s := d.settings
-	return client.Config{
+	cfg := client.Config{
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
 		Programs: d.programs.sessions, ProgramNames: d.programs.names, OnKernelLocks: d.listKernelLocks,
 		Probes: []client.Probe{client.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
 			Run: func(context.Context, *client.Node) error { return d.failure() },
 		}},
-		Watchdog: client.Watchdog{Path: s.Watchdog, Timeout: s.WatchdogTimeout},
+		Watchdog: s.watchdog(),
 	}
+	if d.forwarder.feedsIdle {
+		cfg.Holds = d.holds
+	}
+	return cfg
 }
 
 // login logs the node in, or takes the session of the process before over. It leaves no node if a signal

@@ -53,6 +53,8 @@ type Settings struct {
 	// empty for none.
 	Watchdog        string        `mapstructure:"watchdog"`
 	WatchdogTimeout time.Duration `mapstructure:"watchdog_timeout"`
+	// WatchdogFeedIdle keeps the watchdog fed without the lock servers while this machine holds nothing.
+	WatchdogFeedIdle bool `mapstructure:"watchdog_feed_idle"`
 	// KernelDLM says whether the daemon controls the kernel's DLM, for cluster file systems.
 	KernelDLM bool `mapstructure:"kernel_dlm"`
 	// FcntlTimeout is how long the lock servers may be silent before fcntl locks of cluster file systems are refused.
@@ -92,6 +94,7 @@ var settings = []setting{
 	{"sessions_per_user", "`NUMBER` of programs that one user may have", 1024},
 	{"watchdog", "`DEVICE` that resets the machine when its locks are lost", ""},
 	{"watchdog_timeout", "`TIME` after which the watchdog resets the machine", client.DefaultWatchdogTimeout},
+	{"watchdog_feed_idle", "do not reset a machine that holds nothing while the lock servers are away", false},
 	{"kernel_dlm", "control the kernel's DLM, for GFS2, OCFS2, Cluster MD and Cluster LVM", true},
 	{"fcntl_timeout", "`TIME` without the lock servers after which fcntl locks are refused", plock.DefaultTimeout},
 	{"log_level", "`LEVEL`: debug, info, warn or error", "info"},

@@ -35,6 +35,8 @@ type machine struct {
 	host   *gulmtest.Host // of the daemon
 	// shutdown is closed when the machine begins to shut down.
 	shutdown chan struct{}
+	// dog is nil without a watchdog.
+	dog *simDog
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
@@ -72,6 +74,9 @@ func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machi
 	var err error
 	if m.runDir, err = os.MkdirTemp(s.dir, m.name+"-"); err != nil { // empty after a boot
 		s.t.Errorf("%v", err)
+	}
+	if s.guard != nil {
+		m.dog = &simDog{machine: m, pipe: -1}
 	}
 	return m
 }
@@ -196,6 +201,7 @@ func isClosed(c <-chan struct{}) bool {
 // come and go. If the machine shuts down, the daemon ends last.
 func (m *machine) run(ctx context.Context, programs int) {
 	var all, daemon sync.WaitGroup
+	defer m.dog.start()()
 	restarts := m.sim.seed.Rand(fmt.Sprintf("%s/%d", m.name, m.number))
 	powered, off := context.WithCancel(ctx)
 	daemon.Go(func() {
@@ -237,7 +243,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 	}
 	defer unlock()
 	log := m.sim.log.With("host", m.name)
-	d, err := newDaemon(&Settings{Cluster: "sim", Name: m.name, RunDir: m.runDir, SessionsPerUser: 1024}, m, log)
+	d, err := newDaemon(m.dog.plug(&Settings{Cluster: "sim", Name: m.name, RunDir: m.runDir, SessionsPerUser: 1024}), m, log)
 	if err != nil {
 		m.sim.t.Errorf("%v", err)
 		return false
@@ -257,7 +263,10 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 	d.forwarder.node, err = m.boot.Dial(alive, func(cfg *client.Config) {
 		own := d.config()
 		cfg.Process, cfg.Unimportant, cfg.RunDir, cfg.Programs = own.Process, own.Unimportant, own.RunDir, own.Programs
-		cfg.ProgramNames = own.ProgramNames
+		cfg.ProgramNames, cfg.Watchdog, cfg.Holds = own.ProgramNames, own.Watchdog, own.Holds
+		if m.sim.fault == alwaysIdle {
+			cfg.Holds = func() bool { return false }
+		}
 		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
 		cfg.SinceBoot = m.sinceBoot(0)
 	})
@@ -294,6 +303,7 @@ func (m *machine) killDaemon() {
 	if run == nil {
 		return
 	}
+	m.dog.unplug()
 	m.host.Crash()
 	run.kill()
 	<-run.over

@@ -51,6 +51,7 @@ const (
 	connectionEnd fault = "the end of a connection is taken for the end of the program"
 	daemonFirst   fault = "the node daemon logs out before its programs have ended"
 	timeNamespace fault = "a proof of life is compared with the clock of another time namespace"
+	alwaysIdle    fault = "the node daemon feeds its watchdog although programs hold locks"
 )
 
 // TestSimulation_finds the faults that it is there to find.
@@ -85,6 +86,8 @@ type simulation struct {
 	log     *slog.Logger
 	dir     string
 	fault   fault
+	// guard is nil unless the machines have watchdogs.
+	guard *guard
 	// storm: machines and servers fail, too.
 	storm bool
 	// downtime is how many milliseconds a node daemon may be away.

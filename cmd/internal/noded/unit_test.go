@@ -36,6 +36,7 @@ func TestUnit(t *testing.T) {
 		"StartLimitIntervalSec":    "0", // without the daemon the machine is fenced
 		"RestartPreventExitStatus": strconv.Itoa(ExitConfig),
 		"Environment":              "GOTRACEBACK=crash", // else a panic ends with ExitConfig
+		"FileDescriptorStoreMax":   "1",                 // for watchdog-mux
 		"KillMode":                 "process",
 		"TimeoutStopSec":           "infinity", // see wait
 		"OOMScoreAdjust":           "-1000",

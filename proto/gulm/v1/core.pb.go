@@ -24,6 +24,68 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// WatchdogUse says what a login means for the watchdog that the servers know.
+type WatchdogUse int32
+
+const (
+	// The longer watchdog_ms counts. It replaces one of WATCHDOG_USE_FEED_IDLE.
+	WatchdogUse_WATCHDOG_USE_RAISE WatchdogUse = 0
+	// Nothing changes.
+	WatchdogUse_WATCHDOG_USE_KEEP WatchdogUse = 1
+	// watchdog_ms replaces that of the session. This use and the next two start no session: NO_SESSION.
+	WatchdogUse_WATCHDOG_USE_ALWAYS WatchdogUse = 2
+	// The same, for a node daemon that feeds its watchdog without the servers while it has no program, no
+	// kernel lockspace and no orphan.
+	WatchdogUse_WATCHDOG_USE_FEED_IDLE WatchdogUse = 3
+	// No watchdog is armed, whatever a session of this incarnation has said.
+	WatchdogUse_WATCHDOG_USE_WITHDRAWN WatchdogUse = 4
+)
+
+// Enum value maps for WatchdogUse.
+var (
+	WatchdogUse_name = map[int32]string{
+		0: "WATCHDOG_USE_RAISE",
+		1: "WATCHDOG_USE_KEEP",
+		2: "WATCHDOG_USE_ALWAYS",
+		3: "WATCHDOG_USE_FEED_IDLE",
+		4: "WATCHDOG_USE_WITHDRAWN",
+	}
+	WatchdogUse_value = map[string]int32{
+		"WATCHDOG_USE_RAISE":     0,
+		"WATCHDOG_USE_KEEP":      1,
+		"WATCHDOG_USE_ALWAYS":    2,
+		"WATCHDOG_USE_FEED_IDLE": 3,
+		"WATCHDOG_USE_WITHDRAWN": 4,
+	}
+)
+
+func (x WatchdogUse) Enum() *WatchdogUse {
+	p := new(WatchdogUse)
+	*p = x
+	return p
+}
+
+func (x WatchdogUse) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WatchdogUse) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_core_proto_enumTypes[0].Descriptor()
+}
+
+func (WatchdogUse) Type() protoreflect.EnumType {
+	return &file_gulm_v1_core_proto_enumTypes[0]
+}
+
+func (x WatchdogUse) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WatchdogUse.Descriptor instead.
+func (WatchdogUse) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{0}
+}
+
 // ProgramEnd says what the end of a program means for its locks.
 type ProgramEnd int32
 
@@ -62,11 +124,11 @@ func (x ProgramEnd) String() string {
 }
 
 func (ProgramEnd) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[0].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[1].Descriptor()
 }
 
 func (ProgramEnd) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[0]
+	return &file_gulm_v1_core_proto_enumTypes[1]
 }
 
 func (x ProgramEnd) Number() protoreflect.EnumNumber {
@@ -75,7 +137,7 @@ func (x ProgramEnd) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ProgramEnd.Descriptor instead.
 func (ProgramEnd) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{0}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{1}
 }
 
 type FenceState int32
@@ -118,11 +180,11 @@ func (x FenceState) String() string {
 }
 
 func (FenceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[1].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
 }
 
 func (FenceState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[1]
+	return &file_gulm_v1_core_proto_enumTypes[2]
 }
 
 func (x FenceState) Number() protoreflect.EnumNumber {
@@ -131,7 +193,7 @@ func (x FenceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FenceState.Descriptor instead.
 func (FenceState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{1}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
 }
 
 type LocateRequest struct {
@@ -189,7 +251,9 @@ type LocateReply struct {
 	// The master as this server knows it, or empty.
 	Master *ServerAddress `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	// All configured servers in rank order.
-	Servers       []*ServerAddress `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
+	Servers []*ServerAddress `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
+	// The level of the cluster as this server knows it; 0 from servers of release 0.1.0.
+	Level         uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -259,6 +323,13 @@ func (x *LocateReply) GetServers() []*ServerAddress {
 	return nil
 }
 
+func (x *LocateReply) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 type LoginRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Cluster string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -275,8 +346,10 @@ type LoginRequest struct {
 	// device, since the kernel may delay the last feed. So the machine has been reset
 	// expiry_ms + watchdog_ms after the last sign of life of the session. Set only while
 	// the watchdog is armed. A repeated login with the same login_id may set or
-	// increase it.
+	// increase it. 86399999 withdraws the watchdogs of the incarnation below level 2.
 	WatchdogMs int64 `protobuf:"varint,50,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
+	// Counts from level 2 on; see LoginReply.watchdog.
+	WatchdogUse WatchdogUse `protobuf:"varint,51,opt,name=watchdog_use,json=watchdogUse,proto3,enum=gulm.v1.WatchdogUse" json:"watchdog_use,omitempty"`
 	// Silence of the session ends only the session and does not fail the node, as long as
 	// it has joined no lockspace that needs a fence. Without this, as long as it has joined no
 	// lockspace at all.
@@ -376,6 +449,13 @@ func (x *LoginRequest) GetWatchdogMs() int64 {
 	return 0
 }
 
+func (x *LoginRequest) GetWatchdogUse() WatchdogUse {
+	if x != nil {
+		return x.WatchdogUse
+	}
+	return WatchdogUse_WATCHDOG_USE_RAISE
+}
+
 func (x *LoginRequest) GetUnimportant() bool {
 	if x != nil {
 		return x.Unimportant
@@ -425,6 +505,61 @@ func (x *LoginRequest) GetTakesOver() bool {
 	return false
 }
 
+// KnownWatchdog is what the servers have recorded of a session's watchdog.
+type KnownWatchdog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// See LoginRequest.watchdog_ms.
+	WatchdogMs int64 `protobuf:"varint,1,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
+	// The use that the login had: WATCHDOG_USE_RAISE below level 2.
+	Use           WatchdogUse `protobuf:"varint,2,opt,name=use,proto3,enum=gulm.v1.WatchdogUse" json:"use,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KnownWatchdog) Reset() {
+	*x = KnownWatchdog{}
+	mi := &file_gulm_v1_core_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KnownWatchdog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KnownWatchdog) ProtoMessage() {}
+
+func (x *KnownWatchdog) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_core_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KnownWatchdog.ProtoReflect.Descriptor instead.
+func (*KnownWatchdog) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *KnownWatchdog) GetWatchdogMs() int64 {
+	if x != nil {
+		return x.WatchdogMs
+	}
+	return 0
+}
+
+func (x *KnownWatchdog) GetUse() WatchdogUse {
+	if x != nil {
+		return x.Use
+	}
+	return WatchdogUse_WATCHDOG_USE_RAISE
+}
+
 // Program is a local program whose session the node daemon forwards. The daemon vouches for it:
 // the program's silence means nothing, and the daemon logs it out when the kernel says that it has
 // ended.
@@ -448,7 +583,7 @@ type Program struct {
 
 func (x *Program) Reset() {
 	*x = Program{}
-	mi := &file_gulm_v1_core_proto_msgTypes[3]
+	mi := &file_gulm_v1_core_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +595,7 @@ func (x *Program) String() string {
 func (*Program) ProtoMessage() {}
 
 func (x *Program) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[3]
+	mi := &file_gulm_v1_core_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +608,7 @@ func (x *Program) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Program.ProtoReflect.Descriptor instead.
 func (*Program) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Program) GetDaemon() uint64 {
@@ -542,14 +677,18 @@ type LoginReply struct {
 	Node    string `protobuf:"bytes,8,opt,name=node,proto3" json:"node,omitempty"`
 	// The session of the node daemon that forwards this one, set by the daemon. The daemon keeps a
 	// file beside its socket with the time of the session's newest acknowledged heartbeat.
-	Daemon        uint64 `protobuf:"varint,9,opt,name=daemon,proto3" json:"daemon,omitempty"`
+	Daemon uint64 `protobuf:"varint,9,opt,name=daemon,proto3" json:"daemon,omitempty"`
+	// Not set by servers of release 0.1.0.
+	Watchdog *KnownWatchdog `protobuf:"bytes,10,opt,name=watchdog,proto3" json:"watchdog,omitempty"`
+	// As in LogoutReply. Set only for WATCHDOG_USE_FEED_IDLE.
+	NoOrphans     bool `protobuf:"varint,11,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoginReply) Reset() {
 	*x = LoginReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[4]
+	mi := &file_gulm_v1_core_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +700,7 @@ func (x *LoginReply) String() string {
 func (*LoginReply) ProtoMessage() {}
 
 func (x *LoginReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[4]
+	mi := &file_gulm_v1_core_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +713,7 @@ func (x *LoginReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginReply.ProtoReflect.Descriptor instead.
 func (*LoginReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LoginReply) GetSession() uint64 {
@@ -640,6 +779,20 @@ func (x *LoginReply) GetDaemon() uint64 {
 	return 0
 }
 
+func (x *LoginReply) GetWatchdog() *KnownWatchdog {
+	if x != nil {
+		return x.Watchdog
+	}
+	return nil
+}
+
+func (x *LoginReply) GetNoOrphans() bool {
+	if x != nil {
+		return x.NoOrphans
+	}
+	return false
+}
+
 type LogoutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -651,14 +804,16 @@ type LogoutRequest struct {
 	Shutdown bool `protobuf:"varint,3,opt,name=shutdown,proto3" json:"shutdown,omitempty"`
 	// The node daemon ends the session of a program that has not logged out: Program.on_end says what
 	// becomes of its locks.
-	Ended         bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	Ended bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	// The node whose LogoutReply.no_orphans is wanted, if any.
+	Node          string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LogoutRequest) Reset() {
 	*x = LogoutRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[5]
+	mi := &file_gulm_v1_core_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +825,7 @@ func (x *LogoutRequest) String() string {
 func (*LogoutRequest) ProtoMessage() {}
 
 func (x *LogoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[5]
+	mi := &file_gulm_v1_core_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +838,7 @@ func (x *LogoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogoutRequest.ProtoReflect.Descriptor instead.
 func (*LogoutRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LogoutRequest) GetSession() uint64 {
@@ -714,15 +869,24 @@ func (x *LogoutRequest) GetEnded() bool {
 	return false
 }
 
+func (x *LogoutRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 type LogoutReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For the node daemon: no ended process has left locks to the node.
+	NoOrphans     bool `protobuf:"varint,1,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LogoutReply) Reset() {
 	*x = LogoutReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[6]
+	mi := &file_gulm_v1_core_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +898,7 @@ func (x *LogoutReply) String() string {
 func (*LogoutReply) ProtoMessage() {}
 
 func (x *LogoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[6]
+	mi := &file_gulm_v1_core_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +911,14 @@ func (x *LogoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogoutReply.ProtoReflect.Descriptor instead.
 func (*LogoutReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LogoutReply) GetNoOrphans() bool {
+	if x != nil {
+		return x.NoOrphans
+	}
+	return false
 }
 
 type NodesRequest struct {
@@ -762,7 +933,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[7]
+	mi := &file_gulm_v1_core_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +945,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[7]
+	mi := &file_gulm_v1_core_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +958,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodesRequest) GetLockspace() []byte {
@@ -815,7 +986,7 @@ type NodesReply struct {
 
 func (x *NodesReply) Reset() {
 	*x = NodesReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	mi := &file_gulm_v1_core_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +998,7 @@ func (x *NodesReply) String() string {
 func (*NodesReply) ProtoMessage() {}
 
 func (x *NodesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	mi := &file_gulm_v1_core_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +1011,7 @@ func (x *NodesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesReply.ProtoReflect.Descriptor instead.
 func (*NodesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NodesReply) GetNodes() []*Node {
@@ -911,7 +1082,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	mi := &file_gulm_v1_core_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1094,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	mi := &file_gulm_v1_core_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1107,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Node) GetName() string {
@@ -1111,7 +1282,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_gulm_v1_core_proto_msgTypes[10]
+	mi := &file_gulm_v1_core_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1123,7 +1294,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[10]
+	mi := &file_gulm_v1_core_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1136,7 +1307,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Lease) GetLockspace() string {
@@ -1173,7 +1344,7 @@ type Session struct {
 	Process  string                 `protobuf:"bytes,2,opt,name=process,proto3" json:"process,omitempty"`
 	Locks    uint64                 `protobuf:"varint,3,opt,name=locks,proto3" json:"locks,omitempty"`
 	Attached bool                   `protobuf:"varint,4,opt,name=attached,proto3" json:"attached,omitempty"`
-	// See LoginRequest.watchdog_ms.
+	// See LoginRequest.watchdog_ms; 0 also while the watchdog proves nothing.
 	WatchdogMs int64 `protobuf:"varint,50,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
 	// The expiry time that the session was told at login.
 	ExpiryMs int64 `protobuf:"varint,51,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`
@@ -1202,7 +1373,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_gulm_v1_core_proto_msgTypes[11]
+	mi := &file_gulm_v1_core_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1214,7 +1385,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[11]
+	mi := &file_gulm_v1_core_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1227,7 +1398,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Session) GetSession() uint64 {
@@ -1370,7 +1541,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_gulm_v1_core_proto_msgTypes[12]
+	mi := &file_gulm_v1_core_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1553,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[12]
+	mi := &file_gulm_v1_core_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1566,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Fence) GetNode() string {
@@ -1501,7 +1672,7 @@ type FenceAttempt struct {
 
 func (x *FenceAttempt) Reset() {
 	*x = FenceAttempt{}
-	mi := &file_gulm_v1_core_proto_msgTypes[13]
+	mi := &file_gulm_v1_core_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1684,7 @@ func (x *FenceAttempt) String() string {
 func (*FenceAttempt) ProtoMessage() {}
 
 func (x *FenceAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[13]
+	mi := &file_gulm_v1_core_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1697,7 @@ func (x *FenceAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceAttempt.ProtoReflect.Descriptor instead.
 func (*FenceAttempt) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FenceAttempt) GetMethod() string {
@@ -1600,7 +1771,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[14]
+	mi := &file_gulm_v1_core_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1783,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[14]
+	mi := &file_gulm_v1_core_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1796,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{15}
 }
 
 type WatchReply struct {
@@ -1642,7 +1813,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[15]
+	mi := &file_gulm_v1_core_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1825,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[15]
+	mi := &file_gulm_v1_core_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1838,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchReply) GetNode() *Node {
@@ -1697,13 +1868,14 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"#\n" +
 	"\rLocateRequest\x12\x12\n" +
-	"\x04lost\x18\x01 \x01(\bR\x04lost\"\xca\x01\n" +
+	"\x04lost\x18\x01 \x01(\bR\x04lost\"\xe0\x01\n" +
 	"\vLocateReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
 	"\x04role\x18\x03 \x01(\x0e2\x13.gulm.v1.ServerRoleR\x04role\x12.\n" +
 	"\x06master\x18\x04 \x01(\v2\x16.gulm.v1.ServerAddressR\x06master\x120\n" +
-	"\aservers\x18\x05 \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\"\x86\x03\n" +
+	"\aservers\x18\x05 \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x12\x14\n" +
+	"\x05level\x18\x06 \x01(\rR\x05level\"\xbf\x03\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1711,7 +1883,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\blogin_id\x18\x04 \x01(\fR\aloginId\x12\x18\n" +
 	"\aprocess\x18\x05 \x01(\tR\aprocess\x12\x1f\n" +
 	"\vwatchdog_ms\x182 \x01(\x03R\n" +
-	"watchdogMs\x12 \n" +
+	"watchdogMs\x127\n" +
+	"\fwatchdog_use\x183 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\vwatchdogUse\x12 \n" +
 	"\vunimportant\x18\x14 \x01(\bR\vunimportant\x12\x16\n" +
 	"\x06locked\x18\x15 \x01(\bR\x06locked\x12\x1c\n" +
 	"\tcontainer\x18\x16 \x01(\bR\tcontainer\x12\x1a\n" +
@@ -1719,7 +1892,11 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\bhardware\x18\x18 \x01(\tR\bhardware\x12*\n" +
 	"\aprogram\x18\x19 \x01(\v2\x10.gulm.v1.ProgramR\aprogram\x12\x1d\n" +
 	"\n" +
-	"takes_over\x18\x1a \x01(\bR\ttakesOver\"\xd6\x01\n" +
+	"takes_over\x18\x1a \x01(\bR\ttakesOver\"X\n" +
+	"\rKnownWatchdog\x12\x1f\n" +
+	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
+	"watchdogMs\x12&\n" +
+	"\x03use\x18\x02 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\x03use\"\xd6\x01\n" +
 	"\aProgram\x12\x16\n" +
 	"\x06daemon\x18\x01 \x01(\x04R\x06daemon\x12&\n" +
 	"\x0fdaemon_login_id\x18\x02 \x01(\fR\rdaemonLoginId\x12\x10\n" +
@@ -1729,7 +1906,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"lockspaces\x18\x06 \x03(\tR\n" +
 	"lockspaces\x12\x19\n" +
-	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\xad\x02\n" +
+	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\x80\x03\n" +
 	"\n" +
 	"LoginReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -1740,13 +1917,20 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\aservers\x18\x06 \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x12\x18\n" +
 	"\acluster\x18\a \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\b \x01(\tR\x04node\x12\x16\n" +
-	"\x06daemon\x18\t \x01(\x04R\x06daemon\"v\n" +
+	"\x06daemon\x18\t \x01(\x04R\x06daemon\x122\n" +
+	"\bwatchdog\x18\n" +
+	" \x01(\v2\x16.gulm.v1.KnownWatchdogR\bwatchdog\x12\x1d\n" +
+	"\n" +
+	"no_orphans\x18\v \x01(\bR\tnoOrphans\"\x8a\x01\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
 	"\bshutdown\x18\x03 \x01(\bR\bshutdown\x12\x14\n" +
-	"\x05ended\x18\x04 \x01(\bR\x05ended\"\r\n" +
-	"\vLogoutReply\"G\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x12\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\",\n" +
+	"\vLogoutReply\x12\x1d\n" +
+	"\n" +
+	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"G\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
 	"\bfence_of\x18\x02 \x01(\tR\afenceOf\"R\n" +
@@ -1835,7 +2019,13 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"WatchReply\x12!\n" +
 	"\x04node\x18\x01 \x01(\v2\r.gulm.v1.NodeR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06listed\x18\x03 \x01(\bR\x06listed*R\n" +
+	"\x06listed\x18\x03 \x01(\bR\x06listed*\x8d\x01\n" +
+	"\vWatchdogUse\x12\x16\n" +
+	"\x12WATCHDOG_USE_RAISE\x10\x00\x12\x15\n" +
+	"\x11WATCHDOG_USE_KEEP\x10\x01\x12\x17\n" +
+	"\x13WATCHDOG_USE_ALWAYS\x10\x02\x12\x1a\n" +
+	"\x16WATCHDOG_USE_FEED_IDLE\x10\x03\x12\x1a\n" +
+	"\x16WATCHDOG_USE_WITHDRAWN\x10\x04*R\n" +
 	"\n" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
@@ -1867,64 +2057,69 @@ func file_gulm_v1_core_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_core_proto_rawDescData
 }
 
-var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_gulm_v1_core_proto_goTypes = []any{
-	(ProgramEnd)(0),       // 0: gulm.v1.ProgramEnd
-	(FenceState)(0),       // 1: gulm.v1.FenceState
-	(*LocateRequest)(nil), // 2: gulm.v1.LocateRequest
-	(*LocateReply)(nil),   // 3: gulm.v1.LocateReply
-	(*LoginRequest)(nil),  // 4: gulm.v1.LoginRequest
-	(*Program)(nil),       // 5: gulm.v1.Program
-	(*LoginReply)(nil),    // 6: gulm.v1.LoginReply
-	(*LogoutRequest)(nil), // 7: gulm.v1.LogoutRequest
-	(*LogoutReply)(nil),   // 8: gulm.v1.LogoutReply
-	(*NodesRequest)(nil),  // 9: gulm.v1.NodesRequest
-	(*NodesReply)(nil),    // 10: gulm.v1.NodesReply
-	(*Node)(nil),          // 11: gulm.v1.Node
-	(*Lease)(nil),         // 12: gulm.v1.Lease
-	(*Session)(nil),       // 13: gulm.v1.Session
-	(*Fence)(nil),         // 14: gulm.v1.Fence
-	(*FenceAttempt)(nil),  // 15: gulm.v1.FenceAttempt
-	(*WatchRequest)(nil),  // 16: gulm.v1.WatchRequest
-	(*WatchReply)(nil),    // 17: gulm.v1.WatchReply
-	(ServerRole)(0),       // 18: gulm.v1.ServerRole
-	(*ServerAddress)(nil), // 19: gulm.v1.ServerAddress
-	(NodeState)(0),        // 20: gulm.v1.NodeState
-	(*ProbeTrouble)(nil),  // 21: gulm.v1.ProbeTrouble
+	(WatchdogUse)(0),      // 0: gulm.v1.WatchdogUse
+	(ProgramEnd)(0),       // 1: gulm.v1.ProgramEnd
+	(FenceState)(0),       // 2: gulm.v1.FenceState
+	(*LocateRequest)(nil), // 3: gulm.v1.LocateRequest
+	(*LocateReply)(nil),   // 4: gulm.v1.LocateReply
+	(*LoginRequest)(nil),  // 5: gulm.v1.LoginRequest
+	(*KnownWatchdog)(nil), // 6: gulm.v1.KnownWatchdog
+	(*Program)(nil),       // 7: gulm.v1.Program
+	(*LoginReply)(nil),    // 8: gulm.v1.LoginReply
+	(*LogoutRequest)(nil), // 9: gulm.v1.LogoutRequest
+	(*LogoutReply)(nil),   // 10: gulm.v1.LogoutReply
+	(*NodesRequest)(nil),  // 11: gulm.v1.NodesRequest
+	(*NodesReply)(nil),    // 12: gulm.v1.NodesReply
+	(*Node)(nil),          // 13: gulm.v1.Node
+	(*Lease)(nil),         // 14: gulm.v1.Lease
+	(*Session)(nil),       // 15: gulm.v1.Session
+	(*Fence)(nil),         // 16: gulm.v1.Fence
+	(*FenceAttempt)(nil),  // 17: gulm.v1.FenceAttempt
+	(*WatchRequest)(nil),  // 18: gulm.v1.WatchRequest
+	(*WatchReply)(nil),    // 19: gulm.v1.WatchReply
+	(ServerRole)(0),       // 20: gulm.v1.ServerRole
+	(*ServerAddress)(nil), // 21: gulm.v1.ServerAddress
+	(NodeState)(0),        // 22: gulm.v1.NodeState
+	(*ProbeTrouble)(nil),  // 23: gulm.v1.ProbeTrouble
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
-	18, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
-	19, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
-	19, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
-	5,  // 3: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
-	0,  // 4: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	19, // 5: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	11, // 6: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	20, // 7: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	13, // 8: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	14, // 9: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	12, // 10: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	21, // 11: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	5,  // 12: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	1,  // 13: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	15, // 14: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	11, // 15: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	2,  // 16: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	4,  // 17: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	7,  // 18: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	9,  // 19: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	16, // 20: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	3,  // 21: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	6,  // 22: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	8,  // 23: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	10, // 24: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	17, // 25: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	20, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
+	21, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
+	21, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
+	7,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
+	0,  // 5: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
+	1,  // 6: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
+	21, // 7: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	6,  // 8: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	13, // 9: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	22, // 10: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	15, // 11: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	16, // 12: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	14, // 13: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	23, // 14: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	7,  // 15: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	2,  // 16: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	17, // 17: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	13, // 18: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	3,  // 19: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	5,  // 20: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	9,  // 21: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	11, // 22: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	18, // 23: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	4,  // 24: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	8,  // 25: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	10, // 26: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	12, // 27: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	19, // 28: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	24, // [24:29] is the sub-list for method output_type
+	19, // [19:24] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -1938,8 +2133,8 @@ func file_gulm_v1_core_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_core_proto_rawDesc), len(file_gulm_v1_core_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   16,
+			NumEnums:      3,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

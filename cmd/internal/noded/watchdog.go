@@ -1,0 +1,57 @@
+package noded
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
+)
+
+func (s *Settings) watchdog() client.Watchdog {
+	return client.Watchdog{Path: s.Watchdog, Timeout: s.WatchdogTimeout}
+}
+
+// checkWatchdog writes the warnings of --check about the watchdog. It does not open the device, which would arm it.
+func (s *Settings) checkWatchdog(w io.Writer) {
+	warn := func(format string, args ...any) { fmt.Fprintf(w, "gulm_noded: warning: "+format+"\n", args...) }
+	if s.Watchdog == "" {
+		if s.WatchdogFeedIdle {
+			warn("watchdog_feed_idle has no effect without watchdog")
+		}
+		return
+	}
+	info, err := s.watchdog().Inspect()
+	if err != nil {
+		warn("watchdog %s will not be armed, so fence_watchdog cannot fence this node: %v", s.Watchdog, err)
+		return
+	}
+	if info.Warning != "" {
+		warn("watchdog %s: %s", s.Watchdog, info.Warning)
+	}
+	if len(s.Servers) == 1 {
+		when := "even if it holds no lock (see watchdog_feed_idle)"
+		if s.WatchdogFeedIdle {
+			when = "if it has a logged-in application or a mounted file system"
+		}
+		warn("servers names one lock server: if it is the only one, stopping it resets this machine after at most %v (with the default expiry time), %s",
+			timing.LostSilence(timing.DefaultExpiry)+info.ResetWithin, when)
+	}
+}
+
+// holds reports whether an application or the kernel may have been granted something. An application counts from before it learns its
+// session until the servers have ended that.
+func (d *nodeDaemon) holds() bool {
+	hasSession := func(r *record) bool { return d.programs.session(r) != 0 }
+	return slices.ContainsFunc(d.programs.list(), hasSession) || d.dlm != nil && d.dlm.Holds()
+}
+
+// checkAdmission holds the login of an application back that would get this idle machine reset.
+func (f *forwarder) checkAdmission() error {
+	if f.feedsIdle && f.node.State() != client.StateSafe {
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon has no answer of the lock servers")
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package member
+
+// WatchdogUse says what a login means for the watchdog that the servers know. The numbers stand in the log; all but
+// the first need level 2.
+type WatchdogUse uint8
+
+// The uses, as in gulm.v1.WatchdogUse.
+const (
+	// WatchdogRaise keeps the longer timeout. It replaces that of a watchdog that is fed while idle: the process that
+	// armed that one may have disarmed it.
+	WatchdogRaise WatchdogUse = iota
+	// WatchdogKeep changes nothing.
+	WatchdogKeep
+	// WatchdogAlways replaces the session's watchdog by one that resets the machine whenever the session is lost.
+	WatchdogAlways
+	// WatchdogFeedIdle replaces it by one that is fed while the node daemon holds nothing.
+	WatchdogFeedIdle
+	// WatchdogWithdrawn voids the watchdogs of all sessions of the incarnation.
+	WatchdogWithdrawn
+)
+
+// VoidWatchdog is the timeout by which a process withdraws a watchdog at level 1, where timeouts only grow. No device
+// reports it, since it is odd. Servers that do not know it wait for a day.
+const VoidWatchdog = MaxWatchdog - 1
+
+// noteWatchdog records what a login says about the watchdog of its session.
+func (r *Registry) noteWatchdog(s *Session, req *LoginRequest) {
+	switch use := req.WatchdogUse; {
+	case use == WatchdogKeep:
+	case use == WatchdogWithdrawn:
+		r.voidWatchdogs(s.Node, func(*Session) bool { return true })
+	case use == WatchdogRaise && !s.FeedsIdle:
+		s.Watchdog = max(s.Watchdog, req.Watchdog)
+	default:
+		s.Watchdog, s.FeedsIdle = req.Watchdog, use == WatchdogFeedIdle && req.Watchdog > 0
+	}
+}
+
+// VoidIdleWatchdog is for a node that may hold something that the servers do not know.
+func (r *Registry) VoidIdleWatchdog(node string) {
+	r.voidWatchdogs(node, func(s *Session) bool { return s.FeedsIdle })
+}
+
+func (r *Registry) voidWatchdogs(node string, which func(*Session) bool) {
+	for i := range r.sessions {
+		if s := &r.sessions[i]; s.Node == node && which(s) {
+			s.Watchdog, s.FeedsIdle = 0, false
+		}
+	}
+}
+
+// Guard is what the watchdogs of an incarnation prove together.
+type Guard struct {
+	// Timeout is the longest one that counts, 0 if the watchdogs prove nothing. Expiry is the longest expiry time that
+	// a session was told. Both are milliseconds.
+	Timeout, Expiry int64
+	// FeedsIdle: the machine is reset only if its node daemon holds something.
+	FeedsIdle bool
+	// Unguarded is a session that such a node daemon does not see, nil if there is none. Timeout is 0 then. It is for reading
+	// only, until the next change.
+	Unguarded *Session
+}
+
+// GuardOf returns what the watchdogs of the sessions of one incarnation prove.
+func GuardOf(sessions []*Session) (g Guard) {
+	always, idle := false, map[uint64]bool{}
+	for _, s := range sessions {
+		g.Timeout, g.Expiry = max(g.Timeout, s.Watchdog), max(g.Expiry, s.Expiry)
+		if s.FeedsIdle {
+			idle[s.Number] = true
+		}
+		always = always || s.Watchdog > 0 && !s.FeedsIdle
+	}
+	if g.Timeout == VoidWatchdog {
+		return Guard{Expiry: g.Expiry}
+	}
+	g.FeedsIdle = len(idle) > 0 && !always
+	for _, s := range sessions {
+		if g.FeedsIdle && !s.FeedsIdle && !idle[s.Program.Daemon] {
+			g.Timeout, g.Unguarded = 0, s
+			break
+		}
+	}
+	return g
+}
+
+// Guard returns what the watchdogs of an incarnation prove.
+func (r *Registry) Guard(l NodeID) Guard {
+	var sessions []*Session
+	for i := range r.sessions {
+		if s := &r.sessions[i]; s.Node == l.Node && s.Incarnation == l.Incarnation {
+			sessions = append(sessions, s)
+		}
+	}
+	return GuardOf(sessions)
+}
+
+// Watchdog returns Timeout and Expiry of the incarnation's Guard.
+func (r *Registry) Watchdog(l NodeID) (timeout, expiry int64) {
+	g := r.Guard(l)
+	return g.Timeout, g.Expiry
+}

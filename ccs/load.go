@@ -158,6 +158,7 @@ func (l *loader) build(texts map[string][]byte) (*Config, error) {
 	}
 	if whole && len(l.faults) == 0 {
 		l.checkPlans()
+		l.checkWatchdogs()
 	}
 	if len(l.faults) > 0 {
 		return nil, &Faults{Dir: l.dir, List: sortFaults(l.faults)}

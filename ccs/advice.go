@@ -27,14 +27,14 @@ func (l *loader) adviseOnDevices() {
 		if weak, ok := weakAgents[agentName(d.Agent)]; ok {
 			l.warn(FenceFile, d.line, fmt.Sprintf("the agent of fence device %q, %s, %s", d.Name, agentName(d.Agent), weak.text), weak.cure)
 		}
-		l.adviseOnParams(FenceFile, d.line, &d, d.Params, d.Timeout)
+		l.adviseOnParams(FenceFile, d.line, &d, d.Params, d.Timeout, d.timeoutSet)
 	}
 	for i := range l.cfg.Nodes {
 		l.adviseOnKdump(&l.cfg.Nodes[i])
 		for _, m := range l.cfg.Nodes[i].Methods {
 			for _, use := range m.Uses {
 				if d, ok := l.cfg.Device(use.Device); ok {
-					l.adviseOnParams(NodesFile, use.line, d, use.Params, stepTimeout(use, d))
+					l.adviseOnParams(NodesFile, use.line, d, use.Params, stepTimeout(use, d), d.timeoutSet || use.Timeout != 0)
 				}
 			}
 		}
@@ -63,8 +63,8 @@ func (l *loader) adviseOnKdump(n *Node) {
 }
 
 // adviseOnParams warns of parameters that are not passed on, and of times that do not fit
-// the timeout of the agent.
-func (l *loader) adviseOnParams(file string, line int, d *Device, params []Param, timeout time.Duration) {
+// the timeout of the agent. Unless that is written, it is extended to the agent's own.
+func (l *loader) adviseOnParams(file string, line int, d *Device, params []Param, timeout time.Duration, written bool) {
 	for _, p := range params {
 		key, wait := sameKey(p.Key), secondsOf(p)
 		switch {
@@ -74,7 +74,7 @@ func (l *loader) adviseOnParams(file string, line int, d *Device, params []Param
 		case waitKeys[key] && wait > timeout:
 			l.warn(file, line, fmt.Sprintf("%s (%s) of fence device %q is longer than the timeout of its agent (%s), which is extended by it", p.Key, showSeconds(wait), d.Name, showSeconds(timeout)),
 				"shorten it: the locks of a failed node wait that long")
-		case key != "timeout" && strings.HasSuffix(key, "timeout") && agentName(d.Agent) != fence.WatchdogAgent && wait >= timeout:
+		case written && key != "timeout" && strings.HasSuffix(key, "timeout") && agentName(d.Agent) != fence.WatchdogAgent && wait >= timeout:
 			l.warn(file, line, fmt.Sprintf("%s (%s) of fence device %q is not shorter than the timeout of its agent (%s), which is killed before", p.Key, showSeconds(wait), d.Name, showSeconds(timeout)),
 				"write a longer timeout for the device")
 		}

@@ -166,6 +166,8 @@ type Device struct {
 
 	line      int
 	provesSet bool
+	// timeoutSet: Timeout is written in the file, and is not the default.
+	timeoutSet bool
 }
 
 // Param is one parameter of a fence agent. Either Value or Secret holds its

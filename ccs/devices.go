@@ -53,6 +53,7 @@ func (l *loader) readDevice(s *section) Device {
 		keys = append(keys, it.key)
 		switch it.key {
 		case "timeout":
+			d.timeoutSet = true
 			l.readTimeout(s, it, &d.Timeout)
 		case "agent":
 			found = true

@@ -286,6 +286,8 @@ func (c *agentCheck) params(file string, line int, d *Device, params []Param, m 
 		case (key == "version" || key == "help") && about.Type == "boolean" && !slices.Contains(noWords, strings.ToLower(p.Value)):
 			c.warn(file, line, fmt.Sprintf("with %s = %s, which fence device %q sets, %s prints that and fences nothing", p.Key, quote(p.Value), d.Name, agentName(d.Agent)),
 				"remove it")
+		case m.StaysOn(p.Key, p.Value):
+			c.warn(file, line, fmt.Sprintf("%s cannot switch %s off, as fence device %q asks", agentName(d.Agent), p.Key, d.Name), "remove it")
 		case !p.Hidden && allowed(about, p.Value) != "":
 			c.warn(file, line, fmt.Sprintf("%s takes no %s = %s, which fence device %q sets", agentName(d.Agent), p.Key, quote(p.Value), d.Name),
 				"write "+allowed(about, p.Value))

@@ -68,6 +68,8 @@ func (c *Config) step(n *Node, use Use) fence.Step {
 		// Package fence takes the longest value if the parameters have one already.
 		step.Params = append(step.Params, fence.Param{Key: "expiry_ms", Value: strconv.FormatInt(c.Expiry().Milliseconds(), 10)})
 	}
+	step.FixedTimeout = (use.Timeout != 0 || d.timeoutSet) && step.Timeout >= defTimeout*time.Second
+	step.Timeout = step.Limit(fence.Metadata{})
 	return step
 }
 

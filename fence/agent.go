@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -25,10 +26,12 @@ type job struct {
 	permit Permit
 	// node is the only argument of a program that takes no input, else empty.
 	node string
+	// command is run in place of the agent, without input; nil for the agent.
+	command []string
 }
 
 // runJob runs the agent of a job once and returns how that ended. The agent gets
-// no arguments, an environment of PATH and LANG only, the root folder, and its
+// no arguments, an environment of PATH, LANG and Runner.Env, the root folder, and its
 // parameters on standard input. started is false if no agent was started.
 func (r *Runner) runJob(ctx context.Context, node string, j job) (a Attempt, started bool) {
 	a = Attempt{
@@ -44,7 +47,7 @@ func (r *Runner) runJob(ctx context.Context, node string, j job) (a Attempt, sta
 	runCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	secrets := newRedactor(j.input)
+	secrets := r.redactor(j)
 	out := newSink(secrets, r.maxOutput(), func(line string) { log.Info("agent wrote", "line", line) })
 	log.Debug("agent starts", "limit", timeout)
 	v := r.execute(runCtx, j, timeout, out)
@@ -61,6 +64,17 @@ func (r *Runner) runJob(ctx context.Context, node string, j job) (a Attempt, sta
 	return a, v.kind != verdictStart
 }
 
+// redactor hides the secrets of a job's input, and those that the agent may know in another way.
+func (r *Runner) redactor(j job) *redactor {
+	params := append(r.envSecrets(), j.input...)
+	for _, p := range j.step.Params {
+		if p.Secret || secretKey(p.Key) {
+			params = append(params, Param{Value: p.Value, Secret: true})
+		}
+	}
+	return newRedactor(params)
+}
+
 // execute finds the program of a job, runs it, under a supervisor if the Runner has
 // one, and returns how it ended.
 func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out io.Writer) *verdict {
@@ -70,12 +84,16 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 	if overdue := j.permit.overdue(); overdue > 0 {
 		return notStarted(errPermitExpired(overdue))
 	}
-	program, err := lookPath(r.path(), j.step.Agent)
+	path, args := r.path(), []string{j.step.Agent}
+	if j.command != nil {
+		path, args = r.programPath(), slices.Clone(j.command)
+	}
+	program, err := lookPath(path, args[0])
 	if err != nil {
 		return notStarted(err)
 	}
 
-	args := []string{program}
+	args[0] = program
 	input := encode(j.input)
 	if j.node != "" {
 		args = append(args, j.node)
@@ -87,7 +105,7 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 		cmd = exec.Command(r.Supervisor)
 		cmd.Args = superviseArgs(j.permit, timeout, args)
 	}
-	cmd.Env = []string{"PATH=" + r.programPath(), "LANG=C"}
+	cmd.Env = append([]string{"PATH=" + r.programPath(), "LANG=C"}, r.Env...)
 	if j.node != "" {
 		cmd.Env = append(cmd.Env, EnvCommand+"="+j.node)
 	}

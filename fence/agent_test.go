@@ -39,7 +39,7 @@ func TestAgentReceivesExactlyThis(t *testing.T) {
 		{
 			"promises and chatter",
 			[]Param{{Key: "method", Value: "Cycle"}, {Key: "missing-as-off", Value: "1"}, {Key: "verbose", Value: "yes"}, {Key: "lanplus", Value: "1"}, {Key: "missing_as_off", Value: "0"}},
-			"lanplus=1\nmissing_as_off=0\naction=off\noption=off\nnodename=n1\n",
+			"lanplus=1\naction=off\noption=off\nnodename=n1\n",
 		},
 	}
 	for _, tt := range tests {
@@ -139,6 +139,7 @@ func wantKilled(t *testing.T, supervisor, script string, timeout time.Duration) 
 	b := newBench(t)
 	b.runner.Supervisor = supervisor
 	b.agent("fence_x", script)
+	b.described("fence_x")
 	s := step("x", "fence_x")
 	s.Timeout = timeout
 	if err := b.fence(t.Context(), method("power", s)); !errors.Is(err, ErrNotFenced) {
@@ -156,6 +157,7 @@ func TestCancelledAgentIsKilledWithAllItStarted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			b.agent("fence_x", script)
+			b.described("fence_x")
 			b.agent("fence_good", noStatus+">$dir/second")
 			gone := errors.New("no longer master")
 			ctx, cancel := context.WithCancelCause(t.Context())
@@ -229,6 +231,7 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 				b.runner.WaitDelay = 100 * time.Millisecond
 			}
 			b.agent("fence_x", "export dir\n"+tt.script)
+			b.described("fence_x")
 			s := step("x", "fence_x", "verify", "no")
 			s.Timeout = 3 * time.Second
 			err := b.fence(t.Context(), method("power", s))
@@ -339,6 +342,7 @@ func orphan(t *testing.T, supervisor, script string) {
 func runOrphan(dir string) {
 	b := &bench{dir: dir, log: &proctest.Log{}, onLine: func(line string) { fmt.Println(line) }}
 	b.runner = &Runner{Path: dir + ":/usr/bin:/bin", Log: benchLog(b), Supervisor: os.Getenv("FENCE_TEST_SUPERVISOR")}
+	b.described("fence_x")
 	_ = b.fence(context.Background(), method("power", step("x", "fence_x")))
 	os.Exit(0)
 }

@@ -23,7 +23,7 @@ func (m Metadata) Kind() (Kind, bool) {
 
 // Refiner is a Fencer that learns the kinds of agents from their metadata.
 type Refiner interface {
-	// Refine returns the plan with the kinds that have been learnt so far. It runs no agent.
+	// Refine returns the plan with the kinds and timeouts that have been learnt so far. It runs no agent.
 	Refine(plan Plan) Plan
 }
 
@@ -42,10 +42,11 @@ func (r *Runner) Refine(plan Plan) Plan {
 func (r *Runner) refine(m Method) Method {
 	m.Steps = slices.Clone(m.Steps)
 	for i, s := range m.Steps {
+		meta, _ := r.recall(s.Agent)
 		if s.unclassified() {
-			meta, _ := r.recall(s.Agent)
 			m.Steps[i].Declared, _ = meta.Kind()
 		}
+		m.Steps[i].Timeout = s.Limit(meta)
 	}
 	m.Power = m.Power && slices.ContainsFunc(m.Steps, Step.Stops)
 	return m

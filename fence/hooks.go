@@ -32,7 +32,8 @@ const (
 	// believed if the outlet is seen to go from on to off, or cannot be asked; an
 	// outlet that was off already proves nothing.
 	TrustUnknown Trust = iota
-	// TrustSeen: it has reported on for the node, so it is the node's outlet.
+	// TrustSeen: it has reported on for the node, so it is the node's outlet. For SBD:
+	// the node's sbd has answered a ping in the present incarnation.
 	TrustSeen
 	// TrustWrong: it reported off while the node lived. It is not the node's
 	// outlet, or not its only one; it is not used.
@@ -51,6 +52,8 @@ const (
 	PowerNone Power = "no answer"
 	// PowerAnswers means that the device answers but has no status action.
 	PowerAnswers Power = "answers"
+	// PowerUntested means that nothing short of a fence shows whether the step works.
+	PowerUntested Power = "not tested"
 )
 
 // Sighting is what an outlet said when it was asked.
@@ -66,11 +69,13 @@ type Sighting struct {
 	// Cut: the outlet is off because the fence has just cut the node's access by it. The
 	// machine runs on; see Rehearser.Reopen.
 	Cut bool
+	// Answered: the node's sbd has answered a ping.
+	Answered bool
 	// Start is when it was asked, by the wall clock, for people.
 	Start time.Time
 	// Duration is how long the answer took.
 	Duration time.Duration
-	// Reason says why there was no answer; empty otherwise. No secrets.
+	// Reason says why there was no answer, or no test. No secrets.
 	Reason string
 }
 

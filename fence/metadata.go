@@ -56,6 +56,8 @@ type MetadataParam struct {
 	Default string
 	// Values are the only ones that it takes; empty for any.
 	Values []string
+	// Deprecated: the agent has a newer name for it.
+	Deprecated bool
 }
 
 // has reports whether the agent takes an action.
@@ -75,9 +77,10 @@ func parseMetadata(text []byte) Metadata {
 			Automatic string `xml:"automatic,attr"`
 		} `xml:"actions>action"`
 		Params []struct {
-			Name     string `xml:"name,attr"`
-			Required string `xml:"required,attr"`
-			Getopt   struct {
+			Name       string `xml:"name,attr"`
+			Required   string `xml:"required,attr"`
+			Deprecated string `xml:"deprecated,attr"`
+			Getopt     struct {
 				Mixed string `xml:"mixed,attr"`
 			} `xml:"getopt"`
 			Content struct {
@@ -100,6 +103,7 @@ func parseMetadata(text []byte) Metadata {
 	}
 	for _, p := range agent.Params {
 		param := MetadataParam{Name: p.Name, Type: p.Content.Type, Required: p.Required == "1" && p.Content.Default == nil}
+		param.Deprecated = p.Deprecated == "1"
 		if p.Content.Default != nil {
 			param.Default = *p.Content.Default
 		}
@@ -189,10 +193,76 @@ func (r *Runner) Describe(ctx context.Context, agent string) (Metadata, error) {
 		return Metadata{}, err
 	}
 	rd := &round{runner: r, report: &Report{}}
-	m, a := rd.readMetadata(ctx, "", Step{Agent: agent, Timeout: min(describeLimit, r.timeout())})
+	m, a := rd.readMetadata(ctx, "", Step{Agent: agent, Timeout: rd.describeLimit(Step{})})
 	if len(m.Actions) == 0 {
 		last := a.Tail[strings.LastIndexByte(a.Tail, '\n')+1:]
 		return m, fmt.Errorf("%w: %s", ErrNoMetadata, cmp.Or(last, a.Reason, "no answer"))
 	}
 	return m, nil
+}
+
+// description is the result of asking an agent for its metadata.
+type description struct {
+	Attempt
+	// limit is the timeout of that run.
+	limit time.Duration
+}
+
+// describeLimit returns how long the agent of a step may take for metadata on which no proof depends.
+func (rd *round) describeLimit(s Step) time.Duration {
+	return min(describeLimit, rd.runner.timeout(), cmp.Or(s.Timeout, describeLimit))
+}
+
+// describe returns the metadata of the step's agent, and how the run for it has ended. An agent that has
+// printed none is asked again in the same round only if it may now take longer than it was allowed to.
+func (rd *round) describe(ctx context.Context, method string, s Step) (Metadata, Attempt) {
+	if m, ok := rd.runner.recall(s.Agent); ok {
+		return m, Attempt{Outcome: OutcomeOK}
+	}
+	limit := cmp.Or(s.Timeout, rd.runner.timeout())
+	if d, ok := rd.silent[s.Agent]; ok && (d.Outcome != OutcomeTimedOut || limit <= d.limit) {
+		d.Method, d.Device = method, s.Device
+		return Metadata{}, d.Attempt
+	}
+
+	text := &capped{limit: maxMetadata}
+	lines, _ := s.input(rd.plan.Node, actionMetadata) // it has no parameters that could be wrong
+	j := job{method: method, step: s, action: actionMetadata, input: lines, stdout: text}
+	a, _ := rd.runner.runJob(ctx, rd.plan.Node, j)
+	a.Late = false
+	if m := parseMetadata(text.Bytes()); a.Outcome.OK() && len(m.Actions) > 0 {
+		rd.runner.remember(s.Agent, m)
+		return m, a
+	}
+	if a.Tail == "" && a.Outcome == OutcomeFailed { // old agents complain on standard output
+		out := newSink(rd.runner.redactor(j), 0, func(string) {})
+		_, _ = out.Write(text.Bytes())
+		a.Tail, _ = out.close()
+	}
+	if rd.silent == nil {
+		rd.silent = map[string]description{}
+	}
+	if a.Outcome != OutcomeCancelled {
+		rd.silent[s.Agent] = description{a, limit}
+	}
+	return Metadata{}, a
+}
+
+// readMetadata is describe, but an agent that has exited by itself without metadata counts as a success.
+func (rd *round) readMetadata(ctx context.Context, method string, s Step) (Metadata, Attempt) {
+	m, a := rd.describe(ctx, method, s)
+	if a.Outcome == OutcomeFailed {
+		a = Attempt{Outcome: OutcomeOK, Tail: a.Tail}
+	}
+	return m, a
+}
+
+// inputMetadata returns the metadata that decides the input and the timeout of a step, if there is any.
+func (rd *round) inputMetadata(ctx context.Context, method string, s Step) Metadata {
+	if s.Command || s.needsWatchdog() { // the one has no input, the other is our own
+		return Metadata{}
+	}
+	s.Timeout = rd.describeLimit(s)
+	m, _ := rd.describe(ctx, method, s)
+	return m
 }

@@ -33,6 +33,7 @@ type sink struct {
 	dropped int    // bytes of output that emit did not get
 	wasOff  bool   // a line said that the power was off before the agent acted
 	tail    []string
+	gist    gist
 }
 
 // newSink returns a sink that emits at most limit bytes.
@@ -99,6 +100,7 @@ func (s *sink) endLine() {
 		s.tail = slices.Delete(s.tail, 0, 1)
 	}
 	s.tail = append(s.tail, short)
+	s.gist.add(short)
 
 	if s.emitted+len(line) > s.cap {
 		s.dropped += len(line)
@@ -109,13 +111,17 @@ func (s *sink) endLine() {
 }
 
 // close ends the last line and returns the last lines and how many bytes of
-// output were not emitted. Later writes are discarded.
+// output were not emitted. If a usage text has displaced the agent's reason, it returns the
+// lines of the reason instead. Later writes are discarded.
 func (s *sink) close() (tail string, dropped int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
 		s.endLine()
 		s.closed = true
+	}
+	if n := len(s.gist.lines); n > 0 && !slices.Contains(s.tail, s.gist.lines[n-1]) {
+		s.tail = s.gist.lines
 	}
 	return strings.Join(s.tail, "\n"), s.dropped
 }
@@ -148,13 +154,17 @@ func shorten(s string, n int) (short string, cut bool) {
 
 // capped keeps the first limit bytes that are written and discards the rest.
 type capped struct {
-	bytes.Buffer
+	// kept is not embedded: io.Copy would use its ReadFrom, which knows no limit.
+	kept  bytes.Buffer
 	limit int
 }
 
 // Write never fails.
 func (c *capped) Write(p []byte) (int, error) {
-	room := max(c.limit-c.Len(), 0)
-	c.Buffer.Write(p[:min(room, len(p))])
+	room := max(c.limit-c.kept.Len(), 0)
+	c.kept.Write(p[:min(room, len(p))])
 	return len(p), nil
 }
+
+// Bytes returns what was kept.
+func (c *capped) Bytes() []byte { return c.kept.Bytes() }

@@ -21,8 +21,8 @@ type Param struct {
 // parameters merged with those that the node's method adds. A device may occur
 // in several steps of one method (off, off, on, on for two power feeds).
 type Step struct {
-	// Device is the device's name in fence.ccs. Agents of one device never run
-	// at the same time.
+	// Device is the device's name in fence.ccs. Agents that use the same address, or
+	// the same device without one, never run at the same time.
 	Device string
 	// Agent is the program to run: a bare name, found in the Runner's search
 	// list, or a clean absolute path.
@@ -46,6 +46,8 @@ type Step struct {
 	// Timeout bounds one run of the agent; 0 means the runner's default. When
 	// it is over, the agent's whole process group is killed and the step failed.
 	Timeout time.Duration
+	// FixedTimeout keeps a Timeout of 60 s or more from being extended to the agent's own; see Limit.
+	FixedTimeout bool
 }
 
 // Action returns what the step asks its agent for, in lower case: the value of its
@@ -120,6 +122,15 @@ type Plan struct {
 	Node string
 	// Methods is never empty in a validated Plan.
 	Methods []Method
+	// LoggedIn tells a rehearsal that the node is logged in: Watchdog is what it reports
+	// now, and its sbd is pinged.
+	LoggedIn bool
+	// MayPing is called before each ping of the node's sbd, which is started only while the
+	// permit is good. Nil allows every ping.
+	MayPing func(context.Context) (Permit, error)
+	// PingsEnd is until when a ping of a former master may erase a reset message. None is
+	// written before.
+	PingsEnd time.Time
 	// Watchdog is the timeout of the armed watchdog that the node reported at login;
 	// 0 if it reported none. Then no method that relies on the node's watchdog is run.
 	Watchdog time.Duration

@@ -14,8 +14,8 @@ type round struct {
 	plan   Plan
 	report *Report
 	hooks  Hooks
-	silent map[string]bool // agents that printed no metadata in this round
-	// rehearsal lets fences use a device first, since nothing waits for a rehearsal.
+	silent map[string]description // agents that printed no metadata in this round
+	// rehearsal: runAgent is called with the device held; see Runner.whenIdle.
 	rehearsal bool
 	// powerOn: the round comes after the fence, and an on is announced and may be late like an off.
 	powerOn bool
@@ -174,10 +174,7 @@ func (rd *round) reportPower(a Attempt, s Step, cut bool) Power {
 		x.Power = PowerOff
 		x.Cut = cut
 	default:
-		x.Reason = fmt.Sprintf("%s: %s", a.Outcome, a.Reason)
-		if a.Tail != "" {
-			x.Reason += ": " + a.Tail
-		}
+		x.Reason = a.why()
 	}
 
 	rd.runner.log().Info("outlet asked", "node", x.Node, "method", x.Method, "device", x.Outlet.Device, "agent", x.Agent,
@@ -215,31 +212,6 @@ func (rd *round) canAsk(ctx context.Context, method string, s Step) (can bool, a
 	return m.has(actionStatus), a
 }
 
-// readMetadata returns the metadata of the step's agent. The attempt is how the agent
-// ended; it is a success for an agent that has answered and knows no metadata.
-func (rd *round) readMetadata(ctx context.Context, method string, s Step) (Metadata, Attempt) {
-	answered := Attempt{Outcome: OutcomeOK}
-	if m, ok := rd.runner.recall(s.Agent); ok || rd.silent[s.Agent] {
-		return m, answered
-	}
-
-	text := &capped{limit: maxMetadata}
-	a := rd.runAgent(ctx, method, s, actionMetadata, text)
-	if !a.Outcome.OK() && a.Outcome != OutcomeFailed {
-		return Metadata{}, a
-	}
-	if m := parseMetadata(text.Bytes()); a.Outcome.OK() && len(m.Actions) > 0 {
-		rd.runner.remember(s.Agent, m)
-		return m, answered
-	}
-	if rd.silent == nil {
-		rd.silent = map[string]bool{}
-	}
-	rd.silent[s.Agent] = true
-	answered.Tail = a.Tail
-	return Metadata{}, answered
-}
-
 // runAgent runs the step's agent with the given action as soon as its device is
 // free, and returns the attempt without recording it. Standard output goes to
 // stdout unless that is nil.
@@ -262,12 +234,20 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 		return a
 	}
 
-	release, err := rd.runner.acquireDevice(ctx, s.Device, rd.rehearsal)
+	meta := rd.inputMetadata(ctx, method, s)
+	lines, s.Timeout = meta.tailor(lines), s.Limit(meta)
+	release, err := rd.acquire(ctx, s, meta)
 	if err != nil {
 		a.fail(OutcomeCancelled, fmt.Sprintf("stopped while waiting for the device: %v", err))
 		return a
 	}
 	defer release()
+	if cuts && s.isSBD() {
+		if s.Timeout, err = rd.prepareSBD(ctx, method, s, meta); err != nil {
+			a.fail(refusal(ctx), err.Error())
+			return a
+		}
+	}
 
 	// The caller writes down that the node may be cut off before that can happen.
 	j := job{method: method, step: s, action: action, input: lines, stdout: stdout}

@@ -21,8 +21,8 @@ const (
 
 // Runner is the Fencer that runs real agents. The zero value is ready to use;
 // the settings must not change once it is in use, and it must not be copied.
-// Fence and Run may be called at the same time for different nodes; agents of
-// one device wait for each other.
+// Fence and Run may be called at the same time for different nodes; agents that
+// use one physical device or port wait for each other.
 type Runner struct {
 	// Log gets every line of the agents' output and the end of every attempt,
 	// without secrets; nil discards them. It must not block for long: an agent
@@ -51,10 +51,11 @@ type Runner struct {
 	// MaxOutput bounds what one run of an agent may write to the log, in bytes;
 	// 0 means 64 KiB. The rest is read and dropped.
 	MaxOutput int
+	// Env is added to the environment of agents, as NAME=value; see ProxyEnv.
+	Env []string
 
-	mu      sync.Mutex
-	devices map[string]chan struct{} // one token per device name
-	asked   map[string]chan struct{} // one token per device name, for rehearsals
+	mu     sync.Mutex
+	queues map[string]*queue // by Step.resource
 	// metadata is that of agents that were asked for it, so that a fence need not ask again.
 	metadata map[program]Metadata
 }
@@ -97,51 +98,6 @@ func (r *Runner) Run(ctx context.Context, plan Plan, hooks Hooks) (Report, error
 		}
 	}
 	return report, fmt.Errorf("node %s: %w: %w", plan.Node, ErrNotFenced, errors.Join(errs...))
-}
-
-// acquireDevice waits until no other agent uses the device, and returns the function
-// that frees it: many devices take one connection at a time, and two at once speed
-// up none. Rehearsals wait for each other first, so that a fence waits for one of
-// them at most, and not for one of each node of the device.
-func (r *Runner) acquireDevice(ctx context.Context, device string, rehearsal bool) (release func(), err error) {
-	releaseTurn := func() {}
-	if rehearsal {
-		if releaseTurn, err = acquireToken(ctx, r.tokenOf(&r.asked, device)); err != nil {
-			return nil, err
-		}
-	}
-
-	releaseDevice, err := acquireToken(ctx, r.tokenOf(&r.devices, device))
-	if err != nil {
-		releaseTurn()
-		return nil, err
-	}
-	return func() { releaseDevice(); releaseTurn() }, nil
-}
-
-// tokenOf returns the token of a device, a new one if it has none.
-func (r *Runner) tokenOf(tokens *map[string]chan struct{}, device string) chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if *tokens == nil {
-		*tokens = make(map[string]chan struct{})
-	}
-	token, ok := (*tokens)[device]
-	if !ok {
-		token = make(chan struct{}, 1)
-		(*tokens)[device] = token
-	}
-	return token
-}
-
-// acquireToken waits for a token until ctx ends.
-func acquireToken(ctx context.Context, token chan struct{}) (release func(), err error) {
-	select {
-	case token <- struct{}{}:
-		return func() { <-token }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
 }
 
 func (r *Runner) log() *slog.Logger {

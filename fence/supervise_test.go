@@ -34,6 +34,7 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 			t.Parallel()
 			b := newBench(t)
 			b.agent("fence_x", tt.script)
+			b.described("fence_x")
 			s := step("x", "fence_x", "verify", "no")
 			s.Timeout = 4 * time.Second
 			err := b.fence(t.Context(), method("power", s))

@@ -194,7 +194,7 @@ func TestRehearseAsksEachOutletOnceAndTouchesNothing(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	want := "one/a on, one/b answers, two/c answers, three/d no answer, three/e no answer"
+	want := "one/a on, one/b answers, two/c not tested, three/d no answer, three/e no answer, three/f not tested"
 	if got := strings.Join(seen, ", "); got != want {
 		t.Errorf("saw %s, want %s", got, want)
 	}

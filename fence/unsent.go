@@ -1,7 +1,5 @@
 package fence
 
-import "strings"
-
 // unsent are parameters of well-known agents that are not passed on, with the reason.
 // Some let an agent report a success that nothing has confirmed: as long as they can be
 // set, exit status 0 of a power agent proves nothing. Others make it write everything
@@ -22,14 +20,13 @@ var unsent = map[string]string{
 	"verbose_level": "the agent would write passwords to the system log: run it by hand to debug it",
 }
 
-// Unsent returns why a parameter is not passed on to agents, and "" for one that is.
+// Unsent returns why a parameter is not passed on to agents, and "" for one that is, or that is
+// false and takes effect by being left out.
 func Unsent(key, value string) string {
 	why, ok := unsent[newerKey(key)]
-	value = strings.ToLower(strings.TrimSpace(value))
+	value = word(value)
 	switch {
-	case !ok, value == "":
-		return ""
-	case value == "0", value == "no", value == "off", value == "false":
+	case !ok, value == "", isFalse(value):
 		return ""
 	case newerKey(key) == "method" && value != "cycle":
 		return ""
@@ -40,7 +37,7 @@ func Unsent(key, value string) string {
 // UnsentTo is Unsent for one agent. fence_sbd is sent method = cycle: that is its reset
 // message, and its off cannot be checked either.
 func UnsentTo(agent, key, value string) string {
-	if baseName(agent) == "fence_sbd" && newerKey(key) == "method" {
+	if baseName(agent) == SBDAgent && newerKey(key) == "method" {
 		return ""
 	}
 	return Unsent(key, value)

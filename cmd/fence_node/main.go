@@ -175,7 +175,12 @@ func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.P
 	plan.Released = !s.keepsLocks()
 	report, err := runner.Run(ctx, plan, fence.Hooks{
 		End:   func(a fence.Attempt) { printAttempt(stdout, a) },
-		Trust: s.trust,
+		Trust: func(o fence.Outlet) fence.Trust {
+			if s.ledger == nil && plan.NeedsAnswer(o) {
+				return fence.TrustUnknown // its sbd has to answer now
+			}
+			return s.trust(o)
+		},
 	})
 	s.record(report)
 	for _, feed := range runner.Refine(plan).LeftOff(report) {

@@ -179,8 +179,10 @@ func rehearseCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool fence rehearse fs01",
 		Short:   "Test fence devices without fencing",
 		Long: `Asks every fence device of NODE, or of all nodes that are logged in, for the power
-state of the node, and prints the answers. It is an alarm if a device does not answer,
-or reports off for a node that is alive. No outlet is switched.
+state of the node, and prints the answers. It is an alarm if an agent crashes, a
+device does not answer or reports off for a node that is alive, the node's watchdog is
+not armed, its sbd does not answer, or the timeout of fence_sbd is too short for msgwait.
+What only a fence could show is listed as "not tested". No outlet is switched.
 
 Exit status 1 if there is an alarm.`,
 		Args: cobra.MaximumNArgs(1),
@@ -238,5 +240,13 @@ func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 			tool.Line(x.GetOutlet().GetPower()), yesNo(x.GetLive()), tool.Ago(x.GetDurationMs()), tool.Line(x.GetAlarm()),
 		})
 	}
-	return tool.Table(env.Stdout, "", rows)
+	if err := tool.Table(env.Stdout, "", rows); err != nil {
+		return err
+	}
+	for _, x := range answers {
+		if o := x.GetOutlet(); o.GetPower() == "not tested" {
+			fmt.Fprintf(env.Stdout, "not tested: node %s: outlet %s: %s\n", tool.Line(x.GetNode()), outletName(o), tool.Line(o.GetReason()))
+		}
+	}
+	return nil
 }

@@ -236,6 +236,10 @@ func (s *Switch) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.
 			if power == fence.PowerNone {
 				x.Reason = "told not to answer"
 			}
+			x.Answered = power == fence.PowerOn && plan.LoggedIn && plan.NeedsAnswer(x.Outlet)
+			if step.Kind() == fence.KindWatchdog && plan.LoggedIn && plan.Watchdog == 0 {
+				x.Power, x.Reason = fence.PowerNone, "no armed watchdog"
+			}
 			seen(x)
 		}
 	}

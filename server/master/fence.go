@@ -88,6 +88,7 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 
 	plan.MayBeSuspended = t.m.leftSuspended(plan, l)
 
+	plan.MayPing, plan.PingsEnd = t.mayPing(l, member.Expired), t.pingsEnd()
 	log.Info("fence begins", "methods", len(plan.Methods))
 	return t.runMethods(ctx, log, l, plan, defers)
 }
@@ -118,7 +119,7 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 			t.m.cfg.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
 			t.recordAttempt(ctx, log, l, a, started)
 		},
-		Seen:  func(x fence.Sighting) { t.recordSighting(ctx, log, x) },
+		Seen:  func(x fence.Sighting) { t.recordAnswer(ctx, log, l, x) },
 		Trust: func(o fence.Outlet) fence.Trust { return t.m.Trust(l.Node, o) },
 	})
 	for _, m := range t.m.Refine(plan).Methods {
@@ -223,6 +224,12 @@ func outletOf(x fence.Sighting) member.Outlet {
 // Trust returns what the ledger knows of an outlet of a node.
 func (m *Master) Trust(node string, o fence.Outlet) fence.Trust {
 	trust := fence.TrustUnknown
+	if plan, _ := m.cfg.Cluster().FencePlan(node); plan.NeedsAnswer(o) {
+		if n, _ := m.node(node); m.SBDAnswered(&n, o) {
+			trust = fence.TrustSeen
+		}
+		return trust
+	}
 	m.cfg.Machine.View(func(s *state.State) {
 		n, _ := s.Members().Node(node)
 		for _, known := range n.Ledger.Outlets {

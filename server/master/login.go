@@ -92,7 +92,7 @@ func (m *Master) settleTime(n *member.Node) (wait time.Duration, devices map[str
 
 	longest := time.Duration(0)
 	plan, _ := m.cfg.Cluster().FencePlan(n.Name)
-	for _, method := range plan.Methods {
+	for _, method := range m.Refine(plan).Methods {
 		for _, s := range method.Steps {
 			longest = max(longest, s.Timeout)
 		}

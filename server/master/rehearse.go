@@ -44,6 +44,9 @@ func (t *term) rehearseNodes(ctx context.Context) error {
 
 	slots := make(chan struct{}, maxRehearsals)
 	return t.runWorkers(ctx, loggedIn, func(ctx context.Context, l member.NodeID) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { t.watchPrerequisites(ctx, l) })
 		for pause := firstRehearsal; t.awaitRehearsal(ctx, pause); pause = math.MaxInt64 {
 			select {
 			case slots <- struct{}{}:
@@ -87,18 +90,32 @@ func loggedIn(s *state.State) []member.NodeID {
 // rehearseNode asks all outlets of a node for their state, and records the answers in
 // the ledger. It returns them also if that fails.
 func (t *term) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
-	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
 	plan, ok := t.m.cfg.Cluster().FencePlan(l.Node)
 	if !ok {
-		log.Error("fence rehearsal: node has no fence methods in the configuration")
+		t.log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
 		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has no fence methods in the configuration", l.Node)
 	}
+	return t.rehearsePlan(ctx, l, plan)
+}
+
+// rehearsePlan is rehearseNode for the steps of a plan.
+func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
+	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
+	t.m.cfg.Machine.View(func(s *state.State) {
+		n, _ := s.Members().Node(l.Node)
+		timeout, _ := s.Members().Watchdog(l)
+		plan.LoggedIn = n.State == member.LoggedIn && n.Incarnation == l.Incarnation
+		plan.Watchdog = time.Duration(timeout) * time.Millisecond
+	})
+	plan.MayPing = t.mayPing(l, member.LoggedIn)
 
 	var answers []Rehearsal
 	seen := state.FenceSeen{Term: t.number, Node: l.Node}
 	if err := t.m.cfg.Rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
 		answers = append(answers, Rehearsal{NodeID: l, Sighting: x})
-		seen.Outlets = append(seen.Outlets, outletOf(x))
+		if x.Answered {
+			t.recordAnswer(ctx, log, l, x) // at once: the node may fail before its next heartbeat
+		}
 	}); err != nil {
 		return nil, err
 	}
@@ -110,6 +127,7 @@ func (t *term) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, 
 	for i := range answers {
 		x := &answers[i]
 		x.Live = live
+		seen.Outlets = append(seen.Outlets, t.noteAnswer(l, x.Sighting, live))
 		if x.Power == fence.PowerOff && live && t.reopen(ctx, log, l, plan, x) {
 			seen.Outlets[i].Power = string(x.Power)
 		}

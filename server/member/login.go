@@ -118,6 +118,7 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 	}
 
 	n.learnHardware(req.Hardware)
+	r.forgetAnswers(n)
 	n.Seen = index
 	r.lastSession++
 	s := Session{

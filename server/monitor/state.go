@@ -142,7 +142,7 @@ func (r *reader) readFences() {
 	}
 }
 
-// readMethods reads what the devices of a node said last. A method that was never tested is left out.
+// readMethods reads what the devices of a node said last. A method that is not known to fail, and was not tested in full, is left out.
 func (r *reader) readMethods(n *member.Node) {
 	plan, _ := r.cluster.FencePlan(n.Name)
 	for _, m := range plan.Methods {
@@ -156,8 +156,9 @@ func (r *reader) readMethods(n *member.Node) {
 			}
 			known := &n.Ledger.Outlets[i]
 			ready = ready && !known.Wrong && known.Power != string(fence.PowerNone)
+			tested = tested && known.Power != string(fence.PowerUntested)
 		}
-		if tested {
+		if tested || !ready {
 			r.add(methodReady, flag(ready), n.Name, m.Name)
 		}
 	}

@@ -47,9 +47,14 @@ func (e *Edge) ledgerToWire(s *state.State, n *member.Node) *gulmv1.FenceLedger 
 		out.Past = append(out.Past, fenceToWire(&member.Node{Name: n.Name, Fence: l.Past[i]}))
 	}
 	used := e.outletsOf(n.Name)
+	plan, _ := e.cfg.Cluster().FencePlan(n.Name)
 	for i := range l.Outlets {
 		if o := &l.Outlets[i]; used[outletKey{o.Device, o.Print}] {
-			out.Outlets = append(out.Outlets, outletToWire(o))
+			x := outletToWire(o)
+			if id := (fence.Outlet{Device: o.Device, Plug: o.Plug, Print: o.Print}); plan.NeedsAnswer(id) {
+				x.Trusted = e.cfg.Master.SBDAnswered(n, id)
+			}
+			out.Outlets = append(out.Outlets, x)
 		}
 	}
 	for _, m := range l.Manual {

@@ -14,7 +14,7 @@ import (
 
 // Timeouts returns the time limits of this server.
 func (e *Edge) Timeouts(context.Context, *gulmv1.TimeoutsRequest) (*gulmv1.TimeoutsReply, error) {
-	reply := timeoutsOf(e.cfg.Cluster(), e.cfg.Replica.MasterSilence(), e.cfg.Replica.Election(), e.cfg.Master.Trust)
+	reply := timeoutsOf(e.cfg.Cluster(), e.cfg.Replica.MasterSilence(), e.cfg.Replica.Election(), e.cfg.Master.Trust, e.cfg.Master.Refine)
 	reply.Server, reply.RoundMs = e.cfg.Server, e.cfg.Master.SlowestRound().Milliseconds()
 	return reply, nil
 }
@@ -22,10 +22,13 @@ func (e *Edge) Timeouts(context.Context, *gulmv1.TimeoutsRequest) (*gulmv1.Timeo
 // TimeoutsOf returns the time limits of a server with this configuration and an empty fence
 // ledger; silence and election are those of package replica, 0 for its defaults.
 func TimeoutsOf(c *ccs.Config, silence, election time.Duration) *gulmv1.TimeoutsReply {
-	return timeoutsOf(c, silence, election, func(string, fence.Outlet) fence.Trust { return fence.TrustUnknown })
+	unknown := func(string, fence.Outlet) fence.Trust { return fence.TrustUnknown }
+	return timeoutsOf(c, silence, election, unknown, func(p fence.Plan) fence.Plan { return p })
 }
 
-func timeoutsOf(c *ccs.Config, silence, election time.Duration, trust func(string, fence.Outlet) fence.Trust) *gulmv1.TimeoutsReply {
+func timeoutsOf(
+	c *ccs.Config, silence, election time.Duration, trust func(string, fence.Outlet) fence.Trust, refine func(fence.Plan) fence.Plan,
+) *gulmv1.TimeoutsReply {
 	if silence == 0 {
 		silence = replica.DefaultHeartbeatTimeout
 	}
@@ -40,15 +43,14 @@ func timeoutsOf(c *ccs.Config, silence, election time.Duration, trust func(strin
 		FencePauseMs: c.Lock.FenceRetryPause.Milliseconds(), FencePauseMaxMs: c.Lock.FenceRetryPauseMax.Milliseconds(),
 	}
 	for _, n := range c.Nodes {
-		reply.Nodes = append(reply.Nodes, nodeTimeouts(c, n.Name, func(o fence.Outlet) fence.Trust { return trust(n.Name, o) }))
+		plan, _ := c.FencePlan(n.Name)
+		reply.Nodes = append(reply.Nodes, nodeTimeouts(c, n.Name, refine(plan), func(o fence.Outlet) fence.Trust { return trust(n.Name, o) }))
 	}
 	return reply
 }
 
-func nodeTimeouts(c *ccs.Config, node string, trust func(fence.Outlet) fence.Trust) *gulmv1.NodeTimeouts {
+func nodeTimeouts(c *ccs.Config, node string, plan fence.Plan, trust func(fence.Outlet) fence.Trust) *gulmv1.NodeTimeouts {
 	out := &gulmv1.NodeTimeouts{Node: node}
-	plan, _ := c.FencePlan(node)
-
 	for i, steps := range plan.Runs(trust) {
 		method := &gulmv1.MethodTimeouts{Method: plan.Methods[i].Name}
 		for _, s := range steps {

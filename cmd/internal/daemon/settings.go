@@ -166,7 +166,7 @@ func FenceConfig(dir string) (*ccs.Config, error) {
 
 // runner returns what runs the fence agents.
 func (s *Settings) runner(log *slog.Logger) *fence.Runner {
-	return &fence.Runner{Log: log, Path: s.AgentPath, Supervisor: fence.SelfSupervisor}
+	return &fence.Runner{Log: log, Path: s.AgentPath, Supervisor: fence.SelfSupervisor, Env: fence.ProxyEnv()}
 }
 
 // reader gathers settings from flags, environment, file and defaults.

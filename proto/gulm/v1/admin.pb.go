@@ -2330,10 +2330,10 @@ type FenceOutlet struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Device string                 `protobuf:"bytes,1,opt,name=device,proto3" json:"device,omitempty"`
 	Plug   string                 `protobuf:"bytes,2,opt,name=plug,proto3" json:"plug,omitempty"`
-	// "on", "off", "answers" (without a power status) or "no answer".
+	// "on", "off", "answers" (without a power status), "no answer" or "not tested".
 	Power   string `protobuf:"bytes,3,opt,name=power,proto3" json:"power,omitempty"`
 	StampMs int64  `protobuf:"varint,4,opt,name=stamp_ms,json=stampMs,proto3" json:"stamp_ms,omitempty"`
-	// It has reported on for the node.
+	// It has reported on for the node. For SBD: the node's sbd has answered in this incarnation.
 	Trusted bool `protobuf:"varint,5,opt,name=trusted,proto3" json:"trusted,omitempty"`
 	// It reported off while the node was alive, and is not used.
 	Wrong         bool   `protobuf:"varint,6,opt,name=wrong,proto3" json:"wrong,omitempty"`

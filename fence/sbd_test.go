@@ -1,0 +1,148 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// sbdTools stands in for the sbd binary: a disk is a file with the message in n1's slot, and DISK.watched says that
+// n1's sbd reads it. Like the real one, ping exits with 0 without an answer.
+const sbdTools = `disk=$2; shift 2
+[ -e $disk ] || { echo "== disk $disk unreadable!" >&2; exit 1; }
+case $1 in
+dump) printf 'Timeout (watchdog) : 60\nTimeout (msgwait)  : 120\n' ;;
+list) printf '0\tn0\tclear\t\n1\tn1\t%s\t\n' $(cat $disk) ;;
+ping) echo ping >>$dir/writes; echo test >$disk; [ ! -e $disk.watched ] || echo clear >$disk ;;
+message) echo $3 >>$dir/writes; echo $3 >$disk ;;
+esac`
+
+// sbdBench returns a bench and a step with one disk for each of watched.
+func sbdBench(t *testing.T, watched ...bool) (*bench, Step) {
+	b := newBench(t)
+	b.agent("sbd", sbdTools)
+	b.agent(SBDAgent, withParams(`<parameter name="plug" required="1"/>`, "reboot", "list")+
+		`[ "$action" = list ] || { ! grep -q test $dir/a && echo agent >>$dir/writes; }`)
+	b.write("writes", "")
+	var disks []string
+	for i, w := range watched {
+		name := string(rune('a' + i))
+		b.write(name, "clear\n")
+		if w {
+			b.write(name+".watched", "")
+		}
+		disks = append(disks, b.dir+"/"+name)
+	}
+	s := step("disk", SBDAgent, "devices", strings.Join(disks, ", "), "plug", "n1")
+	s.Timeout = time.Minute
+	return b, s
+}
+
+func (b *bench) wantWrites(want string) {
+	b.t.Helper()
+	if got := strings.Join(strings.Fields(b.read("writes")), " "); got != want {
+		b.t.Errorf("writes to the slot: %q, want %q", got, want)
+	}
+}
+
+func TestRehearseSBD_NeedsAnAnswerOnMostDisks(t *testing.T) {
+	for name, tt := range map[string]struct {
+		watched  []bool
+		want     Power
+		answered bool
+	}{
+		"answers":      {[]bool{true}, PowerOn, true},
+		"stopped":      {[]bool{false}, PowerNone, false},
+		"one of two":   {[]bool{true, false}, PowerNone, false},
+		"two of three": {[]bool{true, false, true}, PowerNone, true},
+		"no disk":      {nil, PowerNone, false},
+	} {
+		b, s := sbdBench(t, tt.watched...)
+		if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != tt.want || x.Answered != tt.answered {
+			t.Errorf("%s: %+v", name, x)
+		}
+	}
+}
+
+func TestRehearseSBD_Alarms(t *testing.T) {
+	for says, change := range map[string]func(*bench, *Step){
+		"not longer than msgwait, 2m0s": func(_ *bench, s *Step) { s.Timeout, s.FixedTimeout = 2*time.Minute, true },
+		"has no slot N1":                func(_ *bench, s *Step) { s.Params[2].Value = "N1" },
+		"set plug":                      func(_ *bench, s *Step) { s.Params = s.Params[:2] },
+		"unreadable":                    func(b *bench, _ *Step) { _ = os.Remove(b.dir + "/a") },
+		"broken":                        func(b *bench, _ *Step) { b.agent(SBDAgent, withParams("", "reboot", "list")+"echo broken; exit 1") },
+	} {
+		b, s := sbdBench(t, true)
+		change(b, &s)
+		if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != PowerNone || !strings.Contains(x.Reason, says) {
+			t.Errorf("%s: %s, want %q", x.Power, x.Reason, says)
+		}
+	}
+}
+
+func TestRehearseSBD_NeverErasesAMessage(t *testing.T) {
+	b, s := sbdBench(t, true)
+	if x := b.rehearse(Plan{}, s); x.Power != PowerUntested {
+		t.Errorf("logged out: %+v", x)
+	}
+	for name, may := range map[string]func(context.Context) (Permit, error){
+		"deposed": func(context.Context) (Permit, error) { return Permit{}, errors.New("not the master") },
+		"stalled": func(context.Context) (Permit, error) { return PermitFor(-time.Millisecond), nil },
+		"reset":   func(context.Context) (Permit, error) { b.write("a", "reset"); return Permit{}, nil },
+	} {
+		b.write("a", "clear")
+		if x := b.rehearse(Plan{LoggedIn: true, MayPing: may}, s); x.Power != PowerNone || x.Answered {
+			t.Errorf("%s: %+v", name, x)
+		}
+	}
+	b.wantWrites("")
+}
+
+func TestFenceSBD_CountsOnlyAfterAnAnswer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		trust   Trust
+		watched bool
+		slot    string
+		writes  string
+	}{
+		"answered before":       {TrustSeen, false, "clear", "agent"},
+		"answers now":           {TrustUnknown, true, "clear", "ping agent"},
+		"never answers":         {TrustUnknown, false, "clear", "ping"},
+		"somebody else's reset": {TrustUnknown, true, "reset", ""},
+		"unanswered ping":       {TrustSeen, false, "test", "reset agent"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, s := sbdBench(t, tt.watched)
+			b.write("a", tt.slot)
+			answered := false
+			b.hooks = Hooks{Trust: func(Outlet) Trust { return tt.trust }, Seen: func(x Sighting) { answered = x.Answered }}
+			err := b.fence(t.Context(), method("pill", s))
+			b.wantWrites(tt.writes)
+			if (err == nil) != strings.HasSuffix(tt.writes, "agent") || answered != (tt.writes == "ping agent") {
+				t.Errorf("answered %v, error %v", answered, err)
+			}
+			if err == nil && !strings.Contains(b.log.String(), "action=reboot limit=2m30s") {
+				t.Errorf("the timeout does not cover msgwait:\n%s", b.log)
+			}
+		})
+	}
+}
+
+func TestFenceSBD_OutwaitsAFormerMastersPing(t *testing.T) {
+	b, s := sbdBench(t, true)
+	plan := Plan{Node: "n1", Methods: []Method{method("pill", s)}, PingsEnd: time.Now().Add(time.Second)}
+	err := b.runner.Fence(t.Context(), plan, Hooks{Begin: func(context.Context, Attempt) (Permit, error) {
+		if early := time.Until(plan.PingsEnd); early > 0 {
+			t.Errorf("the message is written %v too early", early)
+		}
+		return Permit{}, nil
+	}})
+	if err != nil {
+		t.Error(err)
+	}
+	b.wantWrites("agent")
+}

@@ -1,0 +1,112 @@
+package server_test
+
+import (
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/fence"
+	"lock_gulmd/fence/sim"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
+)
+
+const noRehearsals = "fence_rehearsal_interval = 0"
+
+// trusted reports whether the master would let the only outlet of a node prove a fence.
+func (w *world) trusted(node string) bool {
+	w.t.Helper()
+	reply, err := w.admin(w.Master()).Fences(w.t.Context(), &gulmv1.FencesRequest{Node: node})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	o := reply.GetNodes()[0].GetOutlets()
+	return len(o) == 1 && o[0].GetTrusted()
+}
+
+func (w *world) rehearse(node string) {
+	w.t.Helper()
+	if _, err := w.admin(w.Master()).RehearseFence(w.t.Context(), &gulmv1.RehearseFenceRequest{Node: node}); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// TestSBD_AnswerBelongsToOneIncarnation: it is asked for at the login, outlives the master and the failure of the
+// node, and does not count for the next boot.
+func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_sbd"`)
+		w.boot("n1").take("r", client.EX)
+		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
+
+		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		w.Node("n1").Kill()
+		w.KillServer(w.Master())
+		w.AwaitMaster(time.Minute)
+		elected := time.Now()
+		w.rehearse("n1")
+		if !w.trusted("n1") {
+			t.Fatal("the failed node's answer is lost")
+		}
+		w.awaitState("n1", member.Fenced, time.Minute)
+		plan := w.Power.CallsFor("n1")[0].Plan
+		if quiet := plan.PingsEnd.Sub(elected); quiet < fence.PingTime {
+			t.Errorf("the former master's ping is awaited for %v", quiet)
+		}
+		if _, err := plan.MayPing(t.Context()); err == nil {
+			t.Error("a ping is allowed after the fence")
+		}
+
+		w.boot("n1")
+		time.Sleep(time.Minute)
+		if w.trusted("n1") {
+			t.Fatal("the answer of the earlier incarnation counts")
+		}
+		w.Power.Set("n1", sim.Behaviour{})
+		w.Await(2*time.Minute, "the answer of an sbd that starts late", func() bool { return w.trusted("n1") })
+	})
+}
+
+func TestSBD_SilenceOfALiveNodeWithdrawsTheAnswer(t *testing.T) {
+	for _, level := range []uint32{1, 2} {
+		bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, Level: level}, func(t *testing.T, w *world) {
+			w.configure(`"fence_sim"`, `"fence_sbd"`)
+			w.boot("n1")
+			w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
+			time.Sleep(time.Minute)
+			if asked, recorded := w.Power.Asked("n1"), w.member("n1").Ledger.Outlets[0].Answered; asked != 1 || (recorded != 0) != (level == 2) {
+				t.Errorf("level %d: asked %d times, the ledger has incarnation %d", level, asked, recorded)
+			}
+			w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+			if w.rehearse("n1"); w.trusted("n1") {
+				t.Errorf("level %d: an sbd that has left still counts", level)
+			}
+		})
+	}
+}
+
+// TestSBD_LockServersAnswerDoesNotCountForItsNode: sbd may have stopped while only the lock server was logged in.
+func TestSBD_LockServersAnswerDoesNotCountForItsNode(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_sbd"`)
+		w.Await(time.Minute, "the answer", func() bool { return w.trusted("lk1") })
+		w.Power.Set("lk1", sim.Behaviour{Power: fence.PowerNone})
+		n := w.member("lk1")
+		w.login("lk1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId = n.BootID })
+		if w.member("lk1").Incarnation != n.Incarnation || w.trusted("lk1") {
+			t.Errorf("lk1 is %+v", w.member("lk1"))
+		}
+	})
+}
+
+func TestWatchdog_UnarmedIsAnAlarmWithoutRehearsals(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_watchdog"`)
+		alarm := func() bool { return len(w.status(w.Master()).GetFaultyFences()) == 1 }
+		w.boot("n1")
+		w.Await(10*time.Second, "the alarm", alarm)
+		w.login("n1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId, r.WatchdogMs = w.member("n1").BootID, 10_000 })
+		w.Await(8*time.Second, "the end of the alarm", func() bool { return !alarm() && w.member("n1").State == member.LoggedIn })
+	})
+}

@@ -23,6 +23,9 @@ contents:
   - {src: deploy/systemd/cluster-md@.service, dst: /lib/systemd/system/cluster-md@.service}
   - {src: deploy/systemd/lvmlockd.conf, dst: /lib/systemd/system/lvmlockd.service.d/gulm.conf}
   - {src: deploy/systemd/lvmlocks.conf, dst: /lib/systemd/system/lvmlocks.service.d/gulm.conf}
+  - {src: deploy/systemd/sbd.conf, dst: /lib/systemd/system/sbd.service.d/gulm.conf}
+  - {dst: /usr/libexec/gulm, type: dir}
+  - {src: deploy/systemd/sbd-stop, dst: /usr/libexec/gulm/sbd-stop, file_info: {mode: 0755}}
   - {src: deploy/systemd/lvmshared@.service, dst: /lib/systemd/system/lvmshared@.service}
   - {src: deploy/udev/70-gulm-lvm.rules, dst: /lib/udev/rules.d/70-gulm-lvm.rules}
   - {src: deploy/ocf/controld, dst: /usr/lib/ocf/resource.d/gulm/controld, file_info: {mode: 0755}}

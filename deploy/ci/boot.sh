@@ -6,13 +6,23 @@
 #
 # GFS2 on a shared volume group is installed as in deploy/docs/filesystems.md. Then the node daemon is restarted, a machine reboots, all
 # are switched off in order, and all lose their power and one stays off. Each time the file system is mounted again without a hand, and
-# only the machine that stays off is fenced. Stock fence agents work in the sandbox of the lock server. At last Pacemaker takes over, as in
-# deploy/docs/moving-from-pacemaker.md.
+# only the machine that stays off is fenced. The other stories:
+#
+#   agents       stock fence agents work in the sandbox of the lock server
+#   softdog      the kernel's watchdog resets a partitioned machine before its journal is replayed
+#   idle         with watchdog_feed_idle it spares a machine that holds nothing
+#   sbd          sbd resets a partitioned machine before its journal is replayed
+#   packages     they install and upgrade beside pacemaker, sbd and fence-agents
+#   procedures   the commands for crm and pcs in deploy/docs/moving-from-pacemaker.md
+#   pacemaker    Pacemaker runs the node daemon and a file system
+#
+# After either of the last two the machines belong to Pacemaker: only these can follow.
 #
 # It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, Go, current package lists (apt-get update), 5 GB of disk and
-# some 10 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
+# some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
-# DEBIAN=FOLDER keeps the Debian that the machines start with. EXPIRY=SECONDS (20) is how long a node may be silent.
+# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of the last release.
+# EXPIRY=SECONDS (20) is how long a node may be silent.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -26,7 +36,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/agents.sh
 # shellcheck source=deploy/ci/boot/pacemaker.sh
 . deploy/ci/boot/pacemaker.sh
-stories=(restart reboot shutdown outage agents pacemaker)
+# shellcheck source=deploy/ci/boot/reset.sh
+. deploy/ci/boot/reset.sh
+# shellcheck source=deploy/ci/boot/packages.sh
+. deploy/ci/boot/packages.sh
+stories=(restart reboot shutdown outage agents softdog idle sbd packages procedures pacemaker)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"
@@ -34,8 +48,9 @@ done
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-boot.XXXXXX")
 net=gulm-${dir##*.} switch='' witness=''
-: "${DEBIAN:=$dir/debian}" "${EXPIRY:=20}"
+: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${EXPIRY:=20}"
 trap clean EXIT
 cluster_up
 install_volume
 for story in "$@"; do "$story"; done
+step "passed"

@@ -53,12 +53,15 @@ image() {
 	mkdir "$root/etc/systemd/system/systemd-udev-trigger.service.d"
 	printf '[Service]\nExecStart=\nExecStart=udevadm trigger --action=add --subsystem-match=block --subsystem-match=misc --subsystem-match=net\n' \
 		>"$root/etc/systemd/system/systemd-udev-trigger.service.d/few.conf"
-	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker logd ssh tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
+	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker sbd sbd_remote pcsd pcsd-ruby logd ssh tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
 	chroot "$root" systemctl -q enable host systemd-networkd
 	chroot "$root" systemctl -q mask getty.target systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
 
 	install "$dir"/bin/* "$root/usr/sbin/"
+	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/*
 	install -m 644 deploy/systemd/*.service "$root/etc/systemd/system/"
+	mkdir "$root/etc/systemd/system/lock_gulmd.service.d"
+	printf '[Service]\nSupplementaryGroups=disk\n' >"$root/etc/systemd/system/lock_gulmd.service.d/sbd.conf"
 	for p in lvmlockd lvmlocks; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
 	install -m 644 deploy/udev/70-gulm-lvm.rules "$root/etc/udev/rules.d/"
 	install -D deploy/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
@@ -159,7 +162,7 @@ power_on() {
 		rm -f "$dir/share/$m"/*
 		TMPDIR=/dev/shm within setsid "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 \
 			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:0$n" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
-			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" </dev/null >>"$dir/$m.log" 2>&1 &
+			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" "ubd3c=$dir/disk/sbd" </dev/null >>"$dir/$m.log" 2>&1 &
 		disown
 	done
 	for m in "$@"; do limit=600 on "$m" true; done
@@ -254,6 +257,7 @@ cluster_up() {
 	chmod 777 "$dir/share/power"
 	step "packages, programs, certificates"
 	CGO_ENABLED=0 go build -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
+	CGO_ENABLED=0 go build -o "$dir/libexec/" ./cmd/fence_watchdog
 	(cd "$dir/tls" && ../bin/gulm_tool cert init farm && ../bin/gulm_tool cert issue server/{fs1,fs2,witness} node/fs{1,2,3} admin/me) >"$dir/setup.log"
 	fence_switch >"$dir/bin/fence_switch"
 	chmod +x "$dir/bin/fence_switch"
@@ -261,7 +265,7 @@ cluster_up() {
 	configuration
 	debian >>"$dir/setup.log" 2>&1
 	image >>"$dir/setup.log" 2>&1
-	truncate -s 1G "$dir"/disk/{shared,plain}
+	truncate -s 1G "$dir"/disk/{shared,plain,sbd}
 
 	step "boot"
 	network

@@ -1,22 +1,54 @@
 # Pacemaker runs the node daemon and a file system: boot.sh reads this file.
 # shellcheck shell=bash disable=SC2154 # machines.sh sets them
 
-# pacemaker follows deploy/docs/moving-from-pacemaker.md. It is the last story: the machines belong to Pacemaker afterwards.
-pacemaker() {
-	step "pacemaker: it starts the node daemon and mounts GFS2"
+# hand_over gives the machines to a Pacemaker that has a fence device and no other resource, unless it has them.
+hand_over() {
+	[[ ! -e $dir/pacemaker.log ]] || return 0
 	: >"$dir/switch.log"
 	corosync_configuration >"$dir/share/corosync.conf"
-	resources >"$dir/share/resources"
+	fence_resource >"$dir/share/resources"
 	each on 'systemctl disable --now writer && umount /data && sed -i "/gfs2/d" /etc/fstab && systemctl daemon-reload
 		systemctl disable --now lvmlocks lvmlockd && systemctl disable --now gulm_noded && [[ -z $(ls /sys/kernel/dlm) ]]
 		cp /share/corosync.conf /etc/corosync/ && mkdir -p /plain && systemctl start corosync pacemaker' >>"$dir/pacemaker.log" 2>&1
 	on fs1 'mkfs.gfs2 -O -p lock_dlm -t farm:plain -j 3 -J 8 /dev/ubdc && . /share/resources' >>"$dir/pacemaker.log" 2>&1
+}
+
+# procedures runs each block of deploy/docs/moving-from-pacemaker.md that creates the resource, as it is written.
+procedures() {
+	local file
+	hand_over
+	awk -v to="$dir/share/procedure" '/^```$/ { if (text ~ /dlm ocf:gulm:controld/) printf "%s", text >(to ++n); text = ""; next } { text = text $0 "\n" }' \
+		deploy/docs/moving-from-pacemaker.md
+	check "number of procedures" 4 "$(find "$dir/share" -name 'procedure?' | wc -l)"
+	on fs1 'cibadmin --query --scope resources >/root/resources.xml'
+	for file in "$dir"/share/procedure?; do
+		step "procedures: $(head -c 3 "$file"), $(grep -ow -m 1 group "$file" || echo clone)"
+		sed -i 's|/dev/sdb|/dev/ubdc|; s|=/data|=/plain|' "$file"
+		on fs1 "bash -e /share/${file##*/}" >>"$dir/pacemaker.log"
+		each uses_plain
+		on fs1 'crm_attribute --name stop-all-resources --update true' >>"$dir/pacemaker.log"
+		each on 'while mountpoint -q /plain || systemctl -q is-active gulm_noded; do sleep 1; done'
+		on fs1 'crm_resource --wait'
+		no_failures
+		on fs1 'cibadmin --replace --scope constraints --xml-text "<constraints/>" && cibadmin --replace --scope resources --xml-file /root/resources.xml &&
+			crm_attribute --name stop-all-resources --delete' >>"$dir/pacemaker.log"
+	done
+	fenced
+}
+
+no_failures() { check "failures that Pacemaker has seen" 0 "$(on fs1 'crm_mon --one-shot --output-as=xml | grep -c "<failure "')"; }
+
+pacemaker() {
+	step "pacemaker: it starts the node daemon and mounts GFS2"
+	hand_over
+	resources >"$dir/share/resources"
+	on fs1 '. /share/resources' >>"$dir/pacemaker.log" 2>&1
 	each uses_plain
 
 	step "pacemaker: the node daemon is killed, and restarted"
 	each on 'systemctl kill --signal=KILL gulm_noded; sleep 12; systemctl restart gulm_noded; sleep 12; mountpoint /plain' >>"$dir/pacemaker.log"
 	each uses_plain
-	check "failures that Pacemaker has seen" 0 "$(on fs1 'crm_mon --one-shot --output-as=xml | grep -c "<failure "')"
+	no_failures
 	fenced
 
 	step "pacemaker: a machine leaves, another one loses its power"
@@ -38,13 +70,19 @@ corosync_configuration() {
 	echo '}'
 }
 
-# resources prints what pcs does for those who have it. A busy machine needs more time than agents ask for.
+# A busy machine needs more time than agents ask for.
+fence_resource() {
+	cat <<-RESOURCE
+		until crm_attribute --type op_defaults --name timeout --update 600s; do sleep 1; done
+		cibadmin --create --scope resources --xml-text '<primitive id="switch" class="stonith" type="fence_switch"><instance_attributes id="switch-attributes">
+			<nvpair id="switch-hosts" name="pcmk_host_list" value="${machines[*]}"/></instance_attributes></primitive>'
+	RESOURCE
+}
+
+# resources prints the clones without timeouts of their own.
 resources() {
 	cat <<-RESOURCES
-		until crm_attribute --type op_defaults --name timeout --update 600s; do sleep 1; done
 		add() { cibadmin --create --scope "\$1" --xml-text "\$2"; }
-		add resources '<primitive id="switch" class="stonith" type="fence_switch"><instance_attributes id="switch-attributes">
-			<nvpair id="switch-hosts" name="pcmk_host_list" value="${machines[*]}"/></instance_attributes></primitive>'
 		add resources '<clone id="dlm-clone"><meta_attributes id="dlm-meta"><nvpair id="dlm-interleave" name="interleave" value="true"/></meta_attributes>
 			<primitive id="dlm" class="ocf" provider="gulm" type="controld">
 			<operations><op id="dlm-monitor" name="monitor" interval="10s" on-fail="fence"/></operations></primitive></clone>'

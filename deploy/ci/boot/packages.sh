@@ -1,0 +1,45 @@
+# The packages beside Debian's cluster stack: boot.sh reads this file.
+# shellcheck shell=bash disable=SC2154,SC2016 # machines.sh sets them; commands are expanded in the machines
+
+packages() {
+	step "packages: build those of this tree and of the last release"
+	deploy/package/build.sh 99.0.0 "$dir/share/new" >>"$dir/packages.log"
+	if [[ ! -e $RELEASE ]]; then
+		mkdir "$dir/source"
+		git -c safe.directory="$PWD" archive "$(<deploy/released/commit)" | tar -x -C "$dir/source"
+		"$dir/source/deploy/package/build.sh" 0.1.0 "$RELEASE.new" >>"$dir/packages.log"
+		mv "$RELEASE.new" "$RELEASE"
+	fi
+	cp -r "$RELEASE" "$dir/share/release"
+	declare -f intact >"$dir/share/intact"
+
+	step "packages: install them beside pacemaker, sbd and fence-agents, and remove the lock server's"
+	on fs3 'set -ex; . /share/intact
+		rm -r /usr/libexec/gulm
+		dpkg -i /share/new/*.deb
+		intact lock-gulmd gulm-noded gulm-tools
+		/usr/libexec/gulm/fence_watchdog -o metadata | grep "own watchdog"
+		dpkg --purge lock-gulmd
+		intact' >>"$dir/packages.log"
+
+	# The release has a file of Pacemaker's, so its sites have none.
+	step "packages: upgrade those of the release under a running lock server, then install pacemaker"
+	on fs2 'set -ex; . /share/intact
+		printf "#!/bin/sh\nexit 101\n" | install /dev/stdin /usr/sbin/policy-rc.d
+		dpkg --remove --force-depends pacemaker
+		dpkg -i /share/release/*.deb
+		dpkg -i /share/new/*.deb
+		[[ $(readlink /usr/sbin/fence_watchdog) == /usr/libexec/gulm/fence_watchdog ]]
+		dpkg -i /var/cache/apt/archives/pacemaker_*.deb
+		rm /usr/sbin/policy-rc.d
+		intact lock-gulmd gulm-noded gulm-tools' >>"$dir/packages.log"
+	each writes
+	fenced
+}
+
+# intact PACKAGE... runs in a machine: these and the cluster stack are installed, with all their files unchanged.
+intact() {
+	set -- "$@" pacemaker corosync libcmap4 sbd fence-agents
+	[[ $(dpkg-query --show --showformat '${Status}\n' "$@" | sort -u) == "install ok installed" ]] || return
+	! dpkg --verify "$@" | grep -v ' c /etc/'
+}

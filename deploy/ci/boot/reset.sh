@@ -1,0 +1,130 @@
+# Machines that reset themselves, with the kernel's softdog and with sbd: boot.sh reads this file. Both run only in the machines.
+# shellcheck shell=bash disable=SC2154,SC2016 # machines.sh sets them; commands are expanded in the machines
+
+# softdog names the agent by the path of older packages, where these machines have Pacemaker's fence_watchdog.
+softdog() {
+	step "softdog: a partitioned machine is reset before its journal is replayed"
+	on fs1 'dpkg --verify pacemaker && test -x /usr/sbin/fence_watchdog'
+	fence_fs3_by 'agent = "/usr/sbin/fence_watchdog"'
+	rehearsal_fails 'watchdog'
+	arm_fs3
+	rehearsal_passes
+	resets_before_replay
+	fence_fs3_by
+}
+
+idle() {
+	step "idle: a machine that holds nothing survives a partition with watchdog_feed_idle"
+	fence_fs3_by 'agent = "fence_watchdog"'
+	on fs3 'systemctl stop writer && umount /data && systemctl stop lvmlocks lvmlockd && [[ -z $(ls /sys/kernel/dlm) ]]'
+	arm_fs3 'watchdog_feed_idle = true'
+	rehearsal_passes
+	: >"$dir/fs3.log"
+	sleep "$EXPIRY" # the master confirms that the node is idle
+	partition fs3
+	sleep $((EXPIRY + 3 * watchdog_timeout))
+	! has_reset fs3 || die "the idle machine was reset"
+	reconnect fs3
+
+	step "idle: with a mounted file system it is reset"
+	on fs3 'until gulm_tool run --wait 10s --lock trial -- true; do sleep 1; done
+		systemctl start lvmlockd lvmlocks && vgchange --lock-start vg && lvchange -asy vg/data && systemctl start writer' >>"$dir/reset.log"
+	writes fs3
+	resets_before_replay
+	fence_fs3_by
+}
+
+sbd() {
+	step "sbd: a partitioned machine is reset before its journal is replayed"
+	corosync_configuration >"$dir/share/corosync.conf"
+	on fs3 "sbd -d /dev/ubdd -1 $watchdog_timeout -4 $msgwait create && sbd -d /dev/ubdd allocate fs3" >>"$dir/reset.log"
+	fence_fs3_by 'agent = "fence_sbd" devices = "/dev/ubdd" plug = "fs3"'
+	rehearsal_fails 'does not answer'
+
+	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.
+	on fs3 "modprobe softdog && cp /share/corosync.conf /etc/corosync/ &&
+		printf '%s\n' SBD_DEVICE=/dev/ubdd SBD_PACEMAKER=no SBD_STARTMODE=always SBD_WATCHDOG_DEV=/dev/watchdog >/etc/default/sbd &&
+		systemctl enable --runtime sbd && systemctl start corosync && systemctl is-active sbd" >>"$dir/reset.log"
+	rehearsal_passes
+	resets_before_replay "$msgwait"
+	fence_fs3_by
+}
+
+watchdog_timeout=15 msgwait=35
+
+# fence_fs3_by [DEVICE]: this device becomes the only method of fs3. Without one it is the power switch again.
+fence_fs3_by() {
+	rm -rf "$dir/applied"
+	mkdir -m 700 "$dir/applied"
+	install -m 600 "$dir"/conf/*.ccs "$dir/applied/"
+	if (($#)); then
+		sed -i "s|^fence_devices {|& itself { $1 }|" "$dir/applied/fence.ccs"
+		sed -i '/^  fs3 /s|fence {.*|fence { reset { itself { } } } }|' "$dir/applied/nodes.ccs"
+		soon 300 master_is_a_machine
+	fi
+	gulm config apply --yes "$dir/applied" >>"$dir/reset.log" 2>&1
+}
+
+# master_is_a_machine restarts the witness if that is the master: it has neither the disk nor Pacemaker's files.
+master_is_a_machine() {
+	case $(gulm status --json | sed -n 's/^  "master": "\(.*\)",$/\1/p') in
+	fs?) return 0 ;;
+	witness) kill -9 "$witness" && sleep 15 && witness ;;
+	esac
+	return 1
+}
+
+# arm_fs3 [SETTING] lasts until its next boot.
+arm_fs3() {
+	on fs3 "modprobe softdog && mkdir -p /run/armed /run/systemd/system/gulm_noded.service.d && cp -a /etc/gulm/* /run/armed/ &&
+		printf '%s\n' 'watchdog = \"/dev/watchdog\"' 'watchdog_timeout = \"${watchdog_timeout}s\"' '${1-}' >>/run/armed/gulm_noded.toml &&
+		printf '%s\n' [Service] ExecStart= 'ExecStart=/usr/sbin/gulm_noded --config /run/armed' >/run/systemd/system/gulm_noded.service.d/armed.conf &&
+		systemctl daemon-reload && systemctl restart gulm_noded"
+}
+
+rehearse_fs3() { gulm --timeout 120s fence rehearse fs3 >"$dir/rehearse.log" 2>&1; }
+rehearsal_passes() { soon 180 rehearse_fs3; }
+rehearsal_fails() { # REASON
+	! rehearse_fs3 || die "the rehearsal passes for a machine that nothing would reset"
+	grep -q "$1" "$dir/rehearse.log" || die "the rehearsal fails for another reason: $(<"$dir/rehearse.log")"
+}
+
+partition() { ip -n "$net" link set "tap${1#fs}" nomaster; }
+reconnect() { ip -n "$net" link set "tap${1#fs}" master br0; }
+has_reset() { grep -aq 'Linux version' "$dir/$1.log"; }
+replay_began() { grep -aq 'jid=[0-9]*: Trying to acquire journal lock' "$dir"/fs[12].log; }
+replay_ended() { grep -aq 'recover jid [0-9]* result success' "$dir"/fs[12].log; }
+synced() { tail -n 1 "$dir/share/synced"; }
+
+# resets_before_replay [SECONDS] partitions fs3 while it writes to a file whose lock it has cached. It must write on, and boot again
+# before another machine touches its journal. With SECONDS, that must not happen earlier than this after its expiry.
+resets_before_replay() {
+	local m began before expired='' reset=''
+	: >"$dir/switch.log"
+	: >"$dir/share/synced"
+	on fs3 'systemd-run -q bash -c "exec 3>/data/own
+		for ((i = 1; ; i++)); do echo \$\$i >&3 && sync /dev/fd/3 && echo \$\$i >>/share/synced || exit; sleep 0.5; done"'
+	soon 120 test -s "$dir/share/synced"
+	for m in "${machines[@]}"; do : >"$dir/$m.log"; done
+	partition fs3
+	began=$SECONDS before=$(synced)
+
+	until replay_began; do
+		((SECONDS < began + 600)) || die "no replay of the journal: $(gulm fence show fs3)"
+		if [[ -z $expired ]] && grep -aq 'msg="node expired".* node=fs3' "$dir"/fs[12].log; then expired=$SECONDS; fi
+		if [[ -z $reset ]] && has_reset fs3; then reset=$SECONDS; fi
+		sleep 0.1
+	done
+	[[ -n $reset ]] || die "the journal was replayed before the machine was reset"
+	step "after the partition: expired in $((expired - began)) s, reset in $((reset - began)) s, replay in $((SECONDS - began)) s"
+	((SECONDS - expired >= ${1:-0})) || die "the journal was replayed before msgwait"
+	(($(synced) > before + 1)) || die "the machine did not write during the partition, so the story shows nothing"
+
+	soon 300 replay_ended
+	gulm fence show fs3 >"$dir/fence.log"
+	grep -q 'reset/itself' "$dir/fence.log" || die "fenced in another way: $(<"$dir/fence.log")"
+	on fs1 "grep -qx $(synced) /data/own" || die "a synced write is lost"
+	reconnect fs3
+	each writes
+	fenced
+}

@@ -74,3 +74,12 @@ func TestLookPath_OwnAgents(t *testing.T) {
 		})
 	}
 }
+
+// What is known of an outlet must survive the move of an agent's binary.
+func TestLookPath_OutletFollowsTheConfiguration(t *testing.T) {
+	const fingerprint = "926f515b5e9a085f"
+	s := Step{Device: "cluster", Agent: "/usr/sbin/fence_pacemaker", Params: []Param{{Key: "plug", Value: "n1"}}}
+	if got := s.Outlet().Print; got != fingerprint {
+		t.Errorf("fingerprint %s, want %s as in the release", got, fingerprint)
+	}
+}

@@ -180,7 +180,9 @@ func (r *Runner) Agents() []string {
 	for _, dir := range filepath.SplitList(r.path()) {
 		found, _ := filepath.Glob(filepath.Join(dir, "fence_*"))
 		for _, file := range found {
-			names = append(names, filepath.Base(file))
+			if name := filepath.Base(file); r.Installed(name) == nil { // not Pacemaker's fence_watchdog
+				names = append(names, name)
+			}
 		}
 	}
 	return names

@@ -14,5 +14,5 @@ func (s Step) endsProcesses() bool {
 	if kind := s.Kind(); kind == KindWait || kind == KindOperator {
 		return true
 	}
-	return s.cuts() && s.Kind().Stops() && !s.AccessOnly
+	return s.Stops()
 }

@@ -7,5 +7,5 @@ func (m *Master) FenceStops(node string) bool {
 	methods := *m.cfg.Cluster()
 	methods.Lock.FenceCommand = ""
 	plan, _ := methods.FencePlan(node)
-	return plan.Stops()
+	return m.Refine(plan).Stops()
 }

@@ -15,7 +15,7 @@ var ownAgents = []string{WatchdogAgent, "fence_pacemaker"}
 
 // agentDirs says where the agents of ownAgents are installed.
 type agentDirs struct {
-	// own are searched in this order, whatever the search list is.
+	// own are searched in this order, also if the search list lacks them.
 	own []string
 	// system is where older packages had them. The names there belong to other packages:
 	// Pacemaker has a fence_watchdog, which fences nothing.

@@ -38,7 +38,7 @@ func TestLookPath_OwnAgents(t *testing.T) {
 	)
 	for _, tt := range []struct{ about, files, list, agent, want string }{
 		{"beside Pacemaker", packaged, "/site:/usr/sbin", name, ours},
-		{"whatever has the name in the system's directory", ours + " " + system, "/usr/sbin", name, ours},
+		{"any file of that name in the system's directory", ours + " " + system, "/usr/sbin", name, ours},
 		{"system's directory through a link", ours + " " + system, "/link", name, ours},
 		{"search list without it", packaged, "/site", name, ours},
 		{"old path", packaged, "/site", system, ours},

@@ -18,8 +18,11 @@ import (
 // agentTimeout is the timeout of the PDU. It is below the default, since recoveries wait for it.
 const agentTimeout = 20 * time.Second
 
-// lostAgentTime is how much longer a fenced machine must wait for its power-on and login if the agent was lost with its master.
-const lostAgentTime = agentTimeout + 15*time.Second
+// settleTime is the default of fence_settle_time.
+const settleTime = 30 * time.Second
+
+// lostAgentTime is how long a fenced machine must wait for its power-on and login if the agent was lost with its master.
+const lostAgentTime = 5*time.Second + agentTimeout + settleTime
 
 func (f *fault) quorumLoss() error {
 	const length = 20 * time.Second
@@ -105,6 +108,7 @@ func (f *fault) interruptFence(m *machine, intercept func(off func()) error) err
 func (f *fault) fenceOvertaken() error {
 	m := f.anyNode()
 	f.say("%s", m.Name)
+	f.extraTime = settleTime
 	return f.interruptFence(m, func(off func()) error {
 		defer off()
 		m.mu.Lock()

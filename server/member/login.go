@@ -77,9 +77,8 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 			return Session{}, reason.StaleIncarnation
 		}
 		if i := r.findLogin(n.Name, req.LoginID); i >= 0 {
-			n.Seen = index
 			s := &r.sessions[i]
-			s.Expiry = max(s.Expiry, req.Expiry)
+			n.Seen, s.Expiry = index, max(s.Expiry, req.Expiry)
 			r.noteWatchdog(s, &req)
 			return *s, reason.None
 		}

@@ -37,7 +37,7 @@ const (
 	// The same, for a node daemon that feeds its watchdog without the servers while it has no program, no
 	// kernel lockspace and no orphan.
 	WatchdogUse_WATCHDOG_USE_FEED_IDLE WatchdogUse = 3
-	// No watchdog is armed, whatever a session of this incarnation has said.
+	// No watchdog is armed. This voids those of all sessions of the incarnation.
 	WatchdogUse_WATCHDOG_USE_WITHDRAWN WatchdogUse = 4
 )
 

@@ -174,7 +174,7 @@ func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.P
 	plan.Watchdog, plan.Expiry = s.watchdog()
 	plan.Released = !s.keepsLocks()
 	report, err := runner.Run(ctx, plan, fence.Hooks{
-		End:   func(a fence.Attempt) { printAttempt(stdout, a) },
+		End: func(a fence.Attempt) { printAttempt(stdout, a) },
 		Trust: func(o fence.Outlet) fence.Trust {
 			if s.ledger == nil && plan.NeedsAnswer(o) {
 				return fence.TrustUnknown // its sbd has to answer now

@@ -58,11 +58,11 @@ image() {
 	chroot "$root" systemctl -q mask getty.target systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
 
 	install "$dir"/bin/* "$root/usr/sbin/"
-	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/*
+	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/* deploy/systemd/sbd-stop
 	install -m 644 deploy/systemd/*.service "$root/etc/systemd/system/"
 	mkdir "$root/etc/systemd/system/lock_gulmd.service.d"
 	printf '[Service]\nSupplementaryGroups=disk\n' >"$root/etc/systemd/system/lock_gulmd.service.d/sbd.conf"
-	for p in lvmlockd lvmlocks; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
+	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
 	install -m 644 deploy/udev/70-gulm-lvm.rules "$root/etc/udev/rules.d/"
 	install -D deploy/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
 	install -m 644 "$dir"/conf/* "$root/etc/gulm/"

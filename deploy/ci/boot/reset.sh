@@ -34,6 +34,7 @@ idle() {
 	fence_fs3_by
 }
 
+# sbd is told to stop first, which it must not do while the machine holds locks.
 sbd() {
 	step "sbd: a partitioned machine is reset before its journal is replayed"
 	corosync_configuration >"$dir/share/corosync.conf"
@@ -43,14 +44,16 @@ sbd() {
 
 	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.
 	on fs3 "modprobe softdog && cp /share/corosync.conf /etc/corosync/ &&
-		printf '%s\n' SBD_DEVICE=/dev/ubdd SBD_PACEMAKER=no SBD_STARTMODE=always SBD_WATCHDOG_DEV=/dev/watchdog >/etc/default/sbd &&
+		printf '%s\n' SBD_DEVICE=/dev/ubdd SBD_PACEMAKER=no SBD_STARTMODE=always SBD_WATCHDOG_DEV=$watchdog >/etc/default/sbd &&
 		systemctl enable --runtime sbd && systemctl start corosync && systemctl is-active sbd" >>"$dir/reset.log"
 	rehearsal_passes
+	on fs3 'systemctl stop --no-block corosync; until journalctl -b -u sbd | grep -q "sbd keeps running"; do sleep 1; done'
 	resets_before_replay "$msgwait"
 	fence_fs3_by
 }
 
-watchdog_timeout=15 msgwait=35
+# /dev/watchdog is that of User-Mode Linux, which would run a program on the host. The next one is softdog.
+watchdog=/dev/watchdog1 watchdog_timeout=15 msgwait=35
 
 # fence_fs3_by [DEVICE]: this device becomes the only method of fs3. Without one it is the power switch again.
 fence_fs3_by() {
@@ -77,7 +80,7 @@ master_is_a_machine() {
 # arm_fs3 [SETTING] lasts until its next boot.
 arm_fs3() {
 	on fs3 "modprobe softdog && mkdir -p /run/armed /run/systemd/system/gulm_noded.service.d && cp -a /etc/gulm/* /run/armed/ &&
-		printf '%s\n' 'watchdog = \"/dev/watchdog\"' 'watchdog_timeout = \"${watchdog_timeout}s\"' '${1-}' >>/run/armed/gulm_noded.toml &&
+		printf '%s\n' 'watchdog = \"$watchdog\"' 'watchdog_timeout = \"${watchdog_timeout}s\"' '${1-}' >>/run/armed/gulm_noded.toml &&
 		printf '%s\n' [Service] ExecStart= 'ExecStart=/usr/sbin/gulm_noded --config /run/armed' >/run/systemd/system/gulm_noded.service.d/armed.conf &&
 		systemctl daemon-reload && systemctl restart gulm_noded"
 }

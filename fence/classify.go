@@ -62,8 +62,7 @@ func (s Step) unclassified() bool {
 func (rd *round) classify(ctx context.Context, m Method) Method {
 	for _, s := range m.Steps {
 		if s.unclassified() {
-			s.Timeout = min(describeLimit, rd.runner.timeout())
-			rd.readMetadata(ctx, m.Name, s)
+			rd.inputMetadata(ctx, m.Name, s)
 		}
 	}
 	return rd.runner.refine(m)

@@ -138,10 +138,10 @@ type Plan struct {
 	// same methods.
 	Expiry time.Duration
 	// MayBeSuspended: during this fence a hypervisor has reported the machine as off, and not as
-	// on since. Then no method is run that only waits for the machine to reset itself.
+	// on since. Then no method counts that only waits for a reset, or that finds the power already off.
 	MayBeSuspended bool
-	// Released: the node's locks are not known to be held or retained, so a machine that may be
-	// suspended is not started.
+	// Released: the node's locks may have moved, or could move without this round's proof, so a machine
+	// that may be suspended is not started.
 	Released bool
 	// MayReopen is asked right before Reopen starts an agent, as Hooks.Begin is in a fence. It may be nil.
 	MayReopen func(context.Context) (Permit, error)

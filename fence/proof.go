@@ -22,15 +22,20 @@ func (rd *round) runStep(ctx context.Context, method string, s Step) error {
 }
 
 // switchOff runs a step whose proof is a status of off. An outlet that has never reported on for the
-// node is asked first: only if it goes from on to off does its success prove anything.
+// node is asked first: only if it goes from on to off does its success prove anything. The same holds for
+// the power of a machine that may be suspended, since this agent may only be asking the same hypervisor.
 func (rd *round) switchOff(ctx context.Context, method string, s Step) error {
 	doubtful := rd.hooks.trust(s.Outlet()) == TrustUnknown
-	if doubtful {
-		switch rd.readPower(ctx, method, s) {
-		case PowerOff:
-			return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
-		case PowerOn:
+	suspended := rd.plan.MayBeSuspended && s.Stops()
+	if doubtful || suspended {
+		switch power := rd.readPower(ctx, method, s); {
+		case power == PowerOn:
 			doubtful = false
+		case suspended:
+			return rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(
+				"the hypervisor reported node %s as off and has not started it, and outlet %v does not report on", rd.plan.Node, s.Outlet())))
+		case power == PowerOff:
+			return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
 		}
 	}
 
@@ -93,7 +98,7 @@ func (rd *round) start(ctx context.Context, method string, s Step) Attempt {
 	const what = "outlet %v reports off, which is also what a suspended machine reports, and the machine is not started to find out, since %s"
 	switch {
 	case rd.plan.Released:
-		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "its locks may have moved"))
+		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "its locks could move meanwhile"))
 	case !s.MayPowerOn():
 		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), `the device has proves = "access"`))
 	}
@@ -122,10 +127,10 @@ func (p Plan) LeftSuspended(attempts []Attempt) bool {
 		}
 	}
 	for _, a := range slices.Backward(attempts) {
-		switch {
-		case a.Outcome == OutcomeMayBeSuspended:
+		switch hypervisor, configured := suspends[a.Device]; {
+		case a.Outcome == OutcomeMayBeSuspended, !configured && a.Action == actionOn && !a.Outcome.OK():
 			return true
-		case !suspends[a.Device]:
+		case !hypervisor:
 		case a.Action == actionOn:
 			return !a.Outcome.OK()
 		case a.Action == actionOff && a.Outcome != OutcomeRefused && a.Outcome != OutcomeNotBelieved:

@@ -135,7 +135,8 @@ func TestHypervisor_WaitingDoesNotFenceASuspendedMachine(t *testing.T) {
 		{"reset", "on", reset, false},
 		{"watchdog", "on", step("next", WatchdogAgent), false},
 		{"fabric", "on", step("next", "fence_brocade"), true},
-		{"PDU", "on", step("next", "fence_apc"), true},
+		{"power that is off already", "on", step("next", "fence_ipmilan"), false},
+		{"power that goes off", "on", step("next", "fence_apc"), true},
 		{"reset, the hypervisor does not answer", "status", reset, true},
 		{"reset, the machine runs again", "off", reset, true},
 	} {
@@ -143,6 +144,8 @@ func TestHypervisor_WaitingDoesNotFenceASuspendedMachine(t *testing.T) {
 			b, vc := newHypervisor(t, "suspended")
 			b.watchdog = time.Second
 			b.agent(tt.next.Agent, withStatus+recording)
+			b.agent("fence_apc", outlet)
+			b.write("on", "")
 			b.write("before-"+tt.fails, "exit 1\n")
 			plan := Plan{Methods: []Method{method("vm", vc), method("next", tt.next)}}
 			if err := b.fence(t.Context(), plan.Methods...); (err == nil) != tt.fenced {
@@ -153,6 +156,9 @@ func TestHypervisor_WaitingDoesNotFenceASuspendedMachine(t *testing.T) {
 			}
 			if got := plan.LeftSuspended(b.attempt); got != (tt.fails == "on") {
 				t.Errorf("left suspended: %t after %v", got, b.attempt)
+			}
+			if got := (Plan{Methods: plan.Methods[1:]}).LeftSuspended(b.attempt[:1]); got != (tt.fails == "on") {
+				t.Errorf("the hypervisor has left the plan: %t after %v", got, b.attempt[0])
 			}
 		})
 	}
@@ -239,7 +245,6 @@ func TestUnknownAgent_KindIsFromItsMetadata(t *testing.T) {
 			b.agent("fence_x", tt.agent+recording)
 			plan := Plan{Node: "n1", Methods: []Method{{Name: "m", Steps: []Step{{Device: "x", Agent: "fence_x"}}, Power: true}}}
 			cut := false
-			_, _ = b.runner.Describe(t.Context(), "fence_x")
 			b.hooks.Seen = func(x Sighting) { cut = x.Cut }
 			if err := b.fence(t.Context(), plan.Methods...); err != nil {
 				t.Error(err)

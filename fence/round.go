@@ -32,7 +32,7 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	}
 
 	// One unfit step refuses the whole method before anything is touched.
-	m = rd.runner.refine(m)
+	m = rd.classify(ctx, m)
 	steps := m.Expand()
 	for _, s := range steps {
 		if a, unfit := rd.refuseUnfit(m.Name, s); unfit {

@@ -95,13 +95,6 @@ func (s *servers) confirm(o options, stdin io.Reader, stdout io.Writer) error {
 	return tool.ConfirmCutOff(stdin, stdout, s.name, s.node)
 }
 
-// keepsLocks reports whether the node's locks are known to be held or retained. As fence_command
-// the program runs for a pending fence.
-func (s *servers) keepsLocks() bool {
-	state := s.node.GetState()
-	return state == gulmv1.NodeState_NODE_STATE_LOGGED_IN || state == gulmv1.NodeState_NODE_STATE_EXPIRED || os.Getenv(fence.EnvCommand) != ""
-}
-
 // watchdog returns the watchdog timeout that the node reported at login, and the longest
 // expiry time that it was given. Both are 0 unless the servers have expired the node:
 // as long as they acknowledge its heartbeats it feeds its watchdog, and waiting for

@@ -61,7 +61,7 @@ func (m *Master) reopenSettles(l member.NodeID) (wait time.Duration) {
 
 	cluster := m.cfg.Cluster()
 	plan, _ := cluster.FencePlan(l.Node)
-	for _, method := range plan.Methods {
+	for _, method := range m.Refine(plan).Methods {
 		for _, s := range method.Steps {
 			o := s.Outlet()
 			if slices.ContainsFunc(n.Ledger.Outlets, func(known member.Outlet) bool { return known.Cut && known.Print == o.Print }) {

@@ -61,8 +61,9 @@ func (p Plan) OwedAfter(method, device string) []Feed {
 
 // StayOff returns the methods that must not switch the node on after another one, or with "" none, has proved
 // the fence. A hypervisor would resume a machine that is only suspended. And if the method of the proof is meant
-// to leave the machine off, no other one may undo that.
-func (p Plan) StayOff(proof string) []string {
+// to leave the machine off, no other one may undo that. A method of the owed feeds that has left the plan
+// may have been a hypervisor's, and may come back.
+func (p Plan) StayOff(proof string, owed ...Feed) []string {
 	proved := p.expanded(proof)
 	leavesOff := slices.ContainsFunc(proved, Step.cutsPower) && !slices.ContainsFunc(proved, Step.powersOn)
 	var methods []string
@@ -70,6 +71,11 @@ func (p Plan) StayOff(proof string) []string {
 		resumes := slices.ContainsFunc(m.Steps, func(s Step) bool { return s.Kind() == KindHypervisor })
 		if m.Name != proof && (leavesOff || resumes) {
 			methods = append(methods, m.Name)
+		}
+	}
+	for _, f := range owed {
+		if p.expanded(f.Method) == nil && !slices.Contains(methods, f.Method) {
+			methods = append(methods, f.Method)
 		}
 	}
 	return methods
@@ -141,6 +147,9 @@ func (rd *round) powerOnStep(ctx context.Context, method string, s Step, askFirs
 	if _, described := rd.runner.recall(s.Agent); askFirst || s.unclassified() && !described {
 		outlet := s.withAction(actionOff) // only what cuts has an outlet
 		can, a := rd.canAsk(ctx, method, outlet)
+		if !rd.runner.refine(Method{Steps: []Step{s}}).Steps[0].powersOn() {
+			return nil // the metadata has come only now
+		}
 		if can {
 			a = rd.runAgent(ctx, method, outlet, actionStatus, nil)
 			switch rd.reportPower(a, outlet, false) {

@@ -37,6 +37,7 @@ func TestPowerOn(t *testing.T) {
 		"has no status":    {agent: blind, ask: true, asked: "begin on"},
 		"does not answer":  {agent: mute, ask: true, asked: "status", fail: true},
 		"is a fabric":      {agent: fabric},
+		"is a slow fabric": {agent: `[ -e $dir/described ] || { >$dir/described; kill $$; }` + "\n" + fabric},
 		"fails":            {agent: broken, asked: "begin on", fail: true, late: true},
 		"may not be tried": {agent: outlet, refuse: true, asked: "begin", fail: true},
 	} {
@@ -92,5 +93,8 @@ func TestPlan_WhatIsOwed(t *testing.T) {
 		if got := strings.Join(plan.StayOff(proof), " "); got != want {
 			t.Errorf("after a proof by %s the methods %q must not switch on, want %q", proof, got, want)
 		}
+	}
+	if got := plan.StayOff("sbd", Feed{"bmc", "bmc"}, Feed{"removed", "a"}, Feed{"removed", "b"}); !slices.Equal(got, []string{"vm", "removed"}) {
+		t.Errorf("with an owed method that has left the plan, %q must not switch on", got)
 	}
 }

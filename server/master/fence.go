@@ -128,7 +128,7 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 		}
 	}
 	if defers {
-		proof.StayOff = t.m.Refine(plan).StayOff(method)
+		proof.StayOff = t.m.stayOff(t.m.Refine(plan), l.Node, method)
 	}
 	return proof, err
 }

@@ -30,6 +30,16 @@ func feedsOf(feeds []fence.Feed) (out []member.Feed) {
 	return out
 }
 
+// stayOff returns the methods that must not switch a node on after the given one has proved its fence.
+func (m *Master) stayOff(plan fence.Plan, node, proof string) []string {
+	n, _ := m.node(node)
+	var owed []fence.Feed
+	for _, f := range n.Ledger.PowerOn.Owed {
+		owed = append(owed, fence.Feed(f))
+	}
+	return plan.StayOff(proof, owed...)
+}
+
 // outlast returns a context that ends with parent, or some time after ctx. How long is asked when ctx ends.
 func outlast(parent, ctx context.Context, howLong func() time.Duration) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(parent)
@@ -205,7 +215,7 @@ func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceMan
 	plan = m.Refine(plan)
 	c.PowerOn = feedsOf(plan.LeftOff(report))
 	if f.Fenced {
-		c.StayOff = plan.StayOff(report.Method)
+		c.StayOff = m.stayOff(plan, node, report.Method)
 	}
 	return c
 }

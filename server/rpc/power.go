@@ -30,7 +30,7 @@ func (e *Edge) waitForPower() (out []*gulmv1.Wait) {
 			case n.State == member.Fenced:
 				plan, _ := cluster.FencePlan(n.Name)
 				if o, off := leftOff(&n, e.cfg.Master.Refine(plan), cluster.IsServer(n.Name)); off {
-					text := fmt.Sprintf("machine of node %s is off since its fence: outlet %v reports off, and the lock servers do not switch it on", n.Name, o)
+					text := fmt.Sprintf("machine of node %s is off since its fence: outlet %v was switched off, and the lock servers do not switch it on", n.Name, o)
 					out = append(out, nodeWait(diagnosis.KindMachineOff, n.Name, text, sinceMillis(n.Fence.Settled)))
 				}
 			}
@@ -58,8 +58,8 @@ func waitForPowerOn(n *member.Node) *gulmv1.Wait {
 	return nodeWait(kind, n.Name, text, age)
 }
 
-// leftOff returns an outlet that has reported off since it last switched a fenced machine on. A method without an
-// on is meant to leave it so, which is worth a record only for a lock server.
+// leftOff returns an outlet that has reported off, or has carried out an off and not answered, since it last switched a
+// fenced machine on. A method without an on is meant to leave it so, which is worth a record only for a lock server.
 func leftOff(n *member.Node, plan fence.Plan, server bool) (fence.Outlet, bool) {
 	if n.Fence.State != member.FenceSucceeded || n.Fence.Lied || n.Fence.AcknowledgedBy != "" && !server {
 		return fence.Outlet{}, false
@@ -70,7 +70,11 @@ func leftOff(n *member.Node, plan fence.Plan, server bool) (fence.Outlet, bool) 
 			return strings.HasSuffix(a.Agent, " on") && fence.Outcome(a.Outcome).OK() && a.Start >= known.Stamp
 		})
 		reboots := slices.ContainsFunc(plan.Feeds(), func(f fence.Feed) bool { return f.Device == o.Device })
-		if fence.Power(known.Power) == fence.PowerOff && known.On && !switchedOn && plan.CutsPower(o) && (server || reboots) {
+		switchedOff := slices.ContainsFunc(n.Fence.Attempts, func(a member.Attempt) bool {
+			return a.Device == o.Device && strings.HasSuffix(a.Agent, " off") && fence.Outcome(a.Outcome).OK()
+		})
+		power := fence.Power(known.Power)
+		if (power == fence.PowerOff || power == fence.PowerNone && switchedOff) && known.On && !switchedOn && plan.CutsPower(o) && (server || reboots) {
 			return o, true
 		}
 	}

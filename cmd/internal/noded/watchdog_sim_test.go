@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -343,6 +344,9 @@ func (g *guard) play() {
 		if away > 30*time.Second && m.ctx.Err() == nil {
 			g.hit("outage survived")
 		}
+		c.Await(10*time.Minute, "all lock servers", func() bool { // LoseEntries starts the last one after an election
+			return !slices.ContainsFunc(c.Config.Lock.Servers, func(name string) bool { return c.Server(name) == nil })
+		})
 	}
 }
 

@@ -94,12 +94,13 @@ rehearsal_fails() { # REASON
 
 partition() { ip -n "$net" link set "tap${1#fs}" nomaster; }
 reconnect() { ip -n "$net" link set "tap${1#fs}" master br0; }
-has_reset() { grep -aq 'Linux version' "$dir/$1.log"; }
-replay_began() { grep -aq 'jid=[0-9]*: Trying to acquire journal lock' "$dir"/fs[12].log; }
+# has_reset MACHINE: User-Mode Linux has replaced itself by a new kernel, and that has printed its first line.
+has_reset() { grep -aq 'Core dump limits' "$dir/$1.log"; }
+replay_began() { grep -aq 'jid=[0-9]*: Trying to acquire journal g\?lock' "$dir"/fs[12].log; }
 replay_ended() { grep -aq 'recover jid [0-9]* result success' "$dir"/fs[12].log; }
 synced() { tail -n 1 "$dir/share/synced"; }
 
-# resets_before_replay [SECONDS] partitions fs3 while it writes to a file whose lock it has cached. It must write on, and boot again
+# resets_before_replay [SECONDS] partitions fs3 while it writes to a file whose lock it has cached. It must write on, and reset itself
 # before another machine touches its journal. With SECONDS, that must not happen earlier than this after its expiry.
 resets_before_replay() {
 	local m began before expired='' reset=''
@@ -115,7 +116,10 @@ resets_before_replay() {
 	until replay_began; do
 		((SECONDS < began + 600)) || die "no replay of the journal: $(gulm fence show fs3)"
 		if [[ -z $expired ]] && grep -aq 'msg="node expired".* node=fs3' "$dir"/fs[12].log; then expired=$SECONDS; fi
-		if [[ -z $reset ]] && has_reset fs3; then reset=$SECONDS; fi
+		if [[ -z $reset ]] && has_reset fs3; then
+			reset=$SECONDS
+			power_off fs3 # the next kernel would hang: after a reset from an interrupt it starts with its signals blocked
+		fi
 		sleep 0.1
 	done
 	[[ -n $reset ]] || die "the journal was replayed before the machine was reset"
@@ -128,6 +132,7 @@ resets_before_replay() {
 	grep -q 'reset/itself' "$dir/fence.log" || die "fenced in another way: $(<"$dir/fence.log")"
 	on fs1 "grep -qx $(synced) /data/own" || die "a synced write is lost"
 	reconnect fs3
+	power_on fs3
 	each writes
 	fenced
 }

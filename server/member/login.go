@@ -115,19 +115,23 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 		n.BootID, n.Hardware = req.BootID, req.Hardware
 		n.enter(LoggedIn, stamp)
 	}
+	n.Seen = index
+	return r.addSession(n, &req, stamp), reason.None
+}
 
+// addSession adds the session of a login that is accepted.
+func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
 	n.learnHardware(req.Hardware)
 	r.forgetAnswers(n)
-	n.Seen = index
 	r.lastSession++
 	s := Session{
 		Number: r.lastSession, Node: n.Name, Incarnation: n.Incarnation,
 		LoginID: req.LoginID, Process: req.Process, Expiry: req.Expiry,
 		Flags: req.Flags, Since: stamp, Program: req.Program,
 	}
-	r.noteWatchdog(&s, &req)
+	r.noteWatchdog(&s, req)
 	r.sessions = append(r.sessions, s)
-	return s, reason.None
+	return s
 }
 
 // checkRoom refuses another session of a node if there are too many.

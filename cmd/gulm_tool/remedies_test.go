@@ -47,7 +47,7 @@ func readPackages(t *testing.T) *installation {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`dst: /(?:usr/s?bin|lib/systemd/system)/([^/}]+)\}`).FindAllSubmatch(text, -1) {
+		for _, m := range regexp.MustCompile(`dst: /(?:usr/s?bin|usr/libexec/gulm|lib/systemd/system)/([^/}]+)\}`).FindAllSubmatch(text, -1) {
 			in.files = append(in.files, string(m[1]))
 		}
 	}

@@ -111,7 +111,7 @@ func TestFenceSBD_CountsOnlyAfterAnAnswer(t *testing.T) {
 		"answered before":       {TrustSeen, false, "clear", "agent"},
 		"answers now":           {TrustUnknown, true, "clear", "ping agent"},
 		"never answers":         {TrustUnknown, false, "clear", "ping"},
-		"somebody else's reset": {TrustUnknown, true, "reset", ""},
+		"another fence's reset": {TrustUnknown, true, "reset", ""},
 		"unanswered ping":       {TrustSeen, false, "test", "reset agent"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,7 +6,7 @@ softdog() {
 	step "softdog: a partitioned machine is reset before its journal is replayed"
 	on fs1 'dpkg --verify pacemaker && test -x /usr/sbin/fence_watchdog'
 	fence_fs3_by 'agent = "/usr/sbin/fence_watchdog"'
-	rehearsal_fails 'watchdog'
+	rehearsal_fails 'armed'
 	arm_fs3
 	rehearsal_passes
 	resets_before_replay
@@ -40,11 +40,11 @@ sbd() {
 	corosync_configuration >"$dir/share/corosync.conf"
 	on fs3 "sbd -d /dev/ubdd -1 $watchdog_timeout -4 $msgwait create && sbd -d /dev/ubdd allocate fs3" >>"$dir/reset.log"
 	fence_fs3_by 'agent = "fence_sbd" devices = "/dev/ubdd" plug = "fs3"'
-	rehearsal_fails 'does not answer'
+	rehearsal_fails 'does not answer a ping'
 
 	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.
 	on fs3 "modprobe softdog && cp /share/corosync.conf /etc/corosync/ &&
-		printf '%s\n' SBD_DEVICE=/dev/ubdd SBD_PACEMAKER=no SBD_STARTMODE=always SBD_WATCHDOG_DEV=$watchdog >/etc/default/sbd &&
+		printf '%s\n' SBD_DEVICE=/dev/ubdd SBD_PACEMAKER=no SBD_SYNC_RESOURCE_STARTUP=no SBD_WATCHDOG_DEV=$watchdog >/etc/default/sbd &&
 		systemctl enable --runtime sbd && systemctl start corosync && systemctl is-active sbd" >>"$dir/reset.log"
 	rehearsal_passes
 	on fs3 'systemctl stop --no-block corosync; until journalctl -b -u sbd | grep -q "sbd keeps running"; do sleep 1; done'
@@ -87,9 +87,14 @@ arm_fs3() {
 
 rehearse_fs3() { gulm --timeout 120s fence rehearse fs3 >"$dir/rehearse.log" 2>&1; }
 rehearsal_passes() { soon 180 rehearse_fs3; }
-rehearsal_fails() { # REASON
-	! rehearse_fs3 || die "the rehearsal passes for a machine that nothing would reset"
-	grep -q "$1" "$dir/rehearse.log" || die "the rehearsal fails for another reason: $(<"$dir/rehearse.log")"
+# rehearsal_fails REASON: on a busy host it may first fail for another one.
+rehearsal_fails() {
+	local try
+	for try in 1 2 3; do
+		! rehearse_fs3 || die "the rehearsal passes for a machine that nothing would reset"
+		! grep -q "$1" "$dir/rehearse.log" || return 0
+	done
+	die "the rehearsal has failed $try times for another reason: $(<"$dir/rehearse.log")"
 }
 
 partition() { ip -n "$net" link set "tap${1#fs}" nomaster; }

@@ -17,7 +17,7 @@ hand_over() {
 procedures() {
 	local file
 	hand_over
-	awk -v to="$dir/share/procedure" '/^```$/ { if (text ~ /dlm ocf:gulm:controld/) printf "%s", text >(to ++n); text = ""; next } { text = text $0 "\n" }' \
+	awk -v to="$dir/share/procedure" '/^```$/ { if (text ~ /dlm ocf:gulm:controld/) { n++; printf "%s", text >(to n) } text = ""; next } { text = text $0 "\n" }' \
 		deploy/docs/moving-from-pacemaker.md
 	check "number of procedures" 4 "$(find "$dir/share" -name 'procedure?' | wc -l)"
 	on fs1 'cibadmin --query --scope resources >/root/resources.xml'

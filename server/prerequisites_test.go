@@ -40,7 +40,7 @@ func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
 		w.boot("n1").take("r", client.EX)
 		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
 
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone, Fail: -1})
 		w.Node("n1").Kill()
 		w.KillServer(w.Master())
 		w.AwaitMaster(time.Minute)
@@ -49,6 +49,7 @@ func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
 		if !w.trusted("n1") {
 			t.Fatal("the failed node's answer is lost")
 		}
+		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
 		w.awaitState("n1", member.Fenced, time.Minute)
 		plan := w.Power.CallsFor("n1")[0].Plan
 		if quiet := plan.PingsEnd.Sub(elected); quiet < fence.PingTime {
@@ -75,8 +76,8 @@ func TestSBD_SilenceOfALiveNodeWithdrawsTheAnswer(t *testing.T) {
 			w.boot("n1")
 			w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
 			time.Sleep(time.Minute)
-			if asked, recorded := w.Power.Asked("n1"), w.member("n1").Ledger.Outlets[0].Answered; asked != 1 || (recorded != 0) != (level == 2) {
-				t.Errorf("level %d: asked %d times, the ledger has incarnation %d", level, asked, recorded)
+			if asked := w.Power.Asked("n1"); asked != 1 {
+				t.Errorf("level %d: asked %d times", level, asked)
 			}
 			w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
 			if w.rehearse("n1"); w.trusted("n1") {
@@ -88,16 +89,59 @@ func TestSBD_SilenceOfALiveNodeWithdrawsTheAnswer(t *testing.T) {
 
 // TestSBD_LockServersAnswerDoesNotCountForItsNode: sbd may have stopped while only the lock server was logged in.
 func TestSBD_LockServersAnswerDoesNotCountForItsNode(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true}, func(t *testing.T, w *world) {
+	for _, level := range []uint32{1, 2} {
+		bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true, Level: level}, func(t *testing.T, w *world) {
+			w.configure(`"fence_sim"`, `"fence_sbd"`)
+			w.Await(time.Minute, "the answer", func() bool { return w.trusted("lk1") })
+
+			// This rehearsal has its answer before the login, and ends after it.
+			done := make(chan error, 1)
+			admin, asked := w.admin(w.Master()), w.Power.Asked("lk1")
+			go func() {
+				_, err := admin.RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "lk1"})
+				done <- err
+			}()
+			w.Await(time.Second, "the ping", func() bool { return w.Power.Asked("lk1") > asked })
+			w.Power.Set("lk1", sim.Behaviour{Power: fence.PowerUntested}) // neither answers nor withdraws
+			n := w.member("lk1")
+			w.login("lk1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId = n.BootID })
+			if err := <-done; err != nil || w.member("lk1").Incarnation != n.Incarnation || w.trusted("lk1") {
+				t.Errorf("level %d: lk1 is %+v, error %v", level, w.member("lk1"), err)
+			}
+			w.Power.Set("lk1", sim.Behaviour{})
+			w.Await(10*time.Second, "the new answer", func() bool { return w.trusted("lk1") })
+		})
+	}
+}
+
+func TestSBD_AnswerEndsWithTheLogout(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals}, func(t *testing.T, w *world) {
 		w.configure(`"fence_sim"`, `"fence_sbd"`)
-		w.Await(time.Minute, "the answer", func() bool { return w.trusted("lk1") })
-		w.Power.Set("lk1", sim.Behaviour{Power: fence.PowerNone})
-		n := w.member("lk1")
-		w.login("lk1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId = n.BootID })
-		if w.member("lk1").Incarnation != n.Incarnation || w.trusted("lk1") {
-			t.Errorf("lk1 is %+v", w.member("lk1"))
+		r := w.login("n1", w.Master())
+		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
+		_, err := gulmv1.NewCoreServiceClient(r.conn).Logout(t.Context(), &gulmv1.LogoutRequest{Session: r.session, LoginId: r.loginID})
+		if err != nil || w.trusted("n1") {
+			t.Errorf("n1 is %+v, error %v", w.member("n1"), err)
 		}
 	})
+}
+
+// TestSBD_AnswerOutlivesItsMastersMachine: no other master could get one.
+func TestSBD_AnswerOutlivesItsMastersMachine(t *testing.T) {
+	for _, level := range []uint32{1, 2} {
+		bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true, Level: level}, func(t *testing.T, w *world) {
+			w.configure(`"fence_sim"`, `"fence_sbd"`)
+			dead := w.Master()
+			w.Await(time.Minute, "the answer", func() bool { return w.trusted(dead) })
+			w.Power.Set(dead, sim.Behaviour{Power: fence.PowerNone, Fail: -1})
+			w.KillServer(dead)
+			w.AwaitMaster(time.Minute)
+			w.awaitState(dead, member.Expired, 5*time.Minute)
+			if !w.trusted(dead) {
+				t.Errorf("level %d: %s is %+v", level, dead, w.member(dead))
+			}
+		})
+	}
 }
 
 func TestWatchdog_UnarmedIsAnAlarmWithoutRehearsals(t *testing.T) {

@@ -99,6 +99,8 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 	var method string
 	var started int64 // when the newest attempt was recorded
 	number := 0
+	var session uint64
+	t.m.cfg.Machine.View(func(s *state.State) { session = sbdSession(s, l) })
 	err := t.m.cfg.Fencer.Fence(ctx, plan, fence.Hooks{
 		DeferPowerOn: defers,
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
@@ -119,7 +121,7 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 			t.m.cfg.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
 			t.recordAttempt(ctx, log, l, a, started)
 		},
-		Seen:  func(x fence.Sighting) { t.recordAnswer(ctx, log, l, x) },
+		Seen:  func(x fence.Sighting) { t.recordAnswer(ctx, log, session, x) },
 		Trust: func(o fence.Outlet) fence.Trust { return t.m.Trust(l.Node, o) },
 	})
 	for _, m := range t.m.Refine(plan).Methods {
@@ -225,9 +227,11 @@ func outletOf(x fence.Sighting) member.Outlet {
 func (m *Master) Trust(node string, o fence.Outlet) fence.Trust {
 	trust := fence.TrustUnknown
 	if plan, _ := m.cfg.Cluster().FencePlan(node); plan.NeedsAnswer(o) {
-		if n, _ := m.node(node); m.SBDAnswered(&n, o) {
-			trust = fence.TrustSeen
-		}
+		m.cfg.Machine.View(func(s *state.State) {
+			if n, _ := s.Members().Node(node); SBDAnswered(s, &n, o) {
+				trust = fence.TrustSeen
+			}
+		})
 		return trust
 	}
 	m.cfg.Machine.View(func(s *state.State) {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"sync"
+	"strconv"
 	"time"
 
 	"lock_gulmd/fence"
@@ -13,18 +13,8 @@ import (
 	"lock_gulmd/server/state"
 )
 
-const (
-	// prerequisiteCheck is how often the ledger is compared with what SBD and the watchdog need of a node.
-	prerequisiteCheck = 2 * time.Second
-	// answersLevel is the level of the cluster from which the ledger has the answers of sbd.
-	answersLevel = 2
-)
-
-// sbdAnswers has the incarnation in which a node's sbd has answered in this term, by sbdSlot. It stands in
-// for the ledger below answersLevel.
-type sbdAnswers struct{ sync.Map }
-
-type sbdSlot struct{ node, device, print string }
+// prerequisiteCheck is how often the ledger is compared with what SBD and the watchdog need of a node.
+const prerequisiteCheck = 2 * time.Second
 
 // watchPrerequisites tests SBD and the watchdog of a node right after its login, and again whenever the ledger
 // is out of date. It ignores fence_rehearsal_interval, because SBD does not count without an answer.
@@ -57,7 +47,7 @@ func (t *term) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
 			for _, step := range m.Steps {
 				o := step.Outlet()
 				if plan.NeedsAnswer(o) {
-					known = known && t.m.SBDAnswered(&n, o)
+					known = known && SBDAnswered(s, &n, o)
 					continue
 				}
 				timeout, _ := s.Members().Watchdog(l)
@@ -78,36 +68,49 @@ func lastAnswer(n *member.Node, o fence.Outlet) member.Outlet {
 	return n.Ledger.Outlets[i]
 }
 
-func (t *term) answeredInTerm(l member.NodeID, o fence.Outlet) bool {
-	incarnation, _ := t.sbdAnswers.Load(sbdSlot{l.Node, o.Device, o.Print})
-	return incarnation == l.Incarnation
-}
-
-// SBDAnswered reports whether the node's sbd has answered for an outlet in the node's present incarnation.
-// It may be called in a View.
-func (m *Master) SBDAnswered(n *member.Node, o fence.Outlet) bool {
-	if m.cfg.Machine.ClusterLevel() >= answersLevel {
-		return n.Incarnation != 0 && lastAnswer(n, o).Answered == n.Incarnation
-	}
-	t := m.serving.Load()
-	return t != nil && t.answeredInTerm(member.NodeID{Node: n.Name, Incarnation: n.Incarnation}, o)
-}
-
-// noteAnswer returns a sighting of an incarnation in the ledger's form, and keeps the answer of its sbd. A failed
-// test withdraws that only if the node is live: one that has just failed cannot answer, and has to be fenced.
-func (t *term) noteAnswer(l member.NodeID, x fence.Sighting, live bool) member.Outlet {
-	o := outletOf(x)
-	slot := sbdSlot{l.Node, o.Device, o.Print}
-	switch {
-	case x.Answered:
-		t.sbdAnswers.Store(slot, l.Incarnation)
-		if t.m.cfg.Machine.ClusterLevel() >= answersLevel {
-			o.Answered = l.Incarnation
+// sbdSession returns the session to which an answer of an incarnation's sbd belongs, 0 if there is none: the oldest
+// that can hold locks, since sbd is free to stop before and after it, or else that of its lock server.
+func sbdSession(s *state.State, l member.NodeID) (number uint64) {
+	for _, x := range s.Members().Sessions() { // oldest first
+		if x.Node != l.Node || x.Incarnation != l.Incarnation {
+			continue
 		}
-	case live && x.Power == fence.PowerNone:
-		t.sbdAnswers.Delete(slot)
+		if number = x.Number; !x.Flags.Has(member.Server) {
+			break
+		}
 	}
-	return o
+	return number
+}
+
+// answerRecord returns the ledger's record that the sbd behind an outlet has answered a ping that began in a session;
+// with 0 it withdraws the answer. The record has the form of an outlet that no configuration has, with the session as
+// its plug, so that servers of level 1 store it too, and none shows it.
+func answerRecord(o fence.Outlet, session uint64, at time.Time) member.Outlet {
+	return member.Outlet{
+		Device: o.Device, Print: answerPrint(o), Plug: strconv.FormatUint(session, 10), Power: string(fence.PowerAnswers), Stamp: at.UnixMilli(),
+	}
+}
+
+func answerPrint(o fence.Outlet) string { return o.Print + "/sbd" }
+
+// SBDAnswered reports whether the node's sbd has answered for an outlet, and cannot have stopped cleanly since.
+func SBDAnswered(s *state.State, n *member.Node, o fence.Outlet) bool {
+	if n.State != member.LoggedIn && n.State != member.Expired {
+		return false
+	}
+	session := sbdSession(s, member.NodeID{Node: n.Name, Incarnation: n.Incarnation})
+	return session != 0 && lastAnswer(n, fence.Outlet{Device: o.Device, Print: answerPrint(o)}).Plug == strconv.FormatUint(session, 10)
+}
+
+// withdrawals returns the records for each sbd that has failed a test. Only a live node loses its answer: one that has
+// just failed cannot answer, and has to be fenced.
+func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet) {
+	for _, x := range answers {
+		if x.Live && !x.Answered && x.Power == fence.PowerNone && plan.NeedsAnswer(x.Outlet) {
+			records = append(records, answerRecord(x.Outlet, 0, x.Start))
+		}
+	}
+	return records
 }
 
 // pingsEnd returns when the last ping of a former master has ended: its permit was taken before this server was elected.
@@ -127,13 +130,14 @@ func (t *term) mayPing(l member.NodeID, want member.State) func(context.Context)
 	}
 }
 
-// recordAnswer is recordSighting for a sighting that may have an answer of the incarnation's sbd.
-func (t *term) recordAnswer(ctx context.Context, log *slog.Logger, l member.NodeID, x fence.Sighting) {
+// recordAnswer is recordSighting for a sighting that may have an answer of the node's sbd. session is what sbdSession
+// returned before the ping.
+func (t *term) recordAnswer(ctx context.Context, log *slog.Logger, session uint64, x fence.Sighting) {
 	if !x.Answered {
 		t.recordSighting(ctx, log, x)
 		return
 	}
-	_, err := t.do(ctx, state.FenceSeen{Term: t.number, Node: l.Node, Outlets: []member.Outlet{t.noteAnswer(l, x, false)}})
+	_, err := t.do(ctx, state.FenceSeen{Term: t.number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answerRecord(x.Outlet, session, x.Start)}})
 	if err != nil && ctx.Err() == nil {
 		log.Warn("answer of a fence device is not in the ledger", "device", x.Outlet.Device, "err", err)
 	}

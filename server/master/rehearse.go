@@ -101,7 +101,9 @@ func (t *term) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, 
 // rehearsePlan is rehearseNode for the steps of a plan.
 func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
 	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
+	var session uint64
 	t.m.cfg.Machine.View(func(s *state.State) {
+		session = sbdSession(s, l)
 		n, _ := s.Members().Node(l.Node)
 		timeout, _ := s.Members().Watchdog(l)
 		plan.LoggedIn = n.State == member.LoggedIn && n.Incarnation == l.Incarnation
@@ -114,7 +116,7 @@ func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Pla
 	if err := t.m.cfg.Rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
 		answers = append(answers, Rehearsal{NodeID: l, Sighting: x})
 		if x.Answered {
-			t.recordAnswer(ctx, log, l, x) // at once: the node may fail before its next heartbeat
+			t.recordAnswer(ctx, log, session, x) // at once: the node may fail before its next heartbeat
 		}
 	}); err != nil {
 		return nil, err
@@ -127,7 +129,7 @@ func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Pla
 	for i := range answers {
 		x := &answers[i]
 		x.Live = live
-		seen.Outlets = append(seen.Outlets, t.noteAnswer(l, x.Sighting, live))
+		seen.Outlets = append(seen.Outlets, outletOf(x.Sighting))
 		if x.Power == fence.PowerOff && live && t.reopen(ctx, log, l, plan, x) {
 			seen.Outlets[i].Power = string(x.Power)
 		}
@@ -145,6 +147,7 @@ func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Pla
 	if len(answers) == 0 {
 		return nil, nil
 	}
+	seen.Outlets = append(seen.Outlets, withdrawals(plan, answers)...)
 	if _, err := t.do(ctx, seen); err != nil {
 		if ctx.Err() == nil {
 			log.Warn("fence rehearsal is not in the ledger", "err", err)

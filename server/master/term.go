@@ -51,7 +51,6 @@ type term struct {
 	returns           returns
 	doubt             *doubt
 	claims            claims
-	sbdAnswers        sbdAnswers
 	// stepWaits has what the next step with a lock server waits for, by server.
 	stepWaits sync.Map
 	// founded: the cluster was founded in this term, without knowing the levels of all servers.

@@ -132,8 +132,6 @@ func (o *Outlet) Fields(c *record.Coder) {
 	record.Bool(c, 7, &o.Wrong)
 	record.String(c, 8, &o.Reason)
 	record.Bool(c, 9, &o.Cut)
-	c.Since(2)
-	record.Uint(c, 10, &o.Answered)
 }
 
 // Fields lists a fence by hand.

@@ -61,9 +61,6 @@ type Outlet struct {
 	Reason string
 	// Cut is true while the node has no access by the outlet since a fence has cut it.
 	Cut bool
-	// Answered is the latest incarnation in which the node's sbd answered a ping. It is 0 if there is
-	// none, or if a test has failed since while the node was alive. Level 2.
-	Answered uint64
 }
 
 // ManualFence is a fence that an operator ran by hand. It proves nothing to the
@@ -81,9 +78,8 @@ type ManualFence struct {
 
 // The answers of outlets that decide something, as in package fence.
 const (
-	powerOn   = "on"
-	powerOff  = "off"
-	powerNone = "no answer"
+	powerOn  = "on"
+	powerOff = "off"
 )
 
 func (l Ledger) clone() Ledger {
@@ -263,9 +259,6 @@ func (l *Ledger) see(o Outlet, living bool) {
 	if known {
 		o.On, o.Wrong = l.Outlets[i].On, l.Outlets[i].Wrong
 		o.Cut = o.Cut || l.Outlets[i].Cut && o.Power != powerOn
-		if !living || o.Power != powerNone {
-			o.Answered = max(o.Answered, l.Outlets[i].Answered)
-		}
 	}
 	switch {
 	case o.Power == powerOn && (living || !o.Wrong):
@@ -280,18 +273,6 @@ func (l *Ledger) see(o Outlet, living bool) {
 	l.Outlets = slices.Insert(l.Outlets, i, o)
 	if len(l.Outlets) > MaxOutlets {
 		l.forgetOldest()
-	}
-}
-
-// forgetAnswers withdraws the answers of a node's sbd before its first session that can hold locks. A lock
-// server keeps the incarnation of its machine going while sbd is free to stop. Below level 2 there are none.
-func (r *Registry) forgetAnswers(n *Node) {
-	answered := slices.ContainsFunc(n.Ledger.Outlets, func(o Outlet) bool { return o.Answered != 0 })
-	if !answered || slices.ContainsFunc(r.sessions, func(s Session) bool { return s.Node == n.Name && !s.Flags.Has(Server) }) {
-		return
-	}
-	for i := range n.Ledger.Outlets {
-		n.Ledger.Outlets[i].Answered = 0
 	}
 }
 

@@ -122,7 +122,6 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 // addSession adds the session of a login that is accepted.
 func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
 	n.learnHardware(req.Hardware)
-	r.forgetAnswers(n)
 	r.lastSession++
 	s := Session{
 		Number: r.lastSession, Node: n.Name, Incarnation: n.Incarnation,

@@ -52,7 +52,7 @@ func (e *Edge) ledgerToWire(s *state.State, n *member.Node) *gulmv1.FenceLedger 
 		if o := &l.Outlets[i]; used[outletKey{o.Device, o.Print}] {
 			x := outletToWire(o)
 			if id := (fence.Outlet{Device: o.Device, Plug: o.Plug, Print: o.Print}); plan.NeedsAnswer(id) {
-				x.Trusted = e.cfg.Master.SBDAnswered(n, id)
+				x.Trusted = master.SBDAnswered(s, n, id)
 			}
 			out.Outlets = append(out.Outlets, x)
 		}

@@ -109,3 +109,22 @@ func mergeParams(use Use, d *Device) []Param {
 	}
 	return merged
 }
+
+// RehearsalPlan is FencePlan with, under fence_command, the SBD steps of nodes.ccs. The command may call
+// fence_node, which needs an answer that the node's sbd gave before it failed.
+func (c *Config) RehearsalPlan(node string) (fence.Plan, bool) {
+	plan, ok := c.FencePlan(node)
+	if c.Lock.FenceCommand == "" {
+		return plan, ok
+	}
+	plain := *c
+	plain.Lock.FenceCommand = ""
+	methods, _ := plain.FencePlan(node)
+	for _, m := range methods.Prerequisites().Methods {
+		m.Steps = slices.DeleteFunc(m.Steps, func(s fence.Step) bool { return !methods.NeedsAnswer(s.Outlet()) })
+		if len(m.Steps) > 0 {
+			plan.Methods = append(plan.Methods, m)
+		}
+	}
+	return plan, ok
+}

@@ -144,6 +144,24 @@ func TestSBD_AnswerOutlivesItsMastersMachine(t *testing.T) {
 	}
 }
 
+// TestSBD_IsPingedUnderFenceCommand: a fence_node that the command calls reads the answer from the ledger.
+func TestSBD_IsPingedUnderFenceCommand(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals + "\n" + `fence_command = "/bin/true"`}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_sbd"`)
+		w.boot("n1").take("r", client.EX)
+		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
+
+		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone, Fail: -1})
+		w.Node("n1").Kill()
+		w.KillServer(w.Master())
+		w.AwaitMaster(time.Minute)
+		w.Await(time.Minute, "the command", func() bool { return len(w.Power.CallsFor("n1")) > 0 })
+		if call := w.Power.CallsFor("n1")[0]; !w.trusted("n1") || len(call.Plan.Methods) != 1 || call.Start.Before(call.Plan.PingsEnd) {
+			t.Errorf("trusted: %v, the fence is %+v", w.trusted("n1"), call)
+		}
+	})
+}
+
 func TestWatchdog_UnarmedIsAnAlarmWithoutRehearsals(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals}, func(t *testing.T, w *world) {
 		w.configure(`"fence_sim"`, `"fence_watchdog"`)

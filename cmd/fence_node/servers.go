@@ -86,6 +86,14 @@ func (s *servers) trust(o fence.Outlet) fence.Trust {
 	return trust
 }
 
+// mayPing refuses to ping the sbd of an expired node: that could erase the master's reset message.
+func (s *servers) mayPing(context.Context) (fence.Permit, error) {
+	if s.node.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
+		return fence.Permit{}, errors.New("the node is expired, and the lock servers may have sent it a reset message")
+	}
+	return fence.Permit{}, nil
+}
+
 // confirm makes the operator type the name of a node that is logged in, or of which the
 // servers say nothing. The error says that it was not typed.
 func (s *servers) confirm(o options, stdin io.Reader, stdout io.Writer) error {

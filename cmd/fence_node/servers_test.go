@@ -151,3 +151,12 @@ func TestOutletsCountAsForTheMaster(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiredNodeIsNotPinged(t *testing.T) {
+	for state, may := range map[gulmv1.NodeState]bool{gulmv1.NodeState_NODE_STATE_LOGGED_IN: true, gulmv1.NodeState_NODE_STATE_EXPIRED: false} {
+		s := &servers{node: &gulmv1.Node{State: state}}
+		if _, err := s.mayPing(t.Context()); (err == nil) != may {
+			t.Errorf("%v: %v", state, err)
+		}
+	}
+}

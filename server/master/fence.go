@@ -75,6 +75,10 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %[1]s", l.Node)
 	}
 
+	if !t.outwaitPings(ctx, l.Node) {
+		return proof, context.Cause(ctx)
+	}
+
 	// The intent is committed, and after that the leadership confirmed, before any agent
 	// starts. The same is done again for each agent.
 	if err := t.doOrRefuse(ctx, state.FenceBegin{Term: t.number, NodeID: l}, l); err != nil {

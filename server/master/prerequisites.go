@@ -21,7 +21,7 @@ const prerequisiteCheck = 2 * time.Second
 func (t *term) watchPrerequisites(ctx context.Context, l member.NodeID) {
 	retry := fence.Backoff{First: prerequisiteCheck}
 	for round := 1; ctx.Err() == nil; {
-		plan, _ := t.m.cfg.Cluster().FencePlan(l.Node)
+		plan, _ := t.m.cfg.Cluster().RehearsalPlan(l.Node)
 		plan = plan.Prerequisites()
 		switch {
 		case len(plan.Methods) == 0:
@@ -115,6 +115,15 @@ func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet)
 
 // pingsEnd returns when the last ping of a former master has ended: its permit was taken before this server was elected.
 func (t *term) pingsEnd() time.Time { return t.began.Add(startLimit + fence.PingTime) }
+
+// outwaitPings delays a fence_command that may use SBD until pingsEnd, of which it knows nothing. It reports false if ctx ended.
+func (t *term) outwaitPings(ctx context.Context, node string) bool {
+	cluster := t.m.cfg.Cluster()
+	if plan, _ := cluster.RehearsalPlan(node); cluster.Lock.FenceCommand == "" || len(plan.Prerequisites().Methods) == 0 {
+		return true
+	}
+	return sleep(ctx, time.Until(t.pingsEnd()))
+}
 
 // mayPing returns the permit for a ping of an incarnation, as long as this server is the master and the node is in the given state.
 func (t *term) mayPing(l member.NodeID, want member.State) func(context.Context) (fence.Permit, error) {

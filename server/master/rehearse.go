@@ -90,7 +90,7 @@ func loggedIn(s *state.State) []member.NodeID {
 // rehearseNode asks all outlets of a node for their state, and records the answers in
 // the ledger. It returns them also if that fails.
 func (t *term) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
-	plan, ok := t.m.cfg.Cluster().FencePlan(l.Node)
+	plan, ok := t.m.cfg.Cluster().RehearsalPlan(l.Node)
 	if !ok {
 		t.log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
 		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has no fence methods in the configuration", l.Node)

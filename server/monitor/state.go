@@ -144,7 +144,7 @@ func (r *reader) readFences() {
 
 // readMethods reads what the devices of a node said last. A method that is not known to fail, and was not tested in full, is left out.
 func (r *reader) readMethods(n *member.Node) {
-	plan, _ := r.cluster.FencePlan(n.Name)
+	plan, _ := r.cluster.RehearsalPlan(n.Name)
 	for _, m := range plan.Methods {
 		tested, ready := true, true
 		for _, s := range m.Steps {

@@ -47,7 +47,7 @@ func (e *Edge) ledgerToWire(s *state.State, n *member.Node) *gulmv1.FenceLedger 
 		out.Past = append(out.Past, fenceToWire(&member.Node{Name: n.Name, Fence: l.Past[i]}))
 	}
 	used := e.outletsOf(n.Name)
-	plan, _ := e.cfg.Cluster().FencePlan(n.Name)
+	plan, _ := e.cfg.Cluster().RehearsalPlan(n.Name)
 	for i := range l.Outlets {
 		if o := &l.Outlets[i]; used[outletKey{o.Device, o.Print}] {
 			x := outletToWire(o)
@@ -93,7 +93,7 @@ type outletKey struct{ device, print string }
 // earlier configurations, whose alarms mean nothing any more.
 func (e *Edge) outletsOf(node string) map[outletKey]bool {
 	used := map[outletKey]bool{}
-	plan, _ := e.cfg.Cluster().FencePlan(node)
+	plan, _ := e.cfg.Cluster().RehearsalPlan(node)
 	for _, m := range plan.Methods {
 		for _, s := range m.Steps {
 			o := s.Outlet()

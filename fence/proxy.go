@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"net/url"
 	"os"
 	"strings"
@@ -20,7 +21,18 @@ func ProxyEnv() []string {
 	return env
 }
 
-// envSecrets returns the passwords in the URLs of Runner.Env, as written and decoded.
+// EnvNames returns the names of the variables in Runner.Env, which unlike their values may be logged.
+func (r *Runner) EnvNames() []string {
+	var names []string
+	for _, variable := range r.Env {
+		name, _, _ := strings.Cut(variable, "=")
+		names = append(names, name)
+	}
+	return names
+}
+
+// envSecrets returns the passwords in the URLs of Runner.Env, as written and decoded. A user without a
+// password is a token.
 func (r *Runner) envSecrets() []Param {
 	var secrets []Param
 	for _, variable := range r.Env {
@@ -28,8 +40,8 @@ func (r *Runner) envSecrets() []Param {
 		if _, rest, ok := strings.Cut(value, "://"); ok {
 			value = rest
 		}
-		_, password, ok := strings.Cut(value[:max(0, strings.LastIndexByte(value, '@'))], ":")
-		if !ok {
+		user, password, _ := strings.Cut(value[:max(0, strings.LastIndexByte(value, '@'))], ":")
+		if password = cmp.Or(password, user); password == "" {
 			continue
 		}
 		secrets = append(secrets, Param{Key: name, Value: password, Secret: true})

@@ -133,6 +133,17 @@ func TestProxyEnv_ReachesAgentsWithoutShowingThePassword(t *testing.T) {
 	}
 }
 
+func TestProxyEnv_TokenIsASecret(t *testing.T) {
+	r := &Runner{Env: []string{"http_proxy=http://t0ken-one@proxy", "https_proxy=t0ken-two:@proxy", "no_proxy=bmc"}}
+	got := r.redactor(job{}).redact(strings.Join(r.Env, " "))
+	if strings.Contains(got, "t0ken") || !strings.Contains(got, "@proxy no_proxy=bmc") {
+		t.Errorf("redacted: %q", got)
+	}
+	if names := strings.Join(r.EnvNames(), " "); names != "http_proxy https_proxy no_proxy" {
+		t.Errorf("names: %q", names)
+	}
+}
+
 func TestCapped_BoundsACopy(t *testing.T) {
 	c := &capped{limit: 4}
 	if _, err := io.Copy(c, io.LimitReader(strings.NewReader("12345678"), 8)); err != nil || string(c.Bytes()) != "1234" {

@@ -143,6 +143,9 @@ func (d *daemon) run() int {
 	}
 	d.log.Info("starting", "version", version.String(), "server", d.self.Name, "cluster", d.cluster.Name, "rank", d.self.Rank,
 		"servers", len(d.cluster.Lock.Servers), "core", s.CoreListen, "raft", s.RaftListen, "dir", s.DataDir, "config", d.dir)
+	if names := d.runner.EnvNames(); len(names) > 0 {
+		d.log.Info("proxy variables are passed to fence agents", "server", d.self.Name, "keys", names)
+	}
 
 	// The agents are asked beside that, since some take seconds to answer.
 	ctx, stopCheck := context.WithCancel(context.Background())

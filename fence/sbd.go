@@ -20,6 +20,10 @@ const (
 	sbdLimit = 10 * time.Second
 	// PingTime is how long after its start a ping may still write, also if its caller is stopped.
 	PingTime = sbdLimit + 2*superviseSlack
+	// pingSleep is how long sbd sleeps when it finds its ping still in the slot, and quickPings how many pings may
+	// end sooner before the disk counts as not writable.
+	pingSleep  = time.Second
+	quickPings = 3
 	// answerPolls is for how many seconds a fence waits for the answer to a ping that it finds in the slot.
 	answerPolls = 3
 	// msgwaitMargin is added to msgwait for a default timeout. The agent first reads every disk twice.
@@ -115,9 +119,21 @@ func (t *sbdTool) message(ctx context.Context, disk string) (string, error) {
 	return "", fmt.Errorf("%s has no slot %s: start sbd on the node, or set plug to the name that sbd list shows", disk, t.slot)
 }
 
-// ping returns nil if the node's sbd answers on a disk. The command exits with 0 without an answer
-// too, so the slot decides.
-func (t *sbdTool) ping(ctx context.Context, disk string) (err error) {
+// errQuickPing: sbd ignores a failed write, finds the slot clear, and ends at once. Rarely an answer is as quick.
+var errQuickPing = errors.New("sbd ping leaves nothing in the slot: check that this machine can write to the disk")
+
+// ping returns nil if the node's sbd answers on a disk.
+func (t *sbdTool) ping(ctx context.Context, disk string) error {
+	for range quickPings {
+		if err := t.pingOnce(ctx, disk); !errors.Is(err, errQuickPing) {
+			return err
+		}
+	}
+	return fmt.Errorf("%s: %w", disk, errQuickPing)
+}
+
+// pingOnce runs sbd ping. It exits with 0 without an answer too, so the slot and the time decide.
+func (t *sbdTool) pingOnce(ctx context.Context, disk string) (err error) {
 	j := t.job([]string{disk}, "ping", t.slot)
 	if t.rd.plan.MayPing != nil {
 		if j.permit, err = t.rd.plan.MayPing(ctx); err != nil {
@@ -134,7 +150,11 @@ func (t *sbdTool) ping(ctx context.Context, disk string) (err error) {
 
 	a, _ := t.rd.runner.runJob(ctx, t.rd.plan.Node, j)
 	if a.Outcome.OK() {
-		if held, err = t.message(ctx, disk); err != nil || held == slotClear {
+		held, err = t.message(ctx, disk)
+		if held == slotClear && a.Duration < pingSleep {
+			return errQuickPing
+		}
+		if err != nil || held == slotClear {
 			return err
 		}
 	} else if a.Outcome != OutcomeTimedOut {

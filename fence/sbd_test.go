@@ -10,13 +10,14 @@ import (
 )
 
 // sbdTools stands in for the sbd binary: a disk is a file with the message in n1's slot, and DISK.watched says that
-// n1's sbd reads it. Like the real one, ping exits with 0 without an answer.
+// n1's sbd reads it. Like the real one, ping exits with 0 without an answer, and at once if it cannot write (DISK.readonly).
 const sbdTools = `disk=$2; shift 2
 [ -e $disk ] || { echo "== disk $disk unreadable!" >&2; exit 1; }
 case $1 in
 dump) printf 'Timeout (watchdog) : 60\nTimeout (msgwait)  : 120\n' ;;
 list) printf '0\tn0\tclear\t\n1\tn1\t%s\t\n' $(cat $disk) ;;
-ping) echo ping >>$dir/writes; echo test >$disk; [ ! -e $disk.watched ] || echo clear >$disk ;;
+ping) [ ! -e $disk.readonly ] || exit 0
+	echo ping >>$dir/writes; echo test >$disk; [ ! -e $disk.watched ] || { sleep 1; echo clear >$disk; } ;;
 message) echo $3 >>$dir/writes; echo $3 >$disk ;;
 esac`
 
@@ -73,6 +74,7 @@ func TestRehearseSBD_Alarms(t *testing.T) {
 		"has no slot N1":                func(_ *bench, s *Step) { s.Params[2].Value = "N1" },
 		"set plug":                      func(_ *bench, s *Step) { s.Params = s.Params[:2] },
 		"unreadable":                    func(b *bench, _ *Step) { _ = os.Remove(b.dir + "/a") },
+		"can write to the disk":         func(b *bench, _ *Step) { b.write("a.readonly", "") },
 		"broken":                        func(b *bench, _ *Step) { b.agent(SBDAgent, withParams("", "reboot", "list")+"echo broken; exit 1") },
 	} {
 		b, s := sbdBench(t, true)

@@ -103,8 +103,8 @@ type feeder struct {
 	starving bool
 }
 
-// newFeeder arms the watchdog. The error may wrap errNoWatchdog.
-func newFeeder(cfg *Config) (*feeder, error) {
+// newFeeder arms the watchdog. The error may wrap errNoWatchdog. With an error, failed is the device if that is open.
+func newFeeder(cfg *Config) (f *feeder, failed armedWatchdog, err error) {
 	w, log := cfg.Watchdog, cfg.Log.With("node", cfg.Node, "device", cfg.Watchdog.Path)
 	arm := cfg.armWatchdog
 	if arm == nil {
@@ -116,10 +116,10 @@ func newFeeder(cfg *Config) (*feeder, error) {
 	}
 	device, timeout, err := arm(w.Path, w.Timeout)
 	if err != nil {
-		return nil, fmt.Errorf("watchdog %s: %w", w.Path, err)
+		return nil, device, fmt.Errorf("watchdog %s: %w", w.Path, err)
 	}
 	log.Info("watchdog is armed", "dur", timeout)
-	return &feeder{log: log, timeout: timeout, idle: cfg.idle, device: device}, nil
+	return &feeder{log: log, timeout: timeout, idle: cfg.idle, device: device}, nil, nil
 }
 
 // mayFeed reports whether the watchdog may be fed at this moment. After the beginning of Logout that

@@ -127,7 +127,10 @@ func feedBeforeLogin(cfg *Config) *earlyFeeder {
 	if !cfg.idle.holdsNothing() {
 		return nil
 	}
-	f, err := newFeeder(cfg)
+	f, failed, err := newFeeder(cfg)
+	if failed != nil {
+		_ = failed.disarm() // the daemon stays idle until it has armed a watchdog or withdrawn its promise
+	}
 	if err != nil {
 		return nil // the attempt after the login reports it
 	}

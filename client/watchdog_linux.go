@@ -74,7 +74,7 @@ func (d device) leaveArmed() error { return d.file.Close() }
 // start feeds the device once: the timer of the IPMI driver starts with that, not with the open.
 func (d device) start(timeout time.Duration) (armedWatchdog, time.Duration, error) {
 	if err := d.feed(); err != nil {
-		return nil, 0, errors.Join(fmt.Errorf("cannot start it: %w", err), d.disarm())
+		return d, 0, fmt.Errorf("cannot start it: %w", err)
 	}
 	return d, timeout, nil
 }
@@ -118,6 +118,7 @@ func (h *watchdogHost) inspect(path string, timeout time.Duration) (WatchdogInfo
 }
 
 // arm opens a watchdog, sets its timeout, and returns the timeout that it has. Nothing is written to what is no watchdog.
+// A device that is returned with an error is open: its timer may be that of an earlier process, so only the caller may stop it.
 func (h *watchdogHost) arm(path string, timeout time.Duration) (armedWatchdog, time.Duration, error) {
 	stat, err := os.Stat(path)
 	if err != nil {
@@ -159,7 +160,7 @@ func (h *watchdogHost) armDevice(path string, listed bool, timeout time.Duration
 		timeout, err = h.prepare(file, info, timeout)
 	}
 	if err != nil {
-		return nil, 0, errors.Join(err, device{file}.disarm())
+		return device{file}, 0, err
 	}
 	return device{file}.start(timeout)
 }

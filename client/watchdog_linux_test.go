@@ -108,11 +108,11 @@ func TestArmWatchdog_Drivers(t *testing.T) {
 	} {
 		h := fakeHost(t, c.files, c.log)
 		h.open = func(string) (watchdogFile, error) { return &c.driver, nil }
-		_, timeout, err := h.arm(os.DevNull, c.timeout)
+		open, timeout, err := h.arm(os.DevNull, c.timeout)
 		if timeout != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: %v, %v; want %v, %v", name, timeout, err, c.want, c.err)
 		}
-		if d := c.driver; err == nil && (d.written != "." || d.closed) || err != nil && (!strings.HasSuffix(d.written, "V") || !d.closed) {
+		if d := c.driver; open == nil || d.closed || strings.Contains(d.written, "V") || err == nil && d.written != "." {
 			t.Errorf("%s: after %v the device has got %q, closed: %v", name, err, d.written, d.closed)
 		}
 	}

@@ -49,15 +49,7 @@ func (c *Config) firstWatchdogUse() gulmv1.WatchdogUse {
 // rely on it from that moment. known is from the reply to the login.
 func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) error {
 	if n.cfg.Watchdog.Path == "" {
-		if tookOver := n.firstLock != 0; !tookOver || known != nil && known.GetWatchdogMs() == 0 {
-			return nil
-		}
-		err := n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS)
-		if err != nil && known == nil && ctx.Err() == nil && n.Err() == nil { // most likely there was none
-			n.log.Warn("cannot tell whether an earlier process has reported a watchdog", "err", err)
-			return nil
-		}
-		return err
+		return n.withdrawInherited(ctx, known)
 	}
 	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
 	if p := n.cfg.promiseOf(n.cfg.Watchdog.Timeout); known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
@@ -66,17 +58,13 @@ func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) e
 		}
 	}
 
-	f, err := n.cfg.early.take(), error(nil)
+	f := n.cfg.early.take()
 	if f == nil {
-		f, err = newFeeder(&n.cfg)
-	}
-	if errors.Is(err, errNoWatchdog) {
-		n.log.Error("watchdog is not armed: waiting for it does not fence this node", "err", err)
-		n.setWatchdogAlarm(err)
-		return n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_WITHDRAWN)
-	}
-	if err != nil {
-		return err
+		armed, failed, err := newFeeder(&n.cfg)
+		if err != nil {
+			return n.giveUpWatchdog(ctx, known, failed, err)
+		}
+		f = armed
 	}
 	f.node, n.feeder = n, f
 	n.running.Go(func() { f.run(n.ctx) })
@@ -85,6 +73,45 @@ func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) e
 	recorded, err := n.keepPromise(ctx, p)
 	if err == nil && !recorded && n.cfg.idle != nil {
 		f.log.Warn("watchdog also resets this machine while it is idle, until all lock servers are upgraded")
+	}
+	return err
+}
+
+// giveUpWatchdog withdraws earlier promises after the error why of newFeeder, and only then stops the device, if that is open.
+// It returns nil if the node goes on without a watchdog.
+func (n *Node) giveUpWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog, device armedWatchdog, why error) error {
+	ctx, cancel := withMinimum(ctx, abandonTimeout)
+	defer cancel()
+	if errors.Is(why, errNoWatchdog) {
+		n.log.Error("watchdog is not armed: waiting for it does not fence this node", "err", why)
+		n.setWatchdogAlarm(why)
+		why = nil
+	} else if device == nil { // another process of the node may have it open, and keep its own promise
+		return errors.Join(why, n.withdrawInherited(ctx, known))
+	}
+
+	err := n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_WITHDRAWN)
+	switch {
+	case device == nil:
+	case err != nil:
+		n.log.Error("watchdog stays armed: it will reset this machine", "err", errors.Join(err, device.leaveArmed()))
+	default:
+		if err := device.disarm(); err != nil {
+			n.log.Error("cannot disarm the watchdog: it may reset this machine", "err", err)
+		}
+	}
+	return errors.Join(why, err)
+}
+
+// withdrawInherited withdraws what an earlier process of this session has promised.
+func (n *Node) withdrawInherited(ctx context.Context, known *gulmv1.KnownWatchdog) error {
+	if tookOver := n.firstLock != 0; !tookOver || known != nil && known.GetWatchdogMs() == 0 {
+		return nil
+	}
+	err := n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS)
+	if err != nil && known == nil && ctx.Err() == nil && n.Err() == nil { // most likely there was none
+		n.log.Warn("cannot tell whether an earlier process has reported a watchdog", "err", err)
+		return nil
 	}
 	return err
 }

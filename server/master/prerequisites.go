@@ -50,7 +50,7 @@ func (t *term) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
 					known = known && SBDAnswered(s, &n, o)
 					continue
 				}
-				timeout, _ := s.Members().Watchdog(l)
+				timeout := s.Guard(l).Timeout
 				last := fence.Power(lastAnswer(&n, o).Power)
 				known = known && last != "" && last != fence.PowerUntested && (last == fence.PowerNone) == (timeout == 0)
 			}

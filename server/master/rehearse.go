@@ -105,7 +105,7 @@ func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Pla
 	t.m.cfg.Machine.View(func(s *state.State) {
 		session = sbdSession(s, l)
 		n, _ := s.Members().Node(l.Node)
-		timeout, _ := s.Members().Watchdog(l)
+		timeout := s.Guard(l).Timeout
 		plan.LoggedIn = n.State == member.LoggedIn && n.Incarnation == l.Incarnation
 		plan.Watchdog = time.Duration(timeout) * time.Millisecond
 	})

@@ -17,7 +17,7 @@ func WatchdogProves(s *state.State, g member.Guard) bool {
 
 // withWatchdog returns the plan with what the incarnation has reported of its watchdog.
 func withWatchdog(plan fence.Plan, s *state.State, l member.NodeID) fence.Plan {
-	g := s.Members().Guard(l)
+	g := s.Guard(l)
 	plan.Expiry = time.Duration(g.Expiry) * time.Millisecond
 	if WatchdogProves(s, g) {
 		plan.Watchdog = time.Duration(g.Timeout) * time.Millisecond

@@ -1,5 +1,7 @@
 package member
 
+import "slices"
+
 // WatchdogUse says what a login means for the watchdog that the servers know. The numbers stand in the log; all but
 // the first need level 2.
 type WatchdogUse uint8
@@ -59,6 +61,15 @@ type Guard struct {
 	// Unguarded is a session that such a node daemon does not see, nil if there is none. Timeout is 0 then. It is for reading
 	// only, until the next change.
 	Unguarded *Session
+	// UnseenOrphans: such a session has ended and left locks to the node. Timeout is 0 then. Only State.Guard knows it.
+	UnseenOrphans bool
+}
+
+// IsUnseen reports whether a node daemon that feeds its watchdog while idle, now or later, may miss the end of a session.
+func (r *Registry) IsUnseen(x *Session) bool {
+	return x.Program.Daemon == 0 || slices.ContainsFunc(r.sessions, func(s Session) bool {
+		return s.FeedsIdle && s.Node == x.Node && s.Number != x.Program.Daemon
+	})
 }
 
 // GuardOf returns what the watchdogs of the sessions of one incarnation prove.

@@ -119,6 +119,8 @@ type Entry struct {
 	// Lost: the journal may tell of locks that the servers have lost. Until it is replayed nothing is
 	// granted in the lockspace, except to recover it.
 	Lost bool
+	// Unseen: the session left the locks as orphans, and the node daemon was not told. Never set below level 2.
+	Unseen bool
 }
 
 // Fields lists the fields for snapshots.
@@ -134,6 +136,8 @@ func (e *Entry) Fields(c *record.Coder) {
 	record.Uint(c, 9, &e.Until)
 	record.String(c, 10, &e.Successor)
 	record.Bool(c, 11, &e.Lost)
+	c.Since(2)
+	record.Bool(c, 12, &e.Unseen)
 }
 
 // Passable reports whether requests for the sake of a recovery are granted in spite of
@@ -172,6 +176,15 @@ func (t *Table) SetLost(lockspace uint32, lost bool) {
 		if e := &t.entries[i]; e.Lockspace == lockspace && e.Until&Journal != 0 && e.Lost != lost {
 			e.Lost = lost
 			t.thawed = max(t.thawed, 1)
+		}
+	}
+}
+
+// MarkUnseen sets Unseen for the orphans that a session has left.
+func (t *Table) MarkUnseen(session uint64) {
+	for i := range t.entries {
+		if e := &t.entries[i]; e.Session == session && e.Until&Adoption != 0 {
+			e.Unseen = true
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 		out.Locks = s.RetainedBy(name, retained.Blocked)
 		out.NeededForQuorum = e.needed(name, master.ServersAway(s))
 	}
-	proves := master.WatchdogProves(s, member.GuardOf(sessions))
+	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))
 	for _, x := range sessions {
 		locks, _, _ := s.Locks().Held(lock.Session(x.Number))
 		out.Locks += uint64(locks)

@@ -40,16 +40,13 @@ func (e *Edge) hasNoOrphans(node string) (none bool) {
 	return none
 }
 
-// guards returns what the watchdogs of each node with sessions prove.
+// guards returns what the watchdogs of each node prove that has one which is fed while idle.
 func guards(s *state.State) map[string]member.Guard {
-	byNode := map[string][]*member.Session{}
-	for i := range s.Members().Sessions() {
-		x := &s.Members().Sessions()[i]
-		byNode[x.Node] = append(byNode[x.Node], x)
-	}
 	all := map[string]member.Guard{}
-	for node, sessions := range byNode {
-		all[node] = member.GuardOf(sessions)
+	for _, x := range s.Members().Sessions() {
+		if x.FeedsIdle {
+			all[x.Node] = s.Guard(member.NodeID{Node: x.Node, Incarnation: x.Incarnation})
+		}
 	}
 	return all
 }
@@ -62,7 +59,7 @@ func (e *Edge) waitForWatchdogs() (out []*gulmv1.Wait) {
 		all := guards(s)
 		for _, n := range s.Members().Nodes() {
 			g := all[n.Name]
-			if !g.FeedsIdle || master.WatchdogProves(s, g) || g.Unguarded == nil && n.State != member.Expired {
+			if !g.FeedsIdle || master.WatchdogProves(s, g) || g.Timeout > 0 && n.State != member.Expired {
 				continue
 			}
 			if plan, _ := cluster.FencePlan(n.Name); slices.ContainsFunc(plan.Methods, fence.Method.UsesWatchdog) {
@@ -77,6 +74,8 @@ func (e *Edge) waitForWatchdogs() (out []*gulmv1.Wait) {
 // whyUnguarded returns the end of the sentence of waitForWatchdogs.
 func whyUnguarded(g member.Guard) string {
 	switch x := g.Unguarded; {
+	case x == nil && g.UnseenOrphans:
+		return "an application that logged in without the node daemon has left locks to the node; adopt or purge them"
 	case x == nil:
 		return "log entries may be lost"
 	case x.Flags.Has(member.Server):

@@ -197,6 +197,7 @@ func (s *State) logout(c Logout, stamp int64) Result {
 	}
 	s.views.End(c.Session)
 	s.endSessionLocks(lock.Session(c.Session))
+	s.markUnseen(&session)
 	s.closeNumbers(c.Session)
 	if c.Shutdown {
 		s.retained.ShutDown(session.Node)

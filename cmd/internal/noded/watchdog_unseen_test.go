@@ -1,0 +1,57 @@
+package noded
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/gulmtest"
+)
+
+// TestWatchdog_IdleProvesNothingForAnUnseenOrphan: a process that logged in by itself has left a lock, which may be purged again.
+func TestWatchdog_IdleProvesNothingForAnUnseenOrphan(t *testing.T) {
+	for _, purged := range []bool{false, true} {
+		withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+			ctx := g.t.Context()
+			alone := func(work func(*client.Node, *client.Lockspace) error) {
+				n, err := g.machine("n1").boot.Dial(ctx)
+				if err != nil {
+					g.t.Fatal(err)
+				}
+				space, err := n.Join(ctx, "jobs", client.JoinOptions{})
+				if err == nil {
+					err = work(n, space)
+				}
+				if err = errors.Join(err, n.Logout(ctx)); err != nil {
+					g.t.Fatal(err)
+				}
+			}
+			alone(func(_ *client.Node, space *client.Lockspace) error {
+				_, err := space.Lock(ctx, "backup", client.EX, client.Persistent)
+				return err
+			})
+			g.wantAlarm("has left locks to the node")
+			if purged {
+				alone(func(n *client.Node, _ *client.Lockspace) error {
+					_, err := n.Purge(ctx, 0)
+					return err
+				})
+				g.wantAlarm("")
+			}
+			g.cutOff("n1")
+			if err := g.cluster.ForceExpire("n1"); err != nil { // silence alone only ends the session of an idle daemon
+				g.t.Fatal(err)
+			}
+			if granted := g.isGranted("backup", time.Minute); granted != purged {
+				g.t.Errorf("purged: %v, granted: %v", purged, granted)
+			}
+			time.Sleep(time.Minute)
+			if proofs, _ := g.fences(); !purged {
+				g.wantRefusal()
+			} else if proofs == 0 {
+				g.t.Error("no fence by watchdog")
+			}
+		})
+	}
+}

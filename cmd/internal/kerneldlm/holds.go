@@ -19,3 +19,9 @@ func (s *space) answered() {
 	defer s.mu.Unlock()
 	s.unanswered = false
 }
+
+// LeftHolding is Holds for a process without a Controller: the kernel may still have what an earlier one has noted in runDir.
+func LeftHolding(runDir string) bool {
+	n, err := readNotes(runDir)
+	return err != nil || len(n.Lockspaces) > 0
+}

@@ -166,6 +166,8 @@ type nodeDaemon struct {
 	programs  *programs
 	// dlm controls the DLM of the kernel, nil if that is switched off.
 	dlm *kerneldlm.Controller
+	// leftHolding: there is no dlm, but the kernel may have lockspaces from an earlier process.
+	leftHolding bool
 	// fcntl is nil without dlm.
 	fcntl *fcntlLocks
 	stop  stopKind
@@ -178,6 +180,7 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	if d.dlm, err = openDLM(s, log); err != nil {
 		return nil, err
 	}
+	d.leftHolding = d.dlm == nil && kerneldlm.LeftHolding(s.RunDir)
 	d.programs, err = newPrograms(s.RunDir, d.forwarder, k, log)
 	d.forwarder.programs, d.forwarder.feedsIdle = d.programs, s.WatchdogFeedIdle && s.Watchdog != ""
 	return d, err

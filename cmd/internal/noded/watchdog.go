@@ -45,7 +45,7 @@ func (s *Settings) checkWatchdog(w io.Writer) {
 // session until the servers have ended that.
 func (d *nodeDaemon) holds() bool {
 	hasSession := func(r *record) bool { return d.programs.session(r) != 0 }
-	return slices.ContainsFunc(d.programs.list(), hasSession) || d.dlm != nil && d.dlm.Holds()
+	return slices.ContainsFunc(d.programs.list(), hasSession) || d.leftHolding || d.dlm != nil && d.dlm.Holds()
 }
 
 // checkAdmission holds the login of an application back that would get this idle machine reset.

@@ -2,6 +2,8 @@ package noded
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -52,6 +54,20 @@ func TestWatchdog_IdleProvesNothingForAnUnseenOrphan(t *testing.T) {
 			} else if proofs == 0 {
 				g.t.Error("no fence by watchdog")
 			}
+		})
+	}
+}
+
+// TestWatchdog_LockspacesCountWithoutKernelDLM: the process before has controlled the kernel's DLM.
+func TestWatchdog_LockspacesCountWithoutKernelDLM(t *testing.T) {
+	for notes, holds := range map[string]bool{`{"lockspaces":{}}`: false, `{"lockspaces":{"data":{}}}`: true, `{"locks`: true} {
+		withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+			if err := os.WriteFile(filepath.Join(g.machine("n1").runDir, "kernel.json"), []byte(notes), 0o600); err != nil {
+				g.t.Fatal(err)
+			}
+			g.restart(nil)
+			g.stopServer(nil)
+			g.wantReset("n1", holds)
 		})
 	}
 }

@@ -28,13 +28,27 @@ type promise struct {
 	ms int64
 }
 
-// promiseOf returns the promise for a watchdog with this timeout.
-func (c *Config) promiseOf(timeout time.Duration) promise {
-	p := promise{gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS, 2 * timeout.Milliseconds()}
-	if c.idle != nil {
-		p.use = gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE
+// promiseOf returns the promise for a watchdog with this timeout. One for the idle mode has an odd time, which servers of any
+// level record; see LoginRequest.watchdog_ms.
+func promiseOf(timeout time.Duration, idle bool) promise {
+	ms := 2 * timeout.Milliseconds()
+	if idle {
+		return promise{gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE, min(ms+1, voidWatchdogMs-2)}
 	}
-	return p
+	return promise{gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS, ms}
+}
+
+// mayAskIdle reports whether the node asks for the idle mode. It does not if an earlier process of its session may have promised
+// a reset in any case: after a loss of log entries that promise might be all that the servers know.
+func (n *Node) mayAskIdle(known *gulmv1.KnownWatchdog) bool {
+	if n.cfg.idle == nil {
+		return false
+	}
+	if ms := known.GetWatchdogMs(); ms > 0 && ms%2 == 0 || known == nil && n.firstLock != 0 {
+		n.log.Warn("watchdog also resets this machine while it is idle, until the node daemon is stopped and started")
+		return false
+	}
+	return true
 }
 
 // firstWatchdogUse is that of a login before the watchdog is armed.
@@ -51,8 +65,9 @@ func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) e
 	if n.cfg.Watchdog.Path == "" {
 		return n.withdrawInherited(ctx, known)
 	}
+	idle := n.mayAskIdle(known)
 	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
-	if p := n.cfg.promiseOf(n.cfg.Watchdog.Timeout); known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
+	if p := promiseOf(n.cfg.Watchdog.Timeout, idle); known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
 		if _, err := n.announce(ctx, p); err != nil {
 			return err
 		}
@@ -69,9 +84,9 @@ func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) e
 	f.node, n.feeder = n, f
 	n.running.Go(func() { f.run(n.ctx) })
 
-	p := n.cfg.promiseOf(f.timeout)
+	p := promiseOf(f.timeout, idle)
 	recorded, err := n.keepPromise(ctx, p)
-	if err == nil && !recorded && n.cfg.idle != nil {
+	if err == nil && !recorded && idle {
 		f.log.Warn("watchdog also resets this machine while it is idle, until all lock servers are upgraded")
 	}
 	return err

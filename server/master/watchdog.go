@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/server/codec"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -12,7 +13,7 @@ import (
 // WatchdogProves reports whether waiting for a node's watchdog is a fence. One that is fed while the node daemon is idle
 // is none after a possible loss of entries: the login of a process that the daemon does not see may be among them.
 func WatchdogProves(s *state.State, g member.Guard) bool {
-	return g.Timeout > 0 && (!g.FeedsIdle || !s.Doubt().Open())
+	return g.Timeout > 0 && (!g.FeedsIdle && !g.AsksIdle || !s.Doubt().Open())
 }
 
 // withWatchdog returns the plan with what the incarnation has reported of its watchdog.
@@ -22,7 +23,7 @@ func withWatchdog(plan fence.Plan, s *state.State, l member.NodeID) fence.Plan {
 	if WatchdogProves(s, g) {
 		plan.Watchdog = time.Duration(g.Timeout) * time.Millisecond
 	}
-	if g.FeedsIdle { // the machine may log in again with the same boot ID
+	if g.FeedsIdle || g.AsksIdle { // the machine may log in again with the same boot ID
 		plan.Methods = slices.Clone(plan.Methods)
 		for i, m := range plan.Methods {
 			plan.Methods[i].Power = m.Power && !m.UsesWatchdog()
@@ -31,8 +32,12 @@ func withWatchdog(plan fence.Plan, s *state.State, l member.NodeID) fence.Plan {
 	return plan
 }
 
-// feedsIdle reports whether a node's watchdog resets it only while its node daemon holds something.
+// feedsIdle reports whether a node's watchdog resets it only while its node daemon holds something, or may do so.
+// It is false below the level at which an expiry can record that.
 func (m *Master) feedsIdle(l member.NodeID) (feeds bool) {
-	m.cfg.Machine.View(func(s *state.State) { feeds = s.Members().Guard(l).FeedsIdle })
+	m.cfg.Machine.View(func(s *state.State) {
+		g := s.Members().Guard(l)
+		feeds = g.FeedsIdle || g.AsksIdle && s.Level() >= codec.Level(state.Expire{Unknown: true})
+	})
 	return feeds
 }

@@ -25,6 +25,12 @@ const (
 // reports it, since it is odd. Servers that do not know it wait for a day.
 const VoidWatchdog = MaxWatchdog - 1
 
+// mayFeedIdle reports whether the session's node daemon has the idle mode or has asked for it, which an odd timeout says at
+// any level. The entry that started that mode may be lost.
+func (s *Session) mayFeedIdle() bool {
+	return s.FeedsIdle || s.Watchdog%2 == 1 && s.Watchdog != VoidWatchdog
+}
+
 // noteWatchdog records what a login says about the watchdog of its session.
 func (r *Registry) noteWatchdog(s *Session, req *LoginRequest) {
 	switch use := req.WatchdogUse; {
@@ -40,7 +46,7 @@ func (r *Registry) noteWatchdog(s *Session, req *LoginRequest) {
 
 // VoidIdleWatchdog is for a node that may hold something that the servers do not know.
 func (r *Registry) VoidIdleWatchdog(node string) {
-	r.voidWatchdogs(node, func(s *Session) bool { return s.FeedsIdle })
+	r.voidWatchdogs(node, (*Session).mayFeedIdle)
 }
 
 func (r *Registry) voidWatchdogs(node string, which func(*Session) bool) {
@@ -58,6 +64,8 @@ type Guard struct {
 	Timeout, Expiry int64
 	// FeedsIdle: the machine is reset only if its node daemon holds something.
 	FeedsIdle bool
+	// AsksIdle: not FeedsIdle, but it may be so if log entries are lost.
+	AsksIdle bool
 	// Unguarded is a session that such a node daemon does not see, nil if there is none. Timeout is 0 then. It is for reading
 	// only, until the next change.
 	Unguarded *Session
@@ -86,6 +94,7 @@ func GuardOf(sessions []*Session) (g Guard) {
 		return Guard{Expiry: g.Expiry}
 	}
 	g.FeedsIdle = len(idle) > 0 && !always
+	g.AsksIdle = always && !slices.ContainsFunc(sessions, func(s *Session) bool { return s.Watchdog > 0 && !s.mayFeedIdle() })
 	for _, s := range sessions {
 		if g.FeedsIdle && !s.FeedsIdle && !idle[s.Program.Daemon] {
 			g.Timeout, g.Unguarded = 0, s

@@ -71,3 +71,29 @@ func TestWatchdog_LockspacesCountWithoutKernelDLM(t *testing.T) {
 		})
 	}
 }
+
+// TestWatchdog_NoIdleAfterAlways: the log could lose the change and keep the former promise.
+func TestWatchdog_NoIdleAfterAlways(t *testing.T) {
+	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+		g.restart(func(s *Settings) { s.WatchdogFeedIdle = false })
+		g.restart(nil)
+		if _, w := g.known(); w.FeedsIdle || w.AsksIdle || w.Timeout != 20_000 {
+			g.t.Errorf("the servers know %+v", w)
+		}
+		g.stopServer(nil)
+		g.wantReset("n1", true)
+	})
+}
+
+// TestWatchdog_UnconfirmedIdleProvesNothingAfterLogLoss: a log that ends before the confirmation has the login of level 1.
+func TestWatchdog_UnconfirmedIdleProvesNothingAfterLogLoss(t *testing.T) {
+	withWatchdogs(t, gulmtest.ClusterOptions{Servers: 3, Level: 1}, func(g *guard) {
+		if _, w := g.known(); !w.AsksIdle {
+			g.t.Errorf("the servers know %+v", w)
+		}
+		g.cluster.LoseEntries(func() { g.loner() })
+		g.cutOff("n1")
+		time.Sleep(2 * time.Minute)
+		g.wantRefusal()
+	})
+}

@@ -347,6 +347,7 @@ type LoginRequest struct {
 	// expiry_ms + watchdog_ms after the last sign of life of the session. Set only while
 	// the watchdog is armed. A repeated login with the same login_id may set or
 	// increase it. 86399999 withdraws the watchdogs of the incarnation below level 2.
+	// Any other odd number says that the node asks for WATCHDOG_USE_FEED_IDLE, also below level 2.
 	WatchdogMs int64 `protobuf:"varint,50,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
 	// Counts from level 2 on; see LoginReply.watchdog.
 	WatchdogUse WatchdogUse `protobuf:"varint,51,opt,name=watchdog_use,json=watchdogUse,proto3,enum=gulm.v1.WatchdogUse" json:"watchdog_use,omitempty"`

@@ -27,9 +27,9 @@ const (
 	// muxTimeout stands for the mux in place of a device's timeout. Twice that covers its 60 s, its checks, and twice the 10 s
 	// of the device.
 	muxTimeout = 45 * time.Second
-	// muxGap is the shortest time between two feeds.
+	// muxGap is the shortest time from a write to the next feed or connection.
 	muxGap = 3 * time.Second
-	// muxStampFile, in the run directory, has the time since boot of the last feed.
+	// muxStampFile, in the run directory, has the time since boot of the last write.
 	muxStampFile = "watchdog-fed"
 	// storedName is the name of the connection in systemd's file descriptor store.
 	storedName = "gulm-watchdog-mux"
@@ -47,21 +47,34 @@ type mux struct {
 	sinceBoot func() time.Duration
 }
 
-func (m *mux) feed() error {
-	if m.stamp != "" {
-		now := m.sinceBoot()
-		text, _ := os.ReadFile(m.stamp) // without it the mux is fed
-		if last, err := time.ParseDuration(string(text)); err == nil && (now-last).Abs() < muxGap {
-			return nil
-		}
-		_ = replaceFile(m.stamp, []byte(now.String()))
+// gapLeft returns how long the mux is still to be left alone.
+func (m *mux) gapLeft() time.Duration {
+	text, _ := os.ReadFile(m.stamp) // without it there is no gap
+	last, err := time.ParseDuration(string(text))
+	if err != nil {
+		return 0
 	}
-	_, err := m.conn.Write([]byte{'.'})
+	return max(0, muxGap-(m.sinceBoot()-last).Abs())
+}
+
+// write sends a byte, and starts a gap.
+func (m *mux) write(b byte) error {
+	if m.stamp != "" {
+		_ = replaceFile(m.stamp, []byte(m.sinceBoot().String()))
+	}
+	_, err := m.conn.Write([]byte{b})
 	return err
 }
 
+func (m *mux) feed() error {
+	if m.gapLeft() > 0 {
+		return nil
+	}
+	return m.write('.')
+}
+
 func (m *mux) disarm() error {
-	if _, err := m.conn.Write([]byte{'V'}); err != nil {
+	if err := m.write('V'); err != nil {
 		return errors.Join(err, m.conn.Close())
 	}
 	return errors.Join(m.hangUp(), m.conn.Close())
@@ -74,22 +87,25 @@ func (h *watchdogHost) armMux(path string) (armedWatchdog, time.Duration, error)
 	if err := h.checkFirstDevice(); err != nil {
 		return nil, 0, err
 	}
+	m := &mux{sinceBoot: h.sinceBoot}
+	if h.runDir != "" {
+		m.stamp = filepath.Join(h.runDir, muxStampFile)
+	}
 	fd, stored := takeStored()
 	if !stored {
 		if !hasStore() {
 			return nil, 0, noWatchdog("watchdog-mux resets the machine when its client restarts, unless that is a systemd service with FileDescriptorStoreMax=1")
 		}
+		time.Sleep(m.gapLeft()) // a connection is an event, too
 		var err error
 		if fd, err = connectMux(path); err != nil {
 			return nil, 0, err
 		}
 	}
-	m := &mux{conn: os.NewFile(uintptr(fd), path), sinceBoot: h.sinceBoot, hangUp: func() error {
+	m.conn = os.NewFile(uintptr(fd), path)
+	m.hangUp = func() error {
 		_ = unstore() // systemd also drops a connection that has hung up
 		return unix.Shutdown(fd, unix.SHUT_RDWR)
-	}}
-	if h.runDir != "" {
-		m.stamp = filepath.Join(h.runDir, muxStampFile)
 	}
 	if stored {
 		return m, muxTimeout, nil

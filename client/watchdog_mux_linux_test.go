@@ -171,3 +171,40 @@ func TestMux_NeedsTheStore(t *testing.T) {
 		t.Errorf("the first connection got %q (%v)", b[:n], err)
 	}
 }
+
+// TestMux_RestartLoopLeavesGaps: each process connects and leaves cleanly at once, as one does whose login is refused.
+func TestMux_RestartLoopLeavesGaps(t *testing.T) {
+	dir := t.TempDir()
+	path, notify := filepath.Join(dir, "mux"), filepath.Join(dir, "notify")
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	systemd, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: notify})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer systemd.Close()
+	t.Setenv("NOTIFY_SOCKET", notify)
+	t.Setenv("FDSTORE", "1")
+
+	h := fakeHost(t, nil, "")
+	synctest.Test(t, func(t *testing.T) {
+		boot := time.Now()
+		h.runDir, h.sinceBoot = dir, func() time.Duration { return time.Since(boot) }
+		for i := range 3 {
+			d, _, err := h.arm(path, time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if at, want := time.Since(boot), time.Duration(i)*muxGap; at != want {
+				t.Errorf("connection %d after %v, want %v", i, at, want)
+			}
+			if err := d.disarm(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}

@@ -117,6 +117,7 @@ var layers = []rule{
 	{pattern: "cmd/gulm_bench/...", layer: 13},
 	{pattern: "cmd/gulm_bench/full/soak", layer: 14},
 	{pattern: "cmd/internal/e2e", layer: 13, testing: true},
+	{pattern: "cmd/internal/agenttest", layer: 13, testing: true},
 
 	{pattern: "deploy/...", layer: 13},
 }

@@ -263,7 +263,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 		}
 	}
 
-	a, started := rd.runner.runJob(ctx, rd.plan.Node, j)
+	a, started := rd.runJob(ctx, j, meta)
 	if started && !a.Outcome.OK() {
 		a.Late = true
 	}

@@ -34,6 +34,7 @@ const (
 const (
 	slotClear = "clear"
 	slotPing  = "test"
+	slotReset = "reset"
 )
 
 // actionReplacePing is the action of the attempt that overwrites an unanswered ping.
@@ -291,7 +292,7 @@ func (t *sbdTool) pinged(ctx context.Context, disks []string) bool {
 // done so or its watchdog has fired, and the agent's own message is safe.
 func (t *sbdTool) replacePing(ctx context.Context, limit time.Duration) (err error) {
 	rd := t.rd
-	j := t.job(t.disks, "message", t.slot, "reset")
+	j := t.job(t.disks, "message", t.slot, slotReset)
 	j.action, j.step.Timeout = actionReplacePing, limit
 	a := Attempt{Node: rd.plan.Node, Method: t.method, Device: t.step.Device, Agent: t.step.Agent, Action: j.action, Start: time.Now(), ExitCode: -1}
 	if rd.hooks.Begin != nil {

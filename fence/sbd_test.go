@@ -26,7 +26,7 @@ func sbdBench(t *testing.T, watched ...bool) (*bench, Step) {
 	b := newBench(t)
 	b.agent("sbd", sbdTools)
 	b.agent(SBDAgent, withParams(`<parameter name="plug" required="1"/>`, "reboot", "list")+
-		`[ "$action" = list ] || { ! grep -q test $dir/a && echo agent >>$dir/writes; }`)
+		`[ "$action" = list ] || { ! grep -q test $dir/a && echo agent >>$dir/writes && echo reset >$dir/a; }`)
 	b.write("writes", "")
 	var disks []string
 	for i, w := range watched {
@@ -129,6 +129,29 @@ func TestFenceSBD_CountsOnlyAfterAnAnswer(t *testing.T) {
 			}
 			if err == nil && !strings.Contains(b.log.String(), "action=reboot limit=2m30s") {
 				t.Errorf("the timeout does not cover msgwait:\n%s", b.log)
+			}
+		})
+	}
+}
+
+func TestFenceSBD_CountsOnlyAMessageThatWasSeen(t *testing.T) {
+	// shown waits until a read of disk a has begun and ended.
+	const shown = `; : >$dir/a.reads; until [ $(wc -l <$dir/a.reads) -ge 2 ]; do sleep 0.1; done; `
+	for name, tt := range map[string]struct{ agent, says string }{
+		"two of three":   {"echo reset | tee $dir/a >$dir/b", ""},
+		"quick reboot":   {"echo reset | tee $dir/a >$dir/b" + shown + "echo clear >$dir/a", ""},
+		"not written":    {":", "seen on 0 of 3 disks"},
+		"one of three":   {"echo reset >$dir/a", "seen on 1 of 3 disks"},
+		"pinged between": {"echo reset | tee $dir/b >$dir/c; echo test >$dir/a" + shown + "echo clear >$dir/a", "has pinged"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, s := sbdBench(t, true, true, true)
+			b.agent("sbd", "echo >>$2.reads\n"+sbdTools)
+			b.agent(SBDAgent, withParams("", "reboot")+tt.agent)
+			err := b.fence(t.Context(), method("pill", s))
+			if (err == nil) != (tt.says == "") || err != nil && !strings.Contains(err.Error(), tt.says) {
+				t.Errorf("error %v, want %q", err, tt.says)
 			}
 		})
 	}

@@ -147,6 +147,12 @@ func (d *disk) allow(args []string) string {
 		m.t.Errorf("%v: unexpected call: sbd %q", m, args)
 		return "refuse"
 	}
+	if args[i] == "list" { // not a step: it is polled while the agent runs, so the count varies
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		d.write(inUseOffset, map[bool]byte{true: 0, false: 1}[m.hidden])
+		return "run"
+	}
 	r, text := query, args[len(args)-1]
 	if args[i] == "message" && text == "clear" {
 		r = powerOn

@@ -208,7 +208,8 @@ func nodeFaults(f *faults, farm *farm) {
 	farm.nodes["fs02"].End(syscall.SIGKILL)
 	farm.nodes["fs03"].End(syscall.SIGKILL)
 	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGSTOP)
-	farm.startNode("fs07", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "root of fs00") // max_locks is reached
+	// These reach max_locks.
+	farm.startNode("fs07", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "root of fs00")
 	time.Sleep(5 * time.Second) // of the eight until it is expired
 	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGCONT)
 	f.after("GulmNodeUnsteady")

@@ -220,14 +220,15 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	if cuts && s.needsWatchdog() {
 		s = s.armed(rd.plan, rd.runner.timeout())
 	}
+	sent := s // s keeps the parameters of the configuration, which name its outlet
 	if cuts {
-		s = s.resetting()
+		sent = s.resetting()
 	}
 	a := Attempt{
 		Node: rd.plan.Node, Method: method, Device: s.Device, Agent: s.Agent,
 		Action: action, Start: time.Now(), ExitCode: -1,
 	}
-	lines, err := s.input(rd.plan.Node, action)
+	lines, err := sent.input(rd.plan.Node, action)
 	if err != nil {
 		// Validate has refused every plan for which this happens.
 		a.fail(OutcomeNotStarted, err.Error())

@@ -121,7 +121,11 @@ func TestFenceSBD_CountsOnlyAfterAnAnswer(t *testing.T) {
 			b, s := sbdBench(t, tt.watched)
 			b.write("a", tt.slot)
 			answered := false
-			b.hooks = Hooks{Trust: func(Outlet) Trust { return tt.trust }, Seen: func(x Sighting) { answered = x.Answered }}
+			trust := map[Outlet]Trust{s.Outlet(): tt.trust} // that of the configuration, which a rehearsal reports
+			b.hooks = Hooks{
+				Trust: func(o Outlet) Trust { return trust[o] },
+				Seen:  func(x Sighting) { answered = x.Answered && x.Outlet == s.Outlet() },
+			}
 			err := b.fence(t.Context(), method("pill", s))
 			b.wantWrites(tt.writes)
 			if (err == nil) != strings.HasSuffix(tt.writes, "agent") || answered != (tt.writes == "ping agent") {

@@ -206,8 +206,10 @@ func (t *term) recordAttempt(ctx context.Context, log *slog.Logger, l member.Nod
 	if ctx.Err() == nil {
 		log.Warn("fence attempt is not in the ledger", "err", err)
 	}
-	end.Start = started
-	t.m.reports.add(Report{l, end})
+	if started != 0 { // else no attempt is open, and each delivery would be a refused log entry
+		end.Start = started
+		t.m.reports.add(Report{l, end})
+	}
 }
 
 // recordSighting writes what an outlet answered during a fence into the ledger. No sign

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"time"
 
 	"google.golang.org/grpc"
@@ -166,12 +167,20 @@ func (n *Node) watchOn(ctx context.Context, w way, handle func(NodeInfo) bool) e
 	if err != nil {
 		return gulmerr.FromStatus(err)
 	}
+	last := map[string]*gulmv1.Node{}
 	for {
 		reply, err := stream.Recv()
 		if err != nil {
 			return gulmerr.FromStatus(err)
 		}
-		if !handle(nodeInfo(reply.GetNode())) {
+		node := reply.GetNode()
+		before, known := last[node.GetName()]
+		last[node.GetName()] = node
+		// The server sends the newest state for each change, also for one that NodeInfo does not show.
+		if known && reflect.DeepEqual(nodeInfo(before), nodeInfo(node)) {
+			continue
+		}
+		if !handle(nodeInfo(node)) {
 			return errStopped
 		}
 	}

@@ -199,7 +199,7 @@ func TestSelectKinds(t *testing.T) {
 		}
 		return names
 	}
-	if got := names("default"); !slices.Contains(got, snapshotKind) || slices.Contains(got, "fence-overtaken") {
+	if got := names("default"); !slices.Contains(got, snapshotKind) || slices.Contains(got, "fence-power-cut") {
 		t.Errorf("default: %v", got)
 	}
 	if got := names("full-disk,kill-app"); !slices.Equal(got, []string{"kill-app", "full-disk"}) || len(names("all")) != len(kinds) {

@@ -29,6 +29,7 @@ invariants   10m  quick  invariants after every operation
 lint         15m  -      golangci-lint and shellcheck on new files
 compat       15m  -      Go API, commands and flags against the release
 e2e          35m  -      the end-to-end tier
+agents       25m  -      real fence agents against models of their devices
 race         30m  -      tests with the race detector
 twins        15m  -      lock engines against naive ones, 500,000 operations
 state        15m  -      random logs and searches of the state
@@ -104,12 +105,15 @@ step_e2e() {
 	mapfile -t packages < <({
 		grep -vxFf <(echo "$default") <<<"$tagged" | cut -d ' ' -f 1
 		sed -nE 's#^([^ ]+)\.test .*/cmd/proctest .*#\1#p' <<<"$imports"
-	} | sort -u)
+	} | sort -u | grep -vx lock_gulmd/cmd/internal/agenttest)
 	run go test -tags e2e -count=1 -timeout 30m "${packages[@]}"
 	# Again on the other log store. The tests left out choose their stores themselves, or take too long to run twice.
 	run env GULM_LOG_STORE=bolt go test -tags e2e -count=1 -timeout 10m \
 		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestFaults|TestReadme|TestWeek' ./cmd/internal/daemon ./cmd/internal/e2e
 }
+
+# Not beside other packages: it starts dozens of agents at once.
+step_agents() { run go test -tags e2e -count=1 -timeout 20m ./cmd/internal/agenttest; }
 
 # The checks of the tree and the pure packages (TestPure holds them to it) have no goroutine that the race detector could watch.
 # The slowest packages come first, or one CPU would be idle while the other finishes them.

@@ -140,7 +140,8 @@ func (s Step) Limit(m Metadata) time.Duration {
 	for _, p := range m.Params {
 		note(p.Name)
 	}
-	own["power_timeout"] *= max(1, s.seconds("stonith_status_sleep", m)/time.Second) // it counts polls
+	pollSeconds := max(1, int64(s.seconds("stonith_status_sleep", m)/time.Second))
+	own["power_timeout"] *= time.Duration(pollSeconds) // it counts polls
 
 	sum := timeoutMargin
 	for _, d := range own {

@@ -134,7 +134,7 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 		}
 	}
 	if defers {
-		proof.StayOff = t.m.stayOff(t.m.Refine(plan), l.Node, method)
+		proof.StayOff = state.Box(t.m.stayOff(t.m.Refine(plan), l.Node, method)...)
 	}
 	return proof, err
 }
@@ -156,7 +156,7 @@ func (t *term) beginAttempt(ctx context.Context, log *slog.Logger, l member.Node
 		return fence.Permit{}, errors.New(why)
 	}
 	started := state.FenceStarted{
-		Term: t.number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(), PowerOn: owed,
+		Term: t.number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(), PowerOn: state.Box(owed...),
 	}
 	if err := t.commitStart(ctx, started); err != nil {
 		return fence.Permit{}, err

@@ -183,7 +183,7 @@ type FenceSucceeded struct {
 	// Power: the fence cut the machine's power.
 	Power bool
 	// StayOff are the methods whose power-on is cancelled. It needs level 2.
-	StayOff []string
+	StayOff Boxed[string]
 }
 
 // Fields lists the command.
@@ -193,7 +193,7 @@ func (f *FenceSucceeded) Fields(c *record.Coder) {
 	record.String(c, 3, &f.By)
 	record.Bool(c, 4, &f.Power)
 	c.Since(2)
-	record.Strings(c, 5, &f.StayOff)
+	f.StayOff.code(func(list *[]string) { record.Strings(c, 5, list) })
 }
 
 // FenceAcknowledged reports that an operator has acknowledged that a failed node is gone.
@@ -219,7 +219,7 @@ type FenceStarted struct {
 	// Start is unix milliseconds.
 	Start int64
 	// PowerOn are the feeds that are owed from now on. It needs level 2.
-	PowerOn []member.Feed
+	PowerOn Boxed[member.Feed]
 }
 
 // Fields lists the command.
@@ -231,7 +231,7 @@ func (f *FenceStarted) Fields(c *record.Coder) {
 	record.String(c, 5, &f.Agent)
 	record.Int(c, 6, &f.Start)
 	c.Since(2)
-	record.List(c, 7, &f.PowerOn)
+	f.PowerOn.code(func(list *[]member.Feed) { record.List(c, 7, list) })
 }
 
 // FenceSeen notes what fence devices said of a node's power.

@@ -16,7 +16,7 @@ func (s *State) applyLedger(c Command) Result {
 		return s.ledger(c.Term, c.Node, func() reason.Reason {
 			why := s.members.StartAttempt(c.NodeID, member.Attempt{Method: c.Method, Device: c.Device, Agent: c.Agent, Start: c.Start})
 			if why == reason.None {
-				s.owePowerOn(c.Node, c.PowerOn, 0)
+				s.owePowerOn(c.Node, c.PowerOn.items(), 0)
 			}
 			return why
 		})
@@ -64,6 +64,6 @@ func (s *State) proveFence(c FenceSucceeded, stamp int64) Result {
 	if c.Power {
 		s.members.NotePower(c.NodeID)
 	}
-	s.members.StayOff(c.Node, c.StayOff)
+	s.members.StayOff(c.Node, c.StayOff.items())
 	return result
 }

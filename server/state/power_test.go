@@ -22,7 +22,7 @@ func switchedOff(t *testing.T, level uint32) (*cluster, member.NodeID) {
 	id := c.expire("n")
 	c.must(state.FenceBegin{Term: 1, NodeID: id})
 	for _, f := range []member.Feed{feedA, feedB} {
-		c.must(state.FenceStarted{Term: 1, NodeID: id, Method: f.Method, Device: f.Device, PowerOn: []member.Feed{f}})
+		c.must(state.FenceStarted{Term: 1, NodeID: id, Method: f.Method, Device: f.Device, PowerOn: state.Box(f)})
 		c.must(state.FenceAttempted{Term: 1, NodeID: id, Attempt: member.Attempt{Method: f.Method, Device: f.Device, Outcome: "ok"}})
 	}
 	return c, id
@@ -98,7 +98,7 @@ func TestPowerOn_Cancelled(t *testing.T) {
 	}
 
 	c, id := switchedOff(t, 2)
-	c.must(state.FenceSucceeded{Term: 1, NodeID: id, StayOff: []string{"pdus"}})
+	c.must(state.FenceSucceeded{Term: 1, NodeID: id, StayOff: state.Box("pdus")})
 	c.wantOwed(false)
 }
 

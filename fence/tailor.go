@@ -42,6 +42,18 @@ func (m Metadata) param(key string) (best MetadataParam, ok bool) {
 	return best, ok
 }
 
+// nameFor returns the name under which a parameter is sent. If the agent lists two alike, the configuration decides,
+// whose keys come first in lines: a site's agent may read only that one.
+func (m Metadata) nameFor(about MetadataParam, lines []Param) string {
+	for _, p := range lines {
+		alike := func(q MetadataParam) bool { return q.Name == p.Key && q.Deprecated == about.Deprecated }
+		if sameKey(p.Key) == sameKey(about.Name) && slices.ContainsFunc(m.Params, alike) {
+			return p.Key
+		}
+	}
+	return about.Name
+}
+
 // tailor returns the lines of Step.input as this agent expects them. A parameter that the metadata
 // lists is sent once, under the listed name; any other keeps both of its names.
 //
@@ -63,6 +75,7 @@ func (m Metadata) tailor(lines []Param) []Param {
 			continue
 		}
 
+		about.Name = m.nameFor(about, lines)
 		// Two values can only be left under keys that differ in spelling; the exact one is what the agent read before.
 		i := slices.IndexFunc(out, func(q Param) bool { return q.Key == about.Name })
 		switch {

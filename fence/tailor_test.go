@@ -23,6 +23,7 @@ func (b *bench) described(agent string) {
 }
 
 func TestInput_FollowsMetadata(t *testing.T) {
+	const alike = `<parameter name="action"/><parameter name="port"/><parameter name="plug"/>`
 	const today = `<parameter name="action"/><parameter name="port" deprecated="1"/><parameter name="plug"/>` +
 		`<parameter name="ssl_insecure"><content type="boolean"/></parameter>` +
 		`<parameter name="lanplus"><content type="boolean" default="1"/></parameter>` +
@@ -35,6 +36,8 @@ func TestInput_FollowsMetadata(t *testing.T) {
 		"older name":         {today, []string{"port", "2"}, "action=off plug=2"},
 		"both names":         {today, []string{"port", "2", "plug", "2"}, "action=off plug=2"},
 		"older agent":        {`<parameter name="option"/><parameter name="ipaddr"/>`, []string{"ip", "pdu"}, "option=off ipaddr=pdu"},
+		"alike, older set":   {alike, []string{"port", "2"}, "action=off port=2"},
+		"alike, newer set":   {alike, []string{"plug", "2"}, "action=off plug=2"},
 		"not listed":         {today, []string{"ip", "pdu"}, "action=off ip=pdu ipaddr=pdu"},
 		"false":              {today, []string{"ssl-insecure", " False"}, "action=off"},
 		"true":               {today, []string{"ssl_insecure", "yes"}, "action=off ssl_insecure=yes"},

@@ -136,7 +136,7 @@ func (x *Chaos) injectFault() {
 		kinds = slices.Concat(kinds, upgradeFaults)
 	}
 	if x.Reconfigure {
-		kinds = slices.Concat(kinds, changeFaults)
+		kinds = slices.Concat(kinds, x.changes())
 	}
 	total := 0
 	for _, f := range kinds {

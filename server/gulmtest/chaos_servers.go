@@ -61,6 +61,14 @@ var changeFaults = []fault{
 	{2, "fence password changed", (*Chaos).changePassword},
 }
 
+// changes returns changeFaults, five times as likely with a planted fault: most schedules would never reach it.
+func (x *Chaos) changes() []fault {
+	if x.Fault == "" {
+		return changeFaults
+	}
+	return slices.Repeat(changeFaults, 5)
+}
+
 // fewestServers is how many lock servers there are at least. The old disk of a server that was alone
 // once could found a cluster of its own.
 const fewestServers = 3

@@ -153,8 +153,8 @@ func (s Step) Limit(m Metadata) time.Duration {
 	for _, p := range m.Params {
 		note(p.Name)
 	}
-	pollSeconds := max(1, int64(s.seconds("stonith_status_sleep", m)/time.Second))
-	own["power_timeout"] *= time.Duration(pollSeconds) // it counts polls
+	pollSeconds := max(1, int64(s.seconds("stonith_status_sleep", m)/time.Second)) // the timeout counts polls
+	own["power_timeout"] *= time.Duration(pollSeconds)
 
 	sum := timeoutMargin
 	for _, d := range own {

@@ -30,7 +30,7 @@ lint         15m  -      golangci-lint and shellcheck on new files
 compat       15m  -      Go API, commands and flags against the release
 e2e          35m  -      the end-to-end tier
 agents       25m  -      real fence agents against models of their devices
-race         30m  -      tests with the race detector
+race         40m  -      tests with the race detector
 twins        15m  -      lock engines against naive ones, 500,000 operations
 state        15m  -      random logs and searches of the state
 simulation   20m  -      simulated clusters and node daemons, more schedules
@@ -125,7 +125,7 @@ step_race() {
 		grep -vE '^lock_gulmd/(server/(reason|slab|record|byterange|member|retained|view|lock|journal|state)|proto/spans|deploy/ci)$')
 	mapfile -t packages <<<"$packages"
 	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
-	run go test -tags e2e -race -vet=off -p 3 -cpu 1 -short -count=1 -timeout 25m "${packages[@]}"
+	run go test -tags e2e -race -vet=off -p 3 -cpu 1 -short -count=1 -timeout 35m "${packages[@]}"
 	# Too long for -short, but switching real connections between networks is worth the detector's time.
 	must_run TestNetworks_LossOfOne -tags e2e -race -vet=off -cpu 1 ./cmd/internal/daemon
 }

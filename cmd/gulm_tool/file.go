@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/cmd/internal/kerneldlm"
+	"lock_gulmd/client/kernel"
 )
 
 // findFile returns the lockspace of the cluster file system that a file is in, and the number of its inode.
@@ -22,7 +22,7 @@ func findFile(path string) (lockspace string, inode uint64, err error) {
 		return "", 0, errors.New("inode of " + path + " is not known")
 	}
 	device := fmt.Sprintf("%d:%d", unix.Major(stat.Dev), unix.Minor(stat.Dev))
-	for _, m := range kerneldlm.Mounts(kerneldlm.Linux{}) {
+	for _, m := range kernel.Mounts() {
 		if m.Device == device {
 			return m.Lockspace, stat.Ino, nil
 		}

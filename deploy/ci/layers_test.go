@@ -71,6 +71,11 @@ var layers = []rule{
 	{pattern: "server/codec", layer: 5, only: []string{"server/..."}, std: true},
 	{pattern: "ccs", layer: 4, only: []string{"fence", "proto/timing", "proto/endpoint"}},
 	{pattern: "client", layer: 5, only: []string{"proto/..."}, tests: []string{"server", "server/replica", "ccs"}},
+	{pattern: "client/kernel/internal/nodewait", layer: 6, only: []string{"client"}},
+	{pattern: "client/kernel/internal/plock", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
+	{pattern: "client/kernel/internal/dlmmaster", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
+	{pattern: "client/kernel/internal/kerneldlm", layer: 8, only: kernelOnly},
+	{pattern: "client/kernel", layer: 9, only: kernelOnly},
 
 	{pattern: "server/diagnosis", layer: 3, only: []string{"proto/...", "fence"}},
 	{pattern: "server/waits", layer: 3, only: []string{"proto/..."}},
@@ -95,11 +100,7 @@ var layers = []rule{
 	{pattern: "cmd/internal/localcluster/clustertest", layer: 9, testing: true},
 	{pattern: "cmd/internal/certtest", layer: 2, testing: true},
 	{pattern: "cmd/internal/demo", layer: 10, tests: []string{"cmd/internal/daemon"}},
-	{pattern: "cmd/internal/nodewait", layer: 8, only: []string{"client"}},
-	{pattern: "cmd/internal/plock", layer: 9, only: []string{"client", "proto/...", "cmd/internal/nodewait"}, tests: []string{"server/gulmtest"}},
-	{pattern: "cmd/internal/dlmmaster", layer: 8, only: []string{"client", "proto/gulmerr"}, tests: []string{"server/gulmtest"}},
-	{pattern: "cmd/internal/kerneldlm", layer: 9, only: []string{"client", "proto/...", "cmd/internal/dlmmaster", "cmd/internal/nodewait"}},
-	{pattern: "cmd/internal/noded", layer: 10, only: []string{"client", "proto/...", "cmd/internal/version", "cmd/internal/systemd", "cmd/internal/dlmmaster", "cmd/internal/kerneldlm", "cmd/internal/nodewait", "cmd/internal/plock"}, tests: []string{"cmd/internal/daemon", "cmd/internal/runcmd", "cmd/internal/tool"}},
+	{pattern: "cmd/internal/noded", layer: 10, only: []string{"client", "proto/...", "cmd/internal/version", "cmd/internal/systemd", "client/kernel"}, tests: []string{"cmd/internal/daemon", "cmd/internal/runcmd", "cmd/internal/tool"}},
 	{pattern: "cmd/internal/tool", layer: 10},
 	{pattern: "cmd/internal/...", layer: 11},
 	{pattern: "cmd/internal/bench", layer: 12},
@@ -125,6 +126,9 @@ var layers = []rule{
 // serverOnly is all that a server is made of: not the client library, since
 // the two meet only in proto.
 var serverOnly = []string{"server/...", "proto/...", "fence/...", "ccs"}
+
+// kernelOnly keeps the kernel side a user of the client library, like any other program.
+var kernelOnly = []string{"client/...", "proto/..."}
 
 // outside says which packages may import a module that decides a lot about
 // the packages that use it. Other modules are free.

@@ -2,37 +2,34 @@ package noded
 
 import (
 	"log/slog"
-	"net"
-	"strconv"
 
-	"lock_gulmd/cmd/internal/dlmmaster"
-	"lock_gulmd/cmd/internal/kerneldlm"
-	"lock_gulmd/cmd/internal/nodewait"
+	kerneldlm "lock_gulmd/client/kernel"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// openDLM reads what the process before has noted of the kernel's lockspaces, so that the node does not log out
-// while there are any. It returns nil if the daemon is to leave the DLM alone.
-func openDLM(s *Settings, log *slog.Logger) (*kerneldlm.Controller, error) {
+// openDLM returns nil if the daemon is to leave the DLM alone.
+func openDLM(s *Settings, log *slog.Logger) (*kerneldlm.DLM, error) {
 	if !s.KernelDLM || s.Development {
 		return nil, nil
 	}
-	return kerneldlm.New(kerneldlm.Config{
-		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, Kernel: kerneldlm.Linux{}, Master: dlmmaster.New(dlmmaster.Config{Dir: s.RunDir, Listen: listenDLM, Log: log}), Log: log,
-		Waits: &nodewait.List{},
-	})
+	return kerneldlm.Open(kerneldlm.Config{Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, Log: log})
 }
 
 // startDLM returns when file systems can be mounted, or the daemon ends.
 func (d *nodeDaemon) startDLM() {
 	if d.dlm != nil {
-		d.fcntl.node.Store(d.forwarder.node)
-		d.dlm.Waits.ShowWith(d.forwarder.node.ShowWaits)
-		d.dlm.Start(kerneldlm.Session{Node: d.forwarder.node})
+		d.dlm.Start(d.forwarder.node)
 	}
 }
 
-// closeDLM leaves the kernel's lockspaces to the next process.
+// leaveDLM leaves the kernel's lockspaces to the next process.
+func (d *nodeDaemon) leaveDLM() {
+	if d.dlm != nil {
+		d.dlm.Leave()
+	}
+}
+
+// closeDLM returns when all work for the kernel has ended. The daemon's session is closed before.
 func (d *nodeDaemon) closeDLM() {
 	if d.dlm != nil {
 		d.dlm.Close()
@@ -60,9 +57,4 @@ func (d *nodeDaemon) failure() error {
 		return err
 	}
 	return d.dlm.Err()
-}
-
-// listenDLM opens the port of the kernel's DLM at the address of a member that this daemon plays.
-func listenDLM(number int) (net.Listener, error) {
-	return net.Listen("tcp4", net.JoinHostPort(dlmmaster.Address(number).String(), strconv.Itoa(kerneldlm.Port)))
 }

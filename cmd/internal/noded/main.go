@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/kerneldlm"
+	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/gulmerr"
@@ -122,8 +122,7 @@ func run(s *Settings, log *slog.Logger) error {
 		return err
 	}
 	defer d.programs.close()
-	d.fcntl = d.startFcntl()
-	defer d.fcntl.wait()
+	defer d.closeDLM()
 	if err := d.login(signals); err != nil {
 		return err
 	}
@@ -165,12 +164,10 @@ type nodeDaemon struct {
 	forwarder *forwarder
 	programs  *programs
 	// dlm controls the DLM of the kernel, nil if that is switched off.
-	dlm *kerneldlm.Controller
+	dlm *kerneldlm.DLM
 	// leftHolding: there is no dlm, but the kernel may have lockspaces from an earlier process.
 	leftHolding bool
-	// fcntl is nil without dlm.
-	fcntl *fcntlLocks
-	stop  stopKind
+	stop        stopKind
 }
 
 // newDaemon returns a daemon that is not logged in.
@@ -181,9 +178,12 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 		return nil, err
 	}
 	d.leftHolding = d.dlm == nil && kerneldlm.LeftHolding(s.RunDir)
-	d.programs, err = newPrograms(s.RunDir, d.forwarder, k, log)
+	if d.programs, err = newPrograms(s.RunDir, d.forwarder, k, log); err != nil {
+		d.closeDLM()
+		return nil, err
+	}
 	d.forwarder.programs, d.forwarder.feedsIdle = d.programs, s.WatchdogFeedIdle && s.Watchdog != ""
-	return d, err
+	return d, nil
 }
 
 // config returns how the node logs in, without its certificate. Its probes test only what locks need: any user can
@@ -281,8 +281,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	for _, server := range servers {
 		server.Stop()
 	}
-	d.fcntl.leave()
-	d.closeDLM()
+	d.leaveDLM()
 	d.refuseStop()
 	d.programs.close()
 	if err != nil {

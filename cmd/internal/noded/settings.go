@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/viper"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/plock"
+	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -96,7 +96,7 @@ var settings = []setting{
 	{"watchdog_timeout", "`TIME` after which the watchdog resets the machine", client.DefaultWatchdogTimeout},
 	{"watchdog_feed_idle", "do not reset a machine that holds nothing while the lock servers are away", false},
 	{"kernel_dlm", "control the kernel's DLM, for GFS2, OCFS2, Cluster MD and Cluster LVM", true},
-	{"fcntl_timeout", "`TIME` without the lock servers after which fcntl locks are refused", plock.DefaultTimeout},
+	{"fcntl_timeout", "`TIME` without the lock servers after which fcntl locks are refused", kerneldlm.DefaultFcntlTimeout},
 	{"log_level", "`LEVEL`: debug, info, warn or error", "info"},
 	{"log_format", "`FORMAT`: text or json", "text"},
 }

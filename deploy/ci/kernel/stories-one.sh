@@ -291,7 +291,7 @@ while (my $peer = $listener->accept) {
   }
 }
 PERL
-	CGO_ENABLED=0 go test -c -o "$dir/bin/agree" ./cmd/internal/dlmmaster
+	CGO_ENABLED=0 go test -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
 	rm -f "$dir"/begins?
 	each "1 2" 'perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'
 	for n in 1 2; do soon 30 test -e "$dir/begins$n"; done

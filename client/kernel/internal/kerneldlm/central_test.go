@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/dlmmaster"
+	"lock_gulmd/client/kernel/internal/dlmmaster"
 )
 
 // TestCentral_Slots: a member keeps its journal, and a new one gets the lowest that no other has, nor one that is still

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/nodewait"
 )
 
 // TestList: a wait from before the login is shown, keeps its age when its text changes, and ends.

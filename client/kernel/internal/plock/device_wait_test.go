@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/nodewait"
 )
 
 // TestRun_deviceFailureIsShown: a device that cannot be opened is a wait; one that does not exist is none.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/dlmmaster"
+	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/proto/kernelname"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/nodewait"
 )
 
 // Spaces are the lockspaces of the kernel's DLM that this node has joined.

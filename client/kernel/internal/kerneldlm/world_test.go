@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

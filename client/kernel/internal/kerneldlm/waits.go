@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/kernelname"
 )
 

@@ -1,4 +1,4 @@
-package noded
+package kernel
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/kerneldlm"
-	"lock_gulmd/cmd/internal/plock"
+	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/plock"
 	"lock_gulmd/proto/kernelname"
 )
 
@@ -21,18 +21,14 @@ type fcntlLocks struct {
 	running sync.WaitGroup
 }
 
-// startFcntl returns nil if the daemon leaves the kernel's DLM alone.
-func (d *nodeDaemon) startFcntl() *fcntlLocks {
-	if d.dlm == nil {
-		return nil
-	}
-	l := &fcntlLocks{dlm: d.dlm}
-	server := plock.New(plock.Config{Dir: d.settings.RunDir, Open: l.open, Spaces: l, Timeout: d.settings.FcntlTimeout, Waits: d.dlm.Waits, Log: d.log})
+func startFcntl(cfg Config, dlm *kerneldlm.Controller) *fcntlLocks {
+	l := &fcntlLocks{dlm: dlm}
+	server := plock.New(plock.Config{Dir: cfg.RunDir, Open: l.open, Spaces: l, Timeout: cfg.FcntlTimeout, Waits: dlm.Waits, Log: cfg.Log})
 	var ctx context.Context
 	ctx, l.stop = context.WithCancel(context.Background())
 	l.running.Go(func() {
 		if err := server.Run(ctx); err != nil {
-			d.log.Error("fcntl locks of cluster file systems are not answered", "err", err)
+			cfg.Log.Error("fcntl locks of cluster file systems are not answered", "err", err)
 		}
 	})
 	return l
@@ -62,18 +58,3 @@ func (l *fcntlLocks) ByID(id uint32) (*client.Lockspace, bool) {
 
 // Node implements plock.Spaces.
 func (l *fcntlLocks) Node() int32 { return int32(l.dlm.Number()) }
-
-// leave leaves the requests that are not answered to the next process.
-func (l *fcntlLocks) leave() {
-	if l != nil {
-		l.stop()
-	}
-}
-
-// wait returns when all has ended. The session of the daemon is closed before.
-func (l *fcntlLocks) wait() {
-	if l != nil {
-		l.stop()
-		l.running.Wait()
-	}
-}

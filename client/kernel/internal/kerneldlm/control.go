@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/dlmmaster"
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/client/kernel/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/cmd/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/kernelname"
 )
 

@@ -1,0 +1,111 @@
+// Package kernel connects the DLM of the Linux kernel to the lock servers, so that GFS2, OCFS2, Cluster MD and LVM run on
+// unmodified kernels. It takes the place of dlm_controld. One process per machine may use it; that is normally gulm_noded.
+//
+// The order of calls is [Open], the node's login, [DLM.Start], [DLM.Leave], the end of the node's session, [DLM.Close].
+// The kernel keeps its lockspaces and locks when the process ends, and the next process takes them over.
+package kernel
+
+import (
+	"log/slog"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/plock"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// DefaultFcntlTimeout is the usual Config.FcntlTimeout.
+const DefaultFcntlTimeout = plock.DefaultTimeout
+
+// Config says whose DLM is controlled. All fields are required.
+type Config struct {
+	Cluster, Node string
+	// RunDir is a directory that a boot empties. It holds what the next process needs to take over.
+	RunDir string
+	// FcntlTimeout is how long the lock servers may be silent before fcntl locks are rejected.
+	FcntlTimeout time.Duration
+	Log          *slog.Logger
+}
+
+// DLM is the kernel's DLM on this machine. Its methods are safe for concurrent use.
+type DLM struct {
+	control *kerneldlm.Controller
+	fcntl   *fcntlLocks
+	left    sync.Once
+}
+
+// Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
+func Open(cfg Config) (*DLM, error) {
+	control, err := kerneldlm.New(kerneldlm.Config{
+		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
+		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: listenDLM, Log: cfg.Log}),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &DLM{control: control, fcntl: startFcntl(cfg, control)}, nil
+}
+
+// listenDLM opens the DLM's port at the loopback address of a member that this process plays.
+func listenDLM(number int) (net.Listener, error) {
+	return net.Listen("tcp4", net.JoinHostPort(dlmmaster.Address(number).String(), strconv.Itoa(kerneldlm.Port)))
+}
+
+// Start takes the DLM over. It returns when file systems can be mounted, or after Leave. Call it once.
+func (d *DLM) Start(node *client.Node) {
+	d.fcntl.node.Store(node)
+	d.control.Waits.ShowWith(node.ShowWaits)
+	d.control.Start(kerneldlm.Session{Node: node})
+}
+
+// Lockspaces returns the kernel's lockspaces. While there are any, the node must not log out.
+func (d *DLM) Lockspaces() []string { return d.control.Lockspaces() }
+
+// Holds reports whether the kernel may hold locks of the cluster.
+func (d *DLM) Holds() bool { return d.control.Holds() }
+
+// LeftHolding is Holds for a process that does not call Open: an earlier process may have left lockspaces in the kernel.
+func LeftHolding(runDir string) bool { return kerneldlm.LeftHolding(runDir) }
+
+// ListLocks answers a query of the lock servers in the background; see client.Config.OnKernelLocks.
+func (d *DLM) ListLocks(q *gulmv1.KernelLocksQuery) { d.control.ListLocks(q) }
+
+// Err returns why the machine has to be fenced, or nil. After an error the node must stop its heartbeats.
+func (d *DLM) Err() error { return d.control.Err() }
+
+// Leave leaves the lockspaces and all unanswered requests to the next process.
+func (d *DLM) Leave() {
+	d.left.Do(func() {
+		d.fcntl.stop()
+		d.control.Close()
+	})
+}
+
+// Close calls Leave and waits until all work has ended. Close the node first: calls to the lock servers end with it.
+func (d *DLM) Close() {
+	d.Leave()
+	d.fcntl.running.Wait()
+}
+
+// Mount is a mounted GFS2 or OCFS2.
+type Mount struct {
+	// Path is the mount point, and Device the block device as "major:minor".
+	Path, Device string
+	// Lockspace is the name of its lockspace on the lock servers.
+	Lockspace string
+}
+
+// Mounts returns the cluster file systems on this machine. It finds an OCFS2 only if the caller may read its device.
+func Mounts() []Mount {
+	var mounts []Mount
+	for _, m := range kerneldlm.Mounts(kerneldlm.Linux{}) {
+		mounts = append(mounts, Mount{Path: m.Path, Device: m.Device, Lockspace: m.Lockspace})
+	}
+	return mounts
+}

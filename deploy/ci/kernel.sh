@@ -16,7 +16,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-all=$(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/{stories,stories-one,stories-gfs2}.sh)
+all=$(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/stories*.sh)
 stories=() users=()
 for word in "$@"; do
 	if [[ $word =~ ^(gfs2|ocfs2|md|lvm)$ ]]; then
@@ -50,9 +50,9 @@ esac
 check_host
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-kernel.XXXXXX")
 : "${DEBS:=$dir/debs}"
-for part in steps machine cluster stories stories-one stories-gfs2; do
+for part in deploy/ci/kernel/{steps,machine,cluster,stories*}.sh; do
 	# shellcheck source=/dev/null
-	. "deploy/ci/kernel/$part.sh"
+	. "$part"
 done
 trap clean EXIT
 trap 'exit 1' INT TERM

@@ -25,6 +25,8 @@ type Config struct {
 	// Listen opens the port of the DLM at the address of a member.
 	Listen func(number int) (net.Listener, error)
 	Log    *slog.Logger
+	// OnLimit, if not nil, is called when the lock servers reject a request because of a limit. It must not block.
+	OnLimit func()
 }
 
 // Master answers the kernel of this machine for the master and for all other members.

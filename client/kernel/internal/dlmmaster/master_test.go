@@ -17,9 +17,12 @@ import (
 )
 
 // run starts three lock servers and a kernel on each of two nodes, and calls f.
-func run(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
+func run(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) { runWith(t, "", f) }
+
+// runWith is run with further settings of cluster.ccs.
+func runWith(t *testing.T, settings string, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: 3, Nodes: 2})
+		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: 3, Nodes: 2, Settings: settings})
 		defer c.Close()
 		c.StartAll()
 		c.AwaitMaster(time.Minute)

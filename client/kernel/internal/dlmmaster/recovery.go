@@ -49,6 +49,7 @@ func (s *Space) Prepare(generation uint32, slots map[int]int) {
 	if s.stopped {
 		s.stopped, s.first, s.questions = false, s.asked+1, nil
 	}
+	s.exemptRecovery(slots)
 	s.generation, s.slots = generation, nil
 	for node, at := range slots {
 		s.slots = append(s.slots, slot{uint32(node), uint16(at)})

@@ -30,6 +30,7 @@ type Space struct {
 	ahead    ahead
 	followed
 	recovering
+	refusals
 }
 
 // kernelLock is a lock of the kernel.
@@ -58,6 +59,7 @@ type kernelLock struct {
 	untold bool
 	// next is the request that the kernel sends again after a recovery, while this lock is still being unlocked.
 	next *message
+	refusal
 }
 
 // task is a request to the lock servers.
@@ -81,6 +83,7 @@ const repeatPause = time.Second
 // Open returns the space for a lockspace of the kernel.
 func (m *Master) Open(name string, id uint32) (*Space, error) {
 	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*client.Lock]*kernelLock{}}
+	s.name = name
 	s.ahead.locks = map[uint32]*kernelLock{}
 	var err error
 	if s.present, s.former, err = openPresent(m.cfg.Dir, id); err != nil {
@@ -293,7 +296,7 @@ func (s *Space) start(k *kernelLock) {
 		}
 	case request:
 		if err = s.note(k, there); err == nil {
-			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags, client.WithNumber(s.ofServers(k.number)), client.TellWait())
+			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k), client.WithNumber(s.ofServers(k.number)), client.TellWait())
 		}
 		if err == nil {
 			s.byLock[k.lock] = k
@@ -367,13 +370,14 @@ func (s *Space) end(k *kernelLock, err error) {
 	}
 	isAnswer := err == nil || errors.Is(err, client.ErrTryFailed) || errors.Is(err, client.ErrDeadlock) || errors.Is(err, gulmerr.ErrCanceled)
 	if !isAnswer {
-		s.log.Error("lock of the kernel waits, it is refused", "resource", k.name, "err", err)
+		pause := s.noteRefusal(k, err)
 		if k.tasks[0].kind == request { // the next try is another lock
 			delete(s.byLock, k.lock)
 		}
-		s.master.running.Go(func() { s.repeat(k) })
+		s.master.running.Go(func() { s.repeat(k, pause) })
 		return
 	}
+	k.refusedSince = 0
 	if k.unread {
 		if k.unread = false; err == nil && len(k.lock.Value()) == 0 {
 			s.readValue(k)
@@ -432,9 +436,9 @@ func (s *Space) answerKernel(k *kernelLock, x *task, err error) {
 }
 
 // repeat sends a refused request again: the kernel takes no refusal.
-func (s *Space) repeat(k *kernelLock) {
+func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 	select {
-	case <-time.After(repeatPause):
+	case <-time.After(pause):
 	case <-s.master.ctx.Done():
 		return
 	}

@@ -1,0 +1,129 @@
+package dlmmaster
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"lock_gulmd/client"
+)
+
+// The kernel takes no refusal, so a request that the lock servers reject is repeated. That must not happen to a journal replay: all
+// nodes wait for it, and the locks that fill the table may be in use. The kernel does not mark the requests of a replay. But GFS2 and OCFS2
+// block their other users from the failure until the replay is done, so its requests are the first ones after the kernel's recovery.
+// Those are repeated with client.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
+// wait for the fence and the view, never for a journal.
+
+const (
+	// recoveryLocks is how many new locks may pass the limits after a recovery. A mount takes about 30, and 3 for each journal.
+	recoveryLocks = 256
+	// replayLocks are added for each former member. The replay of a journal takes 3 locks with GFS2, and about 10 with OCFS2.
+	replayLocks = 16
+	// refusalShown is how long a refusal counts without a repetition.
+	refusalShown = 3 * repeatPause
+)
+
+// refusal is what a lock knows of the rejections of its first task.
+type refusal struct {
+	// refusedSince is in Unix nanoseconds, 0 if the task was not rejected.
+	refusedSince int64
+	// exempt: the request may pass the limits.
+	exempt bool
+}
+
+// refusals is what a Space knows of rejections. The Space's mu guards it.
+type refusals struct {
+	name string
+	// exemptions is how many more new locks may pass the limits.
+	exemptions int
+	// oldest is the request that has been rejected for the longest time, and oldestAt when it was rejected last.
+	oldest   Refused
+	oldestAt time.Time
+}
+
+// Refused is a request of the kernel that the lock servers reject again and again.
+type Refused struct {
+	Resource string
+	Since    time.Time
+	Err      error
+}
+
+// Usage describes a lockspace of the kernel.
+type Usage struct {
+	Name string
+	// Locks is how many locks and requests the kernel has.
+	Locks int
+	// Refused is the oldest rejected request. Its Err is nil if there is none.
+	Refused Refused
+}
+
+// Usage describes all lockspaces, in no order. It may wait for the lock servers during a recovery.
+func (m *Master) Usage() []Usage {
+	m.mu.Lock()
+	spaces := make([]*Space, 0, len(m.spaces))
+	for _, s := range m.spaces {
+		spaces = append(spaces, s)
+	}
+	m.mu.Unlock()
+
+	usage := make([]Usage, len(spaces))
+	for i, s := range spaces {
+		s.mu.Lock()
+		usage[i] = Usage{Name: s.name, Locks: len(s.byNumber)}
+		if time.Since(s.oldestAt) < refusalShown {
+			usage[i].Refused = s.oldest
+		}
+		s.mu.Unlock()
+	}
+	return usage
+}
+
+// exemptRecovery is called with the slots of a start of the kernel, before they replace s.slots. Journals may be replayed after the
+// first start, which is a mount or follows a restart of the process, and after one without a former member.
+func (s *Space) exemptRecovery(slots map[int]int) {
+	isGone := func(x slot) bool { return slots[int(x.node)] != int(x.slot) }
+	if len(s.slots) > 0 && !slices.ContainsFunc(s.slots, isGone) {
+		return
+	}
+	s.exemptions = recoveryLocks + replayLocks*len(s.slots)
+	for _, k := range s.byNumber {
+		if k.refusedSince != 0 && len(k.tasks) > 0 && k.tasks[0].kind == request { // its thread may hold what the replay needs
+			s.exemptions++
+		}
+	}
+}
+
+// limitFlags returns the flags that the request for a new lock gets because of the limits.
+func (s *Space) limitFlags(k *kernelLock) client.Flag {
+	if !k.exempt && s.exemptions > 0 && !k.tasks[0].isAhead {
+		k.exempt = true
+		s.exemptions--
+	}
+	if k.exempt && k.refusedSince != 0 {
+		return client.DuringRecovery
+	}
+	return 0
+}
+
+// noteRefusal records that the first task of a lock was rejected, and returns the pause before it is repeated.
+func (s *Space) noteRefusal(k *kernelLock, err error) time.Duration {
+	now, isFirst := time.Now(), k.refusedSince == 0
+	if isFirst {
+		k.refusedSince = now.UnixNano()
+	}
+	isLimit := errors.Is(err, client.ErrLimit)
+	if isLimit && s.master.cfg.OnLimit != nil {
+		s.master.cfg.OnLimit()
+	}
+	if isLimit && isFirst && k.exempt {
+		return 0
+	}
+	since, isOver := time.Unix(0, k.refusedSince), now.Sub(s.oldestAt) >= refusalShown
+	if isOver {
+		s.log.Warn("kernel lock request rejected, retrying", "resource", k.name, "err", err)
+	}
+	if isOver || !since.After(s.oldest.Since) {
+		s.oldest, s.oldestAt = Refused{k.name, since, err}, now
+	}
+	return repeatPause
+}

@@ -1,0 +1,85 @@
+package dlmmaster
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/gulmtest"
+)
+
+// fillTable takes locks until one is not granted, and returns that one and those before.
+func fillTable(k *kernel, prefix string) (held []*lkb, waiting *lkb) {
+	for i := 0; ; i++ {
+		l := k.lock(fmt.Sprint(prefix, i), client.EX, 0)
+		select {
+		case <-l.results:
+			held = append(held, l)
+		case <-time.After(5 * time.Second):
+			return held, l
+		}
+	}
+}
+
+// changeMembers lets the kernel recover with these members.
+func changeMembers(k *kernel, generation uint32, slots map[int]int) {
+	k.space.Stop()
+	k.stop()
+	k.space.Prepare(generation, slots)
+	k.start()
+}
+
+// TestRefusal_IsReportedUntilThereIsRoom: a request at the limit waits, calls for relief, and is granted after it.
+func TestRefusal_IsReportedUntilThereIsRoom(t *testing.T) {
+	runWith(t, "max_locks = 400", func(t *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
+		var calls atomic.Int32
+		a.space.mu.Lock()
+		a.space.master.cfg.OnLimit = func() { calls.Add(1) }
+		a.space.mu.Unlock()
+		held, waiting := fillTable(a, "inode")
+		u := a.space.master.Usage()[0]
+		if r := u.Refused; u.Name != "fs" || u.Locks != len(held)+1 || r.Resource != waiting.name || !errors.Is(r.Err, client.ErrLimit) ||
+			time.Since(r.Since) < 4*time.Second || calls.Load() == 0 {
+			t.Errorf("with %d locks: %+v, %d calls of OnLimit", len(held), u, calls.Load())
+		}
+		held[0].unlock(0)
+		if r := waiting.result(); r != granted {
+			t.Errorf("after an unlock: %d", r)
+		}
+		time.Sleep(refusalShown)
+		if r := a.space.master.Usage()[0].Refused; r.Err != nil {
+			t.Errorf("after the grant: %+v", r)
+		}
+	})
+}
+
+// TestRefusal_SparesRecovery: the requests that follow the loss of a member pass a full table, and those that follow a mount elsewhere do not.
+func TestRefusal_SparesRecovery(t *testing.T) {
+	runWith(t, "max_locks = 400", func(t *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
+		_, waiting := fillTable(a, "inode")
+		changeMembers(a, 2, map[int]int{1: 191, 2: 1, 3: 2, 4: 3})
+		if time.Sleep(5 * time.Second); len(waiting.results) > 0 {
+			t.Error("a new member lets a request pass the limit")
+		}
+		changeMembers(a, 3, map[int]int{1: 191, 2: 1, 4: 3})
+		began := time.Now()
+		for i := range 20 {
+			if r := a.lock(fmt.Sprint("journal", i), client.EX, 0).result(); r != granted {
+				t.Errorf("lock %d of the replay: %d", i, r)
+				return
+			}
+		}
+		if took := time.Since(began); took > 5*repeatPause {
+			t.Errorf("the replay has waited for %v", took)
+		}
+		if r := waiting.result(); r != granted {
+			t.Errorf("request from before the failure: %d", r)
+		}
+		if more, _ := fillTable(a, "more"); len(more) > recoveryLocks+4*replayLocks {
+			t.Errorf("%d locks have passed the limit", len(more))
+		}
+	})
+}

@@ -143,9 +143,8 @@ func (d *disk) repairVote(log *slog.Logger, id *identity) error {
 	term = max(term, voted, newest)
 	log.Warn("disk may have forgotten votes or entries", slog.String("dir", d.name), slog.Any("reason", d.doubts), slog.Uint64("term", term))
 	return errors.Join(
+		storeVote(d.stable, term, unknownVote),
 		d.stable.SetUint64([]byte(raftTermKey), term),
-		d.stable.SetUint64([]byte(raftVoteTermKey), term),
-		d.stable.Set([]byte(raftVoteKey), unknownVote),
 		d.stable.Set(generationKey, []byte(id.Generation)),
 	)
 }

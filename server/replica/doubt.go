@@ -50,7 +50,7 @@ func openStanding(cfg Config, d *disk, id *identity) (*standing, error) {
 		reason = now.olderThan(old)
 	}
 	if reason == "" {
-		now.Trusted, now.Pledged = old.Trusted, old.Pledged && old.VoteTerm == now.VoteTerm
+		now.Trusted, now.Pledged = old.Trusted, old.Pledged && old.VoteTerm == now.VoteTerm && old.Vote == now.Vote
 		if !old.Trusted {
 			reason = "it had not caught up when it was last stopped"
 		}
@@ -187,10 +187,16 @@ func (m *mark) olderThan(old mark) string {
 		return fmt.Sprintf("its log ends at entry %d of term %d, but entry %d of term %d was acknowledged", m.End.Index, m.End.Term, old.End.Index, old.End.Term)
 	case m.Term < old.Term:
 		return fmt.Sprintf("its disk says term %d, but it has been in term %d", m.Term, old.Term)
-	case m.VoteTerm < old.VoteTerm, m.VoteTerm == old.VoteTerm && m.Vote != old.Vote:
+	case m.lacksVote(old):
 		return fmt.Sprintf("its disk has forgotten its vote in term %d", old.VoteTerm)
 	}
 	return ""
+}
+
+// lacksVote reports whether the disk, described by m, has forgotten the vote in old. The candidate of a past term does
+// not count: it may be the first half of the next vote (see storeVote).
+func (m *mark) lacksVote(old mark) bool {
+	return m.VoteTerm < old.VoteTerm || m.VoteTerm == old.VoteTerm && m.Vote != old.Vote && m.VoteTerm >= m.Term
 }
 
 // unknownVote stands for a vote of which only the term is known. It is no address, so
@@ -200,8 +206,8 @@ var unknownVote = []byte("?")
 // raise writes term and vote to the disk where old knows newer ones. For a lone server
 // in doubt the term also jumps, as it does for others in an election.
 func (m *mark) raise(d *disk, old mark, lone bool) error {
-	if m.VoteTerm < old.VoteTerm || m.VoteTerm == old.VoteTerm && m.Vote != old.Vote && old.VoteTerm > 0 {
-		if err := errors.Join(d.stable.SetUint64([]byte(raftVoteTermKey), old.VoteTerm), d.stable.Set([]byte(raftVoteKey), unknownVote)); err != nil {
+	if m.lacksVote(old) && old.VoteTerm > 0 {
+		if err := storeVote(d.stable, old.VoteTerm, unknownVote); err != nil {
 			return err
 		}
 		m.VoteTerm, m.Vote = old.VoteTerm, hashName(unknownVote)

@@ -185,16 +185,21 @@ func (s *markedLog) DeleteRange(lo, hi uint64) error {
 	tail := hi >= s.standing.end().Index
 	if tail {
 		s.removed(lo)
+		// First the mark, or a process that is killed in between would seem to have lost these entries.
+		if kept := (raft.Log{}); s.guardedLog.GetLog(lo-1, &kept) == nil {
+			s.standing.noteEnd(position{kept.Term, kept.Index})
+		}
 	}
-	if err := s.guardedLog.DeleteRange(lo, hi); err != nil || !tail {
-		return err
+	failed := s.guardedLog.DeleteRange(lo, hi)
+	if !tail || failed != nil && !isFull(failed) {
+		return failed
 	}
 	end, err := s.end()
 	if err != nil {
 		return err
 	}
 	s.standing.noteEnd(end)
-	return nil
+	return failed
 }
 
 // markedStable is the store of term and vote that raft sees, with the same duty.

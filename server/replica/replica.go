@@ -175,7 +175,8 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 
 	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes, r.stepAsideFull})
 	if err == nil {
-		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, timedStable{stable, &r.writes, r.pace}, snaps, r.transport)
+		votes := &orderedVotes{StableStore: timedStable{stable, &r.writes, r.pace}}
+		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, votes, snaps, r.transport)
 	}
 	if err == nil {
 		// From here on a fault calls Fatal; one that came before is reported here.

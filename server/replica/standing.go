@@ -70,11 +70,11 @@ func (s *standing) noteInstalled(last position) {
 func (s *standing) noteTerm(term uint64) { s.change(func(m *mark) { m.Term = term }) }
 
 func (s *standing) noteVoteTerm(term uint64) {
-	s.change(func(m *mark) { m.VoteTerm, m.Vote, m.Pledged = term, 0, false })
+	s.change(func(m *mark) { m.VoteTerm, m.Pledged = term, false })
 }
 
 func (s *standing) noteVote(candidate []byte) {
-	s.change(func(m *mark) { m.Vote = hashName(candidate) })
+	s.change(func(m *mark) { m.Vote, m.Pledged = hashName(candidate), false })
 }
 
 // pledge lets a doubtful server's acknowledgements count for the candidate that it has

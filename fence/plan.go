@@ -39,6 +39,8 @@ type Step struct {
 	// Declared is the kind of the agent according to the configuration or to its metadata. It
 	// counts only for an agent that would otherwise be taken for a power switch; see Kind.
 	Declared Kind
+	// Unstated: the agent is not in the table of kinds, and its device does not say what it proves.
+	Unstated bool
 	// Command: the agent is a program of the site that gets the name of the node
 	// as its only argument and no input, and decides itself how to fence. Exit
 	// status 0 means that the node is fenced; nothing else is asked of it.

@@ -14,5 +14,5 @@ func (s Step) endsProcesses() bool {
 	if kind := s.Kind(); kind == KindWait || kind == KindOperator {
 		return true
 	}
-	return s.Stops()
+	return s.Stops() && (!s.Unstated || !s.unclassified()) // it is only taken for a power switch
 }

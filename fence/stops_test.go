@@ -17,6 +17,9 @@ func TestPlan_Stops(t *testing.T) {
 		"fabric as second method": {[][]Step{{power}, {fabric}}, false},
 		"proves access":           {[][]Step{{{Agent: "fence_apc", AccessOnly: true}}}, false},
 		"fabric by its metadata":  {[][]Step{{{Agent: "fence_new", Declared: KindAccess}}}, false},
+		"unknown agent":           {[][]Step{{{Agent: "fence_new", Unstated: true}}}, false},
+		"unknown, proves power":   {[][]Step{{{Agent: "fence_new"}}}, true},
+		"resets by its metadata":  {[][]Step{{{Agent: "fence_new", Unstated: true, Declared: KindReset}}}, true},
 		"fabric and a power-on":   {[][]Step{{fabric, on}}, false},
 		"fabric and a check":      {[][]Step{{{Agent: "fence_heuristics_ping"}, fabric}}, false},
 	} {

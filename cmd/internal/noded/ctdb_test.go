@@ -17,7 +17,7 @@ func ctdbFarm(t *testing.T, methods map[string]string) *farm {
 	t.Parallel()
 	cfg := localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Settings: `heartbeat_rate = 1.0 fence_servers = "no"`,
-		Devices: `hand { agent = "fence_manual" } san { agent = "fence_san" proves = "access" }`,
+		Devices: `hand { agent = "fence_manual" } san { agent = "fence_san" proves = "access" } site { agent = "fence_san" }`,
 		Scripts: map[string]string{"fence_san": "#!/bin/sh\nexit 1\n"},
 		Methods: func(machine string) string {
 			if machine == "lk1" {
@@ -50,10 +50,11 @@ func (f *farm) ctdbHelper(node string) *command {
 }
 
 func TestCTDBLock_OutlastsAnOutageOnlyIfEveryMethodStops(t *testing.T) {
-	f := ctdbFarm(t, map[string]string{"stops": "last { hand { } }", "runs": "fabric { san { } } last { hand { } }"})
-	stops, runs := f.ctdbHelper("stops"), f.ctdbHelper("runs")
+	f := ctdbFarm(t, map[string]string{"stops": "last { hand { } }", "runs": "fabric { san { } } last { hand { } }", "unknown": "own { site { } }"})
+	stops, runs, unknown := f.ctdbHelper("stops"), f.ctdbHelper("runs"), f.ctdbHelper("unknown")
 	f.Kill("lk1")
 	runs.reads(t, "gave up")
+	unknown.reads(t, "gave up")
 	stops.silent(t, 2*time.Second) // both were in doubt at the same time
 
 	f.StartServer("lk1")

@@ -147,3 +147,17 @@ func TestKilled_RaftWritesVotesAsAssumed(t *testing.T) {
 		}
 	})
 }
+
+// A poisoned store invents the entries that raft reads. The mark must not take one for the end of the log.
+func TestMark_KeepsItsEndWhenATruncationFails(t *testing.T) {
+	m := &markedDisk{mem: NewMemory(), cfg: Config{Cluster: "alpha", Server: "lk1", Dir: "data", Servers: make([]Peer, 3)}.withDefaults()}
+	s, d := m.start(t)
+	g := newGuard(m.cfg, func(error) {})
+	log := &markedLog{&guardedLog{g, d.log, false}, s, d.end, func(*raft.Log) {}, func(uint64) { g.poison(errors.New("disk failed")) }}
+	must(t, follow(log, d.stable, 4, "lk2", 1, 0))
+	g.running.Store(true)
+	close(g.released)
+	if err := log.DeleteRange(5, 5); !errors.Is(err, ErrPoisoned) || s.end() != (position{4, 5}) {
+		t.Errorf("the mark ends at %v after: %v", s.end(), err)
+	}
+}

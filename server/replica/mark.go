@@ -186,7 +186,7 @@ func (s *markedLog) DeleteRange(lo, hi uint64) error {
 	if tail {
 		s.removed(lo)
 		// First the mark, or a process that is killed in between would seem to have lost these entries.
-		if kept := (raft.Log{}); s.guardedLog.GetLog(lo-1, &kept) == nil {
+		if kept := (raft.Log{}); s.guardedLog.GetLog(lo-1, &kept) == nil && s.g.poisoned() == nil {
 			s.standing.noteEnd(position{kept.Term, kept.Index})
 		}
 	}

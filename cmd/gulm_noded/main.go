@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"lock_gulmd/cmd/internal/noded"
+	"lock_gulmd/cmd/internal/reclaim"
 )
 
-func main() { os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr)) }
+func main() { os.Exit(noded.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr)) }

@@ -10,10 +10,11 @@ import (
 	"os"
 
 	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/reclaim"
 	"lock_gulmd/fence"
 )
 
 func main() {
 	fence.Supervise()
-	os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(daemon.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
 }

@@ -59,6 +59,7 @@ var layers = []rule{
 	{pattern: "fence/procstat", layer: 0, std: true},
 	{pattern: "cmd/internal/version", layer: 0, std: true},
 	{pattern: "cmd/internal/systemd", layer: 0, std: true},
+	{pattern: "cmd/internal/reclaim", layer: 1, only: []string{}},
 	{pattern: "fence", layer: 2, only: []string{"fence/procstat"}, std: true, tests: []string{"fence/sim", "fence/process"}},
 
 	{pattern: "fence/sim", layer: 3, only: []string{"fence", "fence/agent"}, std: true},

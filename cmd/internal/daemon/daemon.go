@@ -49,6 +49,11 @@ const (
 // another process of it. It should exit when Main returns: after a second signal, or if
 // a disk does not answer, parts of the server may still run.
 func Main(args []string, stdout, stderr io.Writer) int {
+	return MainWith(func(*slog.Logger) {}, args, stdout, stderr)
+}
+
+// MainWith is Main for the binary lock_gulmd. It calls protect before the server starts anything; see reclaim.Protect.
+func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
 	cmd, err := parse(args)
 	switch {
 	case err != nil:
@@ -85,10 +90,11 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		return ExitOK
 	}
 
+	log := c.logger(stderr)
+	protect(log)
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	log := c.logger(stderr)
 	d := &daemon{configuration: c, signals: signals, log: log, runner: c.settings.runner(log)}
 	if status, ready := d.awaitConfiguration(func() (*configuration, []string) { return configure(cmd) }); !ready {
 		return status

@@ -42,6 +42,11 @@ Usage: gulm_noded [OPTIONS]
 
 // Main runs a node daemon until it is stopped, and returns the exit status.
 func Main(args []string, stdout, stderr io.Writer) int {
+	return MainWith(func(*slog.Logger) {}, args, stdout, stderr)
+}
+
+// MainWith is Main for the binary gulm_noded. It calls protect before the daemon starts anything; see reclaim.Protect.
+func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
 	flags := pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	addFlags(flags)
@@ -80,6 +85,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	if !isWanted() {
 		return ExitOK
 	}
+	protect(log)
 	slog.SetDefault(log) // for what the client library says about certificates
 	if err := run(s, log); err != nil {
 		log.Error("node daemon ends", "err", err)

@@ -68,9 +68,15 @@ func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
 // requireRunning returns nil when the outlet of a step has reported on. A machine that is reported off is
 // started first, while its locks are retained: the agent would not stop a suspended one.
 func (rd *round) requireRunning(ctx context.Context, method string, s Step) error {
+	unanswered := func(a Attempt) error {
+		if rd.plan.MayBeSuspended { // said in each round, since the ledger keeps only the newest attempts
+			a.fail(OutcomeMayBeSuspended, a.why())
+		}
+		return rd.conclude(a)
+	}
 	can, a := rd.canAsk(ctx, method, s)
 	if !a.Outcome.OK() {
-		return rd.conclude(a)
+		return unanswered(a)
 	}
 	if !can {
 		return rd.conclude(rd.notRun(method, s, OutcomeRefused,
@@ -80,9 +86,10 @@ func (rd *round) requireRunning(ctx context.Context, method string, s Step) erro
 	a = rd.runAgent(ctx, method, s, actionStatus, nil)
 	switch power := rd.reportPower(a, s, false); {
 	case power == PowerNone:
-		return rd.conclude(a)
+		return unanswered(a)
 	case power == PowerOff && rd.hooks.trust(s.Outlet()) == TrustUnknown:
-		return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
+		rd.plan.MayBeSuspended = true
+		return rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, neverSeenOn(rd.plan.Node, s)))
 	case power == PowerOff:
 		rd.plan.MayBeSuspended = true
 		if err := rd.conclude(rd.start(ctx, method, s)); err != nil {

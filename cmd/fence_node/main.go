@@ -172,8 +172,8 @@ func load(o options, stderr io.Writer) (*ccs.Config, *fence.Runner, error) {
 // status.
 func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.Plan, stdout, stderr io.Writer) int {
 	plan.Watchdog, plan.Expiry = s.watchdog()
-	plan.MayPing = s.mayPing
-	// Only as fence_command are the locks retained until this run ends. The next run would not know of an on
+	plan.MayPing, plan.MayBeSuspended = s.mayPing, plan.LeftSuspended(s.attempts())
+	// Only as fence_command are the locks retained until this run ends. The next run may not learn of an on
 	// that this one gave up, and could succeed by another method.
 	plan.Released = os.Getenv(fence.EnvCommand) == "" || len(plan.Methods) > 1
 	report, err := runner.Run(ctx, plan, fence.Hooks{

@@ -86,6 +86,22 @@ func (s *servers) trust(o fence.Outlet) fence.Trust {
 	return trust
 }
 
+// attempts returns those of the recorded runs for the node's incarnation, oldest first.
+func (s *servers) attempts() (attempts []fence.Attempt) {
+	for _, n := range s.ledger.GetNodes() {
+		for _, run := range n.GetManual() {
+			if n.GetNode() != s.name || run.GetIncarnation() != s.node.GetIncarnation() {
+				continue
+			}
+			for _, a := range run.GetAttempts() {
+				_, action, _ := strings.Cut(a.GetAgent(), " ") // see record
+				attempts = append(attempts, fence.Attempt{Device: a.GetDevice(), Action: action, Outcome: fence.Outcome(a.GetOutcome())})
+			}
+		}
+	}
+	return attempts
+}
+
 // mayPing refuses to ping the sbd of an expired node: that could erase the master's reset message.
 func (s *servers) mayPing(context.Context) (fence.Permit, error) {
 	if s.node.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {

@@ -159,6 +159,15 @@ func TestSBD_IsPingedUnderFenceCommand(t *testing.T) {
 		if call := w.Power.CallsFor("n1")[0]; !w.trusted("n1") || len(call.Plan.Methods) != 1 || call.Start.Before(call.Plan.PingsEnd) {
 			t.Errorf("trusted: %v, the fence is %+v", w.trusted("n1"), call)
 		}
+
+		if _, err := w.Power.CallsFor("n1")[0].Plan.MayPing(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		pinged, before := time.Now(), len(w.Power.CallsFor("n1"))
+		w.Await(time.Minute, "the next command", func() bool { return len(w.Power.CallsFor("n1")) > before })
+		if quiet := w.Power.CallsFor("n1")[before].Start.Sub(pinged); quiet < fence.PingTime {
+			t.Errorf("this master's own ping is awaited for %v", quiet)
+		}
 	})
 }
 

@@ -149,7 +149,7 @@ func (p *powerOn) switchOn(ctx context.Context, plan fence.Plan, feed member.Fee
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			// The permit runs from before the commit, however long that takes: Until counts from here.
 			permit, now := fence.PermitFor(startLimit), t.clock()
-			until = now + (startLimit + plan.PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
+			until = now + (startLimit + t.m.Refine(plan).PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
 			err := t.doOrRefuse(ctx, state.PowerOnStarted{Term: t.number, NodeID: p.id, Feed: feed, Clock: now, Until: until}, p.id)
 			if err == nil {
 				p.log.Info("fence agent starts", "method", a.Method, "device", a.Device, "agent", a.Agent, "action", a.Action)

@@ -116,13 +116,19 @@ func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet)
 // pingsEnd returns when the last ping of a former master has ended: its permit was taken before this server was elected.
 func (t *term) pingsEnd() time.Time { return t.began.Add(startLimit + fence.PingTime) }
 
-// outwaitPings delays a fence_command that may use SBD until pingsEnd, of which it knows nothing. It reports false if ctx ended.
+// outwaitPings delays a fence_command that may use SBD until the pings of this and any former master have ended: it knows
+// nothing of them, and cannot cancel them. It reports false if ctx ended.
 func (t *term) outwaitPings(ctx context.Context, node string) bool {
 	cluster := t.m.cfg.Cluster()
 	if plan, _ := cluster.RehearsalPlan(node); cluster.Lock.FenceCommand == "" || len(plan.Prerequisites().Methods) == 0 {
 		return true
 	}
-	return sleep(ctx, time.Until(t.pingsEnd()))
+	wait := time.Until(t.pingsEnd())
+	last, _ := t.pinged.Load(node)
+	if at, ok := last.(time.Time); ok {
+		wait = time.Until(at.Add(startLimit + fence.PingTime))
+	}
+	return sleep(ctx, wait)
 }
 
 // mayPing returns the permit for a ping of an incarnation, as long as this server is the master and the node is in the given state.
@@ -132,6 +138,7 @@ func (t *term) mayPing(l member.NodeID, want member.State) func(context.Context)
 		if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
 			return permit, translate(err)
 		}
+		t.pinged.Store(l.Node, time.Now()) // before the state is read: a fence reads it after the node has expired
 		if n, _ := t.m.node(l.Node); n.Incarnation != l.Incarnation || n.State != want {
 			return permit, errors.New("the node is " + n.State.String())
 		}

@@ -53,6 +53,8 @@ type term struct {
 	claims            claims
 	// stepWaits has what the next step with a lock server waits for, by server.
 	stepWaits sync.Map
+	// pinged has the time of the newest permit for a ping of sbd, by node.
+	pinged sync.Map
 	// founded: the cluster was founded in this term, without knowing the levels of all servers.
 	founded bool
 	raising atomic.Pointer[raising] // nil if the level is not to be raised

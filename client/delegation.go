@@ -42,11 +42,11 @@ func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
 }
 
 // find returns the file of this name if it is delegated to this node, or a channel that is closed when that is known. With
-// ask the caller has to ask for the delegation.
-func (d *delegations) find(name string) (f *file, asked <-chan struct{}, ask bool) {
+// ask the caller has to ask for the delegation. One that releases never has to: that would delay it by two round trips.
+func (d *delegations) find(name string, releases bool) (f *file, asked <-chan struct{}, ask bool) {
 	f = d.files[name]
 	switch {
-	case f == nil && (len(d.files) >= d.most || len(spans.Delegation(name)) > maxName):
+	case f == nil && (releases || len(d.files) >= d.most || len(spans.Delegation(name)) > maxName):
 		return nil, nil, false
 	case f == nil:
 		f = &file{space: d.space, name: name, held: map[RangeOwner]spans.List{}}
@@ -56,7 +56,7 @@ func (d *delegations) find(name string) (f *file, asked <-chan struct{}, ask boo
 		return f, nil, false
 	case f.asked != nil:
 		return nil, f.asked, false
-	case time.Now().Before(f.next):
+	case releases || time.Now().Before(f.next):
 		return nil, nil, false
 	}
 	f.asked = make(chan struct{})
@@ -87,13 +87,15 @@ func (ls *Lockspace) cacheSize() int {
 
 // lockForRanges is lockForRequest for a request about the byte ranges of a file. If the file is delegated to this node it
 // returns that, and the request must not be sent.
-func (ls *Lockspace) lockForRanges(ctx context.Context, name string, flags Flag) (*slot, *file, error) {
+func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*slot, *file, error) {
+	name, flags := string(msg.GetName()), Flag(msg.GetFlags())
+	releases := msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK || msg.GetOp() == gulmv1.Op_OP_RANGE_CLOSE
 	for {
 		slot, err := ls.lockForRequest(ctx)
 		if err != nil || name == "" || flags&rangeFlock != 0 {
 			return slot, nil, err
 		}
-		f, asked, ask := ls.delegations.find(name)
+		f, asked, ask := ls.delegations.find(name, releases)
 		if asked == nil {
 			return slot, f, nil
 		}
@@ -294,7 +296,7 @@ func (ls *Lockspace) askForRanges(
 	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, local func(*file), onSuccess func(*request),
 ) (*gulmv1.Reply, error) {
 	name := string(msg.GetName())
-	slot, f, err := ls.lockForRanges(ctx, name, Flag(msg.GetFlags()))
+	slot, f, err := ls.lockForRanges(ctx, msg)
 	switch {
 	case err != nil:
 		return nil, err

@@ -65,7 +65,7 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 	if err != nil {
 		return nil, err
 	}
-	slot, f, err := ls.lockForRanges(ctx, name, flags)
+	slot, f, err := ls.lockForRanges(ctx, msg)
 	if err != nil {
 		return nil, err
 	}

@@ -11,11 +11,13 @@ import (
 
 // Device is where the kernel asks.
 type Device interface {
-	// Read waits for a request. It returns how many requests it has read, one into each buffer.
+	// Wait blocks until there may be a request.
+	Wait() error
+	// Read does not block. It returns how many requests it has read, one into each buffer.
 	Read(into [][]byte) (int, error)
 	// Write answers requests. All answers reach the kernel or none, also if this process is killed meanwhile.
 	Write(answers [][]byte) error
-	// Close ends a Read.
+	// Close ends a Wait.
 	Close() error
 }
 
@@ -40,6 +42,23 @@ func OpenDevice() (Device, error) {
 // of them without a look at signals in between.
 type kernelDevice struct{ *os.File }
 
+// Wait implements Device.
+func (d kernelDevice) Wait() error {
+	conn, err := d.SyscallConn()
+	if err != nil {
+		return err
+	}
+	polled := false
+	return conn.Read(func(fd uintptr) bool {
+		if polled {
+			return true
+		}
+		polled = true
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		return n > 0 || err != nil // Read reports an error that lasts
+	})
+}
+
 // Read implements Device.
 func (d kernelDevice) Read(into [][]byte) (int, error) {
 	conn, err := d.SyscallConn()
@@ -48,10 +67,10 @@ func (d kernelDevice) Read(into [][]byte) (int, error) {
 	}
 	n := 0
 	var readErr error
-	err = conn.Read(func(fd uintptr) bool {
-		n, readErr = unix.Readv(int(fd), into)
-		return !errors.Is(readErr, unix.EAGAIN)
-	})
+	err = conn.Control(func(fd uintptr) { n, readErr = unix.Readv(int(fd), into) })
+	if errors.Is(readErr, unix.EAGAIN) {
+		readErr = nil
+	}
 	return max(n, 0) / recordBytes, errors.Join(err, readErr)
 }
 

@@ -12,8 +12,10 @@
 //
 // So a missing or a surplus answer would go to the wrong process. A process that is killed cannot know whether its last
 // answer has reached the kernel. Therefore requests are read in batches: those of one batch are worked on in
-// parallel, one system call answers them all, and only then the next ones are read. If that call is repeated by the next
+// parallel, those that are read meanwhile join it, and one system call answers them all. If that call is repeated by the next
 // process, either no request was answered, or none is left that could take an answer.
+//
+// A request that follows an unlock or a close waits for it: see "Order of fcntl locks" in client/kernel/DESIGN.md.
 //
 // # What outlives the process
 //

@@ -65,6 +65,7 @@ type heldFile struct {
 	file   *os.File
 	end    int64 // of the changes
 	room   int64 // what is allocated
+	needed int   // changes in the file when this process last rewrote it
 	before func()
 }
 
@@ -88,6 +89,10 @@ func openHeld(path string, before func()) (*heldFile, []change, error) {
 		c := decodeChange(data)
 		if c.kind == 0 {
 			break
+		}
+		if c.kind == changeMode && (c.Start > c.End || c.End > spans.Max || c.Mode > spans.Write) {
+			_ = f.Close()
+			return nil, nil, fmt.Errorf("%s: entry %d is damaged, so the held locks are unknown: reboot this node", path, len(changes)+1)
 		}
 		changes = append(changes, c)
 	}
@@ -120,9 +125,10 @@ func (h *heldFile) add(c change) error {
 // fewChanges is how many changes a file may have that could be shorter.
 const fewChanges = 4096
 
-// replace writes the file again, with the changes that lead to what is held now, if that makes it much shorter.
-func (h *heldFile) replace(least int, changes func(yield func(change) bool)) error {
-	if n := int(h.end / changeBytes); n < fewChanges || n < 4*least {
+// replace writes the file again, with the changes that lead to what is held now, once it has grown to four times the size
+// that it had after the last time. The work is thus proportional to the number of changes.
+func (h *heldFile) replace(changes func(yield func(change) bool)) error {
+	if n := int(h.end / changeBytes); n < fewChanges || n < 4*h.needed {
 		return nil
 	}
 	var data []byte
@@ -142,7 +148,7 @@ func (h *heldFile) replace(least int, changes func(yield func(change) bool)) err
 		return err
 	}
 	_ = h.file.Close()
-	h.file, h.end, h.room = f, int64(len(data)), 0
+	h.file, h.end, h.room, h.needed = f, int64(len(data)), 0, len(data)/changeBytes
 	return nil
 }
 

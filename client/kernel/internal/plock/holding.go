@@ -110,6 +110,11 @@ func (s *Server) set(h *holding, to spans.Span) {
 	}
 }
 
+// hasAbandoned reports whether the lock servers may still grant a wait that has ended for the kernel.
+func (h *holding) hasAbandoned() bool {
+	return slices.ContainsFunc(h.waiting, func(w *request) bool { return w.answered })
+}
+
 // disturb is for any change of what the owner holds: see waitState.
 func (h *holding) disturb() {
 	for _, w := range h.waiting {
@@ -217,11 +222,15 @@ func (s *Server) settle(h *holding) {
 	h.settles = true
 	s.inTurn(h, func(done func()) {
 		h.settles = false
+		if f.space == nil { // lost before this turn: findSpace settles again
+			done()
+			return
+		}
 		s.tell(f.space, h, spans.Everything, func(err error) {
 			switch {
 			case err != nil:
 				s.lose(f)
-			case !h.settles:
+			case !h.settles && !h.hasAbandoned():
 				s.setDoubt(h, false)
 				s.record(h, changeSettled, spans.Span{})
 			}

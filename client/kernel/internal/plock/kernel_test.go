@@ -29,6 +29,7 @@ type kernel struct {
 	sent     []*call // not read yet
 	received []*call // read, not answered
 	answers  int
+	locks    string // the text of /proc/locks
 }
 
 // call is a request of a process.
@@ -97,9 +98,8 @@ func (l *life) isDead() bool {
 	return l.dead
 }
 
-// Read implements Device.
-func (l *life) Read(into [][]byte) (int, error) {
-	l.step()
+// Wait implements Device.
+func (l *life) Wait() error {
 	k := l.kernel
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -107,8 +107,17 @@ func (l *life) Read(into [][]byte) (int, error) {
 		k.changed.Wait()
 	}
 	if l.isDead() {
-		return 0, os.ErrClosed
+		return os.ErrClosed
 	}
+	return nil
+}
+
+// Read implements Device.
+func (l *life) Read(into [][]byte) (int, error) {
+	l.step()
+	k := l.kernel
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	n := min(len(into), len(k.sent))
 	for i, c := range k.sent[:n] {
 		c.encode(into[i])
@@ -219,6 +228,29 @@ func (p *process) close(file uint64) {
 	r := p.request(opUnlock, file, spans.Everything)
 	r.flags = flagClose
 	p.send(r)
+}
+
+// killWaiting is SIGKILL for a process that waits, before Linux 6.6: the kernel forgets the request and closes the file.
+func (p *process) killWaiting(c *call) {
+	p.mu.Lock()
+	p.sent = slices.DeleteFunc(p.sent, func(o *call) bool { return o == c })
+	p.received = slices.DeleteFunc(p.received, func(o *call) bool { return o == c })
+	file := c.file
+	p.mu.Unlock()
+	p.close(file)
+}
+
+// listLocks sets the text of /proc/locks.
+func (k *kernel) listLocks(text string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.locks = text
+}
+
+func (k *kernel) procLocks() ([]byte, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return []byte(k.locks), nil
 }
 
 // lock is fcntl(F_SETLKW). It is interrupted when ctx ends.

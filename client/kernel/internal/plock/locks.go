@@ -3,6 +3,7 @@ package plock
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"lock_gulmd/client"
@@ -75,29 +76,33 @@ func (s *Server) start(r *request) {
 	case r.answered:
 	case !s.findSpace(f), f.doubtful > 0, len(f.queue) > 0:
 		f.queue = append(f.queue, r)
+	case s.followsRelease(r):
+		s.behind = append(s.behind, r)
 	case r.op == opLock, r.op == opUnlock:
 		s.change(f, r)
 	case r.op == opGet:
 		s.test(f, r)
-	case r.op == opCancel:
-		s.cancel(r)
 	default:
-		s.answer(r, noLock)
+		s.cancel(r)
 	}
 }
 
 // change locks or unlocks a range. What gives something up comes last, since it cannot be undone.
 func (s *Server) change(f *fileSystem, r *request) {
-	if r.closes() {
-		s.abortAll(r.claim())
-	}
 	if err := s.held.reserve(); err != nil && r.op == opLock {
 		s.cfg.Log.Error("fcntl lock refused", "err", err)
 		s.answer(r, noLock)
 		return
 	}
 	h := s.holding(r.claim(), 0, r.pid)
-	s.inTurn(h, func(done func()) { s.attempt(f.space, h, r, done) })
+	space := f.space // f may lose it before the turn comes
+	s.inTurn(h, func(done func()) {
+		if r.closes() {
+			s.closeFile(space, h, r, done)
+		} else {
+			s.attempt(space, h, r, done)
+		}
+	})
 }
 
 // attempt sends a request to the lock servers.
@@ -126,8 +131,11 @@ func (s *Server) take(space *client.Lockspace, h *holding, parts spans.List, the
 		return
 	}
 	h.disturb()
-	s.call(func(ctx context.Context) error {
-		_, err := space.TryRangeLock(ctx, h.name(), h.rangeOf(parts[0]))
+	s.call(func(ctx context.Context) (err error) {
+		confirmRefusal(func() bool {
+			_, err = space.TryRangeLock(ctx, h.name(), h.rangeOf(parts[0]))
+			return errors.Is(err, client.ErrTryFailed)
+		})
 		return err
 	}, func(err error) {
 		if err != nil {
@@ -147,16 +155,16 @@ func (s *Server) taken(space *client.Lockspace, h *holding, r *request, partly b
 			s.doubt(h)
 		}
 		s.answer(r, resultOf(err))
-	case h.spans.Weakens(r.span()) && r.waits(): // and could be canceled until it is answered
-		s.doubt(h)
-		s.set(h, r.span())
-		s.answer(r, granted)
 	case h.spans.Weakens(r.span()):
 		s.set(h, r.span())
+		if r.waits() {
+			s.beginDowngrade(r)
+		}
 		s.tell(space, h, r.span(), func(err error) {
 			if err != nil {
 				s.doubt(h)
 			}
+			s.endDowngrade(r)
 			s.answer(r, granted)
 			done()
 		})
@@ -178,7 +186,10 @@ func (s *Server) test(f *fileSystem, r *request) {
 	var found []client.RangeConflict
 	space := f.space
 	s.call(func(ctx context.Context) (err error) {
-		found, err = space.RangeTest(ctx, c.name(), h.rangeOf(r.span()))
+		confirmRefusal(func() bool {
+			found, err = space.RangeTest(ctx, c.name(), h.rangeOf(r.span()))
+			return len(found) > 0 && found[0].Session != space.Node().Session()
+		})
 		return err
 	}, func(err error) {
 		reply := r.record
@@ -195,6 +206,10 @@ func (s *Server) endBatch() {
 	if s.failing.IsZero() {
 		s.failing = time.Now()
 		s.cfg.Log.Warn("fcntl requests end without the lock servers, which do not answer", "dur", s.cfg.Timeout)
+	}
+	for _, w := range slices.Clone(s.downgrades) {
+		s.doubt(s.holdings[w.claim()])
+		s.endDowngrade(w)
 	}
 	for _, r := range s.batch {
 		if !r.answered {
@@ -226,11 +241,12 @@ func (s *Server) giveUp(r *request) {
 			s.doubt(h)
 		}
 		s.answer(r, noLock)
+	case r.endsWaits || r.reportsKill(h):
+		s.abandonAll(r)
+		s.answer(r, granted)
 	default: // the kernel holds less from now on
-		if r.closes() {
-			s.abortAll(r.claim())
-		}
 		if h != nil {
+			s.requests.setOwner(r.place, h.number) // see released
 			s.doubt(h)
 			s.set(h, r.span())
 		}

@@ -105,7 +105,7 @@ func (m *machine) start() {
 	}
 	s := New(Config{
 		Dir: m.dir, Open: func() (Device, error) { return life, nil }, Spaces: spacesOf{node, m.node}, Timeout: 5 * time.Second,
-		Log: logOf(m.t).With("host", name), before: life.step,
+		Log: logOf(m.t).With("host", name), before: life.step, procLocks: m.procLocks,
 	})
 	go func() {
 		defer close(ended)

@@ -66,29 +66,71 @@ func randomSpan(rnd *rand.Rand) (uint64, spans.Span) {
 }
 
 // TestServer_likeLinux sends random requests of several processes on two nodes, one after the other, and compares the
-// results with those of Linux. The node daemons are killed all the time, at any step.
+// results with those of Linux. The node daemons are killed all the time, at any step. A request follows a close on its own
+// node at once; it waits for one on the other node, whose daemon may be down.
 func TestServer_likeLinux(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 2) {
-		rnd := seed.Rand("requests")
 		inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
-			held := linux{}
-			var processes []*process
-			for i := range 4 {
-				processes = append(processes, m[i%2].process(uint32(100+i/2)))
-			}
 			calm := []func(){m[0].keepKilling(seed.Rand("n1"), 60), m[1].keepKilling(seed.Rand("n2"), 60)}
-			for i := range *operations {
-				p := processes[rnd.IntN(len(processes))]
-				if fault := held.request(t.Context(), p, rnd); fault != "" {
-					t.Errorf("request %d of process %d of node %d: %s", i, p.pid, p.node, fault)
-					break
-				}
-			}
+			compareWithLinux(t, m, seed.Rand("requests"), *operations, 10*time.Second)
 			for _, f := range calm {
 				f()
 			}
 			t.Logf("%d and %d kills", m[0].kills, m[1].kills)
 		})
+	}
+}
+
+// TestServer_likeLinuxAcrossNodes: while the daemons run, a request also follows a close on the other node at once, although
+// it gets to the lock servers faster.
+func TestServer_likeLinuxAcrossNodes(t *testing.T) {
+	for seed := range gulmtest.Seeds(t, 1) {
+		inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+			m[0].setDelay(3 * time.Millisecond)
+			m[1].setDelay(2 * time.Millisecond)
+			compareWithLinux(t, m, seed.Rand("requests"), 4**operations, 0)
+		})
+	}
+}
+
+// compareWithLinux sends n requests. After a close it pauses before the other node's next request.
+func compareWithLinux(t *testing.T, m []*machine, rnd *rand.Rand, n int, pause time.Duration) {
+	held := linux{}
+	var processes [2][]*process
+	for i := range 6 {
+		processes[i%2] = append(processes[i%2], m[i%2].process(uint32(100+i/2)))
+	}
+	node, closed := 0, false
+	for i := range n {
+		if rnd.IntN(4) == 0 {
+			if closed {
+				time.Sleep(pause)
+			}
+			node, closed = 1-node, false
+		}
+		p := processes[node][rnd.IntN(3)]
+		if rnd.IntN(4) == 0 {
+			held.exit(p, rnd)
+			closed = true
+		} else if fault := held.request(t.Context(), p, rnd); fault != "" {
+			t.Errorf("request %d of process %d of node %d: %s", i, p.pid, p.node, fault)
+			return
+		}
+	}
+}
+
+// exit closes both files. Sometimes the process is killed while it waits for a lock.
+func (l linux) exit(p *process, rnd *rand.Rand) {
+	if file, s := randomSpan(rnd); s.Mode != spans.Nothing && l.conflicts(p, file, s) {
+		wait := p.beginWait(file, s)
+		time.Sleep(time.Duration(rnd.IntN(100)) * time.Millisecond)
+		p.killWaiting(wait)
+	}
+	for file := range uint64(2) {
+		if l.weakens(p, file, spans.Everything) { // Linux reports no other close
+			p.close(file)
+			l.set(p, file, spans.Everything)
+		}
 	}
 }
 
@@ -98,12 +140,7 @@ func (l linux) request(ctx context.Context, p *process, rnd *rand.Rand) string {
 	refused := s.Mode != spans.Nothing && l.conflicts(p, file, s)
 	want := granted
 	switch kind := rnd.IntN(10); {
-	case kind == 0:
-		p.close(file)
-		l.set(p, file, spans.Everything)
-		time.Sleep(10 * time.Second)
-		return ""
-	case kind == 1 && s.Mode != spans.Nothing:
+	case kind < 2 && s.Mode != spans.Nothing:
 		_, pid, err := p.test(file, s)
 		if err != nil || (pid != 0) != refused {
 			return fmt.Sprintf("F_GETLK of %v finds process %d, %v", s, pid, err)
@@ -123,7 +160,7 @@ func (l linux) request(ctx context.Context, p *process, rnd *rand.Rand) string {
 			return fmt.Sprintf("F_SETLKW of %v: %d, want %d", s, got, want)
 		}
 		if got == granted && l.weakens(p, file, s) {
-			time.Sleep(10 * time.Second) // it may be canceled until it is answered, so others learn of it later
+			p.try(file, s) // a new daemon delivers the answer of the one before at once, and tells the lock servers later
 		}
 	default:
 		if refused {

@@ -78,6 +78,11 @@ func bit(b bool) byte {
 	return 0
 }
 
+// valid reports whether the operation is known, and the range lies within a file.
+func (r *record) valid() bool {
+	return r.op >= opLock && r.op <= opCancel && r.start <= r.end && r.end <= spans.Max
+}
+
 // closes reports whether the record says that a file was closed.
 func (r *record) closes() bool { return r.op == opUnlock && r.flags&flagClose != 0 }
 

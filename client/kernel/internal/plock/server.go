@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,11 +41,15 @@ type Config struct {
 
 	// before is set by tests; see requestFile.
 	before func()
+	// procLocks is set by tests; it reads /proc/locks.
+	procLocks func() ([]byte, error)
 }
 
 const (
-	// batchLimit is how many requests are read at once.
+	// batchLimit is how many requests a batch has at most.
 	batchLimit = 128
+	// callerLimit is the number of waiting callers at which a batch takes no more requests: each delays the answers to all.
+	callerLimit = 32
 	// retryPeriod is the pause before another attempt.
 	retryPeriod = 100 * time.Millisecond
 )
@@ -61,10 +66,17 @@ type Server struct {
 	done    chan func()
 	running sync.WaitGroup
 
-	// batch has the requests that are answered together, waits those that wait.
-	batch   []*request
-	waits   []*request
-	reading bool
+	// batch has the requests that are answered together and the unfinished closes, waits those that wait. Both are in
+	// the kernel's order.
+	batch []*request
+	waits []*request
+	// behind are not started, since they follow a release. downgrades are waits whose answer is recorded, and is written
+	// when the lock servers know what they give up.
+	behind     []*request
+	downgrades []*request
+	// watching: a goroutine waits for the device. unreadable is the error of the last read.
+	watching   bool
+	unreadable error
 	// calls are under way. silent is since when no call has ended.
 	calls  int
 	silent time.Time
@@ -80,14 +92,21 @@ type Server struct {
 type request struct {
 	record
 	place int
+	// number grows in the order in which the kernel has handed out the requests.
+	number uint64
+	began  time.Time
 	// answered: the kernel needs nothing more, or gets it with the batch.
 	answered bool
 	// sent: the lock servers may know it.
 	sent bool
+	// released: the process before has begun this close, for an owner that held locks.
+	released bool
+	// endsWaits: this close is finished when the owner's earlier waits have ended.
+	endsWaits bool
 	waitState
 }
 
-func (r *request) claim() claim { return claim{r.fs, r.file, r.owner} }
+func (r *record) claim() claim { return claim{r.fs, r.file, r.owner} }
 
 // fileSystem is one that has been used.
 type fileSystem struct {
@@ -113,6 +132,9 @@ func New(cfg Config) *Server {
 	}
 	if cfg.before == nil {
 		cfg.before = func() {}
+	}
+	if cfg.procLocks == nil {
+		cfg.procLocks = readProcLocks
 	}
 	return &Server{
 		cfg: cfg, done: make(chan func()), fileSystems: map[uint32]*fileSystem{}, holdings: map[claim]*holding{},
@@ -202,44 +224,49 @@ func (s *Server) advance() time.Duration {
 			next = retryPeriod
 		}
 	}
-	if s.unanswered() {
-		left := time.Until(s.silent.Add(s.cfg.Timeout))
-		if left > 0 {
-			return min(next, left)
+	if !s.advanceOrder() {
+		next = retryPeriod
+	}
+	if s.unfinished() {
+		if left := time.Until(s.silent.Add(s.cfg.Timeout)); left > 0 {
+			next = min(next, left)
+		} else {
+			s.endBatch()
+			next = 0 // for the waits behind it
 		}
-		s.endBatch()
 	}
 	s.answerBatch()
-	if !s.reading {
-		s.read()
+	if !s.watching && s.hasRoom() {
+		s.watch()
 	}
 	return next
 }
 
-func (s *Server) unanswered() bool {
-	for _, r := range s.batch {
-		if !r.answered {
-			return true
-		}
-	}
-	return false
+// unfinished reports whether a request is under way that ends after Config.Timeout.
+func (s *Server) unfinished() bool {
+	return len(s.downgrades) > 0 || slices.ContainsFunc(s.batch, func(r *request) bool { return !r.answered })
 }
 
-// answerBatch answers all requests that do not wait. If the process before has done so already, nothing happens.
+// answerBatch answers all requests that do not wait, when each has its result. If the process before has done so already,
+// nothing happens. Nobody waits for a close, so those do not hold up the others.
 func (s *Server) answerBatch() {
+	complete := !slices.ContainsFunc(s.batch, func(r *request) bool { return !r.answered && !r.closes() })
 	var answers [][]byte
 	for _, r := range s.batch {
-		if !r.closes() {
+		if complete && !r.closes() {
 			answers = append(answers, s.requests.bytes(r.place, answerAt))
 		}
 	}
 	if len(answers) > 0 {
 		s.write(answers)
 	}
-	for _, r := range s.batch {
-		s.requests.remove(r.place)
-	}
-	s.batch = nil
+	s.batch = slices.DeleteFunc(s.batch, func(r *request) bool {
+		over := r.answered && (complete || r.closes())
+		if over {
+			s.requests.remove(r.place)
+		}
+		return over
+	})
 }
 
 func (s *Server) write(answers [][]byte) {
@@ -248,45 +275,71 @@ func (s *Server) write(answers [][]byte) {
 	}
 }
 
-// read lets the next requests be read.
-func (s *Server) read() {
-	if err := s.held.replace(len(s.holdings), s.changes); err != nil {
-		s.cfg.Log.Warn("list of fcntl locks is not shortened", "err", err)
+// hasRoom reports whether more requests may join the batch. They are read while it is under way, so that a close reaches
+// the lock servers at once. An old batch takes none, since each call that ends postpones the timeout.
+func (s *Server) hasRoom() bool {
+	callers := 0
+	for _, r := range s.batch {
+		if !r.closes() {
+			callers++
+		}
 	}
-	places := s.requests.prepare(batchLimit)
-	buffers := make([][]byte, len(places))
-	for i, place := range places {
-		buffers[i] = s.requests.bytes(place, 0)
-	}
-	s.reading = true
+	return len(s.batch) == 0 || len(s.batch) < batchLimit && callers < callerLimit && time.Since(s.batch[0].began) < s.cfg.Timeout/2
+}
+
+// watch reads the next requests when there are any.
+func (s *Server) watch() {
+	s.watching = true
+	failed := s.unreadable != nil
 	s.running.Go(func() {
-		n, err := s.device.Read(buffers)
-		s.trackDevice(err)
-		if err != nil && s.ctx.Err() == nil {
-			s.cfg.Log.Error("fcntl requests cannot be read", "err", err)
+		if failed {
 			time.Sleep(retryPeriod)
 		}
+		err := s.device.Wait()
 		s.later(func() {
-			s.reading = false
-			s.requests.unused(places[n:])
-			s.begin(places[:n])
+			s.watching = false
+			if err == nil {
+				err = s.read()
+			}
+			s.unreadable = err
+			s.trackDevice(err)
+			if err != nil && s.ctx.Err() == nil {
+				s.cfg.Log.Error("fcntl requests cannot be read", "err", err)
+			}
 		})
 	})
 }
 
-// begin starts the requests that were read.
-func (s *Server) begin(places []int) {
-	if s.calls == 0 {
+// read reads requests and starts them. Only the goroutine of Run reads, so no request is handed out between the writing
+// of an answer and the removal of its request.
+func (s *Server) read() error {
+	if err := s.held.replace(s.changes); err != nil {
+		s.cfg.Log.Warn("list of fcntl locks is not shortened", "err", err)
+	}
+	places := s.requests.prepare(batchLimit - len(s.batch))
+	buffers := make([][]byte, len(places))
+	for i, place := range places {
+		buffers[i] = s.requests.bytes(place, 0)
+	}
+	n, err := s.device.Read(buffers)
+	s.requests.unused(places[n:])
+	if s.calls == 0 && !s.unfinished() {
 		s.silent = time.Now()
 	}
-	for _, place := range places {
-		r := &request{record: decodeRecord(s.requests.bytes(place, 0)), place: place}
+	for _, place := range places[:n] {
+		r := s.requestAt(place)
 		s.add(r)
-		if r.waits() && len(s.requests.free) < 2*batchLimit { // or there would be no room for those that unlock
+		if !r.valid() || r.waits() && len(s.requests.free) < 2*batchLimit { // or there would be no room for those that unlock
 			s.answer(r, noLock)
 		}
 		s.start(r)
 	}
+	return err
+}
+
+func (s *Server) requestAt(place int) *request {
+	number := s.requests.word(place, numberAt).Load()
+	return &request{record: decodeRecord(s.requests.bytes(place, 0)), place: place, number: number, began: time.Now()}
 }
 
 // add adds a request to the batch, or to those that wait.
@@ -312,9 +365,14 @@ func (s *Server) answerWith(r *request, reply *record) {
 	r.answered = true
 	s.requests.answer(r.place, reply)
 	if r.waits() {
-		s.write([][]byte{s.requests.bytes(r.place, answerAt)})
-		s.forget(r)
+		s.deliver(r)
 	}
+}
+
+// deliver writes the recorded answer to a request that waits.
+func (s *Server) deliver(w *request) {
+	s.write([][]byte{s.requests.bytes(w.place, answerAt)})
+	s.forget(w)
 }
 
 // later passes on what is to be done by the goroutine of Run.

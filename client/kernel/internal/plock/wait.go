@@ -18,7 +18,7 @@ type waitState struct {
 	disturbed bool
 	// partly: a part of the range was granted, or may have been.
 	partly bool
-	// aborted: the owner has closed the file.
+	// aborted: the process was killed.
 	aborted bool
 	// by is the request that cancels this one.
 	by *request
@@ -31,7 +31,7 @@ func (s *Server) await(space *client.Lockspace, h *holding, r *request, parts sp
 	r.disturbed = false
 	h.waiting = append(h.waiting, r)
 	s.running.Go(func() {
-		_, err := space.RangeLock(ctx, h.name(), h.rangeOf(parts[0]))
+		err := s.waitFor(ctx, space, &r.record, h.rangeOf(parts[0]))
 		s.later(func() { s.awaited(space, h, r, parts[1:], err) })
 	})
 }
@@ -103,7 +103,7 @@ func (s *Server) answerCancel(w *request) {
 	if w.by == nil || w.answered {
 		return
 	}
-	s.requests.setOwner(w.by.place, s.requests.word(w.place, numberAt).Load()) // see restore
+	s.requests.setOwner(w.by.place, w.number) // see restore
 	s.answer(w.by, granted)
 	w.answered = true
 	s.forget(w)
@@ -117,21 +117,50 @@ func (s *Server) cancelAlone(r *request) {
 		return
 	}
 	w.by = r
+	s.abandon(w)
+}
+
+// abandon ends a request that waits before the lock servers have confirmed its withdrawal. The owner is in doubt until then.
+func (s *Server) abandon(w *request) {
+	if w.withdraw != nil {
+		w.withdraw()
+	}
 	w.partly = w.partly || w.sent
 	s.abort(s.holdings[w.claim()], w)
 }
 
-// abortAll ends the requests of an owner that wait in a file: before Linux 6.6 the kernel closes the file for a process
-// that was killed while it waited. If the process still runs, its call ends as by a signal.
-func (s *Server) abortAll(c claim) {
-	for _, w := range slices.Clone(s.waits) {
-		switch {
-		case w.claim() != c:
-		case w.withdraw != nil:
+// abandonAll abandons the waits of the killed process that a close reports.
+func (s *Server) abandonAll(r *request) {
+	for _, w := range s.waitsBefore(r) {
+		s.abandon(w)
+	}
+}
+
+// beginDowngrade records the grant of a wait that gives something up, after which it cannot be canceled.
+func (s *Server) beginDowngrade(w *request) {
+	reply := w.record
+	reply.result = granted
+	w.answered = true
+	s.requests.answer(w.place, &reply)
+	s.downgrades = append(s.downgrades, w)
+}
+
+// endDowngrade lets the process go on, if the request is a downgrade whose answer is still held back.
+func (s *Server) endDowngrade(w *request) {
+	if slices.Contains(s.downgrades, w) {
+		s.downgrades = without(s.downgrades, w)
+		s.deliver(w)
+	}
+}
+
+// abortAll ends the waits of the killed process that a close reports.
+func (s *Server) abortAll(r *request) {
+	for _, w := range s.waitsBefore(r) {
+		if w.withdraw != nil {
 			w.aborted = true
 			w.withdraw()
-		default:
-			s.abort(s.holdings[c], w)
+		} else {
+			s.abort(s.holdings[w.claim()], w)
 		}
 	}
 }
@@ -148,25 +177,27 @@ func (s *Server) restore() {
 	dropped := map[uint64]bool{} // canceled, but still there
 	var open []*request
 	for _, p := range all {
-		r := &request{record: decodeRecord(s.requests.bytes(p.place, 0)), place: p.place, answered: p.answered}
+		r := s.requestAt(p.place)
+		r.answered, r.released = p.answered, r.closes() && p.owner != 0
 		answer := decodeRecord(s.requests.bytes(p.place, answerAt))
 		if p.answered && r.op == opCancel && answer.result == granted {
 			dropped[p.owner] = true
 		}
-		if !p.answered && p.owner != 0 && r.op != opCancel {
+		if (!p.answered || r.waits()) && p.owner != 0 && r.op != opCancel {
 			s.doubt(s.holding(r.claim(), p.owner, r.pid))
 		}
 		s.add(r)
 		open = append(open, r)
 	}
-	for i, r := range open {
+	for _, r := range open {
 		switch {
-		case dropped[all[i].number]:
+		case r.waits() && dropped[r.number]:
 			r.answered = true
 			s.forget(r)
 		case r.waits() && r.answered:
-			s.write([][]byte{s.requests.bytes(r.place, answerAt)})
-			s.forget(r)
+			s.deliver(r)
+		case !r.valid():
+			s.answer(r, noLock)
 		}
 	}
 	if len(open) > 0 {

@@ -1,0 +1,153 @@
+package plock
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/spans"
+)
+
+// heldSpans is what one owner holds, by inode number.
+type heldSpans map[uint64]spans.List
+
+// listedLock is an fcntl lock in /proc/locks.
+type listedLock struct {
+	// openFile: it belongs to an open file description (F_OFD_SETLK), not to a process.
+	openFile bool
+	pid      uint32
+	file     uint64
+	spans.Span
+}
+
+// readProcLocks returns the list twice. The kernel hands it out in pieces, and skips a line if an earlier lock is released
+// between two of them.
+func readProcLocks() ([]byte, error) {
+	var text bytes.Buffer
+	for range 2 {
+		f, err := os.Open("/proc/locks")
+		if err != nil {
+			return nil, err
+		}
+		text.Grow(1 << 16) // for pieces as large as the kernel makes them
+		_, err = text.ReadFrom(f)
+		if err = errors.Join(err, f.Close()); err != nil {
+			return nil, err
+		}
+	}
+	return text.Bytes(), nil
+}
+
+// parseListedLock reads a line such as "1: POSIX  ADVISORY  WRITE 812 fe:00:7 0 EOF". It returns false for other kinds of
+// locks and for waiters.
+func parseListedLock(line string) (listedLock, bool) {
+	f := strings.Fields(line)
+	if len(f) != 8 || f[1] != "POSIX" && f[1] != "OFDLCK" {
+		return listedLock{}, false
+	}
+	if f[7] == "EOF" {
+		f[7] = fmt.Sprint(uint64(spans.Max))
+	}
+	pid, err1 := strconv.ParseInt(f[4], 10, 32)
+	file, err2 := strconv.ParseUint(f[5][strings.LastIndexByte(f[5], ':')+1:], 10, 64)
+	start, err3 := strconv.ParseUint(f[6], 10, 63)
+	end, err4 := strconv.ParseUint(f[7], 10, 63)
+	l := listedLock{f[1] == "OFDLCK", uint32(pid), file, spans.New(start, end, spans.Read)}
+	if f[3] == "WRITE" {
+		l.Mode = spans.Write
+	}
+	return l, errors.Join(err1, err2, err3, err4) == nil && start <= end
+}
+
+// listedForOpenFile reports whether /proc/locks has one of the spans as the lock of an open file, and not also as a lock
+// of the process.
+func listedForOpenFile(text string, held heldSpans, pid uint32) bool {
+	type key struct {
+		file uint64
+		spans.Span
+	}
+	ofOpenFile, ofProcess := map[key]bool{}, map[key]bool{}
+	for line := range strings.Lines(text) {
+		switch l, ok := parseListedLock(line); {
+		case !ok || held[l.file] == nil:
+		case l.openFile:
+			ofOpenFile[key{l.file, l.Span}] = true
+		case l.pid == pid:
+			ofProcess[key{l.file, l.Span}] = true
+		}
+	}
+	for file, list := range held {
+		for _, s := range list {
+			if k := (key{file, s}); ofOpenFile[k] && !ofProcess[k] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ofOpenFile reports whether the owner of these locks is known to be an open file, which the kernel's records do not say.
+// Reading /proc/locks can be slow, so the goroutine of Run does not call it.
+func (s *Server) ofOpenFile(held heldSpans, pid uint32) bool {
+	text, err := s.cfg.procLocks()
+	if err != nil {
+		s.cfg.Log.Warn("cannot tell whether an fcntl lock belongs to an open file", "err", err)
+	}
+	return listedForOpenFile(string(text), held, pid)
+}
+
+// heldBy returns what an owner holds in a file system. It is called outside the goroutine of Run.
+func (s *Server) heldBy(c claim) heldSpans {
+	result := make(chan heldSpans, 1)
+	s.later(func() {
+		held := heldSpans{}
+		for _, h := range s.holdings {
+			if h.fs == c.fs && h.owner == c.owner {
+				held[h.file] = h.spans // a list is replaced, never changed
+			}
+		}
+		result <- held
+	})
+	select {
+	case held := <-result:
+		return held
+	case <-s.ctx.Done():
+		return nil
+	}
+}
+
+// deadlockPause is the longest pause between the requests of an open file that is in a cycle of waits.
+const deadlockPause = time.Second
+
+// waitFor waits for a range. Linux detects no deadlocks of open files, since any thread may unlock them, but the lock
+// servers reject every request that closes a cycle. Such a request is therefore repeated until the cycle is gone.
+func (s *Server) waitFor(ctx context.Context, space *client.Lockspace, r *record, want client.Range) (err error) {
+	c := r.claim()
+	ask := func() bool {
+		_, err = space.RangeLock(ctx, c.name(), want)
+		return errors.Is(err, client.ErrDeadlock)
+	}
+	ask()
+	for pause := retryPeriod; errors.Is(err, client.ErrDeadlock); pause = min(2*pause, deadlockPause) {
+		if !s.ofOpenFile(s.heldBy(c), r.pid) {
+			ask() // as in confirmRefusal
+			break
+		}
+		if pause == retryPeriod {
+			s.cfg.Log.Warn("F_OFD_SETLKW is in a cycle of waits, and blocks until another thread unlocks", "pid", r.pid, "resource", c.name())
+		}
+		select {
+		case <-time.After(pause):
+			ask()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return err
+}

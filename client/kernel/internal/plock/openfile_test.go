@@ -1,0 +1,44 @@
+package plock
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/proto/spans"
+)
+
+// The real /proc/locks tells the locks of a process from those of an open file.
+func TestOfOpenFile_RealKernel(t *testing.T) {
+	fd, err := unix.MemfdCreate("locks", unix.MFD_CLOEXEC) // on an overlay, stat may show another inode number
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fd)
+	lock := func(command int, kind int16, start, length int64) error {
+		return unix.FcntlFlock(uintptr(fd), command, &unix.Flock_t{Type: kind, Start: start, Len: length})
+	}
+	var stat unix.Stat_t
+	err = errors.Join(unix.Fstat(fd, &stat),
+		lock(unix.F_SETLK, unix.F_WRLCK, 0, 1), lock(unix.F_SETLK, unix.F_RDLCK, 2, 1),
+		lock(unix.F_OFD_SETLK, unix.F_RDLCK, 2, 1), lock(unix.F_OFD_SETLK, unix.F_WRLCK, 9, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := readProcLocks()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for s, want := range map[spans.Span]bool{
+		spans.New(0, 0, spans.Write):         false,
+		spans.New(2, 2, spans.Read):          false, // both have it
+		spans.New(5, 5, spans.Write):         false, // neither has it
+		spans.New(9, spans.Max, spans.Write): true,
+	} {
+		if got := listedForOpenFile(string(text), heldSpans{stat.Ino: {s}}, uint32(os.Getpid())); got != want {
+			t.Errorf("%v: %v in\n%s", s, got, text)
+		}
+	}
+}

@@ -187,8 +187,11 @@ type SilentPeer struct {
 	Silent time.Duration
 	// Addresses are those on which it does not answer.
 	Addresses []string
-	// Awaited: the kernel has sent it something that it has not acknowledged.
+	// Awaited: the kernel has sent it something that it has not acknowledged, or stays stopped until it answers.
 	Awaited bool
+	// SlotUnknown: the kernel is assigning journals and could not report a failure of the member, so this node would have to be
+	// fenced with it. The member need not be silent.
+	SlotUnknown bool
 }
 
 // ShowSilentPeers says which nodes do not answer this node daemon, up to 64. With the next heartbeat the servers
@@ -198,6 +201,7 @@ func (n *Node) ShowSilentPeers(peers []SilentPeer) {
 	for _, p := range peers[:min(len(peers), maxSilentPeers)] {
 		out = append(out, &gulmv1.SilentPeer{
 			Number: uint32(p.Number), Incarnation: p.Incarnation, SilentMs: p.Silent.Milliseconds(), Addresses: p.Addresses, Awaited: p.Awaited,
+			SlotUnknown: p.SlotUnknown,
 		})
 	}
 	n.mu.Lock()

@@ -19,6 +19,8 @@ type kernels struct {
 	idle bool
 	// partly: members that are silent to each other still answer on another address.
 	partly bool
+	// assigning is a node whose kernel does not know the slots of the others.
+	assigning string
 	// space is the name of the lockspace.
 	space string
 
@@ -70,7 +72,10 @@ func (k *kernels) silent(from string) (peers []client.SilentPeer) {
 			}
 			peers = append(peers, client.SilentPeer{
 				Number: m.Number, Incarnation: m.Incarnation, Silent: duration, Addresses: []string{"addr-" + m.Node}, Awaited: !k.idle,
+				SlotUnknown: from == k.assigning,
 			})
+		} else if from == k.assigning && m.Node != from {
+			peers = append(peers, client.SilentPeer{Number: m.Number, Incarnation: m.Incarnation, SlotUnknown: true})
 		}
 	}
 	return peers
@@ -197,6 +202,40 @@ func TestUnreachable_NotFenced(t *testing.T) {
 				if text := k.waits(); !strings.Contains(text, c.want) || (text == "") != (c.want == "") {
 					t.Errorf("status: %q", text)
 				}
+			})
+		})
+	}
+}
+
+// TestUnreachable_SlotsUnknown: the path between n1 and n2 breaks while a kernel assigns slots. n2 is fenced only if no other
+// node has to follow it.
+func TestUnreachable_SlotsUnknown(t *testing.T) {
+	for _, assigning := range []string{"n1", "n3"} {
+		t.Run(assigning, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+				k := w.mountAll(3)
+				assign := func(node string) {
+					k.mu.Lock()
+					defer k.mu.Unlock()
+					k.assigning = node
+				}
+				assign(assigning)
+				time.Sleep(2 * expiry)
+				if text := k.waits(); text != "" {
+					t.Errorf("status without a broken path: %q", text)
+				}
+				k.cut("n1", "n2")
+				time.Sleep(3 * expiry)
+				assign("") // its daemon is restarted
+				time.Sleep(expiry / 6)
+				assign(assigning)
+				time.Sleep(expiry)
+				w.checkNoneExpired()
+				if text := k.waits(); !strings.Contains(text, "node "+assigning+" is assigning journals") {
+					t.Errorf("status: %q", text)
+				}
+				assign("n2")
+				w.awaitState("n2", member.Fenced, time.Minute)
 			})
 		})
 	}

@@ -25,8 +25,10 @@ type SilentPeer struct {
 	Silent time.Duration
 	// Addresses are those on which it does not answer.
 	Addresses []string
-	// Awaited: the kernel's DLM waits for it to acknowledge something.
+	// Awaited: the kernel's DLM waits for it to acknowledge something, or stays stopped until it answers.
 	Awaited bool
+	// SlotUnknown: the reporting node could not replay its journal, and would have to be fenced with it.
+	SlotUnknown bool
 }
 
 // viewSpace is a lockspace with several members.
@@ -171,6 +173,10 @@ func (t *term) addUnreachable(l *look) {
 		if v.since = before.since; !slices.Equal(v.group, before.group) {
 			v.since = time.Now()
 		}
+		if other := t.fencedWith(l, v.group); other != "" && v.why == "" {
+			v.why = "; no node is fenced, since node " + other + " is assigning journals and would have to be fenced, too: repair the network"
+			v.since = time.Now() // the first heartbeats of a restarted daemon do not say it yet
+		}
 		verdicts[sp.name] = v
 		switch reason := strings.Join(c.paths, "; ") + v.why; {
 		case known && v.reached == before.reached && (v.why == "" || v.why == before.why):
@@ -225,6 +231,25 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 	}
 	v.group = group
 	return v
+}
+
+// fencedWith returns a node outside a group that could not replay the journal of a node in it, "" if there is none. That
+// happens when a path breaks between the members' check of their paths and the end of slot assignment, in any lockspace.
+func (t *term) fencedWith(l *look, group []uint32) string {
+	for _, sp := range l.spaces {
+		for _, lost := range sp.members {
+			if !slices.Contains(group, lost.Number) {
+				continue
+			}
+			i := slices.IndexFunc(sp.members, func(m view.Member) bool {
+				return !slices.Contains(group, m.Number) && t.sessionReports.silentPeer(&m, &lost).SlotUnknown
+			})
+			if i >= 0 {
+				return sp.members[i].Node
+			}
+		}
+	}
+	return ""
 }
 
 // isSettled reports whether a group is to be fenced now: for the whole expiry time this server has listened, and the group

@@ -46,7 +46,9 @@ func usesFromWire(in map[string]string) map[string]string {
 func silentPeersFromWire(in []*gulmv1.SilentPeer) []master.SilentPeer {
 	var out []master.SilentPeer
 	for _, p := range in[:min(len(in), maxSilentPeers)] {
-		peer := master.SilentPeer{Number: p.GetNumber(), Incarnation: p.GetIncarnation(), Silent: millis(p.GetSilentMs()), Awaited: p.GetAwaited()}
+		peer := master.SilentPeer{
+			Number: p.GetNumber(), Incarnation: p.GetIncarnation(), Silent: millis(p.GetSilentMs()), Awaited: p.GetAwaited(), SlotUnknown: p.GetSlotUnknown(),
+		}
 		for _, address := range p.GetAddresses()[:min(len(p.GetAddresses()), maxAddresses)] {
 			peer.Addresses = append(peer.Addresses, text.Clip(address, maxTroubleName))
 		}

@@ -706,8 +706,11 @@ type SilentPeer struct {
 	SilentMs int64 `protobuf:"varint,3,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	// The addresses on which it does not answer, up to 8.
 	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// The kernel's DLM has sent it something that it has not acknowledged.
-	Awaited       bool `protobuf:"varint,5,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	// The kernel's DLM has sent it something that it has not acknowledged, or stays stopped until it answers.
+	Awaited bool `protobuf:"varint,5,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	// The sender's kernel is assigning journals and could not report a failure of this member: the sender would have to be
+	// fenced with it. The member need not be silent.
+	SlotUnknown   bool `protobuf:"varint,6,opt,name=slot_unknown,json=slotUnknown,proto3" json:"slot_unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -773,6 +776,13 @@ func (x *SilentPeer) GetAddresses() []string {
 func (x *SilentPeer) GetAwaited() bool {
 	if x != nil {
 		return x.Awaited
+	}
+	return false
+}
+
+func (x *SilentPeer) GetSlotUnknown() bool {
+	if x != nil {
+		return x.SlotUnknown
 	}
 	return false
 }
@@ -2507,14 +2517,15 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\r_unused_locks\"\x9b\x01\n" +
+	"\r_unused_locks\"\xbe\x01\n" +
 	"\n" +
 	"SilentPeer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x1b\n" +
 	"\tsilent_ms\x18\x03 \x01(\x03R\bsilentMs\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x18\n" +
-	"\aawaited\x18\x05 \x01(\bR\aawaited\"\xfa\x01\n" +
+	"\aawaited\x18\x05 \x01(\bR\aawaited\x12!\n" +
+	"\fslot_unknown\x18\x06 \x01(\bR\vslotUnknown\"\xfa\x01\n" +
 	"\x10KernelLocksQuery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12/\n" +
 	"\arequest\x18\x02 \x01(\v2\x15.gulm.v1.LocksRequestR\arequest\x12\x17\n" +

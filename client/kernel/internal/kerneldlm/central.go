@@ -27,9 +27,6 @@ type central struct {
 	controller *Controller
 }
 
-// ShowSilentPeers implements Servers. The nodes need not reach each other.
-func (central) ShowSilentPeers([]client.SilentPeer) {}
-
 // Nodes implements Servers.
 func (c central) Nodes(ctx context.Context) ([]client.NodeInfo, error) {
 	nodes, err := c.Servers.Nodes(ctx)

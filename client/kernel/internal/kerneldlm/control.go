@@ -89,6 +89,7 @@ type Controller struct {
 	mu     sync.Mutex
 	notes  *notes
 	spaces map[string]*space
+	probes map[node]*probe // those that are running
 	failed error
 	// foreign are lockspaces that the kernel had before any node daemon controlled it.
 	foreign []string
@@ -100,7 +101,7 @@ func New(cfg Config) (*Controller, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read what the process before has noted of the kernel's DLM: %w", err)
 	}
-	c := &Controller{Config: cfg, notes: notes, spaces: map[string]*space{}}
+	c := &Controller{Config: cfg, notes: notes, spaces: map[string]*space{}, probes: map[node]*probe{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.listen()
 	return c, nil

@@ -124,20 +124,27 @@ func TestController_withdrawalIsSeenLate(t *testing.T) {
 	})
 }
 
-var runs = flag.Int("runs", 5, "how many random runs")
+var (
+	runs     = flag.Int("runs", 5, "how many random runs")
+	fromSeed = flag.Uint64("seed", 1, "the seed of the first random run")
+)
 
-// TestController_random mounts, unmounts and crashes on all nodes at once, and kills their daemons.
-func TestController_random(t *testing.T) {
-	for range *runs {
-		seed := rand.Uint64()
+// eachSeed makes the random runs, until one fails.
+func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {
+	t.Helper()
+	for i := range *runs {
+		seed := *fromSeed + uint64(i)
 		ok := t.Run("", func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { runRandom(t, seed) })
+			synctest.Test(t, func(t *testing.T) { run(t, seed) })
 		})
 		if !ok {
 			t.Fatalf("seed %d", seed)
 		}
 	}
 }
+
+// TestController_random mounts, unmounts and crashes on all nodes at once, and kills their daemons.
+func TestController_random(t *testing.T) { eachSeed(t, runRandom) }
 
 func runRandom(t *testing.T, seed uint64) {
 	w := newWorld(t, 4)

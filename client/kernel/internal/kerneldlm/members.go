@@ -131,11 +131,11 @@ func (s *space) removeMember(m member, gone []client.ViewMember) error {
 		if err := s.Kernel.WriteFile(dir+"/release_recover", "1"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-	case m.Known && !s.note.Slots && m.Recovered:
+	case m.Known && !s.knowsSlot(s.name, s.note, m) && m.Recovered:
 		s.failed = gulmerr.New(gulmerr.ErrWrongState, "node %s has failed while the kernel was assigning the journals of %s: only a new mount "+
 			"replays them, so this machine has to be fenced, too", gone[i].Node, s.name)
 		return s.failed
-	case m.Known && !s.note.Slots:
+	case m.Known && !s.knowsSlot(s.name, s.note, m):
 		s.note.Kept = append(s.note.Kept, m)
 		fallthrough
 	default:
@@ -261,19 +261,11 @@ func (c *Controller) neededByKernel(number int) bool {
 		if slices.ContainsFunc(note.Kept, func(m member) bool { return m.Number == number }) {
 			return true
 		}
-		if slices.ContainsFunc(note.Members, func(m member) bool { return m.Known && m.Number == number }) && !c.knowsSlots(name, note) {
+		if slices.ContainsFunc(note.Members, func(m member) bool { return m.Known && m.Number == number && !c.knowsSlot(name, note, m) }) {
 			return true
 		}
 	}
 	return false
-}
-
-func (c *Controller) knowsSlots(name string, note *spaceNote) bool {
-	if note.Run != running {
-		return note.Slots
-	}
-	status, err := c.recoverStatus(name)
-	return err == nil && status&slotsDone != 0
 }
 
 // noteProgress notes what the kernel has done of a recovery. Failed members may go from comms once the kernel has

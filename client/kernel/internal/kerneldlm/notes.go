@@ -72,6 +72,8 @@ type spaceNote struct {
 	Generation uint32 `json:"generation,omitempty"`
 	// Slots: when the kernel stopped last, it knew the slots of the members.
 	Slots bool `json:"slots,omitempty"`
+	// OldSlots: it knew at least those of the members that are Recovered.
+	OldSlots bool `json:"old_slots,omitempty"`
 	// Members are the entries in nodes.
 	Members []member `json:"members,omitempty"`
 	// Kept are failed members whose entry in comms must stand until the kernel has removed them.

@@ -13,37 +13,165 @@ import (
 	"lock_gulmd/client"
 )
 
-// errNoPath: this node may not join a lockspace, since it does not reach a member.
+// errNoPath: this node does not reach the DLM of a member, so a recovery would never finish.
 var errNoPath = errors.New("member of the lockspace is not reached")
 
 // portTimeout is how long the port of another member may take to answer. All members stand still meanwhile.
 const portTimeout = 2 * time.Second
 
-// checkPaths returns an error that wraps errNoPath if this node does not reach the DLM of another member. All members would
-// wait for it without an end.
-func (s *space) checkPaths(ctx context.Context, v client.View) error {
-	if now := s.servers.KernelDLM(); now != s.dlm() && now != 0 {
-		return fmt.Errorf("%w: the DLM of the cluster uses %s since the configuration has changed, that of this node %s: mount again", errNoPath, now, s.dlm())
+// node is an incarnation of a node.
+type node struct {
+	number      int
+	incarnation uint64
+}
+
+// probe is a check of the DLM's port of a node. Lockspaces share it, since each check reads a copy of all TCP traffic.
+type probe struct {
+	began time.Time
+	// err is set before done is closed.
+	done chan struct{}
+	err  error
+}
+
+// outage is a run of failed checks of one node's port.
+type outage struct {
+	addresses   []string
+	first, last time.Time
+}
+
+// isCurrent reports whether the port is still being checked.
+func (o outage) isCurrent() bool { return time.Since(o.last) <= retryPause+2*portTimeout }
+
+// confirmList tells the kernel the members of a view, and confirms the list while this node reaches them all. No kernel starts
+// before all members have confirmed. One that did start would forget the slots of the members, and could not replay the journal of
+// the node that is fenced for the broken path.
+func (s *space) confirmList(ctx context.Context, v client.View, joining bool) (time.Duration, error) {
+	if now := s.servers.KernelDLM(); joining && now != s.dlm() && now != 0 {
+		return s.cancelJoin(ctx, fmt.Errorf("%w: the DLM of the cluster uses %s since the configuration has changed, that of this node %s: mount again", errNoPath, now, s.dlm()))
 	}
-	nodes, err := s.cluster().Nodes(ctx)
+	complete, err := s.list(ctx, v)
 	if err != nil {
-		return nil // a later step needs the nodes, too
+		return 0, err
 	}
+	switch err := s.checkPaths(ctx, v); {
+	case errors.Is(err, errNews):
+		return 0, nil
+	case errors.Is(err, errNoPath) && joining:
+		return s.cancelJoin(ctx, fmt.Errorf("%w; then mount again", err))
+	case errors.Is(err, errNoPath) && s.hasConfirmed(v): // only a new view takes a confirmation back
+		return 0, errors.Join(err, s.views.RenewViews(ctx))
+	case err != nil:
+		return 0, err
+	case !complete && !s.keepsFailed():
+		return enterPause, nil // the others would forget the slots, and wait for this kernel to start
+	}
+	return pingPeriod, s.confirm(ctx, v) // a path may break while another member is slow
+}
+
+// keepsFailed reports whether an entry in comms stands until a lockspace starts. No confirmation may wait for that: on another
+// node the two lockspaces may wait the other way round.
+func (c *Controller) keepsFailed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, note := range c.notes.Lockspaces {
+		if len(note.Kept) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// hasConfirmed reports whether this process or the one before has confirmed the phase of a view.
+func (s *space) hasConfirmed(v client.View) bool {
+	own := s.Number()
+	return s.confirmed.Number == v.Number && s.confirmed.Phase == v.Phase ||
+		slices.ContainsFunc(v.Members, func(m client.ViewMember) bool { return m.Number == own && m.Confirmed })
+}
+
+// errNews: a check was given up, since the lockspace has to be looked at again.
+var errNews = errors.New("interrupted")
+
+// checkPaths returns an error that wraps errNoPath if this node does not reach the DLM of another member.
+func (s *space) checkPaths(ctx context.Context, v client.View) error {
+	if s.dlm() == client.DLMOfServers {
+		return nil // the kernel talks to this process only
+	}
+	addresses, began, probes := s.addresses(v), time.Now(), map[node]*probe{}
+	for n, all := range addresses {
+		probes[n] = s.probe(n, all)
+	}
+	var errs []error
+	outages := map[node]outage{}
 	for _, m := range v.Members {
-		i := slices.IndexFunc(nodes, func(n client.NodeInfo) bool { return n.Number == m.Number })
-		if i < 0 || s.knowsPath(m) {
+		n := node{m.Number, m.Incarnation}
+		p := probes[n]
+		if p == nil {
 			continue
 		}
-		if err := s.checkPort(ctx, nodes[i].Addresses); err != nil && ctx.Err() == nil {
-			return fmt.Errorf("%w: %s port %d of node %s at %s does not answer, so all members would wait for this one: repair the network or open the port, then mount again: %w",
-				errNoPath, s.dlm(), Port, nodes[i].Name, strings.Join(nodes[i].Addresses, " and "), err)
+		if err := s.await(ctx, p); err != nil {
+			return err
+		}
+		if p.err != nil && p.began.Before(began) { // the path may have been repaired since
+			p = s.probe(n, addresses[n])
+			if err := s.await(ctx, p); err != nil {
+				return err
+			}
+		}
+		if p.err != nil {
+			outages[n] = outage{addresses[n], began, time.Now()}
+			errs = append(errs, fmt.Errorf("%w: %s port %d of node %s at %s does not answer (%w): repair the network or open the port",
+				errNoPath, s.dlm(), Port, m.Node, strings.Join(addresses[n], " and "), p.err))
 		}
 	}
-	return nil
+	s.noteOutages(outages)
+	return errors.Join(errs...)
+}
+
+// addresses returns those that the kernel was told for the other members.
+func (s *space) addresses(v client.View) map[node][]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[node][]string{}
+	for _, m := range v.Members {
+		if p := s.notes.Peers[m.Number]; p != nil && m.Number != s.notes.Own.Number {
+			all[node{m.Number, m.Incarnation}] = p.Addresses
+		}
+	}
+	return all
+}
+
+// await waits for the end of a probe. It returns errNews if a view or a uevent comes first.
+func (s *space) await(ctx context.Context, p *probe) error {
+	select {
+	case <-p.done:
+		return ctx.Err()
+	case <-s.news:
+		s.wake()
+		return errNews
+	}
+}
+
+// probe starts a check of a node's port, or returns the one that is running.
+func (c *Controller) probe(n node, addresses []string) *probe {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.probes[n]; p != nil {
+		return p
+	}
+	p := &probe{began: time.Now(), done: make(chan struct{})}
+	c.probes[n] = p
+	c.tasks.Go(func() {
+		p.err = c.checkPort(c.ctx, addresses)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.probes, n)
+		close(p.done)
+	})
+	return p
 }
 
 // checkPort returns nil as soon as the port of the DLM answers at one of the addresses.
-func (s *space) checkPort(ctx context.Context, addresses []string) error {
+func (c *Controller) checkPort(ctx context.Context, addresses []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan error, len(addresses))
 	var asking sync.WaitGroup
@@ -53,7 +181,7 @@ func (s *space) checkPort(ctx context.Context, addresses []string) error {
 		asking.Go(func() {
 			ip, err := netip.ParseAddr(address)
 			if err == nil {
-				err = s.Kernel.CheckPort(ctx, s.dlm(), ip.Unmap(), portTimeout)
+				err = c.Kernel.CheckPort(ctx, c.dlm(), ip.Unmap(), portTimeout)
 			}
 			answers <- err
 		})
@@ -69,12 +197,43 @@ func (s *space) checkPort(ctx context.Context, addresses []string) error {
 	return errors.Join(errs...)
 }
 
-// knowsPath reports whether a member is this node, or has answered it in another lockspace.
-func (s *space) knowsPath(m client.ViewMember) bool {
+// noteOutages records the result of a check. An outage that continues keeps its beginning, also from one view to the next.
+func (s *space) noteOutages(now map[node]outage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.notes.Peers[m.Number]
-	return m.Number == s.notes.Own.Number || p != nil && len(p.Answered) > 0 && p.Incarnation == m.Incarnation
+	for n, o := range now {
+		if before, ok := s.outages[n]; ok && before.isCurrent() {
+			o.first = before.first
+			now[n] = o
+		}
+	}
+	s.outages = now
+}
+
+// addOutages adds the members for which a view waits to a report. A stopped kernel sends nothing, so without this the servers would
+// think that it does not need the network, and fence no node.
+func (c *Controller) addOutages(report []client.SilentPeer) []client.SilentPeer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.spaces {
+		for n, o := range s.outages {
+			// A joining node gives up after one check, which is no reason for a fence.
+			if silent := o.last.Sub(o.first); o.isCurrent() && silent > portTimeout+lostAnswers {
+				p := entry(&report, n)
+				p.Silent, p.Addresses, p.Awaited = max(p.Silent, silent), o.addresses, true
+			}
+		}
+	}
+	return report
+}
+
+// entry returns the entry of a node in a report, and adds it if there is none.
+func entry(report *[]client.SilentPeer, n node) *client.SilentPeer {
+	i := slices.IndexFunc(*report, func(p client.SilentPeer) bool { return p.Number == n.number && p.Incarnation == n.incarnation })
+	if i < 0 {
+		i, *report = len(*report), append(*report, client.SilentPeer{Number: n.number, Incarnation: n.incarnation})
+	}
+	return &(*report)[i]
 }
 
 // cancelJoin lets the others go on without this node, and tells the kernel that it cannot join.

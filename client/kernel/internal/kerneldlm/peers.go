@@ -50,7 +50,9 @@ func (c *Controller) watchPeers() {
 		if failing || round > maxRound {
 			round = 0
 		}
-		c.cluster().ShowSilentPeers(c.countSilence(addresses, answered, round))
+		if c.dlm() != client.DLMOfServers {
+			c.servers.ShowSilentPeers(c.addUnknownSlots(c.addOutages(c.countSilence(addresses, answered, round))))
+		}
 	}
 }
 
@@ -60,7 +62,7 @@ func (c *Controller) watched() (addresses []netip.Addr) {
 	defer c.mu.Unlock()
 	for number, p := range c.notes.Peers {
 		switch {
-		case number == c.notes.Own.Number:
+		case number == c.notes.Own.Number, c.notes.Own.DLM == client.DLMOfServers: // this process plays all other members
 		case c.sharesLockspace(number, p):
 			for _, address := range p.Addresses {
 				addresses = append(addresses, parseAddr(address))

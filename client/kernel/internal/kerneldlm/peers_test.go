@@ -19,7 +19,7 @@ import (
 
 // pings is what a machine knows of the others.
 type pings struct {
-	// blocked are the nodes whose answers do not arrive.
+	// blocked are the nodes whose answers to pings do not arrive.
 	blocked []int
 	// cut is a network without answers, 0 for none.
 	cut int
@@ -36,7 +36,7 @@ func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.
 	for n, other := range m.w.machines {
 		for i, address := range m.w.addresses(n) {
 			ip := netip.MustParseAddr(address)
-			if !other.dead && slices.Contains(addresses, ip) && !slices.Contains(m.pings.blocked, n) && i+1 != m.pings.cut {
+			if !other.dead && slices.Contains(addresses, ip) && !slices.Contains(m.pings.blocked, n) && !m.w.isBroken(m.number, n) && i+1 != m.pings.cut {
 				answered = append(answered, ip)
 			}
 		}
@@ -276,14 +276,6 @@ func TestLinux_Ping(t *testing.T) {
 	}
 }
 
-func (m *machine) CheckPort(ctx context.Context, _ client.KernelDLM, address netip.Addr, within time.Duration) error {
-	answered, _ := m.Ping(ctx, []netip.Addr{address}, within)
-	if len(answered) == 0 {
-		return errors.New("no answer")
-	}
-	return nil
-}
-
 // TestJoin_WithoutPath: a node that does not reach a member cannot join, and the others go on.
 func TestJoin_WithoutPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -292,14 +284,14 @@ func TestJoin_WithoutPath(t *testing.T) {
 		w.machines[1].mount("data")
 		w.machines[2].mount("data")
 		third := w.machines[3]
-		third.block(2)
+		w.setPath(2, 3, true)
 		third.refused = "-113"
 		third.ask("data", "online")
 		w.checkMembers("data", 1, 2)
 		if names := third.daemon.Lockspaces(); len(names) > 0 {
 			t.Errorf("node 3 still has %v", names)
 		}
-		third.block()
+		w.setPath(2, 3, false)
 		third.refused = ""
 		third.mount("data")
 		w.checkMembers("data", 1, 2, 3)

@@ -59,6 +59,7 @@ func (Linux) CheckPort(ctx context.Context, p client.KernelDLM, address netip.Ad
 		return err
 	}
 	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // another address has answered
 
 	request := first(netip.AddrPortFrom(own.Addr().Unmap(), own.Port()), netip.AddrPortFrom(address, Port), rand.Uint32())
 	deadline := time.Now().Add(within)

@@ -30,6 +30,8 @@ type space struct {
 	ended chan struct{}
 	// unanswered: the kernel began to join under this process, and the servers have not answered. Guarded by mu.
 	unanswered bool
+	// outages are the members that the last check of the paths did not reach. Guarded by mu.
+	outages map[node]outage
 
 	// Only run uses these. leaveViews uses views, which do not change any more then.
 	views     Views
@@ -160,15 +162,7 @@ func (s *space) doPhase(ctx context.Context, v client.View, joining bool) (time.
 		if err := s.stop(); err != nil {
 			return 0, err
 		}
-		if joining {
-			if why := s.checkPaths(ctx, v); why != nil {
-				return s.cancelJoin(ctx, why)
-			}
-		}
-		if _, err := s.list(ctx, v); err != nil {
-			return 0, err
-		}
-		return 0, s.confirm(ctx, v)
+		return s.confirmList(ctx, v, joining)
 	case client.ViewStarting:
 		return s.restart(ctx, v)
 	case client.ViewReady:
@@ -211,6 +205,9 @@ func (s *space) refuse(why error) (time.Duration, error) {
 	if errors.Is(why, errNoPath) {
 		answer = noRoute
 	}
+	if err := s.removeConfig(); err != nil {
+		return 0, err
+	}
 	if err := s.write("event_done", answer); err != nil {
 		return 0, err
 	}
@@ -225,23 +222,28 @@ func (s *space) write(key, value string) error {
 func (s *space) stop() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch s.note.Run {
-	case stopped:
+	if s.note.Run == stopped {
 		return nil
-	case starting, running:
-		status, err := s.recoverStatus(s.name)
-		if err != nil {
-			return err
-		}
-		s.note.Run, s.note.Slots = stopping, status&slotsDone != 0
-		if err := s.save(); err != nil {
-			return err
-		}
+	}
+	status, err := s.recoverStatus(s.name)
+	if err != nil {
+		return err
+	}
+	if s.note.Run != stopping { // else a killed process has noted it, and the status may be reset
+		s.note.Run, s.note.OldSlots, s.note.Slots = stopping, s.note.OldSlots || s.note.Slots, false
+	}
+	s.note.Slots = s.note.Slots || status&slotsDone != 0
+	for i := range s.note.Members { // the recovery may have begun or finished unobserved
+		m := &s.note.Members[i]
+		m.Known, m.Recovered = true, m.Recovered || status&recovered != 0
+	}
+	if err := s.save(); err != nil {
+		return err
 	}
 	if err := s.write("control", "0"); err != nil {
 		return err
 	}
-	s.note.Run = stopped
+	s.note.Run, s.note.OldSlots = stopped, s.note.Slots || s.hasOldSlots(s.name, s.note)
 	return s.save()
 }
 
@@ -381,13 +383,7 @@ func (s *space) leaveKernel(ctx context.Context) (time.Duration, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	nodes, _ := s.Kernel.ReadDir(s.config() + "/nodes") // a former process may have removed it
-	for _, n := range nodes {
-		if err := s.rmdir(s.config() + "/nodes/" + n); err != nil {
-			return 0, err
-		}
-	}
-	if err := s.rmdir(s.config()); err != nil {
+	if err := s.removeConfig(); err != nil {
 		return 0, err
 	}
 	if err := s.write("event_done", "0"); err != nil {
@@ -395,6 +391,17 @@ func (s *space) leaveKernel(ctx context.Context) (time.Duration, error) {
 	}
 	s.Log.Info("kernel lockspace left", "lockspace", s.name)
 	return done, s.forget()
+}
+
+// removeConfig removes the lockspace from configfs. The caller holds mu.
+func (s *space) removeConfig() error {
+	nodes, _ := s.Kernel.ReadDir(s.config() + "/nodes") // a former process may have removed it
+	for _, n := range nodes {
+		if err := s.rmdir(s.config() + "/nodes/" + n); err != nil {
+			return err
+		}
+	}
+	return s.rmdir(s.config())
 }
 
 // forget removes the lockspace. The caller holds mu.

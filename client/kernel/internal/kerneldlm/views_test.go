@@ -2,6 +2,7 @@ package kerneldlm
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -20,6 +21,7 @@ type group struct {
 	unfenced  map[int]bool
 	joining   map[int]uint64 // incarnation by node
 	leaving   map[int]chan struct{}
+	withdrawn map[int]bool
 	listeners map[int]*listener
 }
 
@@ -44,14 +46,19 @@ func (m *machine) JoinViews(_ context.Context, name string, _ client.JoinOptions
 	if g == nil {
 		g = &group{
 			name: name, w: m.w, view: client.View{Phase: client.ViewReady}, confirmed: map[int]bool{}, unfenced: map[int]bool{},
-			joining: map[int]uint64{}, leaving: map[int]chan struct{}{}, listeners: map[int]*listener{},
+			joining: map[int]uint64{}, leaving: map[int]chan struct{}{}, withdrawn: map[int]bool{}, listeners: map[int]*listener{},
 		}
 		m.w.groups[name] = g
 	}
 	return &membership{m: m, g: g}, nil
 }
 
-func (*membership) RenewViews(context.Context) error { return client.ErrInvalid }
+func (s *membership) RenewViews(context.Context) error {
+	s.m.w.mu.Lock()
+	defer s.m.w.mu.Unlock()
+	s.g.change()
+	return nil
+}
 
 func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) error {
 	g, n := s.g, s.m.number
@@ -90,6 +97,9 @@ func (l *listener) show(v client.View) {
 	default:
 	}
 	v.Members, v.Gone = slices.Clone(v.Members), slices.Clone(v.Gone)
+	for i := range v.Members {
+		v.Members[i].Confirmed = l.group.confirmed[v.Members[i].Number]
+	}
 	l.views <- v
 }
 
@@ -150,6 +160,9 @@ func (g *group) list() {
 		if left := g.leaving[m.Number]; left != nil {
 			close(left)
 			delete(g.leaving, m.Number)
+			if m.Withdrawn = g.withdrawn[m.Number]; m.Withdrawn {
+				g.view.Gone = append(g.view.Gone, m)
+			}
 			continue
 		}
 		if now.dead || now.incarnation != m.Incarnation {
@@ -159,7 +172,7 @@ func (g *group) list() {
 		members = append(members, m)
 	}
 	for _, n := range slices.Sorted(maps.Keys(g.joining)) {
-		members = append(members, client.ViewMember{Number: n, Incarnation: g.joining[n], Joined: g.view.Number, Journal: client.NoJournal})
+		members = append(members, client.ViewMember{Node: fmt.Sprint("n", n), Number: n, Incarnation: g.joining[n], Joined: g.view.Number, Journal: client.NoJournal})
 	}
 	clear(g.joining)
 	slices.SortFunc(members, func(a, b client.ViewMember) int { return a.Number - b.Number })
@@ -201,14 +214,14 @@ func (s *membership) ConfirmView(_ context.Context, v client.View, journal int) 
 	return nil
 }
 
-func (s *membership) LeaveViews(ctx context.Context, _ bool) error {
+func (s *membership) LeaveViews(ctx context.Context, withdrawn bool) error {
 	s.m.w.mu.Lock()
 	if !s.g.has(s.m) {
 		s.m.w.mu.Unlock()
 		return nil
 	}
 	left := make(chan struct{})
-	s.g.leaving[s.m.number] = left
+	s.g.leaving[s.m.number], s.g.withdrawn[s.m.number] = left, withdrawn
 	s.g.change()
 	s.m.w.mu.Unlock()
 	select {

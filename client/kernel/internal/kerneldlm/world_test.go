@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"math"
 	"path"
 	"slices"
@@ -36,10 +35,14 @@ type world struct {
 	networks int
 	// fenceTime is how long a fence takes.
 	fenceTime time.Duration
+	// broken are the pairs of nodes without a path between them, the lower number first.
+	broken map[[2]int]bool
+	// onStart is called with mu held before a kernel is started; it may be nil.
+	onStart func()
 }
 
 func newWorld(t *testing.T, nodes int) *world {
-	w := &world{t: t, machines: map[int]*machine{}, groups: map[string]*group{}, fenceTime: time.Second, networks: 1}
+	w := &world{t: t, machines: map[int]*machine{}, groups: map[string]*group{}, fenceTime: time.Second, networks: 1, broken: map[[2]int]bool{}}
 	for n := 1; n <= nodes; n++ {
 		w.boot(n)
 	}
@@ -58,7 +61,8 @@ type machine struct {
 	files  map[string]string
 	dirs   map[string]bool
 	seq    int
-	peers  map[int]int // seq of comms/N
+	seqs   map[int]int // of comms/N, by its name
+	peers  map[int]int // the same by its file nodeid, which is how the kernel finds it
 	fresh  map[string]bool
 	spaces map[string]*dlm
 	log    []string
@@ -71,6 +75,10 @@ type machine struct {
 	serves  bool // byte ranges of files
 	// refused is the error with which the next mount fails.
 	refused string
+	// minor is the second number of the version of Linux 6.
+	minor int
+	// oldDaemon: its daemon acts like one of release 22a83ccc, which checks no path and knows slots by the status only.
+	oldDaemon bool
 }
 
 // dlm is a lockspace of a simulated kernel.
@@ -80,18 +88,24 @@ type dlm struct {
 	running bool
 	starts  int
 	status  uint64
-	members map[int]joined
+	members map[int]*joined
 	slots   bool
 	used    bool  // a recovery has finished: it may have a journal
 	left    bool  // cleanly
 	failed  []int // reported to the file system, by node
 	list    []int // of the newest start
+	// withdrawn: it leaves without writing back its journal.
+	withdrawn bool
+	// releaseRecover are the members for which that file was written since the last start.
+	releaseRecover []int
 }
 
 // joined is a member as another kernel has added it.
 type joined struct {
-	seq int // of its entry in comms
-	dlm *dlm
+	seq     int // of its entry in comms
+	machine *machine
+	dlm     *dlm
+	slot    bool // it has been given one
 }
 
 func (w *world) boot(number int) *machine {
@@ -103,8 +117,9 @@ func (w *world) boot(number int) *machine {
 	}
 	m := &machine{
 		w: w, number: number, incarnation: incarnation, runDir: w.t.TempDir(), files: map[string]string{}, dirs: map[string]bool{dlmConfig: true, lockspaces: true, path.Clean(sctp): true},
-		peers: map[int]int{}, fresh: map[string]bool{}, spaces: map[string]*dlm{}, arrive: make(chan struct{}, 1),
+		seqs: map[int]int{}, peers: map[int]int{}, fresh: map[string]bool{}, spaces: map[string]*dlm{}, arrive: make(chan struct{}, 1),
 	}
+	m.files[cluster+"/log_info"] = "1"
 	w.machines[number] = m
 	return m
 }
@@ -155,7 +170,7 @@ func (m *machine) startFor(writes int64) {
 	if err != nil {
 		m.w.t.Fatal(err)
 	}
-	m.daemon = c
+	m.change(func() { m.daemon = c })
 	c.Start(m)
 }
 
@@ -166,8 +181,9 @@ func (m *machine) crash() {
 	for _, g := range m.w.groups {
 		g.fail(m)
 	}
+	daemon := m.daemon
 	m.w.mu.Unlock()
-	m.daemon.Close()
+	daemon.Close()
 }
 
 // mount joins a lockspace, and returns when the kernel has recovered.
@@ -185,7 +201,7 @@ func (m *machine) mount(name string) {
 func (m *machine) mounted(name string) bool {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
-	return m.dead || m.spaces[name].status&recovered != 0
+	return m.dead || m.spaces[name] == nil || m.spaces[name].status&recovered != 0
 }
 
 func (m *machine) umount(name string) { m.ask(name, "offline") }
@@ -202,14 +218,18 @@ func (m *machine) ask(name, action string) {
 	what := map[string]string{"online": "joining", "offline": "leaving"}[action]
 	m.w.mu.Lock()
 	if what == "joining" {
-		m.spaces[name] = &dlm{members: map[int]joined{}, answers: make(chan string, 8)}
+		m.spaces[name] = &dlm{members: map[int]*joined{}, answers: make(chan string, 8)}
 		m.dirs[lockspaces+"/"+name] = true
 	}
 	d := m.spaces[name]
 	d.asked = what
 	m.log = append(m.log, fmt.Sprintf("dlm: %s: %s the lockspace group...", name, what))
 	m.w.t.Logf("%s node %d asks: %s %s", time.Now().Format("05.000"), m.number, what, name)
-	m.queue = append(m.queue, Event{Action: action, Path: "/kernel/dlm/" + name})
+	e := Event{Action: action, Path: "/kernel/dlm/" + name}
+	if d.withdrawn && m.minor >= 19 {
+		e.Env = []string{"RELEASE_RECOVER=1"}
+	}
+	m.queue = append(m.queue, e)
 	m.w.mu.Unlock()
 	select {
 	case m.arrive <- struct{}{}:
@@ -223,7 +243,7 @@ func (m *machine) ask(name, action string) {
 		}
 		select {
 		case answer := <-d.answers:
-			if answer != "0" && answer != m.refused {
+			if answer != "0" && answer != m.refused && !m.w.hasBrokenPath(m.number) {
 				m.w.t.Errorf("node %d: %s %s is refused: %s", m.number, what, name, answer)
 			}
 			answered = true
@@ -241,7 +261,11 @@ func (m *machine) Nodes(context.Context) (all []client.NodeInfo, err error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	for n, other := range m.w.machines {
-		all = append(all, client.NodeInfo{Name: fmt.Sprint("n", n), Number: n, Addresses: m.w.addresses(n), Incarnation: other.incarnation})
+		state := client.NodeLoggedIn
+		if other.dead {
+			state = client.NodeFenced
+		}
+		all = append(all, client.NodeInfo{Name: fmt.Sprint("n", n), Number: n, Addresses: m.w.addresses(n), Incarnation: other.incarnation, State: state})
 	}
 	return all, nil
 }
@@ -272,7 +296,13 @@ func (m *machine) ReadFile(p string) (string, error) {
 		return strconv.FormatUint(m.spaces[name].status, 16), nil
 	}
 	text, ok := m.files[p]
-	if !ok {
+	if path.Base(p) == "release_recover" {
+		text, ok = "0", m.minor >= 18 && m.dirs[path.Dir(p)]
+	}
+	if p == "/proc/net/tcp" && !ok {
+		return m.retransmissions(), nil
+	}
+	if !ok || m.oldDaemon && p == cluster+"/log_info" {
 		return "", fs.ErrNotExist
 	}
 	return text, nil
@@ -306,6 +336,10 @@ func (m *machine) Mkdir(p string) error {
 	switch {
 	case p == cluster:
 		m.dirs[comms], m.dirs[cluster+"/spaces"] = true, true
+	case path.Dir(p) == comms:
+		n, _ := strconv.Atoi(path.Base(p))
+		m.seq++
+		m.seqs[n] = m.seq
 	case path.Dir(p) == cluster+"/spaces":
 		m.dirs[p+"/nodes"] = true
 	}
@@ -338,19 +372,25 @@ func (m *machine) WriteFile(p, value string) error {
 	defer m.w.mu.Unlock()
 	dir, key := path.Split(p)
 	dir = path.Clean(dir)
-	if !m.dirs[dir] || key == "release_recover" {
+	if !m.dirs[dir] || key == "release_recover" && m.minor < 18 {
 		return fs.ErrNotExist
+	}
+	if key == "nodeid" && m.minor >= 13 { // the name of the directory counts
+		value = path.Base(dir)
 	}
 	if path.Dir(dir) == lockspaces {
 		m.tell(path.Base(dir), key, value)
 		return nil
 	}
-	if path.Dir(dir) == comms && key == "nodeid" {
-		m.seq++
-		n, _ := strconv.Atoi(value)
-		m.peers[n] = m.seq
-	}
+	number, _ := strconv.Atoi(path.Base(dir))
 	switch {
+	case path.Dir(dir) == comms && key == "nodeid" && value == path.Base(dir):
+		m.peers[number] = m.seqs[number]
+	case path.Dir(dir) == comms && key == "nodeid":
+		delete(m.peers, number)
+	case key == "release_recover":
+		d := m.spaces[path.Base(path.Dir(path.Dir(dir)))]
+		d.releaseRecover = append(d.releaseRecover, number)
 	case p == cluster+"/protocol" && len(m.spaces) > 0:
 		return syscall.EBUSY
 	case key == "addr":
@@ -385,123 +425,5 @@ func (m *machine) Events(ctx context.Context, handle func(Event)) error {
 		for _, e := range events {
 			handle(e)
 		}
-	}
-}
-
-// tell is a write to sysfs. The caller holds mu.
-func (m *machine) tell(name, key, value string) {
-	t, d := m.w.t, m.spaces[name]
-	switch {
-	case key == "event_done":
-		if d.asked == "" {
-			t.Errorf("node %d: %s: surplus event_done", m.number, name)
-		}
-		m.log = append(m.log, fmt.Sprintf("dlm: %s: group event done %s", name, value))
-		if d.asked == "leaving" || value != "0" {
-			d.left = true
-			delete(m.spaces, name)
-			delete(m.dirs, lockspaces+"/"+name)
-		}
-		d.asked = ""
-		d.answers <- value
-	case key == "control" && value == "0":
-		d.running, d.status = false, 0
-		d.starts++
-	case key == "control" && value == "1":
-		if d.running {
-			t.Errorf("node %d: %s: started while it runs", m.number, name)
-		}
-		d.running, d.list = true, nil
-		d.starts++
-		nodes := cluster + "/spaces/" + name + "/nodes"
-		fresh := map[int]bool{}
-		for dir := range m.dirs {
-			if path.Dir(dir) == nodes {
-				n, _ := strconv.Atoi(path.Base(dir))
-				d.list = append(d.list, n)
-				fresh[n] = m.fresh[dir]
-				delete(m.fresh, dir)
-			}
-		}
-		slices.Sort(d.list)
-		m.w.checkStart(m, name, d)
-		go m.recover(name, d, d.starts, fresh, maps.Clone(m.peers))
-	}
-}
-
-// checkStart reports members that run with another list. The caller holds mu.
-func (w *world) checkStart(m *machine, name string, d *dlm) {
-	for _, n := range d.list {
-		other := w.machines[n]
-		if o := other.spaces[name]; o != nil && !other.dead && o.running && !slices.Equal(o.list, d.list) {
-			w.t.Errorf("node %d starts %s with %v while node %d runs with %v", m.number, name, d.list, n, o.list)
-		}
-	}
-}
-
-// recover is the kernel's recovery after a start.
-func (m *machine) recover(name string, d *dlm, start int, fresh map[int]bool, peers map[int]int) {
-	m.w.mu.Lock()
-	for n, old := range d.members {
-		if slices.Contains(d.list, n) && !fresh[n] {
-			continue
-		}
-		delete(d.members, n)
-		clean := old.dlm == nil || old.dlm.left || !old.dlm.used || old.dlm.asked == "leaving"
-		if now, ok := m.peers[n]; ok && now == old.seq {
-			if !clean && d.used { // a new mount recovers what all others have left
-				m.w.t.Errorf("node %d: %s: node %d has failed and is removed as if it had left", m.number, name, n)
-			}
-			continue
-		}
-		if !d.slots {
-			m.w.t.Errorf("node %d: %s: failure of node %d reported without a valid slot", m.number, name, n)
-		}
-		if old.dlm != nil && old.dlm.left {
-			m.w.t.Errorf("node %d: %s: node %d has left and is reported as failed", m.number, name, n)
-		}
-		d.failed = append(d.failed, n)
-	}
-	for _, n := range d.list {
-		if _, ok := d.members[n]; !ok {
-			d.members[n] = joined{peers[n], m.w.machines[n].spaces[name]}
-		}
-	}
-	d.slots = false
-	m.w.mu.Unlock()
-
-	// Each stage waits for all members to have finished the one before.
-	for _, stage := range []struct{ needs, gives uint64 }{{0, 1}, {1, 2}, {2, 4}, {4, 0x40}, {0x40, 0x80}} {
-		for {
-			m.w.mu.Lock()
-			if d.starts != start || m.dead {
-				m.w.mu.Unlock()
-				return
-			}
-			low := d.list[0] == m.number
-			waits := false
-			for _, n := range d.list {
-				other := m.w.machines[n]
-				o := other.spaces[name]
-				_, connected := m.peers[n]
-				waits = waits || other.dead || !connected || o == nil || stage.needs != 2 && o.status&stage.needs != stage.needs
-			}
-			if first := m.w.machines[d.list[0]].spaces[name]; stage.needs == 2 {
-				waits = first == nil || first.status&2 == 0
-			}
-			if !waits {
-				if low || stage.gives != 2 && stage.gives != 0x80 {
-					d.status |= stage.gives
-				}
-				d.slots = d.slots || stage.gives == 4 || low && stage.gives == 2
-				d.used = d.used || stage.gives == 0x40
-			}
-			m.w.mu.Unlock()
-			if !waits {
-				break
-			}
-			time.Sleep(time.Millisecond)
-		}
-		time.Sleep(2 * time.Millisecond)
 	}
 }

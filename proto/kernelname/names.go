@@ -3,6 +3,7 @@ package kernelname
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -12,10 +13,26 @@ import (
 // lockspacePrefix begins the names of lockspaces that stand for one of the kernel.
 const lockspacePrefix = "dlm:"
 
-// Lockspace returns the lockspace of the lock servers that stands for a lockspace of the kernel.
-func Lockspace(kernel string) string { return lockspacePrefix + kernel }
+// Lengths in bytes: the longest name that the lock servers accept, and the hash in a name that is shortened to it.
+const (
+	maxLockspace = 64
+	hashBytes    = 16
+)
 
-// Kernel returns the lockspace of the kernel for which a lockspace of the lock servers stands, if it stands for one.
+// Lockspace returns the lockspace of the lock servers that stands for a lockspace of the kernel. A name of more than 60 bytes is
+// shortened to its beginning, a slash and a hash. No name in the kernel's sysfs has a slash, so that cannot be another one's.
+func Lockspace(kernel string) string {
+	name := lockspacePrefix + kernel
+	if len(name) <= maxLockspace {
+		return name
+	}
+	sum := sha256.Sum256([]byte(kernel))
+	end := fmt.Sprintf("/%x", sum[:hashBytes])
+	return strings.ToValidUTF8(name[:maxLockspace-len(end)], "") + end
+}
+
+// Kernel returns the lockspace of the kernel for which a lockspace of the lock servers stands, if it stands for one. A name that
+// Lockspace has shortened stays so.
 func Kernel(lockspace string) (name string, ok bool) {
 	return strings.CutPrefix(lockspace, lockspacePrefix)
 }

@@ -1,6 +1,10 @@
 package kernelname
 
-import "testing"
+import (
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
 
 func TestStandsFor(t *testing.T) {
 	for name, want := range map[string]struct {
@@ -32,5 +36,25 @@ func TestKernel(t *testing.T) {
 	}
 	if _, ok := Kernel("jobs"); ok {
 		t.Error("jobs stands for a lockspace of the kernel")
+	}
+}
+
+// TestLockspace_LongNames: the kernel's names have up to 64 bytes, and so have those of the lock servers.
+func TestLockspace_LongNames(t *testing.T) {
+	fits := strings.Repeat("x", 60)
+	if got := Lockspace(fits); got != "dlm:"+fits {
+		t.Errorf("a name of 60 bytes has changed: %q", got)
+	}
+	// All versions must agree on it.
+	if got, want := Lockspace(fits+"y"), "dlm:xxxxxxxxxxxxxxxxxxxxxxxxxxx/cc4a36e10cec21821de3da37e0413c74"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	seen := map[string]bool{}
+	for _, name := range []string{fits + "y", fits + "z", fits + "yyyy", fits + "yyyz", strings.Repeat("ü", 32)} {
+		got := Lockspace(name)
+		if _, ok := Kernel(got); !ok || len(got) > 64 || seen[got] || !utf8.ValidString(got) {
+			t.Errorf("%q becomes %q", name, got)
+		}
+		seen[got] = true
 	}
 }

@@ -3,6 +3,7 @@ package kerneldlm
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -208,6 +209,24 @@ func (c *centralViews) Leave(ctx context.Context) error {
 		c.space.Close()
 	}
 	return err
+}
+
+// hideOwnEntry lets lvmlockd see that no other host uses a volume group: it counts the entries in nodes, and expects one. The
+// master's must stay, or the kernel would take it for a new master. The kernel reads the entries only when it starts, and list
+// adds this node's again before that.
+func (s *space) hideOwnEntry() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	own := s.notes.Own.Number
+	i := slices.IndexFunc(s.note.Members, func(m member) bool { return m.Number == own })
+	if s.notes.Own.DLM != client.DLMOfServers || !strings.HasPrefix(s.name, "lvm_") || len(s.note.Members) > 2 || i < 0 {
+		return nil
+	}
+	s.note.Members = slices.Delete(s.note.Members, i, i+1)
+	if err := s.save(); err != nil { // first, or the next process might start the kernel without this node
+		return err
+	}
+	return s.rmdir(s.entry(own))
 }
 
 // generation returns the number with which the kernel was started last.

@@ -283,7 +283,6 @@ func (c *Controller) restore() error {
 		if asked, logged := waiting[name]; logged {
 			// The process before may have answered without noting it, and may have missed a uevent.
 			left := note.Leaving && asked != "leaving"
-			note.Withdrawn = note.Withdrawn || asked == "leaving" && !note.Leaving
 			note.Joining, note.Leaving = asked == "joining", asked == "leaving"
 			if left {
 				delete(c.notes.Lockspaces, name)
@@ -347,15 +346,6 @@ func (c *Controller) handle(e Event) {
 	}
 }
 
-// acknowledgeWithdrawal lets a GFS2 go on that has stopped using the disk after an error, and waits until that is known.
-// A repeated call changes nothing.
-func (c *Controller) acknowledgeWithdrawal(name string) {
-	c.Log.Error("file system has withdrawn after an error, unmount it", "lockspace", name)
-	if err := c.Kernel.WriteFile(gfs2+"/"+name+"/lock_module/withdraw", "1"); err != nil {
-		c.Log.Warn("withdrawal is not acknowledged", "lockspace", name, "err", err)
-	}
-}
-
 // awaitModule takes over when configfs has what the module that is being loaded adds.
 func (c *Controller) awaitModule() {
 	for range 50 {
@@ -369,8 +359,7 @@ func (c *Controller) awaitModule() {
 	}
 }
 
-// rescan finds out what the kernel waits for after uevents have been lost. The log does not say whether the others
-// have to recover what the node leaves; they do no harm if there is nothing.
+// rescan finds out what the kernel waits for after uevents have been lost.
 func (c *Controller) rescan() {
 	if !c.ready.Load() {
 		return
@@ -392,13 +381,16 @@ func (c *Controller) rescan() {
 		case "joining":
 			c.join(name)
 		case "leaving":
-			c.leave(name, true)
+			c.leave(name, false)
 		}
 	}
 }
 
 // join follows a lockspace that the kernel joins. A repeated call changes nothing.
 func (c *Controller) join(name string) {
+	if present, err := c.Kernel.ReadDir(lockspaces); err == nil && !slices.Contains(present, name) {
+		return // the kernel waits for no answer
+	}
 	for {
 		c.mu.Lock()
 		s := c.spaces[name]

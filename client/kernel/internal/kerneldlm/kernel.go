@@ -2,6 +2,7 @@ package kerneldlm
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"io"
 	"net/netip"
@@ -113,11 +114,22 @@ func (Linux) Log() ([]string, error) {
 		case err != nil:
 			return lines, err
 		default:
-			_, text, _ := strings.Cut(string(buf[:n]), ";")
-			text, _, _ = strings.Cut(text, "\n")
-			lines = append(lines, text)
+			lines = append(lines, parseRecord(buf[:n]))
 		}
 	}
+}
+
+// parseRecord returns the text of a record of /dev/kmsg.
+func parseRecord(record []byte) string {
+	_, text, _ := strings.Cut(string(record), ";")
+	text, _, _ = strings.Cut(text, "\n")
+	parts := strings.Split(text, `\x`) // before a backslash, and bytes that are not printable ASCII
+	for i, part := range parts[1:] {
+		if b, err := hex.DecodeString(part[:min(len(part), 2)]); err == nil && len(b) == 1 {
+			parts[i+1] = string(b) + part[2:]
+		}
+	}
+	return strings.Join(parts, "")
 }
 
 // Events implements Kernel.

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -40,14 +39,14 @@ func (c *Controller) recoverStatus(name string) (uint64, error) {
 // list tells the kernel the members of a view. It returns false if an entry in comms cannot be replaced yet,
 // because another lockspace needs it.
 func (s *space) list(ctx context.Context, v client.View) (complete bool, err error) {
-	addresses := map[int][]string{}
-	if s.hasNew(v) {
-		nodes, err := s.cluster().Nodes(ctx)
+	nodes := map[int]client.NodeInfo{}
+	if s.hasNew(v) || slices.ContainsFunc(v.Gone, func(m client.ViewMember) bool { return m.Withdrawn }) {
+		all, err := s.cluster().Nodes(ctx)
 		if err != nil {
 			return false, err
 		}
-		for _, n := range nodes {
-			addresses[n.Number] = n.Addresses
+		for _, n := range all {
+			nodes[n.Number] = n
 		}
 	}
 
@@ -63,7 +62,7 @@ func (s *space) list(ctx context.Context, v client.View) (complete bool, err err
 		if slices.ContainsFunc(v.Members, m.is) {
 			continue
 		}
-		if err := s.removeMember(m, v.Gone); err != nil {
+		if err := s.removeMember(m, v.Gone, nodes[m.Number]); err != nil {
 			return false, err
 		}
 	}
@@ -80,7 +79,7 @@ func (s *space) list(ctx context.Context, v client.View) (complete bool, err err
 		if slices.ContainsFunc(s.note.Members, func(old member) bool { return old.is(m) }) {
 			continue
 		}
-		added, err := s.addMember(m, addresses[m.Number])
+		added, err := s.addMember(m, nodes[m.Number].Addresses)
 		if err != nil {
 			return false, err
 		}
@@ -120,22 +119,25 @@ func (s *space) hasNew(v client.View) bool {
 	})
 }
 
-// removeMember removes a member that has left or failed. The caller holds mu.
-func (s *space) removeMember(m member, gone []client.ViewMember) error {
-	dir := fmt.Sprint(s.config(), "/nodes/", m.Number)
-	i := slices.IndexFunc(gone, m.is)
+// entry returns the directory of a member.
+func (s *space) entry(number int) string { return fmt.Sprint(s.config(), "/nodes/", number) }
+
+// removeMember removes a member that has left or failed. now is its node, if it has withdrawn. The caller holds mu.
+func (s *space) removeMember(m member, gone []client.ViewMember, now client.NodeInfo) error {
+	i, hasSlot := slices.IndexFunc(gone, m.is), s.knowsSlot(s.name, s.note, m)
+	isUp := now.Incarnation == m.Incarnation && (now.State == client.NodeLoggedIn || now.State == client.NodeExpired)
 	switch {
 	case i < 0: // it has left cleanly
-	case gone[i].Withdrawn:
-		// Older kernels have no such file: there GFS2 itself recovers what a member leaves.
-		if err := s.Kernel.WriteFile(dir+"/release_recover", "1"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	case gone[i].Withdrawn && (!s.exists(s.fileSystem()) || !m.Known || !hasSlot && !m.Recovered): // it has no journal of GFS2
+	case gone[i].Withdrawn && hasSlot && isUp:
+		if err := s.reportWithdrawal(gone[i]); err != nil {
 			return err
 		}
-	case m.Known && !s.knowsSlot(s.name, s.note, m) && m.Recovered:
+	case m.Known && !hasSlot && m.Recovered:
 		s.failed = gulmerr.New(gulmerr.ErrWrongState, "node %s has failed while the kernel was assigning the journals of %s: only a new mount "+
 			"replays them, so this machine has to be fenced, too", gone[i].Node, s.name)
 		return s.failed
-	case m.Known && !s.knowsSlot(s.name, s.note, m):
+	case m.Known && !hasSlot:
 		s.note.Kept = append(s.note.Kept, m)
 		fallthrough
 	default:
@@ -143,7 +145,7 @@ func (s *space) removeMember(m member, gone []client.ViewMember) error {
 			p.Failed = true
 		}
 	}
-	if err := s.rmdir(dir); err != nil {
+	if err := s.rmdir(s.entry(m.Number)); err != nil {
 		return err
 	}
 	s.note.Members = slices.DeleteFunc(s.note.Members, func(old member) bool { return old == m })
@@ -176,7 +178,10 @@ func (s *space) addMember(m client.ViewMember, addresses []string) (bool, error)
 			return false, err
 		}
 	}
-	dir := fmt.Sprint(s.config(), "/nodes/", m.Number)
+	if s.isHidden(m.Number) {
+		return false, nil
+	}
+	dir := s.entry(m.Number)
 	if err := s.rmdir(dir); err != nil { // a process that was killed may have made it
 		return false, err
 	}
@@ -197,7 +202,7 @@ func (s *space) addMember(m client.ViewMember, addresses []string) (bool, error)
 
 // addPeer makes the entry of a node in comms, in place of that of an older incarnation. The caller holds mu.
 func (c *Controller) addPeer(number int, incarnation uint64, addresses []string) error {
-	dir := fmt.Sprint(comms, "/", number)
+	dir := peerDir(number)
 	values := [][2]string{{"nodeid", strconv.Itoa(number)}}
 	for _, address := range addresses {
 		ip, err := netip.ParseAddr(address)
@@ -206,7 +211,7 @@ func (c *Controller) addPeer(number int, incarnation uint64, addresses []string)
 		}
 		values = append(values, [2]string{"addr", sockaddr(ip)}) // each write adds one
 	}
-	if err := c.rmdir(dir); err != nil {
+	if err := c.removePeer(number); err != nil {
 		return err
 	}
 	if err := c.Kernel.Mkdir(dir); err != nil {
@@ -245,7 +250,7 @@ func (c *Controller) removePeers() error {
 		if !p.Failed || c.neededByKernel(number) {
 			continue
 		}
-		if err := c.rmdir(fmt.Sprint(comms, "/", number)); err != nil {
+		if err := c.removePeer(number); err != nil {
 			return err
 		}
 		delete(c.notes.Peers, number)
@@ -279,9 +284,9 @@ func (s *space) noteProgress(status uint64) error {
 			m.Recovered, changed = true, true
 		}
 	}
-	if len(s.note.Kept) > 0 && status&membersDone != 0 {
+	if len(s.note.Kept)+len(s.note.Hidden) > 0 && status&membersDone != 0 {
 		s.note.Kept, changed = nil, true
-		if err := s.removePeers(); err != nil {
+		if err := errors.Join(s.showHidden(), s.removePeers()); err != nil {
 			return err
 		}
 	}

@@ -78,6 +78,8 @@ type spaceNote struct {
 	Members []member `json:"members,omitempty"`
 	// Kept are failed members whose entry in comms must stand until the kernel has removed them.
 	Kept []member `json:"kept,omitempty"`
+	// Hidden are the numbers of withdrawn members that the kernel must not find in comms until it has removed them.
+	Hidden []int `json:"hidden,omitempty"`
 }
 
 // member is a member of a lockspace. Another one of the same number takes its place.

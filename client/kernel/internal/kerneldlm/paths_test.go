@@ -232,6 +232,7 @@ func TestSlotsInLog(t *testing.T) {
 		"assigned":              {[]string{begun, asked, assigned}, false, true},
 		"assigned, then asking": {[]string{asked, assigned, begun, asked, aborted}, false, true},
 		"another lockspace":     {[]string{begun, asked, "dlm: data2: generation 4 slots 1 1:1"}, true, false},
+		"a longer name":         {[]string{begun, asked, "dlm: data: generation 4 slots: dlm_recover 3"}, true, false},
 		"overwritten":           {[]string{"dlm: connecting to 3"}, true, false},
 	} {
 		if got := slotsInLog(c.lines, "data", c.before); got != c.want {

@@ -34,7 +34,7 @@ func slotsInLog(lines []string, name string, before bool) bool {
 	for _, line := range lines {
 		what, ok := strings.CutPrefix(line, "dlm: "+name+": ")
 		words := strings.Fields(what)
-		if !ok || len(words) < 2 {
+		if !ok || len(words) < 2 || strings.Contains(what, ": ") { // the last is of a lockspace with a longer name
 			continue
 		}
 		switch {

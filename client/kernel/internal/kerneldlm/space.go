@@ -142,7 +142,7 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 	if note.Leaving {
 		if !s.leaving {
 			s.leaving = true
-			s.tasks.Go(func() { s.leaveViews(note.Withdrawn) })
+			s.tasks.Go(func() { s.leaveViews(note.Withdrawn || s.hasWithdrawn()) })
 		}
 		return 0, nil // the others go on without this node, which must not start any more
 	}
@@ -259,6 +259,9 @@ func (s *space) restart(ctx context.Context, v client.View) (time.Duration, erro
 		if err := s.start(v); err != nil {
 			return 0, err
 		}
+	}
+	if err := s.hideOwnEntry(); err != nil {
+		return 0, err
 	}
 	if s.recovering != v.Number {
 		s.recovering, s.began = v.Number, time.Now()
@@ -406,6 +409,9 @@ func (s *space) removeConfig() error {
 
 // forget removes the lockspace. The caller holds mu.
 func (s *space) forget() error {
+	if err := s.showHidden(); err != nil {
+		s.Log.Error("kernel lockspace waits", "lockspace", s.name, "err", err)
+	}
 	delete(s.notes.Lockspaces, s.name)
 	delete(s.spaces, s.name)
 	return s.save()
@@ -418,7 +424,11 @@ func parseLog(line string) (name, asked string) {
 	if !ok {
 		return "", ""
 	}
-	name, what, _ := strings.Cut(text, ": ")
+	end := strings.LastIndex(text, ": ") // a name may contain that, too
+	if end < 0 {
+		return "", ""
+	}
+	name, what := strings.ReplaceAll(text[:end], "/", "!"), text[end+len(": "):] // the name is that in sysfs
 	switch {
 	case what == "joining the lockspace group...":
 		return name, "joining"

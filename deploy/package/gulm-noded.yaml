@@ -27,6 +27,7 @@ contents:
   - {dst: /usr/libexec/gulm, type: dir}
   - {src: deploy/systemd/sbd-stop, dst: /usr/libexec/gulm/sbd-stop, file_info: {mode: 0755}}
   - {src: deploy/systemd/lvmshared@.service, dst: /lib/systemd/system/lvmshared@.service}
+  - {src: deploy/udev/70-gulm-dlm.rules, dst: /lib/udev/rules.d/70-gulm-dlm.rules}
   - {src: deploy/udev/70-gulm-lvm.rules, dst: /lib/udev/rules.d/70-gulm-lvm.rules}
   - {src: deploy/ocf/controld, dst: /usr/lib/ocf/resource.d/gulm/controld, file_info: {mode: 0755}}
   - {src: gulm_noded.init, dst: /etc/init.d/gulm_noded, type: config|noreplace, file_info: {mode: 0755}}

@@ -63,7 +63,7 @@ image() {
 	mkdir "$root/etc/systemd/system/lock_gulmd.service.d"
 	printf '[Service]\nSupplementaryGroups=disk\n' >"$root/etc/systemd/system/lock_gulmd.service.d/sbd.conf"
 	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
-	install -m 644 deploy/udev/70-gulm-lvm.rules "$root/etc/udev/rules.d/"
+	install -m 644 deploy/udev/*.rules "$root/etc/udev/rules.d/"
 	install -D deploy/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
 	install -m 644 "$dir"/conf/* "$root/etc/gulm/"
 	chroot "$root" useradd --system --user-group --home-dir /var/lib/gulm --shell /usr/sbin/nologin gulm

@@ -8,6 +8,9 @@ withdraw() { # story: a GFS2 gives up on one node, whose disk fails, and that ma
 	on 2 'disk error; sync -f /gfs2 || true; until grep 1 /sys/fs/gfs2/e2e:data/withdraw; do sleep 0.1; done' >"$dir/withdraw.log"
 	on 1 "has gfs2 2 $(synced gfs2 2)"
 	goes_on 1 3
+	# The DLM reports it as failed, which is all that Linux 6.19 would do, and knows it again after that.
+	on 1 'until dmesg | grep -q "recover jid .* result"; do sleep 1; done
+		for d in /sys/kernel/config/dlm/cluster/comms/*; do until [[ $(<$d/nodeid) == "${d##*/}" ]]; do sleep 1; done; done'
 	not_fenced
 	# Not unmounted: Linux 6.1 then waits ten minutes for locks that it does not have any more.
 	power_off 2
@@ -92,7 +95,7 @@ mirror() { # story: a half of a Cluster MD fails, is written past, and comes bac
 	finish 1 2 3
 }
 
-volumes() { # story: an active volume and a used group of Cluster LVM are refused to other nodes
+volumes() { # story: an active volume and a used group of Cluster LVM are refused to other nodes, and the last node removes it
 	local users=(lvm)
 	use 1 2 3
 	goes_on 1 2 3
@@ -101,6 +104,7 @@ volumes() { # story: an active volume and a used group of Cluster LVM are refuse
 	! on 1 'vgremove -f vg' || die "a group was removed while other nodes use it"
 	goes_on 2 3
 	finish 1 2 3
+	last_host
 }
 
 # names_network I: status says that the lock servers do not answer on this network, which nodes try every minute, or other nodes.

@@ -1,0 +1,135 @@
+# A broken path between two nodes while the members change, and the tools above the DLM.
+# shellcheck shell=bash disable=SC2034,SC2154 # other parts read $users and $limit, and set the rest
+
+# costs_node3 INDEX N...: since this log entry the path between nodes 1 and 3 has cost node 3, and only the nodes N have failed beside
+# it. With MASTER=servers it costs nothing. Node 1 has all that the failed nodes had synced. It sets lost to them.
+costs_node3() {
+	local n since=$1
+	shift
+	lost=("$@")
+	[[ $MASTER == servers ]] || lost+=(3)
+	for n in "${lost[@]}"; do soon $((EXPIRY * 5 + 30)) is "$n" fenced; done
+	((${#lost[@]} == 0)) || recovered 1 "${lost[@]}"
+	goes_on 1
+	! grep 'has to be fenced, too' "$dir"/noded?.log || die "a healthy node has asked for its fence"
+	check "expired nodes" "${lost[*]}" "$(failures "$since" | tr , '\n' | sed -n 's/.*node_expired node//p' | sort | xargs)"
+	isolated off 1 3
+}
+
+# finish_without_lost N...: finish for those of the nodes that still run. The others boot.
+finish_without_lost() {
+	local n left=()
+	for n in "$@"; do [[ " ${lost[*]} " == *" $n "* ]] || left+=("$n"); done
+	finish "${left[@]}"
+	boot "${lost[@]}"
+}
+
+cutmount() { # story: the path between two nodes breaks, and a third one mounts
+	local since limit=$((EXPIRY * 3 + 120))
+	use 1 3
+	goes_on 1 3
+	since=$(commit_index)
+	isolated on 1 3
+	use 2
+	costs_node3 "$since"
+	goes_on 2
+	finish_without_lost 1 2 3
+}
+
+cutumount() { # story: the path between two nodes breaks, a third one unmounts, and a node daemon is killed
+	local since before limit=$((EXPIRY * 3 + 120))
+	use 1 2 3
+	on 2 stop
+	since=$(commit_index) before=$(starts 1)
+	isolated on 1 3
+	on 2 "close ${users[*]}" >>"$dir/use.log" &
+	sleep 3
+	on 1 kill_daemon
+	soon 60 started 1 $((before + 1))
+	wait $!
+	costs_node3 "$since"
+	finish_without_lost 1 3
+}
+
+cutcrash() { # story: a node freezes, and then the path between the other two breaks
+	local since
+	use 1 2 3
+	goes_on 1 2 3
+	since=$(commit_index)
+	signal STOP 2
+	sleep $((EXPIRY / 2))
+	isolated on 1 3
+	costs_node3 "$since" 2
+	finish_without_lost 1 2 3
+}
+
+# last_host is the end of the story volumes: what needs the group for itself is rejected while node 2 has its lockspace, and works after.
+last_host() {
+	local command before
+	on 1 lvm_open >>"$dir/use.log"
+	on 2 lvm_open >>"$dir/use.log"
+	for command in 'vgrename vg other' 'vgchange -y --locktype none vg' 'vgremove -f vg'; do
+		! on 1 "$command" >"$dir/refused.log" || die "$command: succeeds while another node uses the group"
+		grep -q 'not stopped on other hosts' "$dir/refused.log" || die "$command: $(<"$dir/refused.log")"
+	done
+	on 2 lvm_close
+	before=$(starts 1)
+	on 1 'vgs vg && vgrename vg other && vgchange --lock-start other && vgs other && kill_daemon'
+	soon 60 started 1 $((before + 1))
+	on 1 'vgs other && vgchange -y --locktype none other && vgchange -y --locktype dlm other'
+	on 1 'vgchange --lock-start other && vgremove -f other && ! vgs other'
+	rm -f "$dir"/made.lvm "$dir"/written/lvm.*
+}
+
+# lockspace_tool writes space.pl, which creates a lockspace, removes it, or tries to take a lock in it that outlasts the process.
+lockspace_tool() {
+	cat >"$dir/space.pl" <<'PERL'
+use Fcntl;
+my ($how, $name) = @ARGV;
+my %command = (lock => 1, create => 4, remove => 5);
+sysopen my $device, $how eq "lock" ? "/dev/dlm_$name" : "/dev/dlm-control", O_RDWR or die "$name: $!";
+my ($exclusive, $noqueue_persistent, $force) = (5, 0x81, 2);
+my $parameters = $how eq "lock" ? pack "C2 x2 L3 Q7 x32 a*", $exclusive, 1, $noqueue_persistent, 0, 0, 0, 0, 1, 1, 0, 0, 1, "x"
+  : $how eq "create" ? pack "L2 Z*", 0, 0, $name
+  : pack "L2", $force, do { my $number = (stat "/dev/dlm_$name")[6]; $number & 0xff | $number >> 12 & 0xfff00 };
+defined syswrite $device, pack "a184", pack("L3 C2 x2", 6, 0, 0, $command{$how}, 1) . $parameters or die "$how $name: $!";
+if ($how eq "lock") { sysread $device, my $result, 200 or die $!; print unpack("x40 l", $result), "\n" }
+PERL
+}
+
+names() { # story: two lockspaces with names of 64 bytes differ in the last one
+	local long before
+	long=$(printf 'n%.0s' {1..63})
+	lockspace_tool
+	each "1 2" "perl /share/space.pl create ${long}a; perl /share/space.pl create ${long}b"
+	check "lock of node1" 0 "$(on 1 "perl /share/space.pl lock ${long}a")"
+	before=$(starts 1)
+	on 1 kill_daemon
+	soon 60 started 1 $((before + 1))
+	check "the same lock of node2" -11 "$(on 2 "perl /share/space.pl lock ${long}a")"
+	check "lock of node2 in the other lockspace" 0 "$(on 2 "perl /share/space.pl lock ${long}b")"
+	each "1 2" "perl /share/space.pl remove ${long}a; perl /share/space.pl remove ${long}b"
+}
+
+udev() { # story: udev has the rules of dlm_controld, and is late for a lockspace that is removed and created again
+	local p debs=(udev dlm-controld libkmod2)
+	rm -rf "$dir/download"
+	download
+	for p in "${debs[@]}"; do dpkg -x "$DEBS/$p"_*.deb "$dir/udev"; done
+	mkdir -p "$dir/udev/rules"
+	cp deploy/udev/70-gulm-dlm.rules "$(find "$dir/udev" -name 51-dlm.rules -not -path '*/rules/*')" "$dir/udev/rules/"
+	lockspace_tool
+	on 1 "mv /dev/misc /dev/misc.before; $(sed -n 's|^ExecStartPre=-\(.* /dev/misc\)$|\1|p' deploy/systemd/gulm_noded.service)"
+	on 1 'export PATH=$PATH:/share/udev/bin LD_LIBRARY_PATH=/share/udev/usr/lib/x86_64-linux-gnu
+		mkdir -p /run/udev/rules.d && cp /share/udev/rules/* /run/udev/rules.d/
+		(exec -a systemd-udevd udevadm --daemon) >/share/udev.log 2>&1
+		trap "udevadm control --exit; rm /dev/misc; mv /dev/misc.before /dev/misc" EXIT
+		udevadm trigger --action=add --sysname-match="dlm*"
+		perl /share/space.pl create late && udevadm settle
+		udevadm control --stop-exec-queue
+		perl /share/space.pl remove late && perl /share/space.pl create late
+		udevadm control --start-exec-queue && udevadm settle
+		stat -c "%F %a" /dev/misc/dlm_late /dev/misc/dlm-monitor >/share/udev/devices
+		perl /share/space.pl remove late'
+	check "devices" "character special file 660 character special file 600" "$(xargs <"$dir/udev/devices")"
+}

@@ -13,8 +13,10 @@
 //   - All members have stopped before any starts, and each starts once in a view.
 //   - comms/N stands for one incarnation of node N. If it is missing or newer than the member, the member has
 //     failed and GFS2 replays its journal; if it is still the same, the member has left cleanly.
-//   - While a recovery has not assigned slots, the slot of a member is not valid, and its failure cannot be
-//     reported. A member that was still joining is removed like one that has left. If one that has a journal
-//     fails in these milliseconds, the others would get its locks before the replay. So they are fenced, too, and the first
-//     new mount replays all journals.
+//   - A recovery asks every member for an answer, forgets their slots, and gets them again when all members are that far.
+//     In between a failure cannot be reported. A member that was still joining is removed like one that has left. If one
+//     that has a journal fails then, this node would get its locks before the replay. So it is fenced, too, and a node that
+//     still knows the slots, or else the first new mount, replays the journals.
+//   - That lasts milliseconds only if all members start and reach each other. So a member confirms the list of a view
+//     only while it reaches all others (paths.go), and tells the servers whose slots it has forgotten (slots.go).
 package kerneldlm

@@ -71,7 +71,7 @@ var lockSettings = append([]lockSetting{
 		count: func(g *LockGulm) *int { return &g.RaftPort },
 	},
 	{
-		key: "max_locks", doc: "locks and byte ranges, waiting requests included; requests beyond that are refused, those of a journal replay beyond twice as many",
+		key: "max_locks", doc: "locks and byte ranges, waiting requests included; requests beyond that are refused, except those of a journal replay",
 		def: 4 << 20, low: 1, high: 1 << 28,
 		count: func(g *LockGulm) *int { return &g.MaxLocks },
 	},

@@ -71,6 +71,9 @@ type Config struct {
 	// OnKernelLocks is set by the node daemon only: the servers ask for locks of this machine's kernel. It does not
 	// wait; the answer goes to Node.SendKernelLocks.
 	OnKernelLocks func(*gulmv1.KernelLocksQuery)
+	// OnShed is set by the node daemon only. It is called with each EventShed, and does not wait. A kernel that has fewer locks than
+	// above may keep them.
+	OnShed func(above uint64)
 
 	// Cluster is the name of the cluster. Servers of another cluster refuse the login.
 	Cluster string

@@ -25,6 +25,8 @@ const (
 	WaitWithdrawn WaitKind = "node_withdrawn"
 	// WaitFcntl: fcntl requests on cluster file systems are not answered.
 	WaitFcntl WaitKind = "node_fcntl"
+	// WaitLimit: the kernel waits for locks that the servers reject because of max_locks or max_resources.
+	WaitLimit WaitKind = "node_limit"
 	// WaitWatchdog: Config.Watchdog names something that would not reset the machine. The library reports it by itself.
 	WaitWatchdog WaitKind = "node_watchdog"
 )

@@ -310,6 +310,9 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 	}
 	if message.GetShed() {
 		n.shedCaches()
+		if n.cfg.OnShed != nil {
+			n.cfg.OnShed(message.GetShedAbove())
+		}
 		n.events.put(Event{Kind: EventShed, At: time.Now(), Server: s.addr})
 	}
 	if beat := message.GetBeat(); beat != 0 && n.live.acknowledge(beat) {

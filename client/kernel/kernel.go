@@ -37,19 +37,22 @@ type Config struct {
 type DLM struct {
 	control *kerneldlm.Controller
 	fcntl   *fcntlLocks
+	limits  *limits
 	left    sync.Once
 }
 
 // Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
 func Open(cfg Config) (*DLM, error) {
+	limits := newLimits(cfg)
 	control, err := kerneldlm.New(kerneldlm.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
-		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: listenDLM, Log: cfg.Log}),
+		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: listenDLM, Log: cfg.Log, OnLimit: limits.Blocked}),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &DLM{control: control, fcntl: startFcntl(cfg, control)}, nil
+	limits.start(control.Master, control.Waits)
+	return &DLM{control: control, limits: limits, fcntl: startFcntl(cfg, control)}, nil
 }
 
 // listenDLM opens the DLM's port at the loopback address of a member that this process plays.
@@ -83,6 +86,7 @@ func (d *DLM) Err() error { return d.control.Err() }
 func (d *DLM) Leave() {
 	d.left.Do(func() {
 		d.fcntl.stop()
+		d.limits.stop()
 		d.control.Close()
 	})
 }
@@ -91,6 +95,7 @@ func (d *DLM) Leave() {
 func (d *DLM) Close() {
 	d.Leave()
 	d.fcntl.running.Wait()
+	d.limits.running.Wait()
 }
 
 // Mount is a mounted GFS2 or OCFS2.

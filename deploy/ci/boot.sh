@@ -8,6 +8,7 @@
 # are switched off in order, and all lose their power and one stays off. Each time the file system is mounted again without a hand, and
 # only the machine that stays off is fenced. The other stories:
 #
+#   home         both daemons restart while the file system is mounted at /home, /srv, /opt, /var/tmp and /tmp
 #   agents       stock fence agents work in the sandbox of the lock server
 #   softdog      the kernel's watchdog resets a partitioned machine before its journal is replayed
 #   idle         with watchdog_feed_idle it spares a machine that holds nothing
@@ -22,7 +23,7 @@
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
 # DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of the last release.
-# EXPIRY=SECONDS (20) is how long a node may be silent.
+# EXPIRY=SECONDS (20) is how long a node may be silent. MASTER=servers lets the lock servers manage the locks of the DLM.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -40,7 +41,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/reset.sh
 # shellcheck source=deploy/ci/boot/packages.sh
 . deploy/ci/boot/packages.sh
-stories=(restart reboot shutdown outage agents softdog idle sbd packages procedures pacemaker)
+# shellcheck source=deploy/ci/boot/home.sh
+. deploy/ci/boot/home.sh
+stories=(restart home reboot shutdown outage agents softdog idle sbd packages procedures pacemaker)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"
@@ -48,7 +51,7 @@ done
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-boot.XXXXXX")
 net=gulm-${dir##*.} switch='' witness=''
-: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${EXPIRY:=20}"
+: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${EXPIRY:=20}" "${MASTER:=nodes}"
 trap clean EXIT
 cluster_up
 install_volume

@@ -76,6 +76,7 @@ var layers = []rule{
 	{pattern: "client/kernel/internal/plock", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
 	{pattern: "client/kernel/internal/dlmmaster", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
 	{pattern: "client/kernel/internal/kerneldlm", layer: 8, only: kernelOnly},
+	{pattern: "client/kernel/internal/shrink", layer: 8, only: kernelOnly},
 	{pattern: "client/kernel", layer: 9, only: kernelOnly},
 
 	{pattern: "server/diagnosis", layer: 3, only: []string{"proto/...", "fence"}},

@@ -55,6 +55,7 @@ const (
 	KindMaxLockspaces    Kind = "max_lockspaces"
 	KindMaxSessions      Kind = "max_sessions"
 	KindNodeShare        Kind = "share_of_limit"
+	KindLockReserve      Kind = "lock_reserve"
 	KindQueueLimit       Kind = "queue_limit"
 	KindConnectionLimit  Kind = "connection_limit"
 )
@@ -67,6 +68,7 @@ const (
 	KindNodeRestart   Kind = "node_restart"
 	KindNodeWithdrawn Kind = "node_withdrawn"
 	KindNodeFcntl     Kind = "node_fcntl"
+	KindNodeLimit     Kind = "node_limit"
 	KindNodeWatchdog  Kind = "node_watchdog"
 	KindNodeOther     Kind = "node_other"
 )

@@ -306,6 +306,10 @@ var rules = map[Kind]rule{
 	KindNodeShare: {
 		level: Warning, what: "{node} has used its share of a limit", remedy: "stop applications there, or raise the limit in cluster.ccs", steps: showUsage,
 	},
+	KindLockReserve: {
+		level: Warning, what: "New locks of {node} are rejected, since the rest is reserved for other nodes",
+		remedy: "release locks there, or raise the limit in cluster.ccs", steps: showUsage,
+	},
 	KindQueueLimit: {
 		level: Warning, what: "A session of {node} has exceeded the limit of a queue", remedy: "check its application",
 		steps: []Step{{Text: "The sessions of the node", Command: "gulm_tool nodeinfo {node}"}},
@@ -327,6 +331,10 @@ var rules = map[Kind]rule{
 	KindNodeRestart:   {level: Stopped, fromNode: true, what: "{node} must be rebooted", remedy: "reboot it", steps: nodeLogs},
 	KindNodeWithdrawn: {level: Stopped, fromNode: true, what: "A file system has withdrawn on {node}", remedy: "unmount it there", steps: nodeLogs},
 	KindNodeFcntl:     {level: Stopped, fromNode: true, what: "fcntl locks are not granted on {node}", remedy: "remove the cause", steps: nodeLogs},
+	KindNodeLimit: {
+		level: Stopped, fromNode: true, what: "A file system on {node} is blocked by a lock limit", remedy: "close files, or raise the limit in cluster.ccs",
+		effect: "Dropping the caches has not released enough locks.", steps: showUsage,
+	},
 	KindNodeWatchdog: {
 		level: Warning, fromNode: true, what: "{node} cannot be fenced by its watchdog", remedy: "correct gulm_noded.toml there",
 		effect: "If it fails and has no other fence method, its locks stay retained.",

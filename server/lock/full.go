@@ -7,7 +7,7 @@ type Full struct{ Locks, Resources, Lockspaces bool }
 func (t *Table) Full() Full {
 	return Full{
 		Locks:      overLimit(t.records(), t.limits.Locks),
-		Resources:  overLimit(max(t.resources.Used()-t.releasing, 0), t.limits.Resources),
+		Resources:  overLimit(t.liveResources(), t.limits.Resources),
 		Lockspaces: overLimit(len(t.spaces), t.limits.Lockspaces),
 	}
 }

@@ -59,7 +59,7 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 		return refuse(reason.TryFailed)
 	}
 	if resource == 0 {
-		if overLimit(max(t.resources.Used()-t.releasing, 0), t.limits.Resources) {
+		if t.rejects(o, req.Flags, t.liveResources(), t.limits.Resources) {
 			return refuse(reason.MaxResources)
 		}
 		resource = t.newResource(t.space(req.Lockspace), req.Name)
@@ -94,7 +94,7 @@ func (t *Table) checkLock(o *session, req *LockRequest) reason.Reason {
 		return reason.Invalid
 	case !t.joined(req.Lockspace, o.number):
 		return reason.NoLockspace
-	case req.Flags&Orphan == 0 && overLimit(t.records(), t.limits.locksFor(req.Flags)):
+	case req.Flags&Orphan == 0 && t.rejectsLock(o, req.Flags):
 		return reason.MaxLocks
 	}
 	return reason.None

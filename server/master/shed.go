@@ -3,18 +3,20 @@ package master
 import (
 	"context"
 
+	"lock_gulmd/server/lock"
 	"lock_gulmd/server/state"
 )
 
 // shedLocks asks all sessions to give back cached locks while the lock table holds more
-// than lt_high_locks. It is a hint without a command and an answer: a session that
-// has no stream at that moment is asked the next time.
+// than lt_high_locks, or is nearly full: a low limit may come before that mark. It is a hint
+// without a command and an answer: a session that has no stream at that moment is asked the next time.
 func (t *term) shedLocks(ctx context.Context) error {
 	above := false
 	for sleep(ctx, t.m.cfg.Cluster().Lock.DropInterval) {
 		locks, high := 0, t.m.cfg.Cluster().Lock.HighLocks
-		t.m.cfg.Machine.View(func(s *state.State) { locks = s.Locks().Counts().Locks })
-		if locks <= high {
+		var pressure lock.Pressure
+		t.m.cfg.Machine.View(func(s *state.State) { locks, pressure = s.Locks().Counts().Locks, s.Locks().Pressure() })
+		if locks <= high && !pressure.Locks && !pressure.Resources {
 			above = false
 			continue
 		}
@@ -23,7 +25,7 @@ func (t *term) shedLocks(ctx context.Context) error {
 			t.log.Warn("too many locks, asking nodes to release cached locks", "locks", locks, "high", high)
 		}
 		above = true
-		t.m.cfg.Hub.Shed()
+		t.m.cfg.Hub.Shed(uint64(pressure.Share / 2))
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (e *Edge) reachedLimits() (out []*gulmv1.Wait) {
 		add(full.Lockspaces, diagnosis.KindMaxLockspaces, limits.Lockspaces)
 		add(limits.Sessions > 0 && uint64(len(s.Members().Sessions())) >= limits.Sessions, diagnosis.KindMaxSessions, limits.Sessions)
 		if len(out) == 0 {
-			out = usedShares(s)
+			out = append(usedShares(s), usedReserve(s)...)
 		}
 	})
 	return out
@@ -56,6 +56,20 @@ func usedShares(s *state.State) (out []*gulmv1.Wait) {
 	}
 	if limits.Lockspaces > 0 && member.LastQuarter(uint64(s.Locks().Counts().Lockspaces), limits.Lockspaces) {
 		add(diagnosis.KindMaxLockspaces, limits.Lockspaces, ownLockspaces(s))
+	}
+	return out
+}
+
+// usedReserve names the nodes that get no further lock, since the rest is kept for others.
+func usedReserve(s *state.State) (out []*gulmv1.Wait) {
+	pressure := s.Locks().Pressure()
+	kind, limit := diagnosis.KindMaxLocks, s.Limits().Locks
+	if !pressure.Locks {
+		kind, limit = diagnosis.KindMaxResources, s.Limits().Resources
+	}
+	for _, n := range pressure.Refused {
+		text := fmt.Sprintf("node %s has %d locks; the rest of %s = %d is for nodes that have less than %d", n.Node, n.Locks, kind, limit, pressure.Share)
+		out = append(out, nodeWait(diagnosis.KindLockReserve, n.Node, text, 0))
 	}
 	return out
 }

@@ -246,6 +246,7 @@ func nextReply(m *session.Message, nodes func() map[uint64]string) (*gulmv1.Sess
 	reply.Journals = journalsToWire(m.Journals)
 	reply.Views = viewsToWire(m.Views)
 	reply.Index, reply.Beat, reply.Shed, reply.KernelLocks = m.Index, m.Beat, m.Shed, m.KernelLocks
+	reply.ShedAbove = m.ShedAbove
 	if m.Beyond {
 		reply.Index = 0 // the session would take it for the position of these replies
 	}

@@ -114,12 +114,12 @@ func (h *Hub) AskKernelLocks(session uint64, q *gulmv1.KernelLocksQuery) bool {
 	return o != nil
 }
 
-// Shed asks every attached session to give back locks that it only caches.
-func (h *Hub) Shed() {
+// Shed asks every attached session to give back locks that it only caches. above is Message.ShedAbove.
+func (h *Hub) Shed(above uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, o := range h.boxes {
-		o.askToShed()
+		o.askToShed(above)
 	}
 }
 
@@ -282,6 +282,8 @@ type Message struct {
 	Beat uint64
 	// Shed asks the session to give back locks that it only caches.
 	Shed bool
+	// ShedAbove, with Shed, is the number of locks from which on a kernel should drop its caches.
+	ShedAbove uint64
 	// KernelLocks asks a node daemon for locks of its kernel; nil for none.
 	KernelLocks *gulmv1.KernelLocksQuery
 }
@@ -335,10 +337,10 @@ func (o *Outbox) askKernelLocks(q *gulmv1.KernelLocksQuery) {
 	o.wake.send()
 }
 
-func (o *Outbox) askToShed() {
+func (o *Outbox) askToShed(above uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.waiting.Shed = true
+	o.waiting.Shed, o.waiting.ShedAbove = true, above
 	o.wake.send()
 }
 
@@ -377,7 +379,7 @@ func (o *Outbox) add(replies []state.Reply, events []lock.Event) {
 	if len(o.waiting.Replies)+len(o.waiting.Events) > o.max {
 		// Drop everything: with a part of it the session would receive an index and
 		// resume after that, without the rest.
-		o.waiting = Message{Index: o.waiting.Index, Beat: o.waiting.Beat, Shed: o.waiting.Shed}
+		o.waiting = Message{Index: o.waiting.Index, Beat: o.waiting.Beat, Shed: o.waiting.Shed, ShedAbove: o.waiting.ShedAbove}
 		o.closeLocked(gulmerr.New(gulmerr.ErrLimit, "session %d does not take its replies: more than %d are waiting", o.session, o.max))
 	}
 }

@@ -159,10 +159,12 @@ func crossKeptReplies(c *defaultCluster) {
 	}
 }
 
-// crossMaxLocks: above lt_high_locks the server asks for cached locks, and at max_locks it rejects requests.
+// crossMaxLocks: above lt_high_locks the server asks for cached locks, one node gets all of max_locks but the
+// reserve, which is open to another one.
 func crossMaxLocks(c *defaultCluster) {
+	const reserve = defaultMaxLocks / 32
 	s, lockspace := c.openBareSession()
-	for n := 0; n < defaultMaxLocks; n += defaultMaxInFlight {
+	for n := 0; n < defaultMaxLocks-reserve; n += defaultMaxInFlight {
 		if n == defaultHighLocks && s.shed {
 			c.t.Errorf("the server asks for cached locks at %d locks", n)
 		}
@@ -180,15 +182,18 @@ func crossMaxLocks(c *defaultCluster) {
 
 	c.restart()
 	other := c.join("n2", client.JoinOptions{})
-	if _, err := other.TryLock(c.ctx, "new", client.EX); !errors.Is(err, gulmerr.ErrMaxLocks) || c.status().GetLocks() != defaultMaxLocks {
+	if _, err := other.TryLock(c.ctx, "new", client.EX); err != nil || c.status().GetLocks() != defaultMaxLocks-reserve+1 {
 		c.t.Fatalf("with %d locks: %v", c.status().GetLocks(), err)
 	}
 	s.reattach()
-	if r := s.do(&gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: 1})[0]; r.GetOutcome() != gulmv1.Outcome_OUTCOME_UNLOCKED {
-		c.t.Fatalf("unlock: %v", r)
+	next := func(id int) *gulmv1.Reply { return s.do(lockRequests(lockspace, id, 1)...)[0] }
+	if r := next(defaultMaxLocks); r.GetReason() != "MAX_LOCKS" {
+		c.t.Fatalf("a lock of the reserve: %v", r)
 	}
-	_, err := other.TryLock(c.ctx, "new", client.EX)
-	c.must(err)
+	s.do(&gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: 1}, &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: 2})
+	if r := next(defaultMaxLocks); r.GetOutcome() != gulmv1.Outcome_OUTCOME_GRANTED {
+		c.t.Fatalf("after two unlocks: %v", r)
+	}
 }
 
 // crossMaxSessions: one node gets three quarters of max_sessions, and another one the rest.

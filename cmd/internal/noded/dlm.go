@@ -51,6 +51,13 @@ func (d *nodeDaemon) listKernelLocks(q *gulmv1.KernelLocksQuery) {
 	}
 }
 
+// shedKernelLocks passes on the lock servers' request to release cached locks.
+func (d *nodeDaemon) shedKernelLocks(above uint64) {
+	if d.dlm != nil {
+		d.dlm.Shed(above)
+	}
+}
+
 // failure returns the error that stops the node's heartbeats, nil while they go on.
 func (d *nodeDaemon) failure() error {
 	if err := d.programs.failure(); err != nil || d.dlm == nil {

@@ -19,10 +19,11 @@ const flusherEnv = "_GULM_IO_FLUSHER"
 // same arguments, and then does not return: only the main function of a daemon may cause the call, before anything is started.
 func Protect(log *slog.Logger) {
 	if err := becomeFlusher(setFlusher); err != nil {
-		log.Warn("not an I/O flusher: may deadlock under memory pressure if this machine mounts GFS2 or OCFS2; grant CAP_SYS_RESOURCE", "err", err)
+		log.Warn("cannot stay out of file system reclaim: may deadlock under memory pressure if this machine mounts a cluster file system",
+			"err", fmt.Errorf("PR_SET_IO_FLUSHER needs CAP_SYS_RESOURCE: %w", err))
 	}
 	if err := lockMemory(); err != nil {
-		log.Warn("memory is not locked: may miss heartbeats under memory pressure; set LimitMEMLOCK=infinity or grant CAP_IPC_LOCK", "err", err)
+		log.Warn("cannot lock memory: may miss heartbeats under memory pressure", "err", fmt.Errorf("needs LimitMEMLOCK=infinity or CAP_IPC_LOCK: %w", err))
 	}
 }
 

@@ -114,7 +114,7 @@ configuration() {
 	cat >"$dir/conf/cluster.ccs" <<-CCS
 		cluster { name = "farm" lock_gulm {
 		  servers = ["fs1", "fs2", "witness"] fence_servers = "no"
-		  heartbeat_rate = 2.0 allowed_misses = $((EXPIRY / 2 - 1)) fence_start_delay = 60.0
+		  heartbeat_rate = 2.0 allowed_misses = $((EXPIRY / 2 - 1)) fence_start_delay = 60.0 dlm_master = "$MASTER"
 		} }
 	CCS
 	echo 'fence_devices { switch { agent = "fence_switch" } }' >"$dir/conf/fence.ccs"

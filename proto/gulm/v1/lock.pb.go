@@ -2075,6 +2075,8 @@ type SessionReply struct {
 	// There are too many locks: the node should release cached ones (GULM: drop
 	// all). A hint, repeated while that is so.
 	Shed bool `protobuf:"varint,15,opt,name=shed,proto3" json:"shed,omitempty"`
+	// With `shed`: a cache that is expensive to drop, such as a kernel's, may stay if it has fewer locks than this.
+	ShedAbove uint64 `protobuf:"varint,50,opt,name=shed_above,json=shedAbove,proto3" json:"shed_above,omitempty"`
 	// Before `attached`: the session has seen entries that the servers have lost. It sends
 	// its holdings. If it holds something that the servers do not know, its node is expired.
 	Report bool `protobuf:"varint,41,opt,name=report,proto3" json:"report,omitempty"`
@@ -2172,6 +2174,13 @@ func (x *SessionReply) GetShed() bool {
 		return x.Shed
 	}
 	return false
+}
+
+func (x *SessionReply) GetShedAbove() uint64 {
+	if x != nil {
+		return x.ShedAbove
+	}
+	return 0
 }
 
 func (x *SessionReply) GetReport() bool {
@@ -2637,7 +2646,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xe5\x03\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\x84\x04\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2646,7 +2655,9 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\battached\x18\x05 \x01(\v2\x11.gulm.v1.AttachedR\battached\x121\n" +
 	"\bjournals\x18( \x03(\v2\x15.gulm.v1.JournalEventR\bjournals\x12(\n" +
 	"\x05views\x18+ \x03(\v2\x12.gulm.v1.ViewEventR\x05views\x12\x12\n" +
-	"\x04shed\x18\x0f \x01(\bR\x04shed\x12\x16\n" +
+	"\x04shed\x18\x0f \x01(\bR\x04shed\x12\x1d\n" +
+	"\n" +
+	"shed_above\x182 \x01(\x04R\tshedAbove\x12\x16\n" +
 	"\x06report\x18) \x01(\bR\x06report\x120\n" +
 	"\aservers\x18* \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x121\n" +
 	"\n" +

@@ -53,6 +53,8 @@ type Usage struct {
 	Name string
 	// Locks is how many locks and requests the kernel has.
 	Locks int
+	// Recovering: the kernel has not yet told this process all locks of an earlier one.
+	Recovering bool
 	// Refused is the oldest rejected request. Its Err is nil if there is none.
 	Refused Refused
 }
@@ -69,7 +71,7 @@ func (m *Master) Usage() []Usage {
 	usage := make([]Usage, len(spaces))
 	for i, s := range spaces {
 		s.mu.Lock()
-		usage[i] = Usage{Name: s.name, Locks: len(s.byNumber)}
+		usage[i] = Usage{Name: s.name, Locks: len(s.byNumber), Recovering: s.former != nil}
 		if time.Since(s.oldestAt) < refusalShown {
 			usage[i].Refused = s.oldest
 		}

@@ -3,6 +3,7 @@ package kerneldlm
 import (
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -26,6 +27,11 @@ type Mount struct {
 
 // Mounts returns the cluster file systems that are mounted on a machine. To find OCFS2, the caller must be allowed to read its disk.
 func Mounts(k Kernel) []Mount {
+	return findMounts(k, func(_, disk string) string { return readOCFS2(k, disk) })
+}
+
+// findMounts is Mounts with a function that returns the lockspace of the OCFS2 on a device.
+func findMounts(k Kernel, findOCFS2 func(device, disk string) string) []Mount {
 	table, err := k.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return nil
@@ -41,7 +47,7 @@ func Mounts(k Kernel) []Mount {
 		m := Mount{Type: strings.ToUpper(source[kind]), Path: unescapePath.Replace(fields[place]), Device: fields[device]}
 		name := findGFS2(k, m.Device)
 		if source[kind] == "ocfs2" {
-			name = readOCFS2(k, unescapePath.Replace(source[disk]))
+			name = findOCFS2(m.Device, unescapePath.Replace(source[disk]))
 		}
 		if name != "" {
 			m.Lockspace = kernelname.Lockspace(name)
@@ -113,12 +119,24 @@ func (c *Controller) uses() map[string]string {
 			uses[space] = "MD " + array
 		}
 	}
-	for _, m := range Mounts(c.Kernel) {
+	for _, m := range findMounts(c.Kernel, c.findOCFS2) {
 		if before := uses[m.Lockspace]; before == "" || before > m.Type+" "+m.Path { // of several places, always the same
 			uses[m.Lockspace] = m.Type + " " + m.Path
 		}
 	}
 	return uses
+}
+
+// findOCFS2 reads a disk once for each mount, and records the result for later calls and processes. A disk of Cluster MD may block reads until
+// a recovery is over, and a thread that waits there would keep this process from exiting.
+func (c *Controller) findOCFS2(device, disk string) string {
+	record := path.Join(c.RunDir, "ocfs2-"+device)
+	if name, err := os.ReadFile(record); err == nil && slices.Contains(c.Lockspaces(), string(name)) {
+		return string(name)
+	}
+	name := readOCFS2(c.Kernel, disk)
+	_ = os.WriteFile(record, []byte(name), 0o600) // without it the disk is read again
+	return name
 }
 
 // findArray returns the device of Cluster MD whose UUID is the name of a lockspace, "" if there is none.

@@ -34,6 +34,10 @@ func TestUses(t *testing.T) {
 		w.mu.Unlock()
 		time.Sleep(2 * usesPeriod)
 		w.mu.Lock()
+		delete(m.files, "/dev/sdb") // it is read only once
+		w.mu.Unlock()
+		time.Sleep(2 * usesPeriod)
+		w.mu.Lock()
 		defer w.mu.Unlock()
 		want := map[string]string{
 			"dlm:data": "GFS2 /srv/my data", "dlm:" + volume: "OCFS2 /mnt", "dlm:" + array: "MD md7", "dlm:lvm_vg": "LVM vg",

@@ -1,0 +1,36 @@
+package kernel
+
+import (
+	"context"
+	"sync"
+
+	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/kernel/internal/shrink"
+)
+
+// limits keeps the kernel's locks within the limits of the lock servers.
+type limits struct {
+	*shrink.Shrinker
+	master  *dlmmaster.Master
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// newLimits returns limits that do nothing until start.
+func newLimits(cfg Config) *limits {
+	l := &limits{}
+	l.Shrinker = shrink.New(shrink.Config{Usage: func() []dlmmaster.Usage { return l.master.Usage() }, Spawn: shrink.Spawn(shrink.DropCaches), Log: cfg.Log})
+	return l
+}
+
+func (l *limits) start(master *dlmmaster.Master, waits *nodewait.List) {
+	ctx, stop := context.WithCancel(context.Background())
+	l.master, l.stop = master, stop
+	l.running.Go(func() { l.Run(ctx) })
+	l.running.Go(func() { l.Report(ctx, waits) })
+}
+
+// Shed makes the kernel release unused locks in the background, if the lock servers manage at least so many for it; see
+// client.Config.OnShed.
+func (d *DLM) Shed(above uint64) { d.limits.Ask(above) }

@@ -1,0 +1,103 @@
+# Large inode caches and memory pressure, on GFS2 and OCFS2. With MASTER=nodes the limits of the lock servers do not apply to file systems.
+# shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
+
+# few_locks is max_locks in these stories. A file system has at least two locks for each cached inode.
+few_locks=600
+
+# file_systems_only leaves GFS2 and OCFS2 in $users, for this story. It fails if neither takes part.
+file_systems_only() {
+	mapfile -t users < <(printf '%s\n' "${users[@]}" | grep -x 'gfs2\|ocfs2')
+	((${#users[@]}))
+}
+
+# limit_locks lowers max_locks until the story ends, also if it fails.
+limit_locks() {
+	mkdir -p "$dir/limited"
+	cp "$dir"/conf/*.ccs "$dir/limited/"
+	sed -i "s/heartbeat_rate/max_locks = $few_locks lt_drop_req_rate = 2.0 &/" "$dir/limited/cluster.ccs"
+	gulm config apply --yes "$dir/limited" >>"$dir/apply.log"
+	trap 'gulm config apply --yes "$dir/conf" >>"$dir/apply.log"' EXIT
+}
+
+# make_files DIRECTORY COUNT prints a command that writes small files.
+make_files() {
+	echo "mkdir $1; perl -e 'for (1 .. $2) { open my \$f, q(>), qq($1/\$_) or die \$!; print \$f \$_; close \$f or die \$! }'"
+}
+
+# status_shows KIND: gulm_tool status reports a problem of this kind.
+status_shows() { { gulm status --json || true; } | jq -e --arg kind "$1" '[.. | objects | select(.kind == $kind)] | length > 0'; }
+
+scan() { # story: a node writes and reads ten times as many files as max_locks allows, while another one works
+	local count=$((10 * few_locks / 2)) began index u before
+	file_systems_only || return 0
+	index=$(commit_index)
+	use 1 2
+	limit_locks
+	for u in "${users[@]}"; do
+		began=$SECONDS before=$(synced "$u" 2)
+		limit=600 on 1 "$(make_files "/$u/scan" $count)"
+		step "$u: $count files written in $((SECONDS - began)) s"
+		began=$SECONDS
+		limit=600 on 1 "perl -e 'for (1 .. $count) { open my \$f, q(<), qq(/$u/scan/\$_) or die \$!; <\$f> == \$_ or die qq(file \$_) }'"
+		step "$u: read in $((SECONDS - began)) s; node 2 has written $(($(synced "$u" 2) - before)) items"
+		has_written "$u" 2 $((before + 3)) || die "$u: node 2 has stood still"
+	done
+	goes_on 1 2
+	check "failed nodes" "" "$(failures "$index")"
+	gulm config apply --yes "$dir/conf" >>"$dir/apply.log"
+	finish 1 2
+}
+
+full() { # story: a node keeps files open up to max_locks: status says so, and it still replays a journal
+	local before u
+	[[ $MASTER == servers ]] && file_systems_only || return 0
+	use 1 2
+	u=${users[0]}
+	on 1 "$(make_files "/$u/open" $few_locks); sync; echo 3 >/proc/sys/vm/drop_caches"
+	limit_locks
+	on 1 "perl -e 'for (1 .. $few_locks) { open \$f[\$_], q(<), qq(/$u/open/\$_) or last } sleep' >/dev/null 2>&1 &
+		echo \$! >/run/holder"
+	soon 60 status_shows node_limit
+	gulm status >"$dir/full.log" || true
+	grep -q 'raise the limit' "$dir/full.log" || die "status has no remedy, see full.log"
+	on 2 "mkdir /$u/other; echo works >/$u/other/file"
+	before=$(starts 1)
+	on 1 kill_daemon
+	soon 60 started 1 $((before + 1))
+	soon 60 status_shows node_limit
+	signal STOP 2
+	soon $((EXPIRY + 60)) is 2 fenced
+	for u in "${users[@]}"; do soon 60 has_replayed "$u"; done
+	on 1 'kill -9 "$(</run/holder)"'
+	recovered 1 2
+	goes_on 1
+	gulm config apply --yes "$dir/conf" >>"$dir/apply.log"
+	boot 2
+	use 2
+	finish 1 2
+}
+
+# has_replayed USER: node 1 has replayed a journal since the limit was lowered.
+has_replayed() {
+	on 1 "recoveries $1" | awk -v "since=$(stat -c %Y "$dir/limited/cluster.ccs")" '$2 > since { found = 1 } END { exit !found }'
+}
+
+pressure() { # story: a process takes all memory of a node five times, and no node is fenced
+	local index round u
+	file_systems_only || return 0
+	index=$(commit_index)
+	use 1 2
+	# The flag is PF_MEMALLOC_NOIO in the ninth field of stat. The OOM score is that of the unit.
+	on 1 'pid=$(</run/gulm/pid); echo -1000 >/proc/$pid/oom_score_adj
+		grep -q "^VmLck:[[:space:]]*[1-9]" /proc/$pid/status || { echo "no memory is locked"; exit 1; }
+		for stat in /proc/$pid/task/*/stat; do read -ra fields <$stat; ((fields[8] & 0x80000)) || { echo "$stat: no I/O flusher"; exit 1; }; done'
+	for round in 1 2 3 4 5; do
+		for u in "${users[@]}"; do limit=300 on 1 "$(make_files "/$u/round$round" 600); sync"; done
+		limit=300 on 1 "(echo 1000 >/proc/self/oom_score_adj; exec perl -e 'push @all, q(x) x (1 << 20) while 1') || echo \$? >/run/killed
+			[[ \$(</run/killed) == 137 ]]" >>"$dir/pressure.log"
+		step "round $round: $(on 1 "awk '/^allocstall/ { n += \$2 } END { print n }' /proc/vmstat") direct reclaims so far"
+		goes_on 1 2
+	done
+	check "failed nodes" "" "$(failures "$index")"
+	finish 1 2
+}

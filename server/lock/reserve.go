@@ -1,0 +1,101 @@
+package lock
+
+import "slices"
+
+// From level 2 on, no node can take the whole table: a file system keeps locks for all its cached inodes, and would stop the other
+// nodes with one backup. The last part of Limits.Locks and of Limits.Resources is a reserve for the nodes that hold less than their share.
+// The share is what is in use, divided by the number of nodes that hold locks plus one, since the next node may hold none yet.
+
+const (
+	// reservePart: the reserve is this fraction of a limit.
+	reservePart = 32
+	// recoveryRoom is how far requests with Recovery may at least exceed a limit from level 2 on.
+	recoveryRoom = 1 << 16
+)
+
+// inReserve reports whether only the reserve of a limit is left, or less.
+func inReserve(used int, limit uint64) bool { return overLimit(used, limit-limit/reservePart) }
+
+// liveResources is how many resources count for Limits.Resources.
+func (t *Table) liveResources() int { return max(t.resources.Used()-t.releasing, 0) }
+
+// rejects reports whether a request of a session is refused because so much of a limit is used.
+func (t *Table) rejects(o *session, flags Flags, used int, limit uint64) bool {
+	if flags&Recovery != 0 && t.level >= 2 && limit > 0 {
+		return overLimit(used, limit+max(limit, recoveryRoom))
+	}
+	return overLimit(used, limit) || t.keepsReserve(o, used, limit)
+}
+
+// rejectsLock is rejects for Limits.Locks.
+func (t *Table) rejectsLock(o *session, flags Flags) bool {
+	if t.level < 2 {
+		return overLimit(t.records(), t.limits.locksFor(flags))
+	}
+	return t.rejects(o, flags, t.records(), t.limits.Locks)
+}
+
+// keepsReserve reports whether the rest of a limit is kept from the node of a session.
+func (t *Table) keepsReserve(o *session, used int, limit uint64) bool {
+	return t.level >= 2 && inReserve(used, limit) && t.heldByNode(o.id.Node) >= t.share()
+}
+
+// holders returns the nodes that have locks, sorted.
+func (t *Table) holders() (nodes []string) {
+	for i := range t.sessions {
+		if o := &t.sessions[i]; o.locks.count > 0 {
+			nodes = append(nodes, o.id.Node)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// share returns how many locks and ranges a node must have to be kept from the reserve, at least 1.
+func (t *Table) share() int { return max(1, t.records()/max(2, len(t.holders())+1)) }
+
+// heldByNode counts the locks and ranges of all sessions of a node.
+func (t *Table) heldByNode(node string) (held int) {
+	for i := range t.sessions {
+		if o := &t.sessions[i]; o.id.Node == node {
+			held += int(o.locks.count) + t.ranges.Held(uint64(o.number))
+		}
+	}
+	return held
+}
+
+// Pressure says how close a table is to its limits.
+type Pressure struct {
+	// Locks and Resources: only the reserve of that limit is left, or less.
+	Locks, Resources bool
+	// Share is the number of locks and ranges from which on a node counts as a large holder. At least one node has that many,
+	// unless most are retained.
+	Share int
+	// Refused are the nodes that get none of the reserve, sorted.
+	Refused []NodeLocks
+}
+
+// NodeLocks is the number of locks and ranges of a node.
+type NodeLocks struct {
+	Node  string
+	Locks int
+}
+
+// Pressure returns how close the table is to its limits. Not for a clone.
+func (t *Table) Pressure() Pressure {
+	p := Pressure{Locks: inReserve(t.records(), t.limits.Locks), Resources: inReserve(t.liveResources(), t.limits.Resources), Share: t.share()}
+	if t.level < 2 || !p.Locks && !p.Resources {
+		return p
+	}
+	nodes := make([]string, len(t.sessions))
+	for i := range t.sessions {
+		nodes[i] = t.sessions[i].id.Node
+	}
+	slices.Sort(nodes)
+	for _, node := range slices.Compact(nodes) {
+		if held := t.heldByNode(node); held >= p.Share {
+			p.Refused = append(p.Refused, NodeLocks{node, held})
+		}
+	}
+	return p
+}

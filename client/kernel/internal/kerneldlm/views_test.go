@@ -64,6 +64,9 @@ func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) e
 	g, n := s.g, s.m.number
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
+	if s.m.dead { // a test has restarted its daemon at the moment of the crash
+		return client.ErrClosed
+	}
 	former := func(v client.ViewMember) bool { return v.Number == n && v.Incarnation < s.m.incarnation }
 	if slices.ContainsFunc(g.view.Members, former) || slices.ContainsFunc(g.view.Gone, former) {
 		return client.ErrInUse

@@ -260,7 +260,7 @@ func TestController_randomPath(t *testing.T) {
 				forgetful = crashed.crashCounting()
 			})
 		}
-		if time.Sleep(randomTime(random)); random.IntN(4) == 0 {
+		if time.Sleep(randomTime(random) / 2); random.IntN(4) == 0 {
 			w.mu.Lock()
 			w.onStart = func() { w.broken[[2]int{min(nodes[0], nodes[1]) + 1, max(nodes[0], nodes[1]) + 1}] = true }
 			w.mu.Unlock()

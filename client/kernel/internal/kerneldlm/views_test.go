@@ -23,6 +23,8 @@ type group struct {
 	leaving   map[int]chan struct{}
 	withdrawn map[int]bool
 	listeners map[int]*listener
+	// listedBroken: two members had no path when the list was made.
+	listedBroken bool
 }
 
 // listener calls onView for the newest view, one call at a time.
@@ -146,13 +148,24 @@ func (g *group) advance() {
 	switch g.view.Phase {
 	case client.ViewStopping:
 		g.list()
+		g.listedBroken = g.hasBrokenPath()
 		g.enter(client.ViewListing)
 	case client.ViewListing:
+		if g.listedBroken && g.hasBrokenPath() {
+			g.w.t.Errorf("%s: view %d starts although a path was broken before the members checked it", g.name, g.view.Number)
+		}
 		g.enter(client.ViewStarting)
 	case client.ViewStarting:
 		g.view.Gone = nil
 		g.enter(client.ViewReady)
 	}
+}
+
+// hasBrokenPath reports whether two members have no path.
+func (g *group) hasBrokenPath() bool {
+	return slices.ContainsFunc(g.view.Members, func(a client.ViewMember) bool {
+		return slices.ContainsFunc(g.view.Members, func(b client.ViewMember) bool { return g.w.isBroken(a.Number, b.Number) })
+	})
 }
 
 // list makes the new list.

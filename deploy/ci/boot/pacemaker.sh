@@ -13,7 +13,8 @@ hand_over() {
 	on fs1 'mkfs.gfs2 -O -p lock_dlm -t farm:plain -j 3 -J 8 /dev/ubdc && . /share/resources' >>"$dir/pacemaker.log" 2>&1
 }
 
-# procedures runs each block of deploy/docs/moving-from-pacemaker.md that creates the resource, as it is written.
+# procedures runs each block of deploy/docs/moving-from-pacemaker.md that creates the resource, with these machines' disk and
+# longer timeouts: under User-Mode Linux one monitor of a file system can take over a minute.
 procedures() {
 	local file
 	hand_over
@@ -23,7 +24,7 @@ procedures() {
 	on fs1 'cibadmin --query --scope resources >/root/resources.xml'
 	for file in "$dir"/share/procedure?; do
 		step "procedures: $(head -c 3 "$file"), $(grep -ow -m 1 group "$file" || echo clone)"
-		sed -i 's|/dev/sdb|/dev/ubdc|; s|=/data|=/plain|' "$file"
+		sed -i 's|/dev/sdb|/dev/ubdc|; s|=/data|=/plain|; s|timeout=[0-9]*s|timeout=600s|g' "$file"
 		on fs1 "bash -e /share/${file##*/}" >>"$dir/pacemaker.log"
 		each uses_plain
 		on fs1 'crm_attribute --name stop-all-resources --update true' >>"$dir/pacemaker.log"

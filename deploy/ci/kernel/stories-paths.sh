@@ -1,5 +1,5 @@
 # A broken path between two nodes while the members change, and the tools above the DLM.
-# shellcheck shell=bash disable=SC2034,SC2154 # other parts read $users and $limit, and set the rest
+# shellcheck shell=bash disable=SC2016,SC2034,SC2153,SC2154 # nodes expand the commands; other parts read $users and $limit, and set the rest
 
 # costs_node3 INDEX N...: since this log entry the path between nodes 1 and 3 has cost node 3, and only the nodes N have failed beside
 # it. With MASTER=servers it costs nothing. Node 1 has all that the failed nodes had synced. It sets lost to them.

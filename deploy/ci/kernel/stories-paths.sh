@@ -63,21 +63,30 @@ cutcrash() { # story: a node freezes, and then the path between the other two br
 	finish_without_lost 1 2 3
 }
 
+# has_group "NAME LOCKTYPE": node 1 sees this volume group.
+has_group() { check "volume group" "$1" "$(on 1 'vgs --noheadings -o vg_name,vg_lock_type 2>/dev/null' | xargs)"; }
+
 # last_host is the end of the story volumes: what needs the group for itself is rejected while node 2 has its lockspace, and works after.
 last_host() {
 	local command before
 	on 1 lvm_open >>"$dir/use.log"
 	on 2 lvm_open >>"$dir/use.log"
 	for command in 'vgrename vg other' 'vgchange -y --locktype none vg' 'vgremove -f vg'; do
-		! on 1 "$command" >"$dir/refused.log" || die "$command: succeeds while another node uses the group"
+		on 1 "$command" >"$dir/refused.log" || true # vgrename exits with 0 even then
 		grep -q 'not stopped on other hosts' "$dir/refused.log" || die "$command: $(<"$dir/refused.log")"
 	done
+	has_group "vg dlm"
 	on 2 lvm_close
+	has_group "vg dlm" # needs a lock, and so waits for the recovery
+	on 1 'vgrename vg other && vgchange --lock-start other'
+	has_group "other dlm"
 	before=$(starts 1)
-	on 1 'vgs vg && vgrename vg other && vgchange --lock-start other && vgs other && kill_daemon'
+	on 1 kill_daemon
 	soon 60 started 1 $((before + 1))
-	on 1 'vgs other && vgchange -y --locktype none other && vgchange -y --locktype dlm other'
-	on 1 'vgchange --lock-start other && vgremove -f other && ! vgs other'
+	has_group "other dlm"
+	on 1 'vgchange -y --locktype none other'
+	on 1 'vgchange -y --locktype dlm other && vgchange --lock-start other && vgremove -f other'
+	has_group ""
 	rm -f "$dir"/made.lvm "$dir"/written/lvm.*
 }
 
@@ -123,7 +132,7 @@ udev() { # story: udev has the rules of dlm_controld, and is late for a lockspac
 	on 1 'export PATH=$PATH:/share/udev/bin LD_LIBRARY_PATH=/share/udev/usr/lib/x86_64-linux-gnu
 		mkdir -p /run/udev/rules.d && cp /share/udev/rules/* /run/udev/rules.d/
 		(exec -a systemd-udevd udevadm --daemon) >/share/udev.log 2>&1
-		trap "udevadm control --exit; rm /dev/misc; mv /dev/misc.before /dev/misc" EXIT
+		trap "udevadm control --exit; rm -r /dev/misc /run/udev; mv /dev/misc.before /dev/misc" EXIT
 		udevadm trigger --action=add --sysname-match="dlm*"
 		perl /share/space.pl create late && udevadm settle
 		udevadm control --stop-exec-queue

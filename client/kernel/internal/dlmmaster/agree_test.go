@@ -165,9 +165,6 @@ func (s *sequence) expect(u *user, what string, reply *lock.Reply) []string {
 		tell(u, canceled, never, nil)
 	case reply.Outcome == lock.Cancelled:
 		tell(u, canceled, reply.Mode, nil)
-		if d, ok := u.requester.(*double); ok {
-			d.demote(client.Mode(reply.Mode))
-		}
 	case reply.Reason == reason.TryFailed:
 		tell(u, notGranted, u.held, nil)
 	case reply.Reason == reason.Deadlock:
@@ -194,7 +191,7 @@ type double struct {
 }
 
 func (d *double) lock(mode client.Mode, flags uint32) { d.l = d.kernel.lock("agree", mode, flags) }
-func (d *double) cancel()                             { d.l.request(cancel) }
+func (d *double) cancel()                             { d.l.cancel() }
 
 func (d *double) convert(mode client.Mode, flags uint32, value []byte) {
 	d.l.value = value
@@ -204,14 +201,6 @@ func (d *double) convert(mode client.Mode, flags uint32, value []byte) {
 func (d *double) unlock(flags uint32, value []byte) {
 	d.l.value = value
 	d.l.unlock(flags)
-}
-
-// demote is for a canceled conversion with ConvDeadlk, which may have demoted the lock. A DLM does not say so to the kernel, which then
-// takes a value block for one that it must not read.
-func (d *double) demote(mode client.Mode) {
-	d.l.mu.Lock()
-	defer d.l.mu.Unlock()
-	d.l.granted = mode
 }
 
 func (d *double) told() (all string) {

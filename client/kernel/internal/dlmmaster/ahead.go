@@ -2,7 +2,6 @@ package dlmmaster
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,8 +29,9 @@ var typesOfInode = [2]string{"       5", "       2"}
 
 // ahead has the locks that the kernel will probably request next.
 type ahead struct {
-	// locks are by the kernel's numbers: it gives a new lock the lowest number that is free.
-	locks map[uint32]*kernelLock
+	// locks are in the order in which the kernel should request them. They are in byNumber under the numbers that it will probably use:
+	// it gives a new lock the lowest one that is free.
+	locks []*kernelLock
 	// inode is the newest one whose locks the kernel has requested, and modes how. step is how far it was from the one before, and steps how
 	// often that was the same.
 	inode, step uint64
@@ -40,6 +40,12 @@ type ahead struct {
 	// next is the inode after those with locks, and number the kernel's number of its first lock.
 	next   uint64
 	number uint32
+}
+
+func (a *ahead) has(k *kernelLock) bool { return slices.Contains(a.locks, k) }
+
+func (a *ahead) remove(k *kernelLock) {
+	a.locks = slices.DeleteFunc(a.locks, func(x *kernelLock) bool { return x == k })
 }
 
 func nameOfInode(kind int, inode uint64) string {
@@ -59,13 +65,12 @@ func parseInode(name string) (kind int, inode uint64, ok bool) {
 
 // takeAhead lets the kernel have the lock that was requested ahead. It returns false if that is not what the kernel wants.
 func (s *Space) takeAhead(m *message) bool {
-	k := s.ahead.locks[m.sent]
-	if k == nil || k.name != string(m.extra) || k.newest.requested != m.requested {
+	k := s.byNumber[m.sent]
+	if !s.ahead.has(k) || k.name != string(m.extra) || k.newest.requested != m.requested {
 		s.endAhead()
 		return false
 	}
-	delete(s.ahead.locks, m.sent)
-	s.byNumber[k.number] = k
+	s.ahead.remove(k)
 	k.remember(m)
 	if len(k.tasks) > 0 {
 		k.tasks[0].answer = requestReply
@@ -110,7 +115,7 @@ func (s *Space) lookAhead(m *message) {
 				a.number++
 			}
 			k := &kernelLock{number: a.number, name: nameOfInode(kind, a.next), newest: message{requested: mode}, unused: true}
-			a.locks[k.number] = k
+			s.byNumber[k.number], a.locks = k, append(a.locks, k)
 			a.number++
 			s.add(k, task{kind: request, isAhead: true, mode: client.Mode(mode), flags: client.Value | client.Unused | flagNoQueue})
 		}
@@ -124,10 +129,9 @@ func (s *Space) refuseAhead(k *kernelLock) {
 		k.tasks, k.lock = nil, nil
 		s.wait(k, request, requestReply, nil)
 	} else {
-		for _, in := range []map[uint32]*kernelLock{s.ahead.locks, s.byNumber} {
-			if in[k.number] == k {
-				delete(in, k.number)
-			}
+		s.ahead.remove(k)
+		if s.byNumber[k.number] == k {
+			delete(s.byNumber, k.number)
 		}
 		s.noteAnswered(k, true)
 		if k.next != nil {
@@ -148,12 +152,11 @@ func (s *Space) endAhead() {
 	if len(s.ahead.locks) == 0 {
 		return
 	}
-	s.ahead.steps = 0
-	for _, number := range slices.Sorted(maps.Keys(s.ahead.locks)) {
-		k := s.ahead.locks[number]
-		delete(s.ahead.locks, number)
-		if len(k.tasks) > 0 {
-			s.byNumber[number] = k // the kernel's next lock with the number waits for that
+	locks := s.ahead.locks
+	s.ahead.steps, s.ahead.locks = 0, nil
+	for _, k := range locks {
+		if len(k.tasks) == 0 { // else the kernel's next lock with the number waits
+			delete(s.byNumber, k.number)
 		}
 		s.add(k, task{kind: unlock})
 	}

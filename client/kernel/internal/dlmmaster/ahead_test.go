@@ -29,9 +29,9 @@ func TestMaster_Ahead(t *testing.T) {
 		const inodes = 100
 		began := time.Now()
 		for i := range uint64(inodes) {
-			for _, l := range makeInode(a, 0x1000+2*i) {
-				if l.granted != l.requested {
-					t.Errorf("%q: %v, want %v", l.name, l.granted, l.requested)
+			for kind, l := range makeInode(a, 0x1000+2*i) {
+				if want := []client.Mode{client.PR, client.EX}[kind]; l.mode() != want {
+					t.Errorf("%q: %v, want %v", l.name, l.mode(), want)
 				}
 			}
 		}

@@ -56,7 +56,6 @@ const (
 
 	deviceLock    = 1
 	deviceUnlock  = 2
-	flagCancel    = 0x2
 	flagConvert   = 0x4
 	flagExpedite  = 0x400
 	deviceVersion = 6

@@ -1,8 +1,8 @@
 package dlmmaster
 
 import (
-	"bytes"
 	"encoding/binary"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -17,12 +17,24 @@ const (
 	valueLen = 32
 )
 
+// linux says what a recovery does with a conversion between PR and CW that has no reply.
+type linux int
+
+const (
+	// linux612, and all before it, queue it and forget the granted mode.
+	linux612 linux = iota
+	// linux613 queues it.
+	linux613
+	// linux70 sends it again.
+	linux70
+)
+
 // kernel is the DLM of a machine, as far as a master sees it, with one lockspace. It reports what a real one does
-// not forgive.
+// not forgive. This file has its connection and its recovery, lkb_test.go its locks.
 type kernel struct {
-	t    *testing.T
-	node uint32
-	conn net.Conn
+	t     *testing.T
+	node  uint32
+	linux linux
 	// space is that of the master, which the controller of the DLM tells about views.
 	space *Space
 	// daemon starts a process of the node daemon, and returns what kills it.
@@ -31,62 +43,85 @@ type kernel struct {
 	// fenced: the newest daemon was never served, since the servers had lost entries.
 	fenced bool
 
-	mu      sync.Mutex
-	locks   map[uint32]*lkb
-	last    uint32
-	status  int32
-	turn    uint64
-	replies map[uint64]chan recovery
-	slots   []byte
-	// stopped: messages about locks are kept in later until the recovery is over. removed: the master is a new member, which knows no
-	// locks.
-	stopped, removed bool
-	later            []message
+	mu sync.Mutex
+	// changed is signalled for conn, backlog, replies, stopped and interrupted.
+	changed *sync.Cond
+	conn    net.Conn // nil while there is no daemon
+	// backlog has the packets that are not written yet. They go to the next daemon.
+	backlog [][]byte
+	// onPacket, unless nil, is called with mu before a packet is written or taken.
+	onPacket func()
+	locks    map[uint32]*lkb
+	last     uint32
+	status   int32
+	turn     uint64
+	replies  map[uint64]recovery
+	slots    []byte
+	// stopped: users wait, and messages about locks are kept in later. removed: the master has changed since the last complete
+	// recovery. interrupted: the recovery does not go on.
+	stopped, removed, interrupted bool
+	later                         []message
 }
-
-// lkb is a lock of the kernel.
-type lkb struct {
-	*kernel
-	id, remote         uint32
-	name               string
-	queue              int8 // 0 while the kernel waits for a reply
-	granted, requested client.Mode
-	flags              uint32
-	value              []byte
-	read               bool // the newest grant has read the value block
-	status             uint32
-	deaf               bool // its user takes no blocking callbacks
-	// awaited is the reply for which the kernel waits. cancels: it waits for that to the withdrawal after it. looksUp: it has sent the
-	// request as a lookup.
-	awaited          kind
-	cancels, looksUp bool
-	// results gets what the user of the lock is told, wanted what others want.
-	results chan int32
-	wanted  chan client.Mode
-}
-
-const none = 0xff // the mode of a lock that was never granted
 
 func newKernel(t *testing.T, node uint32) *kernel {
-	return &kernel{t: t, node: node, locks: map[uint32]*lkb{}, replies: map[uint64]chan recovery{}}
+	k := &kernel{t: t, node: node, locks: map[uint32]*lkb{}, replies: map[uint64]recovery{}}
+	k.changed = sync.NewCond(&k.mu)
+	return k
 }
 
-// connect is for a new process of the node daemon. What was sent to the one before may be lost.
+// connect is for a new process of the node daemon.
 func (k *kernel) connect(conn net.Conn, s *Space) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.conn, k.space, k.removed = conn, s, true
 	go k.read(conn)
+	go k.write(conn)
 }
 
-func (k *kernel) send(about uint8, body interface{ append([]byte) []byte }) {
-	b := body.append(make([]byte, headerBytes))
-	h := header{space: spaceID, node: k.node, length: uint16(len(b)), about: about}
-	h.append(b[:0])
+func (k *kernel) disconnect() {
 	k.mu.Lock()
-	conn := k.conn
-	k.mu.Unlock()
-	_, _ = conn.Write(b)
+	defer k.mu.Unlock()
+	k.cut()
+}
+
+// cut ends the connection. What is on its way is lost. The caller holds mu.
+func (k *kernel) cut() {
+	if k.conn != nil {
+		_ = k.conn.Close()
+	}
+	k.conn = nil
+	k.changed.Broadcast()
+}
+
+// send queues a packet. The caller holds mu.
+func (k *kernel) send(about uint8, body interface{ append([]byte) []byte }) {
+	k.backlog = append(k.backlog, packet(k.node, about, body))
+	k.changed.Broadcast()
+}
+
+func packet(node uint32, about uint8, body interface{ append([]byte) []byte }) []byte {
+	b := body.append(make([]byte, headerBytes))
+	h := header{space: spaceID, node: node, length: uint16(len(b)), about: about}
+	h.append(b[:0])
+	return b
+}
+
+func (k *kernel) write(conn net.Conn) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for k.conn == conn {
+		if len(k.backlog) == 0 {
+			k.changed.Wait()
+			continue
+		}
+		b := k.backlog[0]
+		if k.backlog = k.backlog[1:]; k.onPacket != nil {
+			k.onPacket()
+		}
+		k.mu.Unlock()
+		_, _ = conn.Write(b)
+		k.mu.Lock()
+	}
 }
 
 func (k *kernel) read(conn net.Conn) {
@@ -100,58 +135,67 @@ func (k *kernel) read(conn net.Conn) {
 			k.t.Errorf("a message of member %d from the master", h.node)
 		}
 		k.mu.Lock()
-		if h.about == aboutLock {
-			m, err := parseMessage(body)
-			if err != nil {
-				k.t.Error(err)
-			}
-			m.extra = slices.Clone(m.extra)
-			if k.stopped {
-				k.later = append(k.later, m)
-			} else {
-				k.take(&m)
-			}
-		} else {
-			r, err := parseRecovery(body)
-			if err != nil {
-				k.t.Error(err)
-			}
-			k.recover(&r)
+		if k.conn == conn && k.onPacket != nil {
+			k.onPacket()
+		}
+		if k.conn == conn {
+			k.receive(h.about, slices.Clone(body))
 		}
 		k.mu.Unlock()
 	}
 }
 
-func (k *kernel) recover(r *recovery) {
-	r.extra = slices.Clone(r.extra)
+func (k *kernel) receive(about uint8, body []byte) {
+	if about == aboutLock {
+		m, err := parseMessage(body)
+		switch {
+		case err != nil:
+			k.t.Error(err)
+		case k.stopped:
+			k.later = append(k.later, m)
+		default:
+			k.take(&m)
+		}
+		return
+	}
+	r, err := parseRecovery(body)
 	switch {
+	case err != nil:
+		k.t.Error(err)
 	case r.step == askStatus:
 		own := settings{valueLen: valueLen}
-		go k.send(aboutRecovery, &recovery{step: statusReply, result: k.status, id: r.id, answered: r.turn, extra: own.append(nil)})
-	case r.answered != k.turn:
-		k.t.Errorf("reply for turn %d in turn %d", r.answered, k.turn)
-	case k.replies[r.id] != nil:
-		k.replies[r.id] <- *r
+		k.send(aboutRecovery, &recovery{step: statusReply, result: k.status, id: r.id, answered: r.turn, extra: own.append(nil)})
+	case r.answered == k.turn:
+		k.replies[r.id] = r
+		k.changed.Broadcast()
 	}
 }
 
-// ask sends a question and returns the reply.
-func (k *kernel) ask(r *recovery) recovery {
-	k.mu.Lock()
+// ask sends a question and waits for the reply, unless the recovery is interrupted. The caller holds mu.
+func (k *kernel) ask(r *recovery) (reply recovery, ok bool) {
 	k.last++
 	r.id, r.turn = uint64(k.last), k.turn
-	reply := make(chan recovery, 1)
-	k.replies[r.id] = reply
-	k.mu.Unlock()
 	k.send(aboutRecovery, r)
-	return <-reply
+	late := time.AfterFunc(5*time.Minute, func() {
+		k.t.Errorf("member %d: no reply to step %d of the recovery", k.node, r.step)
+		k.disconnect()
+	})
+	defer late.Stop()
+	for k.conn != nil && !k.interrupted {
+		if reply, ok = k.replies[r.id]; ok {
+			delete(k.replies, r.id)
+			break
+		}
+		k.changed.Wait()
+	}
+	return reply, ok
 }
 
 // stop and start are what the controller of the DLM asks for when the members change.
 func (k *kernel) stop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.status, k.stopped = 0, true
+	k.status, k.stopped, k.interrupted = 0, true, false
 	k.turn++
 }
 
@@ -161,266 +205,163 @@ func (k *kernel) restart(generation uint32) {
 		return
 	}
 	k.space.Stop()
+	k.mu.Lock()
 	k.send(aboutRecovery, &recovery{step: askStatus, turn: k.turn}) // of the recovery before
+	k.mu.Unlock()
 	time.Sleep(time.Millisecond)
 	k.stop()
 	k.space.Prepare(generation, nil)
 	k.start()
 }
 
-// result returns what the user of the lock is told next.
-func (l *lkb) result() int32 {
-	select {
-	case r := <-l.results:
-		return r
-	case <-time.After(time.Minute):
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.t.Errorf("member %d waits for lock %d on %q: queue %d, %v, wants %v, reply %d", l.node, l.id, l.name, l.queue, l.granted, l.requested, l.awaited)
-		return -1
-	}
-}
-
-func (l *lkb) mode() client.Mode {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.granted
-}
-
-// start recovers. Only a new master is told the locks, and gets the requests that are without a reply again. An old one gets
-// the lookups again.
+// start recovers. It returns early, with the kernel stopped, if the daemon ends or the recovery is interrupted.
 func (k *kernel) start() {
-	again := map[*lkb]kind{}
-	k.reach(listed)
 	k.mu.Lock()
-	if k.removed { // what the former master has sent does not count
-		k.later = nil
+	defer k.mu.Unlock()
+	k.stopped = true
+	if !k.reach(listed) {
+		return
 	}
-	k.mu.Unlock()
-	if names := k.ask(&recovery{step: askNames}); string(names.extra) != "\xff\xff" {
+	names, ok := k.ask(&recovery{step: askNames})
+	if !ok {
+		return
+	}
+	if string(names.extra) != "\xff\xff" {
 		k.t.Errorf("names of resources: %x", names.extra)
 	}
 	for _, l := range k.sorted() {
-		l.mu.Lock()
-		switch {
-		case l.awaited == requestReply && (l.looksUp || k.removed):
-			again[l] = request
-		case !k.removed:
-		case l.awaited == convertReply:
-			again[l] = convert
-		case l.awaited == unlockReply: // the master will not be told of it
-			delete(k.locks, l.id)
-			l.queue = 0
-			l.results <- unlocked
-		}
-		l.mu.Unlock()
+		l.rewrite()
+	}
+	if k.removed && !k.tellAll() || !k.reach(locksTold) {
+		return
 	}
 	if k.removed {
-		k.tellAll()
+		k.later = nil
 	}
-	k.reach(locksTold)
-	k.reach(finished)
-
-	k.mu.Lock()
+	if !k.reach(finished) {
+		return
+	}
+	k.stopped, k.removed = false, false
 	for _, m := range k.later {
 		k.take(&m)
 	}
-	k.later, k.stopped, k.removed = nil, false, false
-	k.mu.Unlock()
+	k.later = nil
 	for _, l := range k.sorted() {
-		l.mu.Lock()
-		waits := l.awaited != 0
-		l.mu.Unlock()
-		if what := again[l]; what != 0 && waits {
-			l.request(what)
+		l.sendAgain()
+	}
+	k.changed.Broadcast()
+}
+
+// rewrite is what a recovery does with a lock that waits for a reply.
+func (l *lkb) rewrite() {
+	if l.awaited == lookup {
+		l.resend = true
+	}
+	if !l.removed || l.awaited == lookup {
+		return
+	}
+	what, hasMode := l.awaited, l.granted != none
+	canceledWith, unlockedWith := int32(canceled), int32(unlocked)
+	if what == 0 && l.cancels {
+		if what = cancel; !hasMode {
+			canceledWith = granted
 		}
+	}
+	if l.awaited == 0 && l.unlocks {
+		if what = unlock; !hasMode {
+			unlockedWith = noSuchLock
+		}
+	}
+	madeUp := message{sent: l.remote, received: l.id, status: l.status}
+	switch {
+	case what == convert && between(l.granted, l.requested) && l.linux != linux70:
+		madeUp.kind, madeUp.result, l.madeUp = convertReply, queued, true
+		if l.take(&madeUp); l.linux == linux612 {
+			l.granted = none
+		}
+	case what == request || what == convert:
+		l.resend = true
+	case what == unlock:
+		madeUp.kind, madeUp.result = unlockReply, unlockedWith
+		l.take(&madeUp)
+	case what == cancel:
+		madeUp.kind, madeUp.result, l.doubtful = cancelReply, canceledWith, l.madeUp
+		l.take(&madeUp)
 	}
 }
 
-// tellAll tells a new master all locks.
-func (k *kernel) tellAll() {
+// sendAgain ends a recovery for a lock. A cancel or an unlock takes the place of the request.
+func (l *lkb) sendAgain() {
+	if !l.resend {
+		return
+	}
+	what, cancels, unlocks := l.awaited, l.cancels, l.unlocks
+	l.resend, l.awaited, l.cancels, l.unlocks = false, 0, false, false
+	switch {
+	case !cancels && !unlocks:
+		l.request(what)
+	case what != convert && unlocks:
+		l.end(unlocked)
+	case what != convert:
+		l.end(canceled)
+	case cancels:
+		l.complete(canceled)
+	default:
+		l.flags |= flagForceUnlock
+		l.request(unlock)
+	}
+}
+
+// tellAll tells a new master all locks that are in a queue.
+func (k *kernel) tellAll() bool {
 	for _, l := range k.sorted() {
-		if manager := k.ask(&recovery{step: askManager, extra: []byte(l.name)}); manager.result != Number {
+		manager, ok := k.ask(&recovery{step: askManager, extra: []byte(l.name)})
+		if ok && manager.result != Number {
 			k.t.Errorf("member %d manages %q", manager.result, l.name)
 		}
-		l.remote = 0
-		if l.queue != 0 {
-			l.tell()
+		if ok && l.queue != 0 {
+			var r recovery
+			if r, ok = k.ask(&recovery{step: tellLock, extra: l.told()}); ok {
+				l.remote = binary.LittleEndian.Uint32(r.extra[toldReceived:])
+			}
+		}
+		if !ok {
+			return false
 		}
 	}
+	return true
 }
 
-// reach says that this member has finished a step, and waits for all others.
-func (k *kernel) reach(status int32) {
-	k.mu.Lock()
-	k.status |= status
-	k.mu.Unlock()
-	for {
-		r := k.ask(&recovery{step: askStatus, extra: binary.LittleEndian.AppendUint32(nil, 1)})
-		if r.result&(status<<1) != 0 {
-			k.mu.Lock()
-			k.slots = r.extra
-			k.mu.Unlock()
-			return
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
-func (k *kernel) sorted() []*lkb {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	var all []*lkb
-	for _, l := range k.locks {
-		all = append(all, l)
-	}
-	slices.SortFunc(all, func(a, b *lkb) int { return int(a.id) - int(b.id) })
-	return all
-}
-
-// tell tells the master a lock in a recovery.
-func (l *lkb) tell() {
+// told returns the record by which a recovery tells the lock.
+func (l *lkb) told() []byte {
 	b := make([]byte, toldBytes, toldBytes+valueLen)
-	l.mu.Lock()
-	for at, v := range map[int]uint32{4: l.id, toldReceived: l.remote, 20: l.flags} {
+	for at, v := range map[int]uint32{0: l.pid, 4: l.id, 20: l.flags, 24: l.internal} {
 		binary.LittleEndian.PutUint32(b[at:], v)
 	}
 	b[36], b[37], b[38], b[39] = byte(l.requested), byte(l.granted), byte(l.queue), byte(l.callbacks())
 	binary.LittleEndian.PutUint16(b[42:], uint16(len(l.name)))
 	copy(b[44:], l.name)
-	b = append(b, l.value...)
-	l.mu.Unlock()
-	r := l.ask(&recovery{step: tellLock, extra: b})
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.remote = binary.LittleEndian.Uint32(r.extra[toldReceived:])
+	return b
 }
 
-// lock requests a new lock.
-func (k *kernel) lock(name string, mode client.Mode, flags uint32) *lkb {
-	k.mu.Lock()
-	id := uint32(1)
-	for k.locks[id] != nil {
-		id++ // Linux takes the lowest free one, too
+// reach says that this member has finished a step, and waits for all others. The caller holds mu.
+func (k *kernel) reach(status int32) bool {
+	k.status |= status
+	for {
+		r, ok := k.ask(&recovery{step: askStatus, extra: binary.LittleEndian.AppendUint32(nil, 1)})
+		if !ok || r.result&(status<<1) != 0 {
+			k.slots = r.extra
+			return ok
+		}
+		k.mu.Unlock()
+		time.Sleep(20 * time.Millisecond)
+		k.mu.Lock()
 	}
-	l := &lkb{
-		kernel: k, id: id, name: name, granted: none, requested: mode, flags: flags, value: make([]byte, valueLen),
-		results: make(chan int32, 16), wanted: make(chan client.Mode, 64), deaf: name == "deaf",
-	}
-	k.locks[l.id] = l
-	k.mu.Unlock()
-	l.request(request)
-	return l
 }
 
-// convert requests another mode.
-func (l *lkb) convert(mode client.Mode, flags uint32) {
-	l.mu.Lock()
-	l.requested, l.flags = mode, flags
-	l.mu.Unlock()
-	l.request(convert)
-}
-
-func (l *lkb) request(what kind) {
-	l.mu.Lock()
-	m := l.message(what)
-	if l.looksUp = what == request && l.id%2 == 0; l.looksUp {
-		m.kind = lookup
-	}
-	if l.cancels = what == cancel; l.cancels && l.awaited == requestReply {
-		l.t.Errorf("%q: a new request is withdrawn before it has a reply", l.name)
-	} else if !l.cancels {
-		l.awaited = map[kind]kind{request: requestReply, convert: convertReply, unlock: unlockReply}[what]
-	}
-	if between := l.granted == client.PR && l.requested == client.CW; what == convert && l.requested < l.granted && !between {
-		l.awaited, l.granted, l.read = 0, l.requested, false
-		l.results <- granted
-	}
-	l.mu.Unlock()
-	l.send(aboutLock, m)
-}
-
-func (l *lkb) callbacks() uint32 {
-	if l.deaf {
-		return 1
-	}
-	return 1 | takesBlocking
-}
-
-func (l *lkb) message(what kind) *message {
-	m := &message{kind: what, sent: l.id, received: l.remote, flags: l.flags, granted: int32(l.granted), requested: int32(l.requested), callbacks: l.callbacks()}
-	if l.granted == none {
-		m.granted = -1
-	}
-	switch {
-	case what == request:
-		m.extra = []byte(l.name)
-	case l.flags&flagValue != 0:
-		m.extra = slices.Clone(l.value)
-	}
-	return m
-}
-
-func (l *lkb) unlock(flags uint32) {
-	l.mu.Lock()
-	l.flags = flags
-	l.mu.Unlock()
-	l.request(unlock)
-}
-
-// take takes a message of the master.
-func (k *kernel) take(m *message) {
-	l := k.locks[m.received]
-	if l == nil {
-		k.t.Errorf("message %d about lock %d, which the kernel does not have", m.kind, m.received)
-		return
-	}
-	switch {
-	case m.kind == cancelReply: // after the reply to what is withdrawn
-		if !l.cancels || l.awaited != 0 {
-			k.t.Errorf("%q: reply to a withdrawal that is not there, or before reply %d", l.name, l.awaited)
-		}
-		l.cancels = false
-	case m.kind >= requestReply && m.kind < cancelReply:
-		if l.awaited != m.kind {
-			k.t.Errorf("%q: reply %d in place of %d", l.name, m.kind, l.awaited)
-		}
-		l.awaited = 0
-	}
-	switch {
-	case m.kind == blocking:
-		if l.deaf {
-			k.t.Errorf("%q: a callback that its user does not take", l.name)
-		}
-		if client.Mode(m.wanted) == client.PW {
-			k.t.Errorf("%q: PW is wanted, which GFS2 takes for a fault of the kernel", l.name)
-		}
-		l.wanted <- client.Mode(m.wanted)
-		return
-	case m.kind == cancelReply && m.result == granted:
-		return
-	case m.result == queued:
-		l.remote, l.queue = m.sent, isWaiting
-		if m.kind == convertReply {
-			l.queue = isConverting
-		}
-		return
-	case m.result == notGranted || m.result == deadlock || m.result == canceled || m.result == unlocked:
-		if l.granted == none || m.result == unlocked {
-			delete(k.locks, l.id)
-		}
-		l.queue = isGranted
-	default:
-		if m.kind == grant && l.queue != isWaiting && l.queue != isConverting {
-			k.t.Errorf("%q: a grant that nothing waits for", l.name)
-		}
-		l.read = reads(l.granted, l.requested, l.flags)
-		l.remote, l.queue, l.granted, l.status = m.sent, isGranted, l.requested, m.status
-		if l.read {
-			l.value = bytes.Clone(m.extra)
-		}
-	}
-	l.results <- m.result
+// sorted returns all locks. The caller holds mu.
+func (k *kernel) sorted() []*lkb {
+	return slices.SortedFunc(maps.Values(k.locks), func(a, b *lkb) int { return int(a.id) - int(b.id) })
 }
 
 // reads reports whether a grant reads the value block.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 )
 
 // Number is the master's number among the members of the kernel's lockspaces.
@@ -40,11 +41,16 @@ type Master struct {
 	spaces  map[uint32]*Space
 	members map[int]net.Listener
 	links   map[*link]bool
+	// kernel is the newest connection to the master. connected is closed with the first one.
+	kernel    *link
+	connected chan struct{}
+	// listening is when the master's port was opened.
+	listening time.Time
 }
 
 // New returns a master that answers until Close.
 func New(cfg Config) *Master {
-	m := &Master{cfg: cfg, spaces: map[uint32]*Space{}, members: map[int]net.Listener{}, links: map[*link]bool{}}
+	m := &Master{cfg: cfg, spaces: map[uint32]*Space{}, members: map[int]net.Listener{}, links: map[*link]bool{}, connected: make(chan struct{})}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -75,6 +81,9 @@ func (m *Master) Play(number int) error {
 		return fmt.Errorf("port of the kernel's DLM for member %d: %w", number, err)
 	}
 	m.members[number] = l
+	if number == Number {
+		m.listening = time.Now()
+	}
 	m.running.Go(func() {
 		for {
 			conn, err := l.Accept()
@@ -136,6 +145,12 @@ func (m *Master) serve(l *link) {
 	defer l.conn.Close()
 	m.mu.Lock()
 	m.links[l] = true
+	if l.member == Number {
+		if m.kernel == nil {
+			close(m.connected)
+		}
+		m.kernel = l
+	}
 	m.mu.Unlock()
 	defer func() {
 		m.mu.Lock()
@@ -164,13 +179,10 @@ func (m *Master) handle(l *link, h header, body []byte) error {
 	m.mu.Lock()
 	s := m.spaces[h.space]
 	m.mu.Unlock()
-	if s == nil {
-		return nil // the kernel asks again
-	}
 	switch h.about {
 	case aboutRecovery:
 		r, err := parseRecovery(body)
-		if err != nil {
+		if err != nil || s == nil { // the kernel is stopped and started once its lockspace is open
 			return err
 		}
 		return s.recover(l, &r)
@@ -179,7 +191,9 @@ func (m *Master) handle(l *link, h header, body []byte) error {
 		if err != nil {
 			return err
 		}
-		s.handle(l, &msg)
+		if s == nil || !s.handle(l, &msg) {
+			l.refuseTry(h.space, &msg)
+		}
 		return nil
 	}
 	return fmt.Errorf("%w: command %d", errPacket, h.about)

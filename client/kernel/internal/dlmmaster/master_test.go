@@ -87,7 +87,7 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 		}
 		k.connect(conn, s)
 		return func() {
-			_ = conn.Close()
+			k.disconnect()
 			m.Close()
 			_ = node.Close()
 		}
@@ -245,12 +245,12 @@ func TestMaster_Cancel(t *testing.T) {
 		if wanted := <-y.wanted; wanted != client.EX {
 			t.Errorf("%v is wanted", wanted)
 		}
-		x.request(cancel)
+		x.cancel()
 		if r := x.result(); r != canceled || x.granted != client.PR {
 			t.Errorf("result %d, %v", r, x.granted)
 		}
 		x.convert(client.EX, flagNoQueue)
-		x.request(cancel)
+		x.cancel()
 		if r := x.result(); r != notGranted && r != canceled {
 			t.Errorf("result %d", r)
 		}
@@ -260,7 +260,7 @@ func TestMaster_Cancel(t *testing.T) {
 		}
 		z := b.lock("c", client.EX, 0)
 		time.Sleep(time.Second) // the kernel withdraws a new request only once it knows that it waits
-		z.request(cancel)
+		z.cancel()
 		if r := z.result(); r != canceled {
 			t.Errorf("result %d", r)
 		}
@@ -361,7 +361,7 @@ func TestMaster_KilledConverting(t *testing.T) {
 		x, y := a.lock("k", client.PR, 0), b.lock("k", client.PR, 0)
 		x.result()
 		y.result()
-		x.convert(client.EX, 0)
+		x.convert(client.EX, uint32(client.NoVictim))
 		<-y.wanted
 		time.Sleep(time.Second) // x is known to wait
 		tries := func(over <-chan struct{}) {

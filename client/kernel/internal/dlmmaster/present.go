@@ -19,11 +19,19 @@ type present struct{ file *os.File }
 type presence uint8
 
 const (
-	gone presence = iota
-	there
-	// writes: the kernel may write the value block.
-	writes
+	gone  presence = 0
+	there presence = 1
+	// writes, in place of there: the kernel may write the value block.
+	writes presence = 2
+	// wasPR and wasCW: the mode from which a conversion between the two has begun. The kernel may have forgotten it.
+	wasPR presence = 4
+	wasCW presence = 8
+	// lowered: the servers may have no more than CR for such a conversion.
+	lowered presence = 16
 )
+
+// noLock is a number that the kernel gives to no lock.
+const noLock = 0
 
 // openPresent opens the file of a lockspace, and returns the locks that the process before has left, nil if there was none.
 func openPresent(dir string, space uint32) (p present, former map[uint32]presence, err error) {

@@ -4,14 +4,10 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
-
-	"lock_gulmd/client"
 )
 
 // recovering is what a Space knows of the kernel's recoveries. The Space's mu guards it.
 type recovering struct {
-	// running: the kernel takes messages about locks from this process.
-	running bool
 	// turn is the kernel's number of its newest recovery.
 	turn uint64
 	// questions wait for what the kernel says of itself: it takes as an answer only its own settings, and how far it is. asked
@@ -20,8 +16,7 @@ type recovering struct {
 	asked, first uint64
 	// stopped: the kernel is being stopped, and still says how far it was.
 	stopped bool
-	// former are the locks that an earlier process has left, until the kernel has told its locks. nil if there was none.
-	former map[uint32]presence
+	takeover
 
 	valueLen, flags uint32
 	generation      uint32
@@ -34,11 +29,15 @@ type question struct {
 	recovery
 }
 
-// Stop is called before the kernel is stopped.
+// Stop is called before the kernel is stopped. The first call after a restart of the process may take two seconds.
 func (s *Space) Stop() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stopped = true
+	drains := s.inherited && len(s.former) > 0
+	s.stopped, s.inherited = true, false
+	s.mu.Unlock()
+	if drains {
+		s.drain()
+	}
 }
 
 // Prepare is called before the kernel is started. generation is greater than all before; slots has the slot of each member
@@ -46,8 +45,9 @@ func (s *Space) Stop() {
 func (s *Space) Prepare(generation uint32, slots map[int]int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped {
+	if s.stopped && !s.inherited {
 		s.stopped, s.first, s.questions = false, s.asked+1, nil
+		s.noteStart()
 	}
 	s.exemptRecovery(slots)
 	s.generation, s.slots = generation, nil
@@ -64,23 +64,29 @@ func (s *Space) recover(l *link, r *recovery) error {
 	switch r.step {
 	case askStatus:
 		if l.member == Number && r.turn != s.turn {
-			s.turn = r.turn
+			s.turn, s.forced = r.turn, nil
 			s.dropLookups()
 		}
 		r.extra = slices.Clone(r.extra)
 		s.questions = append(s.questions, question{l, *r})
-		s.asked++
-		l.send(s.id, aboutRecovery, &recovery{step: askStatus, id: s.asked, extra: make([]byte, 16)})
+		s.askKernel(l)
 	case askNames:
 		l.reply(s.id, r, 0, binary.BigEndian.AppendUint16(nil, endOfNames))
 	case askManager:
 		l.reply(s.id, r, Number, nil)
 	case statusReply:
+		s.noteDrained(r)
 		return s.answer(r)
 	case tellLock:
 		return s.compare(l, r)
 	}
 	return nil
+}
+
+// askKernel asks the kernel for its status. It answers also while it is stopped.
+func (s *Space) askKernel(l *link) {
+	s.asked++
+	l.send(s.id, aboutRecovery, &recovery{step: askStatus, id: s.asked, extra: make([]byte, 16)})
 }
 
 // reply answers a question of a recovery.
@@ -93,8 +99,12 @@ func (l *link) reply(space uint32, r *recovery, result int32, extra []byte) {
 // requests them again after that.
 func (s *Space) dropLookups() {
 	for _, k := range s.sorted() {
+		if k.next != nil && k.next.kind == lookup {
+			k.next = nil
+		}
 		if k.newest.kind == lookup && len(k.tasks) == 1 && k.tasks[0].answer == requestReply {
-			s.withdraw(k)
+			k.tasks[0].answer = 0
+			k.stopWaiting()
 			s.add(k, task{kind: unlock})
 		}
 	}
@@ -119,6 +129,12 @@ func (s *Space) answer(r *recovery) error {
 		s.locks.Recalled()
 		s.dropFormer()
 	}
+	if i := slices.IndexFunc(questions, func(q question) bool { return q.link.member == Number }); i >= 0 {
+		s.link = questions[i].link
+	}
+	if r.result&finished != 0 && !s.running && s.link != nil {
+		s.finishTakeover()
+	}
 	status := ownBits | r.result&ownBits<<1
 	for _, q := range questions {
 		const needsSlots = 1
@@ -130,116 +146,11 @@ func (s *Space) answer(r *recovery) error {
 			reply.slots = s.slots
 		}
 		q.link.reply(s.id, &q.recovery, status, reply.append(nil))
-		if q.link.member == Number {
-			s.link = q.link
-		}
-	}
-	if r.result&finished != 0 && !s.running {
-		s.resume()
 	}
 	return nil
 }
 
-// compare takes a lock that the kernel tells, once for each process, or again if its recovery was interrupted.
-func (s *Space) compare(l *link, r *recovery) error {
-	t, err := parseTold(r.extra)
-	if err != nil {
-		return err
-	}
-	if s.byNumber[t.sent] == nil {
-		if s.former[t.sent] == gone && t.queue != isWaiting { // the process may have ended before it has noted a request
-			s.log.Error("kernel has a lock that the master does not know", "resource", string(t.name), "lock", t.sent)
-			return nil // it waits, and so does all that it could damage
-		}
-		s.recall(&t)
-		delete(s.former, t.sent)
-	}
-	told := append([]byte{}, r.extra[:toldBytes]...)
-	binary.LittleEndian.PutUint32(told[toldReceived:], t.sent)
-	binary.LittleEndian.PutUint32(told[toldResult:], 0)
-	l.reply(s.id, r, 0, told)
-	return nil
-}
-
-// recall takes over a lock from an earlier process.
-func (s *Space) recall(t *told) {
-	k := &kernelLock{number: t.sent, name: string(t.name), unused: true, newest: message{
-		flags: t.flags, internal: t.internal, valueNumber: t.valueNumber, granted: int32(t.granted), requested: int32(t.requested), callbacks: t.callbacks,
-	}}
-	s.byNumber[t.sent] = k
-	if t.queue == isWaiting {
-		s.release(t.sent)
-		s.wait(k, request, grant, nil)
-		return
-	}
-	k.mode, k.noted = client.Mode(t.granted), s.former[t.sent]
-	x := task{kind: convert, mode: k.mode}
-	switch {
-	case t.queue == isConverting: // the servers have answered that, so they have all that the kernel has sent before
-		// If they have granted it since, this must not write the value block.
-		x = k.waitTask(convert, grant, nil)
-		x.flags, k.unread = x.flags&^client.Value, x.flags&client.Value != 0
-	case k.noted == writes && k.mode < client.PW: // what it has written to the value block may be lost
-		x.flags = client.Value | client.SpoilValue
-	}
-	k.lock = s.locks.Recall(s.ofServers(t.sent), k.name, k.mode, x.mode, x.flags)
-	s.byLock[k.lock], k.tasks = k, []task{x}
-}
-
-// readValue reads the value block with a grant that an earlier process has got. In PW and EX only a conversion from a weaker mode reads it, and
-// one to the same mode would write it.
-func (s *Space) readValue(k *kernelLock) {
-	again := k.waitTask(convert, grant, nil)
-	k.tasks = []task{again}
-	switch again.mode {
-	case client.PW:
-		k.tasks = []task{{kind: convert, mode: client.CR}, again}
-	case client.EX:
-		k.tasks = []task{{kind: convert, mode: client.PW}, again}
-	}
-	s.start(k)
-}
-
-// dropFormer ends the locks that the kernel has not told: it has unlocked them, or requests them again.
-func (s *Space) dropFormer() {
-	s.release(slices.Collect(maps.Keys(s.former))...)
-	for lock := range s.former {
-		if err := s.present.set(lock, gone); err != nil {
-			s.log.Error("unlocked lock is not noted", "lock", lock, "err", err)
-		}
-	}
-	s.former = nil
-}
-
-// release ends locks of an earlier process, and waits until the servers have: the kernel may use the numbers again.
-func (s *Space) release(locks ...uint32) {
-	var released []<-chan struct{}
-	for _, lock := range locks {
-		released = append(released, s.locks.Release(s.ofServers(lock)))
-	}
-	for _, r := range released {
-		select {
-		case <-r:
-		case <-s.master.ctx.Done():
-		}
-	}
-}
-
-// resume tells the kernel what has happened while it recovered.
-func (s *Space) resume() {
-	s.running = true
-	for _, k := range s.sorted() {
-		if k.untold {
-			k.untold = false
-			s.tell(k, grant, granted)
-		}
-		if k.wanted != client.NL {
-			s.tell(k, blocking, 0)
-		}
-	}
-}
-
-// sorted returns the locks that the kernel can name.
+// sorted returns the locks in byNumber.
 func (s *Space) sorted() []*kernelLock {
 	return slices.SortedFunc(maps.Values(s.byNumber), func(a, b *kernelLock) int { return int(a.number) - int(b.number) })
 }

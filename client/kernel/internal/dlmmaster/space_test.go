@@ -23,7 +23,7 @@ func (f *fullServers) StartLock(context.Context, string, client.Mode, ...client.
 	return l, nil
 }
 
-// TestSpace_Refused: a refused lock is requested again until it is granted, and the space keeps only the newest try.
+// TestSpace_Refused: a refused lock is requested again until it has an answer, and the space keeps only the newest try.
 func TestSpace_Refused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New(Config{Dir: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
@@ -34,7 +34,7 @@ func TestSpace_Refused(t *testing.T) {
 		}
 		servers := &fullServers{}
 		s.Use(servers)
-		s.handle(&link{member: Number}, &message{kind: request, sent: 7, extra: []byte("inode")})
+		s.handle(&link{member: Number, answering: true}, &message{kind: request, sent: 7, extra: []byte("inode")})
 		for try := range 5 {
 			if len(servers.requested) != try+1 || len(s.byLock) != 1 || s.byLock[servers.requested[try]] == nil {
 				t.Fatalf("try %d: %d requests, %d locks kept, want the newest alone", try, len(servers.requested), len(s.byLock))
@@ -43,9 +43,9 @@ func TestSpace_Refused(t *testing.T) {
 			time.Sleep(repeatPause)
 			synctest.Wait()
 		}
-		s.OnResult(servers.requested[5], nil)
-		if k := s.byNumber[7]; k == nil || len(k.tasks) != 0 {
-			t.Errorf("lock after its grant: %+v, want no request under way", k)
+		s.OnResult(servers.requested[5], client.ErrDeadlock)
+		if len(s.byNumber) != 0 || len(s.byLock) != 0 || len(s.link.out) == 0 {
+			t.Errorf("after an answer: %d and %d locks kept, %d bytes sent; want a reply alone", len(s.byNumber), len(s.byLock), len(s.link.out))
 		}
 	})
 }

@@ -10,14 +10,14 @@ func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 	switch {
 	case k == nil:
 		return
-	case s.ahead.locks[k.number] == k:
+	case s.ahead.has(k):
 		s.pauseAhead()
 		return
 	case k.unused:
 		k.unused = false
 		l.InUse()
 	}
-	if wanted == k.wanted || k.wanted == client.EX {
+	if wanted == k.wanted || !conflict(k.mode, wanted) || k.wanted == client.EX {
 		return // the servers ask again if the lock is still held
 	}
 	if wanted == client.PW || k.wanted != client.NL { // GFS2 knows no PW, which also stands for PR and CW
@@ -28,41 +28,90 @@ func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 	s.tell(k, blocking, 0)
 }
 
-// tell sends a message about a lock. While the kernel recovers it would forget it: what still counts then comes after that.
+// tell sends a message about a lock.
 func (s *Space) tell(k *kernelLock, what kind, result int32) {
-	if !s.running || s.link == nil {
-		k.untold = k.untold || what == grant
+	if what == blocking && k.newest.callbacks&takesBlocking == 0 {
 		return
 	}
-	if what == blocking && (k.newest.callbacks&takesBlocking == 0 || k.mode == client.NL) { // it has given way already
-		return
-	}
-	m := message{
-		kind: what, sent: k.number, received: k.number, pid: k.newest.pid, flags: k.newest.flags, status: k.newest.status, internal: k.newest.internal,
-		valueNumber: k.newest.valueNumber, granted: k.newest.granted, requested: k.newest.requested, wanted: int32(k.wanted), callbacks: k.newest.callbacks,
-		result: result,
-	}
-	if result == granted && (what == grant || what == requestReply || what == convertReply) {
-		k.mode = k.lock.Mode()
-		if k.mode >= client.PW && m.flags&flagValue != 0 {
-			if err := s.note(k, writes); err != nil {
-				s.log.Error("lock of the kernel is not noted", "resource", k.name, "err", err)
-			}
-		}
-		m.status = uint32(k.lock.Status())
-		if m.flags&flagValue != 0 {
-			m.extra = k.lock.Value()
-			m.extra = m.extra[:min(len(m.extra), int(s.valueLen))]
+	m := k.newest.answer(what, result)
+	m.sent, m.received, m.wanted = k.number, k.number, int32(k.wanted)
+	if what == grant || what == requestReply || what == convertReply {
+		k.grantedAtOnce = what == convertReply && result == granted
+		if result == granted {
+			s.fillGrant(k, &m)
 		}
 	}
-	s.link.send(s.id, aboutLock, &m)
+	// GFS2 takes the status for a fault of the kernel. It does not ask for a demotion, and CR keeps its cached metadata valid.
+	if k.demoted && (m.flags&uint32(client.DemoteOnDeadlock) != 0 || m.internal&isUserLock != 0) {
+		m.status |= uint32(client.Demoted)
+	}
+	s.send(&m)
 }
+
+// answer returns a message about the lock of m, with what the kernel wants back.
+func (m *message) answer(what kind, result int32) message {
+	return message{
+		kind: what, sent: m.sent, received: m.sent, pid: m.pid, flags: m.flags, status: m.status, internal: m.internal,
+		valueNumber: m.valueNumber, granted: m.granted, requested: m.requested, callbacks: m.callbacks, result: result,
+	}
+}
+
+// fillGrant records the granted mode, and adds the status and the value block to the message.
+func (s *Space) fillGrant(k *kernelLock, m *message) {
+	before, status := k.mode, k.lock.Status()
+	if k.mode = client.Mode(k.newest.requested); status&client.OtherMode != 0 {
+		k.mode = k.lock.Mode()
+	}
+	m.status = uint32(status)
+	if m.flags&flagValue == 0 {
+		return
+	}
+	if k.mode >= client.PW {
+		s.noteOrLog(k, writes)
+	}
+	m.extra = k.lock.Value()
+	m.extra = m.extra[:min(len(m.extra), int(s.valueLen))]
+	if before == client.CW && k.mode == client.PR && len(m.extra) == 0 { // an earlier process has got it
+		m.status |= uint32(client.ValueNotValid)
+	}
+}
+
+// send sends a message, or keeps it until the kernel has taken this process for its master.
+func (s *Space) send(m *message) {
+	if !s.running {
+		s.unsent = append(s.unsent, *m)
+		return
+	}
+	s.link.send(s.id, aboutLock, m)
+}
+
+// echo returns a message that the kernel answers once it has acted on all before it, which it does not do while it recovers. The
+// protocol has no such message, but a cancel for a lock that does not exist has that effect. The answer has number as received.
+func echo(number uint32) *message { return &message{kind: cancel, sent: number, received: noLock} }
 
 // note notes what the next process has to know of a lock.
 func (s *Space) note(k *kernelLock, now presence) error {
+	if now != gone {
+		now |= k.marks
+	}
 	if k.noted == now {
 		return nil
 	}
+	if err := s.present.set(k.number, now); err != nil {
+		return err
+	}
 	k.noted = now
-	return s.present.set(k.number, now)
+	return nil
+}
+
+func (s *Space) noteOrLog(k *kernelLock, now presence) {
+	if err := s.note(k, now); err != nil {
+		s.log.Error("lock of the kernel is not noted", "resource", k.name, "err", err)
+	}
+}
+
+// mark replaces the marks of a lock.
+func (s *Space) mark(k *kernelLock, marks presence) {
+	k.marks = marks
+	s.noteOrLog(k, k.noted&(there|writes))
 }

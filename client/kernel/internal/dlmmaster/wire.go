@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"lock_gulmd/client"
 )
 
 // The protocol of the kernel's DLM, in little endian. A packet is a header, and a message about a lock or one about a recovery.
@@ -68,11 +70,14 @@ const (
 	blocking
 	// lookup asks who manages a resource that the kernel does not know. The master takes it for a request: that is its answer.
 	lookup
+	// purge asks another member to unlock the orphans of a process.
+	purge kind = 14
 )
 
 // Results of requests.
 const (
 	granted    = 0
+	noSuchLock = -2
 	notGranted = -11      // a request that does not wait
 	deadlock   = -35      // a conversion that others wait for, too
 	queued     = -115     // a grant follows
@@ -84,12 +89,33 @@ const (
 const (
 	flagNoQueue = 0x1
 	flagValue   = 0x8
+	// The kernel adds these to the flags of a request when it withdraws it.
+	flagCancel      = 0x2
+	flagForceUnlock = 0x20000
 )
+
+// isUserLock, among the internal flags, is for a lock of a program.
+const isUserLock = 1
+
+// noMode is the granted mode of a new lock, and of one whose mode the kernel has forgotten in a recovery.
+const noMode = -1
+
+// checkModes rejects what is not a mode.
+func checkModes(granted, requested int32) error {
+	if min(granted, requested) < noMode || max(granted, requested) > int32(client.EX) {
+		return fmt.Errorf("%w: modes %d and %d", errPacket, granted, requested)
+	}
+	return nil
+}
 
 // takesBlocking: the user of a lock can be told what others want. The kernel does not check that, and crashes.
 const takesBlocking = 2
 
-const messageWords = 18
+const (
+	messageWords = 18
+	// maxExtra is the length of the longest name or value block that the lock servers take.
+	maxExtra = 255
+)
 
 // message is about a lock.
 type message struct {
@@ -126,11 +152,18 @@ func parseMessage(b []byte) (m message, err error) {
 	for i := range v {
 		v[i] = binary.LittleEndian.Uint32(b[4*i:])
 	}
-	return message{
+	m = message{
 		kind: kind(v[0]), pid: v[2], sent: v[3], received: v[4], flags: v[7], status: v[8], internal: v[9] & 0xffff, valueNumber: v[10],
 		granted: int32(v[13]), requested: int32(v[14]), wanted: int32(v[15]), callbacks: v[16], result: int32(v[17]),
 		extra: b[4*messageWords:],
-	}, nil
+	}
+	if m.kind != request && m.kind != lookup && m.kind != convert {
+		return m, nil
+	}
+	if m.sent == noLock || m.requested == noMode || len(m.extra) > maxExtra {
+		return m, fmt.Errorf("%w: a request for lock %d in mode %d with %d bytes", errPacket, m.sent, m.requested, len(m.extra))
+	}
+	return m, checkModes(m.granted, m.requested)
 }
 
 // step is what a message about a recovery says.
@@ -242,6 +275,7 @@ const (
 // told is a lock as the kernel tells it in a recovery.
 type told struct {
 	sent               uint32 // the kernel's number of the lock
+	pid                uint32
 	flags, internal    uint32
 	valueNumber        uint32
 	requested, granted int8
@@ -259,8 +293,14 @@ func parseTold(b []byte) (t told, err error) {
 		return t, fmt.Errorf("%w: a name of %d bytes", errPacket, length)
 	}
 	word := func(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
-	return told{
+	t = told{
+		pid:  word(0),
 		sent: word(4), flags: word(20), internal: word(24), valueNumber: word(28),
 		requested: int8(b[36]), granted: int8(b[37]), queue: int8(b[38]), callbacks: uint32(b[39]), name: b[44 : 44+length], value: b[toldBytes:],
-	}, nil
+	}
+	hasModes := t.queue == isGranted || t.requested != noMode
+	if t.sent == noLock || t.queue < isWaiting || t.queue > isConverting || !hasModes {
+		return t, fmt.Errorf("%w: lock %d in queue %d for mode %d", errPacket, t.sent, t.queue, t.requested)
+	}
+	return t, checkModes(int32(t.granted), int32(t.requested))
 }

@@ -1,0 +1,155 @@
+package dlmmaster
+
+import (
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/gulmtest"
+)
+
+// TestRestart_random: daemons are killed and recoveries interrupted at any message, while users convert between all modes, try, cancel and
+// exit. No two hold modes that conflict, every request ends, and in the end no lock is left.
+func TestRestart_random(t *testing.T) {
+	for seed := range gulmtest.Seeds(t, proctest.Size(6, 60)) {
+		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+			rnd := seed.Rand("restart")
+			split := func() *rand.Rand { return rand.New(rand.NewPCG(rnd.Uint64(), 0)) }
+			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
+			var users, faults sync.WaitGroup
+			over := make(chan struct{})
+			for _, k := range []*kernel{a, b} {
+				k.linux = []linux{linux612, linux612, linux613, linux70}[rnd.IntN(4)]
+				for range 2 {
+					own := split()
+					users.Go(func() {
+						for i := 0; i < 25 && !t.Failed(); i++ {
+							r.useAnyhow(k, own)
+						}
+					})
+				}
+				own := split()
+				faults.Go(func() { k.keepFailing(over, own) })
+			}
+			users.Wait()
+			close(over)
+			faults.Wait()
+			for _, k := range []*kernel{a, b} {
+				k.hold("r").release()
+			}
+		})
+	}
+}
+
+// keepFailing kills the daemon or stops the kernel at random messages, until over is closed and a recovery is complete.
+func (k *kernel) keepFailing(over <-chan struct{}, rnd *rand.Rand) {
+	failed := make(chan struct{}, 1)
+	arm := func() {
+		left, kills := 1+rnd.IntN(70), rnd.IntN(4) > 0
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.onPacket = func() {
+			if left--; left > 0 {
+				return
+			}
+			if k.onPacket, k.interrupted = nil, true; kills {
+				k.cut()
+			}
+			k.changed.Broadcast()
+			failed <- struct{}{}
+		}
+	}
+	arm()
+	for turn := uint32(2); ; turn++ {
+		isOver := false
+		select {
+		case <-failed:
+		case <-over:
+			isOver = true
+		}
+		k.mu.Lock()
+		isKilled := k.conn == nil
+		k.onPacket = nil
+		k.mu.Unlock()
+		if isKilled {
+			k.kill()
+			time.Sleep(time.Duration(rnd.IntN(30)) * time.Millisecond)
+			k.mu.Lock()
+			k.backlog = k.backlog[rnd.IntN(len(k.backlog)+1):]
+			k.mu.Unlock()
+			k.kill = k.daemon()
+		}
+		if !isOver {
+			arm()
+		}
+		if k.restart(turn); isOver {
+			return
+		}
+	}
+}
+
+// randomMode prefers the modes between which Linux converts in a special way.
+func randomMode(rnd *rand.Rand) client.Mode {
+	return []client.Mode{client.PR, client.CW, client.PR, client.CW, client.PR, client.CW, client.NL, client.CR, client.PW, client.EX}[rnd.IntN(10)]
+}
+
+// useAnyhow takes a lock, converts it a few times, and ends it.
+func (r *registry) useAnyhow(k *kernel, rnd *rand.Rand) {
+	l := k.lock("r", randomMode(rnd), []uint32{0, 0, flagNoQueue}[rnd.IntN(3)])
+	result, exited := r.awaitOrGiveUp(l, rnd, false)
+	if exited || result != granted {
+		return
+	}
+	for range rnd.IntN(6) {
+		before := l.mode()
+		r.set(l, before)
+		time.Sleep(time.Duration(rnd.IntN(10)) * time.Millisecond)
+		mode := randomMode(rnd)
+		flags := []client.Flag{0, 0, 0, flagNoQueue, client.NoVictim, client.DemoteOnDeadlock}[rnd.IntN(6)]
+		switch {
+		case flags == client.DemoteOnDeadlock:
+			r.set(l, client.NL)
+		case between(before, mode):
+			r.set(l, client.CR)
+		default:
+			r.set(l, min(before, mode))
+		}
+		l.convert(mode, uint32(flags))
+		if result, exited = r.awaitOrGiveUp(l, rnd, flags == client.NoVictim); exited {
+			return
+		}
+		if result == -1 || result == canceled && l.doubtful { // see "Restart of the process" in DESIGN.md
+			break
+		}
+		if r.set(l, l.mode()); result == deadlock {
+			break
+		}
+	}
+	r.set(l, client.NL)
+	l.release()
+}
+
+// awaitOrGiveUp returns the result of a request that its user may cancel, or leave by an exit.
+func (r *registry) awaitOrGiveUp(l *lkb, rnd *rand.Rand, mustGiveUp bool) (result int32, exited bool) {
+	if !mustGiveUp && rnd.IntN(3) > 0 {
+		return l.result(), false
+	}
+	for cancels := rnd.IntN(4) > 0; ; cancels = false {
+		select {
+		case result = <-l.results:
+			return result, false
+		case <-time.After(time.Duration(rnd.IntN(3)*rnd.IntN(8)) * time.Millisecond):
+		}
+		if !cancels {
+			r.set(l, client.NL)
+			l.forceUnlock()
+			return 0, true
+		}
+		if l.cancel(); rnd.IntN(8) > 0 {
+			return l.result(), false
+		}
+	}
+}

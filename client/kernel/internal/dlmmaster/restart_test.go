@@ -1,0 +1,264 @@
+package dlmmaster
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/gulmtest"
+)
+
+// runReleases calls f for each way in which Linux recovers a conversion between PR and CW.
+func runReleases(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
+	for r, name := range []string{linux612: "6.12", linux613: "6.13", linux70: "7.0"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+				a.linux, b.linux = linux(r), linux(r)
+				f(t, c, a, b)
+			})
+		})
+	}
+}
+
+// withoutDaemon calls f between two processes of the node daemon. The second one gets what f sends.
+func (k *kernel) withoutDaemon(f func()) {
+	k.kill()
+	f()
+	k.kill = k.daemon()
+	k.restart(2)
+}
+
+// losing is withoutDaemon, but what f sends is lost with the first process.
+func (k *kernel) losing(f func()) {
+	k.withoutDaemon(func() {
+		f()
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.backlog = nil
+	})
+}
+
+func (l *lkb) want(result int32, mode client.Mode) {
+	l.t.Helper()
+	if r := l.result(); r != result || result != unlocked && l.mode() != mode {
+		l.t.Errorf("member %d, %q: result %d in %v, want %d in %v", l.node, l.name, r, l.mode(), result, mode)
+	}
+}
+
+func (l *lkb) wantNoResult() {
+	l.t.Helper()
+	if time.Sleep(5 * time.Second); len(l.results) > 0 {
+		l.t.Errorf("member %d, %q: result %d in %v, want none yet", l.node, l.name, <-l.results, l.mode())
+	}
+}
+
+func (k *kernel) holdIn(name string, mode client.Mode) *lkb {
+	k.t.Helper()
+	l := k.lock(name, mode, 0)
+	l.want(granted, mode)
+	return l
+}
+
+// TestRestart_TryBetweenModes: a try from PR to CW is refused if the next process gets it, and else waits. It is never granted beside PR.
+func TestRestart_TryBetweenModes(t *testing.T) {
+	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y := a.holdIn("c", client.PR), b.holdIn("c", client.PR)
+		a.withoutDaemon(func() { x.convert(client.CW, flagNoQueue) })
+		x.want(notGranted, client.PR)
+
+		a.losing(func() { x.convert(client.CW, flagNoQueue) })
+		if a.linux == linux70 {
+			x.want(notGranted, client.PR)
+			x.convert(client.CW, 0)
+		}
+		x.wantNoResult()
+		y.release()
+		x.want(granted, client.CW)
+		b.holdIn("c", client.CW)
+	})
+}
+
+// TestRestart_DeadlockBetweenModes: two nodes leave PR at the same time, as GFS2 does for O_DIRECT and for a write.
+func TestRestart_DeadlockBetweenModes(t *testing.T) {
+	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for _, other := range []client.Mode{client.CW, client.EX} {
+			x, y := a.holdIn("d", client.PR), b.holdIn("d", client.PR)
+			a.losing(func() {
+				x.convert(client.CW, uint32(client.QueueBehind))
+				y.convert(other, uint32(client.QueueBehind))
+				time.Sleep(time.Second)
+			})
+			switch {
+			case a.linux == linux70:
+				x.want(deadlock, client.PR)
+				x.release()
+				y.want(granted, other)
+				y.release()
+				continue
+			case other == client.EX: // it must not come between
+				y.want(deadlock, client.PR)
+				y.release()
+				x.want(granted, client.CW)
+			default:
+				y.want(granted, client.CW)
+				time.Sleep(time.Second)
+				y.release()
+				x.want(granted, client.CW)
+			}
+			x.release()
+		}
+	})
+}
+
+// TestRestart_CanceledAfterUntoldGrant: the servers grant a conversion to CW, and the recovery cancels it. The lock is still in PR.
+func TestRestart_CanceledAfterUntoldGrant(t *testing.T) {
+	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y := a.holdIn("c", client.PR), b.holdIn("c", client.PR)
+		x.convert(client.CW, 0)
+		x.wantNoResult()
+		var z *lkb
+		a.losing(func() {
+			x.cancel()
+			y.release()
+			z = b.lock("c", client.CW, 0)
+			time.Sleep(time.Second)
+		})
+		x.want(canceled, client.PR)
+		z.wantNoResult()
+		x.release()
+		z.want(granted, client.CW)
+	})
+}
+
+// TestRestart_Overlaps: a cancel or an exit follows a conversion that has no reply. The recovery sends neither again.
+func TestRestart_Overlaps(t *testing.T) {
+	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for _, mode := range []client.Mode{client.CW, client.EX} {
+			name := fmt.Sprint(mode)
+			x, y := a.holdIn(name, client.PR), b.holdIn(name, client.PR)
+			a.losing(func() { x.convert(mode, 0); x.cancel() })
+			x.want(canceled, client.PR)
+			a.losing(func() {})
+			b.holdIn(name, client.PR).release()
+			y.convert(client.CW, flagNoQueue)
+			y.want(notGranted, client.PR)
+			x.convert(client.NL, 0)
+			x.want(granted, client.NL)
+			y.convert(client.EX, 0)
+			y.want(granted, client.EX)
+			y.release()
+
+			for _, cancels := range []bool{false, true} {
+				x = a.holdIn(name, client.PR)
+				a.losing(func() {
+					if x.convert(mode, 0); cancels {
+						x.cancel()
+					}
+					x.forceUnlock()
+				})
+				b.hold(name).release()
+			}
+		}
+	})
+}
+
+// TestRestart_DuringRecovery: the next process does not take the end of its predecessor's recovery for the end of the list of locks.
+func TestRestart_DuringRecovery(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x := a.hold("x")
+		a.kill()
+		a.kill = a.daemon()
+		a.mu.Lock()
+		a.send(aboutRecovery, &recovery{step: askStatus, turn: a.turn})
+		a.mu.Unlock()
+		y := b.lock("x", client.EX, 0)
+		y.wantNoResult()
+		a.restart(2)
+		x.release()
+		y.want(granted, client.EX)
+	})
+}
+
+// TestRestart_AfterLocksAhead: a lock ahead takes the number of one whose unlock has no answer yet.
+func TestRestart_AfterLocksAhead(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
+		var old []*lkb
+		for i := range 11 {
+			old = append(old, a.holdIn(fmt.Sprint(i), client.NL))
+		}
+		for _, l := range old[:10] {
+			l.release()
+		}
+		time.Sleep(time.Second)
+		for inode := range uint64(8) {
+			a.holdIn(nameOfInode(0, 0x100+inode), client.PR)
+			if inode == 3 {
+				old[10].release()
+			}
+			a.hold(nameOfInode(1, 0x100+inode))
+		}
+		time.Sleep(time.Second)
+		a.withoutDaemon(func() {})
+		if a.conn != nil {
+			a.hold("next")
+		}
+	})
+}
+
+// TestMaster_TryForLockAhead: a try waits to learn whether a lock that was requested ahead is in use. Its refusal is no grant message.
+func TestMaster_TryForLockAhead(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for inode := range uint64(8) {
+			makeInode(a, 0x100+inode)
+		}
+		b.lock(nameOfInode(1, 0x107), client.EX, flagNoQueue).want(notGranted, none)
+		b.lock(nameOfInode(1, 0x108), client.EX, flagNoQueue).want(granted, client.EX)
+	})
+}
+
+// TestMaster_OtherModeForConversion: the kernel takes an alternative mode only from a grant message, and tells it to the next process.
+func TestMaster_OtherModeForConversion(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y := a.holdIn("m", client.NL), b.holdIn("m", client.CW)
+		x.convert(client.PR, uint32(client.OrDeferred))
+		x.want(granted, client.CW)
+		y.release()
+		a.withoutDaemon(func() {})
+		b.lock("m", client.PR, flagNoQueue).want(notGranted, none)
+	})
+}
+
+// TestMaster_TryFollowsRelease: a try on another node follows a down-conversion that has not reached the servers yet.
+func TestMaster_TryFollowsRelease(t *testing.T) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		delay := func(d time.Duration) { c.Net.SetDelay("n1", c.Master(), d, 0) }
+		delay(time.Millisecond)
+		x := a.hold("t")
+		b.lock("t", client.EX, flagNoQueue).want(notGranted, none)
+		x.convert(client.NL, 0)
+		x.want(granted, client.NL)
+		b.lock("t", client.EX, flagNoQueue).want(granted, client.EX)
+
+		// GFS2 gives the lock of flock back only when it is asked to.
+		delay(20 * time.Millisecond)
+		const name, flags = typeOfFlock + "              17", flagNoQueue | uint32(client.NotifyHolders)
+		x = a.hold(name)
+		y := b.lock(name, client.EX, flags)
+		<-x.wanted
+		x.convert(client.NL, 0)
+		y.want(granted, client.EX)
+		a.lock(name, client.EX, flags).want(notGranted, none)
+	})
+}
+
+func TestMaster_EmptyName(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x := a.hold("")
+		a.withoutDaemon(func() {})
+		y := b.lock("", client.EX, 0)
+		y.wantNoResult()
+		x.release()
+		y.want(granted, client.EX)
+	})
+}

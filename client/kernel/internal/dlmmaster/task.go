@@ -1,0 +1,284 @@
+package dlmmaster
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// task is a request to the lock servers.
+type task struct {
+	kind  kind // request, convert, weaken, unlock or confirm
+	mode  client.Mode
+	flags client.Flag
+	value []byte
+	// isAhead: the kernel has not requested it; see ahead.
+	isAhead bool
+	// tries is how often a request that does not wait has failed.
+	tries uint8
+	// answer is the message for which the kernel waits, 0 for none. At most one task of a lock has one, and it is the last.
+	answer kind
+}
+
+const (
+	// weaken is the kind of a conversion that the kernel has made already. Other requests need not wait for its result.
+	weaken = ^kind(iota)
+	// confirm waits until the kernel has acted on all that it was told; see echo.
+	confirm
+)
+
+// repeatPause is the pause after a request that the lock servers have refused, for example since they have too many locks.
+const repeatPause = time.Second
+
+// add sends a request to the lock servers after those before it.
+func (s *Space) add(k *kernelLock, next task) {
+	if k.tasks = append(k.tasks, next); len(k.tasks) == 1 {
+		s.start(k)
+	}
+}
+
+// start sends the first request. Its result comes to OnResult.
+func (s *Space) start(k *kernelLock) {
+	x := &k.tasks[0]
+	if x.value != nil { // only a lock that is held has one
+		k.lock.SetValue(x.value)
+	}
+	var err error
+	switch x.kind {
+	case confirm:
+		s.send(echo(k.number))
+	case weaken:
+		if err = k.lock.Weaken(x.mode, func() { s.weakened(k) }, x.flags); err == nil {
+			k.weakening++
+			s.next(k)
+		}
+	case request:
+		if err = s.note(k, there); err == nil {
+			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k), client.WithNumber(s.ofServers(k.number)), client.TellWait())
+		}
+		if err == nil {
+			s.byLock[k.lock] = k
+		}
+	case convert:
+		err = k.lock.StartConvert(s.master.ctx, x.mode, x.flags, s.waitOption(k))
+	default:
+		err = k.lock.StartUnlock(x.flags)
+	}
+	if err != nil {
+		s.end(k, err)
+	}
+}
+
+// waitOption says whether the kernel learns that the first task, a conversion, waits. From then on it cannot be refused. But a recovery
+// of another kernel may queue a conversion between PR and CW that waits for this lock, and that cannot be refused either. So this one stays
+// without a reply, and gets an owner: the servers then end the deadlock by refusing it.
+func (s *Space) waitOption(k *kernelLock) client.Option {
+	x := &k.tasks[0]
+	if k.mode == client.NL || x.flags&client.NoVictim != 0 || k.isBetween() || x.answer == 0 {
+		return client.TellWait()
+	}
+	return client.WithOwner(s.ofServers(k.number))
+}
+
+// isBetween reports whether the newest request is a conversion between PR and CW.
+func (k *kernelLock) isBetween() bool { return between(k.mode, client.Mode(k.newest.requested)) }
+
+// next removes the first request, and starts the one after it.
+func (s *Space) next(k *kernelLock) {
+	if k.tasks = k.tasks[1:]; len(k.tasks) > 0 {
+		s.start(k)
+	}
+}
+
+// confirmed takes the answer to an echo. The kernel knows the mode of the lock now.
+func (s *Space) confirmed(k *kernelLock) {
+	if k != nil && len(k.tasks) > 0 && k.tasks[0].kind == confirm {
+		s.mark(k, 0)
+		s.next(k)
+	}
+}
+
+// weakened notes that the servers have a weaker mode, and the value block with it.
+func (s *Space) weakened(k *kernelLock) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k.weakening--
+	if s.locks != nil && s.master.ctx.Err() == nil {
+		s.noteAnswered(k, false)
+	}
+}
+
+// noteAnswered notes what the servers have of a lock after an answer, unless the kernel has given its number to another one. As long
+// as it may write the value block, or they do not have what it wrote, that stays noted.
+func (s *Space) noteAnswered(k *kernelLock, isOver bool) {
+	switch present := s.byNumber[k.number]; {
+	case isOver && present == nil:
+		s.noteOrLog(k, gone)
+	case present != k || k.mode >= client.PW || k.weakening > 0 || slices.ContainsFunc(k.tasks, func(x task) bool { return x.kind == weaken }):
+	default:
+		s.noteOrLog(k, there)
+	}
+}
+
+// OnResult takes the result of a request.
+func (s *Space) OnResult(l *client.Lock, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k := s.byLock[l]; k != nil {
+		s.end(k, err)
+	}
+}
+
+// end takes the result of the first request, and starts the next one.
+func (s *Space) end(k *kernelLock, err error) {
+	if s.locks == nil || s.master.ctx.Err() != nil || s.goesOn(k, err) { // the next process goes on
+		return
+	}
+	x := k.tasks[0]
+	k.tasks = k.tasks[1:]
+	if err == nil && x.mode == client.PW && k.marks&lowered != 0 {
+		s.mark(k, k.marks&^lowered)
+	}
+	isOver := x.kind == unlock || x.kind == request && err != nil
+	if isOver {
+		if s.byNumber[k.number] == k {
+			delete(s.byNumber, k.number)
+		}
+		delete(s.byLock, k.lock)
+	}
+	if isOver || x.answer == 0 {
+		s.noteAnswered(k, isOver)
+	}
+	s.answerKernel(k, &x, err)
+	if x.kind == convert && x.answer != 0 && k.lock.Mode() != k.mode {
+		k.tasks = []task{{kind: confirm}, {kind: weaken, mode: k.mode}}
+	}
+	switch {
+	case len(k.tasks) > 0 && isOver: // it was withdrawn, and is unlocked already
+		s.end(k, nil)
+	case len(k.tasks) > 0:
+		s.start(k)
+	case isOver && k.next != nil:
+		s.request(k.next)
+	}
+}
+
+// goesOn deals with a result that does not end the first request, and reports whether it was one.
+func (s *Space) goesOn(k *kernelLock, err error) bool {
+	x := &k.tasks[0]
+	isTry, isDeadlock := errors.Is(err, client.ErrTryFailed), errors.Is(err, client.ErrDeadlock)
+	switch {
+	case errors.Is(err, client.ErrWaits):
+		if x.answer != 0 && x.answer != grant && x.flags&flagNoQueue == 0 { // a try waits only to learn whether a lock is in use
+			s.tell(k, x.answer, queued)
+			x.answer = grant
+		}
+		return true
+	case x.isAhead && err != nil:
+		s.refuseAhead(k)
+		return true
+	case err != nil && !isTry && !isDeadlock && !errors.Is(err, gulmerr.ErrCanceled):
+		s.repeat(k, s.noteRefusal(k, err))
+		return true
+	}
+	unread := k.unread
+	k.refusedSince, k.unread = 0, false
+	switch {
+	case unread && err == nil && x.answer != 0 && len(k.lock.Value()) == 0:
+		s.readValue(k)
+	case k.canceling || x.answer == 0 || !isTry && !isDeadlock:
+		return false
+	case x.answer == grant:
+		s.insist(k)
+	case isDeadlock && k.newest.flags&uint32(client.DemoteOnDeadlock) != 0:
+		s.demote(k)
+	default:
+		return isTry && s.tryAgain(k)
+	}
+	return true
+}
+
+// demote resolves a deadlock for a conversion with DemoteOnDeadlock. The lock loses its mode only when the kernel knows that.
+func (s *Space) demote(k *kernelLock) {
+	k.mode, k.demoted = client.NL, true
+	s.tell(k, convertReply, queued)
+	again := task{kind: convert, mode: client.Mode(k.newest.requested), flags: client.Flag(k.newest.flags) & kernelFlags, answer: grant}
+	k.tasks = []task{{kind: confirm}, again}
+	s.start(k)
+}
+
+// insist repeats a refused request that the kernel has queued, since no message can refuse it there. A conversion between PR and CW
+// that would deadlock waits in CR, the part that both modes have in common, so that no writer with EX comes between.
+func (s *Space) insist(k *kernelLock) {
+	x := k.tasks[0]
+	x.flags = unrefusable(x.flags)
+	k.tasks = []task{x}
+	if x.kind == request { // this is another lock
+		delete(s.byLock, k.lock)
+	} else if k.isBetween() {
+		s.log.Info("conversion of the kernel would deadlock after a restart, waiting in CR", "resource", k.name)
+		k.demoted = true
+		s.mark(k, markOf(k.mode)|lowered)
+		k.tasks[0].flags |= client.Flag(k.newest.flags) & client.Value
+		k.tasks = slices.Insert(k.tasks, 0, task{kind: weaken, mode: client.CR})
+	}
+	s.start(k)
+}
+
+// answerKernel tells the kernel the result of a request, if it waits for that. It reads no result from a grant message.
+func (s *Space) answerKernel(k *kernelLock, x *task, err error) {
+	isCanceled := errors.Is(err, gulmerr.ErrCanceled) || err != nil && x.answer == grant
+	switch {
+	case x.answer == 0:
+	case x.kind == unlock:
+		s.tell(k, unlockReply, unlocked)
+	case err == nil:
+		if x.answer == convertReply && k.lock.Status()&client.OtherMode != 0 { // the kernel takes no other mode from this reply
+			s.tell(k, convertReply, queued)
+			x.answer = grant
+		}
+		k.wanted = client.NL
+		s.tell(k, x.answer, granted)
+	case x.answer == grant:
+	case isCanceled: // it was withdrawn before it was known to wait
+		s.tell(k, x.answer, queued)
+	case errors.Is(err, client.ErrTryFailed):
+		s.tell(k, x.answer, notGranted)
+	default: // of two conversions, one has to give way
+		s.tell(k, x.answer, deadlock)
+	}
+	switch { // the kernel waits for both answers, in this order
+	case !k.canceling:
+	case isCanceled:
+		s.tell(k, cancelReply, canceled)
+	case !k.grantedAtOnce:
+		s.tell(k, cancelReply, granted)
+	}
+	k.canceling = false
+}
+
+// repeat sends the first request again after a pause, unless the kernel withdraws it meanwhile.
+func (s *Space) repeat(k *kernelLock, pause time.Duration) {
+	if k.tasks[0].kind == request { // the next try is another lock
+		delete(s.byLock, k.lock)
+	}
+	s.master.running.Go(func() {
+		select {
+		case <-time.After(pause):
+		case <-s.master.ctx.Done():
+			return
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		switch x := &k.tasks[0]; {
+		case s.locks == nil:
+		case k.canceling || (x.kind == request || x.kind == convert) && k.isEnding():
+			s.end(k, gulmerr.ErrCanceled)
+		default:
+			s.start(k)
+		}
+	})
+}

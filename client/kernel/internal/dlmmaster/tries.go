@@ -1,0 +1,47 @@
+package dlmmaster
+
+import (
+	"strings"
+	"time"
+
+	"lock_gulmd/client"
+)
+
+// The kernel completes a down-conversion without waiting for the master. A request that does not wait (a try) may follow it on another
+// node and still reach the lock servers first. The kernels' own DLM has this race too, but here a release passes through a process, which
+// a busy machine delays. So a try fails only after a repetition, which gives the release at least the time of a commit.
+//
+// flock needs more. Its unlock returns before the file system has begun to release the lock: OCFS2 converts it in the background, and GFS2
+// only when the first try asks for it.
+
+var (
+	tryPauses   = []time.Duration{2 * time.Millisecond}
+	flockPauses = []time.Duration{2 * time.Millisecond, 16 * time.Millisecond, 64 * time.Millisecond}
+)
+
+// isFirstFlock reports whether the kernel's newest request is the first try for a call of flock. GFS2 makes two more by itself.
+func (k *kernelLock) isFirstFlock() bool {
+	const ocfs2Type, ocfs2Length = "F000000", 31
+	if k.newest.internal&isUserLock != 0 {
+		return false
+	}
+	if strings.HasPrefix(k.name, typeOfFlock) {
+		return k.newest.flags&uint32(client.NotifyHolders) != 0
+	}
+	return len(k.name) == ocfs2Length && strings.HasPrefix(k.name, ocfs2Type)
+}
+
+// tryAgain repeats a try that has failed. It returns false if the failure is final.
+func (s *Space) tryAgain(k *kernelLock) bool {
+	x, pauses := &k.tasks[0], tryPauses
+	if k.isFirstFlock() {
+		pauses = flockPauses
+	}
+	if int(x.tries) >= len(pauses) {
+		return false
+	}
+	x.flags &^= client.NotifyHolders
+	x.tries++
+	s.repeat(k, pauses[x.tries-1])
+	return true
+}

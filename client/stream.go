@@ -368,7 +368,8 @@ func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 }
 
 // handleEvent passes an event to its lock or range. A denied lock that was left with its lockspace
-// is not known any more: the denial is acknowledged here.
+// is not known any more: the denial is acknowledged here. One with a token is that of a conversion: the lock may be
+// one of an earlier process and still in use, and the acknowledgement would unlock it.
 func (n *Node) handleEvent(e *gulmv1.Event) {
 	if l := n.locks[e.GetLock()]; l != nil {
 		l.handleEvent(e)
@@ -379,7 +380,7 @@ func (n *Node) handleEvent(e *gulmv1.Event) {
 		c.handleEvent(e)
 		return
 	}
-	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED {
+	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && e.GetToken() == 0 {
 		n.acknowledgeEnd(e.GetLock())
 	}
 }

@@ -7,8 +7,6 @@ package kernel
 
 import (
 	"log/slog"
-	"net"
-	"strconv"
 	"sync"
 	"time"
 
@@ -46,18 +44,13 @@ func Open(cfg Config) (*DLM, error) {
 	limits := newLimits(cfg)
 	control, err := kerneldlm.New(kerneldlm.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
-		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: listenDLM, Log: cfg.Log, OnLimit: limits.Blocked}),
+		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: newPorts(cfg.Log).listen, Log: cfg.Log, OnLimit: limits.Blocked}),
 	})
 	if err != nil {
 		return nil, err
 	}
 	limits.start(control.Master, control.Waits)
 	return &DLM{control: control, limits: limits, fcntl: startFcntl(cfg, control)}, nil
-}
-
-// listenDLM opens the DLM's port at the loopback address of a member that this process plays.
-func listenDLM(number int) (net.Listener, error) {
-	return net.Listen("tcp4", net.JoinHostPort(dlmmaster.Address(number).String(), strconv.Itoa(kerneldlm.Port)))
 }
 
 // Start takes the DLM over. It returns when file systems can be mounted, or after Leave. Call it once.

@@ -42,6 +42,8 @@ type kernel struct {
 	kill   func()
 	// fenced: the newest daemon was never served, since the servers had lost entries.
 	fenced bool
+	// purged gets the processes whose orphans another member wants unlocked.
+	purged chan uint32
 
 	mu sync.Mutex
 	// changed is signalled for conn, backlog, replies, stopped and interrupted.
@@ -64,7 +66,7 @@ type kernel struct {
 }
 
 func newKernel(t *testing.T, node uint32) *kernel {
-	k := &kernel{t: t, node: node, locks: map[uint32]*lkb{}, replies: map[uint64]recovery{}}
+	k := &kernel{t: t, node: node, locks: map[uint32]*lkb{}, replies: map[uint64]recovery{}, purged: make(chan uint32, 16)}
 	k.changed = sync.NewCond(&k.mu)
 	return k
 }

@@ -207,6 +207,8 @@ func (k *kernel) take(m *message) {
 	switch {
 	case m.kind == cancel && l == nil:
 		k.send(aboutLock, &message{kind: cancelReply, received: m.sent, result: noSuchLock})
+	case m.kind == purge:
+		k.purged <- m.pid
 	case l != nil:
 		l.take(m)
 	case m.kind != blocking:

@@ -14,6 +14,9 @@ import (
 // Number is the master's number among the members of the kernel's lockspaces.
 const Number = 1
 
+// addresses are those of all members.
+var addresses = netip.PrefixFrom(Address(0), 16)
+
 // Address returns where a member of the kernel's lockspaces is: only this machine can reach it.
 func Address(number int) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 71, byte(number >> 8), byte(number)})
@@ -39,7 +42,7 @@ type Master struct {
 
 	mu      sync.Mutex
 	spaces  map[uint32]*Space
-	members map[int]net.Listener
+	members map[int]net.Listener // nil for one whose port is not open yet
 	links   map[*link]bool
 	// kernel is the newest connection to the master. connected is closed with the first one.
 	kernel    *link
@@ -60,7 +63,9 @@ func (m *Master) Close() {
 	m.cancel()
 	m.mu.Lock()
 	for _, l := range m.members {
-		_ = l.Close()
+		if l != nil {
+			_ = l.Close()
+		}
 	}
 	for l := range m.links {
 		_ = l.conn.Close()
@@ -69,31 +74,49 @@ func (m *Master) Close() {
 	m.running.Wait()
 }
 
-// Play answers for a member from now on. A repeated call changes nothing.
+// Play answers for a member from now on. A repeated call changes nothing. If the port cannot be opened, that is tried again
+// in the background.
 func (m *Master) Play(number int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.members[number] != nil || m.ctx.Err() != nil {
+	l, isPlayed := m.members[number]
+	if l != nil || m.ctx.Err() != nil {
 		return m.ctx.Err()
 	}
 	l, err := m.cfg.Listen(number)
-	if err != nil {
+	if m.members[number] = l; err != nil {
+		if !isPlayed {
+			m.running.Go(func() { m.playLater(number) })
+		}
 		return fmt.Errorf("port of the kernel's DLM for member %d: %w", number, err)
 	}
-	m.members[number] = l
 	if number == Number {
 		m.listening = time.Now()
 	}
-	m.running.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			m.running.Go(func() { m.serve(&link{conn: conn, member: uint32(number)}) })
-		}
-	})
+	m.running.Go(func() { m.accept(l, number) })
 	return nil
+}
+
+func (m *Master) playLater(number int) {
+	for m.await(nil, repeatPause); m.Play(number) != nil && m.ctx.Err() == nil; {
+		m.await(nil, repeatPause)
+	}
+}
+
+// accept serves the connections to a member until Close.
+func (m *Master) accept(l net.Listener, number int) {
+	for {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+			m.running.Go(func() { m.serve(&link{conn: conn, member: uint32(number)}) })
+		case m.ctx.Err() != nil:
+			return
+		default:
+			m.cfg.Log.Warn("connection of the dlm not accepted", "peer", number, "err", err)
+			m.await(nil, repeatPause)
+		}
+	}
 }
 
 // link is a connection of the kernel to a member that the master plays.
@@ -144,6 +167,10 @@ func (l *link) flush() {
 func (m *Master) serve(l *link) {
 	defer l.conn.Close()
 	m.mu.Lock()
+	if m.ctx.Err() != nil { // Close has not seen it
+		m.mu.Unlock()
+		return
+	}
 	m.links[l] = true
 	if l.member == Number {
 		if m.kernel == nil {
@@ -191,7 +218,7 @@ func (m *Master) handle(l *link, h header, body []byte) error {
 		if err != nil {
 			return err
 		}
-		if s == nil || !s.handle(l, &msg) {
+		if msg.node = h.node; s == nil || !s.handle(l, &msg) {
 			l.refuseTry(h.space, &msg)
 		}
 		return nil

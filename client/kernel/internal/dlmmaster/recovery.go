@@ -129,6 +129,9 @@ func (s *Space) answer(r *recovery) error {
 		s.locks.Recalled()
 		s.dropFormer()
 	}
+	if s.ctx.Err() != nil {
+		return nil
+	}
 	if i := slices.IndexFunc(questions, func(q question) bool { return q.link.member == Number }); i >= 0 {
 		s.link = questions[i].link
 	}

@@ -51,11 +51,16 @@ func (s *Space) handle(l *link, m *message) bool {
 	if s.former != nil {
 		return false
 	}
+	if m.kind == purge && l.member != Number && s.locks != nil {
+		s.passPurge(purgeRequest{l.member, m.pid})
+	}
 	if l.member != Number || s.locks == nil {
 		return true
 	}
 	s.link = l
 	s.resume()
+	s.mayOrphan = s.mayOrphan || m.flags&flagPersistent != 0
+	s.openInbox(m.node)
 	m.extra = slices.Clone(m.extra)
 	switch k := s.byNumber[m.sent]; {
 	case m.kind == request || m.kind == lookup:

@@ -98,6 +98,8 @@ func TestRestart_DeadlockBetweenModes(t *testing.T) {
 				continue
 			case other == client.EX: // it must not come between
 				y.want(deadlock, client.PR)
+				b.withoutDaemon(func() {}) // the servers repeat the denial
+				x.wantNoResult()
 				y.release()
 				x.want(granted, client.CW)
 			default:

@@ -15,6 +15,9 @@ type Space struct {
 	master *Master
 	id     uint32
 	log    *slog.Logger
+	// ctx ends with Close, and with the master.
+	ctx    context.Context
+	endCtx context.CancelFunc
 
 	mu    sync.Mutex
 	locks Locks // nil after Close
@@ -28,6 +31,7 @@ type Space struct {
 	followed
 	recovering
 	refusals
+	purging
 }
 
 // kernelLock is a lock of the kernel.
@@ -72,6 +76,8 @@ func (m *Master) Open(name string, id uint32) (*Space, error) {
 		return nil, fmt.Errorf("list of the kernel's locks: %w", err)
 	}
 	s.beginTakeover()
+	s.own = map[*client.Lock]*ownLock{}
+	s.ctx, s.endCtx = context.WithCancel(m.ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.spaces[id] = s
@@ -109,6 +115,7 @@ func (s *Space) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.locks = nil
+	s.endCtx()
 	if err := s.present.remove(); err != nil {
 		s.log.Warn("list of the kernel's locks is not removed", "err", err)
 	}

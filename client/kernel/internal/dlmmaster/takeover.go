@@ -179,6 +179,7 @@ func (t *told) heldMode(noted presence) client.Mode {
 func (s *Space) recall(t *told) *kernelLock {
 	k := &kernelLock{number: t.sent, name: resourceName(t.name), unused: true, newest: *t.message()}
 	s.byNumber[t.sent] = k
+	s.mayOrphan = s.mayOrphan || t.flags&flagPersistent != 0
 	if t.queue == isWaiting {
 		if s.release(t.sent); s.locks != nil {
 			s.wait(k, request, grant, nil)
@@ -255,6 +256,9 @@ func (s *Space) dropFormer() {
 		return
 	}
 	s.release(append(slices.Collect(maps.Keys(s.former)), noLock)...)
+	if s.ctx.Err() != nil { // the servers may still have them
+		return
+	}
 	for lock := range s.former {
 		if err := s.present.set(lock, gone); err != nil {
 			s.log.Error("unlocked lock is not noted", "lock", lock, "err", err)
@@ -275,7 +279,7 @@ func (s *Space) release(locks ...uint32) {
 	for _, r := range released {
 		select {
 		case <-r:
-		case <-s.master.ctx.Done():
+		case <-s.ctx.Done():
 		}
 	}
 }

@@ -17,6 +17,8 @@ type task struct {
 	value []byte
 	// isAhead: the kernel has not requested it; see ahead.
 	isAhead bool
+	// waited: the servers have queued it, so it did not begin a deadlock.
+	waited bool
 	// tries is how often a request that does not wait has failed.
 	tries uint8
 	// answer is the message for which the kernel waits, 0 for none. At most one task of a lock has one, and it is the last.
@@ -129,6 +131,8 @@ func (s *Space) OnResult(l *client.Lock, err error) {
 	defer s.mu.Unlock()
 	if k := s.byLock[l]; k != nil {
 		s.end(k, err)
+	} else if o := s.own[l]; o != nil {
+		o.result <- err
 	}
 }
 
@@ -172,7 +176,7 @@ func (s *Space) goesOn(k *kernelLock, err error) bool {
 	isTry, isDeadlock := errors.Is(err, client.ErrTryFailed), errors.Is(err, client.ErrDeadlock)
 	switch {
 	case errors.Is(err, client.ErrWaits):
-		if x.answer != 0 && x.answer != grant && x.flags&flagNoQueue == 0 { // a try waits only to learn whether a lock is in use
+		if x.waited = true; x.answer != 0 && x.answer != grant && x.flags&flagNoQueue == 0 { // a try waits only to learn whether a lock is in use
 			s.tell(k, x.answer, queued)
 			x.answer = grant
 		}
@@ -218,7 +222,7 @@ func (s *Space) insist(k *kernelLock) {
 	k.tasks = []task{x}
 	if x.kind == request { // this is another lock
 		delete(s.byLock, k.lock)
-	} else if k.isBetween() {
+	} else if k.isBetween() && !x.waited {
 		s.log.Info("conversion of the kernel would deadlock after a restart, waiting in CR", "resource", k.name)
 		k.demoted = true
 		s.mark(k, markOf(k.mode)|lowered)

@@ -6,6 +6,9 @@ import "lock_gulmd/client"
 func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if o := s.own[l]; o != nil && len(o.wanted) == 0 {
+		o.wanted <- struct{}{}
+	}
 	k := s.byLock[l]
 	switch {
 	case k == nil:

@@ -120,6 +120,8 @@ const (
 // message is about a lock.
 type message struct {
 	kind kind
+	// node is the sender, from the header.
+	node uint32
 	// sent is the sender's number of the lock, received the receiver's.
 	sent, received uint32
 	pid            uint32

@@ -271,34 +271,3 @@ waiter() { # story: a node waits for the locks of one that fails, which boots ag
 	done
 	finish 1 2 3
 }
-
-agree() { # story: random requests of two nodes for one lock have the results that the lock engine gives
-	local n users=()
-	cat >"$dir/device.pl" <<'PERL'
-use Fcntl; use IO::Select; use IO::Socket::INET; use Socket "MSG_WAITALL";
-sub ask { my $result = syswrite $_[0], $_[1]; defined $result ? $result : -$! }
-sub lockspace { ask($_[0], pack "a184", pack "L3 C2 x2 L2 a*", 6, 0, 0, $_[1], 1, 0, $_[2], "agree") }
-sysopen my $control, "/dev/misc/dlm-control", O_RDWR or die $!;
-my $number = lockspace($control, 4, 0);
-$SIG{TERM} = sub { lockspace($control, 5, $number); exit };
-select undef, undef, undef, 0.1 until -e "/dev/misc/dlm_agree";
-my $listener = IO::Socket::INET->new(Listen => 1, LocalPort => 4000) or die $!;
-open my $begins, ">", "/share/begins$ENV{NODE}" or die $!;
-while (my $peer = $listener->accept) {
-  sysopen my $dlm, "/dev/misc/dlm_agree", O_RDWR or die $!;
-  my $both = IO::Select->new($peer, $dlm);
-  for (my ($request, $result) = "-"; $request;) {
-    for my $from ($both->can_read) {
-      if ($from == $dlm) { sysread $dlm, $result, 104; syswrite $peer, pack "a104", $result }
-      else { recv $peer, $request, 184, MSG_WAITALL; syswrite $peer, pack "l x100", ask($dlm, $request) if $request }
-    }
-  }
-}
-PERL
-	CGO_ENABLED=0 go test -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
-	rm -f "$dir"/begins?
-	each "1 2" 'perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'
-	for n in 1 2; do soon 30 test -e "$dir/begins$n"; done
-	within "$dir/bin/agree" -test.run Device -devices 10.9.0.1:4000,10.9.0.2:4000 -test.v 2>&1 | tee "$dir/agree.log" | grep -v '^ *=' || die "see agree.log"
-	each "1 2" 'kill $(</run/device)'
-}

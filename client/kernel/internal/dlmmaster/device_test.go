@@ -123,8 +123,20 @@ func (d *device) read() {
 	}
 }
 
-// request sends a request, and returns the result of the system call.
+// deviceLimit is how long a kernel may take for what nothing blocks, also across a restart of its daemon.
+const deviceLimit = time.Minute
+
+// request is send for a request that the kernel must accept.
 func (u *deviceUser) request(what uint8, mode client.Mode, flags uint32, value []byte) uint32 {
+	result := u.send(what, mode, flags, value)
+	if result < 0 {
+		u.t.Errorf("user %d: request %d for lock %x in %v with %x: error %d", u.number, what, u.id, mode, flags, -result)
+	}
+	return uint32(result)
+}
+
+// send sends a request, and returns the result of the system call.
+func (u *deviceUser) send(what uint8, mode client.Mode, flags uint32, value []byte) int32 {
 	b := make([]byte, deviceRequestBytes)
 	binary.LittleEndian.PutUint32(b, deviceVersion)
 	b[12], b[13], b[16], b[17] = what, 1, byte(mode), byte(len(u.name))
@@ -136,11 +148,13 @@ func (u *deviceUser) request(what uint8, mode client.Mode, flags uint32, value [
 	if _, err := u.conn.Write(b); err != nil {
 		u.t.Fatal(err)
 	}
-	result := <-u.accepts
-	if result < 0 {
-		u.t.Errorf("user %d: request %d for lock %x in %v with %x: error %d", u.number, what, u.id, mode, flags, -result)
+	select {
+	case result := <-u.accepts:
+		return result
+	case <-time.After(deviceLimit):
+		u.t.Fatalf("user %d: the system call for request %d does not return", u.number, what)
+		return 0
 	}
-	return uint32(result)
 }
 
 func (u *deviceUser) lock(mode client.Mode, flags uint32) {
@@ -175,7 +189,7 @@ func (u *deviceUser) told() (all string) {
 func (d *device) await() {
 	u := d.users[0]
 	u.lock(client.NL, flagExpedite)
-	<-u.results
+	u.next()
 	u.unlock(0, nil)
-	<-u.results
+	u.next()
 }

@@ -1,0 +1,199 @@
+# The node daemon as the master of the kernel's locks: restarts at any instant, the order of releases, and who may talk to it.
+# shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
+
+debs+=(nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libgmp10 libedit2)
+modules+=(net/netfilter/{nf_tables,nfnetlink}.ko.xz)
+
+# test_devices TESTS runs tests of the package dlmmaster against the DLM of nodes 1 and 2.
+test_devices() {
+	local n
+	serve_device >"$dir/device.pl"
+	[[ -e $dir/bin/agree ]] || CGO_ENABLED=0 go test -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
+	rm -f "$dir"/begins?
+	each "1 2" 'mountpoint -q /sys/kernel/debug || mount -t debugfs debug /sys/kernel/debug
+		perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'
+	for n in 1 2; do soon 60 test -e "$dir/begins$n"; done
+	within "$dir/bin/agree" -test.run "$1" -devices 10.9.0.1:4000,10.9.0.2:4000 -tables "$dir" -test.v 2>&1 | tee "$dir/agree.log" | grep -v '^ *=' || die "see agree.log"
+	each "1 2" 'kill $(</run/device); while [[ -e /sys/kernel/dlm/agree ]]; do pause 0.1; done'
+}
+
+# serve_device prints a program that passes requests from TCP on to the DLM's device. Those from 200 on are for itself.
+serve_device() {
+	cat <<'PERL'
+use Fcntl; use IO::Select; use IO::Socket::INET; use Socket qw(MSG_WAITALL IPPROTO_TCP TCP_NODELAY);
+sub nap { select undef, undef, undef, shift }
+sub slurp { open my $file, "<", shift or die $!; local $/; <$file> }
+sub ask { my $result = syswrite $_[0], $_[1]; defined $result ? $result : -$! }
+sub lockspace { ask($_[0], pack "a184", pack "L3 C2 x2 L2 a*", 6, 0, 0, $_[1], 1, 0, $_[2], "agree") }
+sub daemon { 0 + slurp "/run/gulm/pid" or die "no daemon" }
+my %own = (
+  200 => sub { kill "STOP", daemon },
+  201 => sub { my $pid = daemon; kill "KILL", $pid; nap 0.01 while kill 0, $pid; nap 0.05 },
+  202 => sub { open my $table, ">", "/share/table$ENV{NODE}" or die $!; print $table slurp "/sys/kernel/debug/dlm/agree_locks"; close $table or die $! },
+);
+sysopen my $control, "/dev/misc/dlm-control", O_RDWR or die $!;
+my $number = lockspace($control, 4, 0);
+$SIG{TERM} = sub { lockspace($control, 5, $number); exit };
+nap 0.1 until -e "/dev/misc/dlm_agree";
+my $listener = IO::Socket::INET->new(Listen => 1, LocalPort => 4000, ReuseAddr => 1) or die $!;
+open my $begins, ">", "/share/begins$ENV{NODE}" or die $!;
+while (my $peer = $listener->accept) {
+  setsockopt $peer, IPPROTO_TCP, TCP_NODELAY, 1;
+  sysopen my $dlm, "/dev/misc/dlm_agree", O_RDWR or die $!;
+  my $both = IO::Select->new($peer, $dlm);
+  for (my ($request, $result) = "-"; $request;) {
+    for my $from ($both->can_read) {
+      if ($from == $dlm) { sysread $dlm, $result, 104; syswrite $peer, pack "a104", $result; next }
+      recv $peer, $request, 184, MSG_WAITALL;
+      next if !$request;
+      my $command = $own{unpack "x12 C", $request};
+      $command->() if $command;
+      syswrite $peer, pack "l x100", $command ? 0 : ask($dlm, $request);
+    }
+  }
+}
+PERL
+}
+
+agree() { # story: random requests of two nodes have the results of the lock engine; with daemons killed, the kernels' tables never conflict
+	test_devices 'Device_(Agrees|Restarts)'
+	not_fenced
+}
+
+granted() { # story: a try from PR to CW between two node daemons is refused while another node has PR
+	test_devices Device_TryBetweenDaemons
+}
+
+# mixed_io prints a program that reads and writes one file with and without O_DIRECT, until /run/stop exists. Each node counts in a block
+# of its own: it reads there what it has written, and never an older number than before in that of the other one.
+mixed_io() {
+	cat <<'PERL'
+use Fcntl qw(:DEFAULT O_DIRECT);
+my ($user, $own, @seen) = (shift, $ENV{NODE} - 1, 0, 0);
+sysopen my $cached, "/$user/image", O_RDWR or die $!;
+sysopen my $direct, "/$user/image", O_RDWR | O_DIRECT or die $!;
+open my $noted, ">", "/share/mixed.$user.$ENV{NODE}" or die $!;
+my $buffer = "x" x 16384;
+vec($buffer, 0, 8) = 0; # from here on it stays at its address
+my $at = -unpack("Q", pack "p", $buffer) % 4096;
+for (my $i = 1; !-e "/run/stop"; $i++) {
+  my $file = rand() < 0.5 ? $cached : $direct;
+  if (rand() < 0.2) {
+    substr $buffer, $at, 4, pack "N", ++$seen[$own];
+    sysseek $file, 4096 * $own, 0;
+    syswrite($file, $buffer, 4096, $at) == 4096 or die "write: $!";
+  } else {
+    sysseek $file, 0, 0;
+    sysread($file, $buffer, 8192, $at) == 8192 or die "read: $!";
+    my @now = unpack "x$at N x4092 N", $buffer;
+    $now[$own] == $seen[$own] && $now[1 - $own] >= $seen[1 - $own] or die "read @now after @seen";
+    @seen = @now;
+  }
+  syswrite $noted, ".";
+  select undef, undef, undef, 0.01;
+}
+PERL
+}
+
+mixed_count() { stat -c %s "$dir/mixed.$1.$2" 2>/dev/null || echo 0; } # USER N
+has_mixed() { (($(mixed_count "$1" "$2") >= $3)); }
+
+direct() { # story: two nodes use one file with and without O_DIRECT, while their daemons are killed 20 times
+	local index kill victims before n u
+	file_systems_only || return 0
+	index=$(commit_index)
+	mixed_io >"$dir/mixed.pl"
+	rm -f "$dir"/mixed.*.*
+	use 1 2
+	for u in "${users[@]}"; do
+		on 1 "head -c 8192 /dev/zero >/$u/image && sync /$u/image"
+		each "1 2" "touch /run/writing.mixed$u
+			(perl /share/mixed.pl $u >>/share/mixed\$NODE.log 2>&1 || touch /run/failed; rm /run/writing.mixed$u) &"
+	done
+	for ((kill = 0; kill < 20; kill += ${#victims[@]})); do
+		victims=($((1 + kill % 2)))
+		((kill % 5 != 3)) || victims=(1 2)
+		before=(0 "$(starts 1)" "$(starts 2)")
+		each "${victims[*]}" kill_daemon
+		for n in "${victims[@]}"; do soon 60 started "$n" $((before[n] + 1)); done
+		for u in "${users[@]}"; do
+			for n in 1 2; do soon 60 has_mixed "$u" "$n" $(($(mixed_count "$u" "$n") + 3)); done
+		done
+	done
+	step "$(cat "$dir"/noded[12].log | grep -c 'waiting in CR' || true) conversions have met a deadlock after a restart"
+	check "failed nodes" "" "$(failures "$index")"
+	finish 1 2
+}
+
+turns() { # story: two nodes call flock without waiting, each after the other one has unlocked
+	local refused u
+	file_systems_only || return 0
+	cat >"$dir/turns.pl" <<'PERL'
+use Fcntl ":flock"; use IO::Socket::INET;
+open my $file, ">>", shift or die $!;
+my ($peer, $refused) = (undef, 0);
+if ($ENV{NODE} == 1) { $peer = IO::Socket::INET->new(Listen => 1, LocalPort => 4001, ReuseAddr => 1)->accept }
+else { select undef, undef, undef, 0.1 until $peer = IO::Socket::INET->new("10.9.0.1:4001"); syswrite $peer, "." }
+for (1 .. 100) {
+  sysread $peer, my $token, 1 or die "the other node has ended";
+  if (flock $file, LOCK_EX | LOCK_NB) { flock $file, LOCK_UN } else { $refused++ }
+  syswrite $peer, ".";
+}
+print "$refused\n";
+PERL
+	use 1 2
+	for u in "${users[@]}"; do
+		refused=$(limit=300 each "1 2" "perl /share/turns.pl /$u/turns" | awk '{ sum += $1 } END { print sum }')
+		step "$u: $refused of 200 refused"
+		[[ $MASTER != servers ]] || check "$u: refused calls" 0 "$refused" # else it is up to Linux
+		on 1 "flock /$u/turns -c 'touch /share/held.$u; until [ -e /share/tried.$u ]; do sleep 0.2; done' >/dev/null 2>&1 &"
+		soon 60 test -e "$dir/held.$u"
+		! on 2 "flock -n /$u/turns true" || die "$u: both nodes hold the lock"
+		touch "$dir/tried.$u"
+		on 2 "flock /$u/turns true"
+	done
+	finish 1 2
+}
+
+# other_user prints a program that does as an ordinary user what only the kernel or the daemon may do. It fails if it succeeds.
+other_user() {
+	cat <<'PERL'
+use IO::Select; use IO::Socket::INET;
+my ($what, $space) = @ARGV;
+my %master = (LocalAddr => "127.71.0.9", PeerAddr => "127.71.0.1:21064", Timeout => 2);
+if ($what eq "connect") { # to the master, and as the master to the kernel
+  die "connected to the master" if IO::Socket::INET->new(%master);
+  die "connected to the kernel" if IO::Socket::INET->new(%master, LocalAddr => "127.71.0.1", PeerAddr => "127.71.0.2:21064");
+} elsif ($what eq "listen") {
+  my $port = IO::Socket::INET->new(LocalAddr => "127.71.0.99:21064", Listen => 1) or die $!;
+  print "listening\n"; close STDOUT;
+  die "got a connection" if IO::Select->new($port)->can_read(5);
+} else {
+  my $port = IO::Socket::INET->new(%master) or die "connect: $!";
+  my $body = pack("l<18", 1, 0, 0, 900000, (0) x 9, -1, (0) x 4) . "hello";
+  syswrite $port, pack("V3 v C2", 0x30001, $space, 0, 16 + length $body, 1, 0) . $body;
+  die "got an answer" if $what eq "request" && sysread $port, my $answer, 4096;
+}
+PERL
+}
+
+anyuser() { # story: an ordinary user can pose neither as the kernel nor as its master (MASTER=servers)
+	local as='setpriv --reuid=65534 --regid=65534 --clear-groups' run='perl /run/user.pl' space
+	[[ $MASTER == servers ]] || return 0
+	other_user >"$dir/user.pl"
+	use 1 2
+	space=$(on 1 'install -m 644 /share/user.pl /run/; cat /sys/kernel/dlm/*/id' | sed -n 1p)
+	soon 60 on 1 'nft list table ip gulm_dlm'
+	on 1 "$as $run connect"
+	on 1 "set -o pipefail; $as $run listen | { read -r _; ! timeout 2 bash -c ': </dev/tcp/127.71.0.99/21064'; }"
+
+	step "without the packet filter"
+	on 1 "nft delete table ip gulm_dlm
+		$as $run request $space
+		$as unshare --user --map-root-user $run request $space
+		kill -STOP \$(</run/gulm/pid); $as $run close $space; kill -CONT \$(</run/gulm/pid)"
+	soon 30 grep 'only the kernel may use it.*user 65534' "$dir/noded1.log"
+	goes_on 1 2
+	check "locks of the user" "" "$(gulm locks | grep kernel/dbba0 || true)"
+	finish 1 2
+}

@@ -168,6 +168,9 @@ if ($what eq "connect") { # to the master, and as the master to the kernel
   my $port = IO::Socket::INET->new(LocalAddr => "127.71.0.99:21064", Listen => 1) or die $!;
   print "listening\n"; close STDOUT;
   die "got a connection" if IO::Select->new($port)->can_read(5);
+} elsif ($what eq "visit") { # root plays the kernel for that listener
+  <STDIN> or die "nobody listens";
+  die "connected to a user" if IO::Socket::INET->new(%master, PeerAddr => "127.71.0.99:21064");
 } else {
   my $port = IO::Socket::INET->new(%master) or die "connect: $!";
   my $body = pack("l<18", 1, 0, 0, 900000, (0) x 9, -1, (0) x 4) . "hello";
@@ -185,7 +188,7 @@ anyuser() { # story: an ordinary user can pose neither as the kernel nor as its 
 	space=$(on 1 'install -m 644 /share/user.pl /run/; cat /sys/kernel/dlm/*/id' | sed -n 1p)
 	soon 60 on 1 'nft list table ip gulm_dlm'
 	on 1 "$as $run connect"
-	on 1 "set -o pipefail; $as $run listen | { read -r _; ! timeout 2 bash -c ': </dev/tcp/127.71.0.99/21064'; }"
+	on 1 "set -o pipefail; $as $run listen | $run visit"
 
 	step "without the packet filter"
 	on 1 "nft delete table ip gulm_dlm

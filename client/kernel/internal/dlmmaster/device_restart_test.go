@@ -24,10 +24,7 @@ const (
 
 // openDevices returns the nodes, with a number of users beside the first one.
 func openDevices(t *testing.T, name string, users int) (all []*device) {
-	if *devices == "" {
-		t.Skip("needs nodes with real kernels: deploy/ci/kernel.sh agree granted")
-	}
-	for address := range strings.SplitSeq(*devices, ",") {
+	for _, address := range nodeAddresses(t) {
 		d := openDevice(t, address, name, 1+users)
 		t.Cleanup(d.close)
 		all = append(all, d)

@@ -20,17 +20,22 @@ var (
 	first   = flag.Uint64("first", 0, "the seed of the first sequence of requests")
 )
 
+func nodeAddresses(t *testing.T) []string {
+	if *devices == "" {
+		t.Skip("needs nodes with real kernels: deploy/ci/kernel.sh agree granted")
+	}
+	return strings.Split(*devices, ",")
+}
+
 // TestDevice_Agrees: random sequences of requests have the same results with real kernels as in the lock engine, whether they manage the
 // locks or the lock servers.
 func TestDevice_Agrees(t *testing.T) {
-	if *devices == "" {
-		t.Skip("needs nodes with real kernels: deploy/ci/kernel.sh agree")
-	}
+	addresses := nodeAddresses(t)
 	for seed := *first; seed < *first+10; seed++ {
 		t.Log("seed", seed)
 		var nodes [][]requester
 		var all []*device
-		for address := range strings.SplitSeq(*devices, ",") {
+		for _, address := range addresses {
 			d := openDevice(t, address, fmt.Sprint("agree", seed), 4)
 			all = append(all, d)
 			nodes = append(nodes, []requester{d.users[1], d.users[2], d.users[3]})

@@ -120,7 +120,7 @@ direct() { # story: two nodes use one file with and without O_DIRECT, while thei
 			for n in 1 2; do soon 60 has_mixed "$u" "$n" $(($(mixed_count "$u" "$n") + 3)); done
 		done
 	done
-	step "$(cat "$dir"/noded[12].log | grep -c 'waiting in CR' || true) conversions have met a deadlock after a restart"
+	step "$(cat "$dir"/noded[12].log | grep -c 'waiting in a weaker mode' || true) conversions have met a deadlock after a restart"
 	check "failed nodes" "" "$(failures "$index")"
 	finish 1 2
 }

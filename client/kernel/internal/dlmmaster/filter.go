@@ -60,7 +60,7 @@ func nft(ctx context.Context, script string) error {
 	return nil
 }
 
-// probe returns an error if root cannot connect to a listener of root. Somebody else who has the port proves nothing.
+// probe returns an error if root cannot connect to a listener of root. A port that is in use proves nothing.
 func probe(ctx context.Context, address netip.AddrPort) error {
 	l, err := net.Listen("tcp4", address.String())
 	if err != nil {

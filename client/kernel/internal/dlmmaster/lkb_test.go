@@ -136,7 +136,7 @@ func (l *lkb) cancel() {
 	}
 }
 
-// forceUnlock is what the exit of the user's process does. Nobody waits for its result.
+// forceUnlock is what the exit of the user's process does. No user waits for its result.
 func (l *lkb) forceUnlock() {
 	l.enter()
 	defer l.mu.Unlock()

@@ -61,7 +61,7 @@ var errNoSocket = errors.New("its socket is not in the table of this network nam
 // check returns why a connection may not be the kernel's.
 func (l *kernelListener) check(conn net.Conn) error {
 	own, peer := conn.LocalAddr().(*net.TCPAddr).AddrPort(), conn.RemoteAddr().(*net.TCPAddr).AddrPort()
-	// The kernel binds its socket to its own address. A program of root that connects for somebody else does not.
+	// The kernel binds its socket to its own address. A program of root that connects for another user does not.
 	if !addresses.Contains(peer.Addr().Unmap()) {
 		return errors.New("it does not come from the address of a member")
 	}

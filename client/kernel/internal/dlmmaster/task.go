@@ -223,7 +223,7 @@ func (s *Space) insist(k *kernelLock) {
 	if x.kind == request { // this is another lock
 		delete(s.byLock, k.lock)
 	} else if k.isBetween() && !x.waited {
-		s.log.Info("conversion of the kernel would deadlock after a restart, waiting in CR", "resource", k.name)
+		s.log.Info("conversion of the kernel would deadlock after a restart, waiting in a weaker mode", "resource", k.name)
 		k.demoted = true
 		s.mark(k, markOf(k.mode)|lowered)
 		k.tasks[0].flags |= client.Flag(k.newest.flags) & client.Value

@@ -5,7 +5,9 @@ withdraw() { # story: a GFS2 gives up on one node, whose disk fails, and that ma
 	local users=(gfs2)
 	use 1 2 3
 	goes_on 1 2 3
-	on 2 'disk error; sync -f /gfs2 || true; until grep 1 /sys/fs/gfs2/e2e:data/withdraw; do sleep 0.1; done' >"$dir/withdraw.log"
+	# A failed read is not enough. The change of a cached file needs no read, and a write to the journal.
+	on 2 'exec 3>/gfs2/cached; disk error; chmod 600 /dev/fd/3 || true; sync -f /dev/fd/3 || true
+		until grep 1 /sys/fs/gfs2/e2e:data/withdraw; do sleep 0.1; done' >"$dir/withdraw.log"
 	on 1 "has gfs2 2 $(synced gfs2 2)"
 	goes_on 1 3
 	# The DLM reports it as failed, which is all that Linux 6.19 would do, and knows it again after that.

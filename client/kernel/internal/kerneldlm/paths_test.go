@@ -337,3 +337,16 @@ func (w *world) users(name string) (nodes []int) {
 	}
 	return nodes
 }
+
+// TestPeers_NoPingOnLoopback: the members that the daemon plays itself are not watched.
+func TestPeers_NoPingOnLoopback(t *testing.T) {
+	for dlm, want := range map[client.KernelDLM]int{client.DLMOverTCP: 1, client.DLMOfServers: 0} {
+		c := &Controller{notes: &notes{
+			Own: own{Number: 2, DLM: dlm}, Peers: map[int]*peer{1: {Addresses: []string{"127.71.0.1"}}},
+			Lockspaces: map[string]*spaceNote{"data": {Members: []member{{Number: 1}}}},
+		}}
+		if got := c.watched(); len(got) != want {
+			t.Errorf("%v: pings %v", dlm, got)
+		}
+	}
+}

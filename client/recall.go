@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // Recall returns a lock that an earlier process of the node daemon has taken with WithNumber. That process had it in mode held. From now
@@ -14,6 +15,7 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	ls.forget(number)
 	l := ls.newClaim(name)
 	l.number, l.phase, l.mode = number, lockHeld, held
 	l.held.Store(true)
@@ -40,6 +42,20 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	return l
 }
 
+// forget ends the Lock that this process has with a number, if any, and leaves the servers' lock as it is. So Recall and Release also work
+// for a lock of this process.
+func (ls *Lockspace) forget(number uint64) {
+	l := ls.node.locks[number]
+	if l == nil {
+		return
+	}
+	if l.call != nil {
+		l.endCall(l.call, gulmerr.ErrCanceled)
+	}
+	l.remove()
+	ls.locks--
+}
+
 // Recalled says that Recall has been called for all locks of earlier processes in this lockspace that are still in use. Until
 // then, an unlock that the servers have lost is not repeated for a lock with WithNumber: it could be one of those.
 func (ls *Lockspace) Recalled() {
@@ -54,6 +70,7 @@ func (ls *Lockspace) Release(number uint64) <-chan struct{} {
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	ls.forget(number)
 	released := make(chan struct{})
 	n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	n.pipe.push(&request{

@@ -12,6 +12,7 @@ description: |-
   Logs a machine in to the lock servers, so that its programs can use locks,
   and controls the kernel's DLM for cluster file systems.
 depends: [gulm-tools, passwd]
+recommends: [nftables]
 scripts:
   preinstall: deploy/package/scripts/account.sh
   postinstall: deploy/package/scripts/node-installed.sh

@@ -8,7 +8,7 @@ modules+=(net/netfilter/{nf_tables,nfnetlink}.ko.xz)
 test_devices() {
 	local n
 	serve_device >"$dir/device.pl"
-	[[ -e $dir/bin/agree ]] || CGO_ENABLED=0 go test -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
+	[[ -e $dir/bin/agree ]] || CGO_ENABLED=0 go test -trimpath -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
 	rm -f "$dir"/begins?
 	each "1 2" 'mountpoint -q /sys/kernel/debug || mount -t debugfs debug /sys/kernel/debug
 		perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'

@@ -32,9 +32,10 @@ const (
 // kernel is the DLM of a machine, as far as a master sees it, with one lockspace. It reports what a real one does
 // not forgive. This file has its connection and its recovery, lkb_test.go its locks.
 type kernel struct {
-	t     *testing.T
-	node  uint32
-	linux linux
+	t          *testing.T
+	node       uint32
+	linux      linux
+	spaceFlags uint32
 	// space is that of the master, which the controller of the DLM tells about views.
 	space *Space
 	// daemon starts a process of the node daemon, and returns what kills it.
@@ -165,7 +166,7 @@ func (k *kernel) receive(about uint8, body []byte) {
 	case err != nil:
 		k.t.Error(err)
 	case r.step == askStatus:
-		own := settings{valueLen: valueLen}
+		own := settings{valueLen: valueLen, flags: k.spaceFlags}
 		k.send(aboutRecovery, &recovery{step: statusReply, result: k.status, id: r.id, answered: r.turn, extra: own.append(nil)})
 	case r.answered == k.turn:
 		k.replies[r.id] = r
@@ -199,6 +200,7 @@ func (k *kernel) stop() {
 	defer k.mu.Unlock()
 	k.status, k.stopped, k.interrupted = 0, true, false
 	k.turn++
+	k.removed = k.removed || k.spaceFlags&noDirectory != 0
 }
 
 // restart does both, as for a view with the same members.

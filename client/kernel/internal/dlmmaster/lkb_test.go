@@ -249,7 +249,7 @@ func (l *lkb) isReply(m *message) bool {
 	isForced := l.flags&flagForceUnlock != 0
 	switch {
 	case m.kind == unlockReply && l.unlocks, m.kind == cancelReply && l.cancels:
-		if l.awaited != 0 && !l.resend {
+		if l.awaited != 0 && !l.resend && l.granted != none { // Linux logs an error, and goes on
 			l.t.Errorf("%q: reply %d before that to message %d", l.name, m.kind, l.awaited)
 		}
 		l.unlocks, l.cancels = l.unlocks && m.kind != unlockReply, l.cancels && m.kind != cancelReply

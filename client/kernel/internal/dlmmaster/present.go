@@ -44,18 +44,26 @@ func openPresent(dir string, space uint32) (p present, former map[uint32]presenc
 	if err != nil {
 		return p, nil, err
 	}
+	if former, err = (present{f}).read(); err != nil {
+		return p, nil, errors.Join(err, f.Close())
+	}
+	return present{f}, former, nil
+}
+
+// read returns all locks that are not gone.
+func (p present) read() (former map[uint32]presence, err error) {
 	former = map[uint32]presence{}
 	buffer := make([]byte, 1<<16)
 	for at := int64(0); ; {
-		if at, err = unix.Seek(int(f.Fd()), at, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
-			return present{f}, former, nil // there is no more
+		if at, err = unix.Seek(int(p.file.Fd()), at, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
+			return former, nil // there is no more
 		}
 		read := 0
 		if err == nil {
-			read, err = f.ReadAt(buffer, at)
+			read, err = p.file.ReadAt(buffer, at)
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
-			return p, nil, errors.Join(err, f.Close())
+			return nil, err
 		}
 		for i, b := range buffer[:read] {
 			if presence(b) != gone {

@@ -32,6 +32,9 @@ type question struct {
 // Stop is called before the kernel is stopped. The first call after a restart of the process may take two seconds.
 func (s *Space) Stop() {
 	s.mu.Lock()
+	if s.flags&noDirectory != 0 && s.locks != nil {
+		s.forgetLocks()
+	}
 	drains := s.inherited && len(s.former) > 0
 	s.stopped, s.inherited = true, false
 	s.mu.Unlock()
@@ -127,10 +130,9 @@ func (s *Space) answer(r *recovery) error {
 	s.valueLen, s.flags = own.valueLen, own.flags
 	if r.result&locksTold != 0 && s.locks != nil {
 		s.locks.Recalled()
-		s.dropFormer()
-	}
-	if s.ctx.Err() != nil {
-		return nil
+		if !s.dropFormer() {
+			return nil
+		}
 	}
 	if i := slices.IndexFunc(questions, func(q question) bool { return q.link.member == Number }); i >= 0 {
 		s.link = questions[i].link

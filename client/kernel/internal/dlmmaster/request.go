@@ -182,8 +182,8 @@ func (s *Space) unlock(k *kernelLock, m *message) {
 // withdraw ends what a lock waits for, since it is unlocked by force. The kernel wants a reply to each message, in their order.
 func (s *Space) withdraw(k *kernelLock) {
 	i := k.awaited()
-	if i >= 0 && k.tasks[i].answer != grant {
-		s.tell(k, k.tasks[i].answer, queued)
+	if i >= 0 {
+		s.replyWithdrawn(k, &k.tasks[i])
 	}
 	if k.canceling {
 		k.canceling = false
@@ -216,9 +216,7 @@ func (s *Space) cancel(k *kernelLock) {
 		k.canceling = true
 		k.stopWaiting()
 	default:
-		if k.tasks[i].answer != grant {
-			s.tell(k, k.tasks[i].answer, queued)
-		}
+		s.replyWithdrawn(k, &k.tasks[i])
 		k.tasks[i] = task{kind: weaken, mode: k.mode} // the tasks before it may leave more
 		s.tell(k, cancelReply, canceled)
 	}

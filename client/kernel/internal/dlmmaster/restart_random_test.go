@@ -23,6 +23,9 @@ func TestRestart_random(t *testing.T) {
 			over := make(chan struct{})
 			for _, k := range []*kernel{a, b} {
 				k.linux = []linux{linux612, linux612, linux613, linux70}[rnd.IntN(4)]
+				if rnd.IntN(4) == 0 {
+					k.dropDirectory()
+				}
 				for range 2 {
 					own := split()
 					users.Go(func() {

@@ -165,6 +165,25 @@ func TestRestart_Overlaps(t *testing.T) {
 	})
 }
 
+// TestRestart_ForgottenMode: a lock whose mode the kernel has forgotten can be canceled across a restart, and is not demoted.
+func TestRestart_ForgottenMode(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y := a.holdIn("f", client.PR), b.holdIn("f", client.PR)
+		a.losing(func() { x.convert(client.CW, 0); x.cancel() })
+		x.want(canceled, client.PR)
+		x.convert(client.CW, 0)
+		x.wantNoResult()
+		a.losing(x.cancel)
+		x.want(canceled, client.PR)
+		y.convert(client.CW, 0)
+		y.wantNoResult()
+		x.convert(client.EX, uint32(client.DemoteOnDeadlock))
+		x.want(deadlock, client.PR)
+		x.release()
+		y.want(granted, client.CW)
+	})
+}
+
 // TestRestart_DuringRecovery: the next process does not take the end of its predecessor's recovery for the end of the list of locks.
 func TestRestart_DuringRecovery(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
@@ -251,6 +270,36 @@ func TestMaster_TryFollowsRelease(t *testing.T) {
 		x.convert(client.NL, 0)
 		y.want(granted, client.EX)
 		a.lock(name, client.EX, flags).want(notGranted, none)
+	})
+}
+
+// dropDirectory makes the lockspace one without a directory. It has no locks yet.
+func (k *kernel) dropDirectory() {
+	k.mu.Lock()
+	k.spaceFlags = noDirectory
+	k.mu.Unlock()
+	k.restart(2)
+}
+
+// TestMaster_NoDirectory: each recovery of such a lockspace drops the master's messages, and rewrites requests as for a new master.
+func TestMaster_NoDirectory(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		a.dropDirectory()
+		x, y, kept := a.holdIn("n", client.PR), b.holdIn("n", client.PR), a.hold("kept")
+		x.convert(client.EX, 0)
+		x.wantNoResult()
+		a.space.Stop()
+		a.stop()
+		y.release()
+		time.Sleep(time.Second)
+		a.space.Prepare(3, nil)
+		a.start()
+		x.want(granted, client.EX)
+		b.lock("kept", client.PR, flagNoQueue).want(notGranted, none)
+		for _, l := range []*lkb{x, kept} {
+			l.release()
+			b.hold(l.name)
+		}
 	})
 }
 

@@ -14,6 +14,8 @@ import (
 type takeover struct {
 	// former are the locks that an earlier process has left, until the kernel has told its locks. nil if there was none.
 	former map[uint32]presence
+	// round counts the calls of forgetLocks. What has waited across one is about locks that are forgotten.
+	round int
 	// inherited: this process has not stopped the kernel yet. A recovery under way is that of an earlier process, to which the kernel
 	// has told its locks, and must not finish.
 	inherited bool
@@ -45,6 +47,20 @@ func (s *Space) beginTakeover() {
 		s.starts++
 	}
 	delete(s.former, noLock)
+}
+
+// forgetLocks makes the space take the kernel's locks over again, as a new process would.
+func (s *Space) forgetLocks() {
+	former, err := s.present.read()
+	if err != nil {
+		s.log.Error("list of the kernel's locks is not read, restart gulm_noded", "err", err)
+		former = map[uint32]presence{} // the recovery then waits
+	}
+	delete(former, inboxNumber)
+	delete(former, outboxNumber)
+	s.byNumber, s.byLock, s.ahead, s.followed = map[uint32]*kernelLock{}, map[*client.Lock]*kernelLock{}, ahead{}, followed{}
+	s.takeover = takeover{former: former, round: s.round + 1}
+	s.beginTakeover()
 }
 
 // noteStart records a start of the kernel, also for the next process.
@@ -122,14 +138,18 @@ func (s *Space) compare(l *link, r *recovery) error {
 	switch {
 	case s.running:
 	case t.flags&flagForceUnlock != 0 && k == nil:
-		s.release(t.sent)
+		if !s.release(t.sent) {
+			return nil
+		}
 		s.forced = append(s.forced, t.message().answer(unlockReply, unlocked))
 	case k != nil:
 	case s.former[t.sent] == gone && t.queue != isWaiting: // the process may have ended before it has noted a request
 		s.log.Error("kernel has a lock that the master does not know", "resource", string(t.name), "lock", t.sent)
 		return nil // it waits, and so does all that it could damage
 	default:
-		k = s.recall(&t)
+		if k = s.recall(&t); k == nil {
+			return nil
+		}
 		delete(s.former, t.sent)
 	}
 	if k != nil && t.queue != isConverting { // this recovery has completed the cancel
@@ -175,15 +195,16 @@ func (t *told) heldMode(noted presence) client.Mode {
 	return client.PW // an older release has not noted which of the two it was
 }
 
-// recall takes over a lock from an earlier process.
+// recall takes over a lock from an earlier process. It returns nil if the takeover has ended meanwhile.
 func (s *Space) recall(t *told) *kernelLock {
 	k := &kernelLock{number: t.sent, name: resourceName(t.name), unused: true, newest: *t.message()}
 	s.byNumber[t.sent] = k
 	s.mayOrphan = s.mayOrphan || t.flags&flagPersistent != 0
 	if t.queue == isWaiting {
-		if s.release(t.sent); s.locks != nil {
-			s.wait(k, request, grant, nil)
+		if !s.release(t.sent) {
+			return nil
 		}
+		s.wait(k, request, grant, nil)
 		return k
 	}
 	k.noted = s.former[t.sent]
@@ -251,13 +272,12 @@ func (s *Space) readValue(k *kernelLock) {
 
 // dropFormer ends the locks that the kernel has not told: it has unlocked them, or requests them again. When it returns the servers also
 // have what recall has sent, so the next process finds no request there that is older than the kernel's.
-func (s *Space) dropFormer() {
+func (s *Space) dropFormer() (ok bool) {
 	if s.former == nil {
-		return
+		return true
 	}
-	s.release(append(slices.Collect(maps.Keys(s.former)), noLock)...)
-	if s.ctx.Err() != nil { // the servers may still have them
-		return
+	if !s.release(append(slices.Collect(maps.Keys(s.former)), noLock)...) {
+		return false
 	}
 	for lock := range s.former {
 		if err := s.present.set(lock, gone); err != nil {
@@ -265,23 +285,26 @@ func (s *Space) dropFormer() {
 		}
 	}
 	s.former = nil
+	return true
 }
 
 // release ends locks of an earlier process, and waits until the servers have: the kernel may use the numbers again. It unlocks
-// mu meanwhile.
-func (s *Space) release(locks ...uint32) {
+// mu meanwhile, and returns false if the takeover has ended by then.
+func (s *Space) release(locks ...uint32) bool {
 	var released []<-chan struct{}
 	for _, lock := range locks {
 		released = append(released, s.locks.Release(s.ofServers(lock)))
 	}
+	round := s.round
 	s.mu.Unlock()
-	defer s.mu.Lock()
 	for _, r := range released {
 		select {
 		case <-r:
 		case <-s.ctx.Done():
 		}
 	}
+	s.mu.Lock()
+	return s.ctx.Err() == nil && s.round == round
 }
 
 // finishTakeover is called when the kernel waits only for the others to finish. It acts on these messages before it gives a number to

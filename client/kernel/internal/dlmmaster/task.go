@@ -79,10 +79,23 @@ func (s *Space) start(k *kernelLock) {
 // without a reply, and gets an owner: the servers then end the deadlock by refusing it.
 func (s *Space) waitOption(k *kernelLock) client.Option {
 	x := &k.tasks[0]
-	if k.mode == client.NL || x.flags&client.NoVictim != 0 || k.isBetween() || x.answer == 0 {
+	if k.mode == client.NL || x.flags&client.NoVictim != 0 || k.isBetween() && !k.hasForgotten(x) || x.answer == 0 {
 		return client.TellWait()
 	}
 	return client.WithOwner(s.ofServers(k.number))
+}
+
+// hasForgotten reports whether the task is a conversion of a lock whose granted mode a recovery has erased. The kernel is not told that
+// it waits: it could not record a demotion, and a recovery would drop its cancel.
+func (k *kernelLock) hasForgotten(x *task) bool {
+	return x.answer == convertReply && k.newest.granted == noMode
+}
+
+// replyWithdrawn gives the reply that the kernel expects before that to a cancel or a forced unlock, if it has none yet.
+func (s *Space) replyWithdrawn(k *kernelLock, x *task) {
+	if x.answer != grant && !k.hasForgotten(x) {
+		s.tell(k, x.answer, queued)
+	}
 }
 
 // isBetween reports whether the newest request is a conversion between PR and CW.
@@ -175,8 +188,8 @@ func (s *Space) goesOn(k *kernelLock, err error) bool {
 	x := &k.tasks[0]
 	isTry, isDeadlock := errors.Is(err, client.ErrTryFailed), errors.Is(err, client.ErrDeadlock)
 	switch {
-	case errors.Is(err, client.ErrWaits):
-		if x.waited = true; x.answer != 0 && x.answer != grant && x.flags&flagNoQueue == 0 { // a try waits only to learn whether a lock is in use
+	case errors.Is(err, client.ErrWaits): // a try waits only to learn whether a lock is in use
+		if x.waited = true; x.answer != 0 && x.answer != grant && x.flags&flagNoQueue == 0 && !k.hasForgotten(x) {
 			s.tell(k, x.answer, queued)
 			x.answer = grant
 		}
@@ -197,7 +210,7 @@ func (s *Space) goesOn(k *kernelLock, err error) bool {
 		return false
 	case x.answer == grant:
 		s.insist(k)
-	case isDeadlock && k.newest.flags&uint32(client.DemoteOnDeadlock) != 0:
+	case isDeadlock && k.newest.flags&uint32(client.DemoteOnDeadlock) != 0 && !k.hasForgotten(x):
 		s.demote(k)
 	default:
 		return isTry && s.tryAgain(k)
@@ -246,9 +259,8 @@ func (s *Space) answerKernel(k *kernelLock, x *task, err error) {
 		}
 		k.wanted = client.NL
 		s.tell(k, x.answer, granted)
-	case x.answer == grant:
-	case isCanceled: // it was withdrawn before it was known to wait
-		s.tell(k, x.answer, queued)
+	case isCanceled:
+		s.replyWithdrawn(k, x)
 	case errors.Is(err, client.ErrTryFailed):
 		s.tell(k, x.answer, notGranted)
 	default: // of two conversions, one has to give way
@@ -269,6 +281,7 @@ func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 	if k.tasks[0].kind == request { // the next try is another lock
 		delete(s.byLock, k.lock)
 	}
+	round := s.round
 	s.master.running.Go(func() {
 		select {
 		case <-time.After(pause):
@@ -278,7 +291,7 @@ func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch x := &k.tasks[0]; {
-		case s.locks == nil:
+		case s.locks == nil || s.round != round:
 		case k.canceling || (x.kind == request || x.kind == convert) && k.isEnding():
 			s.end(k, gulmerr.ErrCanceled)
 		default:

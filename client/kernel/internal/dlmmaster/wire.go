@@ -224,6 +224,9 @@ func parseRecovery(b []byte) (r recovery, err error) {
 
 const settingsBytes = 32
 
+// noDirectory, among the flags of a lockspace, makes the kernel treat the master as a new one in every recovery.
+const noDirectory = 1
+
 // settings are those of a lockspace, which all members must share, and the slots.
 type settings struct {
 	valueLen, flags uint32

@@ -149,15 +149,19 @@ func (k *kernelLock) waitTask(kind, answer kind, value []byte) task {
 		flags &^= client.DemoteOnDeadlock | client.NoVictim
 	}
 	if answer == grant {
-		flags = unrefusable(flags)
+		flags = unrefusable(kind, flags)
 	}
 	return task{kind: kind, mode: cover(k.mode, client.Mode(k.newest.requested)), flags: flags, value: value, answer: answer}
 }
 
 // unrefusable returns the flags for a request that the kernel has queued: only a grant can end it. It must not wait behind one that
-// waits for this lock.
-func unrefusable(flags client.Flag) client.Flag {
-	return flags&^(client.QueueBehind|client.NotifyHolders|flagNoQueue) | client.NoVictim | client.AnyOrder | client.AtHead
+// waits for this lock. A conversion must not stand before others either: it may wait for them.
+func unrefusable(kind kind, flags client.Flag) client.Flag {
+	flags = flags&^(client.QueueBehind|client.NotifyHolders|client.AtHead|flagNoQueue) | client.NoVictim | client.AnyOrder
+	if kind == request {
+		flags |= client.AtHead
+	}
+	return flags
 }
 
 // unlock gives a lock up. No other node can notice how long the servers still have one in NL, so the kernel need not wait for them.

@@ -113,6 +113,24 @@ func TestRestart_DeadlockBetweenModes(t *testing.T) {
 	})
 }
 
+// TestRestart_DeadlockBesideAHolder: the conversion that waits in CR lets the other one go first, also if that has to wait for a third lock.
+func TestRestart_DeadlockBesideAHolder(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y, third := a.holdIn("d", client.PR), b.holdIn("d", client.PR), b.holdIn("d", client.PR)
+		y.convert(client.CW, 0)
+		y.wantNoResult()
+		a.losing(func() { x.convert(client.CW, 0) })
+		x.wantNoResult()
+		a.losing(func() {})
+		x.cancel() // it has no mode to go back to
+		x.wantNoResult()
+		third.release()
+		y.want(granted, client.CW)
+		y.release()
+		x.want(granted, client.CW)
+	})
+}
+
 // TestRestart_CanceledAfterUntoldGrant: the servers grant a conversion to CW, and the recovery cancels it. The lock is still in PR.
 func TestRestart_CanceledAfterUntoldGrant(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

@@ -209,12 +209,12 @@ func (s *Space) recall(t *told) *kernelLock {
 	}
 	k.noted = s.former[t.sent]
 	k.mode = t.heldMode(k.noted)
-	held, marks := k.mode, presence(0)
+	marks := presence(0)
 	if t.granted == noMode && k.mode != client.PW {
 		marks = markOf(k.mode)
 	}
 	if isSame := k.mode == client.PR || k.mode == client.CW; isSame && k.noted&(lowered|markOf(k.mode)) == lowered|markOf(k.mode) {
-		held, marks, k.demoted = client.CR, markOf(k.mode)|lowered, true
+		marks, k.demoted = markOf(k.mode)|lowered, true
 	}
 	if t.queue == isConverting && t.flags&flagCancel != 0 && marks&lowered == 0 {
 		s.canceled[k] = k.noted&(wasPR|wasCW) == 0 // else an earlier process may have answered it
@@ -224,6 +224,10 @@ func (s *Space) recall(t *told) *kernelLock {
 	x := &k.tasks[0]
 	if k.noted&writes != 0 && k.mode < client.PW && (x.answer == 0 || k.isBetween()) { // what it has written to the value block may be lost
 		x.flags |= client.Value | client.SpoilValue
+	}
+	held := k.mode
+	if marks&lowered != 0 && x.answer != 0 {
+		held = client.CR
 	}
 	k.lock = s.locks.Recall(s.ofServers(t.sent), k.name, held, x.mode, x.flags)
 	s.byLock[k.lock] = k
@@ -241,7 +245,7 @@ func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 		return []task{x}
 	case k.marks&lowered != 0:
 		s.log.Error("kernel has canceled a conversion that had given up its mode, requesting the mode again", "resource", k.name)
-		return []task{{kind: convert, mode: client.PW, flags: unrefusable(0)}, {kind: weaken, mode: k.mode}}
+		return []task{{kind: convert, mode: k.mode, flags: unrefusable(convert, 0)}}
 	}
 	return []task{{kind: convert, mode: k.mode}}
 }
@@ -250,7 +254,7 @@ func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 // servers may never have checked that for a deadlock; see insist.
 func (k *kernelLock) recalledTask() task {
 	x := k.waitTask(convert, grant, nil)
-	if k.isBetween() && k.marks&lowered == 0 {
+	if k.isBetween() {
 		x.flags &^= client.NoVictim
 	}
 	return x

@@ -156,7 +156,7 @@ func (s *Space) end(k *kernelLock, err error) {
 	}
 	x := k.tasks[0]
 	k.tasks = k.tasks[1:]
-	if err == nil && x.mode == client.PW && k.marks&lowered != 0 {
+	if err == nil && x.kind == convert && k.marks&lowered != 0 {
 		s.mark(k, k.marks&^lowered)
 	}
 	isOver := x.kind == unlock || x.kind == request && err != nil
@@ -231,7 +231,7 @@ func (s *Space) demote(k *kernelLock) {
 // that would deadlock waits in CR, the part that both modes have in common, so that no writer with EX comes between.
 func (s *Space) insist(k *kernelLock) {
 	x := k.tasks[0]
-	x.flags = unrefusable(x.flags)
+	x.flags = unrefusable(x.kind, x.flags)
 	k.tasks = []task{x}
 	if x.kind == request { // this is another lock
 		delete(s.byLock, k.lock)

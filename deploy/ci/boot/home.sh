@@ -1,4 +1,5 @@
 # The units beside a cluster file system: boot.sh reads this file.
+# shellcheck disable=SC2016 # the machines expand their commands
 # shellcheck shell=bash disable=SC2154 # machines.sh sets them
 
 # home mounts the file system where sandbox settings of systemd would look. The other machines keep writing to its root directory, so

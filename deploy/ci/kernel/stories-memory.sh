@@ -1,4 +1,5 @@
 # Large inode caches and memory pressure, on GFS2 and OCFS2. With MASTER=nodes the limits of the lock servers do not apply to file systems.
+# shellcheck disable=SC2016 # the machines expand their commands
 # shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
 
 # few_locks is max_locks in these stories. A file system has at least two locks for each cached inode.

@@ -74,7 +74,7 @@ func writeRunFiles(t *testing.T, requests, held []byte) string {
 	return dir
 }
 
-// FuzzRunFiles: whatever the request file and the held file contain, a new daemon rejects them or finishes the requests that
+// FuzzRunFiles: with any content of the request file and the held file, a new daemon rejects them or finishes the requests that
 // do not wait.
 func FuzzRunFiles(f *testing.F) {
 	place := func(r record, number, owner, answered byte) []byte {

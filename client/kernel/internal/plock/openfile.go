@@ -140,7 +140,7 @@ func (s *Server) waitFor(ctx context.Context, space *client.Lockspace, r *record
 			break
 		}
 		if pause == retryPeriod {
-			s.cfg.Log.Warn("F_OFD_SETLKW is in a cycle of waits, and blocks until another thread unlocks", "pid", r.pid, "resource", c.name())
+			s.cfg.Log.Warn("fcntl lock of an open file is in a cycle of waits, and blocks until another thread unlocks", "resource", c.name())
 		}
 		select {
 		case <-time.After(pause):

@@ -248,7 +248,7 @@ func (s *Server) unfinished() bool {
 }
 
 // answerBatch answers all requests that do not wait, when each has its result. If the process before has done so already,
-// nothing happens. Nobody waits for a close, so those do not hold up the others.
+// nothing happens. No process waits for a close, so closes do not hold up the others.
 func (s *Server) answerBatch() {
 	complete := !slices.ContainsFunc(s.batch, func(r *request) bool { return !r.answered && !r.closes() })
 	var answers [][]byte

@@ -136,7 +136,7 @@ func (s *Server) waitFor(ctx context.Context, space *client.Lockspace, r *record
 	ask()
 	for pause := retryPeriod; errors.Is(err, client.ErrDeadlock); pause = min(2*pause, deadlockPause) {
 		if !s.ofOpenFile(s.heldBy(c), r.pid) {
-			ask() // as in confirmRefusal
+			ask() // a close on another node may have ended the cycle
 			break
 		}
 		if pause == retryPeriod {

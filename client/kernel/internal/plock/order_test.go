@@ -177,7 +177,7 @@ func TestOrder_KilledWaiter(t *testing.T) {
 func TestOrder_AcrossNodes(t *testing.T) {
 	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
-		m[0].setDelay(5 * time.Millisecond)
+		m[0].setDelay(20 * time.Millisecond)
 		m[1].setDelay(2 * time.Millisecond)
 		for round := range 6 {
 			a.want(t, 7, firstByte, granted)

@@ -46,6 +46,13 @@ func TestDevice_Agrees(t *testing.T) {
 			for end := time.Now().Add(20 * time.Second); !isAll() && time.Now().Before(end); {
 				time.Sleep(time.Millisecond)
 			}
+			for _, d := range all {
+				if d.hasSecondStep {
+					d.hasSecondStep = false
+					d.await()
+					d.await()
+				}
+			}
 		}
 		s.run(200)
 		for _, d := range all {
@@ -74,6 +81,8 @@ type device struct {
 	users   []*deviceUser
 	accepts chan int32
 	ended   chan struct{}
+	// hasSecondStep: the master may send another request for a conversion, once the kernel has confirmed its result or its demotion.
+	hasSecondStep bool
 }
 
 // deviceUser has at most one lock.
@@ -169,6 +178,7 @@ func (u *deviceUser) lock(mode client.Mode, flags uint32) {
 
 func (u *deviceUser) convert(mode client.Mode, flags uint32, value []byte) {
 	u.requested, u.flags, u.value = mode, flags, value
+	u.hasSecondStep = u.hasSecondStep || flags&uint32(client.DemoteOnDeadlock) != 0
 	u.request(deviceLock, mode, flags|flagConvert, value)
 }
 
@@ -183,6 +193,7 @@ func (u *deviceUser) told() (all string) {
 			r.value = nil
 		}
 		if r.status == granted {
+			u.hasSecondStep = u.hasSecondStep || between(u.granted, u.requested)
 			u.granted = u.requested
 		}
 		all += resultText(r.status, r.value)

@@ -77,7 +77,7 @@ func (s *Space) handle(l *link, m *message) bool {
 	case m.kind == unlock:
 		s.unlock(k, m)
 	case m.kind == cancel:
-		s.cancel(k)
+		s.cancel(k, m)
 	}
 	return true
 }
@@ -139,11 +139,8 @@ func (s *Space) wait(k *kernelLock, kind, answer kind, value []byte) {
 // waitTask returns the task for the kernel's newest request. Between PR and CW that is a conversion to PW, which the same locks block.
 func (k *kernelLock) waitTask(kind, answer kind, value []byte) task {
 	flags := client.Flag(k.newest.flags) & kernelFlags
-	if cover(k.mode, client.PR) != client.PR {
-		flags &^= client.OrShared
-	}
-	if cover(k.mode, client.CW) != client.CW {
-		flags &^= client.OrDeferred
+	if k.mode > client.CR { // the alternative may not cover the mode, and the kernel mishandles a queued grant of the same one
+		flags &^= client.OrShared | client.OrDeferred
 	}
 	if flags&client.DemoteOnDeadlock != 0 && k.mode != client.NL { // the kernel has to know first; see demote
 		flags &^= client.DemoteOnDeadlock | client.NoVictim
@@ -210,10 +207,11 @@ func (k *kernelLock) stopWaiting() {
 	}
 }
 
-// cancel withdraws a request. The result granted says that it is too late for that.
-func (s *Space) cancel(k *kernelLock) {
+// cancel withdraws a request. The result granted says that it is too late for that. The kernel also sends it for a granted lock
+// that becomes an orphan.
+func (s *Space) cancel(k *kernelLock, m *message) {
 	switch i := k.awaited(); {
-	case i < 0 && k.grantedAtOnce: // a reply could be taken for that to a later cancel
+	case i < 0 && k.grantedAtOnce && m.requested != noMode: // a reply could be taken for that to a later cancel
 	case i < 0, k.marks&lowered != 0 && k.tasks[i].answer == grant: // there is no mode to go back to
 		s.tell(k, cancelReply, granted)
 	case i == 0:

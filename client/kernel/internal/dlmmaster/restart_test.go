@@ -321,6 +321,20 @@ func TestMaster_NoDirectory(t *testing.T) {
 	})
 }
 
+// TestMaster_Orphan: the kernel cancels a granted lock whose process exits, and can unlock it only after the reply.
+func TestMaster_Orphan(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
+		x := a.lockFor(7, "o", client.NL, flagPersistent)
+		x.want(granted, client.NL)
+		x.convert(client.EX, flagPersistent)
+		x.want(granted, client.EX)
+		a.mu.Lock()
+		x.request(cancel)
+		a.mu.Unlock()
+		x.release()
+	})
+}
+
 func TestMaster_EmptyName(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := a.hold("")

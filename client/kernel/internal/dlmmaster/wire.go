@@ -303,6 +303,9 @@ func parseTold(b []byte) (t told, err error) {
 		sent: word(4), flags: word(20), internal: word(24), valueNumber: word(28),
 		requested: int8(b[36]), granted: int8(b[37]), queue: int8(b[38]), callbacks: uint32(b[39]), name: b[44 : 44+length], value: b[toldBytes:],
 	}
+	if t.queue == isConverting && t.requested == noMode { // a grant of the same mode has left it there
+		t.queue = isGranted
+	}
 	hasModes := t.queue == isGranted || t.requested != noMode
 	if t.sent == noLock || t.queue < isWaiting || t.queue > isConverting || !hasModes {
 		return t, fmt.Errorf("%w: lock %d in queue %d for mode %d", errPacket, t.sent, t.queue, t.requested)

@@ -54,14 +54,15 @@ full() { # story: a node keeps files open up to max_locks: status says so, and i
 	[[ $MASTER == servers ]] && file_systems_only || return 0
 	use 1 2
 	u=${users[0]}
-	on 1 "$(make_files "/$u/open" $few_locks); sync; echo 3 >/proc/sys/vm/drop_caches"
+	# A writer of node 1 that waits for a lock would keep the root directory from node 2.
+	on 1 "stop; $(make_files "/$u/open" $few_locks); sync; echo 3 >/proc/sys/vm/drop_caches"
 	limit_locks
 	on 1 "perl -e 'for (1 .. $few_locks) { open \$f[\$_], q(<), qq(/$u/open/\$_) or last } sleep' >/dev/null 2>&1 &
 		echo \$! >/run/holder"
 	soon 60 status_shows node_limit
 	gulm status >"$dir/full.log" || true
 	grep -q 'raise the limit' "$dir/full.log" || die "status has no remedy, see full.log"
-	on 2 "mkdir /$u/other; echo works >/$u/other/file"
+	goes_on 2
 	before=$(starts 1)
 	on 1 kill_daemon
 	soon 60 started 1 $((before + 1))
@@ -71,10 +72,10 @@ full() { # story: a node keeps files open up to max_locks: status says so, and i
 	for u in "${users[@]}"; do soon 60 has_replayed "$u"; done
 	on 1 'kill -9 "$(</run/holder)"'
 	recovered 1 2
-	goes_on 1
 	gulm config apply --yes "$dir/conf" >>"$dir/apply.log"
+	on 1 "close ${users[*]}"
 	boot 2
-	use 2
+	use 1 2
 	finish 1 2
 }
 

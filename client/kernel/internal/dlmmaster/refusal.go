@@ -97,7 +97,7 @@ func (s *Space) exemptRecovery(slots map[int]int) {
 
 // limitFlags returns the flags that the request for a new lock gets because of the limits.
 func (s *Space) limitFlags(k *kernelLock) client.Flag {
-	if !k.exempt && s.exemptions > 0 && !k.tasks[0].isAhead {
+	if !k.exempt && s.exemptions > 0 { // also one that is requested ahead, or a scan would save them up
 		k.exempt = true
 		s.exemptions--
 	}

@@ -38,6 +38,19 @@ func (t *Table) Test(o Owner, f File, s Span, skip, limit int) (found []RangeSta
 	return found, more
 }
 
+// Covers reports whether an owner holds all of a span, in its kind or for writing. It is not for clones.
+func (t *Table) Covers(o Owner, f File, s Span) bool {
+	next := s.Start
+	t.eachHeld(t.findShare(t.findOwner(o), t.findFile(f)), s.Start, s.End, func(_ uint32, r *heldRange) bool {
+		if r.start > next || r.kind < s.Kind {
+			return false
+		}
+		next = r.end + 1
+		return true
+	})
+	return next > s.End
+}
+
 // Has reports whether owners of a session hold or wait for anything in the files that match. It
 // is not for clones, like the functions below that take a session, an owner or an entry.
 func (t *Table) Has(session uint64, match func(File) bool) bool {

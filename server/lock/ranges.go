@@ -67,8 +67,8 @@ func (t *Table) RangeLock(s Session, req RangeRequest) Reply {
 	t.changeRanges(func(at *byterange.Step) {
 		if delegated { // the range exists already: the session tells it before others can have the file
 			at.Room = -1
-		} else if t.keepsReserve(o, t.records(), t.limits.Locks) {
-			at.Room = 0
+		} else if t.keepsReserve(o, t.records(), t.limits.Locks) && !t.ranges.Covers(req.owner(s), req.file(), req.Span) {
+			at.Room = 0 // a downgrade may split a range as an unlock may
 		}
 		r = t.ranges.Lock(at, byterange.Request{
 			Owner: req.owner(s), File: req.file(), Span: req.Span, ID: uint64(req.ID),

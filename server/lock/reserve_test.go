@@ -95,3 +95,32 @@ func TestReserve_RecoveryPasses(t *testing.T) {
 		}
 	}
 }
+
+// TestReserve_Downgrade: giving up a part of a range may use the reserve, since its owner takes no refusal. Taking more may not.
+func TestReserve_Downgrade(t *testing.T) {
+	f := limited(t, 2, Limits{Locks: 128})
+	lock := func(owner, start, end uint64, kind byterange.Kind) reason.Reason {
+		span := byterange.Span{Start: start, End: end, Kind: kind}
+		return f.RangeLock(1, RangeRequest{Lockspace: 1, Name: []byte("f"), Owner: owner, Span: span, Flags: NoQueue}).Reason
+	}
+	lock(1, 0, 99, byterange.Write)
+	lock(1, 200, 299, byterange.Read)
+	f.fill(1, 0, 1000)
+	for _, x := range []struct {
+		what              string
+		owner, start, end uint64
+		kind              byterange.Kind
+		want              reason.Reason
+	}{
+		{"upgrade", 1, 210, 219, byterange.Write, reason.MaxLocks},
+		{"another owner", 2, 210, 219, byterange.Read, reason.MaxLocks},
+		{"beyond the end", 1, 90, 100, byterange.Read, reason.MaxLocks},
+		{"downgrade", 1, 10, 19, byterange.Read, reason.None},
+		{"second downgrade", 1, 30, 39, byterange.Read, reason.None},
+		{"downgrade in a full table", 1, 50, 59, byterange.Read, reason.MaxLocks},
+	} {
+		if got := lock(x.owner, x.start, x.end, x.kind); got != x.want {
+			t.Errorf("%s: %v, want %v", x.what, got, x.want)
+		}
+	}
+}

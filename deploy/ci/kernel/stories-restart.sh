@@ -1,5 +1,5 @@
 # The node daemon as the master of the kernel's locks: restarts at any instant, the order of releases, and who may talk to it.
-# shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
+# shellcheck shell=bash disable=SC2154,SC2034,SC2016 # kernel.sh and its other parts set and use them; the nodes expand commands
 
 debs+=(nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libgmp10 libedit2)
 modules+=(net/netfilter/{nf_tables,nfnetlink}.ko.xz)

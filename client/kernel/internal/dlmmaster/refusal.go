@@ -34,6 +34,8 @@ type refusal struct {
 // refusals is what a Space knows of rejections. The Space's mu guards it.
 type refusals struct {
 	name string
+	// unlocks counts those of the kernel.
+	unlocks int
 	// exemptions is how many more new locks may pass the limits.
 	exemptions int
 	// oldest is the request that has been rejected for the longest time, and oldestAt when it was rejected last.
@@ -53,6 +55,8 @@ type Usage struct {
 	Name string
 	// Locks is how many locks and requests the kernel has.
 	Locks int
+	// Unlocks is how many it has released since this process began.
+	Unlocks int
 	// Recovering: the kernel has not yet told this process all locks of an earlier one.
 	Recovering bool
 	// Refused is the oldest rejected request. Its Err is nil if there is none.
@@ -71,7 +75,7 @@ func (m *Master) Usage() []Usage {
 	usage := make([]Usage, len(spaces))
 	for i, s := range spaces {
 		s.mu.Lock()
-		usage[i] = Usage{Name: s.name, Locks: len(s.byNumber), Recovering: s.former != nil}
+		usage[i] = Usage{Name: s.name, Locks: len(s.byNumber), Unlocks: s.unlocks, Recovering: s.former != nil}
 		if time.Since(s.oldestAt) < refusalShown {
 			usage[i].Refused = s.oldest
 		}

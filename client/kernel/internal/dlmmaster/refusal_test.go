@@ -50,8 +50,8 @@ func TestRefusal_IsReportedUntilThereIsRoom(t *testing.T) {
 			t.Errorf("after an unlock: %d", r)
 		}
 		time.Sleep(refusalShown)
-		if r := a.space.master.Usage()[0].Refused; r.Err != nil {
-			t.Errorf("after the grant: %+v", r)
+		if u := a.space.master.Usage()[0]; u.Refused.Err != nil || u.Unlocks != 1 {
+			t.Errorf("after the grant: %+v", u)
 		}
 	})
 }

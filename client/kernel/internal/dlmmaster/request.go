@@ -164,6 +164,7 @@ func unrefusable(kind kind, flags client.Flag) client.Flag {
 // unlock gives a lock up. No other node can notice how long the servers still have one in NL, so the kernel need not wait for them.
 // It may use the number again at once.
 func (s *Space) unlock(k *kernelLock, m *message) {
+	s.unlocks++
 	s.withdraw(k)
 	k.remember(m)
 	x := task{kind: unlock, answer: unlockReply}

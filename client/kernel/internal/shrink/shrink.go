@@ -114,6 +114,14 @@ func (s *Shrinker) count() (locks int) {
 	return locks
 }
 
+// unlocks measures the effect of a step. The number of locks would not: a scan takes new ones as fast as old ones are released.
+func (s *Shrinker) unlocks() (n int) {
+	for _, u := range s.cfg.Usage() {
+		n += u.Unlocks
+	}
+	return n
+}
+
 // isDue reports whether an attempt is worth the caches of the machine.
 func (s *Shrinker) isDue(locks int, isBlocked bool) bool {
 	switch {
@@ -128,42 +136,42 @@ func (s *Shrinker) isDue(locks int, isBlocked bool) bool {
 }
 
 // attempt takes one step after the other until enough locks are released.
-func (s *Shrinker) attempt(ctx context.Context, before int) {
-	least := before
+func (s *Shrinker) attempt(ctx context.Context, locks int) {
+	before := s.unlocks()
 	for i := range steps {
-		least = min(least, s.take(ctx, i))
+		s.take(ctx, i, before+locks)
 		if ctx.Err() != nil {
 			return
 		}
-		if least < before-before/enoughPart {
-			s.cfg.Log.Info("kernel caches dropped to release locks", "locks", before-least)
+		if released := s.unlocks() - before; released > locks/enoughPart {
+			s.cfg.Log.Info("kernel caches dropped to release locks", "locks", released)
 			s.pause, s.inUse = 0, 0
 			return
 		}
 	}
 	if s.pause == 0 {
-		s.cfg.Log.Warn("kernel does not release its locks: close files, or raise max_locks and lt_high_locks", "locks", least, "err", s.Err())
+		s.cfg.Log.Warn("kernel does not release its locks: close files, or raise max_locks and lt_high_locks", "locks", s.count(), "err", s.Err())
 	}
 	s.pause, s.failedAt, s.inUse = min(max(2*s.pause, firstPause), idlePause), time.Now(), s.count()
 }
 
-// take starts a step unless it is still running, and returns the least number of locks until it has had its effect.
-func (s *Shrinker) take(ctx context.Context, step int) int {
-	least, progress := s.count(), time.Now()
+// take starts a step unless it is still running, and returns when it has had its effect, or unlocks has reached all.
+func (s *Shrinker) take(ctx context.Context, step, all int) {
+	last, progress := s.unlocks(), time.Now()
 	if s.hasEnded(step) {
 		s.running[step] = s.cfg.Spawn(steps[step])
 	}
 	for {
 		select {
 		case <-ctx.Done():
-			return least
+			return
 		case <-time.After(settlePeriod):
 		}
 		hasEnded := s.hasEnded(step)
-		if now := s.count(); now < least {
-			least, progress = now, time.Now()
-		} else if hasEnded || time.Since(progress) >= stepTimeout {
-			return least
+		if now := s.unlocks(); now > last && now < all {
+			last, progress = now, time.Now()
+		} else if now >= all || hasEnded || time.Since(progress) >= stepTimeout {
+			return
 		}
 	}
 }

@@ -25,7 +25,9 @@ type machine struct {
 	mu    sync.Mutex
 	usage dlmmaster.Usage
 	// leaves has how many locks each step leaves. A step that is missing releases none, and one with a negative number never ends.
-	leaves  map[string]int
+	leaves map[string]int
+	// refills: a scan takes as many locks as are released.
+	refills bool
 	err     error
 	started []string
 	waits   []client.NodeWait
@@ -46,7 +48,10 @@ func (m *machine) spawn(step string) <-chan error {
 			return
 		}
 		if releases {
-			m.usage.Locks = left
+			m.usage.Unlocks += m.usage.Locks - left
+			if !m.refills {
+				m.usage.Locks = left
+			}
 		}
 		result <- m.err
 	})
@@ -97,6 +102,19 @@ func TestShrinker_TakesTheMildestStep(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestShrinker_BesideAScan: locks that are taken again at once count as released.
+func TestShrinker_BesideAScan(t *testing.T) {
+	run(t, map[string]int{steps[0]: 10}, func(t *testing.T, m *machine) {
+		m.with(func() { m.refills = true })
+		for range 10 {
+			m.Blocked()
+			if got := m.after(time.Second); !slices.Equal(got, steps[:1]) {
+				t.Errorf("%q", got)
+			}
+		}
+	})
 }
 
 // TestShrinker_SparesSmallHolders: a node that is not the cause keeps its caches, unless its own requests are rejected.

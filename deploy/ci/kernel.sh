@@ -9,8 +9,10 @@
 # It needs Debian 12 on x86-64, root, /dev/net/tun, Go, the packages gcc, libc6-dev, iproute2, jq, openssl and perl, and current
 # package lists (apt-get update); no KVM. Nothing is installed.
 #
-# DEBS=FOLDER keeps the packages. EXPIRY=SECONDS (10) is how long a node may be silent: a busy machine needs more,
-# since a killed daemon has to be back until then. MASTER=servers lets the lock servers manage the locks of the DLM.
+# KERNEL=6.1 (the default) boots User-Mode Linux. KERNEL=6.12 boots Debian's kernel under QEMU, which is slower and also needs the
+# packages qemu-system-x86 and xz-utils. MEMORY=MB is the memory of each node.
+# DEBS=DIRECTORY keeps the packages, also unpacked. EXPIRY=SECONDS (10, with 6.12 30) is how long a node may be silent: a busy machine
+# needs more, since a killed daemon has to be back until then. MASTER=servers lets the lock servers manage the locks of the DLM.
 #
 # The stories:
 set -euo pipefail
@@ -32,7 +34,13 @@ done
 
 # shellcheck source=deploy/ci/steps.sh
 . deploy/ci/steps.sh
-: "${EXPIRY:=10}" "${MASTER:=nodes}"
+: "${KERNEL:=6.1}" "${MASTER:=nodes}"
+case $KERNEL in
+6.1) : "${EXPIRY:=10}" ;;
+6.12) : "${EXPIRY:=30}" ;;
+*) die "KERNEL=$KERNEL: want 6.1 or 6.12" ;;
+esac
+[[ ${MEMORY-} =~ ^([1-9][0-9]{2,})?$ ]] || die "MEMORY=$MEMORY: want a number of MB, at least 100"
 [[ $EXPIRY =~ ^([4-9]|[1-9][0-9]+)$ ]] || die "EXPIRY=$EXPIRY: want a number of seconds, at least 4"
 case $MASTER in
 nodes) # File systems then write nothing to the log of the lock servers.
@@ -49,8 +57,8 @@ esac
 . deploy/ci/kernel/host.sh
 check_host
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-kernel.XXXXXX")
-: "${DEBS:=$dir/debs}"
-for part in deploy/ci/kernel/{steps,machine,cluster,stories*}.sh; do
+DEBS=$(realpath -m "${DEBS:-$dir/debs}")
+for part in deploy/ci/kernel/{steps,machine,"machine-$KERNEL",cluster,stories*}.sh; do
 	# shellcheck source=/dev/null
 	. "$part"
 done

@@ -22,7 +22,7 @@ check() { # WHAT WANT GOT
 	[[ $2 == "$3" ]] || die "$1: want $2, got $3"
 }
 
-# --- machines of User-Mode Linux, in the network namespace $net ---
+# --- machines of User-Mode Linux and QEMU, in the network namespace $net ---
 
 # find_machine NAME sets kernel and traced: the processes that are the machine's kernel, and those that run in it.
 find_machine() {
@@ -30,7 +30,7 @@ find_machine() {
 	kernel=() traced=()
 	# shellcheck disable=SC2154 # the scripts set it
 	for p in $(ip netns pids "$net"); do
-		grep -qsz "^umid=$1\$" "/proc/$p/cmdline" || continue
+		grep -qszE "^(umid|guest)=$1\$" "/proc/$p/cmdline" || continue
 		if grep -qs '^TracerPid:.0$' "/proc/$p/status"; then kernel+=("$p"); else traced+=("$p"); fi
 	done
 	[[ -n ${kernel[*]}${traced[*]} ]]

@@ -4,10 +4,10 @@
 net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
-[[ ! " ${stories[*]}" =~ ^(\ (replay|snapshots))+$ ]] || nodes=(1 2) # these need no third node
+[[ ! " ${stories[*]}" =~ ^(\ (replay|snapshots|closed|errors))+$ ]] || nodes=(1 2) # these need no third node
 
 cluster_up() {
-	mkdir -p "$dir"/{bin,conf,data,disk,written,node1,node2,node3,tls,uml} "$DEBS"
+	mkdir -p "$dir"/{bin,conf,data,disk,written,node1,node2,node3,tls,control} "$DEBS"
 	step "packages, programs, certificates"
 	download
 	packages >"$dir/setup.log" 2>&1
@@ -34,6 +34,7 @@ clean() {
 		for p in $(ip netns pids "$net"); do kill -9 "$p" 2>/dev/null || true; done
 	done
 	[[ ! -e /run/netns/$net ]] || ip netns delete "$net" || true
+	rm -rf "$DEBS/.$net".*
 	if ((status)); then echo "FAILED: logs are in $dir" >&2; else rm -rf "$dir"; fi
 }
 
@@ -59,9 +60,7 @@ begin_anew() {
 explain() {
 	local n
 	{ date && gulm status && gulm locks --contended; } >>"$dir/waits.log" 2>&1 || true
-	for n in "${nodes[@]}"; do
-		perl -MSocket -e 'socket my $s, AF_UNIX, SOCK_DGRAM, 0; send $s, pack("L3 a512", 0xcafebabe, 2, 7, "sysrq w"), 0, pack_sockaddr_un(shift)' "$dir/uml/node$n/mconsole" || true
-	done
+	for n in "${nodes[@]}"; do log_blocked_tasks "$n" || true; done
 	sleep 1
 }
 
@@ -156,15 +155,12 @@ fenced_at() {
 
 # --- nodes ---
 
-# boot N...: starts nodes. The lock servers know a machine by its network card, unless that has a private address (02:...).
+# boot N...: starts nodes. `memory=256 boot 2` gives one 256 MB until its next boot.
 boot() {
 	local n
 	for n in "$@"; do
 		rm -f "$dir/node$n"/*
-		TMPDIR=/dev/shm within setsid "$dir/pkg/usr/bin/linux.uml" mem=320M rootfstype=hostfs rootflags=/ ro "init=$dir/init" con=null con0=null,fd:1 \
-			"umid=node$n" "uml_dir=$dir/uml/" "eth0=tuntap,tap0$n,00:1b:21:00:00:0$n" "eth1=tuntap,tap1$n,00:1b:21:00:01:0$n" \
-			"ubd0c=$dir/disk/a" "ubd1c=$dir/disk/b" "ubd2c=$dir/disk/c" "ubd3c=$dir/disk/d" "ubd4c=$dir/disk/e" \
-			"DIR=$dir" "NODE=$n" </dev/null >>"$dir/kernel$n.log" 2>&1 &
+		run_machine "$n" "${memory:-${MEMORY:-$default_memory}}" </dev/null >>"$dir/kernel$n.log" 2>&1 &
 		disown
 	done
 	for n in "$@"; do daemon "$n"; done
@@ -250,18 +246,18 @@ configuration() {
 		  heartbeat_rate = 2.0 allowed_misses = $((EXPIRY / 2 - 1)) dlm_master = "$MASTER"
 		} }
 	CCS
-	echo 'fence_devices { uml { agent = "fence_uml" } }' >"$dir/conf/fence.ccs"
+	echo 'fence_devices { host { agent = "fence_machine" } }' >"$dir/conf/fence.ccs"
 	cat >"$dir/conf/nodes.ccs" <<-CCS
 		nodes {
 		  lk1 { ip_interfaces { eth0 = "10.9.0.101" } }
 		  lk2 { ip_interfaces { eth0 = "10.9.0.102" } }
 		  lk3 { ip_interfaces { eth0 = "10.9.0.103" } }
 		$(for n in "${nodes[@]}"; do
-			echo "  node$n { nodeid = $n ip_interfaces { eth0 = \"10.9.0.$n\" } fence { power { uml { plug = $n option = \"off\" } } } }"
+			echo "  node$n { nodeid = $n ip_interfaces { eth0 = \"10.9.0.$n\" } fence { power { host { plug = $n option = \"off\" } } } }"
 		done)
 		}
 	CCS
-	cat >"$dir/bin/fence_uml" <<-AGENT
+	cat >"$dir/bin/fence_machine" <<-AGENT
 		#!/bin/bash
 		# Ends a node, as a power switch does. While the file no-power exists, it does not answer.
 		[[ ! -e $dir/no-power ]] || exit 1
@@ -274,5 +270,5 @@ configuration() {
 		*) exit 1 ;;
 		esac
 	AGENT
-	chmod +x "$dir/bin/fence_uml"
+	chmod +x "$dir/bin/fence_machine"
 }

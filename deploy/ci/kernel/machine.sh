@@ -1,33 +1,70 @@
-# What the nodes are made of: this machine's files, with Debian's kernel as User-Mode Linux and the packages of cluster file
-# systems over them. What they write there stays in their memory.
+# What the nodes are made of: this machine's files, with one of Debian's kernels and the packages of cluster file systems over
+# them. What they write there stays in their memory. With each kernel a node has the disks /dev/ubda to /dev/ubde, the interfaces
+# eth0 and eth1, and the directory of the run at /share.
+#
+# What depends on the kernel is in machine-$KERNEL.sh:
+#
+#   default_memory            of a node, in MB
+#   kernel_package            prints the name of the package
+#   unpack_kernel DIRECTORY   unpacks it, with the modules in usr/lib/modules
+#   prepare_boot              writes what mounts the root and executes /share/init
+#   run_machine N MEGABYTES   runs a node, in processes that find_machine finds: signals freeze it and power it off
+#   log_blocked_tasks N       makes its kernel log the stacks of blocked tasks
 # shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
 
-debs=(user-mode-linux kmod procps libproc2-0 dmsetup libdevmapper1.02.1 gfs2-utils ocfs2-tools mdadm lvm2 lvm2-lockd dmeventd
+debs=(kmod procps libproc2-0 dmsetup libdevmapper1.02.1 gfs2-utils ocfs2-tools mdadm lvm2 lvm2-lockd dmeventd
 	libdlm3 libaio1 libsanlock-client1 libdevmapper-event1.02.1 liblvm2cmd2.03 ctdb sqlite3 libsqlite3-0 libreadline8
 	stress-ng lib{apparmor1,bsd0,drm2,egl1,expat1,gbm1,gles2,glvnd0,ipsec-mb1,jpeg62-turbo,judydebian1,md0,sctp1,wayland-server0,xxhash0})
 
-# download fetches the packages that $DEBS lacks. An interrupted download leaves no partial file there.
+# download fetches the packages that $DEBS lacks. Several runs may share $DEBS, so everything gets there by a rename.
 download() {
-	local p missing=()
-	for p in "${debs[@]}"; do compgen -G "$DEBS/${p}_*.deb" >/dev/null || missing+=("$p"); done
+	local p new missing=()
+	p=$(kernel_package)
+	for p in "$p" "${debs[@]}"; do compgen -G "$DEBS/${p}_*.deb" >/dev/null || missing+=("$p"); done
 	((${#missing[@]})) || return 0
-	mkdir "$dir/download"
-	(cd "$dir/download" && apt-get -qq -o APT::Sandbox::User=root -o Acquire::Retries=3 download "${missing[@]}") ||
+	new=$(mktemp -d "$DEBS/.$net.XXXXXX")
+	(cd "$new" && apt-get -qq -o APT::Sandbox::User=root -o Acquire::Retries=3 download "${missing[@]}") ||
 		die "cannot download the packages of the nodes: check the network, and run apt-get update"
-	mv "$dir"/download/*.deb "$DEBS/"
+	mv "$new"/*.deb "$DEBS/"
+}
+
+deb_file() { printf '%s\n' "$DEBS/$1"_*.deb | sort -V | tail -n 1; } # PACKAGE
+
+unpack() { # DIRECTORY PACKAGE...
+	local to=$1 p
+	for p in "${@:2}"; do dpkg -x "$(deb_file "$p")" "$to"; done
+	# /bin is /usr/bin, as on this machine.
+	for p in bin sbin lib; do
+		if [[ -e $to/$p ]]; then cp -a "$to/$p" "$to/usr/" && rm -r "${to:?}/$p"; fi
+	done
+}
+
+unpack_tools() { unpack "$1" "${debs[@]}"; }
+
+index_modules() { (exec -a depmod "$dir/pkg/usr/bin/kmod" -b "$1/usr" "$(basename "$1"/usr/lib/modules/*)"); } # DIRECTORY
+
+# install_cached FUNCTION PACKAGE... adds to the nodes' files what the function unpacks. $DEBS keeps that until a package or the
+# code changes.
+install_cached() {
+	local p cache new
+	cache=$DEBS/$1-$({
+		declare -f "$1" unpack && echo "${modules[*]-}"
+		for p in "${@:2}"; do basename "$(deb_file "$p")"; done
+	} | sha256sum | head -c 16)
+	if [[ ! -d $cache ]]; then
+		new=$(mktemp -d "$DEBS/.$net.XXXXXX")
+		"$1" "$new"
+		chmod 755 "$new"
+		mv -T "$new" "$cache" || [[ -d $cache ]] # another run was faster
+	fi
+	cp -a "$cache/." "$dir/pkg/"
 }
 
 packages() {
-	local p pkg=$dir/pkg modules
-	for p in "${debs[@]}"; do dpkg -x "$DEBS/$p"_*.deb "$pkg"; done
-	# /bin is /usr/bin, as on this machine.
-	for p in bin sbin lib; do
-		if [[ -e $pkg/$p ]]; then cp -a "$pkg/$p" "$pkg/usr/" && rm -r "${pkg:?}/$p"; fi
-	done
-	modules=$(echo "$pkg"/usr/lib/uml/modules/*)
-	mkdir -p "$pkg"/usr/lib/modules "$pkg"/etc/lvm
-	mv "$modules" "$pkg/usr/lib/modules/"
-	(exec -a depmod "$pkg/usr/bin/kmod" -b "$pkg/usr" "${modules##*/}")
+	local pkg=$dir/pkg
+	install_cached unpack_tools "${debs[@]}"
+	install_cached unpack_kernel "$(kernel_package)"
+	mkdir -p "$pkg/etc/lvm"
 	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map" \
 		-o "$pkg/usr/lib/x86_64-linux-gnu/libcmap.so.4" deploy/cmap/libcmap.c
 	cat >"$pkg/etc/lvm/lvm.conf" <<-'LVM'
@@ -37,26 +74,18 @@ packages() {
 	LVM
 	init >"$dir/init"
 	chmod +x "$dir/init"
+	prepare_boot
 }
 
-# init prints the first process of a node. It makes the root, and runs the commands that the host puts into the node's folder.
+# mac NETWORK N prints a node's address. The lock servers know a machine by its network card, unless that has a private one (02:...).
+mac() { echo "00:1b:21:00:0$1:0$2"; }
+
+# init prints the first process of a node. It runs the commands that the host puts into the node's directory.
 init() {
 	cat <<-'INIT'
 		#!/bin/bash
 		export PATH=/usr/sbin:/usr/bin HOME=/root BASH_ENV=/share/users.sh DM_DISABLE_UDEV=1
-		if [[ ! -e /old ]]; then
-			mount -t tmpfs run /run
-			mkdir /run/{host,pkg,up,work,root}
-			mount -t hostfs -o / host /run/host
-			mount -t hostfs -o "$DIR/pkg" pkg /run/pkg
-			(exec -a insmod "$DIR/pkg/usr/bin/kmod" "$DIR"/pkg/usr/lib/modules/*/kernel/fs/overlayfs/overlay.ko)
-			mount -t overlay -o lowerdir=/run/pkg:/run/host,upperdir=/run/up,workdir=/run/work root /run/root
-			cd /run/root
-			mkdir old share
-			mount -t hostfs -o "$DIR" share share
-			pivot_root . old
-			exec chroot . /share/init
-		fi
+		. "$BASH_ENV"
 		mount -t proc proc /proc
 		mount -t sysfs sys /sys
 		mount -t devtmpfs dev /dev

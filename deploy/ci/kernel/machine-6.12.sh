@@ -1,0 +1,82 @@
+# Nodes with Debian's Linux 6.12, under QEMU without KVM. machine.sh describes these functions.
+# shellcheck shell=bash disable=SC2034,SC2153,SC2154 # kernel.sh and its other parts set and read them
+
+default_memory=512
+debs+=(busybox-static)
+
+# The modules that a node can load. They are decompressed beforehand, which would take seconds on an emulated CPU.
+modules=(arch/x86/crypto crypto lib fs/{9p,configfs,dlm,ext4,gfs2,jbd2,mbcache.ko.xz,netfs,ocfs2,overlayfs,quota}
+	net/{9p,core,ipv4,ipv6,netfilter,sched,sctp} drivers/{block,md,net/{net_failover,virtio_net}.ko.xz,watchdog/softdog.ko.xz})
+# Those that the initramfs loads.
+boot_modules=(virtio_blk virtio_net 9pnet_virtio 9p overlay crc32c_generic dm-mod md-mod)
+
+# The one in $DEBS, so that all runs test the same kernel, or else the newest.
+kernel_package() {
+	local pattern='^linux-image-6\.12\.[0-9]+\+[a-z0-9]+-amd64$'
+	find "$DEBS" -maxdepth 1 -name '*.deb' -printf '%f\n' | sed 's/_.*//' | grep -E "$pattern" | sort -V | tail -n 1 | grep . ||
+		apt-cache pkgnames linux-image-6.12. | grep -E "$pattern" | sort -V | tail -n 1 | grep . ||
+		die "no package linux-image-6.12.*-amd64: enable bookworm-security, and run apt-get update"
+}
+
+unpack_kernel() { # DIRECTORY
+	local release
+	unpack "$1" "$(kernel_package)"
+	release=$(echo "$1"/usr/lib/modules/*)
+	mv "$release/kernel" "$1/all"
+	mkdir "$release/kernel"
+	(cd "$1/all" && cp -a --parents "${modules[@]}" "$release/kernel/")
+	rm -r "$1/all"
+	find "$release" -name '*.xz' -exec xz -d {} +
+	index_modules "$1"
+}
+
+prepare_boot() {
+	local root=$dir/initramfs release module
+	release=$(basename "$dir"/pkg/usr/lib/modules/*)
+	mkdir -p "$root"/{bin,modules,host,pkg,rw,new}
+	# Only for the initramfs: some scripts prefer it to the real tools when they find it.
+	mv "$dir/pkg/usr/bin/busybox" "$root/bin/"
+	(exec -a modprobe "$dir/pkg/usr/bin/kmod" -d "$dir/pkg/usr" -S "$release" -a --show-depends "${boot_modules[@]}") |
+		awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r module; do
+		cp "$module" "$root/modules/"
+		echo "${module##*/}" >>"$root/modules/order"
+	done
+	cat >"$root/init" <<-'INIT'
+		#!/bin/busybox sh
+		/bin/busybox --install -s /bin
+		dmesg -n 7
+		for module in $(cat /modules/order); do insmod "/modules/$module"; done
+		mount -t 9p -o ro,cache=loose,msize=262144 host /host
+		mount -t 9p -o ro,cache=loose,msize=262144 pkg /pkg
+		mount -t tmpfs rw /rw
+		mkdir /rw/up /rw/work
+		mount -t overlay -o lowerdir=/pkg:/host,upperdir=/rw/up,workdir=/rw/work root /new
+		mkdir /new/share
+		mount -t 9p -o msize=262144 share /new/share
+		# The stories know the disks by the names that User-Mode Linux gives them. All mounts of devtmpfs show the same files.
+		mount -t devtmpfs dev /dev
+		for disk in a b c d e; do cp -a "/dev/vd$disk" "/dev/ubd$disk"; done
+		exec switch_root /new /share/init
+	INIT
+	chmod +x "$root/init"
+	(cd "$root" && find . | bin/busybox cpio -o -H newc) >"$dir/initrd"
+}
+
+run_machine() { # N MEGABYTES
+	local devices=() i
+	for i in a b c d e; do devices+=(-drive "file=$dir/disk/$i,format=raw,if=virtio,cache=unsafe,file.locking=off"); done
+	for i in 0 1; do
+		devices+=(-netdev "tap,id=net$i,ifname=tap$i$1,script=no,downscript=no" -device "virtio-net-pci,netdev=net$i,romfile=,mac=$(mac "$i" "$1")")
+	done
+	for i in host,path=/,readonly=on "pkg,path=$dir/pkg,readonly=on" "share,path=$dir"; do
+		devices+=(-virtfs "local,mount_tag=$i,security_model=none,multidevs=remap")
+	done
+	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
+		-chardev "file,id=console,path=$dir/kernel$1.log,append=on" -serial chardev:console -monitor "unix:$dir/control/node$1,server,nowait" \
+		-kernel "$dir"/pkg/boot/vmlinuz-* -initrd "$dir/initrd" -append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \
+			mitigations=off tsc=reliable no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
+}
+
+log_blocked_tasks() { # N
+	perl -MIO::Socket::UNIX -e 'my $s = IO::Socket::UNIX->new(shift) or exit 1; print $s "sendkey alt-sysrq-w\n"; sleep 1' "$dir/control/node$1"
+}

@@ -28,7 +28,8 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	c.req = &request{msg: msg, done: func(reply *gulmv1.Reply, err error) {
 		if errors.Is(checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED), ErrBusy) {
 			reply = &gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED} // the former request waits still
-			if wanted == PW {                                             // an older release has requested these modes themselves
+			// An older release has requested PR or CW itself.
+			if wanted == PW {
 				c.flags |= OrShared | OrDeferred
 			}
 		}

@@ -25,8 +25,8 @@ use Fcntl; use IO::Select; use IO::Socket::INET; use Socket qw(MSG_WAITALL IPPRO
 sub nap { select undef, undef, undef, shift }
 sub slurp { open my $file, "<", shift or die $!; local $/; <$file> }
 sub ask { my $result = syswrite $_[0], $_[1]; defined $result ? $result : -$! }
-sub lockspace { ask($_[0], pack "a184", pack "L3 C2 x2 L2 a*", 6, 0, 0, $_[1], 1, 0, $_[2], "agree") }
-sub daemon { 0 + slurp "/run/gulm/pid" or die "no daemon" }
+sub lockspace { ask($_[0], pack "a184", pack "L3 C2 x2 L2 a*", 6, 0, 0, $_[1], 1, $_[3] // 0, $_[2], "agree") }
+sub daemon { my $pid; nap 0.05 until $pid = eval { 0 + slurp "/run/gulm/pid" } and kill 0, $pid; $pid }
 my %own = (
   200 => sub { kill "STOP", daemon },
   201 => sub { my $pid = daemon; kill "KILL", $pid; nap 0.01 while kill 0, $pid; nap 0.05 },
@@ -34,7 +34,7 @@ my %own = (
 );
 sysopen my $control, "/dev/misc/dlm-control", O_RDWR or die $!;
 my $number = lockspace($control, 4, 0);
-$SIG{TERM} = sub { lockspace($control, 5, $number); exit };
+$SIG{TERM} = sub { lockspace($control, 5, $number, 2); exit }; # by force: unlocks may be under way
 nap 0.1 until -e "/dev/misc/dlm_agree";
 my $listener = IO::Socket::INET->new(Listen => 1, LocalPort => 4000, ReuseAddr => 1) or die $!;
 open my $begins, ">", "/share/begins$ENV{NODE}" or die $!;
@@ -174,7 +174,7 @@ if ($what eq "connect") { # to the master, and as the master to the kernel
   die "connected to a user" if IO::Socket::INET->new(%master, PeerAddr => "127.71.0.99:21064");
 } else {
   my $port = IO::Socket::INET->new(%master) or die "connect: $!";
-  my $body = pack("l<18", 1, 0, 0, 900000, (0) x 9, -1, (0) x 4) . "hello";
+  my $body = pack("l<18", 1, 0, 0, 900000, (0) x 9, -1, 5, 0, 0, 0) . "hello";
   syswrite $port, pack("V3 v C2", 0x30001, $space, 0, 16 + length $body, 1, 0) . $body;
   die "got an answer" if $what eq "request" && sysread $port, my $answer, 4096;
 }

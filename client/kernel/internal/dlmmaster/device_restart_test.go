@@ -119,8 +119,9 @@ type randomUser struct {
 	*deviceUser
 	// has: it has a lock. holds: that was granted. waits: for a result. unlocks: for that of an unlock.
 	has, holds, waits, unlocks bool
-	// rests: it has canceled in this round. A recovery may give it a second result for that.
-	rests bool
+	// rests: it has canceled in this round. A recovery may give it a second result for that. canceled: it has
+	// canceled the request that waits, which Linux allows once.
+	rests, canceled bool
 }
 
 // collect takes the results that are there.
@@ -128,7 +129,7 @@ func (u *randomUser) collect() {
 	for len(u.results) > 0 {
 		if r := <-u.results; u.waits {
 			u.holds = r.status == granted || u.holds && r.status != unlocked
-			u.has, u.waits, u.unlocks = u.holds, false, false
+			u.has, u.waits, u.unlocks, u.canceled = u.holds, false, false, false
 		}
 	}
 }
@@ -142,9 +143,9 @@ func (u *randomUser) act(rnd *rand.Rand, all []*randomUser) {
 	flags := []uint32{0, 0, flagNoQueue}[rnd.IntN(3)]
 	isReused := slices.ContainsFunc(all, func(o *randomUser) bool { return o != u && o.device == u.device && o.has && o.id == u.id })
 	switch u.collect(); {
-	case u.rests || u.unlocks || u.waits && isReused:
+	case u.rests || u.canceled || u.unlocks || u.waits && isReused:
 	case u.waits:
-		u.rests = true
+		u.rests, u.canceled = true, true
 		u.send(deviceUnlock, 0, flagCancel, nil) // it fails if the lock has just ended
 	case !u.has:
 		u.has, u.waits = true, true

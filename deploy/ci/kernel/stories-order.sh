@@ -25,10 +25,11 @@ closed() { # story: an fcntl lock is free after a close, an exit or an unlock, o
 		on 2 "/share/bin/fcntl serve /$u/both 4001 >/share/fcntl.log 2>&1 &"
 		none_refused "$u, two nodes" 1 "ask /$u/both 4001 10.9.0.2 $rounds"
 
-		# The other node's lock on a distant byte keeps the file with the lock servers.
+		# The other node's lock on a distant byte keeps the file with the lock servers. A node sees no removal of an open file.
 		rm -f "$dir/held"
 		on 2 "perl -MFcntl -e 'open my \$f, \"+<\", \"/$u/both\" or die; my \$lock = pack \"s s x4 q q i x4\", F_RDLCK, 0, 99, 1, 0;
-			fcntl \$f, F_SETLKW, \$lock or die; open my \$held, \">\", \"/share/held\"; sleep 1 while -e \"/share/held\"' &"
+			fcntl \$f, F_SETLKW, \$lock or die; open my \$held, \">\", \"/share/held\"; close \$held;
+			sleep 1 while -e \"/share/held\"' &"
 		soon 60 test -e "$dir/held"
 		before=$(starts 1)
 		on 1 '(pause 1; kill_daemon) &'

@@ -3,7 +3,7 @@ package replica
 import "github.com/hashicorp/raft"
 
 // storeVote writes the candidate before the term of the vote. If the process ends in between, only the vote of a past
-// term has changed, which nobody can ask for any more.
+// term has changed, which no candidate can ask for any more.
 func storeVote(s raft.StableStore, term uint64, candidate []byte) error {
 	if err := s.Set([]byte(raftVoteKey), candidate); err != nil {
 		return err

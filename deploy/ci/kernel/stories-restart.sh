@@ -11,7 +11,7 @@ test_devices() {
 	serve_device >"$dir/device.pl"
 	[[ -e $dir/bin/agree ]] || CGO_ENABLED=0 go test -trimpath -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
 	rm -f "$dir"/begins?
-	each "1 2" 'mountpoint -q /sys/kernel/debug || mount -t debugfs debug /sys/kernel/debug
+	each "1 2" 'mountpoint -q /sys/kernel/debug || mount -t debugfs debug /sys/kernel/debug 2>/dev/null || true
 		perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'
 	for n in 1 2; do soon 60 test -e "$dir/begins$n"; done
 	within "$dir/bin/agree" -test.run "$1" -devices 10.9.0.1:4000,10.9.0.2:4000 -tables "$dir" -test.v 2>&1 | tee "$dir/agree.log" | grep -v '^ *=' || die "see agree.log"
@@ -30,7 +30,7 @@ sub daemon { my $pid; nap 0.05 until $pid = eval { 0 + slurp "/run/gulm/pid" } a
 my %own = (
   200 => sub { kill "STOP", daemon },
   201 => sub { my $pid = daemon; kill "KILL", $pid; nap 0.01 while kill 0, $pid; nap 0.05 },
-  202 => sub { open my $table, ">", "/share/table$ENV{NODE}" or die $!; print $table slurp "/sys/kernel/debug/dlm/agree_locks"; close $table or die $! },
+  202 => sub { open my $table, ">", "/share/table$ENV{NODE}" or die $!; print $table eval { slurp "/sys/kernel/debug/dlm/agree_locks" }; close $table or die $! },
 );
 sysopen my $control, "/dev/misc/dlm-control", O_RDWR or die $!;
 my $number = lockspace($control, 4, 0);
@@ -187,13 +187,18 @@ anyuser() { # story: an ordinary user can pose neither as the kernel nor as its 
 	other_user >"$dir/user.pl"
 	use 1 2
 	space=$(on 1 'install -m 644 /share/user.pl /run/; cat /sys/kernel/dlm/*/id' | sed -n 1p)
-	soon 60 on 1 'nft list table ip gulm_dlm'
-	on 1 "$as $run connect"
-	on 1 "set -o pipefail; $as $run listen | $run visit"
+	if on 1 'nft add table ip probe && nft delete table ip probe' >/dev/null; then
+		soon 60 on 1 'nft list table ip gulm_dlm'
+		on 1 "$as $run connect"
+		on 1 "set -o pipefail; $as $run listen | $run visit"
+		on 1 'nft delete table ip gulm_dlm'
+	else
+		step "this kernel has no nftables for IPv4: the packet filter is not tested"
+		soon 30 grep 'local users can pose as the dlm master' "$dir/noded1.log"
+	fi
 
 	step "without the packet filter"
-	on 1 "nft delete table ip gulm_dlm
-		$as $run request $space
+	on 1 "$as $run request $space
 		$as unshare --user --map-root-user $run request $space
 		kill -STOP \$(</run/gulm/pid); $as $run close $space; kill -CONT \$(</run/gulm/pid)"
 	soon 30 grep 'only the kernel may use it.*user 65534' "$dir/noded1.log"

@@ -47,7 +47,8 @@ func (u *deviceUser) next() int32 {
 }
 
 // checkTables fails if the kernels have granted modes that conflict, and returns how many locks they hold. Nothing may be requested or
-// unlocked meanwhile, since the tables are read one after the other.
+// unlocked meanwhile, since the tables are read one after the other. A kernel without CONFIG_DLM_DEBUG, such as
+// User-Mode Linux, has no table: then the modes count that it has told its users.
 func checkTables(t *testing.T, nodes []*device) int {
 	t.Helper()
 	const flagsField, requestedField, masterCopy = 6, 9, 0x10000
@@ -59,7 +60,11 @@ func checkTables(t *testing.T, nodes []*device) int {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all += string(table)
+		if all += string(table); len(table) == 0 {
+			for _, u := range d.users[1:] {
+				held = append(held, u.sure)
+			}
+		}
 		for line := range strings.Lines(string(table)) {
 			f := strings.Fields(line)
 			if len(f) <= requestedField || f[len(f)-1] != `"`+d.name+`"` {
@@ -103,6 +108,7 @@ func TestDevice_TryBetweenDaemons(t *testing.T) {
 		t.Errorf("CW beside PR: result %d", r)
 	}
 	x.await()
+	x.sure, y.sure = client.PR, client.PR
 	if n := checkTables(t, nodes); n != 2 {
 		t.Errorf("the tables have %d locks, want 2", n)
 	}
@@ -128,6 +134,9 @@ type randomUser struct {
 func (u *randomUser) collect() {
 	for len(u.results) > 0 {
 		if r := <-u.results; u.waits {
+			if r.status == granted {
+				u.sure = u.requested
+			}
 			u.holds = r.status == granted || u.holds && r.status != unlocked
 			u.has, u.waits, u.unlocks, u.canceled = u.holds, false, false, false
 		}
@@ -135,7 +144,7 @@ func (u *randomUser) collect() {
 }
 
 func (u *randomUser) release() {
-	u.waits, u.unlocks = true, true
+	u.waits, u.unlocks, u.sure = true, true, client.NL
 	u.unlock(0, nil)
 }
 
@@ -153,8 +162,12 @@ func (u *randomUser) act(rnd *rand.Rand, all []*randomUser) {
 	case rnd.IntN(8) == 0:
 		u.release()
 	default:
-		u.waits = true
-		u.convert(randomMode(rnd), flags, nil)
+		mode := randomMode(rnd)
+		if between(u.sure, mode) {
+			u.sure = client.CR
+		}
+		u.waits, u.sure = true, min(u.sure, mode)
+		u.convert(mode, flags, nil)
 	}
 }
 

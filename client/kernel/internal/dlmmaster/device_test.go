@@ -91,6 +91,7 @@ type deviceUser struct {
 	number             int
 	id                 uint32
 	granted, requested client.Mode
+	sure               client.Mode // what it holds at least, in the tests with restarts
 	flags              uint32
 	value              []byte // of the newest request
 	results            chan deviceResult

@@ -21,6 +21,8 @@ type kernels struct {
 	partly bool
 	// assigning is a node whose kernel does not know the slots of the others.
 	assigning string
+	// listing: no member confirms a list. Guarded by mu.
+	listing bool
 	// space is the name of the lockspace.
 	space string
 
@@ -35,13 +37,15 @@ func (w *world) mountAll(count int) *kernels {
 	for _, u := range w.bootAll(count) {
 		k.space = u.Name()
 		err := u.EnterViews(w.t.Context(), func(v client.View) {
+			k.mu.Lock()
 			if v.Phase == client.ViewReady {
-				k.mu.Lock()
-				defer k.mu.Unlock()
 				k.ready[u.name] = v
-				return
 			}
-			_ = u.ConfirmView(w.t.Context(), v, client.NoJournal) // it may be expired
+			confirms := v.Phase != client.ViewReady && (v.Phase != client.ViewListing || !k.listing)
+			k.mu.Unlock()
+			if confirms {
+				_ = u.ConfirmView(w.t.Context(), v, client.NoJournal) // it may be expired
+			}
 		})
 		if err != nil {
 			w.t.Fatal(err)
@@ -205,6 +209,29 @@ func TestUnreachable_NotFenced(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestUnreachable_OneSided: one member's report is enough if a view waits for the path, and only then.
+func TestUnreachable_OneSided(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		k := w.mountAll(3)
+		k.mu.Lock()
+		k.listing, k.idle, k.since[[2]string{"n1", "n2"}] = true, true, time.Now()
+		k.mu.Unlock()
+		w.Node("n3").Kill()
+		w.awaitState("n3", member.Fenced, time.Minute)
+		time.Sleep(3 * expiry)
+		if s := w.member("n2").State; s != member.LoggedIn {
+			t.Errorf("n2 is %v because of lost pings", s)
+		}
+		k.mu.Lock()
+		k.idle = false
+		k.mu.Unlock()
+		w.awaitState("n2", member.Fenced, time.Minute)
+		if s := w.member("n1").State; s != member.LoggedIn {
+			t.Errorf("n1 is %v", s)
+		}
+	})
 }
 
 // TestUnreachable_SlotsUnknown: the path between n1 and n2 breaks while a kernel assigns slots. n2 is fenced only if no other

@@ -31,10 +31,20 @@ type SilentPeer struct {
 	SlotUnknown bool
 }
 
+// awaitedFor returns the silence of a peer if the kernel waits for it, else 0.
+func (p *SilentPeer) awaitedFor() time.Duration {
+	if !p.Awaited {
+		return 0
+	}
+	return p.Silent
+}
+
 // viewSpace is a lockspace with several members.
 type viewSpace struct {
 	name    string
 	members []view.Member
+	// changing: its view is not ready.
+	changing bool
 }
 
 // readSpaces takes the members from the state that kernels use a lockspace with.
@@ -45,7 +55,7 @@ func (l *look) readSpaces(s *state.State) {
 			continue
 		}
 		present := slices.DeleteFunc(slices.Clone(v.Members), func(m view.Member) bool { return m.Standing != view.Present })
-		l.spaces = append(l.spaces, viewSpace{string(sp.Name), present})
+		l.spaces = append(l.spaces, viewSpace{string(sp.Name), present, v.Phase != view.Ready})
 	}
 }
 
@@ -74,8 +84,10 @@ type cut struct {
 }
 
 // findCut puts together what the members of a lockspace say of each other. A pair counts only if both say that the other
-// one is silent: a firewall that drops the questions to one of them fences neither.
-func (t *term) findCut(members []view.Member, expiry time.Duration) (c cut) {
+// one is silent: a firewall that drops the questions to one of them fences neither. While the members change, one that waits for
+// the other is enough, since the view would never become ready.
+func (t *term) findCut(sp viewSpace, expiry time.Duration) (c cut) {
+	members := sp.members
 	for i := range members {
 		for j := i + 1; j < len(members); j++ {
 			a, b := &members[i], &members[j]
@@ -86,6 +98,9 @@ func (t *term) findCut(members []view.Member, expiry time.Duration) (c cut) {
 			c.paths = append(c.paths, describePath(a, b, there, back))
 			pair := [2]uint32{a.Number, b.Number}
 			silent := min(there.Silent, back.Silent)
+			if sp.changing {
+				silent = max(silent, there.awaitedFor(), back.awaitedFor())
+			}
 			c.broken = c.broken || there.Silent > 0 || back.Silent > 0
 			c.longest = max(c.longest, there.Silent, back.Silent)
 			if silent >= expiry/2 {
@@ -164,7 +179,7 @@ func (t *term) addUnreachable(l *look) {
 	var waits []*gulmv1.Wait
 	verdicts := map[string]verdict{}
 	for _, sp := range l.spaces {
-		c := t.findCut(sp.members, expiry)
+		c := t.findCut(sp, expiry)
 		if c.paths == nil {
 			continue
 		}

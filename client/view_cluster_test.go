@@ -161,3 +161,24 @@ func TestViews_FailureDuringStart(t *testing.T) {
 		}
 	})
 }
+
+// TestViews_JournalBeforeWithdrawal: the others see the journal that a member has told last, also without confirming a view.
+func TestViews_JournalBeforeWithdrawal(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		a := enter(t, boot(t, c, "n1").node, 0)
+		a.await(1)
+		b := enter(t, boot(t, c, "n2").node, 1)
+		a.await(2)
+		b.await(2)
+		if err := b.ls.ConfirmView(t.Context(), client.View{Phase: client.ViewReady}, 1001); err != nil {
+			t.Error(err)
+		}
+		if err := b.ls.LeaveViews(t.Context(), true); err != nil {
+			t.Error(err)
+		}
+		a.await(1)
+		if got := a.lines(); !slices.Contains(got, "3 list n1/1 -n2/1001") {
+			t.Errorf("n1 saw %q", got)
+		}
+	})
+}

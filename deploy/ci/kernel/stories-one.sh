@@ -10,9 +10,6 @@ withdraw() { # story: a GFS2 gives up on one node, whose disk fails, and that ma
 		until grep 1 /sys/fs/gfs2/e2e:data/withdraw; do sleep 0.1; done' >"$dir/withdraw.log"
 	on 1 "has gfs2 2 $(synced gfs2 2)"
 	goes_on 1 3
-	# The DLM reports it as failed, which is all that Linux 6.19 would do, and knows it again after that.
-	on 1 'until dmesg | grep -q "recover jid .* result"; do sleep 1; done
-		for d in /sys/kernel/config/dlm/cluster/comms/*; do until [[ $(<$d/nodeid) == "${d##*/}" ]]; do sleep 1; done; done'
 	not_fenced
 	# Not unmounted: Linux 6.1 then waits ten minutes for locks that it does not have any more.
 	power_off 2

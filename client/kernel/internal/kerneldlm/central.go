@@ -183,7 +183,10 @@ func (c *centralViews) restartAlone() bool {
 }
 
 // ConfirmView implements Views. The others learn the journal before any kernel starts with it.
-func (c *centralViews) ConfirmView(ctx context.Context, v client.View, _ int) error {
+func (c *centralViews) ConfirmView(ctx context.Context, v client.View, told int) error {
+	if told >= needsReport {
+		return c.Views.ConfirmView(ctx, v, told)
+	}
 	c.mu.Lock()
 	journal := c.slots[c.own] - 1
 	if !c.alone || v.Phase == client.ViewReady {
@@ -253,14 +256,14 @@ func (c *Controller) noteGeneration(name string, generation uint32) {
 func assignSlots(v *client.View) map[int]int {
 	used := map[int]bool{masterSlot: true}
 	for _, m := range slices.Concat(v.Members, v.Gone) {
-		if m.Journal != client.NoJournal {
-			used[m.Journal+1] = true
+		if journal := journalOf(m); journal != client.NoJournal {
+			used[journal+1] = true
 		}
 	}
 	slots := map[int]int{dlmmaster.Number: masterSlot}
 	for _, m := range v.Members {
-		at := m.Journal + 1
-		if m.Journal == client.NoJournal {
+		at := journalOf(m) + 1
+		if journalOf(m) == client.NoJournal {
 			for at = 1; used[at]; at++ {
 			}
 			used[at] = true

@@ -28,6 +28,10 @@ func TestCentral_Slots(t *testing.T) {
 			client.View{Members: []client.ViewMember{member(2, client.NoJournal), member(3, 0), member(5, client.NoJournal)}},
 			map[int]int{1: masterSlot, 2: 2, 3: 1, 5: 3},
 		},
+		"after a withdrawal": {
+			client.View{Members: []client.ViewMember{member(2, needsReport+3), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, needsReport+1)}},
+			map[int]int{1: masterSlot, 2: 3, 6: 2},
+		},
 		"after a failure": {
 			client.View{Members: []client.ViewMember{member(2, 2), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, 0)}},
 			map[int]int{1: masterSlot, 2: 3, 6: 2},

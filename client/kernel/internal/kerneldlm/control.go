@@ -32,6 +32,8 @@ const (
 type Servers interface {
 	// Incarnation is that of this node.
 	Incarnation() uint64
+	// Expiry is the time after which the servers expire a silent node.
+	Expiry() time.Duration
 	// Nodes returns all nodes of the cluster.
 	Nodes(ctx context.Context) ([]client.NodeInfo, error)
 	// JoinViews joins the lockspace for one of the kernel, also if the process before has joined it.

@@ -100,7 +100,7 @@ func FuzzConnections(f *testing.F) {
 	f.Add("0 0 1 1 3 0 2 372 0 0 4321 21064 45678 10.1.0.1 <-> *10.1.0.2 10.2.0.2 7500")
 	f.Add("0 0 1 1 3 0 2 372 0 0 4321 21064 45678 <->")
 	f.Fuzz(func(t *testing.T, line string) {
-		if all := slices.Concat(parseConnection(line), parseAssociation(line)); slices.Contains(all, netip.Addr{}) {
+		if all := slices.Concat(parseConnection(line).addresses, parseAssociation(line).addresses); slices.Contains(all, netip.Addr{}) {
 			t.Errorf("addresses %v", all)
 		}
 	})

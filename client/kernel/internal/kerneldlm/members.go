@@ -3,7 +3,6 @@ package kerneldlm
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -129,6 +128,7 @@ func (s *space) removeMember(m member, gone []client.ViewMember, now client.Node
 	switch {
 	case i < 0: // it has left cleanly
 	case gone[i].Withdrawn && (!s.exists(s.fileSystem()) || !m.Known || !hasSlot && !m.Recovered): // it has no journal of GFS2
+	case gone[i].Withdrawn && gone[i].Journal < needsReport && !s.hasNewGFS2(s.table()): // its GFS2 has asked this one for the replay
 	case gone[i].Withdrawn && hasSlot && isUp:
 		if err := s.reportWithdrawal(gone[i]); err != nil {
 			return err
@@ -154,7 +154,7 @@ func (s *space) removeMember(m member, gone []client.ViewMember, now client.Node
 
 // journal returns the number of this node's journal, NoJournal if it has none. It is not known while GFS2 mounts.
 func (s *space) journal() (number int, known bool) {
-	table := s.Cluster + ":" + s.name
+	table := s.table()
 	text, err := s.Kernel.ReadFile(gfs2 + "/" + table + "/fsname")
 	if err != nil {
 		return client.NoJournal, true // this is no GFS2
@@ -178,7 +178,7 @@ func (s *space) addMember(m client.ViewMember, addresses []string) (bool, error)
 			return false, err
 		}
 	}
-	if s.isHidden(m.Number) {
+	if s.isHidden(m.Number) { // the kernel looks into comms when nodeid is written
 		return false, nil
 	}
 	dir := s.entry(m.Number)
@@ -284,9 +284,12 @@ func (s *space) noteProgress(status uint64) error {
 			m.Recovered, changed = true, true
 		}
 	}
-	if len(s.note.Kept)+len(s.note.Hidden) > 0 && status&membersDone != 0 {
-		s.note.Kept, changed = nil, true
-		if err := errors.Join(s.showHidden(), s.removePeers()); err != nil {
+	if len(s.note.Kept)+len(s.note.Unreported) > 0 && status&membersDone != 0 {
+		if err := s.show(); err != nil {
+			return err
+		}
+		s.note.Kept, s.note.Unreported, changed = nil, nil, true
+		if err := s.removePeers(); err != nil {
 			return err
 		}
 	}

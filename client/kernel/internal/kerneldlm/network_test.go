@@ -36,7 +36,7 @@ func (w *world) hasBrokenPath(node int) bool {
 func (m *machine) CheckPort(ctx context.Context, _ client.KernelDLM, address netip.Addr, within time.Duration) error {
 	network, n := int(address.As4()[1])+1, int(address.As4()[3])
 	m.w.mu.Lock()
-	answers := m.oldDaemon || !m.w.machines[n].dead && !m.w.isBroken(m.number, n) && network != m.pings.cut
+	answers := m.oldDaemon || !m.w.machines[n].dead && !m.w.isBroken(m.number, n) && !m.w.filtered[[2]int{m.number, n}] && network != m.pings.cut
 	m.w.mu.Unlock()
 	if answers {
 		return nil
@@ -45,12 +45,16 @@ func (m *machine) CheckPort(ctx context.Context, _ client.KernelDLM, address net
 	return errors.New("no answer")
 }
 
-// retransmissions returns /proc/net/tcp: a lockspace that is not stopped sends to all its members. The caller holds mu.
-func (m *machine) retransmissions() (table string) {
+// connections returns /proc/net/tcp: a lockspace that is not stopped sends to all its members. The caller holds mu.
+func (m *machine) connections() (table string) {
 	for _, d := range m.spaces {
 		for _, n := range d.list {
+			repetitions := 0
 			if d.running && m.w.isBroken(m.number, n) {
-				table += fmt.Sprintf("1: %02X00000A:C1F4 %02X00000A:5248 01 00000040:00000000 01:00000123 00000003 0 0 1234\n", m.number, n)
+				repetitions = 3
+			}
+			if d.running || !m.w.closed {
+				table += fmt.Sprintf("1: %02X00000A:C1F4 %02X00000A:5248 01 00000040:00000000 01:00000123 %08X 0 0 1234\n", m.number, n, repetitions)
 			}
 		}
 	}
@@ -80,7 +84,8 @@ func (w *world) mustFence(m *machine) bool {
 			if there.SlotUnknown && !other.oldDaemon {
 				return false
 			}
-			cutOff = cutOff || other.number < m.number && min(there.Silent, back.Silent) >= expiry && (there.Awaited || back.Awaited)
+			holdsView := g.view.Phase != client.ViewReady && (there.Awaited && there.Silent >= expiry || back.Awaited && back.Silent >= expiry)
+			cutOff = cutOff || other.number < m.number && (holdsView || min(there.Silent, back.Silent) >= expiry && (there.Awaited || back.Awaited))
 		}
 	}
 	return cutOff

@@ -60,6 +60,8 @@ type spaceNote struct {
 	// Joining and Leaving: the kernel waits for event_done.
 	Joining bool `json:"joining,omitempty"`
 	Leaving bool `json:"leaving,omitempty"`
+	// Canceled: the join is given up, so the views are to be left and the kernel is to be refused.
+	Canceled bool `json:"canceled,omitempty"`
 	// Left: the views have been left, so only the kernel is to be told.
 	Left bool `json:"left,omitempty"`
 	// Withdrawn: the others have to recover what the node leaves.
@@ -78,8 +80,10 @@ type spaceNote struct {
 	Members []member `json:"members,omitempty"`
 	// Kept are failed members whose entry in comms must stand until the kernel has removed them.
 	Kept []member `json:"kept,omitempty"`
-	// Hidden are the numbers of withdrawn members that the kernel must not find in comms until it has removed them.
-	Hidden []int `json:"hidden,omitempty"`
+	// Unreported are the numbers of withdrawn members that the kernel must not find in comms when it removes them.
+	Unreported []int `json:"unreported,omitempty"`
+	// Hiding: their entries may have another nodeid. At most one lockspace hides, and no other one starts meanwhile.
+	Hiding bool `json:"hiding,omitempty"`
 }
 
 // member is a member of a lockspace. Another one of the same number takes its place.

@@ -40,7 +40,7 @@ type outage struct {
 }
 
 // isCurrent reports whether the port is still being checked.
-func (o outage) isCurrent() bool { return time.Since(o.last) <= retryPause+2*portTimeout }
+func (o outage) isCurrent() bool { return time.Since(o.last) <= retryPause+2*(portTimeout+pingPeriod) }
 
 // confirmList tells the kernel the members of a view, and confirms the list while this node reaches them all. No kernel starts
 // before all members have confirmed. One that did start would forget the slots of the members, and could not replay the journal of
@@ -48,6 +48,10 @@ func (o outage) isCurrent() bool { return time.Since(o.last) <= retryPause+2*por
 func (s *space) confirmList(ctx context.Context, v client.View, joining bool) (time.Duration, error) {
 	if now := s.servers.KernelDLM(); joining && now != s.dlm() && now != 0 {
 		return s.cancelJoin(ctx, fmt.Errorf("%w: the DLM of the cluster uses %s since the configuration has changed, that of this node %s: mount again", errNoPath, now, s.dlm()))
+	}
+	if joining && s.isOverdue() {
+		return s.cancelJoin(ctx, fmt.Errorf("%w: the other members have not accepted this node within %v: check that they reach its %s port %d "+
+			"(gulm_tool status), then mount again", errNoPath, s.joinTimeout(), s.dlm(), Port))
 	}
 	complete, err := s.list(ctx, v)
 	if err != nil {
@@ -66,6 +70,19 @@ func (s *space) confirmList(ctx context.Context, v client.View, joining bool) (t
 		return enterPause, nil // the others would forget the slots, and wait for this kernel to start
 	}
 	return pingPeriod, s.confirm(ctx, v) // a path may break while another member is slow
+}
+
+// joinTimeout is how long a joining node waits for the others to confirm the list. They may not reach it, which it cannot see. The
+// time is enough to fence a node for a broken path between two of them.
+func (c *Controller) joinTimeout() time.Duration { return 2 * (c.servers.Expiry() + portTimeout) }
+
+// isOverdue notes that the join still waits for the list to be confirmed, and reports whether it has done so for too long.
+func (s *space) isOverdue() bool {
+	if !s.listing.isCurrent() {
+		s.listing.first = time.Now()
+	}
+	s.listing.last = time.Now()
+	return time.Since(s.listing.first) > s.joinTimeout()
 }
 
 // keepsFailed reports whether an entry in comms stands until a lockspace starts. No confirmation may wait for that: on another
@@ -161,7 +178,9 @@ func (c *Controller) probe(n node, addresses []string) *probe {
 	p := &probe{began: time.Now(), done: make(chan struct{})}
 	c.probes[n] = p
 	c.tasks.Go(func() {
-		p.err = c.checkPort(c.ctx, addresses)
+		if p.err = c.checkPort(c.ctx, addresses); p.err != nil && c.isConnected(c.ctx, addresses) {
+			p.err = nil
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.probes, n)
@@ -197,6 +216,38 @@ func (c *Controller) checkPort(ctx context.Context, addresses []string) error {
 	return errors.Join(errs...)
 }
 
+// isConnected reports whether the kernel has a connection to a node that seems to work. A firewall may drop new connections only.
+// An idle connection looks the same over a broken path, so the node has to answer a ping, too.
+func (c *Controller) isConnected(ctx context.Context, addresses []string) bool {
+	var ips []netip.Addr
+	for _, address := range addresses {
+		ips = append(ips, parseAddr(address))
+	}
+	established := false
+	for _, conn := range c.connections(c.dlm()) {
+		if !slices.ContainsFunc(conn.addresses, func(ip netip.Addr) bool { return slices.Contains(ips, ip) }) {
+			continue
+		}
+		if conn.unacknowledged {
+			return false
+		}
+		established = established || conn.established
+	}
+	if !established {
+		return false
+	}
+	answered, _ := c.Kernel.Ping(ctx, ips, pingPeriod) // watchPeers logs the error
+	return len(answered) > 0
+}
+
+// watchAssignment checks the paths again if the kernel does not get its slots. It has sent something on each connection by now.
+func (s *space) watchAssignment(ctx context.Context, v client.View) (time.Duration, error) {
+	if err := s.checkPaths(ctx, v); !errors.Is(err, errNews) {
+		return pingPeriod, err
+	}
+	return 0, nil
+}
+
 // noteOutages records the result of a check. An outage that continues keeps its beginning, also from one view to the next.
 func (s *space) noteOutages(now map[node]outage) {
 	s.mu.Lock()
@@ -204,8 +255,10 @@ func (s *space) noteOutages(now map[node]outage) {
 	for n, o := range now {
 		if before, ok := s.outages[n]; ok && before.isCurrent() {
 			o.first = before.first
-			now[n] = o
+		} else if !slices.ContainsFunc(s.note.Members, func(m member) bool { return m.Number == n.number && m.Known }) {
+			o.first = o.first.Add(s.joinTimeout()) // a joining node gives up before, and no node is fenced
 		}
+		now[n] = o
 	}
 	s.outages = now
 }
@@ -217,7 +270,7 @@ func (c *Controller) addOutages(report []client.SilentPeer) []client.SilentPeer 
 	defer c.mu.Unlock()
 	for _, s := range c.spaces {
 		for n, o := range s.outages {
-			// A joining node gives up after one check, which is no reason for a fence.
+			// One failed check is no reason for a fence.
 			if silent := o.last.Sub(o.first); o.isCurrent() && silent > portTimeout+lostAnswers {
 				p := entry(&report, n)
 				p.Silent, p.Addresses, p.Awaited = max(p.Silent, silent), o.addresses, true
@@ -238,11 +291,22 @@ func entry(report *[]client.SilentPeer, n node) *client.SilentPeer {
 
 // cancelJoin lets the others go on without this node, and tells the kernel that it cannot join.
 func (s *space) cancelJoin(ctx context.Context, why error) (time.Duration, error) {
+	s.mu.Lock()
+	s.note.Canceled = true // a member that leaves is told no phase, so the next process has to know it
+	err := s.save()
+	s.mu.Unlock()
+	if err != nil {
+		return 0, err
+	}
 	if err := s.views.LeaveViews(ctx, false); err != nil {
 		return 0, err
 	}
-	if err := s.views.Leave(ctx); err != nil {
-		return 0, err
+	if !s.over {
+		if err := s.views.Leave(ctx); err != nil {
+			s.entered = false // the end of the former process's membership may have been taken for that of a new one
+			return 0, err
+		}
+		s.over = true
 	}
 	return s.refuse(why)
 }

@@ -150,69 +150,89 @@ func (c *Controller) isSilent(p *peer, address string, answered bool, round time
 	return p.silent[address] > lostAnswers
 }
 
+// connection is a TCP connection or an SCTP association of the kernel's DLM.
+type connection struct {
+	// addresses are those of the other end.
+	addresses   []netip.Addr
+	established bool
+	// unacknowledged: the kernel waits for the other end to acknowledge something.
+	unacknowledged bool
+}
+
 // unacknowledged returns the addresses to which the kernel's DLM has sent something again, because it was not
-// acknowledged.
+// acknowledged. The caller holds mu.
 func (c *Controller) unacknowledged() (addresses []netip.Addr) {
-	tables := map[string]func(line string) []netip.Addr{"/proc/net/tcp": parseConnection, "/proc/net/tcp6": parseConnection}
-	if c.notes.Own.DLM == client.DLMOverSCTP {
-		tables = map[string]func(line string) []netip.Addr{"/proc/net/sctp/assocs": parseAssociation}
+	for _, conn := range c.connections(c.notes.Own.DLM) {
+		if conn.unacknowledged {
+			addresses = append(addresses, conn.addresses...)
+		}
 	}
-	for table, parse := range tables {
+	return addresses
+}
+
+// connections returns those of the kernel's DLM.
+func (c *Controller) connections(dlm client.KernelDLM) (all []connection) {
+	tables, parse := []string{"/proc/net/tcp", "/proc/net/tcp6"}, parseConnection
+	if dlm == client.DLMOverSCTP {
+		tables, parse = []string{"/proc/net/sctp/assocs"}, parseAssociation
+	}
+	for _, table := range tables {
 		text, err := c.Kernel.ReadFile(table)
 		if err != nil {
 			continue // without IPv6 there is none
 		}
 		for line := range strings.Lines(text) {
-			addresses = append(addresses, parse(line)...)
+			if conn := parse(line); conn.addresses != nil {
+				all = append(all, conn)
+			}
 		}
 	}
-	return addresses
+	return all
 }
 
-// parseAssociation returns the addresses of the other end if a line is an association of the DLM with something that was
-// not acknowledged yet.
-func parseAssociation(line string) (addresses []netip.Addr) {
-	const queued, localPort, remotePort, local = 7, 11, 12, 13
+// parseAssociation returns the zero value unless a line is an association of the DLM.
+func parseAssociation(line string) (conn connection) {
+	const state, queued, localPort, remotePort, local = 4, 7, 11, 12, 13
 	fields, port := strings.Fields(line), strconv.Itoa(Port)
-	if len(fields) <= local || fields[localPort] != port && fields[remotePort] != port || fields[queued] == "0" {
-		return nil
+	if len(fields) <= local || fields[localPort] != port && fields[remotePort] != port {
+		return conn
 	}
+	conn.established, conn.unacknowledged = fields[state] == "3", fields[queued] != "0"
 	for _, field := range fields[slices.Index(fields, "<->")+1:] {
 		ip, err := netip.ParseAddr(strings.TrimPrefix(field, "*")) // a star is before the one in use
 		if err != nil {
 			break
 		}
-		addresses = append(addresses, ip.Unmap())
+		conn.addresses = append(conn.addresses, ip.Unmap())
 	}
-	return addresses
+	return conn
 }
 
-// parseConnection returns the address of the other end if a line is a TCP connection of the DLM that sends something
-// again.
-func parseConnection(line string) []netip.Addr {
-	const local, remote, repetitions = 1, 2, 6
+// parseConnection returns the zero value unless a line is a TCP connection of the DLM.
+func parseConnection(line string) connection {
+	const local, remote, state, repetitions = 1, 2, 3, 6
 	fields := strings.Fields(line)
 	if len(fields) <= repetitions {
-		return nil
+		return connection{}
 	}
 	_, localPort, _ := strings.Cut(fields[local], ":")
 	words, remotePort, _ := strings.Cut(fields[remote], ":")
 	port := strings.ToUpper(strconv.FormatUint(Port, 16))
-	if localPort != port && remotePort != port || strings.Trim(fields[repetitions], "0") == "" {
-		return nil
+	if localPort != port && remotePort != port {
+		return connection{}
 	}
 
 	var ip []byte
 	for ; len(words) >= 8; words = words[8:] {
 		word, err := strconv.ParseUint(words[:8], 16, 32)
 		if err != nil {
-			return nil
+			return connection{}
 		}
 		ip = binary.NativeEndian.AppendUint32(ip, uint32(word))
 	}
 	address, ok := netip.AddrFromSlice(ip)
 	if !ok {
-		return nil
+		return connection{}
 	}
-	return []netip.Addr{address.Unmap()}
+	return connection{[]netip.Addr{address.Unmap()}, fields[state] == "01", strings.Trim(fields[repetitions], "0") != ""}
 }

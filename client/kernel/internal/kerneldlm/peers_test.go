@@ -36,7 +36,7 @@ func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.
 	for n, other := range m.w.machines {
 		for i, address := range m.w.addresses(n) {
 			ip := netip.MustParseAddr(address)
-			if !other.dead && slices.Contains(addresses, ip) && !slices.Contains(m.pings.blocked, n) && !m.w.isBroken(m.number, n) && i+1 != m.pings.cut {
+			if !other.dead && slices.Contains(addresses, ip) && !slices.Contains(m.pings.blocked, n) && (m.w.pingsPass || !m.w.isBroken(m.number, n)) && i+1 != m.pings.cut {
 				answered = append(answered, ip)
 			}
 		}
@@ -230,16 +230,16 @@ func TestProtocol_Follows(t *testing.T) {
 
 func TestParseConnection(t *testing.T) {
 	for line, want := range map[string]string{
-		"   1: 0100000A:C1F4 0200000A:5248 01 00000040:00000000 01:00000123 00000003 0 0 1234":                                                   "10.0.0.2",
-		"   1: 0100000A:5248 0200000A:C1F4 02 00000040:00000000 01:00000123 00000001 0 0 1234":                                                   "10.0.0.2",
-		"   1: 0100000A:C1F4 0200000A:5248 01 00000000:00000000 00:00000000 00000000 0 0 1234":                                                   "",
+		"   1: 0100000A:C1F4 0200000A:5248 01 00000040:00000000 01:00000123 00000003 0 0 1234":                                                   "10.0.0.2 true true",
+		"   1: 0100000A:5248 0200000A:C1F4 02 00000040:00000000 01:00000123 00000001 0 0 1234":                                                   "10.0.0.2 false true",
+		"   1: 0100000A:C1F4 0200000A:5248 01 00000000:00000000 00:00000000 00000000 0 0 1234":                                                   "10.0.0.2 true false",
 		"   1: 0100000A:C1F4 0200000A:5249 01 00000040:00000000 01:00000123 00000003 0 0 1234":                                                   "",
 		"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode":                                       "",
-		"   1: 000080FE00000000000000000100000A:5248 000080FE00000000000000000200000A:C1F4 01 00000040:00000000 01:00000123 00000003 0 0 1234 2": "fe80::a00:2",
+		"   1: 000080FE00000000000000000100000A:5248 000080FE00000000000000000200000A:C1F4 01 00000040:00000000 01:00000123 00000003 0 0 1234 2": "fe80::a00:2 true true",
 	} {
-		got := ""
-		for _, ip := range parseConnection(line) {
-			got += ip.String()
+		got, conn := "", parseConnection(line)
+		for _, ip := range conn.addresses {
+			got += fmt.Sprint(ip, conn.established, conn.unacknowledged)
 		}
 		if got != want {
 			t.Errorf("%s: %q, want %q", line, got, want)
@@ -250,16 +250,17 @@ func TestParseConnection(t *testing.T) {
 func TestParseAssociation(t *testing.T) {
 	const begin, end = "0000000000000000 0000000000000000 1   1   3  0      2 ", " 10.1.0.1  10.2.0.1 <-> *10.1.0.2  10.2.0.2 \t    7500    10    10   10    0    0        0        1        0   212992   212992"
 	for middle, want := range map[string]string{
-		"     372        0       0  4321 21064 45678 ": "[10.1.0.2 10.2.0.2]",
-		"     372        0       0  4321 45678 21064 ": "[10.1.0.2 10.2.0.2]",
-		"       0        0       0  4321 21064 45678 ": "[]",
-		"     372        0       0  4321 21065 45678 ": "[]",
+		"     372        0       0  4321 21064 45678 ": "[10.1.0.2 10.2.0.2] true true",
+		"     372        0       0  4321 45678 21064 ": "[10.1.0.2 10.2.0.2] true true",
+		"       0        0       0  4321 21064 45678 ": "[10.1.0.2 10.2.0.2] true false",
+		"     372        0       0  4321 21065 45678 ": "[] false false",
 	} {
-		if got := fmt.Sprint(parseAssociation(begin + middle + end)); got != want {
+		conn := parseAssociation(begin + middle + end)
+		if got := fmt.Sprint(conn.addresses, conn.established, conn.unacknowledged); got != want {
 			t.Errorf("%s: %s, want %s", middle, got, want)
 		}
 	}
-	if got := parseAssociation(" ASSOC     SOCK   STY SST ST HBKT ASSOC-ID TX_QUEUE RX_QUEUE UID INODE LPORT RPORT LADDRS <-> RADDRS HBINT INS"); got != nil {
+	if got := parseAssociation(" ASSOC     SOCK   STY SST ST HBKT ASSOC-ID TX_QUEUE RX_QUEUE UID INODE LPORT RPORT LADDRS <-> RADDRS HBINT INS"); got.addresses != nil {
 		t.Errorf("the head of the table is taken for %v", got)
 	}
 }

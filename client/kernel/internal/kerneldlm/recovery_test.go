@@ -85,7 +85,8 @@ func (m *machine) changeMembers(name string, d *dlm, fresh map[int]bool) {
 			continue
 		}
 		delete(d.members, n)
-		dirty := old.dlm != nil && old.dlm.used && (old.dlm.withdrawn || !old.dlm.left && old.dlm.asked != "leaving")
+		needsReport := old.dlm != nil && old.dlm.withdrawn && max(m.minor, old.machine.minor) >= 19 // else GFS2 has asked for the replay
+		dirty := old.dlm != nil && old.dlm.used && (needsReport || !old.dlm.left && old.dlm.asked != "leaving")
 		if now, ok := m.peers[n]; ok && now == old.seq && !slices.Contains(d.releaseRecover, n) {
 			if dirty && d.used { // a new mount recovers what all others have left
 				m.w.t.Errorf("node %d: %s: node %d has failed and is removed as if it had left", m.number, name, n)
@@ -152,7 +153,7 @@ func (m *machine) pass(name string, d *dlm, s stage) bool {
 	for _, n := range asked {
 		other := m.w.machines[n]
 		o := other.spaces[name]
-		if _, connected := m.peers[n]; other.dead || !connected || m.w.isBroken(m.number, n) || o == nil || o.status&s.needs != s.needs {
+		if other.dead || !m.dirs[peerDir(n)] || m.w.isBroken(m.number, n) || o == nil || o.status&s.needs != s.needs {
 			return false
 		}
 	}

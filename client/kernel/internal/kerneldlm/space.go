@@ -3,6 +3,7 @@ package kerneldlm
 import (
 	"context"
 	"errors"
+	"fmt"
 	"hash/fnv"
 	"strconv"
 	"strings"
@@ -44,6 +45,8 @@ type space struct {
 	// recovering is the view whose recovery has been awaited since began.
 	recovering uint64
 	began      time.Time
+	// listing is the time for which a join has waited for the others to confirm the list.
+	listing outage
 
 	viewMu sync.Mutex
 	newest client.View
@@ -139,6 +142,9 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		}
 		s.entered = true
 	}
+	if note.Canceled && note.Joining {
+		return s.cancelJoin(ctx, fmt.Errorf("%w: see the earlier lines of the log, then mount again", errNoPath))
+	}
 	if note.Leaving {
 		if !s.leaving {
 			s.leaving = true
@@ -220,6 +226,13 @@ func (s *space) write(key, value string) error {
 
 // stop makes the kernel stop using the lockspace, if it uses it.
 func (s *space) stop() error {
+	if err := s.stopKernel(); err != nil {
+		return err
+	}
+	return s.stopHiding()
+}
+
+func (s *space) stopKernel() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.note.Run == stopped {
@@ -256,7 +269,10 @@ func (s *space) restart(ctx context.Context, v client.View) (time.Duration, erro
 		if complete, err := s.list(ctx, v); err != nil || !complete {
 			return pollPeriod, err
 		}
-		if err := s.start(v); err != nil {
+		switch err := s.start(v); {
+		case errors.Is(err, errNotYet):
+			return pollPeriod, nil
+		case err != nil:
 			return 0, err
 		}
 	}
@@ -276,6 +292,9 @@ func (s *space) restart(ctx context.Context, v client.View) (time.Duration, erro
 	}
 	if err := s.noteProgress(status); err != nil {
 		return 0, err
+	}
+	if status&(slotsDone|recovered) == 0 && time.Since(s.began) > portTimeout {
+		return s.watchAssignment(ctx, v)
 	}
 	if status&recovered == 0 {
 		return pollPeriod, nil
@@ -308,6 +327,9 @@ func (s *space) start(v client.View) error {
 		if err := s.write("control", "0"); err != nil {
 			return err
 		}
+	}
+	if err := s.hide(); err != nil {
+		return err
 	}
 	if s.note.Joining {
 		if err := s.write("id", strconv.FormatUint(uint64(ID(s.name)), 10)); err != nil {
@@ -355,6 +377,9 @@ func (s *space) answerJoin() error {
 
 // leaveViews returns when all other members have stopped.
 func (s *space) leaveViews(withdrawn bool) {
+	if withdrawn {
+		s.askForReport()
+	}
 	err := s.views.LeaveViews(s.ctx, withdrawn)
 	if s.ctx.Err() != nil {
 		return
@@ -409,9 +434,6 @@ func (s *space) removeConfig() error {
 
 // forget removes the lockspace. The caller holds mu.
 func (s *space) forget() error {
-	if err := s.showHidden(); err != nil {
-		s.Log.Error("kernel lockspace waits", "lockspace", s.name, "err", err)
-	}
 	delete(s.notes.Lockspaces, s.name)
 	delete(s.spaces, s.name)
 	return s.save()

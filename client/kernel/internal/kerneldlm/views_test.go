@@ -86,7 +86,9 @@ func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) e
 		}
 	}()
 	if g.has(s.m) {
-		l.show(g.view)
+		if g.leaving[n] == nil {
+			l.show(g.view)
+		}
 		return nil
 	}
 	if _, ok := g.joining[n]; !ok {
@@ -125,7 +127,7 @@ func (g *group) enter(p client.ViewPhase) {
 	g.w.t.Logf("%s %s: view %d phase %d: %v, gone %v", time.Now().Format("05.000"), g.name, g.view.Number, p, g.view.Members, g.view.Gone)
 	clear(g.confirmed)
 	for _, m := range g.view.Members {
-		if l := g.listeners[m.Number]; l != nil {
+		if l := g.listeners[m.Number]; l != nil && g.leaving[m.Number] == nil {
 			l.show(g.view)
 		}
 	}
@@ -151,7 +153,7 @@ func (g *group) advance() {
 		g.listedBroken = g.hasBrokenPath()
 		g.enter(client.ViewListing)
 	case client.ViewListing:
-		if g.listedBroken && g.hasBrokenPath() {
+		if g.listedBroken && g.hasBrokenPath() && !g.w.pingsPass {
 			g.w.t.Errorf("%s: view %d starts although a path was broken before the members checked it", g.name, g.view.Number)
 		}
 		g.enter(client.ViewStarting)
@@ -176,6 +178,7 @@ func (g *group) list() {
 		if left := g.leaving[m.Number]; left != nil {
 			close(left)
 			delete(g.leaving, m.Number)
+			g.listeners[m.Number].show(client.View{Number: g.view.Number, Phase: client.ViewLeft})
 			if m.Withdrawn = g.withdrawn[m.Number]; m.Withdrawn {
 				g.view.Gone = append(g.view.Gone, m)
 			}

@@ -12,8 +12,8 @@ import (
 )
 
 // A GFS2 that withdraws after an error leaves its lockspace with a dirty journal. Up to Linux 6.18 it first asks the other kernels
-// for the replay. Later kernels neither ask nor listen: they expect the DLM to report the member as failed. So each withdrawal is
-// reported as a failure, in the way that the remaining kernel has:
+// for the replay. Later kernels neither ask nor listen: they expect the DLM to report the member as failed. So if either kernel
+// is such a later one, the withdrawal is reported as a failure, in the way that the remaining kernel has:
 //
 //	up to 6.12    comms/N has another nodeid while the member is removed, so that the kernel does not find it
 //	6.13 to 6.17  none: the lockspace waits until the node is fenced
@@ -24,11 +24,43 @@ import (
 // noNode is a nodeid that no node has.
 const noNode = "0"
 
+// needsReport is the lowest journal number that says that a withdrawing member's GFS2 has not asked for the replay. It stands for
+// NoJournal, 1000 for journal 0, and so on; GFS2 has at most 192. Lock servers of every version pass such a number on, and daemons
+// of release 0.1.0, which also call some unmounts a withdrawal, never send it.
+const needsReport = 999
+
+// journalOf returns the journal of a member without that mark.
+func journalOf(m client.ViewMember) int {
+	if m.Journal >= needsReport {
+		return m.Journal - needsReport + client.NoJournal
+	}
+	return m.Journal
+}
+
+// hasNewGFS2 reports whether a file system withdraws in the way of Linux 6.19.
+func (c *Controller) hasNewGFS2(table string) bool {
+	_, err := c.Kernel.ReadFile(gfs2 + "/" + table + "/tune/withdraw_helper_timeout")
+	return err == nil
+}
+
+// askForReport marks this member's journal before it withdraws, if its kernel relies on the others' DLM.
+func (s *space) askForReport() {
+	s.mu.Lock()
+	asked := s.note.Withdrawn
+	s.mu.Unlock()
+	if !asked && !s.hasNewGFS2(s.table()) {
+		return
+	}
+	journal, _ := s.journal()
+	// No view has number 0, so this confirms nothing. It fails only if the membership or the session has ended, and LeaveViews follows.
+	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, journal-client.NoJournal+needsReport)
+}
+
 // acknowledgeWithdrawal lets a GFS2 continue that has stopped using the disk after an error, and waits until that is known.
 // A repeated call changes nothing.
 func (c *Controller) acknowledgeWithdrawal(name string) {
 	c.Log.Error("file system has withdrawn after an error, unmount it", "lockspace", name)
-	if _, err := c.Kernel.ReadFile(gfs2 + "/" + name + "/tune/withdraw_helper_timeout"); err == nil {
+	if c.hasNewGFS2(name) {
 		return // since Linux 6.19 the site's helper answers, and 1 would say that it has failed
 	}
 	if err := c.Kernel.WriteFile(gfs2+"/"+name+"/lock_module/withdraw", "1"); err != nil {
@@ -36,19 +68,17 @@ func (c *Controller) acknowledgeWithdrawal(name string) {
 	}
 }
 
+// table returns the name of a GFS2 with this lockspace.
+func (s *space) table() string { return s.Cluster + ":" + s.name }
+
 // fileSystem returns the directory in sysfs that a GFS2 with this lockspace has.
-func (s *space) fileSystem() string { return gfs2 + "/" + s.Cluster + ":" + s.name }
+func (s *space) fileSystem() string { return gfs2 + "/" + s.table() }
 
 // hasWithdrawn reports whether the others are to replay the journal of this node, which is leaving. The uevent may be lost, and
 // says so only since Linux 6.19.
 func (s *space) hasWithdrawn() bool {
-	if withdrawn, _ := s.Kernel.ReadFile(s.fileSystem() + "/withdraw"); withdrawn != "1" {
-		return false
-	}
-	// Linux 6.13 to 6.17 have asked for the replay themselves, and others of their kind would wait for a needless fence. The
-	// kernel does not read this lockspace's entries again.
-	own := s.entry(s.Number())
-	return hasReleaseRecover(s.Kernel, own) || setNodeID(s.Kernel, own, noNode)
+	withdrawn, _ := s.Kernel.ReadFile(s.fileSystem() + "/withdraw")
+	return withdrawn == "1"
 }
 
 func hasReleaseRecover(k Kernel, entry string) bool {
@@ -74,46 +104,90 @@ func (s *space) reportWithdrawal(m client.ViewMember) error {
 		}
 		return nil
 	}
-	if s.neededByKernel(m.Number) {
-		return gulmerr.New(gulmerr.ErrInUse, "node %s has withdrawn from %s, and the replay of its journal waits for the recovery of another lockspace", m.Node, s.name)
+	if slices.Contains(s.note.Unreported, m.Number) {
+		return nil
 	}
-	if !slices.Contains(s.note.Hidden, m.Number) {
-		s.note.Hidden = append(s.note.Hidden, m.Number)
-		if err := s.save(); err != nil {
+	if !setNodeID(s.Kernel, s.entry(m.Number), noNode) { // a test, with an entry that the kernel does not read again
+		return gulmerr.New(gulmerr.ErrWrongState, "node %s has withdrawn from %s, and this kernel can replay its journal only after a fence: "+
+			"run gulm_tool expire %[1]s --reason withdrawn", m.Node, s.name)
+	}
+	s.note.Unreported = append(s.note.Unreported, m.Number)
+	return s.save()
+}
+
+// errNotYet: the kernel may be removing members of another lockspace. That ends when all its members have answered, which stopped
+// kernels do, too, or when it is stopped. So lockspaces never wait for each other in a cycle.
+var errNotYet = errors.New("another lockspace is starting")
+
+// hide hides the withdrawn members just before a start. Any other lockspace that removed such a node meanwhile would report it as
+// failed, perhaps without a slot. The caller holds mu.
+func (s *space) hide() error {
+	for name, note := range s.notes.Lockspaces {
+		if name != s.name && (note.Hiding || len(s.note.Unreported) > 0 && s.isStarting(name, note)) {
+			return errNotYet
+		}
+	}
+	if len(s.note.Unreported) == 0 {
+		return nil
+	}
+	s.note.Hiding = true
+	if err := s.save(); err != nil {
+		return err
+	}
+	for _, number := range s.note.Unreported {
+		if err := s.Kernel.WriteFile(peerDir(number)+"/nodeid", noNode); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	if setNodeID(s.Kernel, peerDir(m.Number), noNode) {
-		return nil
-	}
-	s.note.Hidden = slices.DeleteFunc(s.note.Hidden, func(n int) bool { return n == m.Number })
-	return gulmerr.New(gulmerr.ErrWrongState, "node %s has withdrawn from %s, and this kernel can replay its journal only after a fence: "+
-		"run gulm_tool expire %[1]s --reason withdrawn", m.Node, s.name)
+	return nil
+}
+
+// isStarting reports whether the kernel was started and may not have removed the former members yet. The caller holds mu.
+func (c *Controller) isStarting(name string, note *spaceNote) bool {
+	status, err := c.recoverStatus(name)
+	return note.Run != stopped && err == nil && status&membersDone == 0
 }
 
 // isHidden reports whether the kernel does not find a node in comms. The caller holds mu.
 func (c *Controller) isHidden(number int) bool {
 	for _, note := range c.notes.Lockspaces {
-		if slices.Contains(note.Hidden, number) {
+		if note.Hiding && slices.Contains(note.Unreported, number) {
 			return true
 		}
 	}
 	return false
 }
 
-// showHidden undoes reportWithdrawal for the nodes that no other lockspace hides. The caller holds mu, and saves the notes.
-func (s *space) showHidden() error {
-	hidden := s.note.Hidden
-	s.note.Hidden = nil
-	for _, number := range hidden {
-		if s.isHidden(number) {
-			continue
-		}
+// stopHiding lets other lockspaces start while this one is stopped. Its next start hides the members again.
+func (s *space) stopHiding() error {
+	s.mu.Lock()
+	hiding := s.note.Hiding
+	s.mu.Unlock()
+	if !hiding {
+		return nil
+	}
+	if !pause(s.ctx, enterPause) { // the kernel's thread removes the members even if it wakes up after the stop
+		return s.ctx.Err()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.show(); err != nil {
+		return err
+	}
+	return s.save()
+}
+
+// show undoes hide. The caller holds mu, and saves the notes.
+func (s *space) show() error {
+	if !s.note.Hiding {
+		return nil
+	}
+	for _, number := range s.note.Unreported {
 		if err := s.showPeer(number); err != nil {
-			s.note.Hidden = hidden
 			return err
 		}
 	}
+	s.note.Hiding = false
 	return nil
 }
 

@@ -2,6 +2,8 @@ package kerneldlm
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +18,7 @@ func withGFS2(t *testing.T, minors ...int) *world {
 	for i, minor := range minors {
 		m, dir := w.machines[i+1], gfs2+"/c:data"
 		m.minor, m.dirs[gfs2], m.dirs[dir], m.dirs[dir+"/lock_module"] = minor, true, true, true
-		m.files[dir+"/withdraw"] = "0"
+		m.files[dir+"/withdraw"], m.files[dir+"/fsname"] = "0", fmt.Sprint("c:data.", i)
 		if minor >= 19 {
 			m.files[dir+"/tune/withdraw_helper_timeout"] = "5"
 		}
@@ -39,7 +41,7 @@ func (m *machine) withdraw() {
 // TestWithdraw_MixedKernels: the other nodes replay the journal, also if the uevent came while no daemon ran. The node stays an
 // ordinary member of other lockspaces, and can mount again.
 func TestWithdraw_MixedKernels(t *testing.T) {
-	for _, minors := range [][]int{{19, 19, 19}, {19, 1, 12}, {19, 18, 1}, {1, 19, 19}, {1, 1, 1}} {
+	for _, minors := range [][]int{{19, 19, 19}, {19, 1, 12}, {19, 18, 1}, {1, 19, 19}, {14, 19, 19}} {
 		for _, missed := range []bool{false, true} {
 			t.Run(fmt.Sprint(minors, missed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -129,4 +131,116 @@ func TestWithdraw_HelperAnswers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// holdAssignment lets the next recovery stand where node 1 has forgotten the slots, because two other nodes have no path.
+func (w *world) holdAssignment(a, b int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.onStart = func() { w.broken[[2]int{a, b}], w.onStart = true, nil }
+}
+
+// TestWithdraw_DuringAssignment: kernels that ask each other for the replay lose nothing if they have forgotten the slots. That also
+// holds for an unmount that a daemon of the former release reports as a withdrawal. A newer kernel relies on them.
+func TestWithdraw_DuringAssignment(t *testing.T) {
+	for minor, fenced := range map[int][]int{12: nil, 14: nil, 18: nil, 19: {1}} {
+		t.Run(fmt.Sprint(minor), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := withGFS2(t, min(minor, 18), min(minor, 18), minor, min(minor, 18))
+				f := w.startFencing()
+				w.holdAssignment(2, 3)
+				w.machines[4].withdraw()
+				time.Sleep(time.Second)
+				w.machines[3].withdraw()
+				w.setPath(2, 3, false)
+				w.checkFenced(f, fenced...)
+				w.checkMembers("data", []int{1, 2}[len(fenced):]...)
+			})
+		})
+	}
+}
+
+// TestWithdraw_OtherLockspaceAssigns: the withdrawn node leaves another lockspace whose kernel has forgotten the slots, while the
+// first lockspace has not started yet. It is not reported there.
+func TestWithdraw_OtherLockspaceAssigns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withGFS2(t, 12, 12, 19, 12, 12)
+		w.machines[4].umount("other")
+		w.machines[2].umount("data")
+		w.checkMembers("data", 1, 3, 4, 5)
+		w.setPath(4, 5, true)
+		w.machines[3].withdraw()
+		time.Sleep(time.Second)
+		w.holdAssignment(2, 3)
+		w.machines[5].umount("other")
+		time.Sleep(time.Second)
+		w.machines[3].umount("other")
+		w.checkMembers("other", 1, 2)
+		w.setPath(4, 5, false)
+		w.checkMembers("data", 1, 4, 5)
+		w.machines[1].checkReplayed("data", 3)
+		w.machines[1].checkReplayed("other")
+	})
+}
+
+// TestWithdraw_OtherLockspaceJoins: one node waits for the slots of another lockspace, which a second node is joining with the
+// withdrawn one. Neither lockspace waits for the other for good.
+func TestWithdraw_OtherLockspaceJoins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withGFS2(t, 12, 12, 19, 12, 12)
+		w.machines[2].umount("other")
+		w.machines[4].umount("data")
+		time.Sleep(time.Second)
+		w.holdAssignment(3, 4)
+		w.machines[5].umount("other")
+		time.Sleep(time.Second)
+		w.machines[3].withdraw()
+		go w.machines[2].ask("other", "online")
+		time.Sleep(time.Second)
+		w.setPath(3, 4, false)
+		w.checkMembers("other", 1, 2, 3, 4)
+		w.checkMembers("data", 1, 2, 5)
+		w.machines[3].umount("other")
+		w.checkMembers("other", 1, 2, 4)
+		for n := 1; n <= 2; n++ {
+			w.machines[n].checkReplayed("data", 3)
+			w.machines[n].checkReplayed("other")
+		}
+	})
+}
+
+// TestController_randomWithdrawal: a node withdraws while all mount and unmount another lockspace, and daemons are killed.
+func TestController_randomWithdrawal(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		t.Helper()
+		w := withGFS2(t, 12, 12, 19, 18)
+		var actors sync.WaitGroup
+		for n := 1; n <= 4; n++ {
+			m, random := w.machines[n], rand.New(rand.NewPCG(seed, uint64(n)))
+			actors.Go(func() {
+				for i := range 4 {
+					time.Sleep(time.Duration(random.IntN(15)) * time.Millisecond)
+					if n == 3 && i == 1 {
+						m.withdraw()
+					}
+					if random.IntN(3) == 0 {
+						m.daemon.Close()
+						m.startFor(1 + random.Int64N(10))
+						time.Sleep(time.Duration(random.IntN(15)) * time.Millisecond)
+						m.restartDaemon()
+					}
+					m.ask("other", []string{"offline", "online"}[i%2])
+				}
+			})
+		}
+		actors.Wait()
+		w.checkMembers("data", 1, 2, 4)
+		w.checkMembers("other", 1, 2, 3, 4)
+		w.machines[3].umount("other")
+		w.checkMembers("other", 1, 2, 4)
+		for _, n := range []int{1, 2, 4} {
+			w.machines[n].checkReplayed("data", 3)
+			w.machines[n].checkReplayed("other")
+		}
+	})
 }

@@ -37,12 +37,19 @@ type world struct {
 	fenceTime time.Duration
 	// broken are the pairs of nodes without a path between them, the lower number first.
 	broken map[[2]int]bool
+	// filtered are the pairs of nodes of which the first cannot open a connection to the second. Pings pass.
+	filtered map[[2]int]bool
+	// pingsPass: a broken path lets pings through.
+	pingsPass bool
+	// closed: the kernels have no connections while they are stopped.
+	closed bool
 	// onStart is called with mu held before a kernel is started; it may be nil.
 	onStart func()
 }
 
 func newWorld(t *testing.T, nodes int) *world {
 	w := &world{t: t, machines: map[int]*machine{}, groups: map[string]*group{}, fenceTime: time.Second, networks: 1, broken: map[[2]int]bool{}}
+	w.filtered = map[[2]int]bool{}
 	for n := 1; n <= nodes; n++ {
 		w.boot(n)
 	}
@@ -257,6 +264,8 @@ func (m *machine) ask(name, action string) {
 
 func (m *machine) Incarnation() uint64 { return m.incarnation }
 
+func (m *machine) Expiry() time.Duration { return expiry }
+
 func (m *machine) Nodes(context.Context) (all []client.NodeInfo, err error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -300,7 +309,7 @@ func (m *machine) ReadFile(p string) (string, error) {
 		text, ok = "0", m.minor >= 18 && m.dirs[path.Dir(p)]
 	}
 	if p == "/proc/net/tcp" && !ok {
-		return m.retransmissions(), nil
+		return m.connections(), nil
 	}
 	if !ok || m.oldDaemon && p == cluster+"/log_info" {
 		return "", fs.ErrNotExist

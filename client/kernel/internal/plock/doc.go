@@ -31,5 +31,5 @@
 // When the lock servers have not answered for Config.Timeout, requests that do not wait end. One that gives something
 // up succeeds, all others fail with ENOLCK. In both cases the lock servers may have something else than the kernel: the owner
 // is in doubt. As soon as they answer they are told what is held, before they get another request for that file
-// system.
+// system. While they refuse that, since they have no room to split a range, requests end in the same way.
 package plock

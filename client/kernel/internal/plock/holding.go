@@ -196,11 +196,13 @@ func (s *Server) setDoubt(h *holding, doubtful bool) {
 		return
 	}
 	h.doubtful = doubtful
+	f := s.fileSystem(h.fs)
 	if doubtful {
-		s.fileSystem(h.fs).doubtful++
+		f.doubtful++
 	} else {
-		s.fileSystem(h.fs).doubtful--
+		f.doubtful--
 	}
+	f.refused = f.refused && f.doubtful > 0
 }
 
 // doubt is for an owner for which the lock servers may have something else than the kernel. They are told as soon as
@@ -229,6 +231,10 @@ func (s *Server) settle(h *holding) {
 		s.tell(f.space, h, spans.Everything, func(err error) {
 			switch {
 			case err != nil:
+				if !f.refused && errors.Is(err, client.ErrLimit) {
+					s.cfg.Log.Warn("fcntl locks fail until the lock servers have room to split a range", "resource", h.name(), "err", err)
+				}
+				f.refused = f.doubtful > 0
 				s.lose(f)
 			case !h.settles && !h.hasAbandoned():
 				s.setDoubt(h, false)
@@ -258,11 +264,14 @@ func (s *Server) tellParts(space *client.Lockspace, h *holding, parts spans.List
 		_, err := space.TryRangeLock(ctx, h.name(), h.rangeOf(p))
 		return err
 	}, func(err error) {
-		if err != nil {
+		switch {
+		case err == nil:
+			s.tellParts(space, h, parts[1:], then)
+		case errors.Is(err, client.ErrLimit): // a later part may make room for the next attempt
+			s.tellParts(space, h, parts[1:], func(error) { then(err) })
+		default:
 			then(err)
-			return
 		}
-		s.tellParts(space, h, parts[1:], then)
 	})
 }
 

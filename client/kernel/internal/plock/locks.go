@@ -27,6 +27,9 @@ func (s *Server) advanceQueue(f *fileSystem) bool {
 	if len(f.queue) == 0 && f.doubtful == 0 && !f.earlier {
 		return true
 	}
+	if f.refused {
+		s.expireQueue(f)
+	}
 	if time.Now().Before(f.retry) || !s.findSpace(f) {
 		return false
 	}
@@ -39,6 +42,17 @@ func (s *Server) advanceQueue(f *fileSystem) bool {
 		}
 	}
 	return true
+}
+
+// expireQueue ends the requests that have been in the queue for Config.Timeout, except those that wait. The lock servers are
+// not silent while they refuse to settle an owner, and it may take one of these unlocks to make room for that.
+func (s *Server) expireQueue(f *fileSystem) {
+	for _, r := range f.queue {
+		if !r.answered && !r.waits() && time.Since(r.began) >= s.cfg.Timeout {
+			s.giveUp(r)
+		}
+	}
+	f.queue = slices.DeleteFunc(f.queue, func(r *request) bool { return r.answered })
 }
 
 // findSpace finds the lockspace of a file system. A new one is told what is in doubt.
@@ -241,7 +255,7 @@ func (s *Server) giveUp(r *request) {
 			s.doubt(h)
 		}
 		s.answer(r, noLock)
-	case r.endsWaits || r.reportsKill(h):
+	case r.endsWaits || !r.sent && r.reportsKill(h): // one that is sent has emptied h itself
 		s.abandonAll(r)
 		s.answer(r, granted)
 	default: // the kernel holds less from now on

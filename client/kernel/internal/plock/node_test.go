@@ -28,6 +28,7 @@ type machine struct {
 	booted time.Time
 
 	life   *life
+	server *Server
 	client *client.Node
 	ended  chan struct{}
 	stop   context.CancelFunc
@@ -43,9 +44,14 @@ func logOf(t testing.TB) *slog.Logger {
 
 // inCluster runs a test in a cluster with machines.
 func inCluster(t *testing.T, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+	inClusterWith(t, "", names, test)
+}
+
+// inClusterWith is inCluster with settings of the lock servers.
+func inClusterWith(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Log: logOf(t)})
+		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Log: logOf(t), Settings: settings})
 		defer c.Close()
 		c.StartAll()
 		c.AwaitMaster(time.Minute)
@@ -107,6 +113,7 @@ func (m *machine) start() {
 		Dir: m.dir, Open: func() (Device, error) { return life, nil }, Spaces: spacesOf{node, m.node}, Timeout: 5 * time.Second,
 		Log: logOf(m.t).With("host", name), before: life.step, procLocks: m.procLocks,
 	})
+	m.server = s
 	go func() {
 		defer close(ended)
 		defer s.running.Wait()

@@ -117,6 +117,7 @@ type fileSystem struct {
 	// doubtful is how many owners are in doubt. Until there are none, requests stay in the queue.
 	doubtful int
 	queue    []*request
+	refused  bool      // the lock servers have refused to settle one of them
 	retry    time.Time // no attempt before
 	// earlier: the process before may have served files by itself, which are not released yet.
 	earlier, releasing bool

@@ -47,6 +47,9 @@ func (s *Server) awaited(space *client.Lockspace, h *holding, r *request, left s
 		switch {
 		case r.answered, r.aborted, r.by != nil && !all:
 			s.abort(h, r)
+			if h.doubtful { // see hasAbandoned
+				s.settle(h)
+			}
 		case err == nil && r.disturbed:
 			s.attempt(space, h, r, done)
 			return

@@ -3,15 +3,22 @@ package dlmmaster
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"lock_gulmd/client"
 )
 
 // The kernel takes no refusal, so a request that the lock servers reject is repeated. That must not happen to a journal replay: all
-// nodes wait for it, and the locks that fill the table may be in use. The kernel does not mark the requests of a replay. But GFS2 and OCFS2
-// block their other users from the failure until the replay is done, so its requests are the first ones after the kernel's recovery.
-// Those are repeated with client.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
+// nodes wait for it, and the locks that fill the table may be in use. The kernel does not mark the requests of a replay, so
+// all that may belong to one are exempt:
+//
+//   - After the loss of a member, all requests for replayTime. Those of other users come between, in any number.
+//   - A fixed number after that, and after the first start.
+//   - GFS2's lock for a journal, and for replayTime after its grant those of inodes, since the journal is one. GFS2 also replays without
+//     a recovery, when a node withdraws. A scan cannot use this: it needs another lock for each inode first.
+//
+// They are repeated with client.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
 // wait for the fence and the view, never for a journal.
 
 const (
@@ -19,6 +26,10 @@ const (
 	recoveryLocks = 256
 	// replayLocks are added for each former member. The replay of a journal takes 3 locks with GFS2, and about 10 with OCFS2.
 	replayLocks = 16
+	// replayTime is how long the requests of a replay are expected after a recovery, and after the grant of a journal's lock.
+	replayTime = 15 * time.Second
+	// typeOfJournal begins the name of GFS2's lock for a journal.
+	typeOfJournal = "       9"
 	// refusalShown is how long a refusal counts without a repetition.
 	refusalShown = 3 * repeatPause
 )
@@ -38,6 +49,8 @@ type refusals struct {
 	unlocks int
 	// exemptions is how many more new locks may pass the limits.
 	exemptions int
+	// Until these times all new locks pass the limits, and those of GFS2's inodes.
+	allUntil, inodesUntil time.Time
 	// oldest is the request that has been rejected for the longest time, and oldestAt when it was rejected last.
 	oldest   Refused
 	oldestAt time.Time
@@ -92,6 +105,10 @@ func (s *Space) exemptRecovery(slots map[int]int) {
 		return
 	}
 	s.exemptions = recoveryLocks + replayLocks*len(s.slots)
+	if len(s.slots) > 0 {
+		s.allUntil = time.Now().Add(replayTime)
+		return
+	}
 	for _, k := range s.byNumber {
 		if k.refusedSince != 0 && len(k.tasks) > 0 && k.tasks[0].kind == request { // its thread may hold what the replay needs
 			s.exemptions++
@@ -99,9 +116,20 @@ func (s *Space) exemptRecovery(slots map[int]int) {
 	}
 }
 
+// noteGrant is called for each grant to the kernel.
+func (s *Space) noteGrant(k *kernelLock) {
+	if strings.HasPrefix(k.name, typeOfJournal) {
+		s.inodesUntil = time.Now().Add(replayTime)
+	}
+}
+
 // limitFlags returns the flags that the request for a new lock gets because of the limits.
 func (s *Space) limitFlags(k *kernelLock) client.Flag {
-	if !k.exempt && s.exemptions > 0 { // also one that is requested ahead, or a scan would save them up
+	switch now := time.Now(); {
+	case k.exempt:
+	case now.Before(s.allUntil), strings.HasPrefix(k.name, typeOfJournal), now.Before(s.inodesUntil) && strings.HasPrefix(k.name, typesOfInode[1]):
+		k.exempt = true
+	case s.exemptions > 0: // also one that is requested ahead, or a scan would save them up
 		k.exempt = true
 		s.exemptions--
 	}

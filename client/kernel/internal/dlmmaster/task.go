@@ -258,6 +258,7 @@ func (s *Space) answerKernel(k *kernelLock, x *task, err error) {
 			x.answer = grant
 		}
 		k.wanted = client.NL
+		s.noteGrant(k)
 		s.tell(k, x.answer, granted)
 	case isCanceled:
 		s.replyWithdrawn(k, x)

@@ -135,10 +135,14 @@ func (s *Shrinker) isDue(locks int, isBlocked bool) bool {
 	return time.Since(s.failedAt) >= s.pause
 }
 
-// attempt takes one step after the other until enough locks are released.
+// attempt takes one step after the other until enough locks are released. A node that is blocked by the locks of others takes only the
+// first: its few locks are not worth its page cache.
 func (s *Shrinker) attempt(ctx context.Context, locks int) {
-	before := s.unlocks()
-	for i := range steps {
+	before, count := s.unlocks(), len(steps)
+	if uint64(locks) < s.above.Load() {
+		count = 1
+	}
+	for i := range count {
 		s.take(ctx, i, before+locks)
 		if ctx.Err() != nil {
 			return

@@ -135,6 +135,20 @@ func TestShrinker_SparesSmallHolders(t *testing.T) {
 	})
 }
 
+// TestShrinker_KeepsPageCacheOfSmallHolder: a node that is blocked by the locks of others only evicts its unused inodes.
+func TestShrinker_KeepsPageCacheOfSmallHolder(t *testing.T) {
+	for above, want := range map[uint64][]string{1001: steps[:1], 1000: steps[:]} {
+		run(t, nil, func(t *testing.T, m *machine) {
+			m.Ask(above)
+			m.after(time.Minute)
+			m.Blocked()
+			if got := m.after(time.Minute); !slices.Equal(got, want) {
+				t.Errorf("1000 locks, asked from %d on: %q", above, got)
+			}
+		})
+	}
+}
+
 // TestShrinker_BacksOff: locks that are in use do not cost the machine its caches every few seconds, and processes do not pile up.
 func TestShrinker_BacksOff(t *testing.T) {
 	run(t, map[string]int{steps[2]: -1}, func(t *testing.T, m *machine) {

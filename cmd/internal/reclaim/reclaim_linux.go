@@ -17,18 +17,22 @@ const flusherEnv = "_GULM_IO_FLUSHER"
 
 // Protect protects this process, and logs a warning for each privilege that is missing. It may execute the binary again with the
 // same arguments, and then does not return: only the main function of a daemon may cause the call, before anything is started.
-func Protect(log *slog.Logger) {
-	if err := becomeFlusher(setFlusher); err != nil {
-		log.Warn("cannot stay out of file system reclaim: may deadlock under memory pressure if this machine mounts a cluster file system",
-			"err", fmt.Errorf("PR_SET_IO_FLUSHER needs CAP_SYS_RESOURCE: %w", err))
+func Protect(log *slog.Logger) { protect(log, func() error { return becomeFlusher(setFlusher) }, lockMemory) }
+
+func protect(log *slog.Logger, flusher, lock func() error) {
+	if err := flusher(); err != nil {
+		log.Warn("cannot stay out of file system reclaim: may deadlock under memory pressure if this machine mounts a cluster file system", "err", err)
 	}
-	if err := lockMemory(); err != nil {
+	if err := lock(); err != nil {
 		log.Warn("cannot lock memory: may miss heartbeats under memory pressure", "err", fmt.Errorf("needs LimitMEMLOCK=infinity or CAP_IPC_LOCK: %w", err))
 	}
 }
 
 func setFlusher() error {
-	return os.NewSyscallError("prctl", unix.Prctl(unix.PR_SET_IO_FLUSHER, 1, 0, 0, 0))
+	if err := unix.Prctl(unix.PR_SET_IO_FLUSHER, 1, 0, 0, 0); err != nil {
+		return fmt.Errorf("PR_SET_IO_FLUSHER needs CAP_SYS_RESOURCE: %w", os.NewSyscallError("prctl", err))
+	}
+	return nil
 }
 
 // becomeFlusher gives all threads what set gives to one. The Go runtime has started threads before main, and

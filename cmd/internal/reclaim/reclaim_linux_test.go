@@ -85,6 +85,15 @@ func threadsChild() error {
 	return nil
 }
 
+// TestProtect_BlamesCapabilityOnlyForPrctl: the warning does not ask for a capability if something else has failed.
+func TestProtect_BlamesCapabilityOnlyForPrctl(t *testing.T) {
+	var out strings.Builder
+	protect(slog.New(slog.NewTextHandler(&out, nil)), func() error { return os.ErrNotExist }, func() error { return nil })
+	if text := out.String(); !strings.Contains(text, os.ErrNotExist.Error()) || strings.Contains(text, "CAP_SYS_RESOURCE") {
+		t.Errorf("the log says %q", text)
+	}
+}
+
 // TestLock_OnFault: locked memory takes no more than is used, and the runtime can still return it.
 func TestLock_OnFault(t *testing.T) {
 	if out := runChild(t, "locked"); strings.HasPrefix(out, "mlockall") {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -26,22 +27,33 @@ type listedLock struct {
 	spans.Span
 }
 
-// readProcLocks returns the list twice. The kernel hands it out in pieces, and skips a line if an earlier lock is released
-// between two of them.
 func readProcLocks() ([]byte, error) {
-	var text bytes.Buffer
-	for range 2 {
-		f, err := os.Open("/proc/locks")
+	return readListing(func() (io.ReadCloser, error) { return os.Open("/proc/locks") })
+}
+
+// readListing returns the list of locks several times. The kernel hands it out in pieces of a page, and skips lines if earlier locks are
+// released between two of them. So it is read until it is the same twice in a row, and each time the pieces end at other lines.
+func readListing(open func() (io.ReadCloser, error)) ([]byte, error) {
+	var all, last []byte
+	page := int64(os.Getpagesize())
+	for i, eighths := range []int64{8, 4, 2, 6, 1, 5} {
+		f, err := open()
 		if err != nil {
 			return nil, err
 		}
-		text.Grow(1 << 16) // for pieces as large as the kernel makes them
-		_, err = text.ReadFrom(f)
+		var text bytes.Buffer
+		text.Grow(len(last) + 1<<16) // for pieces as large as the kernel makes them
+		_, err = text.ReadFrom(io.MultiReader(io.LimitReader(f, page*eighths/8), f))
 		if err = errors.Join(err, f.Close()); err != nil {
 			return nil, err
 		}
+		if i > 0 && bytes.Equal(text.Bytes(), last) {
+			break
+		}
+		last = text.Bytes()
+		all = append(all, last...)
 	}
-	return text.Bytes(), nil
+	return all, nil
 }
 
 // parseListedLock reads a line such as "1: POSIX  ADVISORY  WRITE 812 fe:00:7 0 EOF". It returns false for other kinds of

@@ -2,7 +2,9 @@ package plock
 
 import (
 	"errors"
+	"io"
 	"os"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +41,20 @@ func TestOfOpenFile_RealKernel(t *testing.T) {
 	} {
 		if got := listedForOpenFile(string(text), heldSpans{stat.Ino: {s}}, uint32(os.Getpid())); got != want {
 			t.Errorf("%v: %v in\n%s", s, got, text)
+		}
+	}
+}
+
+// A line that two readings in a row skip is still found, and a list that does not change is read only twice.
+func TestReadListing(t *testing.T) {
+	for _, readings := range [][]string{{"a\nb\n", "a\nb\n"}, {"x\na\n", "y\na\n", "a\nb\n", "a\nb\n"}} {
+		opened := 0
+		text, err := readListing(func() (io.ReadCloser, error) {
+			opened++
+			return io.NopCloser(strings.NewReader(readings[min(opened, len(readings))-1])), nil
+		})
+		if err != nil || !strings.Contains(string(text), "b\n") || opened != len(readings) {
+			t.Errorf("%q: %q after %d readings, %v", readings, text, opened, err)
 		}
 	}
 }

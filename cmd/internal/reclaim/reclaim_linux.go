@@ -17,7 +17,9 @@ const flusherEnv = "_GULM_IO_FLUSHER"
 
 // Protect protects this process, and logs a warning for each privilege that is missing. It may execute the binary again with the
 // same arguments, and then does not return: only the main function of a daemon may cause the call, before anything is started.
-func Protect(log *slog.Logger) { protect(log, func() error { return becomeFlusher(setFlusher) }, lockMemory) }
+func Protect(log *slog.Logger) {
+	protect(log, func() error { return becomeFlusher(setFlusher) }, lockMemory)
+}
 
 func protect(log *slog.Logger, flusher, lock func() error) {
 	if err := flusher(); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -106,30 +107,47 @@ func lockedChild() error {
 		fmt.Println(err)
 		return nil
 	}
-	const status, sizeKB = "/proc/self/status", 64 << 10
-	before := statusField(status, "VmRSS")
-	area, err := unix.Mmap(-1, 0, sizeKB<<10, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	const size = 64 << 20
+	area, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return err
 	}
-	if locked, used := statusField(status, "VmLck"), statusField(status, "VmRSS")-before; locked < sizeKB || used > sizeKB/2 {
-		return fmt.Errorf("%d kB are locked, and an untouched mapping of %d bytes takes %d kB", locked, len(area), used)
+	if locked, used := statusField("/proc/self/status", "VmLck"), resident(addressOf(area), size); locked < size>>10 || used != 0 {
+		return fmt.Errorf("%d kB are locked, and an untouched mapping of %d bytes takes %d", locked, size, used)
 	}
-	useHeap(sizeKB << 10)
-	full := statusField(status, "VmRSS")
+	heap := useHeap(size)
+	at := addressOf(heap)
+	full := resident(at, size)
+	runtime.KeepAlive(heap)
 	debug.FreeOSMemory()
-	if freed := full - statusField(status, "VmRSS"); freed < sizeKB/2 {
-		return fmt.Errorf("%d of %d kB were returned", freed, sizeKB)
+	if left := resident(at, size); full != size || left < 0 || left > size/2 {
+		return fmt.Errorf("of %d bytes, %d were resident while in use, and %d afterwards", size, full, left)
 	}
 	return nil
 }
 
-func useHeap(size int) {
+func addressOf(b []byte) uintptr { return uintptr(unsafe.Pointer(&b[0])) }
+
+// resident returns how many bytes of an area are in memory, -1 if that is not known. The RSS of the process would include what the
+// runtime and the race detector do meanwhile.
+func resident(at uintptr, size int) (bytes int) {
+	page := os.Getpagesize()
+	pages := make([]byte, size/page)
+	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, at&^uintptr(page-1), uintptr(size), uintptr(unsafe.Pointer(&pages[0]))); errno != 0 {
+		return -1
+	}
+	for _, p := range pages {
+		bytes += int(p&1) * page
+	}
+	return bytes
+}
+
+func useHeap(size int) []byte {
 	heap := make([]byte, size)
 	for i := 0; i < size; i += os.Getpagesize() {
 		heap[i] = 1
 	}
-	runtime.KeepAlive(heap)
+	return heap
 }
 
 // TestProtect_WarnsAndContinues: without privileges there are two warnings, and the heap may pass the limit of locked memory.
@@ -156,7 +174,7 @@ func unprivilegedChild() error {
 		return err
 	}
 	Protect(slog.New(slog.NewTextHandler(os.Stdout, nil)))
-	useHeap(16 << 20)
+	runtime.KeepAlive(useHeap(16 << 20))
 	var after unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &after); err != nil || after != limit || statusField("/proc/self/status", "VmLck") != 0 {
 		return fmt.Errorf("memory is locked, or the limit is %v instead of %v: %w", after, limit, err)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 func TestCheckOwner(t *testing.T) {
@@ -56,9 +58,17 @@ func TestListen_ChecksRealSockets(t *testing.T) {
 		}
 		defer conn.Close()
 		then(peer)
-		if err := l.check(conn); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%v, want %s", err, want)
-		}
+		// The reason may change while Linux ends a connection, or skips a line. What must be rejected is rejected at once.
+		proctest.Eventually(t, func() string {
+			switch err := l.check(conn); {
+			case strings.Contains(fmt.Sprint(err), want):
+			case err == nil:
+				t.Errorf("accepted, want %s", want)
+			default:
+				return fmt.Sprintf("%v, want %s", err, want)
+			}
+			return ""
+		})
 	}
 	open, want := func(*net.TCPConn) {}, "<nil>"
 	if os.Geteuid() != 0 {

@@ -36,21 +36,22 @@ type DLM struct {
 	control *kerneldlm.Controller
 	fcntl   *fcntlLocks
 	limits  *limits
+	ports   *ports
 	left    sync.Once
 }
 
 // Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
 func Open(cfg Config) (*DLM, error) {
-	limits := newLimits(cfg)
+	limits, ports := newLimits(cfg), newPorts(cfg)
 	control, err := kerneldlm.New(kerneldlm.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
-		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: newPorts(cfg.Log).listen, Log: cfg.Log, OnLimit: limits.Blocked}),
+		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
 	})
 	if err != nil {
 		return nil, err
 	}
 	limits.start(control.Master, control.Waits)
-	return &DLM{control: control, limits: limits, fcntl: startFcntl(cfg, control)}, nil
+	return &DLM{control: control, limits: limits, ports: ports, fcntl: startFcntl(cfg, control)}, nil
 }
 
 // Start takes the DLM over. It returns when file systems can be mounted, or after Leave. Call it once.
@@ -80,6 +81,7 @@ func (d *DLM) Leave() {
 	d.left.Do(func() {
 		d.fcntl.stop()
 		d.limits.stop()
+		d.ports.stop()
 		d.control.Close()
 	})
 }
@@ -89,6 +91,7 @@ func (d *DLM) Close() {
 	d.Leave()
 	d.fcntl.running.Wait()
 	d.limits.running.Wait()
+	d.ports.running.Wait()
 }
 
 // Mount is a mounted GFS2 or OCFS2.

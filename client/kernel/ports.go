@@ -6,36 +6,32 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"time"
 
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/client/kernel/internal/kerneldlm"
 )
 
-// filterWait is how long the first port waits for the packet filter. After a restart the rules of the previous process are there.
-const filterWait = 300 * time.Millisecond
-
-// ports opens the DLM's port at the loopback addresses of the members that this process plays.
+// ports opens the DLM's port at the loopback addresses of the members that this process plays. The packet filter starts with the first
+// one, so a machine that plays none gets no rules.
 type ports struct {
-	log    *slog.Logger
-	filter sync.Once
+	log         *slog.Logger
+	startFilter func()
+	stop        context.CancelFunc
+	running     sync.WaitGroup
 }
 
-func newPorts(log *slog.Logger) *ports { return &ports{log: log} }
+func newPorts(cfg Config) *ports {
+	ctx, stop := context.WithCancel(context.Background())
+	p := &ports{log: cfg.Log, stop: stop}
+	p.startFilter = sync.OnceFunc(func() {
+		filter := dlmmaster.NewFilter(kerneldlm.Port, cfg.RunDir, cfg.Log)
+		p.running.Go(func() { filter.Run(ctx) })
+		filter.Wait()
+	})
+	return p
+}
 
 func (p *ports) listen(number int) (net.Listener, error) {
-	p.filter.Do(func() {
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			if err := dlmmaster.Filter(context.Background(), kerneldlm.Port); err != nil {
-				p.log.Warn("local users can pose as the dlm master to the kernel: install nftables, and restart gulm_noded", "err", err)
-			}
-		}()
-		select {
-		case <-done:
-		case <-time.After(filterWait):
-		}
-	})
+	p.startFilter()
 	return dlmmaster.Listen(netip.AddrPortFrom(dlmmaster.Address(number), kerneldlm.Port), p.log)
 }

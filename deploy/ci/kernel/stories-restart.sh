@@ -182,7 +182,7 @@ PERL
 }
 
 anyuser() { # story: an ordinary user can pose neither as the kernel nor as its master (MASTER=servers)
-	local as='setpriv --reuid=65534 --regid=65534 --clear-groups' run='perl /run/user.pl' space
+	local as='setpriv --reuid=65534 --regid=65534 --clear-groups' run='perl /run/user.pl' space filtered=''
 	[[ $MASTER == servers ]] || return 0
 	other_user >"$dir/user.pl"
 	use 1 2
@@ -191,7 +191,9 @@ anyuser() { # story: an ordinary user can pose neither as the kernel nor as its 
 		soon 60 on 1 'nft list table ip gulm_dlm'
 		on 1 "$as $run connect"
 		on 1 "set -o pipefail; $as $run listen | $run visit"
-		on 1 'nft delete table ip gulm_dlm'
+		filtered=yes
+		# The daemon must not load it again yet.
+		on 1 "kill -STOP \$(</run/gulm/pid); nft delete table ip gulm_dlm; mount --bind /dev/null /usr/sbin/nft; kill -CONT \$(</run/gulm/pid)"
 	else
 		step "this kernel has no nftables for IPv4: the packet filter is not tested"
 		soon 30 grep 'local users can pose as the dlm master' "$dir/noded1.log"
@@ -202,6 +204,10 @@ anyuser() { # story: an ordinary user can pose neither as the kernel nor as its 
 		$as unshare --user --map-root-user $run request $space
 		kill -STOP \$(</run/gulm/pid); $as $run close $space; kill -CONT \$(</run/gulm/pid)"
 	soon 30 grep 'only the kernel may use it.*user 65534' "$dir/noded1.log"
+	if [[ -n $filtered ]]; then
+		on 1 'umount /usr/sbin/nft'
+		soon 90 on 1 'nft list table ip gulm_dlm'
+	fi
 	goes_on 1 2
 	check "locks of the user" "" "$(gulm locks | grep kernel/dbba0 || true)"
 	finish 1 2

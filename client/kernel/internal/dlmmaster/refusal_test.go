@@ -117,7 +117,9 @@ func TestRefusal_SparesReplayWithoutRecovery(t *testing.T) {
 			}
 			return l
 		}
-		glock := func(kind, number int, mode client.Mode) *lkb { return a.lock(fmt.Sprintf("%8x%16x", kind, number), mode, flagNoQueue) }
+		glock := func(kind, number int, mode client.Mode) *lkb {
+			return a.lock(fmt.Sprintf("%8x%16x", kind, number), mode, flagNoQueue)
+		}
 		journal := check("the journal's lock", glock(9, 1, client.EX), true)
 		check("the journal's inode", glock(2, 100, client.PR), true)
 		if check("a file that is opened", glock(5, 200, client.PR), false); t.Failed() {

@@ -1,0 +1,127 @@
+package dlmmaster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// firewall stands for nft, which takes a second for each run. The story anyuser has the real one.
+type firewall struct {
+	dir string
+	mu  sync.Mutex
+	// table is the script that is in force, and loaded has all that were.
+	table  string
+	loaded []string
+	// blocks is the result of the probe.
+	blocks error
+}
+
+const (
+	handshakeRule = "tcp flags & syn == syn drop"
+	listenerRule  = "tcp sport 21064 meta skuid > 0 drop"
+)
+
+func (w *firewall) nft(_ context.Context, script string) (string, error) {
+	time.Sleep(time.Second)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case !strings.HasPrefix(script, "list "):
+		w.table, w.loaded = script, append(w.loaded, script)
+		return "", nil
+	case w.table == "":
+		return "", errors.New("no such table")
+	}
+	return w.table, nil
+}
+
+func (w *firewall) setCookies(t *testing.T, value string) {
+	if err := os.WriteFile(filepath.Join(w.dir, "cookies"), []byte(value+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// start runs a filter as a new process does, and returns after Wait.
+func (w *firewall) start(t *testing.T) (stop func()) {
+	f := NewFilter(21064, w.dir, slog.New(slog.DiscardHandler))
+	f.nft, f.cookies = w.nft, filepath.Join(w.dir, "cookies")
+	f.probe = func(context.Context, netip.AddrPort) error { return w.blocks }
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { f.Run(ctx) })
+	f.Wait()
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (w *firewall) want(t *testing.T, when string, loads int, hasHandshake bool) {
+	t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.loaded) != loads || !strings.Contains(w.table, listenerRule) || strings.Contains(w.table, handshakeRule) != hasHandshake {
+		t.Errorf("%s: %d loads, want %d, and the table is %q", when, len(w.loaded), loads, w.table)
+	}
+}
+
+func withFirewall(t *testing.T, test func(t *testing.T, w *firewall)) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) { test(t, &firewall{dir: dir}) })
+}
+
+// TestFilter_IsLoadedFirstAndKept: only the first process after a boot waits for nft, and a flush is repaired.
+func TestFilter_IsLoadedFirstAndKept(t *testing.T) {
+	withFirewall(t, func(t *testing.T, w *firewall) {
+		stop := w.start(t)
+		w.want(t, "before the first port", 1, true)
+		time.Sleep(5 * filterPeriod)
+		w.want(t, "without a change", 1, true)
+		w.mu.Lock()
+		w.table = ""
+		w.mu.Unlock()
+		time.Sleep(2 * filterPeriod)
+		w.want(t, "after a flush", 2, true)
+		stop()
+
+		began := time.Now()
+		defer w.start(t)()
+		if took := time.Since(began); took != filterWait {
+			t.Errorf("the next process waits for %v", took)
+		}
+	})
+}
+
+// TestFilter_SynCookies: the rule that would block the kernel is never loaded while all connections use SYN cookies.
+func TestFilter_SynCookies(t *testing.T) {
+	withFirewall(t, func(t *testing.T, w *firewall) {
+		w.setCookies(t, "2")
+		defer w.start(t)()
+		w.want(t, "at the start", 1, false)
+		w.setCookies(t, "1")
+		time.Sleep(2 * filterPeriod)
+		w.want(t, "with the default", 2, true)
+		w.setCookies(t, "2")
+		time.Sleep(2 * filterPeriod)
+		w.want(t, "with cookies again", 3, false)
+	})
+}
+
+// TestFilter_FailedProbe: the other rules stay, and the kernel is not blocked again.
+func TestFilter_FailedProbe(t *testing.T) {
+	withFirewall(t, func(t *testing.T, w *firewall) {
+		w.blocks = os.ErrDeadlineExceeded
+		defer w.start(t)()
+		time.Sleep(5 * filterPeriod)
+		w.want(t, "after the probe", 2, false)
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -26,11 +25,17 @@ func (w *world) setPath(a, b int, broken bool) {
 // isBroken reports whether two nodes have no path. The caller holds mu.
 func (w *world) isBroken(a, b int) bool { return w.broken[[2]int{min(a, b), max(a, b)}] }
 
-// hasBrokenPath reports whether a node is an end of a broken path.
-func (w *world) hasBrokenPath(node int) bool {
+// blocksJoin reports whether a node's mount may fail after it has waited so long: the node is an end of a broken path, or one between
+// other nodes has cost no node for two expiry times.
+func (w *world) blocksJoin(node int, waited time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.ContainsFunc(slices.Collect(maps.Keys(w.machines)), func(n int) bool { return w.isBroken(node, n) })
+	for pair, broken := range w.broken {
+		if broken && (slices.Contains(pair[:], node) || waited > 2*expiry && !w.machines[pair[0]].dead && !w.machines[pair[1]].dead) {
+			return true
+		}
+	}
+	return false
 }
 
 func (m *machine) CheckPort(ctx context.Context, _ client.KernelDLM, address netip.Addr, within time.Duration) error {

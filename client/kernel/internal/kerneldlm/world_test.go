@@ -243,14 +243,21 @@ func (m *machine) ask(name, action string) {
 	default:
 	}
 
+	m.awaitAnswer(d, what, name)
+}
+
+// awaitAnswer waits for event_done.
+func (m *machine) awaitAnswer(d *dlm, what, name string) {
+	excused := false // the path may be repaired while the join is being canceled
 	for answered, began := false, time.Now(); !answered; {
+		excused = excused || m.w.blocksJoin(m.number, time.Since(began))
 		if time.Since(began) > time.Minute {
 			m.w.t.Errorf("node %d: %s %s is not answered", m.number, what, name)
 			return
 		}
 		select {
 		case answer := <-d.answers:
-			if answer != "0" && answer != m.refused && !m.w.hasBrokenPath(m.number) {
+			if answer != "0" && answer != m.refused && !excused && !m.w.blocksJoin(m.number, time.Since(began)) {
 				m.w.t.Errorf("node %d: %s %s is refused: %s", m.number, what, name, answer)
 			}
 			answered = true

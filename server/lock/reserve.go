@@ -58,7 +58,7 @@ func (t *Table) share() int { return max(1, t.records()/max(2, len(t.holders())+
 func (t *Table) heldByNode(node string) (held int) {
 	for i := range t.sessions {
 		if o := &t.sessions[i]; o.id.Node == node {
-			held += int(o.locks.count) + t.ranges.Held(uint64(o.number))
+			held += o.locks.count + t.ranges.Held(uint64(o.number))
 		}
 	}
 	return held

@@ -25,7 +25,7 @@ func (t *term) shedLocks(ctx context.Context) error {
 			t.log.Warn("too many locks, asking nodes to release cached locks", "locks", locks, "high", high)
 		}
 		above = true
-		t.m.cfg.Hub.Shed(uint64(pressure.Share / 2))
+		t.m.cfg.Hub.ShedAbove(uint64(pressure.Share / 2))
 	}
 	return nil
 }

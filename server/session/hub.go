@@ -114,8 +114,11 @@ func (h *Hub) AskKernelLocks(session uint64, q *gulmv1.KernelLocksQuery) bool {
 	return o != nil
 }
 
-// Shed asks every attached session to give back locks that it only caches. above is Message.ShedAbove.
-func (h *Hub) Shed(above uint64) {
+// Shed asks every attached session to give back locks that it only caches.
+func (h *Hub) Shed() { h.ShedAbove(0) }
+
+// ShedAbove is Shed with a value for Message.ShedAbove.
+func (h *Hub) ShedAbove(above uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, o := range h.boxes {

@@ -129,6 +129,9 @@ func (r *raw) beats(ctx context.Context, every time.Duration, acknowledged func(
 		if r.stream.Send(&gulmv1.SessionRequest{Beat: n}) != nil {
 			return
 		}
-		time.Sleep(every)
+		select { // a bubble fails if a goroutine still sleeps at its end
+		case <-time.After(every):
+		case <-ctx.Done():
+		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"syscall"
 )
 
 // Command is exec.CommandContext for a job of RunLocked: the command is killed when ctx ends, and so when
@@ -36,9 +35,9 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		if err := errors.Join(l.space.node.KeepOverExec(), l.Valid()); err != nil {
 			return err
 		}
-		env = append(env, TokenVariable+"="+strconv.FormatUint(l.Token(), 10))
+		env = withToken(env, l.Token())
 	}
-	return &fs.PathError{Op: "execute", Path: path, Err: syscall.Exec(path, append([]string{name}, args...), env)}
+	return &fs.PathError{Op: "execute", Path: path, Err: execFile(path, append([]string{name}, args...), env)}
 }
 
 // run calls job while the lock is held, and logs out.

@@ -14,6 +14,10 @@ const DefaultLockspace = "jobs"
 // TokenVariable is the environment variable in which a command under a lock finds Lock.Token.
 const TokenVariable = "GULM_TOKEN"
 
+// answerTimeout is how long the node daemon and the lock servers have to answer, however short the wait for the lock is. It
+// covers an election, or a restart of the daemon.
+const answerTimeout = 5 * time.Second
+
 // run is how RunLocked takes its lock.
 type run struct {
 	config    Config
@@ -22,6 +26,8 @@ type run struct {
 	mode      Mode
 	// wait is how long to wait for the lock, negative for as long as the context allows.
 	wait time.Duration
+	// minHold is 0 for none.
+	minHold time.Duration
 }
 
 // RunOption changes how RunLocked and Lead take their lock.
@@ -65,7 +71,7 @@ func RunLocked(ctx context.Context, name string, job func(ctx context.Context) e
 	if err != nil {
 		return err
 	}
-	return l.run(ctx, job)
+	return l.run(ctx, r.held(ctx, l, job))
 }
 
 // lockKey is the key of the lock in the context of a job.
@@ -100,6 +106,14 @@ func (r *run) lock(ctx context.Context, name string) (*Lock, error) {
 			return nil, err
 		}
 	}
+}
+
+// answerContext bounds one step that needs an answer, unless RunLocked may wait for any time.
+func (r *run) answerContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.wait < 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeoutCause(ctx, answerTimeout, gulmerr.New(ErrUnavailable, "no answer within %v", answerTimeout))
 }
 
 // lockOn takes the lock in a session.

@@ -228,6 +228,10 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 	if err != nil {
 		return nil, err
 	}
+	if f.programs.holdLeft(r) > 0 {
+		f.programs.loggedOut(r) // its watcher ends the session after the hold
+		return &gulmv1.LogoutReply{}, nil
+	}
 	if err := f.logout(context.WithoutCancel(ctx), r, false); err != nil {
 		f.programs.loggedOut(r)
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -53,6 +54,8 @@ type record struct {
 	Lease  leaseDeadlines `json:"lease"`
 	// LoggedOut: the program has asked for its logout, so its session ends although it runs.
 	LoggedOut bool `json:"logged_out,omitempty"`
+	// Hold delays the end of its session; see awaitHold.
+	Hold minHold `json:"hold,omitzero"`
 
 	// calling is full during calls to the servers, so that no late login follows the logout.
 	calling chan struct{}
@@ -60,6 +63,8 @@ type record struct {
 	forgotten context.CancelFunc
 	// warned: the program was asked to end before its lease does. Only guardLeases uses it.
 	warned bool
+	// finished: its job has ended, and only Hold keeps the session.
+	finished atomic.Bool
 }
 
 func newRecord() *record { return &record{calling: make(chan struct{}, 1)} }
@@ -371,6 +376,9 @@ func (p *programs) awaitFamily(r *record) bool {
 
 // end ends the session of a program that has ended or logged out, however long the servers are away.
 func (p *programs) end(r *record) {
+	if !p.awaitHold(r) {
+		return
+	}
 	for {
 		err := p.servers.endSession(p.ctx, r)
 		if err == nil {

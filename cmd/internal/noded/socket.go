@@ -106,6 +106,7 @@ func (s *socket) server(f *forwarder, creds credentials.TransportCredentials) *g
 			StreamName: "Watch", ServerStreams: true, Handler: f.forward(gulmv1.CoreService_Watch_FullMethodName, admitAll),
 		}},
 	}, f)
+	gulmv1.RegisterLocalServiceServer(server, localService{forwarder: f})
 	return server
 }
 

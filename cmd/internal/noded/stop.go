@@ -173,7 +173,7 @@ func (d *nodeDaemon) killPrograms() error {
 func (d *nodeDaemon) neededBy() string {
 	var names []string
 	for _, r := range d.programs.list() {
-		if d.stop != stopForShutdown || r.OnEnd == client.ReleaseLocks {
+		if (d.stop != stopForShutdown || r.OnEnd == client.ReleaseLocks) && !d.canRelease(r) {
 			names = append(names, r.String())
 		}
 	}
@@ -192,5 +192,6 @@ func (d *nodeDaemon) end() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 	defer cancel()
+	d.releaseHolds(ctx)
 	return node.Logout(ctx)
 }

@@ -1,0 +1,79 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// WithMinHold keeps the lock until at least d after the job has started, however the job ends. Together with WithWait(0),
+// a short job that several hosts start at about the same time runs once. A job that calls Unlock gives up the hold.
+//
+// The node daemon keeps the lock, so RunLocked returns when the job does and the process may exit. A daemon of an older
+// version cannot: then the error wraps gulmerr.ErrVersion, and the job is not called. Without a node daemon RunLocked itself
+// waits for the rest of d, or until its context ends.
+func WithMinHold(d time.Duration) RunOption { return func(r *run) { r.minHold = max(d, 0) } }
+
+// held returns job with the minimum hold time around it. ctx is that of RunLocked.
+func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error) func(context.Context) error {
+	if r.minHold == 0 {
+		return job
+	}
+	n := l.space.node
+	return func(running context.Context) error {
+		if !n.cfg.local {
+			defer l.awaitHold(ctx, time.NewTimer(r.minHold))
+			return job(running)
+		}
+		defer l.dropUnusedHold(ctx)
+		asking, cancel := r.answerContext(running)
+		defer cancel()
+		if err := n.setHold(asking, r.minHold); err != nil {
+			_ = l.Unlock() // the daemon may have recorded the hold without an answer
+			return l.wrap("hold", err)
+		}
+		return job(running)
+	}
+}
+
+// awaitHold is the hold of a process without a node daemon.
+func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {
+	defer over.Stop()
+	if !l.held.Load() {
+		return
+	}
+	select {
+	case <-over.C:
+	case <-ctx.Done():
+	case <-l.space.node.ended:
+	}
+}
+
+// dropUnusedHold lets the logout end the session at once if the lock was unlocked: that request may not have been sent yet.
+func (l *Lock) dropUnusedHold(ctx context.Context) {
+	if l.held.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutMinimum)
+	defer cancel()
+	if err := l.space.node.setHold(ctx, 0); err != nil && !errors.Is(err, gulmerr.ErrVersion) {
+		l.space.node.log.Warn("minimum hold time is not cancelled", "err", err)
+	}
+}
+
+// setHold asks the node daemon to keep the session for d from now on.
+func (n *Node) setHold(ctx context.Context, d time.Duration) error {
+	_, err := n.servers.withMaster(ctx, "set the minimum hold time", func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := gulmv1.NewLocalServiceClient(conn).Hold(ctx, &gulmv1.HoldRequest{LoginId: n.loginID, HoldMs: d.Milliseconds()})
+		return err
+	})
+	if errors.Is(err, gulmerr.ErrVersion) {
+		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old for a minimum hold time")
+	}
+	return err
+}

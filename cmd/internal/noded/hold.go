@@ -1,0 +1,115 @@
+package noded
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// minHold is the minimum time for which a session outlives the start of its job; see client.WithMinHold.
+type minHold struct {
+	// Since is the time since boot at which the job started, so that it means the same to the daemon's next process.
+	Since time.Duration `json:"since"`
+	// For is 0 without a hold.
+	For time.Duration `json:"for"`
+}
+
+// left returns how long the hold still lasts: 0 to For.
+func (h minHold) left() time.Duration {
+	if h.For == 0 {
+		return 0
+	}
+	return max(h.For-max(sinceBoot()-h.Since, 0), 0)
+}
+
+func sinceBoot() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // every supported kernel has this clock
+	return time.Duration(now.Nano())
+}
+
+// localService answers the calls that concern only this machine.
+type localService struct {
+	gulmv1.UnimplementedLocalServiceServer
+	forwarder *forwarder
+}
+
+// Hold implements gulmv1.LocalServiceServer.
+func (s localService) Hold(ctx context.Context, req *gulmv1.HoldRequest) (*gulmv1.HoldReply, error) {
+	r, err := s.forwarder.own(ctx, req.GetLoginId())
+	if err != nil {
+		return nil, err
+	}
+	ms := req.GetHoldMs()
+	if ms < 0 || ms > int64(math.MaxInt64/time.Millisecond) {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "hold_ms is %d, which is negative or too large", ms)
+	}
+	return &gulmv1.HoldReply{}, s.forwarder.programs.setHold(r, minHold{sinceBoot(), time.Duration(ms) * time.Millisecond})
+}
+
+// setHold records the hold of a program. After an error it keeps the earlier one.
+func (p *programs) setHold(r *record, h minHold) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r.LoggedOut || p.byID[r.LoginID] != r {
+		return gulmerr.New(gulmerr.ErrNoSession, "this program has logged out")
+	}
+	earlier := r.Hold
+	r.Hold = h
+	if err := p.save(r); err != nil {
+		r.Hold = earlier
+		return gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the minimum hold time: %v", err)
+	}
+	return nil
+}
+
+// holdLeft returns how long the session of a program must still last.
+func (p *programs) holdLeft(r *record) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.Hold.left()
+}
+
+// awaitHold waits until the hold of a finished job is over. It returns false if the daemon ends meanwhile.
+func (p *programs) awaitHold(r *record) bool {
+	left := p.holdLeft(r)
+	if left == 0 {
+		return true
+	}
+	if daemon, _, known := client.Silence(p.dir); known && daemon != r.Daemon {
+		return true // its locks have gone with that session of the node
+	}
+	r.finished.Store(true)
+	p.log.Info("job has finished, its lock is kept for the minimum hold time", "process", r, "session", p.session(r), "dur", left)
+	return p.pause(left)
+}
+
+// canRelease reports whether only a hold keeps a session, and the daemon can end it before its own logout. Without a
+// master it cannot, and a node that leaves with locks is fenced.
+func (d *nodeDaemon) canRelease(r *record) bool {
+	return r.finished.Load() && d.forwarder.node != nil && d.forwarder.node.Master() != ""
+}
+
+// releaseHolds ends the sessions of finished jobs early: a hold is no reason to delay a shutdown.
+func (d *nodeDaemon) releaseHolds(ctx context.Context) {
+	for _, r := range d.programs.list() {
+		if !r.finished.Load() {
+			continue
+		}
+		d.log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", d.programs.holdLeft(r))
+		for d.forwarder.endSession(ctx, r) != nil {
+			select {
+			case <-ctx.Done():
+				return // the logout of the node fails, too, and says why
+			case <-time.After(retryPeriod):
+			}
+		}
+		d.programs.forget(r)
+	}
+}

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// firewall stands for nft, which takes a second for each run. The story anyuser has the real one.
+// firewall stands for nft, which takes a second for each run. TestFilter_WithNftables has the real one.
 type firewall struct {
 	dir string
 	mu  sync.Mutex

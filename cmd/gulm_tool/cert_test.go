@@ -57,7 +57,7 @@ func TestCert(t *testing.T) {
 		ca.run("show_key.txt", gulmerr.ExitUsage, "show", filepath.Join(ca.dir, "node-fs01.key"))
 		ca.run("renew_none.txt", 0, "renew")
 
-		time.Sleep(20 * day)
+		time.Sleep(20 * 24 * time.Hour)
 		ca.run("show_later.txt", 0, "show")
 		ca.run("renew.txt", 0, "renew") // the one that ends soon
 		ca.run("renew_unknown.txt", gulmerr.ExitUsage, "renew", "node/fs02")

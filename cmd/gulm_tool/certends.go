@@ -1,6 +1,10 @@
 package main
 
-import "slices"
+import (
+	"slices"
+
+	"lock_gulmd/cmd/internal/tool"
+)
 
 // withCertificates adds a column with the ends of certificates to a table, before its last one, if there are any. ends
 // has one for each row after the heading.
@@ -11,7 +15,7 @@ func withCertificates(rows [][]string, ends []int64) [][]string {
 	for i := range rows {
 		cell := "CERTIFICATE UNTIL"
 		if i > 0 {
-			cell = date(ends[i-1])
+			cell = tool.Date(ends[i-1])
 		}
 		rows[i] = slices.Insert(rows[i], len(rows[i])-1, cell)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 )
 
@@ -62,7 +63,7 @@ func TestRealChain(t *testing.T) {
 	if r := run(args("locks", "--limit", "1")...); !strings.Contains(r.Stdout, "1 resource; 4 more are left out") {
 		t.Errorf("one of five resources:\n%s", r.Stdout)
 	}
-	var out locksJSON
+	var out locks.JSON
 	if err := json.Unmarshal([]byte(run(args("locks", "--json")...).Stdout), &out); err != nil || len(out.Deadlocks) != 1 || len(out.Resources) != 5 {
 		t.Fatalf("%v: %+v", err, out)
 	}

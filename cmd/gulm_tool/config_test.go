@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/proto/gulmerr"
@@ -42,14 +43,19 @@ func replaceIn(t *testing.T, dir, file, old, text string) {
 	}
 }
 
+var (
+	configNames = []string{ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile}
+	versionNote = regexp.MustCompile(`\n# version [0-9]+ of the cluster's configuration\s*$`)
+)
+
 // TestConfig is a day of work with the configuration: pull it, edit, compare, apply, undo.
 func TestConfig(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	dir := shortFolder(t)
 	configGolden(t, c, "pull.txt", 0, on(c, "config", "pull", dir))
 	configGolden(t, c, "same.txt", 0, on(c, "config", "diff", dir))
-	for _, file := range configFiles {
-		if info, err := os.Stat(filepath.Join(dir, file.name)); err != nil || info.Mode().Perm() != 0o600 {
+	for _, file := range configNames {
+		if info, err := os.Stat(filepath.Join(dir, file)); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%v, %v", info, err)
 		}
 	}
@@ -104,13 +110,13 @@ func TestConfig_refused(t *testing.T) {
 	configGolden(t, c, "no_folder.txt", gulmerr.ExitUsage, on(c, "config", "diff", filepath.Join(dir, "none")))
 
 	// Without the version the files count for the present one, whichever that is.
-	for _, file := range configFiles {
-		data, err := os.ReadFile(filepath.Join(dir, file.name))
+	for _, file := range configNames {
+		data, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(dir, file.name)
-		if err := errors.Join(os.WriteFile(path, versionLine.ReplaceAll(data, nil), 0o600), os.Chmod(path, 0o640)); err != nil {
+		path := filepath.Join(dir, file)
+		if err := errors.Join(os.WriteFile(path, versionNote.ReplaceAll(data, nil), 0o600), os.Chmod(path, 0o640)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 )
 
@@ -43,7 +44,7 @@ func TestRealDeadlock(t *testing.T) {
 			t.Errorf("%q is not in:\n%s", part, r.Stdout)
 		}
 	}
-	var out locksJSON
+	var out locks.JSON
 	if err := json.Unmarshal([]byte(run(args("locks", "--json")...).Stdout), &out); err != nil || len(out.Deadlocks) != 1 || out.Deadlocks[0].Node != "" {
 		t.Errorf("%v: %+v", err, out.Deadlocks)
 	}

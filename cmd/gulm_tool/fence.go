@@ -33,7 +33,7 @@ func fenceCommand(env *tool.Env) *cobra.Command {
 automatic expiry and fencing. During a pause the locks of failed nodes stay held;
 "gulm_tool expire" and "gulm_tool ack" still work.`,
 	}
-	return group(cmd, env, fenceSubcommands)
+	return tool.Group(cmd, env, fenceSubcommands)
 }
 
 func pauseCommand(env *tool.Env) *cobra.Command {

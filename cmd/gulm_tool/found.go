@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +19,7 @@ func foundCommand(env *tool.Env) *cobra.Command {
 	former := ""
 	cmd := &cobra.Command{
 		Use:     "found [--without NAME]",
+		Aliases: []string{"bootstrap"},
 		Example: "  gulm_tool found --without lk3",
 		Short:   "Found the cluster without waiting for every lock server",
 		Long: `Lock servers found their cluster by themselves as soon as all of them run with empty
@@ -76,15 +76,7 @@ func askToFound(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Serv
 		reply, err = gulmv1.NewAdminServiceClient(conn).FoundCluster(ctx, request)
 		return err
 	})
-	return reply, withoutAdvice(err)
-}
-
-// withoutAdvice keeps the general remedy away from a refusal that names its own.
-func withoutAdvice(err error) error {
-	if errors.Is(err, gulmerr.ErrWrongState) {
-		return &tool.Advised{Err: err}
-	}
-	return err
+	return reply, tool.WithoutAdvice(err)
 }
 
 // confirmFormer explains what is lost, and returns the cluster's name as typed by the

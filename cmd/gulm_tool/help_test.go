@@ -74,6 +74,17 @@ func accepts(t *testing.T, example string) {
 	}
 }
 
+// TestHelp_groups: the help lists every command below a title, and "bootstrap" is "found".
+func TestHelp_groups(t *testing.T) {
+	help := run("--help").Stdout
+	if !strings.Contains(help, "\nFencing Commands:\n  ack ") || strings.Contains(help, "Additional Commands:") {
+		t.Errorf("the help is:\n%s", help)
+	}
+	if cmd, _, err := rootCommand(&tool.Env{}).Find([]string{"bootstrap"}); err != nil || cmd.Name() != "found" {
+		t.Errorf("bootstrap is %q, %v", cmd.Name(), err)
+	}
+}
+
 // TestHelp_documented: the documents list every command.
 func TestHelp_documented(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/docs/commands.md")

@@ -3,6 +3,7 @@ package main
 import (
 	"time"
 
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -134,20 +135,11 @@ type sessionJSON struct {
 	// SinceMs is when the process logged in, by the master's clock, unix milliseconds.
 	SinceMs int64 `json:"since_ms"`
 	// Program is null for a process that has logged in without the node daemon.
-	Program *programJSON `json:"program"`
+	Program *locks.ProgramJSON `json:"program"`
 	// ForwardedBy is the standby that forwards the stream to the master, "" if it comes directly.
 	ForwardedBy string `json:"forwarded_by"`
 	// Troubles are the failing probes of the process, as of its newest heartbeat.
 	Troubles []troubleJSON `json:"troubles"`
-}
-
-// programJSON is a local program of the node daemon. OnEnd is what its end without a logout means for its
-// locks: release, keep, or fence.
-type programJSON struct {
-	PID     uint32 `json:"pid"`
-	User    string `json:"user"`
-	OnEnd   string `json:"on_end"`
-	Stopped bool   `json:"stopped"`
 }
 
 // troubleJSON is a failing probe. StopsInMs is how long until the process stops its
@@ -263,7 +255,7 @@ func nodeToJSON(n *gulmv1.Node) nodeJSON {
 			Session: s.GetSession(), Process: s.GetProcess(), Locks: s.GetLocks(), Attached: s.GetAttached(),
 			Important: !s.GetUnimportant(), Locked: s.GetLocked(), Container: s.GetContainer(), Server: s.GetServer(),
 			LastBeatMs: s.GetLastBeatMs(), ExpiryMs: s.GetExpiryMs(), WatchdogMs: s.GetWatchdogMs(), Troubles: troublesToJSON(s),
-			SinceMs: s.GetSinceMs(), Program: programToJSON(s), ForwardedBy: s.GetForwardedBy(),
+			SinceMs: s.GetSinceMs(), Program: locks.ProgramToJSON(s), ForwardedBy: s.GetForwardedBy(),
 		})
 	}
 	return out

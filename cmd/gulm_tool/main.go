@@ -1,15 +1,19 @@
 // Command gulm_tool queries and controls the lock servers: it shows servers, locks,
 // waiting requests and pending fences, expires a node, acknowledges a fence, and shuts a
-// server down. "gulm_tool --help" lists its subcommands; each has a file of its own.
+// server down. "gulm_tool --help" lists its subcommands. The larger families of
+// commands are packages below internal.
 package main
 
 import (
 	"io"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/cmd/gulm_tool/internal/config"
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
+	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence"
@@ -29,36 +33,29 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return tool.Main(args, stdin, stdout, stderr, rootCommand)
 }
 
-// subcommands has a builder for each command. A new command is a file with its builder,
-// and a line here.
-var subcommands = []func(*tool.Env) *cobra.Command{
-	ackCommand,
-	certCommand,
-	configCommand,
-	convertCommand,
-	runcmd.CTDBCommand,
-	demoCommand,
-	eventsCommand,
-	expireCommand,
-	fenceCommand,
-	foundCommand,
-	getstatsCommand,
-	journalsCommand,
-	lockspacesCommand,
-	locksCommand,
-	nodeinfoCommand,
-	nodeCommand,
-	nodelistCommand,
-	recoverCommand,
-	runcmd.Command,
-	serverCommand,
-	shutdownCommand,
-	stateCommand,
-	statusCommand,
-	timeoutsCommand,
-	topCommand,
-	upgradeCommand,
-	versionCommand,
+// builders make commands.
+type builders = []func(*tool.Env) *cobra.Command
+
+// section is a group of commands in the help.
+type section struct {
+	title    string
+	commands builders
+}
+
+// sections lists every command. It is no variable because "report" runs other commands, which would be an
+// initialization cycle.
+func sections() []section {
+	return []section{
+		{"Monitoring", builders{
+			statusCommand, topCommand, eventsCommand, nodelistCommand, nodeinfoCommand, locks.Command, lockspacesCommand,
+			journalsCommand, timeouts.Command, reportCommand,
+		}},
+		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},
+		{"Configuration", builders{config.Command, config.NodeCommand, cert.Command, config.ConvertCommand}},
+		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
+		{"Locking", builders{runcmd.Command, runcmd.CTDBCommand}},
+		{"Other", builders{demoCommand, getstatsCommand, versionCommand}},
+	}
 }
 
 func rootCommand(env *tool.Env) *cobra.Command {
@@ -80,17 +77,16 @@ and the exit status. The packages have a JSON schema for the output of each comm
 		Example: "  gulm_tool status",
 	}
 	addReplaced(root)
-	group(root, env, append(slices.Clip(subcommands), reportCommand)) // which runs the others
+	tool.Group(root, env, nil)
+	for _, s := range sections() {
+		root.AddGroup(&cobra.Group{ID: s.title, Title: s.title + " Commands:"})
+		for _, build := range s.commands {
+			cmd := build(env)
+			cmd.GroupID = s.title
+			root.AddCommand(cmd)
+		}
+	}
+	root.SetHelpCommandGroupID("Other")
 	completeNames(root, env)
 	return root
-}
-
-// group adds subcommands to a command that does nothing by itself.
-func group(cmd *cobra.Command, env *tool.Env, subcommands []func(*tool.Env) *cobra.Command) *cobra.Command {
-	cmd.Args = tool.SubcommandOnly
-	cmd.RunE = func(*cobra.Command, []string) error { return nil } // without it, cobra would show the help
-	for _, build := range subcommands {
-		cmd.AddCommand(build(env))
-	}
-	return cmd
 }

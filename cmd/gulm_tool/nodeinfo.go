@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -95,7 +96,7 @@ func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
 		}
 		rows = append(rows, []string{
 			strconv.FormatUint(s.GetSession(), 10), strconv.FormatUint(s.GetLocks(), 10), yesNo(s.GetAttached()), service(s),
-			tool.Stamp(s.GetSinceMs()), beat, expiry, watchdog, programWords(s),
+			tool.Stamp(s.GetSinceMs()), beat, expiry, watchdog, locks.ProgramWords(s),
 		})
 	}
 	if err := tool.Table(w, "", rows, "SINCE", "WATCHDOG", "EXPIRY"); err != nil {
@@ -159,7 +160,7 @@ func service(s *gulmv1.Session) string {
 	if p := s.GetProgram(); p != nil {
 		words[0] = "program"
 		if p.GetOnEnd() != gulmv1.ProgramEnd_PROGRAM_END_RELEASE {
-			words = append(words, onEnd(p))
+			words = append(words, locks.OnEnd(p))
 		}
 	}
 	if s.GetLocked() {

@@ -124,7 +124,7 @@ func (r *recovery) ask(ctx context.Context, env *tool.Env, c *tool.Cluster, s to
 		reply, err = stream.CloseAndRecv()
 		return err
 	})
-	return reply, withoutAdvice(err)
+	return reply, tool.WithoutAdvice(err)
 }
 
 // sendState sends a saved state. The error is io.EOF if the server does not want all of it.

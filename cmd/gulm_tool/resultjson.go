@@ -2,34 +2,6 @@ package main
 
 // These are the objects of --json with only a few keys; see json.go.
 
-// configJSON is the object of "gulm_tool config show --json".
-type configJSON struct {
-	versionJSON
-	Files map[string]string `json:"files"`
-}
-
-// historyJSON is the object of "gulm_tool config history --json".
-type historyJSON struct {
-	Versions []versionJSON `json:"versions"`
-}
-
-// pulledJSON is the object of "gulm_tool config pull --json".
-type pulledJSON struct {
-	Version uint64 `json:"version"`
-	Dir     string `json:"dir"`
-}
-
-// convertedJSON is the object of "gulm_tool convert --json". Notes say what is left to do.
-type convertedJSON struct {
-	Dir   string   `json:"dir"`
-	Notes []string `json:"notes"`
-}
-
-// certsJSON is the object of all commands below "gulm_tool cert".
-type certsJSON struct {
-	Certificates []certJSON `json:"certificates"`
-}
-
 // expiredJSON is the object of "gulm_tool expire --json".
 type expiredJSON struct {
 	Node    string `json:"node"`

@@ -15,6 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/cmd/gulm_tool/internal/config"
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
+	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -32,18 +36,18 @@ var outputs = []struct {
 	line    string
 }{
 	{"ack", tool.Acknowledgement{}, "ack --yes fs01"},
-	{"cert init", certsJSON{}, "cert --dir CA init farm7"},
-	{"cert issue", certsJSON{}, "cert --dir CA issue node/fs01"},
-	{"cert renew", certsJSON{}, "cert --dir CA renew node/fs01"},
-	{"cert revoke", certsJSON{}, "cert --dir CA revoke node/fs01"},
-	{"cert show", certsJSON{}, "cert --dir CA show"},
-	{"config pull", pulledJSON{}, "config pull FILES"},
-	{"config diff", changesJSON{}, "config diff FILES"},
-	{"config apply", changesJSON{}, "config apply FILES --yes"},
-	{"config history", historyJSON{}, "config history"},
-	{"config rollback", changesJSON{}, "config rollback 1 --yes"},
-	{"config show", configJSON{}, "config show"},
-	{"convert", convertedJSON{}, "convert cluster.conf CONVERTED"},
+	{"cert init", cert.JSON{}, "cert --dir CA init farm7"},
+	{"cert issue", cert.JSON{}, "cert --dir CA issue node/fs01"},
+	{"cert renew", cert.JSON{}, "cert --dir CA renew node/fs01"},
+	{"cert revoke", cert.JSON{}, "cert --dir CA revoke node/fs01"},
+	{"cert show", cert.JSON{}, "cert --dir CA show"},
+	{"config pull", config.PulledJSON{}, "config pull FILES"},
+	{"config diff", config.ChangesJSON{}, "config diff FILES"},
+	{"config apply", config.ChangesJSON{}, "config apply FILES --yes"},
+	{"config history", config.HistoryJSON{}, "config history"},
+	{"config rollback", config.ChangesJSON{}, "config rollback 1 --yes"},
+	{"config show", config.JSON{}, "config show"},
+	{"convert", config.ConvertedJSON{}, "convert cluster.conf CONVERTED"},
 	{"events", eventsJSON{}, "events"},
 	{"expire", expiredJSON{}, "expire fs02 --yes --reason test"},
 	{"fence list", ledgersJSON{}, "fence list"},
@@ -53,23 +57,23 @@ var outputs = []struct {
 	{"fence show", ledgerJSON{}, "fence show fs01"},
 	{"found", foundedJSON{}, "found --former farm7"},
 	{"journals", journalsJSON{}, "journals"},
-	{"locks", locksJSON{}, "locks"},
+	{"locks", locks.JSON{}, "locks"},
 	{"lockspaces", lockspacesJSON{}, "lockspaces"},
-	{"node add", changesJSON{}, "node add fs08 127.0.0.28 --fence people --yes"},
-	{"node rename", changesJSON{}, "node rename fs08 fs09 --yes"},
-	{"node remove", changesJSON{}, "node remove fs09 --yes"},
-	{"node forget", changesJSON{}, "node forget web-17 --yes"},
+	{"node add", config.ChangesJSON{}, "node add fs08 127.0.0.28 --fence people --yes"},
+	{"node rename", config.ChangesJSON{}, "node rename fs08 fs09 --yes"},
+	{"node remove", config.ChangesJSON{}, "node remove fs09 --yes"},
+	{"node forget", config.ChangesJSON{}, "node forget web-17 --yes"},
 	{"nodeinfo", nodeJSON{}, "nodeinfo fs01"},
 	{"nodelist", nodelistJSON{}, "nodelist"},
 	{"recover", recoveredJSON{}, "recover --from lk1 --off lk2 --off lk3"},
 	{"report", reportJSON{}, "report report.tar.gz"},
-	{"server add", changesJSON{}, "server add lk4 127.0.0.14 --fence people --yes"},
-	{"server move", changesJSON{}, "server move lk4 127.0.0.44 --yes"},
-	{"server remove", changesJSON{}, "server remove lk4 --yes"},
+	{"server add", config.ChangesJSON{}, "server add lk4 127.0.0.14 --fence people --yes"},
+	{"server move", config.ChangesJSON{}, "server move lk4 127.0.0.44 --yes"},
+	{"server remove", config.ChangesJSON{}, "server remove lk4 --yes"},
 	{"server replace", replacedJSON{}, "server replace lk2 --yes"},
 	{"state save", savedJSON{}, "state save farm.state"},
 	{"status", statusJSON{}, "status"},
-	{"timeouts explain", timeoutsJSON{}, "timeouts explain"},
+	{"timeouts explain", timeouts.JSON{}, "timeouts explain"},
 	{"top", statusJSON{}, "top"},
 	{"upgrade finish", finishedJSON{}, "upgrade finish --yes"},
 	{"upgrade hold", heldJSON{}, "upgrade hold"},

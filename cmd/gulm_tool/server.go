@@ -8,13 +8,14 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lock_gulmd/cmd/gulm_tool/internal/config"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
 // serverSubcommands has a builder for each command below "server".
-var serverSubcommands = []func(*tool.Env) *cobra.Command{serverAddCommand, serverRemoveCommand, serverMoveCommand, replaceCommand}
+var serverSubcommands = []func(*tool.Env) *cobra.Command{config.ServerAddCommand, config.ServerRemoveCommand, config.ServerMoveCommand, replaceCommand}
 
 func serverCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
@@ -24,7 +25,7 @@ func serverCommand(env *tool.Env) *cobra.Command {
 		Long: `Changes which lock servers take part in the cluster, where they are, and with which disks. The master
 does one step at a time while the cluster serves: gulm_tool status shows what it waits for.`,
 	}
-	return group(cmd, env, serverSubcommands)
+	return tool.Group(cmd, env, serverSubcommands)
 }
 
 func replaceCommand(env *tool.Env) *cobra.Command {
@@ -102,5 +103,5 @@ func askToReplace(ctx context.Context, env *tool.Env, c *tool.Cluster, request *
 	if errors.Is(err, gulmerr.ErrNoQuorum) {
 		return reply, &tool.Advised{Err: err, Advice: "start the lock servers that are down: a majority lets the disk in; if a majority of the disks is lost, see gulm_tool help recover"}
 	}
-	return reply, withoutAdvice(err)
+	return reply, tool.WithoutAdvice(err)
 }

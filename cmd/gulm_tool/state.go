@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -26,7 +25,7 @@ func stateCommand(env *tool.Env) *cobra.Command {
 		Short:   "Save what the lock servers know, for the loss of all their disks",
 		Long:    `Saves nodes, locks, fences and journals, as the lock servers know them.`,
 	}
-	return group(cmd, env, stateSubcommands)
+	return tool.Group(cmd, env, stateSubcommands)
 }
 
 func saveCommand(env *tool.Env) *cobra.Command {
@@ -75,11 +74,9 @@ func newestFirst(ctx context.Context, c *tool.Cluster) []tool.Server {
 	servers := make([]known, len(c.Servers))
 	c.Each(ctx, slices.Clone(c.Servers), func(ctx context.Context, i int, s tool.Server) {
 		servers[i].Server = s
-		_ = c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) error {
-			reply, err := gulmv1.NewAdminServiceClient(conn).Status(ctx, &gulmv1.StatusRequest{})
+		if reply, err := c.Status(ctx, s); err == nil {
 			servers[i].term, servers[i].index = reply.GetTerm(), max(reply.GetCommitIndex(), reply.GetAppliedIndex())
-			return err
-		})
+		}
 	})
 	slices.SortStableFunc(servers, func(a, b known) int { return cmp.Or(cmp.Compare(b.index, a.index), cmp.Compare(b.term, a.term)) })
 
@@ -93,11 +90,7 @@ func newestFirst(ctx context.Context, c *tool.Cluster) []tool.Server {
 // saveFrom writes what a server knows to a file, which is replaced when all has arrived. It returns the
 // first message.
 func saveFrom(ctx context.Context, c *tool.Cluster, s tool.Server, path string) (first *gulmv1.SaveStateReply, err error) {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	err = c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) error {
+	receive := func(ctx context.Context, conn *grpc.ClientConn, w io.Writer) error {
 		stream, err := gulmv1.NewAdminServiceClient(conn).SaveState(ctx, &gulmv1.SaveStateRequest{})
 		for err == nil {
 			var part *gulmv1.SaveStateReply
@@ -107,18 +100,15 @@ func saveFrom(ctx context.Context, c *tool.Cluster, s tool.Server, path string) 
 			if first == nil {
 				first = part
 			}
-			_, err = f.Write(part.GetData())
+			_, err = w.Write(part.GetData())
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		return err
+	}
+	err = tool.ReplaceFile(path, tool.SecretMode, func(w io.Writer) error {
+		return c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) error { return receive(ctx, conn, w) })
 	})
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, errors.Join(err, os.Remove(path+".new"))
-	}
-	return first, os.Rename(path+".new", path)
+	return first, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -85,7 +86,7 @@ func drawTop(ctx context.Context, env *tool.Env, w io.Writer) error {
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 	_ = c.Ask(ctx, v.bestServer(), func(ctx context.Context, conn *grpc.ClientConn) error { // a node's certificate may not see locks
-		list, err := receiveLocks(ctx, conn, &gulmv1.LocksRequest{Contended: true, Limit: defaultLimit})
+		list, err := locks.Receive(ctx, conn, &gulmv1.LocksRequest{Contended: true, Limit: locks.DefaultLimit})
 		if rows := waitRows(list); err == nil && len(rows) > 1 {
 			err = tool.Table(w, "", rows)
 			fmt.Fprintln(w)
@@ -111,7 +112,7 @@ func drawTop(ctx context.Context, env *tool.Env, w io.Writer) error {
 }
 
 // waitRows has the resources for which most requests wait.
-func waitRows(list *lockList) [][]string {
+func waitRows(list *locks.List) [][]string {
 	rows := [][]string{{"WAITING", "LONGEST", "LOCK", "HELD BY"}}
 	if list == nil {
 		return rows
@@ -124,12 +125,12 @@ func waitRows(list *lockList) [][]string {
 		}
 		return waiting, longest
 	}
-	slices.SortStableFunc(list.resources, func(a, b *gulmv1.Resource) int {
+	slices.SortStableFunc(list.Resources, func(a, b *gulmv1.Resource) int {
 		first, _ := count(a)
 		second, _ := count(b)
 		return cmp.Compare(second, first)
 	})
-	for _, r := range list.resources[:min(len(list.resources), topResources)] {
+	for _, r := range list.Resources[:min(len(list.Resources), topResources)] {
 		var holders []string
 		for _, l := range r.GetLocks() {
 			if l.GetQueue() == gulmv1.Queue_QUEUE_GRANTED && len(holders) < 3 {
@@ -137,7 +138,7 @@ func waitRows(list *lockList) [][]string {
 			}
 		}
 		waiting, longest := count(r)
-		rows = append(rows, []string{strconv.Itoa(waiting), tool.Ago(longest), resourceName(r), strings.Join(holders, ", ")})
+		rows = append(rows, []string{strconv.Itoa(waiting), tool.Ago(longest), locks.ResourceName(r), strings.Join(holders, ", ")})
 	}
 	return rows
 }

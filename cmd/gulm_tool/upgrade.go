@@ -27,7 +27,7 @@ func upgradeCommand(env *tool.Env) *cobra.Command {
 the upgrade is finished. The master finishes it when all lock servers have run the new version for
 ten minutes. From then on the cluster uses what is new, and older versions are refused.`,
 	}
-	return group(cmd, env, upgradeSubcommands)
+	return tool.Group(cmd, env, upgradeSubcommands)
 }
 
 func upgradeStatusCommand(env *tool.Env) *cobra.Command {
@@ -139,7 +139,7 @@ func askUpgrade(ctx context.Context, env *tool.Env) (reply *gulmv1.UpgradeReply,
 func askMaster(ctx context.Context, env *tool.Env, again bool, call func(context.Context, gulmv1.AdminServiceClient) error) error {
 	err := callMaster(ctx, env, again, call)
 	if errors.Is(err, gulmerr.ErrWrongState) {
-		return withoutAdvice(err)
+		return tool.WithoutAdvice(err)
 	}
 	return err
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -105,15 +103,9 @@ func askAll(ctx context.Context, c *tool.Cluster) []answer {
 
 func askServer(ctx context.Context, c *tool.Cluster, s tool.Server) answer {
 	a := answer{s, diagnosis.Answer{Name: s.String(), Address: s.Address}}
-	a.Err = c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		a.Status, err = gulmv1.NewAdminServiceClient(conn).Status(ctx, &gulmv1.StatusRequest{})
-		return err
-	})
-	if a.Err != nil {
-		a.Status = nil
-		return a
+	if a.Status, a.Err = c.Status(ctx, s); a.Err == nil {
+		a.Name = a.Status.GetServer()
 	}
-	a.Name = a.Status.GetServer()
 	return a
 }
 

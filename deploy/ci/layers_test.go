@@ -110,7 +110,8 @@ var layers = []rule{
 
 	{pattern: "cmd/lock_gulmd", layer: 12},
 	{pattern: "cmd/gulm_noded", layer: 12},
-	{pattern: "cmd/gulm_tool", layer: 12},
+	{pattern: "cmd/gulm_tool/internal/...", layer: 12}, // command families: none imports another
+	{pattern: "cmd/gulm_tool", layer: 13},
 	{pattern: "cmd/fence_node", layer: 12},
 	{pattern: "cmd/fence_process", layer: 12},
 	{pattern: "cmd/fence_watchdog", layer: 12},

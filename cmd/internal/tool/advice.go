@@ -59,3 +59,11 @@ func advice(err error) string {
 	}
 	return ""
 }
+
+// WithoutAdvice keeps the general remedy away from a refusal that names its own.
+func WithoutAdvice(err error) error {
+	if errors.Is(err, gulmerr.ErrWrongState) {
+		return &Advised{Err: err}
+	}
+	return err
+}

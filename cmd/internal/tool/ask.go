@@ -17,6 +17,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/dial"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
 )
@@ -186,4 +187,17 @@ func (c *Cluster) Each(ctx context.Context, servers []Server, visit func(ctx con
 		})
 	}
 	_ = group.Wait() // visits return no errors
+}
+
+// Status asks one server for its status.
+func (c *Cluster) Status(ctx context.Context, s Server) (*gulmv1.StatusReply, error) {
+	var reply *gulmv1.StatusReply
+	err := c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewAdminServiceClient(conn).Status(ctx, &gulmv1.StatusRequest{})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reply, nil
 }

@@ -75,3 +75,13 @@ func usageAdvice(cmd *cobra.Command) string {
 	}
 	return fmt.Sprintf("%s; --help explains it", strings.TrimSuffix(cmd.UseLine(), " [flags]"))
 }
+
+// Group adds subcommands to a command that does nothing by itself.
+func Group(cmd *cobra.Command, env *Env, subcommands []func(*Env) *cobra.Command) *cobra.Command {
+	cmd.Args = SubcommandOnly
+	cmd.RunE = func(*cobra.Command, []string) error { return nil } // without it, cobra would show the help
+	for _, build := range subcommands {
+		cmd.AddCommand(build(env))
+	}
+	return cmd
+}

@@ -115,3 +115,14 @@ func Count(n uint64, noun string) string {
 	}
 	return strconv.FormatUint(n, 10) + " " + noun + "s"
 }
+
+// Date formats a moment in unix milliseconds as a day, "-" for none.
+func Date(ms int64) string {
+	if ms == 0 {
+		return "-"
+	}
+	return time.UnixMilli(ms).UTC().Format(time.DateOnly)
+}
+
+// Millis converts milliseconds, as the protocol has them, to a duration.
+func Millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

@@ -9,6 +9,7 @@ import (
 const (
 	synopsis      = "SYNOPSIS"
 	description   = "DESCRIPTION"
+	commands      = "COMMANDS"
 	commonOptions = "COMMON OPTIONS"
 )
 
@@ -16,7 +17,8 @@ const (
 var headings = map[string]string{
 	"Usage:":              synopsis,
 	"Examples:":           "EXAMPLES",
-	"Available Commands:": "COMMANDS",
+	"Aliases:":            "ALIASES",
+	"Available Commands:": commands,
 	"Flags:":              "OPTIONS",
 	"Global Flags:":       commonOptions,
 	"Exit status:":        "EXIT STATUS",
@@ -24,6 +26,8 @@ var headings = map[string]string{
 
 var (
 	usage = regexp.MustCompile(`^[Uu]sage: (.+)$`)
+	// group is the title of a group of commands.
+	group = regexp.MustCompile(`^([A-Z][A-Za-z ]*) Commands:$`)
 	// term finds a term and its description, which at least two spaces separate.
 	term = regexp.MustCompile(`^(\s+)(\S.*?)\s{2,}(\S.*)$`)
 	more = regexp.MustCompile(`^Use ".*" for more information about a command\.$`)
@@ -38,18 +42,7 @@ func fromHelp(name, about, help string) page {
 	var list [][2]string
 	indent := 0
 	flush := func() {
-		if len(text) > 0 {
-			p.set(heading, ".PP\n"+escapeLines(text))
-		}
-		for _, e := range list {
-			p.set(heading, entry(e[0], e[1]))
-			if heading == "COMMANDS" {
-				p.commands = append(p.commands, command{e[0], lowerFirst(e[1])})
-			}
-		}
-		if len(plain) > 0 {
-			p.set(heading, literal(plain))
-		}
+		p.addBlock(heading, text, list, plain)
 		text, list, plain = nil, nil, nil
 	}
 
@@ -62,6 +55,10 @@ func fromHelp(name, about, help string) page {
 		case headings[line] != "":
 			flush()
 			heading = headings[line]
+		case group.MatchString(line):
+			flush()
+			heading = commands
+			p.set(heading, ".SS "+quote(group.FindStringSubmatch(line)[1])+"\n")
 		case usage.MatchString(line):
 			flush()
 			p.set(synopsis, ".PP\n"+escape(usage.FindStringSubmatch(line)[1])+"\n")
@@ -87,6 +84,22 @@ func fromHelp(name, about, help string) page {
 	}
 	flush()
 	return p
+}
+
+// addBlock appends a paragraph, a list or literal lines below a heading.
+func (p *page) addBlock(heading string, text []string, list [][2]string, plain []string) {
+	if len(text) > 0 {
+		p.set(heading, ".PP\n"+escapeLines(text))
+	}
+	for _, e := range list {
+		p.set(heading, entry(e[0], e[1]))
+		if heading == commands {
+			p.commands = append(p.commands, command{e[0], lowerFirst(e[1])})
+		}
+	}
+	if len(plain) > 0 {
+		p.set(heading, literal(plain))
+	}
 }
 
 func indentation(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }

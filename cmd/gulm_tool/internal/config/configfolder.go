@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"context"
@@ -96,12 +96,12 @@ func (f *configFolder) write(version uint64) error {
 // replaceConfigFile writes a file for its user only. One that exists keeps its group and what the group
 // may do, since a lock server may read it that way.
 func replaceConfigFile(path, text string) error {
-	mode, owner := secretMode, (*syscall.Stat_t)(nil)
+	mode, owner := tool.SecretMode, (*syscall.Stat_t)(nil)
 	if old, err := os.Stat(path); err == nil {
 		mode = old.Mode().Perm() &^ 0o007
 		owner, _ = old.Sys().(*syscall.Stat_t)
 	}
-	if err := writeFile(path, []byte(text), mode); err != nil || owner == nil {
+	if err := tool.WriteFile(path, []byte(text), mode); err != nil || owner == nil {
 		return err
 	}
 	err := os.Chown(path, int(owner.Uid), int(owner.Gid))
@@ -126,7 +126,7 @@ func (c *configurer) pull(ctx context.Context, dir string) error {
 		return err
 	}
 	if c.env.JSON {
-		return c.env.PrintJSON(pulledJSON{version, dir})
+		return c.env.PrintJSON(PulledJSON{version, dir})
 	}
 	_, err = fmt.Fprintf(c.env.Stdout, "%s has version %d now\n", dir, version)
 	return err
@@ -166,4 +166,10 @@ func (c *configurer) mayReplace(ctx context.Context, dir string, version uint64)
 		}
 	}
 	return tool.Confirm(c.env.Stdin, w, "replace them")
+}
+
+// PulledJSON is the object of "gulm_tool config pull --json".
+type PulledJSON struct {
+	Version uint64 `json:"version"`
+	Dir     string `json:"dir"`
 }

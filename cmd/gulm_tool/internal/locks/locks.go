@@ -1,4 +1,5 @@
-package main
+// Package locks implements "gulm_tool locks": holders, waiting requests, byte ranges, wait chains and deadlocks.
+package locks
 
 import (
 	"context"
@@ -18,10 +19,11 @@ import (
 	"lock_gulmd/proto/text"
 )
 
-// defaultLimit is how many resources are listed unless --limit says otherwise.
-const defaultLimit = 1000
+// DefaultLimit is how many resources are listed unless --limit says otherwise.
+const DefaultLimit = 1000
 
-func locksCommand(env *tool.Env) *cobra.Command {
+// Command builds "gulm_tool locks".
+func Command(env *tool.Env) *cobra.Command {
 	var req gulmv1.LocksRequest
 	prefix, file := "", ""
 	cmd := &cobra.Command{
@@ -67,13 +69,13 @@ timeout_ms, cached (perhaps unused), process, pid and program (pid, user, on_end
 	flags.BoolVar(&req.Contended, "contended", false, "only resources with waiting requests")
 	flags.BoolVar(&req.Contended, "blocked", false, "the same as --contended")
 	flags.StringVar(&req.Node, "node", "", "only resources on which node `NODE` has a lock or a request")
-	flags.Uint32Var(&req.Limit, "limit", defaultLimit, "at most `N` resources, 0 for as many as the server lists")
+	flags.Uint32Var(&req.Limit, "limit", DefaultLimit, "at most `N` resources, 0 for as many as the server lists")
 	return cmd
 }
 
-// lockList is the master's whole answer.
-type lockList struct {
-	resources []*gulmv1.Resource
+// List is the master's whole answer.
+type List struct {
+	Resources []*gulmv1.Resource
 	files     []*gulmv1.RangeFile
 	truncated bool
 	// leftOut is how many resources and files a truncated list has no room for.
@@ -95,9 +97,9 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 	defer cancel()
 	text.Repair(req)
 
-	var list *lockList
+	var list *List
 	err = c.Master(ctx, tool.Call{Again: true, Standby: true, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		if list, err = receiveLocks(ctx, conn, req); err != nil {
+		if list, err = Receive(ctx, conn, req); err != nil {
 			return err
 		}
 		list.sessions, err = receiveSessions(ctx, conn)
@@ -113,14 +115,14 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 	return printLocks(env.Stdout, list)
 }
 
-// receiveLocks receives the list, which comes in several messages.
-func receiveLocks(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksRequest) (*lockList, error) {
+// Receive receives the list, which comes in several messages.
+func Receive(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksRequest) (*List, error) {
 	stream, err := gulmv1.NewAdminServiceClient(conn).Locks(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 
-	list := &lockList{}
+	list := &List{}
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -129,7 +131,7 @@ func receiveLocks(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksR
 		if err != nil {
 			return nil, err
 		}
-		list.resources = append(list.resources, reply.GetResources()...)
+		list.Resources = append(list.Resources, reply.GetResources()...)
 		list.files = append(list.files, reply.GetRangeFiles()...)
 		list.truncated = list.truncated || reply.GetTruncated()
 		list.leftOut += reply.GetLeftOut()
@@ -139,9 +141,9 @@ func receiveLocks(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksR
 	}
 }
 
-func printLocks(w io.Writer, list *lockList) error {
-	for _, r := range list.resources {
-		fmt.Fprintf(w, "%s%s\n", resourceName(r), policyWords(r))
+func printLocks(w io.Writer, list *List) error {
+	for _, r := range list.Resources {
+		fmt.Fprintf(w, "%s%s\n", ResourceName(r), policyWords(r))
 		rows := [][]string{{"LOCK", "QUEUE", "MODE", "AGE", "TOKEN", "PROGRAM", "NOTE"}}
 		index := indexLocks(r)
 		for _, l := range r.GetLocks() {
@@ -159,7 +161,7 @@ func printLocks(w io.Writer, list *lockList) error {
 		return err
 	}
 
-	if err := newChains(w, list.resources, list.files).print(); err != nil {
+	if err := newChains(w, list.Resources, list.files).print(); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprintln(w, list.summary()); err != nil {
@@ -171,9 +173,9 @@ func printLocks(w io.Writer, list *lockList) error {
 	return printDeadlocks(w, list.deadlocks, list.moreDeadlocks)
 }
 
-// resourceName returns the lockspace and the name of a resource. Names of the kernel's DLM are for programs, so what they
+// ResourceName returns the lockspace and the name of a resource. Names of the kernel's DLM are for programs, so what they
 // stand for takes their place.
-func resourceName(r *gulmv1.Resource) string {
+func ResourceName(r *gulmv1.Resource) string {
 	name := tool.Bytes(r.GetName())
 	if r.GetStandsFor() != "" {
 		name = tool.Line(r.GetStandsFor())
@@ -182,19 +184,19 @@ func resourceName(r *gulmv1.Resource) string {
 }
 
 // program names the process that a lock belongs to; "-" if its session has ended.
-func (l *lockList) program(x *gulmv1.Lock) string {
+func (l *List) program(x *gulmv1.Lock) string {
 	if x.GetPid() != 0 {
 		return fmt.Sprintf("pid %d", x.GetPid())
 	}
 	if s := l.sessions[x.GetSession()]; s != nil {
-		return programWords(s)
+		return ProgramWords(s)
 	}
 	return "-"
 }
 
 // summary returns how much the list has, and how to see what it has no room for.
-func (l *lockList) summary() string {
-	text := tool.Count(uint64(len(l.resources)), "resource")
+func (l *List) summary() string {
+	text := tool.Count(uint64(len(l.Resources)), "resource")
 	if len(l.files) > 0 {
 		text += ", " + tool.Count(uint64(len(l.files)), "file") + " with ranges"
 	}
@@ -279,8 +281,8 @@ func retainedNote(node, heldFor string) string {
 	return "retained for " + tool.Line(heldFor)
 }
 
-// locksJSON is the object of "gulm_tool locks --json"; see json.go.
-type locksJSON struct {
+// JSON is the object of "gulm_tool locks --json"; see json.go.
+type JSON struct {
 	Resources []resourceJSON `json:"resources"`
 	// RangeFiles are files with byte ranges; see ranges.go.
 	RangeFiles []rangeFileJSON `json:"range_files"`
@@ -331,18 +333,18 @@ type lockJSON struct {
 	Cached bool `json:"cached"`
 	// Process and Program are as in nodeinfo; empty if the session has ended.
 	Process string       `json:"process"`
-	Program *programJSON `json:"program"`
+	Program *ProgramJSON `json:"program"`
 	// PID is the process that has requested a lock of the kernel's DLM last. Such a lock has session 0.
 	PID uint32 `json:"pid"`
 }
 
-func locksToJSON(list *lockList) locksJSON {
-	out := locksJSON{
+func locksToJSON(list *List) JSON {
+	out := JSON{
 		Resources: []resourceJSON{}, RangeFiles: rangesToJSON(list.files), Truncated: list.truncated, LeftOut: list.leftOut,
 		Deadlocks: deadlocksToJSON(list.deadlocks), MoreDeadlocks: list.moreDeadlocks,
 		Missing: append([]string{}, list.missing...),
 	}
-	for _, r := range list.resources {
+	for _, r := range list.Resources {
 		x := resourceJSON{r.GetLockspace(), tool.Bytes(r.GetName()), hex.EncodeToString(r.GetName()), []lockJSON{}, r.GetStandsFor(), policyToJSON(r)}
 		index := indexLocks(r)
 		for _, l := range r.GetLocks() {
@@ -359,7 +361,7 @@ func lockToJSON(index lockIndex, l *gulmv1.Lock, s *gulmv1.Session) lockJSON {
 		Granted: tool.Mode(l.GetGranted()), Requested: tool.Mode(l.GetRequested()), Token: l.GetToken(), AgeMs: l.GetAgeMs(),
 		Retained: l.GetRetained(), BlockedBy: []string{}, MoreBlockers: l.GetMoreBlockers(), HeldFor: l.GetHeldFor(),
 		Owner: l.GetOwner(), TimeoutMs: l.GetTimeoutMs(), Cached: l.GetCached(),
-		Process: s.GetProcess(), Program: programToJSON(s), PID: l.GetPid(),
+		Process: s.GetProcess(), Program: ProgramToJSON(s), PID: l.GetPid(),
 	}
 	by, behind := index.blockers(l)
 	for _, b := range by {

@@ -1,4 +1,4 @@
-package main
+package locks
 
 import (
 	"context"
@@ -11,9 +11,9 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// programWords names the process of a session: for a program of the node daemon with pid and user, and
+// ProgramWords names the process of a session: for a program of the node daemon with pid and user, and
 // whether it is stopped.
-func programWords(s *gulmv1.Session) string {
+func ProgramWords(s *gulmv1.Session) string {
 	words := tool.Line(s.GetProcess())
 	if p := s.GetProgram(); p != nil {
 		words = fmt.Sprintf("%s[%d] of %s", words, p.GetPid(), tool.Line(p.GetUser()))
@@ -24,17 +24,18 @@ func programWords(s *gulmv1.Session) string {
 	return words
 }
 
-// onEnd returns what the end of a program means for its locks.
-func onEnd(p *gulmv1.Program) string {
+// OnEnd returns what the end of a program means for its locks.
+func OnEnd(p *gulmv1.Program) string {
 	return strings.ToLower(strings.TrimPrefix(p.GetOnEnd().String(), "PROGRAM_END_"))
 }
 
-func programToJSON(s *gulmv1.Session) *programJSON {
+// ProgramToJSON returns nil unless the session belongs to a client of the node daemon.
+func ProgramToJSON(s *gulmv1.Session) *ProgramJSON {
 	p := s.GetProgram()
 	if p == nil {
 		return nil
 	}
-	return &programJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: onEnd(p), Stopped: s.GetStopped()}
+	return &ProgramJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: OnEnd(p), Stopped: s.GetStopped()}
 }
 
 // receiveSessions returns the sessions of all nodes by their numbers.
@@ -50,4 +51,13 @@ func receiveSessions(ctx context.Context, conn *grpc.ClientConn) (map[uint64]*gu
 		}
 	}
 	return sessions, nil
+}
+
+// ProgramJSON is a local program of the node daemon. OnEnd is what its end without a logout means for its
+// locks: release, keep, or fence.
+type ProgramJSON struct {
+	PID     uint32 `json:"pid"`
+	User    string `json:"user"`
+	OnEnd   string `json:"on_end"`
+	Stopped bool   `json:"stopped"`
 }

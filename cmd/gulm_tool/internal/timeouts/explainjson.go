@@ -1,4 +1,4 @@
-package main
+package timeouts
 
 import (
 	"time"
@@ -6,8 +6,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// timeoutsJSON is the object of "gulm_tool timeouts explain --json".
-type timeoutsJSON struct {
+// JSON is the object of "gulm_tool timeouts explain --json".
+type JSON struct {
 	Cluster  string        `json:"cluster"`
 	Server   string        `json:"server"`
 	Settings settingsJSON  `json:"settings"`
@@ -63,8 +63,8 @@ type termJSON struct {
 	Text     string `json:"text"`
 }
 
-func timeoutsToJSON(s *gulmv1.TimeoutsReply, list []*explanation) timeoutsJSON {
-	out := timeoutsJSON{Cluster: s.GetCluster(), Server: s.GetServer(), Settings: settingsJSON{
+func timeoutsToJSON(s *gulmv1.TimeoutsReply, list []*explanation) JSON {
+	out := JSON{Cluster: s.GetCluster(), Server: s.GetServer(), Settings: settingsJSON{
 		s.GetServers(), s.GetHeartbeatRateMs(), s.GetExpiryMs(), s.GetLookMs(), s.GetLatenessMs(), s.GetMasterSilenceMs(), s.GetElectionMs(),
 		s.GetFencePauseMs(), s.GetFencePauseMaxMs(), s.GetRoundMs(),
 	}, Nodes: []explainJSON{}}

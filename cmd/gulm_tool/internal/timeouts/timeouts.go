@@ -1,4 +1,5 @@
-package main
+// Package timeouts implements "gulm_tool timeouts", which computes how long a node failure blocks a lock.
+package timeouts
 
 import (
 	"context"
@@ -18,14 +19,15 @@ import (
 	"lock_gulmd/server/rpc"
 )
 
-func timeoutsCommand(env *tool.Env) *cobra.Command {
+// Command builds "gulm_tool timeouts".
+func Command(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "timeouts",
 		Example: "  gulm_tool timeouts explain",
 		Short:   "Explain failover timing",
 		Long:    "Explains how long it takes until the locks of a failed node are granted to others.",
 	}
-	return group(cmd, env, []func(*tool.Env) *cobra.Command{explainCommand})
+	return tool.Group(cmd, env, []func(*tool.Env) *cobra.Command{explainCommand})
 }
 
 func explainCommand(env *tool.Env) *cobra.Command {
@@ -146,7 +148,7 @@ func printTimeouts(w io.Writer, s *gulmv1.TimeoutsReply, list []*explanation) er
 		source = "as its master " + tool.Line(s.GetServer()) + " has it"
 	}
 	fmt.Fprintf(w, "cluster %s, %s: a heartbeat every %v, and a node is expired after a silence of %v\n",
-		tool.Line(s.GetCluster()), source, ms(s.GetHeartbeatRateMs()), ms(s.GetExpiryMs()))
+		tool.Line(s.GetCluster()), source, tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
 	for _, e := range list {
 		if err := printExplanation(w, e); err != nil {
 			return err

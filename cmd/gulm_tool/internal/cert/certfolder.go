@@ -1,4 +1,4 @@
-package main
+package cert
 
 import (
 	"crypto/x509"
@@ -23,12 +23,6 @@ const (
 	caFile     = "ca.pem"
 	caKeyFile  = "ca.key"
 	issuedFile = "issued.pem"
-)
-
-// Modes of files: of keys, and of what all users may read.
-const (
-	secretMode = fs.FileMode(0o600)
-	publicMode = fs.FileMode(0o644)
 )
 
 // caFolder is the folder of a CA. Its methods need the lock of lockFolder.
@@ -128,10 +122,10 @@ func (f *caFolder) save() error {
 	if err != nil {
 		return err
 	}
-	if err := writeFile(f.path(caKeyFile), keys, secretMode); err != nil {
+	if err := tool.WriteFile(f.path(caKeyFile), keys, tool.SecretMode); err != nil {
 		return err
 	}
-	return writeFile(f.path(caFile), f.ca.CAFile(), publicMode)
+	return tool.WriteFile(f.path(caFile), f.ca.CAFile(), tool.PublicMode)
 }
 
 // record adds certificates to the issued ones. It comes before they are handed out: one that is not in the list
@@ -142,27 +136,7 @@ func (f *caFolder) record(certs ...*x509.Certificate) error {
 	for _, cert := range f.issued {
 		text = append(text, authority.EncodeCertificate(cert)...)
 	}
-	return writeFile(f.path(issuedFile), text, publicMode)
-}
-
-// writeFile replaces a file as a whole.
-func writeFile(path string, text []byte, mode fs.FileMode) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // with mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name()) // fails after the rename
-	_, err = tmp.Write(text)
-	if err == nil {
-		err = tmp.Chmod(mode)
-	}
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if err := errors.Join(err, tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tmp.Name(), path)
+	return tool.WriteFile(f.path(issuedFile), text, tool.PublicMode)
 }
 
 // certPath returns the file of a certificate or its key.
@@ -219,10 +193,10 @@ func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*cer
 		if err := f.record(cert); err != nil {
 			return nil, err
 		}
-		if err := writeFile(f.certPath(id, ".key"), secret, secretMode); err != nil {
+		if err := tool.WriteFile(f.certPath(id, ".key"), secret, tool.SecretMode); err != nil {
 			return nil, err
 		}
-		if err := writeFile(f.certPath(id, ".pem"), authority.EncodeCertificate(cert), publicMode); err != nil {
+		if err := tool.WriteFile(f.certPath(id, ".pem"), authority.EncodeCertificate(cert), tool.PublicMode); err != nil {
 			return nil, err
 		}
 		r.certs = append(r.certs, certToJSON(cert, "valid", f.certPath(id, ".pem"), f.certPath(id, ".key")))
@@ -304,7 +278,7 @@ func (f *caFolder) renewOne(r *certResult, old *x509.Certificate, valid time.Dur
 	if err := f.record(cert); err != nil {
 		return err
 	}
-	if err := writeFile(f.certPath(id, ".pem"), authority.EncodeCertificate(cert), publicMode); err != nil {
+	if err := tool.WriteFile(f.certPath(id, ".pem"), authority.EncodeCertificate(cert), tool.PublicMode); err != nil {
 		return err
 	}
 	r.certs = append(r.certs, certToJSON(cert, "valid", f.certPath(id, ".pem"), ""))

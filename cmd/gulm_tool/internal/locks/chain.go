@@ -1,4 +1,4 @@
-package main
+package locks
 
 import (
 	"fmt"
@@ -40,7 +40,7 @@ func requestID(x *waits.Request) string {
 // requested says what a request is for: the mode or range, and of which name.
 func requested(x *waits.Request) string {
 	if x.Lock != nil {
-		return tool.Mode(x.Lock.GetRequested()) + " on " + resourceName(x.Resource)
+		return tool.Mode(x.Lock.GetRequested()) + " on " + ResourceName(x.Resource)
 	}
 	return rangeText(x.File.GetFlock(), x.Range.GetStart(), x.Range.GetEnd(), x.Range.GetMode()) +
 		" of " + tool.Line(x.File.GetLockspace()) + " " + tool.Bytes(x.File.GetName())

@@ -1,4 +1,4 @@
-package main
+package cert
 
 import (
 	"crypto/x509"
@@ -52,7 +52,7 @@ type certResult struct {
 
 func (r *certResult) print(env *tool.Env) error {
 	if env.JSON {
-		return env.PrintJSON(certsJSON{append([]certJSON{}, r.certs...)})
+		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...)})
 	}
 	if len(r.certs) == 0 {
 		fmt.Fprintln(env.Stdout, r.none)
@@ -62,7 +62,7 @@ func (r *certResult) print(env *tool.Env) error {
 		if c.KeyFile != "" {
 			files += ", key " + c.KeyFile
 		}
-		text := "valid until " + date(c.EndsMs)
+		text := "valid until " + tool.Date(c.EndsMs)
 		if c.State == "revoked" {
 			text = "revoked"
 		}
@@ -74,14 +74,6 @@ func (r *certResult) print(env *tool.Env) error {
 		}
 	}
 	return nil
-}
-
-// date formats a moment in unix milliseconds as a day, "-" for none.
-func date(ms int64) string {
-	if ms == 0 {
-		return "-"
-	}
-	return time.UnixMilli(ms).UTC().Format(time.DateOnly)
 }
 
 // readShown returns the certificates in files, and the content of all as a CA file.
@@ -126,10 +118,15 @@ func showCerts(env *tool.Env, dir string, files []string) error {
 		c := certToJSON(cert, state, "", "")
 		all = append(all, c)
 		left := max(0, int(time.Until(cert.NotAfter).Round(day)/day))
-		rows = append(rows, []string{tool.Line(c.Name), tool.Line(c.Cluster), c.Permits, date(c.EndsMs), strconv.Itoa(left), state})
+		rows = append(rows, []string{tool.Line(c.Name), tool.Line(c.Cluster), c.Permits, tool.Date(c.EndsMs), strconv.Itoa(left), state})
 	}
 	if env.JSON {
-		return env.PrintJSON(certsJSON{all})
+		return env.PrintJSON(JSON{all})
 	}
 	return tool.Table(env.Stdout, "", rows, "CLUSTER")
+}
+
+// JSON is the object of all commands below "gulm_tool cert".
+type JSON struct {
+	Certificates []certJSON `json:"certificates"`
 }

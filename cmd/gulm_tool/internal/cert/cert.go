@@ -1,4 +1,5 @@
-package main
+// Package cert implements "gulm_tool cert", which manages the certificate authority of a cluster.
+package cert
 
 import (
 	"crypto/x509"
@@ -32,7 +33,8 @@ type certOptions struct {
 	force   bool
 }
 
-func certCommand(env *tool.Env) *cobra.Command {
+// Command builds "gulm_tool cert".
+func Command(env *tool.Env) *cobra.Command {
 	o := &certOptions{}
 	cmd := &cobra.Command{
 		Use:     "cert",
@@ -49,7 +51,7 @@ A certificate is named ROLE/NAME: server/lk1 and node/fs01 for machines, admin/a
 observer/monitor for people and programs. No lock server is called.`,
 	}
 	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".", "folder `DIR` of the CA")
-	return group(cmd, env, []func(*tool.Env) *cobra.Command{
+	return tool.Group(cmd, env, []func(*tool.Env) *cobra.Command{
 		o.initCommand, o.issueCommand, o.renewCommand, o.revokeCommand, o.showCommand,
 	})
 }

@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"cmp"
@@ -77,7 +77,7 @@ func (c *configurer) ask(ctx context.Context, request *gulmv1.ConfigureRequest) 
 	case !request.GetDryRun():
 		err = tool.AdviseIfDoubtful(err, "it is unknown whether it took effect: gulm_tool config history shows it")
 	}
-	return reply, withoutAdvice(err)
+	return reply, tool.WithoutAdvice(err)
 }
 
 // edit changes the texts of the present configuration and applies them.
@@ -203,8 +203,8 @@ func printChanges(w io.Writer, changes []*gulmv1.ConfigurationChange) error {
 	return nil
 }
 
-// changesJSON is the object of all commands that change the configuration, and of "config diff".
-type changesJSON struct {
+// ChangesJSON is the object of all commands that change the configuration, and of "config diff".
+type ChangesJSON struct {
 	// Version is in force now.
 	Version uint64 `json:"version"`
 	// Applied: the changes are made, and led to this version.
@@ -221,8 +221,8 @@ type changeJSON struct {
 	Refusal string `json:"refusal"`
 }
 
-func changesToJSON(reply *gulmv1.ConfigureReply, applied bool) changesJSON {
-	out := changesJSON{Version: reply.GetVersion(), Applied: applied, Changes: []changeJSON{}}
+func changesToJSON(reply *gulmv1.ConfigureReply, applied bool) ChangesJSON {
+	out := ChangesJSON{Version: reply.GetVersion(), Applied: applied, Changes: []changeJSON{}}
 	for _, x := range reply.GetChanges() {
 		out.Changes = append(out.Changes, changeJSON{x.GetKey(), x.GetBefore(), x.GetAfter(), x.GetEffect(), x.GetRefusal()})
 	}

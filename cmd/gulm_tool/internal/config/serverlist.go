@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"context"
@@ -14,7 +14,8 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 )
 
-func serverAddCommand(env *tool.Env) *cobra.Command {
+// ServerAddCommand builds "gulm_tool server add".
+func ServerAddCommand(env *tool.Env) *cobra.Command {
 	c := &configurer{env: env, cure: "name 1, 3, 4 or 5 lock servers in all, and the fence devices of new machines, as in --fence rackpdu port=4"}
 	machines := &machineArgs{env: env}
 	return machines.addFlags(c.addFlags(&cobra.Command{
@@ -67,7 +68,8 @@ func addServers(src ccs.Source, machines []ccs.Node) (ccs.Source, error) {
 	return ccs.AddServers(src, names...)
 }
 
-func serverRemoveCommand(env *tool.Env) *cobra.Command {
+// ServerRemoveCommand builds "gulm_tool server remove".
+func ServerRemoveCommand(env *tool.Env) *cobra.Command {
 	c := &configurer{env: env, cure: "leave 1, 3, 4 or 5 lock servers: from three to one, remove two at once"}
 	return c.addFlags(&cobra.Command{
 		Use:     "remove NAME...",
@@ -85,7 +87,8 @@ one name two of them.`,
 	})
 }
 
-func serverMoveCommand(env *tool.Env) *cobra.Command {
+// ServerMoveCommand builds "gulm_tool server move".
+func ServerMoveCommand(env *tool.Env) *cobra.Command {
 	c := &configurer{env: env}
 	return c.addFlags(&cobra.Command{
 		Use:     "move NAME ADDRESS",
@@ -137,9 +140,9 @@ func (c *configurer) learned(ctx context.Context, server tool.Server, version ui
 	ctx, cancel := c.env.Limit(ctx)
 	defer cancel()
 	for {
-		a := askServer(ctx, c.cluster, server)
-		if a.Err != nil || a.Status.GetConfiguration() >= version {
-			return a.Err == nil
+		status, err := c.cluster.Status(ctx, server)
+		if err != nil || status.GetConfiguration() >= version {
+			return err == nil
 		}
 		select {
 		case <-ctx.Done():

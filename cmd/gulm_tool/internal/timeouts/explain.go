@@ -1,4 +1,4 @@
-package main
+package timeouts
 
 import (
 	"cmp"
@@ -84,7 +84,7 @@ func measuredRuns(nodes []*gulmv1.Node) map[string]runTimes {
 				continue
 			}
 			key := a.GetDevice() + " " + a.GetAgent() // with the action, as in the ledger
-			took := ms(a.GetDurationMs())
+			took := tool.Millis(a.GetDurationMs())
 			r, ok := seen[key]
 			if !ok {
 				r = runTimes{took, took}
@@ -98,18 +98,18 @@ func measuredRuns(nodes []*gulmv1.Node) map[string]runTimes {
 // explain computes the times for one node. now is the node as the master knows it, or
 // nil.
 func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, seen map[string]runTimes) (*explanation, error) {
-	expiry := ms(s.GetExpiryMs())
+	expiry := tool.Millis(s.GetExpiryMs())
 	watchdog := time.Duration(0)
 	for _, x := range now.GetSessions() {
-		expiry = timing.AllowedSilence(expiry, ms(x.GetExpiryMs()))
-		watchdog = max(watchdog, ms(x.GetWatchdogMs()))
+		expiry = timing.AllowedSilence(expiry, tool.Millis(x.GetExpiryMs()))
+		watchdog = max(watchdog, tool.Millis(x.GetWatchdogMs()))
 	}
-	own, err := timing.ForNode(ms(s.GetHeartbeatRateMs()), ms(s.GetExpiryMs()))
+	own, err := timing.ForNode(tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrBadConfig, "%v", err)
 	}
-	x := &explainer{settings: s, expiry: expiry, seen: seen, armed: expiry - ms(s.GetExpiryMs()) + watchdog}
-	x.slow = cmp.Or(ms(s.GetRoundMs()), roundLimit)
+	x := &explainer{settings: s, expiry: expiry, seen: seen, armed: expiry - tool.Millis(s.GetExpiryMs()) + watchdog}
+	x.slow = cmp.Or(tool.Millis(s.GetRoundMs()), roundLimit)
 	x.limit = max(roundLimit, x.slow)
 
 	e := &explanation{nodes: []string{n.GetNode()}}
@@ -169,7 +169,7 @@ func (x *explainer) rounds(key, text string, n int) term {
 
 // afterSilence returns the terms from the moment when the node is late to the grant.
 func (x *explainer) afterSilence(n *gulmv1.NodeTimeouts) []term {
-	look := ms(x.settings.GetLookMs())
+	look := tool.Millis(x.settings.GetLookMs())
 	terms := []term{
 		{"look", "until the master looks for late nodes", settingRate, 0, look, look},
 		x.rounds("expire", "a majority confirms the master, and the expiry is committed", 2),
@@ -207,7 +207,7 @@ func (x *explainer) method(m *gulmv1.MethodTimeouts) []term {
 // step returns the term for the runs of the agent of one step. Its usual time is unknown
 // if the action was not measured lately; queries of the status count if they were.
 func (x *explainer) step(method string, s *gulmv1.StepTimeouts) term {
-	limit := ms(s.GetLimitMs())
+	limit := tool.Millis(s.GetLimitMs())
 	t := term{
 		Key: "fence " + method + "/" + s.GetDevice(), worst: limit * time.Duration(max(1, len(s.GetRuns()))),
 		Text:     fmt.Sprintf("%s %s, each run at most %v", s.GetAgent(), strings.Join(s.GetRuns(), ", "), limit),
@@ -243,8 +243,8 @@ func (x *explainer) step(method string, s *gulmv1.StepTimeouts) term {
 
 // addTakeover adds the terms and sums for a master that fails as well.
 func (x *explainer) addTakeover(e *explanation) {
-	silence := ms(x.settings.GetMasterSilenceMs())
-	election := ms(x.settings.GetElectionMs())
+	silence := tool.Millis(x.settings.GetMasterSilenceMs())
+	election := tool.Millis(x.settings.GetElectionMs())
 	elected := []term{
 		{"master silence", "until a majority notices that the master is gone: at once if only its process has ended", "heartbeat_timeout", 0, silence + silence/5, 3 * silence},
 		{"election", "a master is elected; a tied vote is repeated once here", "election_timeout", 0, 2 * x.slow, 2 * election},
@@ -254,7 +254,7 @@ func (x *explainer) addTakeover(e *explanation) {
 	e.takeover = append(slices.Clone(elected), grace)
 
 	// The waiting node has to find the new master. It has the whole grace period for that.
-	waiter, _ := timing.ForNode(ms(x.settings.GetHeartbeatRateMs()), x.expiry) // no error: explain has checked a shorter expiry
+	waiter, _ := timing.ForNode(tool.Millis(x.settings.GetHeartbeatRateMs()), x.expiry) // no error: explain has checked a shorter expiry
 	retry := timing.ForRetry(x.expiry)
 	find := waiter.Attach + retry.PauseMax + retry.Locate + x.limit
 	if more := find - x.expiry; more > 0 {
@@ -282,13 +282,13 @@ func (x *explainer) beforeFence(e *explanation) total { return add(e.grant[1:3])
 // extra returns the terms that may be added in special cases.
 func (x *explainer) extra() []term {
 	s := x.settings
-	late := ms(s.GetLatenessMs())
+	late := tool.Millis(s.GetLatenessMs())
 	never := func(key, text, settings string) term { return term{key, text, settings, 0, unbounded, unbounded} }
 	return []term{
 		{"late master", "a master on an overloaded machine expires nodes up to this much later; beyond that it restarts every deadline instead", settingRate, 0, 0, late},
 		never("own pause", "a master process that was stopped restarts every deadline", settingRate),
 		never("next round", fmt.Sprintf("if no method succeeds, all are tried again after a pause of %v, doubled each time up to %v",
-			ms(s.GetFencePauseMs()), ms(s.GetFencePauseMaxMs())), "fence_retry_pause, fence_retry_pause_max"),
+			tool.Millis(s.GetFencePauseMs()), tool.Millis(s.GetFencePauseMaxMs())), "fence_retry_pause, fence_retry_pause_max"),
 		never("device", "agents of one device wait for each other: for the fences of other nodes, or a rehearsal that is under way", "fence_rehearsal_interval"),
 		never("breaker", "if many nodes vanish at once, or an operator says so, fencing is paused: gulm_tool fence resume",
 			"breaker_nodes, breaker_percent, breaker_window"),
@@ -339,12 +339,30 @@ func longer(a, b time.Duration) time.Duration {
 	return max(a, b)
 }
 
-func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-
 // span formats a time, "-" if it is unbounded.
 func span(d time.Duration) string {
 	if d == unbounded {
 		return "-"
 	}
 	return d.Round(time.Millisecond).String()
+}
+
+// leases returns, for each lease of a node, the time that replaces that of the fence.
+func (x *explainer) leases(now *gulmv1.Node, beat time.Duration) []term {
+	var terms []term
+	for _, l := range now.GetLeases() {
+		lease := tool.Millis(l.GetTimeMs())
+		ends := func(round time.Duration) time.Duration {
+			expired := x.expiry + tool.Millis(x.settings.GetLookMs()) + 2*round
+			// Half a round for the last sign of life on its way, and three to confirm the
+			// master, to commit the end, and for the grant to arrive.
+			return timing.LeaseEnd(lease, expired) + round/2 + 3*round
+		}
+		terms = append(terms, term{
+			"lease " + l.GetLockspace(), fmt.Sprintf("a lease of %v, counted by the masters from the newest sign of life; "+
+				"the node is not fenced: check tokens", lease),
+			"the join", lease - beat, ends(x.slow), ends(x.limit),
+		})
+	}
+	return terms
 }

@@ -1,4 +1,4 @@
-package main
+package timeouts
 
 import (
 	"errors"
@@ -13,29 +13,6 @@ import (
 	"lock_gulmd/server/rpc"
 )
 
-// twoMethods is a node with a power switch of two feeds, and people behind it.
-func twoMethods() *gulmv1.NodeTimeouts {
-	off := func(device string) *gulmv1.StepTimeouts {
-		s := &gulmv1.StepTimeouts{Device: device, Agent: "fence_apc", Action: "off", LimitMs: 10_000, Runs: []string{"off", "status"}, Rounds: 5}
-		if device == "feed1" {
-			s.Runs = []string{"metadata", "status", "off", "status"}
-			s.Rounds = 6
-		}
-		return s
-	}
-	return &gulmv1.NodeTimeouts{Node: "fs01", Methods: []*gulmv1.MethodTimeouts{
-		{Method: "power", Steps: []*gulmv1.StepTimeouts{off("feed1"), off("feed2")}},
-		{Method: "ilo", Steps: []*gulmv1.StepTimeouts{{Device: "bmc", Agent: "fence_ipmilan", Action: "reboot", LimitMs: 20_000, Runs: []string{"status", "reboot"}, Rounds: 4}}},
-	}}
-}
-
-func defaultTimeouts(nodes ...*gulmv1.NodeTimeouts) *gulmv1.TimeoutsReply {
-	return &gulmv1.TimeoutsReply{
-		Cluster: "farm7", Server: "lk1", Servers: 3, HeartbeatRateMs: 2000, ExpiryMs: 6000, LookMs: 500, LatenessMs: 1000,
-		MasterSilenceMs: 1000, ElectionMs: 1000, FencePauseMs: 5000, FencePauseMaxMs: 60_000, Nodes: nodes,
-	}
-}
-
 // attempts returns a node whose fence attempts took these times.
 func attempts(device string, took ...int64) *gulmv1.Node {
 	n := &gulmv1.Node{Name: "fs07", Fence: &gulmv1.Fence{}}
@@ -47,7 +24,7 @@ func attempts(device string, took ...int64) *gulmv1.Node {
 }
 
 func TestExplain_Sums(t *testing.T) {
-	list, err := explainAll(defaultTimeouts(twoMethods()), []*gulmv1.Node{attempts("feed1", 700, 900), attempts("feed2", 500)}, nil)
+	list, err := explainAll(tooltest.DefaultTimeouts(tooltest.TwoMethods()), []*gulmv1.Node{attempts("feed1", 700, 900), attempts("feed2", 500)}, nil)
 	if err != nil || len(list) != 1 {
 		t.Fatalf("%d explanations, %v", len(list), err)
 	}
@@ -76,12 +53,12 @@ func TestExplain_Sums(t *testing.T) {
 	near("at the worst moment", e.sumMoment.worst, e.sum.worst+5*seconds+4*round+rest)
 
 	// A slow round was measured: so slow they may all be.
-	slow := defaultTimeouts(twoMethods())
+	slow := tooltest.DefaultTimeouts(tooltest.TwoMethods())
 	slow.RoundMs = 1000
 	if list, err = explainAll(slow, nil, nil); err != nil || list[0].sum.worst != e.sum.worst+17*(seconds-round) {
 		t.Errorf("worst with slow rounds: %v, %v", list[0].sum.worst, err)
 	}
-	quick := defaultTimeouts(twoMethods())
+	quick := tooltest.DefaultTimeouts(tooltest.TwoMethods())
 	quick.RoundMs = 4
 	list, err = explainAll(quick, []*gulmv1.Node{attempts("feed1", 900), attempts("feed2", 500)}, nil)
 	if err != nil || list[0].sum.worst != e.sum.worst {
@@ -90,17 +67,17 @@ func TestExplain_Sums(t *testing.T) {
 	near("as measured, with quick rounds", list[0].sum.usual, 6500*time.Millisecond+17*4*time.Millisecond+1400*time.Millisecond)
 
 	// One of the feeds was never used: nothing is said about both.
-	if list, err = explainAll(defaultTimeouts(twoMethods()), []*gulmv1.Node{attempts("feed1", 700)}, nil); err != nil || list[0].sum.usual != unbounded {
+	if list, err = explainAll(tooltest.DefaultTimeouts(tooltest.TwoMethods()), []*gulmv1.Node{attempts("feed1", 700)}, nil); err != nil || list[0].sum.usual != unbounded {
 		t.Errorf("measured %v, %v", list[0].sum.usual, err)
 	}
 	// The time that an operator takes is unknown.
-	n := twoMethods()
+	n := tooltest.TwoMethods()
 	n.Methods[1].Steps[0].Agent = manualAgent
-	if list, err = explainAll(defaultTimeouts(n), nil, nil); err != nil || list[0].sumMethods.worst != unbounded || list[0].sum.worst == unbounded {
+	if list, err = explainAll(tooltest.DefaultTimeouts(n), nil, nil); err != nil || list[0].sumMethods.worst != unbounded || list[0].sum.worst == unbounded {
 		t.Errorf("worst %v with an operator, %v", list[0].sumMethods.worst, err)
 	}
 	n.Methods = n.Methods[1:]
-	if list, err = explainAll(defaultTimeouts(n), nil, nil); err != nil || list[0].sum.worst != unbounded || list[0].sumTakeover.worst != unbounded ||
+	if list, err = explainAll(tooltest.DefaultTimeouts(n), nil, nil); err != nil || list[0].sum.worst != unbounded || list[0].sumTakeover.worst != unbounded ||
 		list[0].sumMoment.worst != unbounded {
 		t.Errorf("worst %v with an operator only, %v", list[0].sum.worst, err)
 	}
@@ -109,10 +86,10 @@ func TestExplain_Sums(t *testing.T) {
 // TestExplain_LongerPromisedExpiry: the explanation counts the longest expiry time that a
 // process was told at login, and shows its watchdog.
 func TestExplain_LongerPromisedExpiry(t *testing.T) {
-	other := twoMethods()
+	other := tooltest.TwoMethods()
 	other.Node = "fs02"
 	known := &gulmv1.Node{Name: "fs01", Sessions: []*gulmv1.Session{{ExpiryMs: 45_000, WatchdogMs: 20_000}, {ExpiryMs: 6000}}}
-	list, err := explainAll(defaultTimeouts(twoMethods(), other), []*gulmv1.Node{known}, nil)
+	list, err := explainAll(tooltest.DefaultTimeouts(tooltest.TwoMethods(), other), []*gulmv1.Node{known}, nil)
 	if err != nil || len(list) != 2 {
 		t.Fatalf("%d explanations, %v", len(list), err)
 	}
@@ -123,26 +100,11 @@ func TestExplain_LongerPromisedExpiry(t *testing.T) {
 	if last.Key != "watchdog" || last.worst != 25*time.Second {
 		t.Errorf("the last deadline is %+v", last)
 	}
-	if list, err = explainAll(defaultTimeouts(twoMethods(), other), nil, nil); err != nil || len(list) != 1 || len(list[0].nodes) != 2 {
+	if list, err = explainAll(tooltest.DefaultTimeouts(tooltest.TwoMethods(), other), nil, nil); err != nil || len(list) != 1 || len(list[0].nodes) != 2 {
 		t.Errorf("equal nodes are not put together: %d, %v", len(list), err)
 	}
-	if _, err = explainAll(defaultTimeouts(), nil, []string{"fs09"}); !errors.Is(err, gulmerr.ErrUnknownNode) {
+	if _, err = explainAll(tooltest.DefaultTimeouts(), nil, []string{"fs09"}); !errors.Is(err, gulmerr.ErrUnknownNode) {
 		t.Errorf("an unknown node: %v", err)
-	}
-}
-
-func TestTimeouts_golden(t *testing.T) {
-	c := tooltest.Start(t, 3, nil)
-	c.Servers[0].Set(func(s *tooltest.Script) { s.Timeouts = defaultTimeouts(twoMethods()) })
-	golden(t, c, "timeouts/live.txt", 0, on(c, "timeouts", "explain"))
-	golden(t, c, "timeouts/live.json", 0, on(c, "timeouts", "explain", "fs01", "--json"))
-	golden(t, c, "timeouts/offline.txt", 0, on(c, "timeouts", "explain", "fs01", "--offline"))
-	golden(t, c, "timeouts/unknown.txt", gulmerr.ExitNotFound, on(c, "timeouts", "explain", "fs09"))
-	for _, s := range c.Servers {
-		s.Stop()
-	}
-	if r := on(c, "timeouts", "explain"); r.Code != gulmerr.ExitNoQuorum {
-		t.Errorf("without servers: %+v", r)
 	}
 }
 
@@ -150,7 +112,7 @@ func TestTimeouts_golden(t *testing.T) {
 // 8 s plus the time of the fence agents, and the node knows of its loss a second before the
 // servers may expire it.
 func TestTimeouts_DefaultSettings(t *testing.T) {
-	c, err := ccs.Load("../../deploy/examples/three")
+	c, err := ccs.Load("../../../../deploy/examples/three")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,12 +145,38 @@ func TestExplain_Watchdog(t *testing.T) {
 		{Device: "dog", Agent: "fence_watchdog", Action: "reboot", LimitMs: 21_000},
 	}}}}
 	known := &gulmv1.Node{Name: "fs01", Sessions: []*gulmv1.Session{{ExpiryMs: 45_000, WatchdogMs: 20_000}}}
-	list, err := explainAll(defaultTimeouts(n), []*gulmv1.Node{known}, nil)
+	list, err := explainAll(tooltest.DefaultTimeouts(n), []*gulmv1.Node{known}, nil)
 	if err != nil || len(list) != 1 {
 		t.Fatalf("%d explanations, %v", len(list), err)
 	}
 	wait := list[0].grant[4]
 	if wait.Key != "fence dog/dog" || wait.best != 21*time.Second || wait.worst != (21+39+20)*time.Second {
 		t.Errorf("the wait is %+v", wait)
+	}
+}
+
+// TestLease_explain: the wait for each lockspace under a lease is explained. It is never
+// shorter than the time until the node is expired.
+func TestLease_explain(t *testing.T) {
+	now := &gulmv1.Node{Leases: []*gulmv1.Lease{{Lockspace: "short", TimeMs: 6000}, {Lockspace: "long", TimeMs: 30_000}}}
+	x := &explainer{
+		settings: &gulmv1.TimeoutsReply{LookMs: 500}, expiry: 6 * time.Second, slow: 10 * time.Millisecond, limit: 250 * time.Millisecond,
+	}
+	terms := x.leases(now, time.Second)
+	if len(terms) != 2 {
+		t.Fatalf("%d terms", len(terms))
+	}
+	for i, want := range []struct {
+		key         string
+		best, worst time.Duration
+	}{
+		{"lease short", 5 * time.Second, 7*time.Second + 875*time.Millisecond},
+		{"lease long", 29 * time.Second, 30*time.Second + 875*time.Millisecond},
+	} {
+		got := terms[i]
+		if got.Key != want.key || got.best != want.best || got.worst != want.worst || got.usual < got.best || got.usual > got.worst ||
+			!strings.Contains(got.Text, "check tokens") {
+			t.Errorf("%+v, want %+v", got, want)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package locks
 
 import (
 	"io"
@@ -10,7 +10,7 @@ import (
 
 // queueOf returns a list with one resource of the kernel's DLM: a holder, and n requests that each wait for it and behind
 // the one before.
-func queueOf(n uint64) *lockList {
+func queueOf(n uint64) *List {
 	r := &gulmv1.Resource{Lockspace: strings.Repeat("s", 64), Locks: []*gulmv1.Lock{{Node: "n1", Lock: 1, Queue: gulmv1.Queue_QUEUE_GRANTED}}}
 	for i := uint64(2); i < n+2; i++ {
 		r.Locks = append(r.Locks, &gulmv1.Lock{
@@ -18,14 +18,14 @@ func queueOf(n uint64) *lockList {
 			Blockers: []*gulmv1.LockBlocker{{Node: "n1", Lock: 1}, {Node: "n1", Lock: i - 1, Behind: true}},
 		})
 	}
-	return &lockList{resources: []*gulmv1.Resource{r}}
+	return &List{Resources: []*gulmv1.Resource{r}}
 }
 
 // TestLocks_longQueueIsNotQuadratic counts allocations instead of time: each comparison of two kernel locks makes one.
 func TestLocks_longQueueIsNotQuadratic(t *testing.T) {
-	for name, show := range map[string]func(*lockList){
-		"json": func(list *lockList) { locksToJSON(list) },
-		"text": func(list *lockList) {
+	for name, show := range map[string]func(*List){
+		"json": func(list *List) { locksToJSON(list) },
+		"text": func(list *List) {
 			if err := printLocks(io.Discard, list); err != nil {
 				t.Error(err)
 			}

@@ -1,4 +1,6 @@
-package main
+// Package config implements the commands of gulm_tool that read or change the cluster configuration:
+// config, node, convert, and server add, remove and move.
+package config
 
 import (
 	"context"
@@ -17,7 +19,8 @@ var configSubcommands = []func(*tool.Env) *cobra.Command{
 	configShowCommand, configHistoryCommand, configDiffCommand, configApplyCommand, configRollbackCommand, configPullCommand,
 }
 
-func configCommand(env *tool.Env) *cobra.Command {
+// Command builds "gulm_tool config".
+func Command(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "config",
 		Example: "  gulm_tool config history",
@@ -29,7 +32,7 @@ and apply them. For a new node or server there are gulm_tool node and gulm_tool 
 
 Passwords are sealed: "sealed:..." stands for one. It can be applied again, but not read.`,
 	}
-	return group(cmd, env, configSubcommands)
+	return tool.Group(cmd, env, configSubcommands)
 }
 
 func configShowCommand(env *tool.Env) *cobra.Command {
@@ -219,7 +222,7 @@ func versionToJSON(v *gulmv1.ConfigurationVersion) versionJSON {
 func printConfiguration(env *tool.Env, reply *gulmv1.ConfigurationReply) error {
 	files := reply.GetFiles()
 	if env.JSON {
-		return env.PrintJSON(configJSON{versionToJSON(reply.GetVersion()), map[string]string{
+		return env.PrintJSON(JSON{versionToJSON(reply.GetVersion()), map[string]string{
 			ccs.ClusterFile: files.GetCluster(), ccs.NodesFile: files.GetNodes(), ccs.FenceFile: files.GetFence(),
 		}})
 	}
@@ -236,7 +239,7 @@ func printHistory(env *tool.Env, history []*gulmv1.ConfigurationVersion) error {
 		for _, v := range history {
 			list = append(list, versionToJSON(v))
 		}
-		return env.PrintJSON(historyJSON{list})
+		return env.PrintJSON(HistoryJSON{list})
 	}
 	rows := [][]string{{"VERSION", "APPLIED", "BY", "COMMENT"}}
 	for _, v := range history {
@@ -245,4 +248,15 @@ func printHistory(env *tool.Env, history []*gulmv1.ConfigurationVersion) error {
 		})
 	}
 	return tool.Table(env.Stdout, "", rows)
+}
+
+// JSON is the object of "gulm_tool config show --json".
+type JSON struct {
+	versionJSON
+	Files map[string]string `json:"files"`
+}
+
+// HistoryJSON is the object of "gulm_tool config history --json".
+type HistoryJSON struct {
+	Versions []versionJSON `json:"versions"`
 }

@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"fmt"
@@ -13,7 +13,8 @@ import (
 // nodeSubcommands has a builder for each command below "node".
 var nodeSubcommands = []func(*tool.Env) *cobra.Command{nodeAddCommand, nodeRemoveCommand, nodeForgetCommand, nodeRenameCommand}
 
-func nodeCommand(env *tool.Env) *cobra.Command {
+// NodeCommand builds "gulm_tool node".
+func NodeCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "node",
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence rackpdu port=7",
@@ -21,7 +22,7 @@ func nodeCommand(env *tool.Env) *cobra.Command {
 		Long: `Adds, removes and renames nodes in the configuration of the running cluster. No other node
 notices. Each change is a new version of the configuration: see gulm_tool config.`,
 	}
-	return group(cmd, env, nodeSubcommands)
+	return tool.Group(cmd, env, nodeSubcommands)
 }
 
 func nodeAddCommand(env *tool.Env) *cobra.Command {

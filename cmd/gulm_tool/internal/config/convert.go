@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"context"
@@ -19,7 +19,8 @@ import (
 	"lock_gulmd/proto/text"
 )
 
-func convertCommand(env *tool.Env) *cobra.Command {
+// ConvertCommand builds "gulm_tool convert".
+func ConvertCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "convert FILE DIR",
 		Example: "  gulm_tool convert /etc/cluster/cluster.conf /etc/gulm",
@@ -65,7 +66,7 @@ func convert(ctx context.Context, env *tool.Env, file, dir string) error {
 
 func printConverted(env *tool.Env, file, dir string, notes []string, complete bool) error {
 	if env.JSON {
-		return env.PrintJSON(convertedJSON{dir, append([]string{}, notes...)})
+		return env.PrintJSON(ConvertedJSON{dir, append([]string{}, notes...)})
 	}
 	for _, note := range notes {
 		if _, err := fmt.Fprintf(env.Stdout, "%s\n", tool.Line(note)); err != nil {
@@ -101,4 +102,10 @@ func writeConfig(dir string, files map[string][]byte) error {
 		}
 	}
 	return nil
+}
+
+// ConvertedJSON is the object of "gulm_tool convert --json". Notes say what is left to do.
+type ConvertedJSON struct {
+	Dir   string   `json:"dir"`
+	Notes []string `json:"notes"`
 }

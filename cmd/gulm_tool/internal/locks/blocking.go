@@ -1,4 +1,4 @@
-package main
+package locks
 
 import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"

@@ -31,7 +31,7 @@ func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error
 			return job(running)
 		}
 		defer l.dropUnusedHold(ctx)
-		asking, cancel := r.answerContext(running)
+		asking, cancel := r.answerContext(running, 0)
 		defer cancel()
 		if err := n.setHold(asking, r.minHold); err != nil {
 			_ = l.Unlock() // the daemon may have recorded the hold without an answer

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -46,6 +47,10 @@ func WithMode(mode Mode) RunOption { return func(r *run) { r.mode = mode } }
 
 // WithWait limits how long to wait for the lock, the login included: the error wraps ErrTimedOut then. With
 // 0 it wraps ErrTryFailed if the lock is not free.
+//
+// If the node daemon or the lock servers do not answer, so that it is unknown whether others hold the lock, the error wraps
+// ErrUnavailable; test for that first, since it also wraps ErrTimedOut unless d is 0. They always have five seconds to answer, so
+// the call can take some seconds longer than d.
 func WithWait(d time.Duration) RunOption { return func(r *run) { r.wait = max(d, 0) } }
 
 // RunLocked takes the lock of this name, calls job, and unlocks. In the whole cluster one job of a name
@@ -56,8 +61,8 @@ func WithWait(d time.Duration) RunOption { return func(r *run) { r.wait = max(d,
 // returns the lock. Commands that job starts with Command keep the lock should this program be killed.
 //
 // RunLocked calls job at most once; only what comes before is tried again. It returns nil if job did, and
-// the lock was held until then. Other errors are those of job, Dial, Join and Lock. ErrDeadlock: job itself
-// wants the lock that it runs under.
+// the lock was held until then. Other errors are those of job, Dial, Join and Lock. ErrDeadlock: job, or one of its
+// processes, wants the lock that it runs under.
 func RunLocked(ctx context.Context, name string, job func(ctx context.Context) error, options ...RunOption) error {
 	r := run{lockspace: DefaultLockspace, mode: EX, wait: -1}
 	for _, option := range options {
@@ -86,44 +91,85 @@ func LockFrom(ctx context.Context) *Lock {
 
 // lock logs in and takes the lock. It begins again if the session ends meanwhile.
 func (r *run) lock(ctx context.Context, name string) (*Lock, error) {
-	if r.wait > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, r.wait, gulmerr.New(ErrTimedOut, "not obtained within %v", r.wait))
-		defer cancel()
+	deadline := time.Now().Add(r.wait)
+	login, cancel := r.answerContext(ctx, r.wait)
+	defer cancel()
+	leave := login
+	if r.wait == 0 {
+		leave = ctx // without a node daemon, a logout that is given up gets the machine fenced
 	}
 	for {
-		n, err := Dial(ctx, r.config)
+		n, err := Dial(login, r.config)
 		if err != nil {
 			return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, err)
 		}
-		l, err := r.lockOn(ctx, n, name)
+		var l *Lock
+		space, err := r.joinOn(login, n)
+		if err == nil {
+			l, err = tryLock(login, space, name, r.mode)
+		}
+		if r.wait != 0 && errors.Is(err, ErrTryFailed) {
+			l, err = r.await(ctx, deadline, space, name)
+		}
 		if err == nil {
 			return l, nil
 		}
 		ended := endsSession(n.Err())
-		_ = n.logoutOfRun(ctx) // err says more
-		if !ended || ctx.Err() != nil {
+		_ = n.logoutOfRun(leave) // err says more
+		if !ended || login.Err() != nil {
 			return nil, err
 		}
 	}
 }
 
-// answerContext bounds one step that needs an answer, unless RunLocked may wait for any time.
-func (r *run) answerContext(ctx context.Context) (context.Context, context.CancelFunc) {
+// answerContext bounds a step that needs an answer by d, or answerTimeout if that is longer, unless RunLocked may wait for any time.
+func (r *run) answerContext(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if r.wait < 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeoutCause(ctx, answerTimeout, gulmerr.New(ErrUnavailable, "no answer within %v", answerTimeout))
+	d = max(d, answerTimeout)
+	return context.WithTimeoutCause(ctx, d, noAnswer{within: d, waited: r.wait > 0})
 }
 
-// lockOn takes the lock in a session.
-func (r *run) lockOn(ctx context.Context, n *Node, name string) (*Lock, error) {
+// noAnswer is the error of a step that the node daemon or the lock servers have not answered in time.
+type noAnswer struct {
+	within time.Duration
+	waited bool
+}
+
+func (e noAnswer) Error() string { return fmt.Sprintf("no lock service within %v", e.within) }
+
+func (e noAnswer) Is(target error) bool {
+	return target == ErrUnavailable || target == context.DeadlineExceeded || e.waited && target == ErrTimedOut
+}
+
+// joinOn joins the lockspace in a session.
+func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
 	space, err := n.Join(ctx, r.lockspace, r.join)
-	if err != nil {
-		return nil, err
+	if errors.Is(err, gulmerr.ErrLease) && r.join.Policy == PolicyLease && r.join.Lease < n.Expiry() {
+		return nil, fmt.Errorf("%w: the lease must be at least %v, the expiry time of the cluster", err, n.Expiry())
 	}
-	if r.wait == 0 {
-		return space.TryLock(ctx, name, r.mode)
+	return space, err
+}
+
+// await waits for a lock that was not free.
+func (r *run) await(ctx context.Context, deadline time.Time, space *Lockspace, name string) (*Lock, error) {
+	if r.wait < 0 {
+		return space.Lock(ctx, name, r.mode)
 	}
-	return space.Lock(ctx, name, r.mode)
+	waiting, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	l, err := space.Lock(waiting, name, r.mode)
+	if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+		return l, err
+	}
+	// A request that is not granted looks the same whether the lock is still held or the servers have gone.
+	asking, cancel := r.answerContext(ctx, 0)
+	defer cancel()
+	l, err = tryLock(asking, space, name, r.mode)
+	if taken := (*takenError)(nil); errors.As(err, &taken) {
+		late := &takenError{ErrTimedOut, fmt.Sprintf("not obtained within %v", r.wait), taken.holders}
+		return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, late)
+	}
+	return l, err
 }

@@ -77,7 +77,7 @@ func holdForCTDB(ctx context.Context, out io.Writer, parent int, name string) er
 	defer timer.Stop()
 
 	held := false
-	err := client.RunLocked(ctx, name, func(certain context.Context) error {
+	hold := func(certain context.Context) error {
 		lock := client.LockFrom(certain)
 		stops, err := lock.Lockspace().Node().FenceStops(certain)
 		if !timer.Stop() {
@@ -91,7 +91,14 @@ func holdForCTDB(ctx context.Context, out io.Writer, parent int, name string) er
 			return err
 		}
 		return keep(ctx, lock, stops, parent)
-	}, client.WithConfig(client.Config{Process: "ctdb-lock"}), client.WithWait(0))
+	}
+	err := context.DeadlineExceeded
+	for !held && errors.Is(err, context.DeadlineExceeded) { // one attempt is shorter than ctdbWait
+		err = client.RunLocked(ctx, name, hold, client.WithConfig(client.Config{Process: "ctdb-lock"}), client.WithWait(0))
+		if ctx.Err() != nil {
+			break
+		}
+	}
 
 	answer := ctdbError
 	switch {

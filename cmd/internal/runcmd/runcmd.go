@@ -4,6 +4,7 @@ package runcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os/exec"
 	"path/filepath"
@@ -19,7 +20,7 @@ import (
 
 // Exit statuses of the tool itself, as timeout and env have them. Others are those of the command.
 const (
-	// ExitNotObtained: the lock was not obtained within --wait.
+	// ExitNotObtained: the lock servers have said that the lock is not free, at the end of --wait.
 	ExitNotObtained = 124
 	// ExitFailed: the command was not started for another reason.
 	ExitFailed = 125
@@ -40,12 +41,16 @@ A command that is stopped keeps it. Without --lock the name is that of the comma
 its folder: give one for commands such as sh. The command finds the token of the lock, a number
 that grows with each grant, in $GULM_TOKEN.
 
+For a cron job on several hosts give --wait 0 and a --min-hold that is longer than their clocks
+differ and shorter than the job's period. gulm_noded keeps the lock for that time after the
+command's start; the command's exit is not delayed.
+
 With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is cut off,
 gulm_noded ends the command before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
 
 Exit status:
-  124  the lock was not obtained within --wait; the command was not started
-  125  the command was not started for another reason, as without gulm_noded
+  124  another job still has the lock after --wait; the command was not started
+  125  the command was not started for another reason, as without gulm_noded or lock servers
   126  the command cannot be executed
   127  there is no such command
   other: that of the command`
@@ -57,10 +62,13 @@ type job struct {
 	wait    time.Duration
 	hasWait bool
 	lease   time.Duration
+	minHold time.Duration
+	// hasLock tells an empty --lock from none.
+	hasLock bool
 }
 
 // Command returns the subcommand.
-func Command(*tool.Env) *cobra.Command {
+func Command(env *tool.Env) *cobra.Command {
 	var j job
 	cmd := &cobra.Command{
 		Use:     "run [--lock NAME] -- COMMAND",
@@ -71,7 +79,10 @@ func Command(*tool.Env) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			j.hasWait = cmd.Flags().Changed("wait")
+			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
+			if cmd.Flags().Changed("timeout") {
+				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, timeout(1) the command")
+			}
 			return j.run(cmd.Context(), args)
 		},
 	}
@@ -82,6 +93,7 @@ func Command(*tool.Env) *cobra.Command {
 	flags.DurationVar(&j.wait, "wait", 0, "wait at most `D` for the lock, 0 for not at all (default for any time)")
 	flags.StringVar(&j.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
 	flags.DurationVar(&j.lease, "lease", 0, "no fence: others get the lock when this machine was silent for `D`; needs --lockspace")
+	flags.DurationVar(&j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(tool.UnknownFlag(cmd, err)) })
 	return cmd
 }
@@ -100,6 +112,10 @@ func (j *job) run(ctx context.Context, args []string) error {
 		return usage("--mode %s: want EX, PW, PR, CW or CR", j.mode)
 	case j.wait < 0:
 		return usage("--wait %v is negative", j.wait)
+	case j.hasLock && j.lock == "":
+		return usage("--lock is empty: give a name, or leave the flag out for the name of the command")
+	case j.minHold < 0:
+		return usage("--min-hold %v is negative", j.minHold)
 	case j.lease < 0:
 		return usage("--lease %v is negative", j.lease)
 	case j.lease > 0 && j.lockspace == client.DefaultLockspace:
@@ -113,18 +129,29 @@ func (j *job) run(ctx context.Context, args []string) error {
 	}
 
 	err = client.RunLocked(ctx, j.lock, func(ctx context.Context) error {
-		return cannotRun(client.Exec(ctx, args[0], args[1:]...))
+		err := client.Exec(ctx, args[0], args[1:]...)
+		_ = client.LockFrom(ctx).Unlock() // the command has not started, so --min-hold must not keep other hosts from it
+		return cannotRun(err)
 	}, j.options(mode, filepath.Base(args[0]))...)
+	return j.explain(err)
+}
+
+// explain gives an error of RunLocked its exit status and its remedy.
+func (j *job) explain(err error) error {
 	var own *tool.StatusError
 	switch {
 	case errors.As(err, &own):
 		return err
+	case errors.Is(err, gulmerr.ErrUnavailable):
+		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
+		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
 		advice := "gulm_tool locks --lockspace " + text.ShellWord(j.lockspace) + " shows which program holds it"
 		return &tool.StatusError{Status: ExitNotObtained, Err: &tool.Advised{Err: err, Advice: advice}}
-	case errors.Is(err, gulmerr.ErrUnavailable):
-		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
-		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs"})
+	case errors.Is(err, gulmerr.ErrVersion):
+		return failed(&tool.Advised{Err: err, Advice: "upgrade gulm_noded and restart it (systemctl restart gulm_noded); running jobs keep their locks"})
+	case errors.Is(err, gulmerr.ErrDeadlock):
+		return failed(&tool.Advised{Err: err, Advice: "call the inner command directly, or give it another --lock"})
 	case errors.Is(err, gulmerr.ErrPermission):
 		return failed(&tool.Advised{Err: err, Advice: "see in gulm_noded.toml which users may use this socket and lockspace"})
 	}
@@ -139,6 +166,7 @@ func (j *job) options(mode client.Mode, process string) []client.RunOption {
 	}
 	options := []client.RunOption{
 		client.WithConfig(client.Config{Process: process, Lease: j.lease}), client.WithMode(mode), client.WithLockspace(j.lockspace, join),
+		client.WithMinHold(j.minHold),
 	}
 	if j.hasWait {
 		options = append(options, client.WithWait(j.wait))

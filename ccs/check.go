@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 )
 
 // crossCheck checks sections and files against each other. It also runs when single
@@ -38,7 +39,7 @@ func (l *loader) crossCheck() {
 	for _, file := range l.readable {
 		if line, ok := l.plainSecrets[file]; ok {
 			l.warn(file, line, "all users of this machine can read the passwords in this file",
-				"run: chmod 640 "+file+", or keep them in files of their own and write passwd_file = ...")
+				"run: chmod 640 "+escape.Operands(file)+", or keep them in files of their own and write passwd_file = ...")
 		}
 	}
 }

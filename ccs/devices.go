@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 )
 
 // Bounds of a device's timeout in seconds.
@@ -241,7 +242,7 @@ func secretFromFile(path string) (secret, cure string, err error) {
 		return "", "name an ordinary file", fmt.Errorf("%s is not a file", path)
 	}
 	if mode := info.Mode().Perm(); mode&worldAccess != 0 {
-		return "", "run: chmod 600 " + path, fmt.Errorf("%s can be accessed by all users (mode %04o)", path, mode)
+		return "", "run: chmod 600 " + escape.Operands(path), fmt.Errorf("%s can be accessed by all users (mode %04o)", path, mode)
 	}
 
 	f, err := os.Open(path)

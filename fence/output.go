@@ -7,6 +7,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"lock_gulmd/internal/escape"
 )
 
 // Limits of what is kept of an agent's output.
@@ -130,15 +132,7 @@ func (s *sink) close() (tail string, dropped int) {
 // terminal or break a log line. Space at the end is removed, and with it a "\r".
 func printable(s string) string {
 	s = strings.TrimRightFunc(strings.ToValidUTF8(s, "?"), unicode.IsSpace)
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == '\t':
-			return ' '
-		case !unicode.IsPrint(r):
-			return '?'
-		}
-		return r
-	}, s)
+	return escape.Replace(strings.ReplaceAll(s, "\t", " "), func(string) string { return "?" })
 }
 
 // shorten cuts s to at most n bytes without splitting a character.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"lock_gulmd/internal/escape"
 )
 
 // round is one pass over the methods of a plan, for a fence or a rehearsal.
@@ -73,7 +75,7 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 		return Attempt{}, false
 	case s.rule().evidence == byOperator:
 		return rd.notRun(method, s, OutcomeOperator, fmt.Sprintf(
-			"switch the machine off, then run gulm_tool ack %s", rd.plan.Node)), true
+			"switch the machine off, then run gulm_tool ack %s", escape.Operands(rd.plan.Node))), true
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
 			"node %s did not say at login that its watchdog is armed, so waiting for it proves nothing", rd.plan.Node)), true

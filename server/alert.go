@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/server/state"
 )
 
@@ -117,7 +118,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// alertEnvironment returns the environment in which the alert program finds the event.
+// alertEnvironment returns the environment in which the alert program finds the event. Each value is one printable line.
 func alertEnvironment(cluster, server string, e *state.Event) []string {
 	env := []string{"PATH=" + alertPath, "LANG=C"}
 	for _, v := range [][2]string{
@@ -132,7 +133,7 @@ func alertEnvironment(cluster, server string, e *state.Event) []string {
 		{"BY", e.By},
 		{"TEXT", e.Text},
 	} {
-		env = append(env, "GULM_ALERT_"+v[0]+"="+strings.ReplaceAll(v[1], "\x00", ""))
+		env = append(env, "GULM_ALERT_"+v[0]+"="+escape.Line(v[1]))
 	}
 	return env
 }

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"lock_gulmd/internal/escape"
 )
 
 // WarnBefore is how long before the end of a certificate warnings begin.
@@ -100,7 +102,7 @@ func checkMode(path string) error {
 	}
 	const others = fs.FileMode(0o027)
 	if info.Mode().Perm()&others != 0 {
-		return fmt.Errorf("%s has mode %#o, other users could read or replace it: chmod 600 %s", path, info.Mode().Perm(), path)
+		return fmt.Errorf("%s has mode %#o, other users could read or replace it: chmod 600 %s", path, info.Mode().Perm(), escape.Operands(path))
 	}
 	return nil
 }

@@ -1,12 +1,6 @@
 package text
 
-import "strings"
+import "lock_gulmd/internal/escape"
 
-// ShellWord returns s as one word of a shell command, in single quotes if it needs them.
-func ShellWord(s string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%+=:,./_-"
-	if s != "" && strings.Trim(s, plain) == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+// ShellWord returns s as one word of a shell command; see escape.ShellWord.
+func ShellWord(s string) string { return escape.ShellWord(s) }

@@ -7,9 +7,9 @@ import (
 	"context"
 	"embed"
 	"encoding/hex"
-	"encoding/json"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -84,10 +84,7 @@ func (c *Console) present() (plain, packed []byte) {
 	ctx, cancel := context.WithTimeout(context.Background(), drawTimeout)
 	defer cancel()
 	picture := c.cfg.Draw(ctx)
-	var err error
-	if c.plain, err = json.Marshal(picture); err != nil {
-		panic(err) // it has texts, numbers and lists only
-	}
+	c.plain = encode(picture)
 	var b bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&b, gzip.BestSpeed) // no error with this level
 	_, _ = z.Write(c.plain)                         // nor to a buffer
@@ -103,7 +100,7 @@ func reply[T any](w http.ResponseWriter, value *T) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(value) // the viewer has gone
+	_, _ = w.Write(encode(value)) // the viewer has gone
 }
 
 func (c *Console) lock(w http.ResponseWriter, r *http.Request) {
@@ -130,9 +127,10 @@ type Hits struct {
 	Locks []Hit `json:"locks"`
 }
 
-// Hit is a lock that was found.
+// Hit is a lock that was found. Its fields are those of Place.
 type Hit struct {
 	Lockspace string `json:"lockspace"`
+	Space     string `json:"space"`
 	Name      string `json:"name"`
 	ID        string `json:"id"`
 }
@@ -144,7 +142,7 @@ func (c *Console) find(w http.ResponseWriter, r *http.Request) {
 		c.searching.Lock()
 		defer c.searching.Unlock()
 		for _, n := range c.cfg.Find(part, maxHits) {
-			hits.Locks = append(hits.Locks, Hit{n.Lockspace, readable(n.Name), hex.EncodeToString(n.Name)})
+			hits.Locks = append(hits.Locks, Hit{n.Lockspace, url.QueryEscape(n.Lockspace), readable(n.Name), hex.EncodeToString(n.Name)})
 		}
 		slices.SortFunc(hits.Locks, func(a, b Hit) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Lockspace, b.Lockspace)) })
 	}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/waits"
 )
@@ -51,7 +51,9 @@ type Cause struct {
 
 // Place is a lock, or the ranges of a file, with the requests that wait there.
 type Place struct {
+	// Lockspace is for people, Space the same name for a URL.
 	Lockspace string `json:"lockspace"`
+	Space     string `json:"space"`
 	// Name is for people, ID the same name as hexadecimal digits.
 	Name string `json:"name"`
 	ID   string `json:"id"`
@@ -223,6 +225,7 @@ func (s *scene) drawPlace(p *place, depth int) Place {
 	p.drawn = true
 	out := Place{Waiting: len(p.queue), Waiters: []Waiter{}, Held: p.held()}
 	out.Lockspace, out.Name, out.ID = p.name()
+	out.Space = url.QueryEscape(out.Lockspace)
 
 	var groups []Waiter
 	for _, x := range p.queue {
@@ -279,8 +282,7 @@ func (p *place) name() (space, name, id string) {
 // readable returns a name as it is if people can read it, else quoted.
 func readable(name []byte) string {
 	text := string(name)
-	printable := !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
-	if utf8.Valid(name) && printable && strings.TrimSpace(text) == text {
+	if escape.IsPrintable(text) && strings.TrimSpace(text) == text {
 		return text
 	}
 	return strconv.Quote(text)

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/text"
 )
 
 // finding is one instance of a kind, before its rule is applied.
@@ -46,7 +46,7 @@ func (f *finding) problem() Problem {
 	pairs := append([]string{"{node}", f.node, "{lockspace}", f.lockspace, "{server}", f.server, "{age}", duration(f.age)}, f.values...)
 	words := strings.NewReplacer(slices.Clone(pairs)...)
 	for i := 1; i < len(pairs); i += 2 {
-		pairs[i] = text.ShellWord(pairs[i])
+		pairs[i] = escape.Operands(pairs[i]) // in a command a placeholder is the last word
 	}
 	shell := strings.NewReplacer(pairs...)
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -72,7 +73,7 @@ func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID)
 	plan, ok := t.m.cfg.Cluster().FencePlan(l.Node)
 	if !ok {
 		return proof, gulmerr.New(gulmerr.ErrUnknownNode,
-			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %[1]s", l.Node)
+			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %s", l.Node, escape.Operands(l.Node))
 	}
 
 	if !t.outwaitPings(ctx, l.Node) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -47,7 +48,7 @@ func (m *Master) accessCut(node string, o fence.Outlet) (cut bool, why string) {
 				default:
 					cut = true
 					if n.CutOff() && !(n.Fence.Rebooted && m.cfg.Cluster().Lock.TrustReboot) {
-						why = "reboot the machine, or confirm with gulm_tool ack " + node + " that nothing of its failed incarnation can still write"
+						why = "reboot the machine, or confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
 					}
 				}
 			}

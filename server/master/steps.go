@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -87,7 +88,7 @@ func (t *term) carryOut(ctx context.Context, l *lineup, s step) error {
 	case replaceDisk:
 		shown, err := t.m.cfg.Replica.ShowDisk(s.server)
 		if err == nil && shown.Generation != s.disk.Generation {
-			err = fmt.Errorf("server %s shows another disk than the one that was let in: repeat gulm_tool server replace %s", s.server, s.server)
+			err = fmt.Errorf("server %s shows another disk than the one that was let in: repeat gulm_tool server replace %s", s.server, escape.Operands(s.server))
 		}
 		if err != nil {
 			return err

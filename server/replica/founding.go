@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/internal/escape"
 )
 
 const (
@@ -254,7 +256,7 @@ func (r *registry) waits() []string {
 		case !known:
 			out = append(out, fmt.Sprintf("server %s to answer: a cluster is founded when all servers show an empty data folder", p.Name))
 		case s.err != nil:
-			out = append(out, fmt.Sprintf("server %s to answer (%v): a cluster is founded when all servers show an empty data folder; without it: gulm_tool found --without %s", p.Name, s.err, p.Name))
+			out = append(out, fmt.Sprintf("server %s to answer (%v): a cluster is founded when all servers show an empty data folder; without it: gulm_tool found --without %s", p.Name, s.err, escape.ShellWord(p.Name)))
 		case s.refusal.Code != verdictUnfounded:
 			out = append(out, s.refusal.Text)
 		case s.hello.Former != "":

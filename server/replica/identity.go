@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/internal/escape"
 )
 
 // maxStartIDs is how many of its newest start IDs a disk keeps and shows to peers.
@@ -94,7 +96,7 @@ func (c Config) remedy() string {
 	if len(c.Servers) == 1 {
 		return "and put a whole copy in its place; without one, begin a new cluster with an empty folder and gulm_tool found"
 	}
-	return "start it with an empty folder and let that in with gulm_tool server replace " + c.Server
+	return "start it with an empty folder and let that in with gulm_tool server replace " + escape.Operands(c.Server)
 }
 
 // bindIdentity reads the disk's identity, or gives an empty disk a new one, and

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+
+	"lock_gulmd/internal/escape"
 )
 
 // ledger remembers, durably, which disk each peer had.
@@ -91,7 +93,7 @@ func compareDisks(was, now knownDisk, h hello) verdict {
 		return verdict{}
 	}
 
-	cure := fmt.Sprintf("; stop it and give it the right disk, or, if that is lost, an empty folder and gulm_tool server replace %s", h.Server)
+	cure := fmt.Sprintf("; stop it and give it the right disk, or, if that is lost, an empty folder and gulm_tool server replace %s", escape.Operands(h.Server))
 	old := func(format string, args ...any) verdict {
 		return verdict{verdictOldDisk, fmt.Sprintf("server %s runs on a restored or copied disk (%s)%s", h.Server, fmt.Sprintf(format, args...), cure)}
 	}

@@ -3,6 +3,8 @@ package replica
 import (
 	"fmt"
 	"sync"
+
+	"lock_gulmd/internal/escape"
 )
 
 // Roster lists the disks that take part in a cluster. The first one is drawn at the
@@ -30,7 +32,7 @@ func (r Roster) checkMember(cfg Config) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s of cluster %s; to let it in again, move its data folder away and run gulm_tool server add %s",
-		ErrRemoved, cfg.Server, cfg.Cluster, cfg.Server)
+		ErrRemoved, cfg.Server, cfg.Cluster, escape.Operands(cfg.Server))
 }
 
 // registry knows the newest roster, and what the disks of the other servers show. A
@@ -261,10 +263,10 @@ func (r Roster) newDiskCode(server string) verdictCode {
 // newDiskText says what a server with an empty disk waits for.
 func (r Roster) newDiskText(server string) string {
 	if r.Disks[server] == "" {
-		return fmt.Sprintf("server %s is new to the cluster: the master lets it in by itself if the configuration of the cluster names it, else run gulm_tool server replace %s", server, server)
+		return fmt.Sprintf("server %s is new to the cluster: the master lets it in by itself if the configuration of the cluster names it, else run gulm_tool server replace %s", server, escape.Operands(server))
 	}
 	return fmt.Sprintf("server %s has an empty data folder, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
-		"if the data are lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, server)
+		"if the data are lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, escape.Operands(server))
 }
 
 // noteChanged records that a server is removed or added in a term.

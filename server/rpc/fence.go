@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -129,7 +130,7 @@ func (e *Edge) faultyFences(s *state.State) (nodes []string) {
 
 // manualText says what a fence waits for whose last method is an operator.
 func manualText(node string) string {
-	return "an operator: switch the machine off, then gulm_tool ack " + node
+	return "an operator: switch the machine off, then gulm_tool ack " + escape.Operands(node)
 }
 
 // waitsFor returns what a pending fence or a blocked login waits for, "" if there is none.
@@ -143,7 +144,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 	case paused && n.Fence.Operator == "":
 		return "automatic fencing is paused: gulm_tool fence resume"
 	case needed:
-		return neededText + orReboot + "; or gulm_tool ack " + n.Name
+		return neededText + orReboot + "; or gulm_tool ack " + escape.Operands(n.Name)
 	case len(n.Fence.Attempts) == 0:
 		return "the first attempt"
 	}
@@ -155,7 +156,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 	if a.Outcome == string(fence.OutcomeOperator) {
 		return manualText(n.Name) + orReboot
 	}
-	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, n.Name)
+	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, escape.Operands(n.Name))
 }
 
 func attemptToWire(a member.Attempt) *gulmv1.FenceAttempt {

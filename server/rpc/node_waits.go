@@ -2,10 +2,9 @@ package rpc
 
 import (
 	"fmt"
-	"strings"
 	"time"
-	"unicode"
 
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
@@ -32,12 +31,7 @@ func nodeWaitsFromWire(in []*gulmv1.Wait, now time.Time) (out []master.NodeWait)
 
 // printable makes a node's text one short line without control characters, whichever program displays it.
 func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text.Clip(s, maxTroubleText))
+	return escape.Replace(text.Clip(s, maxTroubleText), func(string) string { return " " })
 }
 
 // waitsOfNodes returns what the nodes that are logged in have reported last. The name is that of the session's

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/diagnosis"
@@ -208,12 +209,12 @@ func waitForFailed(nodes []*gulmv1.Node, orReboot func(string) string) (out []*g
 				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text+", waits for "+manualText(n.GetName())+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
 				continue
 			}
-			text += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), n.GetName())
+			text += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), escape.Operands(n.GetName()))
 		}
 		if n.GetNeededForQuorum() {
 			text += "; " + neededText
 		}
-		text += orReboot(n.GetName()) + "; or gulm_tool ack " + n.GetName()
+		text += orReboot(n.GetName()) + "; or gulm_tool ack " + escape.Operands(n.GetName())
 		out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text, sinceMillis(f.GetWantedMs())))
 	}
 	for _, n := range nodes {

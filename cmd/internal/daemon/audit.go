@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+
+	"lock_gulmd/internal/escape"
 )
 
 // auditKey marks the lines of the log that belong to the audit log, too.
@@ -20,7 +22,7 @@ type auditHandler struct {
 
 // newAuditHandler returns a handler that writes to a file beside handler.
 func newAuditHandler(handler slog.Handler, path string) slog.Handler {
-	return &auditHandler{Handler: handler, file: slog.NewJSONHandler(appender(path), nil)}
+	return &auditHandler{Handler: handler, file: slog.NewJSONHandler(escape.JSONWriter(appender(path)), nil)}
 }
 
 // Enabled implements slog.Handler. The audit does not depend on the level of the log.

@@ -22,6 +22,7 @@ import (
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
 )
@@ -107,7 +108,7 @@ func (c *configuration) logger(w io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: levels[c.settings.LogLevel]}
 	handler := slog.Handler(slog.NewTextHandler(w, options))
 	if c.settings.LogFormat == "json" {
-		handler = slog.NewJSONHandler(w, options)
+		handler = slog.NewJSONHandler(escape.JSONWriter(w), options)
 	}
 	if c.settings.AuditLog != "" {
 		handler = newAuditHandler(handler, c.settings.AuditLog)

@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-// TestRun_noServiceIsNotHeldByOthers: whatever is missing, run ends, and not as if another node did the job.
+// TestRun_noServiceIsNotHeldByOthers: in each kind of outage run ends, and not as if another node did the job.
 func TestRun_noServiceIsNotHeldByOthers(t *testing.T) {
 	for name, c := range map[string]struct {
 		servers int

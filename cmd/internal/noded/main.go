@@ -22,6 +22,7 @@ import (
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -104,7 +105,7 @@ func newLog(s *Settings, to io.Writer) (*slog.Logger, error) {
 	case "text":
 		return slog.New(slog.NewTextHandler(to, options)), nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(to, options)), nil
+		return slog.New(slog.NewJSONHandler(escape.JSONWriter(to), options)), nil
 	}
 	return nil, fmt.Errorf("log_format is %q: want text or json", s.LogFormat)
 }

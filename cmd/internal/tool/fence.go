@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -101,7 +102,7 @@ func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 // Doubtful adds a remedy to the error of a call about a node if the master may have
 // carried out the call without an answer.
 func Doubtful(err error, node string) error {
-	return AdviseIfDoubtful(err, "it is unknown whether it took effect: see gulm_tool nodeinfo "+node)
+	return AdviseIfDoubtful(err, "it is unknown whether it took effect: see gulm_tool nodeinfo "+escape.Operands(node))
 }
 
 // AdviseIfDoubtful adds the advice to the error of any call, if the master may have carried it out.
@@ -248,7 +249,7 @@ func describeLocks(n *gulmv1.Node) string {
 // AwaitsOperator returns the command that an operator has to run for a node whose locks wait
 // for an acknowledgement.
 func AwaitsOperator(n *gulmv1.Node) string {
-	text := "waits for the operator: gulm_tool ack " + Line(n.GetName())
+	text := "waits for the operator: gulm_tool ack " + escape.Operands(n.GetName())
 	if n.GetAwaiting() > 0 {
 		text += ", for " + Count(n.GetAwaiting(), "lock")
 	}

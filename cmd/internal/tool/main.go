@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/internal/version"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -231,7 +232,7 @@ func exactJSON(v any) ([]byte, error) {
 	if err := enc.Encode(v); err != nil {
 		return nil, err
 	}
-	return longNumber.ReplaceAllFunc(text.Bytes(), func(match []byte) []byte {
+	return longNumber.ReplaceAllFunc(escape.JSON(text.Bytes()), func(match []byte) []byte {
 		m := longNumber.FindSubmatch(match)
 		if n, err := strconv.ParseInt(string(m[2]), 10, 64); err == nil && n >= -1<<53 && n <= 1<<53 {
 			return match

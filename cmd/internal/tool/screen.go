@@ -3,6 +3,7 @@ package tool
 import (
 	"io"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -59,7 +60,7 @@ func NewScreen(out io.Writer) *Screen {
 // Write writes text. It keeps none back, so that a question without a line feed is seen.
 func (s *Screen) Write(text []byte) (int, error) {
 	var folded strings.Builder
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(s.printable(string(text))) {
 		body, ended := strings.CutSuffix(line, "\n")
 		s.column = fold(&folded, body, s.column, s.width, hanging(body, s.width))
 		if ended {
@@ -71,6 +72,23 @@ func (s *Screen) Write(text []byte) (int, error) {
 		return 0, err
 	}
 	return len(text), nil
+}
+
+// painted matches what Paint writes.
+var painted = regexp.MustCompile("\x1b\\[(0|" + string(Bold+"|"+Red+"|"+Green+"|"+Yellow) + ")m")
+
+// printable escapes all unprintable characters but the screen's own colours, in case a caller has forgotten to.
+func (s *Screen) printable(text string) string {
+	var out strings.Builder
+	for s.coloured {
+		at := painted.FindStringIndex(text)
+		if at == nil {
+			break
+		}
+		out.WriteString(Clean(text[:at[0]]) + text[at[0]:at[1]])
+		text = text[at[1]:]
+	}
+	return out.String() + Clean(text)
 }
 
 // Verbatim returns the writer below a screen, for text that must keep its lines, such as a file.

@@ -5,9 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -49,26 +48,7 @@ func Bytes(name []byte) string { return strconv.Quote(string(name)) }
 
 // Clean makes received text safe for a terminal: it escapes unprintable characters
 // other than line feeds and tabs.
-func Clean(text string) string {
-	safe := func(r rune) bool { return r == '\n' || r == '\t' || unicode.IsPrint(r) && r != unicode.ReplacementChar }
-	if strings.IndexFunc(text, func(r rune) bool { return !safe(r) }) < 0 {
-		return text
-	}
-
-	var out strings.Builder
-	for i, r := range text {
-		_, width := utf8.DecodeRuneInString(text[i:])
-		switch {
-		case r == unicode.ReplacementChar && width == 1:
-			fmt.Fprintf(&out, `\x%02x`, text[i])
-		case safe(r), r == unicode.ReplacementChar:
-			out.WriteRune(r)
-		default:
-			out.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		}
-	}
-	return out.String()
-}
+func Clean(text string) string { return escape.Lines(text) }
 
 // Line makes received text fit for the cell of a table: one line without tabs, with
 // unprintable characters escaped, and "-" for empty text.

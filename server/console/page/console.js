@@ -63,7 +63,7 @@ function tick() {
 }
 
 const nodeLink = name => add('a', {href: '#node/' + encodeURIComponent(name), 'data-key': 'node ' + name}, name);
-const lockLink = l => add('a', {class: 'name', href: `#lock/${encodeURIComponent(l.lockspace)}/${l.id}`, 'data-key': `lock ${l.lockspace} ${l.id}`}, l.name);
+const lockLink = l => add('a', {class: 'name', href: `#lock/${l.space}/${l.id}`, 'data-key': `lock ${l.lockspace} ${l.id}`}, l.name);
 
 function command(text) {
   const button = add('button', {type: 'button', 'aria-label': 'Copy ' + text, 'data-key': 'copy ' + text}, 'Copy');

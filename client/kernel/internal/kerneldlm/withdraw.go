@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"lock_gulmd/client"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -109,7 +110,7 @@ func (s *space) reportWithdrawal(m client.ViewMember) error {
 	}
 	if !setNodeID(s.Kernel, s.entry(m.Number), noNode) { // a test, with an entry that the kernel does not read again
 		return gulmerr.New(gulmerr.ErrWrongState, "node %s has withdrawn from %s, and this kernel can replay its journal only after a fence: "+
-			"run gulm_tool expire %[1]s --reason withdrawn", m.Node, s.name)
+			"run gulm_tool expire --reason withdrawn %s", m.Node, s.name, escape.Operands(m.Node))
 	}
 	s.note.Unreported = append(s.note.Unreported, m.Number)
 	return s.save()

@@ -21,6 +21,8 @@ type rule struct {
 	// std means that beside packages of this module it imports only the
 	// standard library.
 	std bool
+	// anywhere means that a package with an only list need not name it.
+	anywhere bool
 	// testing means that only tests, and other such packages, import it.
 	testing bool
 	// tests are patterns that only its tests may import, though they are not
@@ -31,7 +33,7 @@ type rule struct {
 // layers has every package of the module. Add a new package here, in the
 // lowest layer that holds what it needs.
 var layers = []rule{
-	{pattern: "internal/escape", layer: -1, std: true, tests: []string{"cmd/proctest"}},
+	{pattern: "internal/escape", layer: -1, std: true, anywhere: true, tests: []string{"cmd/proctest"}},
 	{pattern: "proto/boot", layer: 0, std: true},
 	{pattern: "proto/timing", layer: 0, std: true},
 	{pattern: "proto/endpoint", layer: 0, std: true},
@@ -56,12 +58,12 @@ var layers = []rule{
 	{pattern: "proto/gulm/v1", layer: 2},
 	{pattern: "proto/dial", layer: 2, only: []string{"proto/endpoint", "proto/timing"}},
 	{pattern: "proto/forward", layer: 2, only: []string{}},
-	{pattern: "proto/text", layer: 2, only: []string{"internal/escape"}, tests: []string{"proto/gulm/v1", "cmd/proctest"}},
+	{pattern: "proto/text", layer: 2, only: []string{}, tests: []string{"proto/gulm/v1", "cmd/proctest"}},
 	{pattern: "fence/procstat", layer: 0, std: true},
 	{pattern: "cmd/internal/version", layer: 0, std: true},
 	{pattern: "cmd/internal/systemd", layer: 0, std: true},
 	{pattern: "cmd/internal/reclaim", layer: 1, only: []string{}},
-	{pattern: "fence", layer: 2, only: []string{"fence/procstat", "internal/escape"}, std: true, tests: []string{"fence/sim", "fence/process"}},
+	{pattern: "fence", layer: 2, only: []string{"fence/procstat"}, std: true, tests: []string{"fence/sim", "fence/process"}},
 
 	{pattern: "fence/sim", layer: 3, only: []string{"fence", "fence/agent"}, std: true},
 	{pattern: "fence/agent", layer: 2, only: []string{}, std: true},
@@ -71,7 +73,7 @@ var layers = []rule{
 	{pattern: "proto/gulmerr", layer: 3, only: []string{"proto/..."}},
 
 	{pattern: "server/codec", layer: 5, only: []string{"server/..."}, std: true},
-	{pattern: "ccs", layer: 4, only: []string{"internal/escape", "fence", "proto/timing", "proto/endpoint"}},
+	{pattern: "ccs", layer: 4, only: []string{"fence", "proto/timing", "proto/endpoint"}},
 	{pattern: "client", layer: 5, only: []string{"proto/..."}, tests: []string{"server", "server/replica", "ccs"}},
 	{pattern: "client/kernel/internal/nodewait", layer: 6, only: []string{"client"}},
 	{pattern: "client/kernel/internal/plock", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
@@ -86,7 +88,7 @@ var layers = []rule{
 	{pattern: "server/console", layer: 6, only: []string{"proto/...", "server/diagnosis", "server/waits", "server/web"}},
 	{pattern: "server/metrics", layer: 0, only: []string{}},
 	{pattern: "server/admission", layer: 5, only: []string{"proto/..."}},
-	{pattern: "server/replica", layer: 5, only: []string{"internal/escape", "proto/endpoint", "proto/timing"}},
+	{pattern: "server/replica", layer: 5, only: []string{"proto/endpoint", "proto/timing"}},
 
 	{pattern: "server/machine", layer: 6, only: []string{"server/...", "proto/..."}, tests: []string{"server/session"}},
 
@@ -248,7 +250,7 @@ func refuse(table []rule, from *rule, pkg, imported string) string {
 		return "it is for tests only"
 	case to.layer >= from.layer:
 		return fmt.Sprintf("layer %d may not look up to layer %d", from.layer, to.layer)
-	case from.only != nil && !matchesAny(from.only, inner):
+	case from.only != nil && !to.anywhere && !matchesAny(from.only, inner):
 		return "it is not among the packages that the table allows here"
 	}
 	return ""

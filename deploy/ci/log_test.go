@@ -18,8 +18,8 @@ import (
 // logKeysDocument has the one list of keys that log lines may carry: the table
 // below logKeysHeading. Operators search by these, so a key means one thing.
 const (
-	logKeysDocument = "deploy/docs/monitoring.md"
-	logKeysHeading  = "### Keys of log lines"
+	logKeysDocument = "deploy/docs/metrics.md"
+	logKeysHeading  = "### Log keys"
 )
 
 // reservedKeys are in the table although nothing logs them at present: who logs

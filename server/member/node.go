@@ -101,6 +101,7 @@ type Registry struct {
 	sessions    []Session // by number
 	lastSession uint64
 	forgotten   Forgotten
+	migrated    uint64 // see Migrated
 }
 
 // Forgotten has the greatest numbers that nodes had whose records are gone. They are not given

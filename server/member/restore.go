@@ -11,7 +11,7 @@ import (
 // Restore replaces everything, as read from a snapshot, and takes the slices over. An
 // error says what no sequence of commands can lead to.
 func (r *Registry) Restore(nodes []Node, sessions []Session, lastSession uint64) error {
-	*r = Registry{nodes: nodes, sessions: sessions, lastSession: lastSession, forgotten: r.forgotten}
+	*r = Registry{nodes: nodes, sessions: sessions, lastSession: lastSession, forgotten: r.forgotten, migrated: r.migrated}
 	slices.SortFunc(r.nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(r.sessions, func(a, b Session) int { return cmp.Compare(a.Number, b.Number) })
 	return r.Check()

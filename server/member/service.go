@@ -45,18 +45,19 @@ func (r *Registry) Rebooted(req LoginRequest) (NodeID, bool) {
 		return NodeID{}, false
 	case n == nil, n.State != LoggedIn && n.State != Expired, n.Incarnation != req.Replaces, n.BootID == req.BootID:
 		return NodeID{}, false
-	case !r.RebootProves(n.Name), !SameMachine(n.Hardware, req.Hardware):
+	case !r.RebootProves(n.Name), !SameMachine(n.Hardware, req.Hardware) && !r.isMigrated(n.Name):
 		return NodeID{}, false
 	}
 	return NodeID{n.Name, n.Incarnation}, true
 }
 
 // RebootProves reports whether a login with a new boot ID can prove that a node's present
-// incarnation has ended: something of its hardware is known, and none of its processes runs in a
+// incarnation has ended: something of its hardware is known or it was migrated, and none of its processes runs in a
 // container.
 func (r *Registry) RebootProves(node string) bool {
 	n := r.node(node)
-	return n != nil && n.Hardware != "" && !slices.ContainsFunc(r.sessions, func(s Session) bool { return s.Node == node && s.Flags.Has(Container) })
+	return n != nil && (n.Hardware != "" || r.isMigrated(node)) &&
+		!slices.ContainsFunc(r.sessions, func(s Session) bool { return s.Node == node && s.Flags.Has(Container) })
 }
 
 // returned refuses a login with the boot ID of an incarnation whose fence reported that the

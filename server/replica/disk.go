@@ -69,6 +69,9 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 		}
 		return d, err
 	}
+	if err := checkRelease(cfg.Dir); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data folder: %w", err)
 	}

@@ -150,7 +150,7 @@ func (e *Edge) refuseNode(ctx context.Context, a *gulmv1.Attach, lost string) er
 // waitForGrants acknowledges the heartbeats of a session until no doubt is open. Then it attaches the
 // session again, as far as it has seen the log, and returns the new outbox.
 func (e *Edge) waitForGrants(ctx context.Context, stream sessionStream, box *session.Outbox, a *gulmv1.Attach) (*session.Outbox, error) {
-	again := &gulmv1.Attach{Session: a.GetSession(), LoginId: a.GetLoginId(), SeenTerm: a.GetSeenTerm(), SeenIndex: a.GetSeenIndex()}
+	again := &gulmv1.Attach{Session: a.GetSession(), LoginId: a.GetLoginId(), Node: a.GetNode(), SeenTerm: a.GetSeenTerm(), SeenIndex: a.GetSeenIndex()}
 	for over := e.cfg.Master.DoubtOver(); ; {
 		select {
 		case <-ctx.Done():

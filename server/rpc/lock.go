@@ -37,6 +37,7 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err != nil {
 		return err
 	}
+	named := attach.GetNode() != "" // e.attach fills it in
 	box, attached, err := e.attach(stream.Context(), first, held)
 	if err != nil {
 		return err
@@ -55,7 +56,7 @@ func (e *Edge) Session(stream sessionStream) error {
 	// stream that it reads; Close waits for it.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach)) })
+	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach, named)) })
 	if attached.GetDoubt() {
 		granting, err := e.waitForGrants(ctx, stream, box, attach)
 		if err != nil {
@@ -90,6 +91,9 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 		}
 		var found member.Session
 		found, err = e.session(ctx, s, a.GetSession(), a.GetLoginId())
+		if err == nil {
+			err = checkClientRelease(s, a)
+		}
 		if held != nil && (err == nil || errors.Is(err, gulmerr.ErrNoSession)) {
 			attached.Differing, lost = e.compareHoldings(s, a.GetSession(), held)
 		}
@@ -158,8 +162,8 @@ func (e *Edge) session(ctx context.Context, s *state.State, number uint64, login
 	return found, checkName(ctx, found.Node)
 }
 
-// read hands the session's requests on until the stream ends.
-func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach) error {
+// read hands the session's requests on until the stream ends. named: the client gave Attach.Node itself.
+func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach, named bool) error {
 	number, confirmed := a.GetSession(), a.GetConfirmed()
 	for message := first; ; {
 		e.cfg.Master.Alive(a.GetNode(), number, message.GetBeat())
@@ -182,6 +186,9 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if len(message.GetRequests()) > 0 || message.GetConfirmed() > confirmed {
 			confirmed = max(confirmed, message.GetConfirmed())
 			group := state.Group{Session: number, Confirmed: confirmed, Requests: requestsFromWire(message.GetRequests())}
+			if !named {
+				refuseAmbiguous(group.Requests)
+			}
 			if err := e.cfg.Master.Submit(ctx, a.GetNode(), group); err != nil {
 				return err
 			}

@@ -48,6 +48,8 @@ type Image struct {
 	Ended          []lock.EndedState
 	// RangeFiles are what FromImage takes; Image leaves them out.
 	RangeFiles []byterange.FileState
+	// Migrated is member.Registry.Migrated. Never set below level 2.
+	Migrated uint64
 }
 
 // UpgradeField is the number of the field Upgrade, which every version must find.
@@ -74,6 +76,8 @@ func (img *Image) Fields(c *record.Coder) {
 	record.Nested(c, 17, &img.Forgotten)
 	record.Nested(c, UpgradeField, &img.Upgrade)
 	record.List(c, 19, &img.Events)
+	c.Since(2)
+	record.Uint(c, 20, &img.Migrated)
 	record.Nested(c, 1000, &img.Next)
 }
 
@@ -101,7 +105,7 @@ func (s *State) Image() Image {
 	img := Image{ // events are copied: who writes the image visits them in place, and clones share them
 		Index: s.index, Term: s.term, Master: s.master, Limits: s.limits, Left: s.left, Breaker: s.breaker, Digest: s.digest,
 		Vanished: s.vanished, Doubt: s.doubt, Clock: s.clock, ReturnBy: s.returnBy, Disks: s.disks, Configurations: s.configs, Forgotten: s.members.Forgotten(),
-		Upgrade: s.upgrade, Events: slices.Clone(s.Events()), Next: s.next,
+		Upgrade: s.upgrade, Events: slices.Clone(s.Events()), Next: s.next, Migrated: s.members.Migrated(),
 		Counters: s.locks.Counters(), LastSession: s.members.LastSession(), LastEntry: s.retained.Last(),
 		Nodes: s.members.Nodes(), Retained: s.retained.All(), Journals: s.journals.Spaces(), Views: s.views.All(), Ended: s.locks.Ended(),
 	}
@@ -142,6 +146,7 @@ func FromImage(img Image, resources iter.Seq[*lock.ResourceState]) (*State, erro
 	}
 	slices.SortFunc(s.numbers, func(a, b numbers) int { return cmp.Compare(a.session, b.session) })
 	s.members.RestoreForgotten(img.Forgotten)
+	s.members.RestoreMigrated(img.Migrated)
 	if err := s.members.Restore(img.Nodes, sessions, img.LastSession); err != nil {
 		return nil, err
 	}

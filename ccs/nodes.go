@@ -87,6 +87,9 @@ func (l *loader) readNode(s *section) Node {
 		n.fenceLine = s.line
 	}
 	l.chooseAddrs(&n, useDevLine)
+	if len(n.Addrs) > 0 {
+		n.Addr = n.Addrs[0]
+	}
 	return n
 }
 

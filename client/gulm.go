@@ -63,6 +63,8 @@ type Gulm struct {
 	locks map[gulmHolder]*Lock
 	// busy has the holders that wait in State or Hold, also for what comes before their request.
 	busy map[gulmHolder]bool
+	// parted has the keys about whose parts calls are in progress.
+	parted map[string]*partedKey
 }
 
 // gulmHolder is a sub-id on a key, or, with block, the node that holds the value block.
@@ -92,11 +94,15 @@ func (ls *Lockspace) Gulm() *Gulm {
 //
 // Errors leave the holder's state as it was: ErrTryFailed; ErrBusy while another call of
 // the holder waits; ErrInvalid; gulmerr.ErrNotRecovering for GulmNoExp; and those of Lock
-// and Convert.
+// and Convert. ErrInUse if the key is used in parts (see Part); a holder that was demoted is Unlocked then.
 func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, flags ...GulmFlag) (*Lock, error) {
 	if state != PR && state != CW && state != EX {
 		return nil, fmt.Errorf("lock %q in lockspace %q: %w", key, g.space.name,
 			gulmerr.New(ErrInvalid, "%v is not a state; use PR, CW or EX", state))
+	}
+
+	if err := g.checkNoParts(ctx, key, sub); err != nil {
+		return nil, err
 	}
 
 	ask := terms{flags: NoVictim, owner: sub}
@@ -130,14 +136,22 @@ func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms
 
 	if !held {
 		ask.holder = &holder
-		return g.space.lock(ctx, holder.key, mode, ask)
+		l, err := g.space.lock(ctx, holder.key, mode, ask)
+		if err != nil {
+			return nil, err
+		}
+		return g.excludeParts(ctx, holder, l)
 	}
 	ask.flags &^= NoBlocking | Expedite // for new locks only
 	if ask.flags&noQueue == 0 {
 		ask.flags |= DemoteOnDeadlock
 	}
+	before := l.Mode()
 	if err := l.convert(ctx, mode, ask); err != nil {
 		return nil, err
+	}
+	if before == NL || l.Status()&Demoted != 0 {
+		return g.excludeParts(ctx, holder, l)
 	}
 	return l, nil
 }
@@ -273,6 +287,14 @@ type GulmHolder struct {
 	State   Mode
 	// Retained: the session has failed or withdrawn, and its lock is retained.
 	Retained bool
+	// Start and End are the part that it holds, 0 and MaxOffset for the whole key.
+	//
+	// Deprecated: Use byte ranges, see [Lockspace.RangeTest].
+	Start, End uint64
+	// Frozen equals Retained.
+	//
+	// Deprecated: Use Retained.
+	Frozen bool
 }
 
 // Query returns the holders of a key, other than the given one, whose states conflict with
@@ -294,6 +316,7 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 	for _, h := range reply.GetHolders() {
 		found = append(found, GulmHolder{
 			Node: h.GetNode(), Session: h.GetSession(), Sub: h.GetOwner(), State: Mode(h.GetMode()), Retained: h.GetRetained(),
+			End: MaxOffset, Frozen: h.GetRetained(),
 		})
 	}
 	return found, reply.GetMore(), nil

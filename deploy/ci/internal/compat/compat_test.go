@@ -144,6 +144,16 @@ func TestRun_ReportsEachBreak(t *testing.T) {
 	}
 }
 
+func TestRun_OnlyNamedPackages(t *testing.T) {
+	old, now := tree(t), tree(t, edit{library, "func Dial(", "func dial("}, edit{tool, `Use: "status"`, `Use: "state"`})
+	for pkg, want := range map[string]int{"client": 1, "server/codec": 0, "missing": 2} {
+		var out strings.Builder
+		if status := run([]string{old, now, pkg}, &out, &out); status != want || strings.Contains(out.String(), "tool status") {
+			t.Errorf("%s: exit status %d, want %d:\n%s", pkg, status, want, &out)
+		}
+	}
+}
+
 func TestRun_FailsIfItCannotCompare(t *testing.T) {
 	for want, e := range map[string]edit{
 		"undefined: text":      {library, "Name string", "Name text"},

@@ -1,8 +1,9 @@
 // Command compat compares two source trees and lists what the newer one breaks: the exported Go API of the importable
 // packages, and the commands and flags of the binaries. deploy/ci/compat.sh runs it for the latest release.
 //
-//	compat OLD NEW
+//	compat OLD NEW [PACKAGE...]
 //
+// With packages, given by their paths within the module, it compares only the Go API of these.
 // Both trees must have the same module path. The exit status is 1 if something breaks, 2 if the comparison fails.
 package main
 
@@ -16,14 +17,14 @@ import (
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
 func run(args []string, stdout, stderr io.Writer) int {
-	if len(args) != 2 {
-		fmt.Fprintln(stderr, "usage: compat OLD NEW")
+	if len(args) < 2 {
+		fmt.Fprintln(stderr, "usage: compat OLD NEW [PACKAGE...]")
 		return 2
 	}
 	var trees [2]*surface
-	for i, dir := range args {
+	for i, dir := range args[:2] {
 		var err error
-		if trees[i], err = readSurface(dir); err != nil {
+		if trees[i], err = readSurface(dir, args[2:]); err != nil {
 			fmt.Fprintf(stderr, "compat: %s: %v\n", dir, err)
 			return 2
 		}
@@ -46,7 +47,7 @@ type surface struct {
 	usage usage
 }
 
-func readSurface(dir string) (*surface, error) {
+func readSurface(dir string, only []string) (*surface, error) {
 	// The go command reports absolute paths without symbolic links, and an overlay must use the same.
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -55,9 +56,12 @@ func readSurface(dir string) (*surface, error) {
 	if dir, err = filepath.EvalSymlinks(dir); err != nil {
 		return nil, err
 	}
-	pkgs, err := load(dir)
+	pkgs, err := load(dir, only...)
 	if err != nil {
 		return nil, err
+	}
+	if len(only) > 0 {
+		return &surface{api: importable(pkgs)}, nil
 	}
 	u, err := readUsage(dir, pkgs)
 	if err != nil {

@@ -21,7 +21,8 @@
 // A program without the node daemon logs in with the certificate of its machine: see Config.Cluster and
 // TLSFiles. The lock servers cannot tell its end from that of the machine, so they fence the machine if it
 // ends without Logout, unless it is in no lockspace, or another program of the same user logs in on the machine
-// or is logged in there: that one says that the first has ended. Mounts always need the fence.
+// or is logged in there: that one says that the first has ended. Mounts always need the fence. A Logout that fails
+// counts as none: to end during an outage of the lock servers without a fence, give it a context without a deadline.
 //
 // # What a holder must do
 //
@@ -40,6 +41,12 @@
 // Call Lock.Valid right before every write. It also notices that the process was stopped for too long,
 // when no event could be sent. Requests that wait do not fail in jeopardy or when the locks are lost:
 // they are sent again when a master answers. Each is applied once and keeps its place in the queue.
+//
+// # Deadlocks
+//
+// The lock servers cannot know which goroutine will release a lock, so a request waits until its context ends if its own
+// goroutine holds the lock, or if two blocking callbacks each request the lock that the other is to release. Give the held
+// lock and the request the same WithOwner, and one request of such a cycle fails with ErrDeadlock.
 //
 // # Locks that stay
 //

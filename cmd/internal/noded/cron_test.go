@@ -65,6 +65,8 @@ func TestRun_edges(t *testing.T) {
 		{[]string{script, "a b"}, 7, ""},
 		{[]string{"--lock", "", "true"}, runcmd.ExitFailed, "--lock is empty"},
 		{[]string{"--min-hold", "-1s", "true"}, runcmd.ExitFailed, "is negative"},
+		{[]string{"--timeout", "0", "true"}, runcmd.ExitFailed, "not positive"},
+		{[]string{"--quiet", "/no/such/command"}, runcmd.ExitNotFound, "no such file"},
 		{[]string{"--timeout", "1s", "true"}, 0, "--wait limits"},
 		{[]string{"--lockspace", "leased", "--lease", "1s", "true"}, runcmd.ExitFailed, "the lease must be at least 3s"},
 		{[]string{"--lockspace", "leased", "--lease", "3s", "true"}, 0, ""},

@@ -44,8 +44,8 @@ func TestMinHold_shortJobRunsOnce(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2", "n3")
 	ran := filepath.Join(t.TempDir(), "ran")
 	for node, want := range []int{3, runcmd.ExitNotObtained, runcmd.ExitNotObtained, runcmd.ExitNotObtained} {
-		p := f.run("n"+itoa(node%3+1), "echo x >>"+ran+"; exit 3", "--wait", "0", "--min-hold", "1h")
-		if status := p.ends(t); status != want {
+		p := f.run("n"+itoa(node%3+1), "echo x >>"+ran+"; exit 3", "--wait", "0", "--min-hold", "1h", "--quiet")
+		if status := p.ends(t); status != want || p.Log.String() != "" {
 			t.Errorf("job %d: exit status %d, want %d:\n%s", node, status, want, p.Log)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/text"
 )
 
 // Exit statuses of the tool itself, as timeout and env have them. Others are those of the command.
@@ -65,6 +65,7 @@ type job struct {
 	minHold time.Duration
 	// hasLock tells an empty --lock from none.
 	hasLock bool
+	quiet   bool
 }
 
 // Command returns the subcommand.
@@ -78,6 +79,12 @@ func Command(env *tool.Env) *cobra.Command {
 		Args:    cobra.ArbitraryArgs,
 
 		DisableFlagsInUseLine: true,
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
+			if err := cmd.Root().PersistentPreRunE(cmd, args); err != nil {
+				return failed(err) // the usual status 2 could be the command's
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
 			if cmd.Flags().Changed("timeout") {
@@ -94,6 +101,7 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.StringVar(&j.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
 	flags.DurationVar(&j.lease, "lease", 0, "no fence: others get the lock when this machine was silent for `D`; needs --lockspace")
 	flags.DurationVar(&j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
+	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(tool.UnknownFlag(cmd, err)) })
 	return cmd
 }
@@ -146,8 +154,8 @@ func (j *job) explain(err error) error {
 		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
 		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
-		advice := "gulm_tool locks --lockspace " + text.ShellWord(j.lockspace) + " shows which program holds it"
-		return &tool.StatusError{Status: ExitNotObtained, Err: &tool.Advised{Err: err, Advice: advice}}
+		advice := "gulm_tool locks --lockspace " + escape.ShellWord(j.lockspace) + " shows which program holds it"
+		return &tool.StatusError{Status: ExitNotObtained, Err: &tool.Advised{Err: err, Advice: advice}, Silent: j.quiet}
 	case errors.Is(err, gulmerr.ErrVersion):
 		return failed(&tool.Advised{Err: err, Advice: "upgrade gulm_noded and restart it (systemctl restart gulm_noded); running jobs keep their locks"})
 	case errors.Is(err, gulmerr.ErrDeadlock):

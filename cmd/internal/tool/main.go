@@ -87,6 +87,8 @@ type StatusError struct {
 	Status int
 	// Err describes the error.
 	Err error
+	// Silent: Main does not print it.
+	Silent bool
 }
 
 // Error returns the text of Err.
@@ -128,11 +130,14 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, build func(*
 	case err == nil:
 		return gulmerr.ExitOK
 	}
-	code := env.reportError(root.Name(), cmd, err)
-	if own := (*StatusError)(nil); errors.As(err, &own) {
-		return own.Status
+	var own *StatusError
+	if !errors.As(err, &own) {
+		return env.reportError(root.Name(), cmd, err)
 	}
-	return code
+	if !own.Silent {
+		env.reportError(root.Name(), cmd, err)
+	}
+	return own.Status
 }
 
 // addFlags adds the common flags to a command and all its subcommands.

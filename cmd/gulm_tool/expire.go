@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -64,7 +65,7 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	}})
 	switch {
 	case errors.Is(err, gulmerr.ErrWrongState):
-		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; see gulm_tool nodeinfo " + node}
+		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; see gulm_tool nodeinfo " + escape.Operands(node)}
 	case errors.Is(err, gulmerr.ErrUnknownNode):
 		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; gulm_tool nodelist shows all names and who is logged in"}
 	}

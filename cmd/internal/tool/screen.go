@@ -115,7 +115,7 @@ func fold(out *strings.Builder, line string, column, width, hang int) int {
 		return column + columns(line)
 	}
 	gap := 0 // spaces that are written before the next word
-	for i, word := range strings.Split(line, " ") {
+	for i, word := range splitWords(line) {
 		if i > 0 {
 			gap++
 		}
@@ -132,6 +132,20 @@ func fold(out *strings.Builder, line string, column, width, hang int) int {
 		gap = 0
 	}
 	return column
+}
+
+// quotedWord matches the start of a word that escape.ShellWord has quoted.
+var quotedWord = regexp.MustCompile(`^'[^']*'(\\'|"[^"]*"|'[^']*')*`)
+
+// splitWords splits a line at each space outside quoted shell words: a line break there would change the name.
+func splitWords(line string) (words []string) {
+	for {
+		quoted := quotedWord.FindString(line)
+		rest, after, more := strings.Cut(line[len(quoted):], " ")
+		if words, line = append(words, quoted+rest), after; !more {
+			return words
+		}
+	}
 }
 
 // hanging returns where the further lines of a folded one begin: under the last of its aligned texts, such as the value

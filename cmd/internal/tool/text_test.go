@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"lock_gulmd/internal/escape"
 )
 
 func TestScreen_keepsOnlyItsOwnColours(t *testing.T) {
@@ -13,6 +15,17 @@ func TestScreen_keepsOnlyItsOwnColours(t *testing.T) {
 		fmt.Fprintln(s, Paint(s, Red, "a\u202e"), "\x1b[2J\x1b[8m\r")
 		if want := Paint(s, Red, `a\u202e`) + ` \x1b[2J\x1b[8m\r` + "\n"; out.String() != want {
 			t.Errorf("%q, want %q", out.String(), want)
+		}
+	}
+}
+
+func TestScreen_doesNotFoldInsideAQuotedName(t *testing.T) {
+	name := escape.ShellWord("it's a\u202e  night job")
+	for n := range usualWidth {
+		var out strings.Builder
+		fmt.Fprintln(&Screen{out: &out, width: usualWidth}, strings.Repeat("x", n), "the node's gulm_tool locks --lockspace", name, "shows it")
+		if !strings.Contains(out.String(), name) {
+			t.Fatal(out.String())
 		}
 	}
 }

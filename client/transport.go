@@ -1,6 +1,7 @@
 package client
 
 import (
+	"net/url"
 	"time"
 
 	"google.golang.org/grpc"
@@ -60,7 +61,7 @@ func (l *locator) connect(w way) (*grpc.ClientConn, error) {
 		options = append(options, forward.Allow()...)
 	}
 	if cfg.local {
-		return grpc.NewClient("passthrough:///"+addr, options...)
+		return grpc.NewClient("passthrough:///"+url.PathEscape(addr), options...)
 	}
 	return dial.NewClient(l.inOrder(addr), options...)
 }

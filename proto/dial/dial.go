@@ -2,6 +2,8 @@
 package dial
 
 import (
+	"net/url"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/resolver"
@@ -31,5 +33,6 @@ func NewClient(list string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	}
 	paths := manual.NewBuilderWithScheme(scheme)
 	paths.InitialState(state)
-	return grpc.NewClient(scheme+":///"+addresses[0], append(opts, grpc.WithResolvers(paths), grpc.WithNoProxy())...)
+	// The target is a URL, in which the % of a link-local address (fe80::1%eth0) would begin an escape.
+	return grpc.NewClient(scheme+":///"+url.PathEscape(addresses[0]), append(opts, grpc.WithResolvers(paths), grpc.WithNoProxy())...)
 }

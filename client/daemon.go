@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -85,7 +86,7 @@ const endedFile = "ended"
 // for the next process. The folder does not outlive the boot.
 func (n *Node) keepLogin() error {
 	path := filepath.Join(n.cfg.RunDir, loginFile)
-	old, err := os.ReadFile(path)
+	old, err := smallfile.Read(path, smallfile.Line)
 	if err == nil && len(old) == loginIDBytes {
 		n.loginID = old
 		n.takesOver = true

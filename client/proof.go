@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // proofFile is the name of the file, beside the sockets of the node daemon, in which local programs
@@ -53,7 +55,7 @@ func (w *proofWriter) write(age time.Duration) error {
 // formerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one has kept
 // witnesses. One of an older version, as after a rollback, leaves them outdated, and writes only the first copy of the proof.
 func formerDaemon(dir string) (ran, keptWitnesses bool) {
-	b, err := os.ReadFile(filepath.Join(dir, proofFile))
+	b, err := smallfile.Read(filepath.Join(dir, proofFile), smallfile.Line)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist), false
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -33,7 +34,7 @@ func withChecksum(body []byte) []byte {
 }
 
 func readServersRecord(path string) (r serversRecord, err error) {
-	data, err := os.ReadFile(path)
+	data, err := smallfile.Read(path, smallfile.Text)
 	if err != nil {
 		return r, err
 	}

@@ -8,9 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 )
@@ -88,7 +88,7 @@ func withServerCheck(c *tls.Config, cluster string) *tls.Config {
 
 // TLSIdentity returns the cluster and the node that the certificate in a PEM file was issued for.
 func TLSIdentity(cert string) (cluster, node string, err error) {
-	data, err := os.ReadFile(cert)
+	data, err := smallfile.Read(cert, smallfile.PEM)
 	if err != nil {
 		return "", "", gulmerr.New(gulmerr.ErrBadConfig, "certificate: %v", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // Proxmox's watchdog-mux keeps /dev/watchdog open and feeds it for the clients of its socket:
@@ -49,7 +51,7 @@ type mux struct {
 
 // gapLeft returns how long the mux is still to be left alone.
 func (m *mux) gapLeft() time.Duration {
-	text, _ := os.ReadFile(m.stamp) // without it there is no gap
+	text, _ := smallfile.Read(m.stamp, smallfile.Line) // without it there is no gap
 	last, err := time.ParseDuration(string(text))
 	if err != nil {
 		return 0

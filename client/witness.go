@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"math"
 	"os"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // unplaced is the index of a position after which replies or events came without an index.
@@ -31,7 +33,7 @@ type witness struct {
 // loadWitness reads a file. Without a valid one the position is unknown.
 func loadWitness(path string) *witness {
 	w := &witness{path: path}
-	b, err := os.ReadFile(path)
+	b, err := smallfile.Read(path, smallfile.Line)
 	if term, index, ok := decodePair(b); ok && err == nil {
 		w.at = position{term, index}
 		w.known, w.stored = true, true

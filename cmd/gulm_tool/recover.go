@@ -99,6 +99,10 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 func (r *recovery) ask(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Server) (reply *gulmv1.RecoverClusterReply, err error) {
 	var file io.Reader
 	if r.file != "" {
+		// It is sent once for the question and once more after the answer, and opening a FIFO would block.
+		if info, err := os.Stat(r.file); err == nil && !info.Mode().IsRegular() {
+			return nil, tool.Usage("%s is not a regular file: name one that gulm_tool state save has written", r.file)
+		}
 		f, err := os.Open(r.file)
 		if err != nil {
 			return nil, err

@@ -34,6 +34,7 @@ type rule struct {
 // lowest layer that holds what it needs.
 var layers = []rule{
 	{pattern: "internal/escape", layer: -1, std: true, anywhere: true, tests: []string{"cmd/proctest"}},
+	{pattern: "internal/smallfile", layer: -1, std: true, anywhere: true},
 	{pattern: "proto/boot", layer: 0, std: true},
 	{pattern: "proto/timing", layer: 0, std: true},
 	{pattern: "proto/endpoint", layer: 0, std: true},
@@ -62,6 +63,7 @@ var layers = []rule{
 	{pattern: "fence/procstat", layer: 0, std: true},
 	{pattern: "cmd/internal/version", layer: 0, std: true},
 	{pattern: "cmd/internal/systemd", layer: 0, std: true},
+	{pattern: "cmd/internal/settings", layer: 1, only: []string{}},
 	{pattern: "cmd/internal/reclaim", layer: 1, only: []string{}},
 	{pattern: "fence", layer: 2, only: []string{"fence/procstat"}, std: true, tests: []string{"fence/sim", "fence/process"}},
 
@@ -105,7 +107,7 @@ var layers = []rule{
 	{pattern: "cmd/internal/localcluster/clustertest", layer: 9, testing: true},
 	{pattern: "cmd/internal/certtest", layer: 2, testing: true},
 	{pattern: "cmd/internal/demo", layer: 10, tests: []string{"cmd/internal/daemon"}},
-	{pattern: "cmd/internal/noded", layer: 10, only: []string{"client", "proto/...", "cmd/internal/version", "cmd/internal/systemd", "client/kernel"}, tests: []string{"cmd/internal/daemon", "cmd/internal/runcmd", "cmd/internal/tool"}},
+	{pattern: "cmd/internal/noded", layer: 10, only: []string{"client", "proto/...", "cmd/internal/version", "cmd/internal/settings", "cmd/internal/systemd", "client/kernel"}, tests: []string{"cmd/internal/daemon", "cmd/internal/runcmd", "cmd/internal/tool"}},
 	{pattern: "cmd/internal/tool", layer: 10},
 	{pattern: "cmd/internal/...", layer: 11},
 	{pattern: "cmd/internal/bench", layer: 12},

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence/agent"
+	"lock_gulmd/internal/smallfile"
 )
 
 const (
@@ -222,7 +223,7 @@ func (in settings) failOnPurpose() error {
 
 	path = strings.TrimSuffix(path, ".pid") + ".failed"
 	failed := 0
-	text, err := os.ReadFile(path)
+	text, err := smallfile.Read(path, smallfile.Line)
 	if err == nil {
 		failed, err = strconv.Atoi(strings.TrimSpace(string(text)))
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/fence/procstat"
+	"lock_gulmd/internal/smallfile"
 )
 
 // pidfile is the content of NODE.pid: "PID START\n", a process group and the
@@ -70,7 +71,7 @@ func pidfilePath(dir, node string) (string, error) {
 // readPidfile reads what WritePidfile wrote. A missing file is an error, since nothing
 // is known of the machine then.
 func readPidfile(path string) (pidfile, error) {
-	text, err := os.ReadFile(path)
+	text, err := smallfile.Read(path, smallfile.Line)
 	if err != nil {
 		return pidfile{}, err
 	}

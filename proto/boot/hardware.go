@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 const (
@@ -53,7 +55,7 @@ func hardware(root, credentials string) string {
 	var parts []string
 	text, err := os.ReadFile(filepath.Join(root, uuidFile))
 	if err != nil && credentials != "" {
-		text, _ = os.ReadFile(filepath.Join(credentials, uuidCredential))
+		text, _ = smallfile.Read(filepath.Join(credentials, uuidCredential), smallfile.Line)
 	}
 	if id := normalUUID(string(text)); id != "" {
 		parts = append(parts, hashedPart("uuid", id))

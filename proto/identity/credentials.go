@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/internal/escape"
+	"lock_gulmd/internal/smallfile"
 )
 
 // WarnBefore is how long before the end of a certificate warnings begin.
@@ -49,7 +50,7 @@ type Authorities struct {
 // Read reads the files. The error lists the faults of all of them.
 func (f Files) Read() (*Credentials, error) {
 	pair, pairErr := f.readPair()
-	text, err := os.ReadFile(f.CA)
+	text, err := smallfile.Read(f.CA, smallfile.PEM)
 	var authorities *Authorities
 	if err == nil {
 		if authorities, err = ParseAuthorities(text); err != nil {
@@ -71,11 +72,11 @@ func (f Files) Read() (*Credentials, error) {
 
 // readPair reads the certificate and its key.
 func (f Files) readPair() (*tls.Certificate, error) {
-	cert, certErr := os.ReadFile(f.Cert)
+	cert, certErr := smallfile.Read(f.Cert, smallfile.PEM)
 	if certErr != nil {
 		certErr = fmt.Errorf("tls_cert: %w", certErr)
 	}
-	key, keyErr := os.ReadFile(f.Key)
+	key, keyErr := smallfile.Read(f.Key, smallfile.PEM)
 	if keyErr == nil {
 		keyErr = checkMode(f.Key)
 	}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -114,12 +116,11 @@ Without FILE it records one first. Exit status 1 if there is no such order.`,
 
 // check judges the history in a file.
 func check(w io.Writer, path, picture string, judge func([]Operation, string) error) error {
-	file, err := os.Open(path)
+	data, err := smallfile.Read(path, smallfile.State)
 	if err != nil {
 		return err
 	}
-	defer file.Close()
-	history, err := ReadHistory(file)
+	history, err := ReadHistory(bytes.NewReader(data))
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -136,7 +137,7 @@ func (p *programs) load() error {
 		return err
 	}
 	for _, f := range files {
-		data, err := os.ReadFile(filepath.Join(p.dir, recordDir, f.Name()))
+		data, err := smallfile.Read(filepath.Join(p.dir, recordDir, f.Name()), smallfile.Text)
 		if err != nil {
 			return err
 		}

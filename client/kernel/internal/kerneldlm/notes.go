@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/internal/smallfile"
 )
 
 // notesFile is in the run folder.
@@ -105,7 +106,7 @@ func (m *member) is(v client.ViewMember) bool {
 // readNotes reads what the process before has left. After a boot there is nothing.
 func readNotes(dir string) (*notes, error) {
 	n := &notes{}
-	data, err := os.ReadFile(filepath.Join(dir, notesFile))
+	data, err := smallfile.Read(filepath.Join(dir, notesFile), smallfile.State)
 	switch {
 	case err == nil:
 		err = json.Unmarshal(data, n)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/kernelname"
 )
 
@@ -131,7 +132,7 @@ func (c *Controller) uses() map[string]string {
 // a recovery is over, and a thread that waits there would keep this process from exiting.
 func (c *Controller) findOCFS2(device, disk string) string {
 	record := path.Join(c.RunDir, "ocfs2-"+device)
-	if name, err := os.ReadFile(record); err == nil && slices.Contains(c.Lockspaces(), string(name)) {
+	if name, err := smallfile.Read(record, smallfile.Line); err == nil && slices.Contains(c.Lockspaces(), string(name)) {
 		return string(name)
 	}
 	name := readOCFS2(c.Kernel, disk)

@@ -8,6 +8,8 @@ import (
 	"lock_gulmd/proto/spans"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // claim names a lock owner in a file of a file system.
@@ -78,7 +80,7 @@ func openHeld(path string, before func()) (*heldFile, []change, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	data, err := os.ReadFile(path)
+	data, err := smallfile.Read(path, smallfile.State)
 	if err != nil {
 		_ = f.Close()
 		return nil, nil, err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
 )
@@ -75,14 +76,14 @@ func (f *caFolder) path(name string) string { return filepath.Join(f.dir, name) 
 
 // load reads the files.
 func (f *caFolder) load() error {
-	ca, err := os.ReadFile(f.path(caFile))
+	ca, err := smallfile.Read(f.path(caFile), smallfile.PEM)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &tool.Advised{Err: fmt.Errorf("%s does not exist", f.path(caFile)), Advice: "name the folder of the CA with --dir, or make one: gulm_tool cert init CLUSTER"}
 	}
 	if err != nil {
 		return err
 	}
-	keys, err := os.ReadFile(f.path(caKeyFile))
+	keys, err := smallfile.Read(f.path(caKeyFile), smallfile.PEM)
 	if err != nil {
 		return err
 	}
@@ -90,7 +91,7 @@ func (f *caFolder) load() error {
 		return fmt.Errorf("%s: %w", f.dir, err)
 	}
 
-	issued, err := os.ReadFile(f.path(issuedFile))
+	issued, err := smallfile.Read(f.path(issuedFile), smallfile.PEM)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

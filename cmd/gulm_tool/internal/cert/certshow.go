@@ -3,12 +3,12 @@ package cert
 import (
 	"crypto/x509"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
 )
@@ -80,7 +80,7 @@ func (r *certResult) print(env *tool.Env) error {
 func readShown(files []string) (certs []*x509.Certificate, known *identity.Authorities, err error) {
 	var text []byte
 	for _, file := range files {
-		part, err := os.ReadFile(file)
+		part, err := smallfile.Read(file, smallfile.PEM)
 		if err != nil {
 			return nil, nil, err
 		}

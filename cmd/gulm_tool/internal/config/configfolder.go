@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -46,7 +47,7 @@ func readFolder(dir string) (*configFolder, error) {
 	f := &configFolder{dir: dir, files: &gulmv1.ConfigurationFiles{}}
 	named := ""
 	for _, file := range configFiles {
-		data, err := os.ReadFile(filepath.Join(dir, file.name))
+		data, err := smallfile.Read(filepath.Join(dir, file.name), smallfile.Text)
 		if err != nil {
 			return nil, &tool.Advised{Err: gulmerr.New(gulmerr.ErrBadConfig, "%v", err), Advice: "name a folder with the three files of the configuration; gulm_tool config pull DIR writes them"}
 		}

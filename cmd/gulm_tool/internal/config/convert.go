@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
 )
@@ -34,7 +35,7 @@ is overwritten, and no server is called.`,
 }
 
 func convert(ctx context.Context, env *tool.Env, file, dir string) error {
-	data, err := os.ReadFile(file)
+	data, err := smallfile.Read(file, smallfile.Text)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}

@@ -1,0 +1,80 @@
+// Package smallfile reads whole files with limits on size and time, so that a wrong path (a disk image, /dev/zero,
+// a FIFO) gives an error instead of using up the memory or blocking.
+package smallfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+)
+
+// Limits in bytes.
+const (
+	// Line is for files with one short record, such as a process ID or a password.
+	Line = 4 << 10
+	// Text is for settings and similar files.
+	Text = 4 << 20
+	// PEM is for certificates, keys and revocation lists.
+	PEM = 32 << 20
+	// State is for files that grow with the number of locks.
+	State = 1 << 30
+)
+
+const (
+	// writerWait is how long a FIFO may be without a writer, and writerPause the time between two looks.
+	writerWait  = time.Second
+	writerPause = 20 * time.Millisecond
+	// streamWait is how long a pipe or terminal may take. Its writer may be asking for a password.
+	streamWait = 30 * time.Second
+)
+
+// ErrTooLarge is the cause of the error for a file above the limit.
+var ErrTooLarge = errors.New("file is too large")
+
+// Read is os.ReadFile for a file of at most limit bytes. Pipes work if they have a writer and end within 30 seconds.
+// The error is an *fs.PathError.
+func Read(path string, limit int64) ([]byte, error) { return read(path, limit, streamWait) }
+
+func read(path string, limit int64, wait time.Duration) ([]byte, error) {
+	// Without O_NONBLOCK the open of a FIFO waits for a writer.
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	fail := func(err error) ([]byte, error) { return nil, &fs.PathError{Op: "read", Path: path, Err: err} }
+	tooLarge := fmt.Errorf("%w: more than %d bytes", ErrTooLarge, limit)
+	if info.Mode().IsRegular() && info.Size() > limit {
+		return fail(tooLarge)
+	}
+	if !info.Mode().IsRegular() {
+		_ = f.SetReadDeadline(time.Now().Add(wait)) // fails for files whose reads never wait
+	}
+
+	data, err := io.ReadAll(io.LimitReader(f, limit+1))
+	// A FIFO whose writer has not opened it yet looks like an empty file.
+	for waited := time.Duration(0); err == nil && len(data) == 0 && info.Mode()&fs.ModeNamedPipe != 0; waited += writerPause {
+		if waited >= writerWait {
+			return fail(errors.New("it is a pipe that nothing writes to"))
+		}
+		time.Sleep(writerPause)
+		data, err = io.ReadAll(io.LimitReader(f, limit+1))
+	}
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return fail(fmt.Errorf("it is a pipe or device that did not end within %v", wait))
+	case err != nil:
+		return nil, err
+	case int64(len(data)) > limit:
+		return fail(tooLarge)
+	}
+	return data, nil
+}

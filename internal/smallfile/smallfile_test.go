@@ -1,0 +1,67 @@
+package smallfile
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestRead_limit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	if _, err := Read(path, 4); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("missing file: %v", err)
+	}
+	for _, text := range []string{"", "1234"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if data, err := Read(path, 4); err != nil || string(data) != text {
+			t.Errorf("%q: %q, %v", text, data, err)
+		}
+	}
+	if err := os.Truncate(path, 3<<30); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{path, "/dev/zero", "/proc/self/status"} {
+		if _, err := Read(path, 4); !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), path) {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+func TestRead_pipe(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "fifo")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Read(path, Line); err == nil || !strings.Contains(err.Error(), "nothing writes") {
+		t.Errorf("without a writer: %v", err)
+	}
+
+	writer, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := read(path, Line, 10*time.Millisecond); err == nil || !strings.Contains(err.Error(), "did not end") {
+		t.Errorf("with a silent writer: %v", err)
+	}
+
+	// This reader keeps the text in the pipe after the writer has gone.
+	keeper, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer keeper.Close()
+	_, err = writer.WriteString("text")
+	if err := errors.Join(err, writer.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if data, err := Read(path, Line); err != nil || string(data) != "text" {
+		t.Errorf("with a writer: %q, %v", data, err)
+	}
+}

@@ -51,7 +51,7 @@ type lockSetting struct {
 // Lower bounds of limits are low on purpose, so that tests can reach them.
 var lockSettings = append([]lockSetting{
 	{
-		key: "heartbeat_rate", doc: "seconds between two heartbeats of a node",
+		key: "heartbeat_rate", doc: "nominal seconds between two heartbeats of a node, which sends them more often",
 		def: 2, low: 0.1, high: 60, effect: effectTerm,
 		seconds: func(g *LockGulm) *time.Duration { return &g.HeartbeatRate },
 	},
@@ -303,6 +303,7 @@ func (l *loader) readSetting(s *section, set lockSetting, it item) {
 	if set.seconds != nil {
 		if d, ok := l.duration(s, it, set.low, set.high); ok {
 			*set.seconds(&l.cfg.Lock) = d
+			l.adviseOnRate(s, it, d)
 		}
 		return
 	}
@@ -311,19 +312,36 @@ func (l *loader) readSetting(s *section, set lockSetting, it item) {
 	}
 }
 
-// duration reads seconds between bounds, with or without a fraction.
+// unitLevel is the level of the cluster from which a time may have a unit.
+const unitLevel = 2
+
+// adviseOnRate warns of an integer as heartbeat_rate, which its name lets be taken for a frequency or for milliseconds.
+func (l *loader) adviseOnRate(s *section, it item, d time.Duration) {
+	if it.key == "heartbeat_rate" && it.val.kind == kindInt {
+		l.warn(s.file, it.line, fmt.Sprintf("heartbeat_rate = %s is an integer, and means one heartbeat every %v", it.val.text, d),
+			fmt.Sprintf("write %s or %q if that is meant", secondsValue(d).text, d))
+	}
+}
+
+// duration reads a time between bounds in seconds: a number of seconds, or a string with a unit.
 func (l *loader) duration(s *section, it item, low, high float64) (d time.Duration, ok bool) {
 	seconds := it.val.flt
-	switch it.val.kind {
-	case kindInt:
+	withUnit, noUnit := time.ParseDuration(it.val.text)
+	switch {
+	case it.val.kind == kindInt:
 		seconds = float64(it.val.num)
-	case kindFloat:
+		l.adviseOnOctal(s, it)
+	case it.val.kind == kindFloat:
+	case it.val.kind == kindString && noUnit == nil:
+		seconds = withUnit.Seconds()
+		l.cfg.needs(unitLevel, it.key+" = "+it.val.String())
 	default:
-		l.wrongType(s, it, "a number of seconds", fmt.Sprintf("write a number from %s to %s, without quotes and unit", floatValue(low).text, floatValue(high).text))
+		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is not a time", it.key, it.val),
+			fmt.Sprintf(`write seconds from %s to %s without quotes, or a time with its unit in quotes, such as "2s"`, floatValue(low).text, floatValue(high).text))
 		return 0, false
 	}
 	if !(seconds >= low && seconds <= high) { // not a number neither
-		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is out of range", it.key, it.val.text),
+		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is out of range", it.key, it.val),
 			fmt.Sprintf("choose %s to %s seconds", floatValue(low).text, floatValue(high).text))
 		return 0, false
 	}

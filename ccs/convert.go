@@ -3,9 +3,11 @@ package ccs
 import (
 	"bytes"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,10 +21,14 @@ type element struct {
 	XMLName  xml.Name
 	Attrs    []xml.Attr `xml:",any,attr"`
 	Children []element  `xml:",any"`
+	// visited and read say that the element, and which of its attributes, were looked at. The rest is named in a note.
+	visited bool
+	read    []string
 }
 
 // attr returns an attribute, "" if the element does not have it.
 func (e *element) attr(name string) string {
+	e.read = append(e.read, name)
 	for _, a := range e.Attrs {
 		if a.Name.Local == name {
 			return a.Value
@@ -33,6 +39,7 @@ func (e *element) attr(name string) string {
 
 // all returns the elements at a path below this one, in file order.
 func (e *element) all(path ...string) []*element {
+	e.visited = true
 	if len(path) == 0 {
 		return []*element{e}
 	}
@@ -61,7 +68,9 @@ func Convert(data []byte, resolve func(host string) (string, error)) (files map[
 	c := &converter{resolve: resolve, former: map[string]string{}}
 	decoder := xml.NewDecoder(bytes.NewReader(data))
 	decoder.CharsetReader = readCharset
-	if err := decoder.Decode(&c.conf); err != nil {
+	if err := decoder.Decode(&c.conf); errors.Is(err, io.EOF) {
+		return nil, nil, fmt.Errorf("not a %s: it has no XML; a corosync.conf cannot be converted, see moving-from-pacemaker.md", ClusterConf)
+	} else if err != nil {
 		return nil, nil, fmt.Errorf("not a %s: %w", ClusterConf, err)
 	}
 	if c.conf.XMLName.Local != "cluster" {
@@ -80,9 +89,7 @@ func Convert(data []byte, resolve func(host string) (string, error)) (files map[
 		}
 		files[file] = text.Bytes()
 	}
-	if len(c.conf.all("rm")) > 0 {
-		c.note("the services of rgmanager (<rm>) are left out: this is a lock server only")
-	}
+	c.noteUnread()
 	return files, c.notes, nil
 }
 
@@ -134,18 +141,22 @@ func (c *converter) cluster(top *section) {
 	set := map[string]string{"heartbeat_rate": secondsValue(oldHeartbeatRate).text}
 	for _, gulm := range c.conf.all("gulm") {
 		for _, a := range gulm.Attrs {
-			set[a.Name.Local] = a.Value
+			set[a.Name.Local] = gulm.attr(a.Name.Local)
 		}
 	}
 	delete(set, "servers")
+	c.expiry(set)
+	c.startDelay(set)
 	for _, s := range lockSettings {
 		text, ok := set[s.key]
 		delete(set, s.key)
 		number, err := strconv.ParseFloat(text, 64)
 		switch {
 		case !ok:
-		case err != nil:
+		case err != nil || math.IsNaN(number) || math.IsInf(number, 0):
 			c.note("%s = %q is left out: it is no number", s.key, text)
+		case s.count != nil && number != math.Trunc(number):
+			c.note("%s = %q is left out: it is no whole number", s.key, text)
 		case s.seconds != nil:
 			lock.set(s.key, floatValue(number))
 		default:
@@ -163,12 +174,14 @@ func (c *converter) nodes(top *section) {
 		name := n.attr("name")
 		node := top.add(ident(name))
 
-		addr, err := c.resolve(name)
-		if err != nil {
-			addr = "ADDRESS"
-			c.note("the address of %s is not known (%v): write it into %s", name, err, NodesFile)
+		if id := n.attr("nodeid"); id != "" {
+			if number, err := strconv.ParseUint(id, 10, 16); err == nil && number > 0 {
+				node.set("nodeid", intValue(int(number)))
+			} else {
+				c.note("nodeid = %q of %s is left out: it is not 1 to 65535", id, name)
+			}
 		}
-		node.add("ip_interfaces").set("eth0", stringValue(addr))
+		c.addresses(node.add("ip_interfaces"), n)
 
 		fence := node.add("fence")
 		for _, m := range n.all("fence", "method") {
@@ -177,6 +190,21 @@ func (c *converter) nodes(top *section) {
 				setAttrs(method.add(c.deviceName(d.attr("name"))), d)
 			}
 		}
+	}
+}
+
+// addresses fills in the address of a node's name, and those of its names in further networks.
+func (c *converter) addresses(interfaces *section, n *element) {
+	for i, host := range append([]*element{n}, n.all("altname")...) {
+		name := host.attr("name")
+		addr, err := c.resolve(name)
+		if err != nil {
+			addr = "ADDRESS"
+			c.note("the address of %s is not known (%v): write it into %s", name, err, NodesFile)
+		} else if i > 0 && strings.Contains(addr, ":") != strings.Contains(interfaces.items[0].val.text, ":") {
+			c.note("the address of %s is used only if it has the family (IPv4 or IPv6) of the node's first one", name)
+		}
+		interfaces.set(fmt.Sprint("eth", i), stringValue(addr))
 	}
 }
 
@@ -208,7 +236,7 @@ func (c *converter) deviceName(name string) string {
 func setAttrs(s *section, e *element) {
 	for _, a := range e.Attrs {
 		if a.Name.Local != "name" {
-			s.set(a.Name.Local, stringValue(a.Value))
+			s.set(a.Name.Local, stringValue(e.attr(a.Name.Local)))
 		}
 	}
 }

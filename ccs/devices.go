@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/internal/escape"
+	"lock_gulmd/internal/smallfile"
 )
 
 // Bounds of a device's timeout in seconds.
@@ -197,6 +197,7 @@ func (l *loader) readParam(s *section, it item, fileOf string) (p Param, ok bool
 		}
 		return Param{Key: it.key, Hidden: true, Secret: NewSecret(it.val.text)}, true
 	}
+	l.adviseOnOctal(s, it)
 	return Param{Key: it.key, Value: paramText(it.val)}, true
 }
 
@@ -245,12 +246,10 @@ func secretFromFile(path string) (secret, cure string, err error) {
 		return "", "run: chmod 600 " + escape.Operands(path), fmt.Errorf("%s can be accessed by all users (mode %04o)", path, mode)
 	}
 
-	f, err := os.Open(path)
-	if err != nil {
-		return "", "let the user that runs this program read it", err
+	data, err := smallfile.Read(path, maxSecretFile)
+	if errors.Is(err, smallfile.ErrTooLarge) {
+		return "", "put the secret alone on the first line", fmt.Errorf("%s has more than %d bytes", path, maxSecretFile)
 	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))
 	if err != nil {
 		return "", "let the user that runs this program read it", err
 	}
@@ -268,8 +267,6 @@ func trimLineEnd(s string) string {
 func checkSecret(data []byte) error {
 	text := trimLineEnd(string(data))
 	switch {
-	case len(data) > maxSecretFile:
-		return fmt.Errorf("has more than %d bytes", maxSecretFile)
 	case text == "":
 		return errors.New("is empty")
 	case strings.ContainsAny(text, "\r\n\x00"):

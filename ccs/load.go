@@ -3,13 +3,14 @@ package ccs
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // topSection is the name of the one section of each file.
@@ -55,7 +56,7 @@ func LoadWithoutSecrets(dir string) (*Config, error) {
 func (l *loader) load() (*Config, error) {
 	texts := make(map[string][]byte, len(fileOrder))
 	for _, file := range fileOrder {
-		data, err := readSource(filepath.Join(l.dir, file))
+		data, err := smallfile.Read(filepath.Join(l.dir, file), maxFileSize)
 		if err != nil {
 			l.fault(file, 0, "the file cannot be read: "+reason(err), fileCure(err))
 			continue
@@ -76,17 +77,6 @@ func Parse(src Source) (*Config, error) {
 	})
 }
 
-// readSource reads a file, but no more than one byte above the limit of the parser, which
-// refuses it then.
-func readSource(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxFileSize+1))
-}
-
 // fileCure returns the remedy for a file that cannot be read.
 func fileCure(err error) string {
 	switch {
@@ -94,6 +84,8 @@ func fileCure(err error) string {
 		return "create it, or choose another folder"
 	case errors.Is(err, fs.ErrPermission):
 		return "let the user that runs this program read it"
+	case errors.Is(err, smallfile.ErrTooLarge):
+		return "check that it is a configuration file"
 	}
 	return "make it an ordinary readable file"
 }
@@ -140,6 +132,11 @@ func (l *loader) build(texts map[string][]byte) (*Config, error) {
 			continue
 		}
 		root, faults := parseFile(file, text)
+		if hidden := hiddenByCR(file, text); hidden != nil && len(faults) > 0 {
+			faults = hidden // the others follow from it
+		} else {
+			l.warnings = append(l.warnings, hidden...)
+		}
 		if len(faults) > 0 {
 			l.faults = append(l.faults, faults...)
 			whole = false
@@ -322,6 +319,7 @@ func (l *loader) integer(s *section, it item, low, high int) (n int, ok bool) {
 			fmt.Sprintf("choose %d to %d", low, high))
 		return 0, false
 	}
+	l.adviseOnOctal(s, it)
 	return int(it.val.num), true
 }
 

@@ -30,7 +30,11 @@ func (s *Server) writeFirstConfiguration(ctx context.Context) {
 			continue
 		}
 
-		err := s.propose(ctx, s.configuration.now(), state.Configuration{Version: 1})
+		first := s.configuration.now()
+		err := s.checkReadable(first)
+		if err == nil {
+			err = s.propose(ctx, first, state.Configuration{Version: 1})
+		}
 		if err != nil && ctx.Err() == nil {
 			if err.Error() != logged {
 				s.log.Warn("first configuration not written, will retry", "server", s.opt.Name, "err", err)
@@ -60,8 +64,8 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 	if err != nil {
 		return 0, nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
-	if level, key := wanted.Level(); level > s.machine.ClusterLevel() {
-		return 0, nil, gulmerr.New(gulmerr.ErrLevel, "not all lock servers know the key %q yet: finish their upgrade first, see gulm_tool upgrade status", key)
+	if err := s.checkReadable(wanted); err != nil {
+		return 0, nil, err
 	}
 	// Without the key for its secrets the newest version is not in use, and another one is needed.
 	if len(p.Forget) == 0 && newest == present.number && wanted.SameTexts(present.Config) {
@@ -93,6 +97,14 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 		return 0, nil, err
 	}
 	return next.Version, changes, nil
+}
+
+// checkReadable rejects a configuration that some lock servers could not read.
+func (s *Server) checkReadable(config *ccs.Config) error {
+	if level, key := config.Level(); level > s.machine.ClusterLevel() {
+		return gulmerr.New(gulmerr.ErrLevel, "not all lock servers know the key %q yet: finish their upgrade first, see gulm_tool upgrade status", key)
+	}
+	return nil
 }
 
 func wrongBase(base, present uint64) error {

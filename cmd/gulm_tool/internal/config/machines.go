@@ -82,10 +82,18 @@ func (m *machineArgs) parse(args []string) ([]ccs.Node, error) {
 					return nil, err
 				}
 			}
+			m.adviseOnOutlet(key, value)
 			use.Params = append(use.Params, ccs.Param{Key: key, Value: value})
 		}
 	}
 	return nodes, nil
+}
+
+// adviseOnOutlet warns of a leading zero, which means something else here than in nodes.ccs.
+func (m *machineArgs) adviseOnOutlet(key, value string) {
+	if (key == "port" || key == "plug") && len(value) > 1 && value[0] == '0' && strings.Trim(value, "0123456789") == "" {
+		fmt.Fprintf(m.env.Stderr, "warning: %s=%s has a leading zero, and the agent gets it as it is: omit the zero unless the device names the outlet so\n", key, value)
+	}
 }
 
 // askParam lets the operator enter a parameter of a fence device for a machine.

@@ -29,7 +29,7 @@ ocf_is_true() { case $1 in true | yes | 1 | on) true ;; *) false ;; esac; }`,
 	"crm_attribute": `#!/bin/sh
 cat "$DIR/$4" 2>/dev/null || echo true`,
 	"gulm_noded": `#!/bin/sh
-[ "$1" = --check ] && shift && check=yes
+[ "$1 $2" = "--check --lenient" ] && shift 2 && check=yes
 [ $# = 0 ] || [ "$1" = --log-level ] || { echo "unknown option $1" >&2; exit 2; }
 [ -z "$check" ] || ! cat "$DIR/fault" 2>/dev/null || exit 2`,
 	"systemctl": `#!/bin/sh

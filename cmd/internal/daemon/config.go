@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
@@ -28,6 +29,7 @@ that has this host's name.
   --config DIR     folder of the configuration
   --name NAME      serve as this server
   --check          check and show the effective configuration, and stop
+  --lenient        ` + settings.LenientUsage + `
   --version        show the version
   --help           show this text
 
@@ -58,9 +60,10 @@ certificates. Exit status: 0 stopped on request, 1 failed, 2 usage or configurat
 
 // commandLine is the parsed command line.
 type commandLine struct {
-	config               string
-	check, version, help bool
-	flags                *pflag.FlagSet
+	config         string
+	check, lenient bool
+	version, help  bool
+	flags          *pflag.FlagSet
 }
 
 // parse reads the command line. Arguments that are no options are an error.
@@ -70,6 +73,7 @@ func parse(args []string) (*commandLine, error) {
 	c.flags.Usage = func() {}
 	c.flags.StringVar(&c.config, "config", "", "")
 	c.flags.BoolVar(&c.check, "check", false, "")
+	c.flags.BoolVar(&c.lenient, "lenient", false, "")
 	c.flags.BoolVarP(&c.version, "version", "V", false, "")
 	c.flags.BoolVarP(&c.help, "help", "h", false, "")
 	addFlags(c.flags)
@@ -122,71 +126,82 @@ type configuration struct {
 	self           ccs.Server
 	nameSource     string
 	settings       Settings
-	sources        map[string]string // of each setting
-	certs          *identity.Source  // nil in development mode
+	loader         *settings.Loader // has the source of each setting, and their problems
+	certs          *identity.Source // nil in development mode
 	// late is what the rest of the configuration waits for, nil for nothing; see late.go.
 	late error
 }
 
-// configure finds, reads and checks the whole configuration, and creates nothing. It
-// returns all faults, one line each; the configuration is nil if there are any. It is
-// incomplete if something is late.
-func configure(cmd *commandLine) (*configuration, []string) {
+// configure finds, reads and checks the whole configuration, and creates nothing. It returns all problems, so that an
+// operator sees them at once. The configuration is nil if one is fatal, and incomplete if something is late.
+func configure(cmd *commandLine) (*configuration, settings.Problems) {
 	c := &configuration{}
 	var err error
 	if c.dir, c.dirSource, err = ccs.Find(cmd.config); err != nil {
-		return nil, []string{err.Error()}
+		return nil, settings.Problems{{Severity: settings.Fatal, Text: err.Error()}}
 	}
 
-	// Faults are collected, so that an operator sees all of them at once.
-	var faults []string
-	var settingFaults []string
-	c.settings, c.sources, settingFaults = readSettings(c.dir, cmd.flags, os.Getenv)
+	c.settings, c.loader = readSettings(c.dir, cmd.flags)
+	l := c.loader
+	if !l.Has(settings.Fatal) {
+		if c.late = checkMounted(c.settings.DataDir); c.late == nil {
+			c.settings.validate(l)
+		}
+	}
 	if !cmd.check {
 		c.cluster, _ = server.ReadAccepted(c.dir, c.settings.DataDir) // the start of the server says why not
 	}
 	c.files, err = server.ReadFiles(c.dir, c.settings.DataDir)
 	if c.cluster == nil {
 		c.cluster = c.files
-		faults = append(faults, ccsFaults(err)...)
-	}
-	if len(settingFaults) == 0 {
-		if c.late = checkMounted(c.settings.DataDir); c.late == nil {
-			settingFaults = c.settings.validate()
+		for _, fault := range ccsFaults(err) {
+			l.Add(settings.Fatal, "%s", fault)
 		}
 	}
-	faults = append(faults, settingFaults...)
-	if c.cluster == nil {
-		return nil, faults
+	if c.cluster != nil {
+		c.configureSelf()
 	}
+	if l.Has(settings.Fatal) {
+		return nil, l.Problems
+	}
+	if cmd.check && c.late == nil {
+		c.settings.rehearse(l)
+	}
+	return c, l.Problems
+}
 
-	// The rest depends on the cluster configuration.
-	c.self, c.nameSource, err = findSelf(c.cluster, c.settings.Name, c.sources["name"], os.Hostname)
-	if err != nil && c.settings.Name == "" {
+// configureSelf does the part of configure that depends on the cluster configuration.
+func (c *configuration) configureSelf() {
+	l, s := c.loader, &c.settings
+	var err error
+	c.self, c.nameSource, err = findSelf(c.cluster, s.Name, l.Source("name"), os.Hostname)
+	if err != nil && s.Name == "" {
 		err = lateHostName(c.cluster, err)
 	}
-	if errors.As(err, &lateError{}) && len(faults) == 0 {
+	if errors.As(err, &lateError{}) && !l.Has(settings.Fatal) {
 		c.late = errors.Join(c.late, err)
-		return c, nil
+		return
 	}
 	if err != nil {
-		return nil, append(faults, err.Error())
+		l.Add(settings.Fatal, "%v", err)
+		return
 	}
-	faults = append(faults, c.settings.listenFaults(c.cluster, c.listenAs())...)
-	if s := &c.settings; !s.Development {
-		if c.certs, err = openCerts(s, c.cluster, c.self.Name); errors.As(err, &lateError{}) {
-			c.late = errors.Join(c.late, err)
-		} else if err != nil {
-			faults = append(faults, strings.Split(err.Error(), "\n")...)
-			if errors.Is(err, fs.ErrNotExist) {
-				faults = append(faults, "make certificates, see gulm_tool help cert; or, to try things out on loopback addresses only, use --development")
-			}
+	for _, fault := range s.listenFaults(c.cluster, c.listenAs()) {
+		l.Blame(settings.Fatal, "%s", fault)
+	}
+	if s.Development {
+		return
+	}
+	if c.certs, err = openCerts(s, c.cluster, c.self.Name); errors.As(err, &lateError{}) {
+		c.late = errors.Join(c.late, err)
+	} else if err != nil {
+		for fault := range strings.SplitSeq(err.Error(), "\n") {
+			l.Blame(settings.Fatal, "%s", fault)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			l.Add(settings.Fatal, "make certificates, see gulm_tool help cert; or, to try things out on loopback addresses only, use --development")
 		}
 	}
-	if len(faults) > 0 {
-		return nil, faults
-	}
-	return c, nil
 }
 
 // listenAs returns this server with the addresses to listen at. One that was moved while it was down
@@ -236,12 +251,12 @@ func (c *configuration) print(w io.Writer) error {
 	fmt.Fprintf(&b, "# configuration folder: %s (%s)\n", c.dir, c.dirSource)
 	fmt.Fprintf(&b, "# this is %s (%s), rank %d of %d in cluster %s\n\n", c.self.Name, c.nameSource, c.self.Rank, len(c.cluster.Lock.Servers), c.cluster.Name)
 	fmt.Fprintf(&b, "# %s\n", SettingsFile)
-	for _, s := range settings[1:] { // the name is above
-		source := c.sources[s.key]
-		if source == "default" && strings.HasSuffix(s.key, "_listen") && s.key != "http_listen" {
+	for _, k := range c.settings.keys()[1:] { // the name is above
+		source := c.loader.Source(k.Name)
+		if source == settings.Default && strings.HasSuffix(k.Name, "_listen") && k.Name != "http_listen" {
 			source = "default, from " + ccs.NodesFile
 		}
-		fmt.Fprintf(&b, "%-60s # %s\n", s.key+" = "+show(s.get(&c.settings)), source)
+		settings.Print(&b, k, source)
 	}
 	fmt.Fprintln(&b)
 	if _, err := io.WriteString(w, b.String()); err != nil {

@@ -19,10 +19,10 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
 )
@@ -68,11 +68,12 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 		return ExitOK
 	}
 
-	c, faults := configure(cmd)
-	if len(faults) > 0 {
-		for _, fault := range faults {
-			fmt.Fprintf(stderr, "lock_gulmd: %s\n", fault)
-		}
+	c, problems := configure(cmd)
+	fails := settings.Failing(cmd.check, cmd.lenient)
+	if cmd.check || problems.Has(fails) {
+		problems.Write(stderr, "lock_gulmd", fails)
+	}
+	if problems.Has(fails) {
 		return ExitConfig
 	}
 	if cmd.check && c.late != nil {
@@ -97,19 +98,19 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	d := &daemon{configuration: c, signals: signals, log: log, runner: c.settings.runner(log)}
-	if status, ready := d.awaitConfiguration(func() (*configuration, []string) { return configure(cmd) }); !ready {
+	if status, ready := d.awaitConfiguration(func() (*configuration, []string) {
+		c, problems := configure(cmd)
+		return c, problems.Texts(settings.Fatal)
+	}); !ready {
 		return status
 	}
+	d.loader.Log(log)
 	return d.run()
 }
 
 // logger returns the logger that the settings ask for.
 func (c *configuration) logger(w io.Writer) *slog.Logger {
-	options := &slog.HandlerOptions{Level: levels[c.settings.LogLevel]}
-	handler := slog.Handler(slog.NewTextHandler(w, options))
-	if c.settings.LogFormat == "json" {
-		handler = slog.NewJSONHandler(escape.JSONWriter(w), options)
-	}
+	handler := settings.LogHandler(w, c.settings.LogLevel, c.settings.LogFormat)
 	if c.settings.AuditLog != "" {
 		handler = newAuditHandler(handler, c.settings.AuditLog)
 	}
@@ -265,7 +266,7 @@ func (d *daemon) listen(opt server.Options) error {
 // runDir returns the folder for what a loss of power must delete. A user who may not use
 // the default one gets a place in their own runtime folder, if there is one.
 func (s *Settings) runDir(user string) string {
-	if s.RunDir == defaultRunDir && user != "" && checkCreatable(s.RunDir) != nil {
+	if s.RunDir == defaultRunDir && user != "" && settings.CheckCreatable(s.RunDir) != nil {
 		return filepath.Join(user, filepath.Base(defaultRunDir))
 	}
 	return s.RunDir

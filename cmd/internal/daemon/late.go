@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/server/replica"
 )
 
@@ -91,7 +93,7 @@ func (d *daemon) awaitConfiguration(read func() (*configuration, []string)) (sta
 // itself: it is not the one in /etc/hostname, so it comes from DHCP or the like.
 func lateHostName(cluster *ccs.Config, err error) error {
 	host, _ := os.Hostname()
-	fixed, _ := os.ReadFile("/etc/hostname")
+	fixed, _ := smallfile.Read("/etc/hostname", smallfile.Text)
 	if _, isNode := cluster.Node(host); isNode || !mayBeRenamed(host, string(fixed)) {
 		return err
 	}
@@ -109,10 +111,10 @@ func mayBeRenamed(host, fixed string) bool {
 // checkMounted returns a lateError if a folder is on a file system that is listed in /etc/fstab
 // but not mounted, or mounted read-only.
 func checkMounted(dir string) error {
-	if err := checkCreatable(dir); errors.Is(err, syscall.EROFS) {
+	if err := settings.CheckCreatable(dir); errors.Is(err, syscall.EROFS) {
 		return lateError{fmt.Errorf("data_dir: %s: %w: mount it for writing", dir, syscall.EROFS)}
 	}
-	fstab, err := os.ReadFile("/etc/fstab")
+	fstab, err := smallfile.Read("/etc/fstab", smallfile.Text)
 	if err != nil {
 		return nil // there is none in most containers
 	}

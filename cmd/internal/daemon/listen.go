@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/endpoint"
 )
 
@@ -158,7 +159,7 @@ func (d *daemon) followAddresses(c *ccs.Config, core, raft *listener) {
 		key, now, wanted string
 		listener         *listener
 	}{{"core_listen", d.settings.CoreListen, self.CoreAddr, core}, {"raft_listen", d.settings.RaftListen, self.RaftAddr, raft}} {
-		if d.sources[x.key] != "default" || !endpoint.Overlap(x.now, x.wanted) {
+		if d.loader.Source(x.key) != settings.Default || !endpoint.Overlap(x.now, x.wanted) {
 			continue
 		}
 		if err := x.listener.add(x.wanted); err != nil {

@@ -1,26 +1,18 @@
 package daemon
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
-	"os"
 	"path/filepath"
-	"reflect"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
-	"github.com/spf13/viper"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/fence"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
@@ -44,98 +36,99 @@ const (
 type Settings struct {
 	// Name is this server's name; empty means that of the host. It cannot be set in the
 	// file.
-	Name string `mapstructure:"name"`
+	Name string
 	// DataDir is the folder of the replicated log. It is created if necessary.
-	DataDir string `mapstructure:"data_dir"`
+	DataDir string
 	// RunDir is a folder that is emptied when the machine loses power. It is created if
 	// necessary.
-	RunDir string `mapstructure:"run_dir"`
+	RunDir string
 	// MembershipDir is the folder that remembers that this server belongs to a cluster, if
 	// the data folder is lost. Development mode does not use it.
-	MembershipDir string `mapstructure:"membership_dir"`
+	MembershipDir string
 	// CoreListen and RaftListen are host:port; empty means those of nodes.ccs.
-	CoreListen string `mapstructure:"core_listen"`
-	RaftListen string `mapstructure:"raft_listen"`
+	CoreListen string
+	RaftListen string
 	// HTTPListen is host:port of the console and of what monitors read, or "off"; empty means
 	// defaultHTTPPort of a loopback address.
-	HTTPListen string `mapstructure:"http_listen"`
+	HTTPListen string
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
-	LogLevel  string `mapstructure:"log_level"`
-	LogFormat string `mapstructure:"log_format"`
+	LogLevel  string
+	LogFormat string
 	// AuditLog is a file for the lines of the log that an audit needs; empty for none.
-	AuditLog string `mapstructure:"audit_log"`
+	AuditLog string
 	// AlertProgram is run for each event of the cluster while this server is master; empty for none.
-	AlertProgram string `mapstructure:"alert_program"`
+	AlertProgram string
 	// Development allows unencrypted connections, on loopback addresses only. Clients are
 	// not authenticated.
-	Development bool `mapstructure:"development"`
+	Development bool
 	// TLSCert, TLSKey and TLSCA are PEM files, by default server.pem, server.key and ca.pem in the folder of the configuration.
 	// Development mode uses none.
-	TLSCert string `mapstructure:"tls_cert"`
-	TLSKey  string `mapstructure:"tls_key"`
-	TLSCA   string `mapstructure:"tls_ca"`
+	TLSCert string
+	TLSKey  string
+	TLSCA   string
 	// HeartbeatTimeout, ElectionTimeout and the raft lease are those of
 	// replica.Config: they apply between servers, not to nodes.
-	HeartbeatTimeout time.Duration `mapstructure:"heartbeat_timeout"`
-	ElectionTimeout  time.Duration `mapstructure:"election_timeout"`
-	RaftLease        time.Duration `mapstructure:"leader_lease"` // raft's word
+	HeartbeatTimeout time.Duration
+	ElectionTimeout  time.Duration
+	RaftLease        time.Duration // raft's word
 	// LogStore is wal or bolt.
-	LogStore string `mapstructure:"log_store"`
+	LogStore string
 	// AgentPath is the list of folders in which fence agents are looked for.
-	AgentPath string `mapstructure:"agent_path"`
+	AgentPath string
 }
 
-// setting describes one key of Settings.
-type setting struct {
-	// key is the name in the file. The flag is the key with dashes, the
-	// environment variable GULM_ and the key in capitals.
-	key string
-	// def is the default. A duration of 0 stands for one that depends on
-	// heartbeat_timeout, an empty address for that of nodes.ccs.
-	def any
-	// get returns the value.
-	get func(*Settings) any
+// defaults returns the settings of a daemon for which nothing is set. A duration of 0 stands for one that depends on
+// heartbeat_timeout, an empty address for that of nodes.ccs.
+func defaults() Settings {
+	return Settings{
+		DataDir: defaultDataDir, RunDir: defaultRunDir, MembershipDir: defaultMembershipDir, LogLevel: "info", LogFormat: "text",
+		LogStore: replica.LogStoreWAL, AgentPath: defaultAgentPath, HeartbeatTimeout: replica.DefaultHeartbeatTimeout,
+	}
 }
 
-// settings are all keys, in the order in which they are shown.
-var settings = []setting{
-	{"name", "", func(s *Settings) any { return s.Name }},
-	{"data_dir", defaultDataDir, func(s *Settings) any { return s.DataDir }},
-	{"run_dir", defaultRunDir, func(s *Settings) any { return s.RunDir }},
-	{"membership_dir", defaultMembershipDir, func(s *Settings) any { return s.MembershipDir }},
-	{"core_listen", "", func(s *Settings) any { return s.CoreListen }},
-	{"raft_listen", "", func(s *Settings) any { return s.RaftListen }},
-	{"http_listen", "", func(s *Settings) any { return s.HTTPListen }},
-	{"tls_cert", "", func(s *Settings) any { return s.TLSCert }},
-	{"tls_key", "", func(s *Settings) any { return s.TLSKey }},
-	{"tls_ca", "", func(s *Settings) any { return s.TLSCA }},
-	{"development", false, func(s *Settings) any { return s.Development }},
-	{"log_level", "info", func(s *Settings) any { return s.LogLevel }},
-	{"log_format", "text", func(s *Settings) any { return s.LogFormat }},
-	{"audit_log", "", func(s *Settings) any { return s.AuditLog }},
-	{"alert_program", "", func(s *Settings) any { return s.AlertProgram }},
-	{"log_store", replica.LogStoreWAL, func(s *Settings) any { return s.LogStore }},
-	{"agent_path", defaultAgentPath, func(s *Settings) any { return s.AgentPath }},
-	{"heartbeat_timeout", replica.DefaultHeartbeatTimeout, func(s *Settings) any { return s.HeartbeatTimeout }},
-	{"election_timeout", time.Duration(0), func(s *Settings) any { return s.ElectionTimeout }},
-	{"leader_lease", time.Duration(0), func(s *Settings) any { return s.RaftLease }}, // raft's word
+// keys returns all keys, in the order in which they are shown.
+func (s *Settings) keys() []settings.Key {
+	return []settings.Key{
+		{Name: "name", To: &s.Name},
+		{Name: "data_dir", To: &s.DataDir},
+		{Name: "run_dir", To: &s.RunDir},
+		{Name: "membership_dir", To: &s.MembershipDir},
+		{Name: "core_listen", To: &s.CoreListen},
+		{Name: "raft_listen", To: &s.RaftListen},
+		{Name: "http_listen", To: &s.HTTPListen},
+		{Name: "tls_cert", To: &s.TLSCert},
+		{Name: "tls_key", To: &s.TLSKey},
+		{Name: "tls_ca", To: &s.TLSCA},
+		{Name: "development", To: &s.Development},
+		{Name: "log_level", To: &s.LogLevel},
+		{Name: "log_format", To: &s.LogFormat},
+		{Name: "audit_log", To: &s.AuditLog},
+		{Name: "alert_program", To: &s.AlertProgram},
+		{Name: "log_store", To: &s.LogStore},
+		{Name: "agent_path", To: &s.AgentPath},
+		{Name: "heartbeat_timeout", To: &s.HeartbeatTimeout},
+		{Name: "election_timeout", To: &s.ElectionTimeout},
+		{Name: "leader_lease", To: &s.RaftLease}, // raft's word
+	}
 }
-
-// flag returns the name of the setting's flag, without dashes in front.
-func (s setting) flag() string { return strings.ReplaceAll(s.key, "_", "-") }
-
-// env returns the name of the setting's environment variable.
-func (s setting) env() string { return "GULM_" + strings.ToUpper(s.key) }
 
 // addFlags adds a flag for each setting.
 func addFlags(flags *pflag.FlagSet) {
-	for _, s := range settings {
-		if _, ok := s.def.(bool); ok {
-			flags.Bool(s.flag(), false, "")
-			continue
-		}
-		flags.String(s.flag(), "", "")
+	s := defaults()
+	settings.AddFlags(flags, s.keys())
+}
+
+// readSettings returns the settings with their defaults filled in, and the loader with their sources and problems.
+func readSettings(dir string, flags *pflag.FlagSet) (Settings, *settings.Loader) {
+	s := defaults()
+	l := &settings.Loader{
+		Path:      filepath.Join(dir, SettingsFile),
+		NotInFile: map[string]string{"name": "where it may be copied to another server: use --name or GULM_NAME"},
 	}
+	l.Load(flags, s.keys())
+	s.fillDurations()
+	s.fillCertificates(dir)
+	return s, l
 }
 
 // FenceRunner returns what runs the fence agents of a server whose configuration is in dir,
@@ -143,8 +136,8 @@ func addFlags(flags *pflag.FlagSet) {
 func FenceRunner(dir string, log *slog.Logger) (*fence.Runner, []string) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	addFlags(flags)
-	s, _, faults := readSettings(dir, flags, os.Getenv)
-	return s.runner(log), faults
+	s, l := readSettings(dir, flags)
+	return s.runner(log), l.Texts(settings.Fatal)
 }
 
 // FenceConfig returns the configuration by which the servers fence: on a lock server the one that it has
@@ -152,7 +145,7 @@ func FenceRunner(dir string, log *slog.Logger) (*fence.Runner, []string) {
 func FenceConfig(dir string) (*ccs.Config, error) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	addFlags(flags)
-	s, _, _ := readSettings(dir, flags, os.Getenv)
+	s, _ := readSettings(dir, flags)
 	accepted, unread := server.ReadAccepted(dir, s.DataDir)
 	if accepted != nil {
 		return accepted, nil
@@ -167,201 +160,6 @@ func FenceConfig(dir string) (*ccs.Config, error) {
 // runner returns what runs the fence agents.
 func (s *Settings) runner(log *slog.Logger) *fence.Runner {
 	return &fence.Runner{Log: log, Path: s.AgentPath, Supervisor: fence.SelfSupervisor, Env: fence.ProxyEnv()}
-}
-
-// reader gathers settings from flags, environment, file and defaults.
-type reader struct {
-	viper *viper.Viper
-	flags *pflag.FlagSet
-	path  string
-	env   func(string) string
-}
-
-// readSettings returns the settings with their defaults filled in, the source of each by
-// its key, and the faults of types, names and the file, one line each. viper reads the
-// environment itself; env is only used to name the source of a value.
-func readSettings(dir string, flags *pflag.FlagSet, env func(string) string) (Settings, map[string]string, []string) {
-	// No key may be split at a dot.
-	v := viper.NewWithOptions(viper.KeyDelimiter("\x00"))
-	r := &reader{viper: v, flags: flags, path: filepath.Join(dir, SettingsFile), env: env}
-	for _, s := range settings {
-		v.SetDefault(s.key, s.def)
-		// Both fail only without a name or a flag.
-		_ = v.BindEnv(s.key, s.env())
-		_ = v.BindPFlag(s.key, flags.Lookup(s.flag()))
-	}
-
-	faults := r.readFile()
-	sources := map[string]string{}
-	for _, s := range settings {
-		sources[s.key] = r.source(s)
-	}
-
-	var out Settings
-	faults = append(faults, r.decode(&out, sources)...)
-	if v.InConfig("name") {
-		faults = append(faults, r.path+": name cannot be set here, where it may be copied to another server: use --name or GULM_NAME")
-	}
-	out.fillDurations()
-	out.fillCertificates(dir)
-	return out, sources, faults
-}
-
-// readFile reads the settings file, if there is one.
-func (r *reader) readFile() []string {
-	data, err := os.ReadFile(r.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if !utf8.Valid(data) {
-		return []string{r.path + ": the file is not UTF-8: save it as UTF-8"}
-	}
-	if err == nil {
-		r.viper.SetConfigType("toml")
-		err = r.viper.ReadConfig(bytes.NewReader(bytes.TrimPrefix(data, []byte("\ufeff"))))
-	}
-
-	var at interface{ Position() (row, column int) }
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &at):
-		row, _ := at.Position()
-		return []string{fmt.Sprintf("%s:%d: %v", r.path, row, err)}
-	}
-	return []string{fmt.Sprintf("%s: %v", r.path, err)}
-}
-
-// source returns the flag, variable or file that a setting has its value from.
-func (r *reader) source(s setting) string {
-	switch {
-	case r.flags.Changed(s.flag()):
-		return "--" + s.flag()
-	case r.env(s.env()) != "":
-		return s.env()
-	case r.viper.InConfig(s.key):
-		return r.path
-	}
-	return "default"
-}
-
-// decode fills in out and returns a line for each key that is unknown or has a
-// value of the wrong type.
-func (r *reader) decode(out *Settings, sources map[string]string) []string {
-	var faults []string
-	unknown := r.unknownKeys()
-	err := r.viper.UnmarshalExact(out, viper.DecodeHook(decodeStrictly))
-	for _, e := range flatten(err) {
-		var named interface {
-			error
-			Name() string
-			Unwrap() error
-		}
-		switch {
-		case errors.As(e, &named) && named.Name() != "":
-			faults = append(faults, fmt.Sprintf("%s: %s: %v", sources[named.Name()], named.Name(), innermost(named.Unwrap())))
-		case len(unknown) == 0: // else the error is about the unknown keys
-			faults = append(faults, fmt.Sprintf("%s: %v", r.path, e))
-		}
-	}
-
-	for _, key := range unknown {
-		faults = append(faults, fmt.Sprintf("%s: unknown key %q%s", r.path, key, suggestion(key)))
-	}
-	return faults
-}
-
-// unknownKeys returns the keys of the file that are no settings.
-func (r *reader) unknownKeys() []string {
-	names := map[string]bool{}
-	for _, key := range r.viper.AllKeys() {
-		top, _, _ := strings.Cut(key, "\x00")
-		if !slices.ContainsFunc(settings, func(s setting) bool { return s.key == top }) {
-			names[top] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(names))
-}
-
-// suggestion returns the setting that a misspelt key may mean, or the list of all.
-func suggestion(key string) string {
-	squeeze := func(s string) string { return strings.NewReplacer("_", "", "-", "", ".", "").Replace(s) }
-	for _, s := range settings {
-		if squeeze(s.key) == squeeze(key) {
-			return ": did you mean " + s.key + "?"
-		}
-	}
-
-	var known []string
-	for _, s := range settings[1:] {
-		known = append(known, s.key)
-	}
-	return ": known are " + strings.Join(known, " ")
-}
-
-// flatten returns the single errors that err joins.
-func flatten(err error) []error {
-	var list interface{ Unwrap() []error }
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &list):
-		var out []error
-		for _, e := range list.Unwrap() {
-			out = append(out, flatten(e)...)
-		}
-		return out
-	}
-	return []error{err}
-}
-
-// innermost returns the innermost error, which is that of decodeStrictly.
-func innermost(err error) error {
-	for {
-		inner := errors.Unwrap(err)
-		if inner == nil {
-			return err
-		}
-		err = inner
-	}
-}
-
-// decodeStrictly turns text into the type of a setting and refuses values of other
-// types. viper would convert them: a bare 1 would become a nanosecond.
-func decodeStrictly(from, to reflect.Type, value any) (any, error) {
-	text, isText := value.(string)
-	switch {
-	case from == to || to == reflect.TypeFor[Settings]():
-		return value, nil
-
-	case to == reflect.TypeFor[time.Duration]():
-		d, err := time.ParseDuration(text)
-		if !isText || err != nil {
-			return nil, fmt.Errorf("%s is not a duration: write a number with its unit in quotes, as in %q", show(value), "1.5s")
-		}
-		return d, nil
-
-	case to.Kind() == reflect.Bool:
-		switch text {
-		case "true":
-			return true, nil
-		case "false":
-			return false, nil
-		}
-		return nil, fmt.Errorf("%s must be true or false", show(value))
-	}
-	return nil, fmt.Errorf("%s must be text in quotes", show(value))
-}
-
-// show formats a value as TOML, also for messages.
-func show(value any) string {
-	switch v := value.(type) {
-	case string:
-		return strconv.Quote(v)
-	case time.Duration:
-		return strconv.Quote(v.String())
-	}
-	return fmt.Sprint(value)
 }
 
 // fillDurations sets the defaults that depend on heartbeat_timeout, to the same values as

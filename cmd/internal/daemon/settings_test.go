@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -14,22 +15,28 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/endpoint"
 )
 
 const examples = "../../../deploy/examples"
 
-// read returns the settings of a folder, with no options and a clean environment.
+// read returns the settings of a folder and their sources, with no options and a clean environment.
 func read(t *testing.T, dir string) (Settings, map[string]string) {
 	t.Helper()
-	for _, s := range settings {
-		t.Setenv(s.env(), "")
+	keys := new(Settings).keys()
+	for _, k := range keys {
+		t.Setenv(k.Env(), "")
 	}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	addFlags(flags)
-	out, sources, faults := readSettings(dir, flags, os.Getenv)
-	if len(faults) > 0 {
-		t.Fatal(faults)
+	out, l := readSettings(dir, flags)
+	if len(l.Problems) > 0 {
+		t.Fatal(l.Problems)
+	}
+	sources := map[string]string{}
+	for _, k := range keys {
+		sources[k.Name] = l.Source(k.Name)
 	}
 	return out, sources
 }
@@ -47,8 +54,8 @@ func TestSample(t *testing.T) {
 		active.WriteString(m[1] + "\n")
 	}
 	var want []string
-	for _, s := range settings[1:] { // the name cannot be in the file
-		want = append(want, s.key)
+	for _, k := range new(Settings).keys()[1:] { // the name cannot be in the file
+		want = append(want, k.Name)
 	}
 	slices.Sort(keys)
 	slices.Sort(want)
@@ -90,38 +97,39 @@ func TestSample_asItIs(t *testing.T) {
 	}
 }
 
-// TestSettingsTable: the table has every field of the struct, and get is right.
+// TestSettingsTable: each field of the struct has one key, which --help names.
 func TestSettingsTable(t *testing.T) {
-	typ := reflect.TypeFor[Settings]()
-	if typ.NumField() != len(settings) {
-		t.Errorf("%d fields, %d keys", typ.NumField(), len(settings))
+	var s Settings
+	fields, keys := reflect.ValueOf(&s).Elem(), s.keys()
+	if fields.NumField() != len(keys) {
+		t.Errorf("%d fields, %d keys", fields.NumField(), len(keys))
 	}
-	for i := range typ.NumField() {
-		key := typ.Field(i).Tag.Get("mapstructure")
-		at := slices.IndexFunc(settings, func(s setting) bool { return s.key == key })
+	for i := range fields.NumField() {
+		at := slices.IndexFunc(keys, func(k settings.Key) bool { return k.To == fields.Field(i).Addr().Interface() })
 		if at < 0 {
-			t.Errorf("%s: no key %q", typ.Field(i).Name, key)
-			continue
+			t.Errorf("%s has no key", fields.Type().Field(i).Name)
+		} else if !strings.Contains(usage, "--"+keys[at].Flag()) {
+			t.Errorf("--help does not name --%s", keys[at].Flag())
 		}
-		var s Settings
-		field := reflect.ValueOf(&s).Elem().Field(i)
-		value := reflect.ValueOf(settings[at].def)
-		switch field.Kind() {
-		case reflect.String:
-			value = reflect.ValueOf("other")
-		case reflect.Bool:
-			value = reflect.ValueOf(true)
+	}
+}
+
+// TestReference: the manual has a row for each key, with its default.
+func TestReference(t *testing.T) {
+	text, err := os.ReadFile("../../../deploy/docs/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "\n## "+SettingsFile+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	s := defaults()
+	for _, k := range s.keys()[1:] { // the name cannot be in the file
+		want := "\n| `" + k.Name + "` | "
+		if def := fmt.Sprint(k.Value()); def != "" && def != "0s" {
+			want += "`" + def + "` | "
 		}
-		if value.Type() != field.Type() {
-			t.Errorf("%s: default of type %v, want %v", key, value.Type(), field.Type())
-			continue
-		}
-		field.Set(value)
-		if got := settings[at].get(&s); got != value.Interface() {
-			t.Errorf("%s: get returns %v, want %v", key, got, value)
-		}
-		if !strings.Contains(usage, "--"+settings[at].flag()) {
-			t.Errorf("--help does not name --%s", settings[at].flag())
+		if !strings.Contains(section, want) {
+			t.Errorf("no row begins with %q", want)
 		}
 	}
 }
@@ -185,7 +193,7 @@ func TestFindSelf_fullName(t *testing.T) {
 func TestCreatable(t *testing.T) {
 	dir := t.TempDir()
 	deep := filepath.Join(dir, "a", "b")
-	if err := checkCreatable(deep); err != nil {
+	if err := settings.CheckCreatable(deep); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "a")); !errors.Is(err, os.ErrNotExist) {
@@ -195,7 +203,7 @@ func TestCreatable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if os.Geteuid() != 0 {
-		if err := checkCreatable(filepath.Join(dir, "closed", "x")); !errors.Is(err, os.ErrPermission) {
+		if err := settings.CheckCreatable(filepath.Join(dir, "closed", "x")); !errors.Is(err, os.ErrPermission) {
 			t.Errorf("a folder that may not be written: %v", err)
 		}
 	}
@@ -236,7 +244,8 @@ func TestSettings_encodings(t *testing.T) {
 		}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		addFlags(flags)
-		out, _, faults := readSettings(dir, flags, func(string) string { return "" })
+		out, l := readSettings(dir, flags)
+		faults := l.Texts(settings.Warning)
 		if all := strings.Join(faults, "\n"); (want == "") != (all == "") || !strings.Contains(all, want) || want == "" && out.LogLevel != "debug" {
 			t.Errorf("%q: faults %q, log_level %q", text, all, out.LogLevel)
 		}

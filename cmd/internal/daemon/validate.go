@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -12,10 +11,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/server/replica"
 )
@@ -26,20 +27,11 @@ const (
 	maxTimeout = time.Minute
 )
 
-// levels are the values of log_level.
-var levels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
+// validate notes the problems of the values.
+func (s *Settings) validate(l *settings.Loader) {
+	bad := func(format string, args ...any) { l.Blame(settings.Fatal, format, args...) }
 
-// validate returns the faults of the values, one line each.
-func (s *Settings) validate() []string {
-	var faults []string
-	bad := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
-
-	if _, ok := levels[s.LogLevel]; !ok {
-		bad("log_level = %q: choose debug, info, warn or error", s.LogLevel)
-	}
-	if s.LogFormat != "text" && s.LogFormat != "json" {
-		bad("log_format = %q: choose text or json", s.LogFormat)
-	}
+	l.CheckLog(s.LogLevel, s.LogFormat)
 	if s.LogStore != replica.LogStoreWAL && s.LogStore != replica.LogStoreBolt {
 		bad("log_store = %q: choose %s or %s", s.LogStore, replica.LogStoreWAL, replica.LogStoreBolt)
 	}
@@ -61,17 +53,81 @@ func (s *Settings) validate() []string {
 		bad("alert_program: %q must be an executable file with an absolute path", s.AlertProgram)
 	}
 
-	if err := checkCreatable(s.DataDir); err != nil {
+	if err := settings.CheckCreatable(s.DataDir); err != nil {
 		bad("data_dir: %v", err)
 	}
 	if !filepath.IsAbs(s.RunDir) {
 		bad("run_dir: %q must be an absolute path", s.RunDir)
 	}
-	if err := checkCreatable(s.MembershipDir); err != nil && !s.Development {
+	if err := settings.CheckCreatable(s.MembershipDir); err != nil && !s.Development {
 		bad("membership_dir: %v", err)
 	}
-	faults = append(faults, s.validateTimes()...)
-	return append(faults, s.validateTLS()...)
+	for _, fault := range append(s.validateTimes(), s.validateTLS()...) {
+		bad("%s", fault)
+	}
+}
+
+// rehearse notes what a start would only log or wait for, later and in its own words. It is for --check.
+func (s *Settings) rehearse(l *settings.Loader) {
+	if err := checkAppendable(s.AuditLog); err != nil {
+		l.Blame(settings.Mistake, "audit_log: %v", err)
+	}
+	// The default belongs to the service, not to whoever runs --check.
+	if err := settings.CheckCreatable(s.RunDir); err != nil && l.Source("run_dir") != settings.Default {
+		l.Blame(settings.Mistake, "run_dir: %v", err)
+	}
+	if s.HTTPListen != httpOff && (collide(s.HTTPListen, s.CoreListen) || collide(s.HTTPListen, s.RaftListen)) {
+		l.Blame(settings.Mistake, "http_listen = %q has the port of core_listen or raft_listen: choose another", s.HTTPListen)
+	}
+	if collide(s.CoreListen, s.RaftListen) {
+		l.Blame(settings.Mistake, "raft_listen = %q has the port of core_listen = %q: give them different ports", s.RaftListen, s.CoreListen)
+	}
+	for _, p := range s.ports() {
+		if !hasAddress(p.addr) {
+			l.Blame(settings.Warning, "%s = %q: this machine does not have the address, so a start would wait for it", p.key, p.addr)
+		}
+	}
+}
+
+// checkAppendable returns an error if a file can be neither appended to nor created. No path is no error.
+func checkAppendable(path string) error {
+	if path == "" {
+		return nil
+	}
+	target := path
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		target = filepath.Dir(path)
+	} else if err == nil && info.IsDir() {
+		return fmt.Errorf("%q is a directory: name a file", path)
+	}
+	if err := unix.Access(target, unix.W_OK); err != nil {
+		return fmt.Errorf("%q cannot be written (%s: %w): create the directory, and let this user write to it", path, target, err)
+	}
+	return nil
+}
+
+// collide reports whether two lists of valid addresses cannot both be listened on.
+func collide(a, b string) bool {
+	isAll := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+	return slices.ContainsFunc(endpoint.Split(a), func(a string) bool {
+		return slices.ContainsFunc(endpoint.Split(b), func(b string) bool {
+			hostA, portA, _ := net.SplitHostPort(a)
+			hostB, portB, _ := net.SplitHostPort(b)
+			return portA == portB && (hostA == hostB || isAll(hostA) || isAll(hostB))
+		})
+	})
+}
+
+// port is an address to listen on, with its key.
+type port struct{ key, addr string }
+
+func (s *Settings) ports() []port {
+	ports := []port{{"core_listen", s.CoreListen}, {"raft_listen", s.RaftListen}}
+	if s.HTTPListen != httpOff {
+		ports = append(ports, port{"http_listen", s.HTTPListen})
+	}
+	return ports
 }
 
 // validateTimes returns the faults of the durations between servers.
@@ -120,11 +176,7 @@ func (s *Settings) listenFaults(cluster *ccs.Config, self ccs.Server) []string {
 
 	s.fillHTTPListen()
 
-	ports := []struct{ key, addr string }{{"core_listen", s.CoreListen}, {"raft_listen", s.RaftListen}}
-	if s.HTTPListen != httpOff {
-		ports = append(ports, struct{ key, addr string }{"http_listen", s.HTTPListen})
-	}
-	for _, l := range ports {
+	for _, l := range s.ports() {
 		loopback, err := checkAddresses(l.addr)
 		switch {
 		case err != nil:
@@ -198,31 +250,6 @@ func checkAddress(text string) (loopback bool, err error) {
 		return false, fmt.Errorf("%q must begin with an IP address (0.0.0.0 or [::] for all)", text)
 	}
 	return addr.IsLoopback(), nil
-}
-
-// checkCreatable returns an error if dir can be neither used nor created. It creates
-// nothing.
-func checkCreatable(dir string) error {
-	if !filepath.IsAbs(dir) {
-		return fmt.Errorf("%q must be an absolute path", dir)
-	}
-	for at := filepath.Clean(dir); ; at = filepath.Dir(at) {
-		info, err := os.Stat(at)
-		switch {
-		case errors.Is(err, fs.ErrNotExist) && at != "/":
-			continue
-		case err != nil:
-			return fmt.Errorf("%q cannot be used: %w", dir, err)
-		case !info.IsDir():
-			return fmt.Errorf("%q cannot be used: %s is not a folder", dir, at)
-		}
-
-		const writeAndSearch = 2 | 1
-		if err := syscall.Access(at, writeAndSearch); err != nil {
-			return fmt.Errorf("%q cannot be used: this user may not write to %s (%w): make it the owner of the folder, or choose another", dir, at, err)
-		}
-		return nil
-	}
 }
 
 // findSelf returns this server and the source of its name: the given name with its

@@ -20,9 +20,10 @@ import (
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -52,7 +53,8 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 	flags.SetOutput(io.Discard)
 	addFlags(flags)
 	showVersion := flags.Bool("version", false, "print the version")
-	check := flags.Bool("check", false, "check the settings and exit")
+	check := flags.Bool("check", false, "check the settings, print their effective values and exit")
+	lenient := flags.Bool("lenient", false, settings.LenientUsage)
 	switch err := flags.Parse(args); {
 	case errors.Is(err, pflag.ErrHelp):
 		fmt.Fprintf(stdout, usage, filepath.Join(defaultConfig, SettingsFile), flags.FlagUsages())
@@ -68,24 +70,19 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 		return ExitOK
 	}
 
-	s, err := readSettings(flags)
-	if err != nil {
-		fmt.Fprintf(stderr, "gulm_noded: %v\n", err)
-		return ExitConfig
-	}
+	s, l := readSettings(flags)
 	if *check {
-		s.checkWatchdog(stderr)
-		fmt.Fprintf(stdout, "node %s of cluster %s: the settings are good\n", s.Name, s.Cluster)
-		return ExitOK
+		return s.check(l, settings.Failing(true, *lenient), stdout, stderr)
 	}
-	log, err := newLog(s, stderr)
-	if err != nil {
-		fmt.Fprintf(stderr, "gulm_noded: %v\n", err)
+	if l.Has(settings.Fatal) {
+		l.Write(stderr, "gulm_noded", settings.Fatal)
 		return ExitConfig
 	}
+	log := slog.New(settings.LogHandler(stderr, s.LogLevel, s.LogFormat))
 	if !isWanted() {
 		return ExitOK
 	}
+	l.Log(log)
 	protect(log)
 	slog.SetDefault(log) // for what the client library says about certificates
 	if err := run(s, log); err != nil {
@@ -93,21 +90,6 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 		return ExitFailed
 	}
 	return ExitOK
-}
-
-func newLog(s *Settings, to io.Writer) (*slog.Logger, error) {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(s.LogLevel)); err != nil {
-		return nil, fmt.Errorf("log_level is %q: want debug, info, warn or error", s.LogLevel)
-	}
-	options := &slog.HandlerOptions{Level: level}
-	switch s.LogFormat {
-	case "text":
-		return slog.New(slog.NewTextHandler(to, options)), nil
-	case "json":
-		return slog.New(slog.NewJSONHandler(escape.JSONWriter(to), options)), nil
-	}
-	return nil, fmt.Errorf("log_format is %q: want text or json", s.LogFormat)
 }
 
 // run runs the daemon until a signal stops it, or its session is over.
@@ -152,7 +134,7 @@ func lockFolder(dir string) (unlock func(), err error) {
 		return nil, err
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		pid, _ := io.ReadAll(f)
+		pid, _ := smallfile.Read(path, smallfile.Line)
 		_ = f.Close()
 		return nil, gulmerr.New(gulmerr.ErrInUse, "another node daemon runs on this machine: process %s (%s)", strings.TrimSpace(string(pid)), path)
 	}
@@ -259,7 +241,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	running.Go(d.forwarder.followMaster)
 	running.Go(func() { d.forwarder.showStopped(d.programs.ctx) })
 
-	sockets, _ := d.settings.sockets() // checked with the settings
+	sockets := d.settings.sockets()
 	var servers []*grpc.Server
 	failed := make(chan error, len(sockets))
 	for _, s := range sockets {

@@ -3,21 +3,16 @@ package noded
 import (
 	"cmp"
 	"fmt"
-	"net"
+	"io"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
-	"github.com/spf13/viper"
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // SettingsFile has the settings, in the folder of --config.
@@ -32,190 +27,155 @@ const corePort = "40040"
 // Settings are the settings of a node daemon.
 type Settings struct {
 	// Servers are lock servers as HOST or HOST:PORT. One that answers is enough.
-	Servers []string `mapstructure:"servers"`
+	Servers []string
 	// TLSCert, TLSKey and TLSCA are PEM files, by default node.pem, node.key and ca.pem in the folder of the settings. The
 	// certificate names the cluster and the node.
-	TLSCert string `mapstructure:"tls_cert"`
-	TLSKey  string `mapstructure:"tls_key"`
-	TLSCA   string `mapstructure:"tls_ca"`
+	TLSCert string
+	TLSKey  string
+	TLSCA   string
 	// Development allows unencrypted connections to loopback addresses. Cluster and Name are needed
 	// then.
-	Development bool   `mapstructure:"development"`
-	Cluster     string `mapstructure:"cluster"`
-	Name        string `mapstructure:"name"`
+	Development bool
+	Cluster     string
+	Name        string
 	// RunDir is a folder that is emptied by a boot. The sockets are there.
-	RunDir string `mapstructure:"run_dir"`
+	RunDir string
 	// Group may use the socket node.sock.
-	Group string `mapstructure:"group"`
+	Group string
 	// SessionsPerUser is how many programs of one user may be logged in.
-	SessionsPerUser int `mapstructure:"sessions_per_user"`
+	SessionsPerUser int
 	// Watchdog is the device that resets the machine when its locks are lost, such as /dev/watchdog;
 	// empty for none.
-	Watchdog        string        `mapstructure:"watchdog"`
-	WatchdogTimeout time.Duration `mapstructure:"watchdog_timeout"`
+	Watchdog        string
+	WatchdogTimeout time.Duration
 	// WatchdogFeedIdle keeps the watchdog fed without the lock servers while this machine holds nothing.
-	WatchdogFeedIdle bool `mapstructure:"watchdog_feed_idle"`
+	WatchdogFeedIdle bool
 	// KernelDLM says whether the daemon controls the kernel's DLM, for cluster file systems.
-	KernelDLM bool `mapstructure:"kernel_dlm"`
+	KernelDLM bool
 	// FcntlTimeout is how long the lock servers may be silent before fcntl locks of cluster file systems are refused.
-	FcntlTimeout time.Duration `mapstructure:"fcntl_timeout"`
-	LogLevel     string        `mapstructure:"log_level"`
-	LogFormat    string        `mapstructure:"log_format"`
+	FcntlTimeout time.Duration
+	LogLevel     string
+	LogFormat    string
 	// Sockets are further sockets, each for one lockspace.
-	Sockets []SocketSettings `mapstructure:"socket"`
+	Sockets []SocketSettings
 }
 
 // SocketSettings are a table [[socket]] in the settings file.
 type SocketSettings struct {
-	Lockspace string `mapstructure:"lockspace"`
-	Owner     string `mapstructure:"owner"`
-	Group     string `mapstructure:"group"`
-	// Mode is octal, "0660" by default.
-	Mode string `mapstructure:"mode"`
+	Lockspace string
+	Owner     string
+	Group     string
+	Mode      settings.Mode
 }
 
-// setting is a key that is also an option and an environment variable.
-type setting struct {
-	key, usage string
-	def        any
+// defaultMode is that of node.sock, and of other sockets that set none.
+const defaultMode = 0o660
+
+// defaults returns the settings of a daemon for which nothing is set.
+func defaults() *Settings {
+	return &Settings{
+		RunDir: filepath.Dir(client.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: client.DefaultWatchdogTimeout,
+		KernelDLM: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text",
+	}
 }
 
-// settings are those keys, in the order of --help.
-var settings = []setting{
-	{"servers", "lock servers, `HOST[:PORT],...`", []string{}},
-	{"tls_cert", "PEM `FILE` of the node's certificate (default node.pem in the folder of --config)", ""},
-	{"tls_key", "PEM `FILE` of its key (default node.key there)", ""},
-	{"tls_ca", "PEM `FILE` of the cluster's CA (default ca.pem there)", ""},
-	{"development", "unencrypted connections to loopback addresses; needs --cluster and --name", false},
-	{"cluster", "`NAME` of the cluster, if no certificate has it", ""},
-	{"name", "`NAME` of this node in nodes.ccs, if no certificate has it", ""},
-	{"run_dir", "`FOLDER` of the sockets, emptied by a boot", filepath.Dir(client.DefaultSocket)},
-	{"group", "`GROUP` that may use the socket", "gulm"},
-	{"sessions_per_user", "`NUMBER` of programs that one user may have", 1024},
-	{"watchdog", "`DEVICE` that resets the machine when its locks are lost", ""},
-	{"watchdog_timeout", "`TIME` after which the watchdog resets the machine", client.DefaultWatchdogTimeout},
-	{"watchdog_feed_idle", "do not reset a machine that holds nothing while the lock servers are away", false},
-	{"kernel_dlm", "control the kernel's DLM, for GFS2, OCFS2, Cluster MD and Cluster LVM", true},
-	{"fcntl_timeout", "`TIME` without the lock servers after which fcntl locks are refused", kerneldlm.DefaultFcntlTimeout},
-	{"log_level", "`LEVEL`: debug, info, warn or error", "info"},
-	{"log_format", "`FORMAT`: text or json", "text"},
+// keys returns the keys that are also options and environment variables, in the order in which they are shown.
+func (s *Settings) keys() []settings.Key {
+	return []settings.Key{
+		{Name: "servers", To: &s.Servers, Usage: "lock servers, `HOST[:PORT],...`"},
+		{Name: "tls_cert", To: &s.TLSCert, Usage: "PEM `FILE` of the node's certificate (default node.pem in the folder of --config)"},
+		{Name: "tls_key", To: &s.TLSKey, Usage: "PEM `FILE` of its key (default node.key there)"},
+		{Name: "tls_ca", To: &s.TLSCA, Usage: "PEM `FILE` of the cluster's CA (default ca.pem there)"},
+		{Name: "development", To: &s.Development, Usage: "unencrypted connections to loopback addresses; needs --cluster and --name"},
+		{Name: "cluster", To: &s.Cluster, Usage: "`NAME` of the cluster, if no certificate has it"},
+		{Name: "name", To: &s.Name, Usage: "`NAME` of this node in nodes.ccs, if no certificate has it"},
+		{Name: "run_dir", To: &s.RunDir, Usage: "`FOLDER` of the sockets, emptied by a boot"},
+		{Name: "group", To: &s.Group, Usage: "`GROUP` that may use the socket"},
+		{Name: "sessions_per_user", To: &s.SessionsPerUser, Usage: "`NUMBER` of programs that one user may have"},
+		{Name: "watchdog", To: &s.Watchdog, Usage: "`DEVICE` that resets the machine when its locks are lost"},
+		{Name: "watchdog_timeout", To: &s.WatchdogTimeout, Usage: "`TIME` after which the watchdog resets the machine"},
+		{Name: "watchdog_feed_idle", To: &s.WatchdogFeedIdle, Usage: "do not reset a machine that holds nothing while the lock servers are away"},
+		{Name: "kernel_dlm", To: &s.KernelDLM, Usage: "control the kernel's DLM, for GFS2, OCFS2, Cluster MD and Cluster LVM"},
+		{Name: "fcntl_timeout", To: &s.FcntlTimeout, Usage: "`TIME` without the lock servers after which fcntl locks are refused"},
+		{Name: "log_level", To: &s.LogLevel, Usage: "`LEVEL`: debug, info, warn or error"},
+		{Name: "log_format", To: &s.LogFormat, Usage: "`FORMAT`: text or json"},
+	}
 }
 
-func flagName(key string) string { return strings.ReplaceAll(key, "_", "-") }
+func (x *SocketSettings) keys() []settings.Key {
+	return []settings.Key{{Name: "lockspace", To: &x.Lockspace}, {Name: "owner", To: &x.Owner}, {Name: "group", To: &x.Group}, {Name: "mode", To: &x.Mode}}
+}
 
 // addFlags adds an option for each setting.
 func addFlags(flags *pflag.FlagSet) {
 	flags.String("config", defaultConfig, "`FOLDER` of "+SettingsFile)
-	for _, s := range settings {
-		switch def := s.def.(type) {
-		case bool:
-			flags.Bool(flagName(s.key), def, s.usage)
-		case []string:
-			flags.StringSlice(flagName(s.key), def, s.usage)
-		default:
-			flags.String(flagName(s.key), fmt.Sprint(def), s.usage)
-		}
-	}
+	settings.AddFlags(flags, defaults().keys())
 }
 
-// readSettings reads options, environment and file, in this order of precedence. The error names file and
-// key.
-func readSettings(flags *pflag.FlagSet) (*Settings, error) {
-	v := viper.NewWithOptions(viper.KeyDelimiter("\x00"))
-	for _, s := range settings {
-		v.SetDefault(s.key, s.def)
-		_ = v.BindEnv(s.key, "GULM_"+strings.ToUpper(s.key)) // fails only without a name
-		_ = v.BindPFlag(s.key, flags.Lookup(flagName(s.key)))
-	}
+// readSettings returns the effective settings, and the loader with their sources and problems. It changes nothing on the machine.
+func readSettings(flags *pflag.FlagSet) (*Settings, *settings.Loader) {
 	dir, _ := flags.GetString("config")
-	path := filepath.Join(dir, SettingsFile)
-	bad := func(format string, args ...any) error {
-		return gulmerr.New(gulmerr.ErrBadConfig, "%s: "+format, append([]any{path}, args...)...)
-	}
-
-	v.SetConfigFile(path)
-	if err := v.ReadInConfig(); err != nil && !os.IsNotExist(err) {
-		return nil, bad("%v", err)
-	}
-	known := []string{"socket"}
-	for _, s := range settings {
-		known = append(known, s.key)
-	}
-	for _, key := range v.AllKeys() {
-		if !slices.Contains(known, key) {
-			return nil, bad("there is no setting %q; the settings are %s", key, strings.Join(known, ", "))
-		}
-	}
-	s := &Settings{}
-	if err := v.UnmarshalExact(s); err != nil {
-		return nil, bad("%v", err)
+	s, l := defaults(), &settings.Loader{Path: filepath.Join(dir, SettingsFile), Converts: true}
+	var tables []settings.Table
+	l.Load(flags, append(s.keys(), settings.Key{Name: "socket", To: &tables}))
+	for _, t := range tables {
+		x := SocketSettings{Mode: defaultMode}
+		l.LoadTable("socket", t, x.keys())
+		s.addSocket(l, x, t.Line())
 	}
 	if !s.Development {
 		s.TLSCert = cmp.Or(s.TLSCert, filepath.Join(dir, "node.pem"))
 		s.TLSKey = cmp.Or(s.TLSKey, filepath.Join(dir, "node.key"))
 		s.TLSCA = cmp.Or(s.TLSCA, filepath.Join(dir, "ca.pem"))
 	}
-	if err := s.complete(); err != nil {
-		return nil, bad("%v", err)
+	if !l.Has(settings.Fatal) { // otherwise values are missing
+		s.validate(l)
 	}
-	return s, nil
+	return s, l
 }
-
-// complete fills in what follows from other settings, and checks them.
-func (s *Settings) complete() error {
-	if len(s.Servers) == 0 {
-		return fmt.Errorf("servers is not set: name one or more lock servers, such as servers = [\"lk1.example.com\"]")
-	}
-	for i, server := range s.Servers {
-		if _, _, err := net.SplitHostPort(server); err != nil {
-			s.Servers[i] = net.JoinHostPort(strings.Trim(server, "[]"), corePort)
-		}
-	}
-
-	switch {
-	case s.Development && (s.Cluster == "" || s.Name == ""):
-		return fmt.Errorf("development needs cluster and name, since there is no certificate that has them")
-	case s.SessionsPerUser < 1:
-		return fmt.Errorf("sessions_per_user is %d, must be at least 1", s.SessionsPerUser)
-	case s.FcntlTimeout <= 0:
-		return fmt.Errorf("fcntl_timeout is %v, must be above 0", s.FcntlTimeout)
-	case !filepath.IsAbs(s.RunDir):
-		return fmt.Errorf("run_dir is %q, must begin with /", s.RunDir)
-	}
-	if !s.Development {
-		cluster, name, err := client.TLSIdentity(s.TLSCert)
-		if err != nil {
-			return fmt.Errorf("%w: make one with gulm_tool cert issue node/NAME, or name its file in tls_cert", err)
-		}
-		if s.Cluster != "" && s.Cluster != cluster || s.Name != "" && s.Name != name {
-			return fmt.Errorf("certificate %s is that of node %q of cluster %q, not of %q of %q: leave cluster and name out", s.TLSCert, name, cluster, s.Name, s.Cluster)
-		}
-		s.Cluster, s.Name = cluster, name
-	}
-	_, err := s.sockets()
-	return err
-}
-
-// lockspaceName is a lockspace that can have a socket of its own.
-var lockspaceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,63}$`)
 
 // sockets returns all sockets.
-func (s *Settings) sockets() ([]*socket, error) {
-	all := []*socket{{name: nodeSocket, group: s.Group, mode: 0o660}}
+func (s *Settings) sockets() []*socket {
+	all := []*socket{{name: nodeSocket, group: s.Group, mode: defaultMode}}
 	for _, x := range s.Sockets {
-		if !lockspaceName.MatchString(x.Lockspace) {
-			return nil, fmt.Errorf("[[socket]] has lockspace = %q: want letters, digits, _ . : and -", x.Lockspace)
-		}
-		mode, err := strconv.ParseUint(x.Mode, 8, 9)
-		if x.Mode == "" {
-			mode, err = 0o660, nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("[[socket]] of lockspace %s has mode = %q: want octal digits such as 0660", x.Lockspace, x.Mode)
-		}
 		all = append(all, &socket{
-			name: "lockspace-" + x.Lockspace + ".sock", lockspaces: []string{x.Lockspace}, owner: x.Owner, group: x.Group, mode: os.FileMode(mode),
+			name: "lockspace-" + x.Lockspace + ".sock", lockspaces: []string{x.Lockspace}, owner: x.Owner, group: x.Group, mode: os.FileMode(x.Mode),
 		})
 	}
-	return all, nil
+	return all
+}
+
+// print writes the effective settings as TOML, with the source of each.
+func (s *Settings) print(w io.Writer, l *settings.Loader) {
+	for _, k := range s.keys() {
+		comment := l.Source(k.Name)
+		if comment == settings.Default {
+			comment += s.noteOnDefault(k.Name)
+		}
+		settings.Print(w, k, comment)
+	}
+	for _, x := range s.Sockets {
+		fmt.Fprintln(w, "\n[[socket]]")
+		for _, k := range x.keys() {
+			fmt.Fprintf(w, "%s = %s\n", k.Name, settings.Format(k.Value()))
+		}
+	}
+	fmt.Fprintln(w)
+}
+
+// noteOnDefault returns what there is to know about a default on this machine.
+func (s *Settings) noteOnDefault(key string) string {
+	switch key {
+	case "cluster", "name":
+		return ", from the certificate"
+	case "group":
+		if _, err := groupID(s.Group); err != nil {
+			return "; no such group here, so only the owner may use " + nodeSocket
+		}
+	case "run_dir":
+		if err := settings.CheckCreatable(s.RunDir); err != nil {
+			return "; " + err.Error()
+		}
+	}
+	return ""
 }

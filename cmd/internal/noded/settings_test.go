@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // read returns the settings of a file with this text, with options.
@@ -25,9 +27,9 @@ func read(t *testing.T, text string, options ...string) *Settings {
 	if err := flags.Parse(append(options, "--config", dir)); err != nil {
 		t.Fatal(err)
 	}
-	s, err := readSettings(flags)
-	if err != nil {
-		t.Fatal(err)
+	s, l := readSettings(flags)
+	if l.Has(settings.Fatal) {
+		t.Fatal(l.Problems)
 	}
 	return s
 }
@@ -48,17 +50,17 @@ func TestExample(t *testing.T) {
 		}
 		keys = append(keys, m[2])
 	}
-	for _, s := range settings {
-		want = append(want, s.key)
+	for _, k := range defaults().keys() {
+		want = append(want, k.Name)
 	}
 	if first := keys[:min(len(keys), slices.Index(keys, "socket"))]; !slices.Equal(sorted(first), sorted(want)) {
 		t.Errorf("the example has the keys\n%v, the daemon\n%v", first, want)
 	}
 
 	// Without the certificate, which is not there.
-	options := []string{"--development", "--cluster", "farm7", "--name", "fs01"}
+	options := []string{"--development", "--cluster", "farm7", "--name", "fs01", "--servers", "127.0.0.1"}
 	shown := read(t, active.String(), options...)
-	if len(shown.Sockets) != 2 || shown.Sockets[0] != (SocketSettings{"jobs", "root", "backup", "0660"}) {
+	if len(shown.Sockets) != 2 || shown.Sockets[0] != (SocketSettings{"jobs", "root", "backup", 0o660}) {
 		t.Errorf("sockets %+v", shown.Sockets)
 	}
 	needed := read(t, string(text), options...)
@@ -76,20 +78,21 @@ func sorted(keys []string) []string { return slices.Sorted(slices.Values(keys)) 
 
 // TestReference: the documents have a row for each setting, with its default.
 func TestReference(t *testing.T) {
-	text, err := os.ReadFile("../../../deploy/docs/nodes.md")
+	text, err := os.ReadFile("../../../deploy/docs/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## Settings\n")
-	_, table, _ := strings.Cut(section, "| setting | default | sets |\n|---|---|---|\n")
+	_, section, _ := strings.Cut(string(text), "\n## gulm_noded.toml\n")
+	_, table, _ := strings.Cut(section, "| key | default | sets |\n|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := strings.Split(table, "\n")
-	if len(rows) != len(settings) {
-		t.Fatalf("the table has %d rows, there are %d settings", len(rows), len(settings))
+	keys := defaults().keys()
+	if len(rows) != len(keys) {
+		t.Fatalf("the table has %d rows, there are %d settings", len(rows), len(keys))
 	}
-	for i, s := range settings {
-		want := "| `" + s.key + "` | "
-		if def := fmt.Sprint(s.def); def != "" && def != "[]" {
+	for i, k := range keys {
+		want := "| `" + k.Name + "` | "
+		if def := fmt.Sprint(k.Value()); def != "" && def != "[]" {
 			want += "`" + def + "` | "
 		}
 		if !strings.HasPrefix(rows[i], want) {
@@ -106,7 +109,8 @@ func TestCertificate_Default(t *testing.T) {
 	if err := flags.Parse([]string{"--config", dir, "--servers", "lk1"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readSettings(flags); err == nil || !strings.Contains(err.Error(), filepath.Join(dir, "node.pem")) || !strings.Contains(err.Error(), "gulm_tool cert") {
-		t.Errorf("error %v", err)
+	_, l := readSettings(flags)
+	if text := strings.Join(l.Texts(settings.Fatal), "\n"); !strings.Contains(text, filepath.Join(dir, "node.pem")) || !strings.Contains(text, "gulm_tool cert") {
+		t.Errorf("error %s", text)
 	}
 }

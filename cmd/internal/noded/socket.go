@@ -26,6 +26,9 @@ import (
 // nodeSocket is the socket for all lockspaces.
 const nodeSocket = "node.sock"
 
+// newSuffix ends the name of a socket until its permissions are set.
+const newSuffix = ".new"
+
 // socket is a socket in the run folder. Who may connect to it may join its lockspaces.
 type socket struct {
 	name string
@@ -43,12 +46,12 @@ func (s *socket) listen(dir string, log *slog.Logger) (net.Listener, error) {
 		return nil, err
 	}
 	// Under another name first, so that no program connects before the rights are set.
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path + ".new", Net: "unix"})
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path + newSuffix, Net: "unix"})
 	if err != nil {
 		return nil, err
 	}
 	l.SetUnlinkOnClose(false)
-	if err := errors.Join(s.setRights(path+".new", log), os.Rename(path+".new", path)); err != nil {
+	if err := errors.Join(s.setRights(path+newSuffix, log), os.Rename(path+newSuffix, path)); err != nil {
 		_ = l.Close()
 		return nil, err
 	}
@@ -61,19 +64,16 @@ func (s *socket) setRights(path string, log *slog.Logger) error {
 	mode := s.mode
 	uid, gid := -1, -1
 	if s.owner != "" {
-		u, err := user.Lookup(s.owner)
-		if err != nil {
+		var err error
+		if uid, err = userID(s.owner); err != nil {
 			return fmt.Errorf("socket %s: %w", s.name, err)
 		}
-		uid, _ = strconv.Atoi(u.Uid)
 	}
 	if s.group != "" {
-		g, err := user.LookupGroup(s.group)
-		if err != nil {
+		var err error
+		if gid, err = groupID(s.group); err != nil {
 			log.Warn("only the owner of the socket may use it", "file", s.name, "err", err)
 			mode &^= 0o070
-		} else {
-			gid, _ = strconv.Atoi(g.Gid)
 		}
 	}
 	if uid >= 0 || gid >= 0 {
@@ -82,6 +82,32 @@ func (s *socket) setRights(path string, log *slog.Logger) error {
 		}
 	}
 	return os.Chmod(path, mode)
+}
+
+// userID returns the ID of a user's name or number, as chown(1) does; -1 with an error.
+func userID(name string) (int, error) {
+	u, err := user.Lookup(name)
+	if err != nil {
+		return numericID(name, err)
+	}
+	return strconv.Atoi(u.Uid)
+}
+
+// groupID does the same for a group.
+func groupID(name string) (int, error) {
+	g, err := user.LookupGroup(name)
+	if err != nil {
+		return numericID(name, err)
+	}
+	return strconv.Atoi(g.Gid)
+}
+
+func numericID(name string, unknown error) (int, error) {
+	id, err := strconv.ParseUint(name, 10, 31)
+	if err != nil {
+		return -1, unknown
+	}
+	return int(id), nil
 }
 
 // serve returns the gRPC server of a socket.

@@ -20,14 +20,13 @@ func TestCheck_Watchdog(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string]string{
-		"":                            "",
-		"--watchdog-feed-idle":        "no effect without watchdog",
-		"--watchdog=" + os.DevNull:    "will not be armed",
-		"--watchdog=" + dir + "/none": "no such file",
-		"--watchdog-timeout=1ms --watchdog=" + dir: "must be 1s to",
-		"--servers=127.0.0.2 --watchdog=" + pipe:   "named pipe",
-		"--watchdog=" + pipe:                       "resets this machine after at most 25s (with the default expiry time), even if it holds no lock",
-		"--watchdog-feed-idle --watchdog=" + pipe:  "if it has a logged-in application",
+		"":                                        "",
+		"--watchdog-feed-idle":                    "no effect without watchdog",
+		"--watchdog=" + os.DevNull:                "will not be armed",
+		"--watchdog=" + dir + "/none":             "no such file",
+		"--servers=127.0.0.2 --watchdog=" + pipe:  "named pipe",
+		"--watchdog=" + pipe:                      "resets this machine after at most 25s (with the default expiry time), even if it holds no lock",
+		"--watchdog-feed-idle --watchdog=" + pipe: "if it has a logged-in application",
 	} {
 		var out, warnings bytes.Buffer
 		status := Main(strings.Fields("--check --development --cluster c --name n --servers 127.0.0.1 --config "+dir+" "+args), &out, &warnings)

@@ -1,0 +1,243 @@
+package noded
+
+import (
+	"bytes"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/proto/identity"
+)
+
+// verdict is what --check and a start make of settings.
+type verdict string
+
+const (
+	good      verdict = "good"
+	tolerated verdict = "fails --check, but starts"
+	rejected  verdict = "rejected"
+)
+
+// site is a directory with the certificate of node n1.
+type site struct {
+	t     *testing.T
+	dir   string
+	ca    *certtest.CA
+	files identity.Files
+}
+
+func newSite(t *testing.T) *site {
+	dir := t.TempDir()
+	s := &site{t, dir, certtest.New(t), identity.Files{Cert: dir + "/node.pem", Key: dir + "/node.key", CA: dir + "/ca.pem"}}
+	certtest.Write(t, s.files, s.ca.Issue("gulm://test/node/n1"), s.ca)
+	return s
+}
+
+// write writes the settings. They get a server unless they name some.
+func (s *site) write(text string) {
+	if !strings.Contains(strings.ToLower(text), "servers") {
+		text = "servers = [\"lk1\"]\n" + text
+	}
+	if err := os.WriteFile(filepath.Join(s.dir, SettingsFile), []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// expect runs --check, and looks for texts in what it prints.
+func (s *site) expect(what string, want verdict, args []string, texts ...string) string {
+	s.t.Helper()
+	var out bytes.Buffer
+	args = append(args, "--config", s.dir, "--check")
+	strict, lenient := Main(args, &out, &out), Main(append(args, "--lenient"), new(bytes.Buffer), new(bytes.Buffer))
+	got := map[[2]int]verdict{{ExitOK, ExitOK}: good, {ExitConfig, ExitOK}: tolerated, {ExitConfig, ExitConfig}: rejected}[[2]int{strict, lenient}]
+	if got != want || strings.Contains(out.String(), "are good") != (want == good) {
+		s.t.Errorf("%s: %s, want %s:\n%s", what, got, want, &out)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out.String(), text) {
+			s.t.Errorf("%s: no %q in:\n%s", what, text, &out)
+		}
+	}
+	return out.String()
+}
+
+func TestCheck_spellings(t *testing.T) {
+	s := newSite(t)
+	for _, tt := range []struct {
+		text string
+		want verdict
+		// shown is the effective value, or the remedy of a rejection.
+		shown string
+	}{
+		{`fcntl_timeout = "30s"`, good, `fcntl_timeout = "30s"`},
+		{`fcntl_timeout = 30`, tolerated, `fcntl_timeout = "30s"`},
+		{`fcntl_timeout = 2.5`, tolerated, `fcntl_timeout = "2.5s"`},
+		{`fcntl_timeout = 30000`, tolerated, `fcntl_timeout = "10s"`},
+		{`fcntl_timeout = 20_000_000_000`, tolerated, `fcntl_timeout = "20s"`},
+		{`fcntl_timeout = true`, tolerated, `fcntl_timeout = "10s"`},
+		{`fcntl_timeout = "30"`, rejected, `"30s"`},
+		{`fcntl_timeout = "-1s"`, rejected, "above 0"},
+		{`fcntl_timeout = 30s`, rejected, "in quotes"},
+		{"watchdog_timeout = 0.5\nwatchdog = \"/nonexistent\"", tolerated, `watchdog_timeout = "10s"`},
+		{"watchdog_timeout = \"1ms\"\nwatchdog = \"/nonexistent\"", rejected, `"1s" to "12h"`},
+		{`watchdog = false`, tolerated, `watchdog = ""`},
+		{`kernel_dlm = "false"`, good, "kernel_dlm = false"},
+		{`kernel_dlm = 0`, tolerated, "kernel_dlm = false"},
+		{`kernel_dlm = ""`, tolerated, "kernel_dlm = false"},
+		{`kernel_dlm = "no"`, rejected, "true or false"},
+		{`kernel_dlm = False`, rejected, "lower case"},
+		{`sessions_per_user = "010"`, good, "sessions_per_user = 10 "},
+		{`sessions_per_user = 1e3`, tolerated, "sessions_per_user = 1000 "},
+		{`sessions_per_user = true`, tolerated, "sessions_per_user = 1024 "},
+		{"sessions_per_user =\u00a05", rejected, "no-break space"},
+		{`sessions_per_user = 0`, rejected, "at least 1"},
+		{`LOG_level = "DEBUG"`, good, `log_level = "DEBUG"`},
+		{"log_level = \"warn\"\nLog_Level = \"debug\"", tolerated, `log_level = "debug"`},
+		{`log_level = "verbose"`, rejected, "debug, info, warn or error"},
+		{`log_format = ["text"]`, rejected, "text in quotes"},
+		{`log-level = "info"`, rejected, "did you mean log_level?"},
+		{`[logging]`, tolerated, `unknown key "logging"`},
+		{`group = "0"`, good, `group = "0"`},
+		{`group = "no-such-group"`, tolerated, "only the owner"},
+		{`run_dir = "run"`, rejected, "absolute path"},
+		{`run_dir = "/dev/null/run"`, tolerated, "cannot be used"},
+		{`run_dir = "/` + strings.Repeat("x", 100) + `"`, rejected, "shorter"},
+		{`name = "n2"`, rejected, "leave cluster and name out"},
+		{`servers = "lk1, lk2:7,"`, good, `servers = ["lk1:40040", "lk2:7"]`},
+		{`servers = ["fe80::1%eth0", "[2001:db8::1]", "192.0.2.1"]`, good, `["[fe80::1%eth0]:40040", "[2001:db8::1]:40040", "192.0.2.1:40040"]`},
+		{`servers = ["https://192.0.2.1:7/"]`, tolerated, `servers = ["192.0.2.1:7"]`},
+		{`servers = ["lk1:70000"]`, tolerated, `servers = ["lk1:40040"]`},
+		{`servers = ["192.0.2.256"]`, tolerated, "is not a host"},
+		{`servers = ["fe80::1"]`, tolerated, "add the interface"},
+		{`servers = [""]`, tolerated, "is not a host"},
+		{`servers = []`, rejected, "name one or more"},
+		{"\ufeff# c\rservers = [\"lk9\"]\r", good, "lk9:40040"},
+		{"[socket]\nlockspace = \"a\"", rejected, "[[socket]]"},
+		{"[[socket]]\nlockspace = \"a\"\nlog_level = \"info\"", rejected, "known are lockspace owner group mode (line 4)"},
+		{"[[socket]]\nlockspace = 1.10", tolerated, `lockspace = "1.10"`},
+		{"[[socket]]\nlockspace = \"a\"\nowner = \"no-such-user\"", tolerated, "create it"},
+		{`socket = [{lockspace = "a"}, {Lockspace = "a", mode = 600}]`, tolerated, `mode = "0600"`},
+		{"a = " + strings.Repeat("[", 1<<20), rejected, "check that it is a settings file"},
+	} {
+		s.write(tt.text)
+		texts := []string{tt.shown}
+		if tt.want != good {
+			texts = append(texts, "gulm_noded: "+filepath.Join(s.dir, SettingsFile)+":")
+		}
+		s.expect(fmt.Sprintf("%.80s", tt.text), tt.want, nil, texts...)
+	}
+}
+
+// TestSocket_modes: each spelling gives the socket the permissions that were meant, or fewer.
+func TestSocket_modes(t *testing.T) {
+	s := newSite(t)
+	for _, tt := range []struct {
+		want      verdict
+		mode      os.FileMode
+		spellings []string
+	}{
+		{good, 0o660, []string{`660`, `0o660`, `"0660"`, `"660"`, `"0o660"`, `0x1b0`, `0b110110000`, `+660`, `6_60`, `""`}},
+		{good, 0o600, []string{`600`, `0o600`}},
+		{good, 0o620, []string{`0o620`}},
+		{good, 0o400, []string{`400`}},
+		{good, 0o432, []string{`"0432"`}},
+		{tolerated, 0o660, []string{`432`, `"432"`, `660.0`}},
+		{tolerated, 0o600, []string{`true`, `0x294`, "600\nMode = 666"}},
+		{rejected, 0, []string{`0660`, `438`, `-660`, `1660`, `0x660`, `6.6`, `"rw-rw----"`, `[660]`}},
+	} {
+		for _, spelling := range tt.spellings {
+			text := "[[socket]]\nlockspace = \"a\"\nmode = " + spelling
+			s.write(text)
+			if s.expect(spelling, tt.want, nil, "mode"); tt.want == rejected {
+				continue
+			}
+			socket := read(t, text, "--development", "--cluster=c", "--name=n", "--servers=127.0.0.1").sockets()[1]
+			l, err := socket.listen(s.dir, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if info, err := os.Stat(filepath.Join(s.dir, socket.name)); err != nil || info.Mode().Perm() != tt.mode {
+				t.Errorf("mode = %s: %v, %v; want %v", spelling, info, err, tt.mode)
+			}
+			_ = l.Close()
+		}
+	}
+}
+
+func TestCheck_blamesTheSource(t *testing.T) {
+	s := newSite(t)
+	s.write(`log_level = "warn"`)
+	t.Setenv("GULM_LOG_LEVEL", "debug")
+	s.expect("variable", good, nil, `log_level = "debug"`, "# GULM_LOG_LEVEL")
+	s.expect("flag", good, []string{"--log-level=error"}, `log_level = "error"`, "# --log-level")
+	for flag, bad := range map[string]string{"log-level": "loud", "fcntl-timeout": "30", "sessions-per-user": "0", "run-dir": "run", "tls-cert": "none", "name": "n2"} {
+		variable := "GULM_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+		out := s.expect(flag, rejected, []string{"--" + flag, bad}, "gulm_noded: --"+flag+": ")
+		t.Setenv(variable, bad)
+		out += s.expect(variable, rejected, nil, "gulm_noded: "+variable+": ")
+		t.Setenv(variable, "")
+		if strings.Contains(out, SettingsFile) {
+			t.Errorf("%s: the file is blamed:\n%s", flag, out)
+		}
+	}
+	s.write(`fcntl_timeout = "soon"`)
+	s.expect("overridden", good, []string{"--fcntl-timeout=5s"}, "--fcntl-timeout overrides it")
+}
+
+func TestCheck_certificates(t *testing.T) {
+	s := newSite(t)
+	s.write("")
+	run := filepath.Join(s.dir, "run")
+	if out := s.expect("complete", good, []string{"--run-dir", run}, `name = "n1"`, s.files.Key); strings.Contains(out, "PRIVATE") {
+		t.Errorf("the key is shown:\n%s", out)
+	}
+	if _, err := os.Stat(run); err == nil {
+		t.Error("--check has created run_dir")
+	}
+	s.expect("no key, no CA", tolerated, []string{"--tls-key=none.key", "--tls-ca=none.pem"}, "none.key", "none.pem")
+	s.expect("endless CA", tolerated, []string{"--tls-ca=/dev/zero"}, "too large")
+	certtest.WriteCA(t, s.files.CA, certtest.New(t))
+	s.expect("another CA", tolerated, nil, "signed by a CA of the cluster")
+	early := func(c *x509.Certificate) { c.NotBefore = time.Now().Add(24 * time.Hour) }
+	certtest.Write(t, s.files, s.ca.Issue("gulm://test/node/n1", early), s.ca)
+	s.expect("not yet valid", tolerated, nil, "renew it")
+}
+
+func TestCheck_notAFile(t *testing.T) {
+	s := newSite(t)
+	path := filepath.Join(s.dir, SettingsFile)
+	s.write("")
+	if err := os.Truncate(path, 3<<30); err != nil {
+		t.Fatal(err)
+	}
+	s.expect("3 GB", rejected, nil, path, "too large")
+	_ = os.Remove(path)
+	s.expect("missing", rejected, nil, path+" does not exist")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.expect("FIFO", rejected, nil, path, "pipe")
+}
+
+// TestStart_withMistakes: a daemon starts with what --check rejects, and logs it.
+func TestStart_withMistakes(t *testing.T) {
+	f := newServers(t, 1, "n1")
+	text := "fcntl_timeout = 30\n[[socket]]\nlockspace = \"jobs\"\nmode = 432\n"
+	if err := os.WriteFile(filepath.Join(f.ConfigDir(), SettingsFile), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	daemon := f.startNode("n1")
+	path := filepath.Join(f.runDir("n1"), "lockspace-jobs.sock")
+	f.eventually("socket", func() bool { info, err := os.Stat(path); return err == nil && info.Mode().Perm() == 0o660 })
+	f.holder("a", "n1").reads(t, "held")
+	for _, warning := range []string{"fcntl_timeout: 30 is not a duration", "mode: 432 looks like 0660"} {
+		f.eventually(warning, func() bool { return strings.Contains(daemon.Log.String(), warning) })
+	}
+}

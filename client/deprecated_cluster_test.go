@@ -1,6 +1,3 @@
-//lint:file-ignore SA1019 These are the tests of the deprecated names.
-
-//nolint:staticcheck // these are the tests of the deprecated names
 package client_test
 
 import (

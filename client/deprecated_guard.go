@@ -27,7 +27,7 @@ type partedKey struct {
 	// The node's lock protects the rest.
 	calls   int
 	locking map[RangeOwner]bool // the holders that are in StatePart
-	// shrunk: the process may have no parts left, and nobody has checked yet.
+	// shrunk: the process may have no parts left, and no call has checked yet.
 	shrunk bool
 }
 

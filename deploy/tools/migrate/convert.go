@@ -67,7 +67,10 @@ func convert(old *oldState) (*conversion, error) {
 func (c *conversion) state(disks state.Disks) (*state.State, error) {
 	c.image.Disks = disks
 	s, err := state.FromImage(c.image, func(yield func(*lock.ResourceState) bool) {
-		for i := 0; i < len(c.resources) && yield(&c.resources[i]); i++ {
+		for i := range c.resources {
+			if !yield(&c.resources[i]) {
+				return
+			}
 		}
 	})
 	if err == nil {

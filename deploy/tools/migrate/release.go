@@ -36,10 +36,10 @@ func buildReader(ctx context.Context, source, work string) (string, error) {
 // unpackRelease writes the source of the release, with the reader, to the new directory tree.
 func unpackRelease(ctx context.Context, source, tree string) error {
 	// A subdirectory of the clone would limit the archive to itself.
-	var gitDir bytes.Buffer
-	err := command(ctx, &gitDir, "git", "-C", source, "rev-parse", "--absolute-git-dir")
+	var root bytes.Buffer
+	err := command(ctx, &root, "git", "-C", source, "rev-parse", "--show-toplevel")
 	if err == nil {
-		err = command(ctx, nil, "git", "-C", strings.TrimSuffix(gitDir.String(), "\n"), "archive", "-o", tree+".tar", release)
+		err = command(ctx, nil, "git", "-C", strings.TrimSuffix(root.String(), "\n"), "archive", "-o", tree+".tar", release)
 	}
 	if err != nil {
 		return fmt.Errorf("commit %.7s cannot be read: name a git clone of lock_gulmd with --source, and run git fetch --unshallow in a shallow one: %w",

@@ -31,6 +31,14 @@ func TestMain(m *testing.M) {
 func binary(t *testing.T, name string) string {
 	t.Helper()
 	proctest.Need(t, "git")
+	root, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// As in deploy/ci: root may test the clone of another user.
+	t.Setenv("GIT_CONFIG_COUNT", "1")
+	t.Setenv("GIT_CONFIG_KEY_0", "safe.directory")
+	t.Setenv("GIT_CONFIG_VALUE_0", root)
 	if err := command(t.Context(), nil, "git", "cat-file", "-e", release+"^{commit}"); err != nil {
 		proctest.Missing(t, "the git history: %v", err)
 	}

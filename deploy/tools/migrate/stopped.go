@@ -22,21 +22,15 @@ const probeTimeout = 3 * time.Second
 // lockAll takes the lock of each old directory, as its server does, so that none is running or starts.
 func lockAll(dirs []string) (unlock func(), err error) {
 	var files []*os.File
-	var seen []os.FileInfo
 	unlock = func() {
 		for _, f := range files {
 			f.Close()
 		}
 	}
-	lock := func(dir string) error {
-		info, err := os.Stat(dir)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(seen, func(other os.FileInfo) bool { return os.SameFile(info, other) }) {
+	lock := func(dir string, before []string) error {
+		if slices.ContainsFunc(before, func(other string) bool { return sameFile(dir, other) }) {
 			return fmt.Errorf("%s is given twice", dir)
 		}
-		seen = append(seen, info)
 		if _, err := os.Stat(filepath.Join(dir, "stable.bolt")); err != nil {
 			return fmt.Errorf("%s is not a data directory of release %.7s: %w", dir, release, err)
 		}
@@ -53,8 +47,8 @@ func lockAll(dirs []string) (unlock func(), err error) {
 		}
 		return nil
 	}
-	for _, dir := range dirs {
-		if err := lock(dir); err != nil {
+	for i, dir := range dirs {
+		if err := lock(dir, dirs[:i]); err != nil {
 			unlock()
 			return nil, err
 		}

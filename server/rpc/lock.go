@@ -90,10 +90,7 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 			return
 		}
 		var found member.Session
-		found, err = e.session(ctx, s, a.GetSession(), a.GetLoginId())
-		if err == nil {
-			err = checkClientRelease(s, a)
-		}
+		found, err = e.sessionToAttach(ctx, s, a)
 		if held != nil && (err == nil || errors.Is(err, gulmerr.ErrNoSession)) {
 			attached.Differing, lost = e.compareHoldings(s, a.GetSession(), held)
 		}

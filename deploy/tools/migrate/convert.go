@@ -18,6 +18,9 @@ import (
 // level is the first one that has state.Image.Migrated. It keeps out servers that would serve old clients.
 const level = 2
 
+// firstGuardID is above the lock IDs of clients, which count from 1, and below those of the kernel.
+const firstGuardID lock.ID = 1 << 62
+
 // conversion is the new state. No old session can go on, so a node whose sessions hold anything is expired, and all locks are
 // retained.
 type conversion struct {
@@ -268,7 +271,7 @@ func (c *conversion) addGuards(parts *byterange.FileState) (guards []lock.LockSt
 		order := c.image.Counters.Order
 		guards = append(guards, lock.LockState{
 			Session: lock.Session(p.Owner.Session), Entry: p.Owner.Entry, Granted: lock.CW, Requested: lock.CW,
-			ID: lock.ID(1<<63 | order), Order: order, Token: p.Token, Stamp: p.Stamp, // clients count their IDs from 1
+			ID: firstGuardID + lock.ID(order), Order: order, Token: p.Token, Stamp: p.Stamp,
 		})
 		p.Span = byterange.Span{End: spans.Max, Kind: byterange.Read}
 		flocks.Ranges = append(flocks.Ranges, p)

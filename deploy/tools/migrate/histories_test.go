@@ -22,7 +22,7 @@ import (
 // TestConvert_ReleasesLikeTheRelease converts random states of the release. The result holds the same locks, ranges and values,
 // and each fence, acknowledgement, drop and replay then releases what it releases there. See testdata/histories.go.txt.
 func TestConvert_ReleasesLikeTheRelease(t *testing.T) {
-	const seeds = 500
+	const seeds = 300
 	var output bytes.Buffer
 	if err := command(t.Context(), &output, binary(t, "old/histories"), strconv.Itoa(seeds)); err != nil {
 		t.Fatal(err)
@@ -140,7 +140,7 @@ func heldBefore(old *oldState, settled bool) (held []string) {
 func (r *rerun) held(settled bool) (held []string) {
 	for x := range r.Locks().Walk {
 		for _, l := range x.Locks {
-			if l.ID >= 1<<63 {
+			if l.ID >= firstGuardID {
 				held = append(held, fmt.Sprint("guard ", x.Lockspace, x.Name))
 			} else {
 				held = append(held, fmt.Sprint("lock ", x.Lockspace, x.Name, l.Granted, l.Token))

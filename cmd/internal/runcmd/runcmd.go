@@ -79,12 +79,7 @@ func Command(env *tool.Env) *cobra.Command {
 		Args:    cobra.ArbitraryArgs,
 
 		DisableFlagsInUseLine: true,
-		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
-			if err := cmd.Root().PersistentPreRunE(cmd, args); err != nil {
-				return failed(err) // the usual status 2 could be the command's
-			}
-			return nil
-		},
+		PersistentPreRunE:     checkGlobalFlags,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
 			if cmd.Flags().Changed("timeout") {
@@ -104,6 +99,18 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(tool.UnknownFlag(cmd, err)) })
 	return cmd
+}
+
+// checkGlobalFlags makes the root command's check, if it has one. Its usual exit status 2 could be that of the command.
+func checkGlobalFlags(cmd *cobra.Command, args []string) error {
+	check := cmd.Root().PersistentPreRunE
+	if check == nil {
+		return nil
+	}
+	if err := check(cmd, args); err != nil {
+		return failed(err)
+	}
+	return nil
 }
 
 func failed(err error) error { return &tool.StatusError{Status: ExitFailed, Err: err} }

@@ -7,23 +7,31 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"strconv"
 )
 
-// Command is exec.CommandContext for a job of RunLocked: the command is killed when ctx ends, and so when
-// the lock is in doubt. It keeps the lock if this program is killed; see Node.Inherit. The environment
-// variable TokenVariable has the lock's token.
+// Command is exec.CommandContext for a job of RunLocked. The command and its descendants, except daemons, are killed when
+// ctx ends, and so when the lock is in doubt. They keep the lock until they have exited, even if RunLocked returns or this
+// process is killed; deploy/docs/jobs.md has the details. The environment variable TokenVariable has the lock's token.
+//
+// If the caller replaces Cancel, the descendants are killed when the command has exited, and WaitDelay has passed or the job of
+// RunLocked has returned. Start fails with ErrUnavailable if the node daemon is away for five seconds.
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, name, args...)
-	if l := LockFrom(ctx); l != nil {
-		l.space.node.Inherit(cmd)
-		cmd.Env = append(cmd.Environ(), TokenVariable+"="+strconv.FormatUint(l.Token(), 10))
+	j := jobsFrom(ctx)
+	if j == nil {
+		return exec.CommandContext(ctx, name, args...)
 	}
-	return cmd
+	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
+	c.cmd = exec.CommandContext(c, name, args...)
+	c.cmd.Cancel = c.cancel
+	c.cmd.Env = withToken(c.cmd.Environ(), j.lock.Token())
+	if !j.only {
+		j.lock.space.node.Inherit(c.cmd)
+	}
+	return c.cmd
 }
 
-// Exec replaces this program by a command, within a job of RunLocked. The command keeps the lock, and so do
-// its children, until all have ended; see Node.KeepOverExec. It finds the token as with Command. Exec returns
+// Exec replaces this program by a command, within a job of RunLocked. The command and its descendants, except daemons, keep
+// the lock until they have exited, and are killed if the session ends before. It finds the token as with Command. Exec returns
 // only if that fails.
 func Exec(ctx context.Context, name string, args ...string) error {
 	path, err := exec.LookPath(name)
@@ -31,23 +39,31 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		return err
 	}
 	env := os.Environ()
-	if l := LockFrom(ctx); l != nil {
-		if err := errors.Join(l.space.node.KeepOverExec(), l.Valid()); err != nil {
+	if j := jobsFrom(ctx); j != nil {
+		var undo func()
+		if env, undo, err = j.become(ctx, withToken(env, j.lock.Token())); err != nil {
 			return err
 		}
-		env = withToken(env, l.Token())
+		defer undo()
+		if err := j.lock.Valid(); err != nil { // the node daemon may have taken long
+			return err
+		}
 	}
 	return &fs.PathError{Op: "execute", Path: path, Err: execFile(path, append([]string{name}, args...), env)}
 }
 
 // run calls job while the lock is held, and logs out.
-func (l *Lock) run(ctx context.Context, job func(context.Context) error) (err error) {
-	running, cancel := context.WithCancelCause(context.WithValue(ctx, lockKey{}, l))
+func (l *Lock) run(ctx context.Context, r *run, job func(context.Context) error) (err error) {
+	commands := &jobs{lock: l, only: r.commandOnly, lease: r.join.Lease, ending: make(chan struct{}), started: map[*command]bool{}}
+	running, cancel := context.WithCancelCause(context.WithValue(context.WithValue(ctx, lockKey{}, l), jobsKey{}, commands))
 	held := l.Context()
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer func() { // also after a panic
 		stop()
-		cancel(nil)
+		if held.Err() != nil { // job may have noticed that before its context did
+			cancel(context.Cause(held))
+		}
+		commands.end(ctx, func() { cancel(nil) })
 		if logoutErr := l.space.node.logoutOfRun(ctx); err == nil {
 			err = logoutErr
 		}

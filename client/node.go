@@ -74,6 +74,7 @@ type Node struct {
 	mu      sync.Mutex
 	err     error    // what ended the session
 	stopped []uint64 // see ShowStopped
+	jobs    nodeJobs
 	// silentPeers: see ShowSilentPeers
 	silentPeers []*gulmv1.SilentPeer
 	// silentServers: see watchPaths.
@@ -398,7 +399,7 @@ func (n *Node) Logout(ctx context.Context) error {
 	defer cancel()
 	_, err := n.servers.withMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{
-			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "",
+			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "", AfterJobs: n.jobs.awaited.Load(),
 		})
 		return err
 	})

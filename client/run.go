@@ -29,6 +29,8 @@ type run struct {
 	wait time.Duration
 	// minHold is 0 for none.
 	minHold time.Duration
+	// commandOnly: see WithCommandOnly.
+	commandOnly bool
 }
 
 // RunOption changes how RunLocked and Lead take their lock.
@@ -76,7 +78,7 @@ func RunLocked(ctx context.Context, name string, job func(ctx context.Context) e
 	if err != nil {
 		return err
 	}
-	return l.run(ctx, r.held(ctx, l, job))
+	return l.run(ctx, &r, r.held(ctx, l, job))
 }
 
 // lockKey is the key of the lock in the context of a job.

@@ -413,7 +413,7 @@ func (s *stream) write(ctx context.Context) {
 		message.Requests = n.pipe.nextBatch()
 		message.Confirmed = n.pipe.confirmed
 		if message.Beat != 0 {
-			message.Stopped, message.KernelUses = n.stopped, n.kernelUses
+			message.Stopped, message.KernelUses, message.Keepers = n.stopped, n.kernelUses, n.jobs.keepers
 			message.Waits = n.watchdogAlarm.before(n.shownWaits).toWire(now)
 			message.SilentPeers = slices.Concat(n.silentPeers, n.silentServers)
 		}

@@ -27,6 +27,8 @@ type SessionReport struct {
 	Troubles []Trouble
 	// Stopped are the programs of a node daemon that are stopped, by their sessions.
 	Stopped []uint64
+	// Keepers are the processes that keep the locks of a node daemon's finished programs, by their sessions.
+	Keepers map[uint64]Keepers
 	// Silent are the other members of kernel lockspaces that do not answer a node daemon.
 	Silent []SilentPeer
 	// Uses says for what a machine uses lockspaces of its kernel, by lockspace.
@@ -35,6 +37,18 @@ type SessionReport struct {
 	Unused uint64
 	// Waits are what the node waits for.
 	Waits []NodeWait
+}
+
+// Keepers are some of the processes that keep the locks of a finished program, and how many there are.
+type Keepers struct {
+	Processes []Keeper
+	Count     uint32
+}
+
+// Keeper is a process on a node.
+type Keeper struct {
+	PID  uint32
+	Name string
 }
 
 // NodeWait is a wait that a node has reported with its newest heartbeat.

@@ -93,6 +93,7 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 			Unimportant: x.Flags.Has(member.Unimportant), Locked: x.Flags.Has(member.Locked), Container: x.Flags.Has(member.Container),
 			Server: x.Flags.Has(member.Server), SinceMs: x.Since, Program: programToWire(&x.Program),
 			Stopped: slices.Contains(e.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
+			Keepers: keepersToWire(x.Number, e.cfg.Master.LastReport(x.Program.Daemon).Keepers),
 		}
 		if !proves {
 			w.WatchdogMs = 0 // fence_node would rely on it

@@ -228,6 +228,9 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 	if err != nil {
 		return nil, err
 	}
+	if req.GetAfterJobs() && f.programs.deferLogout(r) {
+		return &gulmv1.LogoutReply{}, nil
+	}
 	if f.programs.holdLeft(r) > 0 {
 		f.programs.loggedOut(r) // its watcher ends the session after the hold
 		return &gulmv1.LogoutReply{}, nil

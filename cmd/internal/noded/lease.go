@@ -1,10 +1,8 @@
 package noded
 
 import (
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
+	"math"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -40,48 +38,36 @@ func newLeaseDeadlines(lease, expiry time.Duration) leaseDeadlines {
 }
 
 // guardLeases ends programs under a lease before others can get their locks: nothing fences the machine
-// for such locks. It works without the servers, and before the daemon has logged in again.
+// for such locks. It also kills the jobs of an earlier session of the node. It works without the servers, and before the
+// daemon has logged in again.
 func (p *programs) guardLeases() {
 	for p.pause(guardPeriod) {
-		for _, r := range p.list() {
-			if r.Lease.Kill == 0 {
-				continue
-			}
-			session, silence, known := client.Silence(p.dir)
-			switch over := !known || session != r.Daemon; {
-			case over || silence >= r.Lease.Kill:
-				p.endFamily(r, unix.SIGKILL)
-			case silence >= r.Lease.Term && !r.warned:
-				r.warned = true
-				p.log.Error("program is ended, its lease runs out", "process", r, "session", p.session(r), "dur", silence)
-				p.endFamily(r, unix.SIGTERM)
-			case silence < r.Lease.Term:
-				r.warned = false
-			}
+		guarded := slices.DeleteFunc(p.list(), func(r *record) bool { return r.Lease.Kill == 0 && !p.jobs.Has(r.LoginID) })
+		for _, r := range guarded {
+			p.guard(r)
 		}
 	}
 }
 
-// endFamily sends a signal to a program and to all processes that keep its locks.
-func (p *programs) endFamily(r *record, s unix.Signal) {
-	r.process().signal(s)
-	files, _ := filepath.Glob("/proc/[0-9]*/fd/*") // fails only for a bad pattern
-	keeps := func(file string) bool {
-		to, err := os.Readlink(file) // fails if the process has ended
-		return err == nil && strings.HasSuffix(to, "/"+familyDir+"/"+r.LoginID)
+func (p *programs) guard(r *record) {
+	session, silence, known := client.Silence(p.dir)
+	if !known {
+		silence = math.MaxInt64
 	}
-	for _, file := range files {
-		pid, _ := strconv.Atoi(strings.Split(file, "/")[2])
-		if !keeps(file) || pid == r.PID || pid == os.Getpid() {
-			continue
+	switch over := known && session != r.Daemon; {
+	case r.Lease.Kill != 0 && (over || silence >= r.Lease.Kill):
+		p.endFamily(r, unix.SIGKILL)
+	case over:
+		p.killLostJobs(r)
+	case r.Lease.Kill == 0:
+		if p.jobs.KillOverdue(r.LoginID, silence) && !r.lost.Swap(true) {
+			p.log.Error("job is killed, its lease runs out", "process", r, "session", p.session(r))
 		}
-		fd, err := unix.PidfdOpen(pid, 0)
-		if err != nil {
-			continue
-		}
-		if keeps(file) { // no other process has the pid by now
-			_ = unix.PidfdSendSignal(fd, s, nil, 0)
-		}
-		_ = unix.Close(fd)
+	case silence >= r.Lease.Term && !r.warned:
+		r.warned = true
+		p.log.Error("program is ended, its lease runs out", "process", r, "session", p.session(r), "dur", silence)
+		p.endFamily(r, unix.SIGTERM)
+	case silence < r.Lease.Term:
+		r.warned = false
 	}
 }

@@ -137,18 +137,6 @@ func (p process) awaitEnd(ctx context.Context) error {
 	return err
 }
 
-// signal sends a signal to the process, unless another one has its pid by now.
-func (p process) signal(s unix.Signal) {
-	fd, err := unix.PidfdOpen(p.pid, 0)
-	if err != nil {
-		return // it has ended
-	}
-	defer unix.Close(fd)
-	if now, err := findProcess(p.pid, p.uid); err == nil && now.started == p.started {
-		_ = unix.PidfdSendSignal(fd, s, nil, 0) // fails if it has ended
-	}
-}
-
 // userNames remembers the names of users.
 var userNames sync.Map
 

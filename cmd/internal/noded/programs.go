@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/internal/jobtree"
 	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -29,9 +30,6 @@ const (
 	// familyDir has a file for each program that the program and its children keep locked.
 	familyDir = "families"
 )
-
-// familyPeriod is how often the daemon looks whether the children of an ended program have ended.
-const familyPeriod = 50 * time.Millisecond
 
 // retryPeriod is the pause before another attempt to end a session.
 const retryPeriod = 200 * time.Millisecond
@@ -55,6 +53,8 @@ type record struct {
 	Lease  leaseDeadlines `json:"lease"`
 	// LoggedOut: the program has asked for its logout, so its session ends although it runs.
 	LoggedOut bool `json:"logged_out,omitempty"`
+	// AfterJobs: that logout waits for its jobs.
+	AfterJobs bool `json:"after_jobs,omitempty"`
 	// Hold delays the end of its session; see awaitHold.
 	Hold minHold `json:"hold,omitzero"`
 
@@ -66,6 +66,10 @@ type record struct {
 	warned bool
 	// finished: its job has ended, and only Hold keeps the session.
 	finished atomic.Bool
+	// lost: the log says that its jobs were killed.
+	lost atomic.Bool
+	// keepers are the processes that keep its locks after it has finished.
+	keepers []jobtree.Named
 }
 
 func newRecord() *record { return &record{calling: make(chan struct{}, 1)} }
@@ -96,6 +100,8 @@ type daemonSession struct {
 type servers interface {
 	// endSession ends the session of a program that has ended. It returns nil if there is none.
 	endSession(ctx context.Context, r *record) error
+	// showKeepers says which processes keep the locks of finished programs.
+	showKeepers(all []*gulmv1.Keepers)
 }
 
 // programs has the programs of this machine. It watches each until it has ended, and ends its session.
@@ -104,6 +110,7 @@ type programs struct {
 	servers servers
 	kernel  kernel
 	log     *slog.Logger
+	jobs    *jobtree.Registry
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -124,6 +131,10 @@ func newPrograms(dir string, s servers, k kernel, log *slog.Logger) (*programs, 
 		}
 	}
 	if err := p.load(); err != nil {
+		return nil, err
+	}
+	var err error
+	if p.jobs, err = jobtree.Open(filepath.Join(dir, jobDir), log); err != nil {
 		return nil, err
 	}
 	p.watchers.Go(p.guardLeases)
@@ -251,6 +262,7 @@ func (p *programs) save(r *record) error {
 
 // forget removes a program whose session has ended.
 func (p *programs) forget(r *record) {
+	p.jobs.Clean(r.LoginID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.byID, r.LoginID)
@@ -327,10 +339,13 @@ func (p *programs) watch(r *record) {
 	if ctx.Err() != nil {
 		return // the next process of the daemon watches it
 	}
+	loggedOut, afterJobs := r.LoggedOut, r.AfterJobs
 	p.watchers.Go(func() {
 		defer cancel()
-		if r.LoggedOut {
-			p.end(r)
+		if loggedOut {
+			if !afterJobs || p.outwaitFamily(r) {
+				p.end(r)
+			}
 			return
 		}
 		err := p.kernel.awaitEnd(ctx, r.process())
@@ -347,32 +362,11 @@ func (p *programs) watch(r *record) {
 			}
 			return
 		}
-		if !p.awaitFamily(r) {
+		if !p.outwaitFamily(r) {
 			return
 		}
 		p.end(r)
 	})
-}
-
-// awaitFamily waits until no child of an ended program has its file open any more.
-func (p *programs) awaitFamily(r *record) bool {
-	f, err := os.OpenFile(filepath.Join(p.dir, familyDir, r.LoginID), os.O_RDWR, 0)
-	if err != nil {
-		return p.ctx.Err() == nil
-	}
-	defer f.Close()
-	for first := true; ; first = false {
-		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return true
-		}
-		if first {
-			p.log.Info("program has ended, its children keep its locks", "process", r, "session", p.session(r))
-		}
-		if !p.pause(familyPeriod) {
-			return false
-		}
-	}
 }
 
 // end ends the session of a program that has ended or logged out, however long the servers are away.
@@ -429,4 +423,5 @@ func (p *programs) close() {
 	p.cancel() // no watcher is started from now on
 	p.mu.Unlock()
 	p.watchers.Wait()
+	p.jobs.Close()
 }

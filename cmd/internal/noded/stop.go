@@ -121,6 +121,9 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			notify("WATCHDOG=1")
 		case <-tick.C:
 			if err := d.forwarder.node.Err(); err != nil {
+				for _, r := range d.programs.list() {
+					d.programs.killLostJobs(r)
+				}
 				return fmt.Errorf("session of the node is over: %w", err)
 			}
 			if stopping.IsZero() {
@@ -157,7 +160,7 @@ func (d *nodeDaemon) killPrograms() error {
 	d.log.Warn("programs killed, the machine shuts down", "reason", d.neededBy())
 	for _, r := range d.programs.list() {
 		if r.OnEnd == client.ReleaseLocks {
-			r.process().signal(unix.SIGKILL)
+			d.programs.endFamily(r, unix.SIGKILL)
 		}
 	}
 	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {

@@ -807,7 +807,10 @@ type LogoutRequest struct {
 	// becomes of its locks.
 	Ended bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
 	// The node whose LogoutReply.no_orphans is wanted, if any.
-	Node          string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	// For the node daemon: the session lasts until the caller's jobs, and all processes with its lock descriptor, have exited.
+	// The reply does not wait for that.
+	AfterJobs     bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -875,6 +878,13 @@ func (x *LogoutRequest) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *LogoutRequest) GetAfterJobs() bool {
+	if x != nil {
+		return x.AfterJobs
+	}
+	return false
 }
 
 type LogoutReply struct {
@@ -1367,7 +1377,9 @@ type Session struct {
 	// daemon.
 	Stopped bool `protobuf:"varint,68,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// The lock server that forwards the session's stream, since the node does not reach the master.
-	ForwardedBy   string `protobuf:"bytes,69,opt,name=forwarded_by,json=forwardedBy,proto3" json:"forwarded_by,omitempty"`
+	ForwardedBy string `protobuf:"bytes,69,opt,name=forwarded_by,json=forwardedBy,proto3" json:"forwarded_by,omitempty"`
+	// Set if the program has finished and other processes keep its locks, according to the newest heartbeat of the node daemon.
+	Keepers       *Keepers `protobuf:"bytes,140,opt,name=keepers,proto3" json:"keepers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1512,6 +1524,13 @@ func (x *Session) GetForwardedBy() string {
 		return x.ForwardedBy
 	}
 	return ""
+}
+
+func (x *Session) GetKeepers() *Keepers {
+	if x != nil {
+		return x.Keepers
+	}
+	return nil
 }
 
 // Fence is one entry of the ledger.
@@ -1922,13 +1941,15 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\bwatchdog\x18\n" +
 	" \x01(\v2\x16.gulm.v1.KnownWatchdogR\bwatchdog\x12\x1d\n" +
 	"\n" +
-	"no_orphans\x18\v \x01(\bR\tnoOrphans\"\x8a\x01\n" +
+	"no_orphans\x18\v \x01(\bR\tnoOrphans\"\xa9\x01\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
 	"\bshutdown\x18\x03 \x01(\bR\bshutdown\x12\x14\n" +
 	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x12\n" +
-	"\x04node\x18\x05 \x01(\tR\x04node\",\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1d\n" +
+	"\n" +
+	"after_jobs\x18\x06 \x01(\bR\tafterJobs\",\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"G\n" +
@@ -1970,7 +1991,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +
 	"\aleft_ms\x18\x03 \x01(\x03R\x06leftMs\x12\x14\n" +
-	"\x05locks\x18\x04 \x01(\x04R\x05locks\"\xf6\x03\n" +
+	"\x05locks\x18\x04 \x01(\x04R\x05locks\"\xa3\x04\n" +
 	"\aSession\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\tR\aprocess\x12\x14\n" +
@@ -1989,7 +2010,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\bsince_ms\x18B \x01(\x03R\asinceMs\x12*\n" +
 	"\aprogram\x18C \x01(\v2\x10.gulm.v1.ProgramR\aprogram\x12\x18\n" +
 	"\astopped\x18D \x01(\bR\astopped\x12!\n" +
-	"\fforwarded_by\x18E \x01(\tR\vforwardedBy\"\xf2\x02\n" +
+	"\fforwarded_by\x18E \x01(\tR\vforwardedBy\x12+\n" +
+	"\akeepers\x18\x8c\x01 \x01(\v2\x10.gulm.v1.KeepersR\akeepers\"\xf2\x02\n" +
 	"\x05Fence\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12)\n" +
@@ -2085,6 +2107,7 @@ var file_gulm_v1_core_proto_goTypes = []any{
 	(*ServerAddress)(nil), // 21: gulm.v1.ServerAddress
 	(NodeState)(0),        // 22: gulm.v1.NodeState
 	(*ProbeTrouble)(nil),  // 23: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),       // 24: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
 	20, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
@@ -2103,24 +2126,25 @@ var file_gulm_v1_core_proto_depIdxs = []int32{
 	14, // 13: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
 	23, // 14: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
 	7,  // 15: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	2,  // 16: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	17, // 17: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	13, // 18: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	3,  // 19: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	5,  // 20: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	9,  // 21: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	11, // 22: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	18, // 23: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	4,  // 24: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	8,  // 25: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	10, // 26: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	12, // 27: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	19, // 28: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	24, // [24:29] is the sub-list for method output_type
-	19, // [19:24] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	24, // 16: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	2,  // 17: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	17, // 18: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	13, // 19: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	3,  // 20: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	5,  // 21: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	9,  // 22: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	11, // 23: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	18, // 24: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	4,  // 25: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	8,  // 26: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	10, // 27: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	12, // 28: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	19, // 29: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }

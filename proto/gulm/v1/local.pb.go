@@ -200,6 +200,399 @@ func (x *EnclosingReply) GetSessions() []uint64 {
 	return nil
 }
 
+type AddJobRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	LoginId []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
+	// The caller becomes the command, and is moved into the job's cgroup before the reply. Otherwise it starts the command with
+	// CLONE_INTO_CGROUP, in the directory "gulm-job-" + `job` of the cgroup in which it is after the reply.
+	Exec bool `protobuf:"varint,2,opt,name=exec,proto3" json:"exec,omitempty"`
+	// The command's descendants are not part of the job.
+	CommandOnly bool `protobuf:"varint,3,opt,name=command_only,json=commandOnly,proto3" json:"command_only,omitempty"`
+	// The time-to-live of the lock under POLICY_LEASE, milliseconds, or 0. The job is killed before others can get the lock.
+	LeaseMs int64 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// The standard streams of the command except /dev/null, each as "MNT_ID:INO" from /proc/PID/fdinfo, or before Linux 5.14 as
+	// the target of its link in /proc/PID/fd. Optional: the daemon also looks at the command when it has started.
+	Streams []string `protobuf:"bytes,5,rep,name=streams,proto3" json:"streams,omitempty"`
+	// Why the caller cannot use a cgroup; empty if it can.
+	NoCgroup      string `protobuf:"bytes,6,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddJobRequest) Reset() {
+	*x = AddJobRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddJobRequest) ProtoMessage() {}
+
+func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddJobRequest.ProtoReflect.Descriptor instead.
+func (*AddJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *AddJobRequest) GetLoginId() []byte {
+	if x != nil {
+		return x.LoginId
+	}
+	return nil
+}
+
+func (x *AddJobRequest) GetExec() bool {
+	if x != nil {
+		return x.Exec
+	}
+	return false
+}
+
+func (x *AddJobRequest) GetCommandOnly() bool {
+	if x != nil {
+		return x.CommandOnly
+	}
+	return false
+}
+
+func (x *AddJobRequest) GetLeaseMs() int64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+func (x *AddJobRequest) GetStreams() []string {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+func (x *AddJobRequest) GetNoCgroup() string {
+	if x != nil {
+		return x.NoCgroup
+	}
+	return ""
+}
+
+type AddJobReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Why the job has no cgroup. If set, the caller appends `job` to the command's environment variable GULM_JOB.
+	NoCgroup      string `protobuf:"bytes,2,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddJobReply) Reset() {
+	*x = AddJobReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddJobReply) ProtoMessage() {}
+
+func (x *AddJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddJobReply.ProtoReflect.Descriptor instead.
+func (*AddJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AddJobReply) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *AddJobReply) GetNoCgroup() string {
+	if x != nil {
+		return x.NoCgroup
+	}
+	return ""
+}
+
+type JobStartedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// A child of the caller that has not been reaped, in the caller's PID namespace.
+	Pid           uint32 `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobStartedRequest) Reset() {
+	*x = JobStartedRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobStartedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobStartedRequest) ProtoMessage() {}
+
+func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobStartedRequest.ProtoReflect.Descriptor instead.
+func (*JobStartedRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *JobStartedRequest) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *JobStartedRequest) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+type JobStartedReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobStartedReply) Reset() {
+	*x = JobStartedReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobStartedReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobStartedReply) ProtoMessage() {}
+
+func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobStartedReply.ProtoReflect.Descriptor instead.
+func (*JobStartedReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
+}
+
+type KillJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillJobRequest) Reset() {
+	*x = KillJobRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillJobRequest) ProtoMessage() {}
+
+func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
+func (*KillJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *KillJobRequest) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+type KillJobReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillJobReply) Reset() {
+	*x = KillJobReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillJobReply) ProtoMessage() {}
+
+func (x *KillJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillJobReply.ProtoReflect.Descriptor instead.
+func (*KillJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+}
+
+type DropJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropJobRequest) Reset() {
+	*x = DropJobRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropJobRequest) ProtoMessage() {}
+
+func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropJobRequest.ProtoReflect.Descriptor instead.
+func (*DropJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DropJobRequest) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+type DropJobReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropJobReply) Reset() {
+	*x = DropJobReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropJobReply) ProtoMessage() {}
+
+func (x *DropJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropJobReply.ProtoReflect.Descriptor instead.
+func (*DropJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+}
+
 var File_gulm_v1_local_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_local_proto_rawDesc = "" +
@@ -212,10 +605,35 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x10EnclosingRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\",\n" +
 	"\x0eEnclosingReply\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions2\x81\x01\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xb3\x01\n" +
+	"\rAddJobRequest\x12\x19\n" +
+	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x12\n" +
+	"\x04exec\x18\x02 \x01(\bR\x04exec\x12!\n" +
+	"\fcommand_only\x18\x03 \x01(\bR\vcommandOnly\x12\x19\n" +
+	"\blease_ms\x18\x04 \x01(\x03R\aleaseMs\x12\x18\n" +
+	"\astreams\x18\x05 \x03(\tR\astreams\x12\x1b\n" +
+	"\tno_cgroup\x18\x06 \x01(\tR\bnoCgroup\"<\n" +
+	"\vAddJobReply\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1b\n" +
+	"\tno_cgroup\x18\x02 \x01(\tR\bnoCgroup\"7\n" +
+	"\x11JobStartedRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x10\n" +
+	"\x03pid\x18\x02 \x01(\rR\x03pid\"\x11\n" +
+	"\x0fJobStartedReply\"\"\n" +
+	"\x0eKillJobRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
+	"\fKillJobReply\"\"\n" +
+	"\x0eDropJobRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
+	"\fDropJobReply2\xf3\x02\n" +
 	"\fLocalService\x120\n" +
 	"\x04Hold\x12\x14.gulm.v1.HoldRequest\x1a\x12.gulm.v1.HoldReply\x12?\n" +
-	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReplyB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
+	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x126\n" +
+	"\x06AddJob\x12\x16.gulm.v1.AddJobRequest\x1a\x14.gulm.v1.AddJobReply\x12B\n" +
+	"\n" +
+	"JobStarted\x12\x1a.gulm.v1.JobStartedRequest\x1a\x18.gulm.v1.JobStartedReply\x129\n" +
+	"\aKillJob\x12\x17.gulm.v1.KillJobRequest\x1a\x15.gulm.v1.KillJobReply\x129\n" +
+	"\aDropJob\x12\x17.gulm.v1.DropJobRequest\x1a\x15.gulm.v1.DropJobReplyB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
 var (
 	file_gulm_v1_local_proto_rawDescOnce sync.Once
@@ -229,23 +647,39 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_gulm_v1_local_proto_goTypes = []any{
-	(*HoldRequest)(nil),      // 0: gulm.v1.HoldRequest
-	(*HoldReply)(nil),        // 1: gulm.v1.HoldReply
-	(*EnclosingRequest)(nil), // 2: gulm.v1.EnclosingRequest
-	(*EnclosingReply)(nil),   // 3: gulm.v1.EnclosingReply
+	(*HoldRequest)(nil),       // 0: gulm.v1.HoldRequest
+	(*HoldReply)(nil),         // 1: gulm.v1.HoldReply
+	(*EnclosingRequest)(nil),  // 2: gulm.v1.EnclosingRequest
+	(*EnclosingReply)(nil),    // 3: gulm.v1.EnclosingReply
+	(*AddJobRequest)(nil),     // 4: gulm.v1.AddJobRequest
+	(*AddJobReply)(nil),       // 5: gulm.v1.AddJobReply
+	(*JobStartedRequest)(nil), // 6: gulm.v1.JobStartedRequest
+	(*JobStartedReply)(nil),   // 7: gulm.v1.JobStartedReply
+	(*KillJobRequest)(nil),    // 8: gulm.v1.KillJobRequest
+	(*KillJobReply)(nil),      // 9: gulm.v1.KillJobReply
+	(*DropJobRequest)(nil),    // 10: gulm.v1.DropJobRequest
+	(*DropJobReply)(nil),      // 11: gulm.v1.DropJobReply
 }
 var file_gulm_v1_local_proto_depIdxs = []int32{
-	0, // 0: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
-	2, // 1: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
-	1, // 2: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	3, // 3: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0,  // 0: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
+	2,  // 1: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
+	4,  // 2: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
+	6,  // 3: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
+	8,  // 4: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	10, // 5: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	1,  // 6: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	3,  // 7: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	5,  // 8: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	7,  // 9: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	9,  // 10: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	11, // 11: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	6,  // [6:12] is the sub-list for method output_type
+	0,  // [0:6] is the sub-list for method input_type
+	0,  // [0:0] is the sub-list for extension type_name
+	0,  // [0:0] is the sub-list for extension extendee
+	0,  // [0:0] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_local_proto_init() }
@@ -259,7 +693,7 @@ func file_gulm_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_local_proto_rawDesc), len(file_gulm_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

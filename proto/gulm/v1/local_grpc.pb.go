@@ -21,8 +21,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LocalService_Hold_FullMethodName      = "/gulm.v1.LocalService/Hold"
-	LocalService_Enclosing_FullMethodName = "/gulm.v1.LocalService/Enclosing"
+	LocalService_Hold_FullMethodName       = "/gulm.v1.LocalService/Hold"
+	LocalService_Enclosing_FullMethodName  = "/gulm.v1.LocalService/Enclosing"
+	LocalService_AddJob_FullMethodName     = "/gulm.v1.LocalService/AddJob"
+	LocalService_JobStarted_FullMethodName = "/gulm.v1.LocalService/JobStarted"
+	LocalService_KillJob_FullMethodName    = "/gulm.v1.LocalService/KillJob"
+	LocalService_DropJob_FullMethodName    = "/gulm.v1.LocalService/DropJob"
 )
 
 // LocalServiceClient is the client API for LocalService service.
@@ -38,6 +42,15 @@ type LocalServiceClient interface {
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
 	// is a process of their job.
 	Enclosing(ctx context.Context, in *EnclosingRequest, opts ...grpc.CallOption) (*EnclosingReply, error)
+	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
+	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT, INVALID.
+	AddJob(ctx context.Context, in *AddJobRequest, opts ...grpc.CallOption) (*AddJobReply, error)
+	// JobStarted names the command, unless the caller has become it.
+	JobStarted(ctx context.Context, in *JobStartedRequest, opts ...grpc.CallOption) (*JobStartedReply, error)
+	// KillJob sends SIGKILL to the processes of a job until none is left. It does not wait for that.
+	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*KillJobReply, error)
+	// DropJob cancels AddJob for a command that was not started.
+	DropJob(ctx context.Context, in *DropJobRequest, opts ...grpc.CallOption) (*DropJobReply, error)
 }
 
 type localServiceClient struct {
@@ -68,6 +81,46 @@ func (c *localServiceClient) Enclosing(ctx context.Context, in *EnclosingRequest
 	return out, nil
 }
 
+func (c *localServiceClient) AddJob(ctx context.Context, in *AddJobRequest, opts ...grpc.CallOption) (*AddJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AddJobReply)
+	err := c.cc.Invoke(ctx, LocalService_AddJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) JobStarted(ctx context.Context, in *JobStartedRequest, opts ...grpc.CallOption) (*JobStartedReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JobStartedReply)
+	err := c.cc.Invoke(ctx, LocalService_JobStarted_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*KillJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(KillJobReply)
+	err := c.cc.Invoke(ctx, LocalService_KillJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) DropJob(ctx context.Context, in *DropJobRequest, opts ...grpc.CallOption) (*DropJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DropJobReply)
+	err := c.cc.Invoke(ctx, LocalService_DropJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LocalServiceServer is the server API for LocalService service.
 // All implementations must embed UnimplementedLocalServiceServer
 // for forward compatibility.
@@ -81,6 +134,15 @@ type LocalServiceServer interface {
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
 	// is a process of their job.
 	Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error)
+	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
+	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT, INVALID.
+	AddJob(context.Context, *AddJobRequest) (*AddJobReply, error)
+	// JobStarted names the command, unless the caller has become it.
+	JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error)
+	// KillJob sends SIGKILL to the processes of a job until none is left. It does not wait for that.
+	KillJob(context.Context, *KillJobRequest) (*KillJobReply, error)
+	// DropJob cancels AddJob for a command that was not started.
+	DropJob(context.Context, *DropJobRequest) (*DropJobReply, error)
 	mustEmbedUnimplementedLocalServiceServer()
 }
 
@@ -96,6 +158,18 @@ func (UnimplementedLocalServiceServer) Hold(context.Context, *HoldRequest) (*Hol
 }
 func (UnimplementedLocalServiceServer) Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enclosing not implemented")
+}
+func (UnimplementedLocalServiceServer) AddJob(context.Context, *AddJobRequest) (*AddJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method AddJob not implemented")
+}
+func (UnimplementedLocalServiceServer) JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method JobStarted not implemented")
+}
+func (UnimplementedLocalServiceServer) KillJob(context.Context, *KillJobRequest) (*KillJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
+}
+func (UnimplementedLocalServiceServer) DropJob(context.Context, *DropJobRequest) (*DropJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropJob not implemented")
 }
 func (UnimplementedLocalServiceServer) mustEmbedUnimplementedLocalServiceServer() {}
 func (UnimplementedLocalServiceServer) testEmbeddedByValue()                      {}
@@ -154,6 +228,78 @@ func _LocalService_Enclosing_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LocalService_AddJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AddJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).AddJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_AddJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).AddJob(ctx, req.(*AddJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_JobStarted_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JobStartedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).JobStarted(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_JobStarted_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).JobStarted(ctx, req.(*JobStartedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_KillJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KillJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).KillJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_KillJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).KillJob(ctx, req.(*KillJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_DropJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DropJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).DropJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_DropJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).DropJob(ctx, req.(*DropJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LocalService_ServiceDesc is the grpc.ServiceDesc for LocalService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -168,6 +314,22 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Enclosing",
 			Handler:    _LocalService_Enclosing_Handler,
+		},
+		{
+			MethodName: "AddJob",
+			Handler:    _LocalService_AddJob_Handler,
+		},
+		{
+			MethodName: "JobStarted",
+			Handler:    _LocalService_JobStarted_Handler,
+		},
+		{
+			MethodName: "KillJob",
+			Handler:    _LocalService_KillJob_Handler,
+		},
+		{
+			MethodName: "DropJob",
+			Handler:    _LocalService_DropJob_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

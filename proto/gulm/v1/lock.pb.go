@@ -562,7 +562,9 @@ type SessionRequest struct {
 	UnusedLocks *uint64 `protobuf:"varint,72,opt,name=unused_locks,json=unusedLocks,proto3,oneof" json:"unused_locks,omitempty"`
 	// With a heartbeat: what the node waits for, up to 16, for StatusReply.waits. Each heartbeat replaces the
 	// list, which is only in the master's memory. `node` and `server` are ignored.
-	Waits         []*Wait `protobuf:"bytes,130,rep,name=waits,proto3" json:"waits,omitempty"`
+	Waits []*Wait `protobuf:"bytes,130,rep,name=waits,proto3" json:"waits,omitempty"`
+	// With a heartbeat of a node daemon: for up to 1024 of its programs, for display.
+	Keepers       []*Keepers `protobuf:"bytes,140,rep,name=keepers,proto3" json:"keepers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -691,6 +693,13 @@ func (x *SessionRequest) GetUnusedLocks() uint64 {
 func (x *SessionRequest) GetWaits() []*Wait {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *SessionRequest) GetKeepers() []*Keepers {
+	if x != nil {
+		return x.Keepers
 	}
 	return nil
 }
@@ -2507,7 +2516,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xc3\x05\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xf0\x05\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2523,7 +2532,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vkernel_uses\x18G \x03(\v2'.gulm.v1.SessionRequest.KernelUsesEntryR\n" +
 	"kernelUses\x12&\n" +
 	"\funused_locks\x18H \x01(\x04H\x00R\vunusedLocks\x88\x01\x01\x12$\n" +
-	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x1a=\n" +
+	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x12+\n" +
+	"\akeepers\x18\x8c\x01 \x03(\v2\x10.gulm.v1.KeepersR\akeepers\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -2798,15 +2808,16 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	nil,                      // 28: gulm.v1.KernelLocksQuery.NodesEntry
 	(*ProbeTrouble)(nil),     // 29: gulm.v1.ProbeTrouble
 	(*Wait)(nil),             // 30: gulm.v1.Wait
-	(*LocksRequest)(nil),     // 31: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 32: gulm.v1.Resource
-	(*RangeFile)(nil),        // 33: gulm.v1.RangeFile
-	(Mode)(0),                // 34: gulm.v1.Mode
-	(Policy)(0),              // 35: gulm.v1.Policy
-	(ViewPhase)(0),           // 36: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 37: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 38: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 39: gulm.v1.ViewMember
+	(*Keepers)(nil),          // 31: gulm.v1.Keepers
+	(*LocksRequest)(nil),     // 32: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 33: gulm.v1.Resource
+	(*RangeFile)(nil),        // 34: gulm.v1.RangeFile
+	(Mode)(0),                // 35: gulm.v1.Mode
+	(Policy)(0),              // 36: gulm.v1.Policy
+	(ViewPhase)(0),           // 37: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 38: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 39: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 40: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
 	15, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
@@ -2819,48 +2830,49 @@ var file_gulm_v1_lock_proto_depIdxs = []int32{
 	10, // 7: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
 	27, // 8: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
 	30, // 9: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	31, // 10: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	28, // 11: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	32, // 12: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	33, // 13: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	14, // 14: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
-	13, // 15: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
-	14, // 16: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
-	18, // 17: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
-	17, // 18: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
-	34, // 19: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 20: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	34, // 21: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	35, // 22: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	36, // 23: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 24: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	34, // 25: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	37, // 26: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	21, // 27: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	34, // 28: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 29: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	34, // 30: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	20, // 31: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	22, // 32: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	26, // 33: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	24, // 34: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	25, // 35: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	38, // 36: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 37: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 38: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	6,  // 39: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	36, // 40: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	39, // 41: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	39, // 42: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	18, // 43: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	17, // 44: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 45: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	23, // 46: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	46, // [46:47] is the sub-list for method output_type
-	45, // [45:46] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	31, // 10: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	32, // 11: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	28, // 12: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	33, // 13: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	34, // 14: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	14, // 15: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
+	13, // 16: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
+	14, // 17: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
+	18, // 18: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
+	17, // 19: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
+	35, // 20: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 21: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	35, // 22: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	36, // 23: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	37, // 24: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 25: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	35, // 26: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	38, // 27: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	21, // 28: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	35, // 29: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 30: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	35, // 31: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	20, // 32: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	22, // 33: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	26, // 34: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	24, // 35: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	25, // 36: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	39, // 37: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 38: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	9,  // 39: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	6,  // 40: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	37, // 41: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	40, // 42: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	40, // 43: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	18, // 44: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
+	17, // 45: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
+	7,  // 46: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	23, // 47: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	47, // [47:48] is the sub-list for method output_type
+	46, // [46:47] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }

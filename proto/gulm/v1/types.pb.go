@@ -1957,6 +1957,122 @@ func (x *Wait) GetAgeMs() int64 {
 	return 0
 }
 
+// Keepers are the living processes that keep the locks of a program that has finished.
+type Keepers struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session of the program.
+	Session uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	// Up to 8 of them, and how many there are.
+	Processes     []*Keeper `protobuf:"bytes,2,rep,name=processes,proto3" json:"processes,omitempty"`
+	Count         uint32    `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Keepers) Reset() {
+	*x = Keepers{}
+	mi := &file_gulm_v1_types_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Keepers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Keepers) ProtoMessage() {}
+
+func (x *Keepers) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Keepers.ProtoReflect.Descriptor instead.
+func (*Keepers) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Keepers) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Keepers) GetProcesses() []*Keeper {
+	if x != nil {
+		return x.Processes
+	}
+	return nil
+}
+
+func (x *Keepers) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+type Keeper struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pid   uint32                 `protobuf:"varint,1,opt,name=pid,proto3" json:"pid,omitempty"`
+	// As ps shows it; up to 64 bytes.
+	Name          []byte `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Keeper) Reset() {
+	*x = Keeper{}
+	mi := &file_gulm_v1_types_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Keeper) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Keeper) ProtoMessage() {}
+
+func (x *Keeper) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Keeper.ProtoReflect.Descriptor instead.
+func (*Keeper) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Keeper) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *Keeper) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
 var File_gulm_v1_types_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_types_proto_rawDesc = "" +
@@ -2067,7 +2183,14 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\tR\tlockspace\x12\x16\n" +
 	"\x06server\x18\x05 \x01(\tR\x06server\x12\x15\n" +
-	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs*T\n" +
+	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\"h\n" +
+	"\aKeepers\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12-\n" +
+	"\tprocesses\x18\x02 \x03(\v2\x0f.gulm.v1.KeeperR\tprocesses\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\".\n" +
+	"\x06Keeper\x12\x10\n" +
+	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name*T\n" +
 	"\x04Mode\x12\v\n" +
 	"\aMODE_NL\x10\x00\x12\v\n" +
 	"\aMODE_CR\x10\x01\x12\v\n" +
@@ -2163,7 +2286,7 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_gulm_v1_types_proto_goTypes = []any{
 	(Mode)(0),             // 0: gulm.v1.Mode
 	(Flag)(0),             // 1: gulm.v1.Flag
@@ -2189,10 +2312,12 @@ var file_gulm_v1_types_proto_goTypes = []any{
 	(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
 	(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
 	(*Wait)(nil),          // 23: gulm.v1.Wait
-	nil,                   // 24: gulm.v1.Error.MetadataEntry
+	(*Keepers)(nil),       // 24: gulm.v1.Keepers
+	(*Keeper)(nil),        // 25: gulm.v1.Keeper
+	nil,                   // 26: gulm.v1.Error.MetadataEntry
 }
 var file_gulm_v1_types_proto_depIdxs = []int32{
-	24, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
+	26, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding
 	18, // 2: gulm.v1.Resource.locks:type_name -> gulm.v1.Lock
 	8,  // 3: gulm.v1.Resource.policy:type_name -> gulm.v1.Policy
@@ -2205,11 +2330,12 @@ var file_gulm_v1_types_proto_depIdxs = []int32{
 	0,  // 10: gulm.v1.RangeLock.mode:type_name -> gulm.v1.Mode
 	22, // 11: gulm.v1.RangeLock.blockers:type_name -> gulm.v1.RangeConflict
 	0,  // 12: gulm.v1.RangeConflict.mode:type_name -> gulm.v1.Mode
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	25, // 13: gulm.v1.Keepers.processes:type_name -> gulm.v1.Keeper
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_types_proto_init() }
@@ -2223,7 +2349,7 @@ func file_gulm_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_types_proto_rawDesc), len(file_gulm_v1_types_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,239 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"lock_gulmd/internal/jobtree"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+const (
+	// killAnswer is how long the node daemon has to kill a job before this process kills what it can. The daemon goes
+	// first because it may also kill what runs under sudo, and finds that by its living ancestors.
+	killAnswer = 250 * time.Millisecond
+	// killPatience is how long a node daemon that is away is still asked for that.
+	killPatience = time.Minute
+	// jobPeriod is how often this process looks whether a command has exited.
+	jobPeriod = 10 * time.Millisecond
+)
+
+// command is a Command with its job. It is also the context of the exec.Cmd, whose Start calls Done just before and just after
+// it starts the process. That is the only hook at which the caller has finished changing the Cmd.
+type command struct {
+	context.Context
+	cmd  *exec.Cmd
+	jobs *jobs
+
+	preparing, starting sync.Once
+	// The fields down to mu are set during Start.
+	err error // why it must not start
+	// id is the node daemon's, "" if only this process tracks the job.
+	id string
+	// restore undoes the changes to cmd.
+	restore func()
+	// cgroup is open from prepare to started, nil for none.
+	cgroup *os.File
+	// immortal: the caller wants nothing to happen when the context ends.
+	immortal bool
+	root     jobtree.Process
+	// spare keeps the end of the context from killing the job. It returns false if that is too late.
+	spare func() bool
+
+	mu sync.Mutex
+	// tree is nil if the command is not tracked.
+	tree *jobtree.Job
+
+	// killed: the node daemon has taken over the kill.
+	killed atomic.Bool
+	// reaped is closed when the job was killed after the end of the context.
+	reaped chan struct{}
+}
+
+// Done implements context.Context.
+func (c *command) Done() <-chan struct{} {
+	if c.cmd.Process != nil {
+		c.starting.Do(c.started)
+		return c.Context.Done()
+	}
+	c.preparing.Do(func() { c.err = c.prepare() })
+	if c.err != nil {
+		failed := make(chan struct{})
+		close(failed)
+		return failed
+	}
+	return c.Context.Done()
+}
+
+// Err implements context.Context.
+func (c *command) Err() error {
+	if err := c.Context.Err(); err != nil {
+		return err
+	}
+	return c.err
+}
+
+// prepare makes the job, and lets the command start in it.
+func (c *command) prepare() error {
+	cmd, l := c.cmd, c.jobs.lock
+	self, err := jobtree.Self()
+	if err != nil {
+		l.space.node.log.Warn("only the lock descriptor tracks the processes of a command", "err", err)
+	}
+	if err != nil || c.Context.Err() != nil || !l.held.Load() {
+		c.inheritAnyway()
+		return nil
+	}
+	tree := c.jobs.newTree(self, cmd)
+	if err := c.register(tree); err != nil {
+		return l.wrap("start a command under lock", err)
+	}
+	if c.id == "" {
+		c.inheritAnyway()
+	}
+
+	attr, env := cmd.SysProcAttr, cmd.Env
+	c.tree, c.restore = tree, func() { cmd.SysProcAttr, cmd.Env = attr, env }
+	if c.cgroup != nil {
+		cmd.SysProcAttr = jobtree.StartIn(c.cgroup, attr)
+	} else {
+		cmd.Env = tree.Mark(cmd.Environ())
+	}
+	if cmd.Cancel == nil { // Start would not call Done again
+		c.immortal = cmd.WaitDelay == 0
+		cmd.Cancel = func() error { return os.ErrProcessDone }
+	}
+	return nil
+}
+
+// inheritAnyway passes on the descriptor despite WithCommandOnly: nothing else keeps the lock if this process is killed.
+func (c *command) inheritAnyway() {
+	if c.jobs.only {
+		c.jobs.lock.space.node.Inherit(c.cmd)
+	}
+}
+
+// register tells the node daemon about the job, and opens its cgroup if it gets one that this process can use.
+func (c *command) register(tree *jobtree.Job) error {
+	req := &gulmv1.AddJobRequest{Streams: tree.Streams}
+	if jobtree.HasCgroup(c.cmd.SysProcAttr) {
+		req.NoCgroup = "the application has chosen one for the command"
+	}
+	for {
+		reply, err := c.jobs.add(c.Context, req)
+		if err != nil || reply == nil {
+			return err
+		}
+		c.id, tree.ID = reply.GetJob(), reply.GetJob()
+		c.jobs.registered.Store(true)
+		if reply.GetNoCgroup() != "" || req.GetNoCgroup() != "" {
+			return nil
+		}
+		if c.cgroup, err = tree.OpenCgroup(); err == nil {
+			return nil
+		}
+		c.jobs.drop(c.Context, c.id)
+		c.id, req.NoCgroup = "", err.Error()
+	}
+}
+
+// started records the process. It has not been reaped yet, so its PID is its own.
+func (c *command) started() {
+	if c.tree == nil {
+		return
+	}
+	c.restore()
+	if c.cgroup != nil {
+		_ = c.cgroup.Close()
+	}
+	pid := c.cmd.Process.Pid
+	c.tree.Started(pid)
+	c.root = c.tree.Root
+	if c.id != "" {
+		ctx, cancel := context.WithTimeout(c.Context, logoutMinimum)
+		defer cancel()
+		// Without this the daemon takes every process of the job for the command, which is safe.
+		_ = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+			_, err := daemon.JobStarted(ctx, &gulmv1.JobStartedRequest{Job: c.id, Pid: uint32(pid)})
+			return err
+		})
+	}
+	grace := c.cmd.WaitDelay
+	c.jobs.remember(c, func() { c.reap(grace) })
+}
+
+// cancel is the default of exec.Cmd.Cancel.
+func (c *command) cancel() error {
+	c.kill()
+	return c.cmd.Process.Kill()
+}
+
+// reap kills what is left of the job after the end of its context. The command may have exited long before, or the caller's own
+// Cancel may be ending it gracefully.
+func (c *command) reap(grace time.Duration) {
+	if c.immortal {
+		close(c.reaped)
+		return
+	}
+	timer := time.NewTimer(grace)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-c.jobs.ending:
+	}
+	for c.root.Alive() {
+		time.Sleep(jobPeriod)
+	}
+	c.kill()
+	close(c.reaped)
+	if c.id != "" {
+		c.askKill(killPatience)
+		c.jobs.forget(c)
+	}
+}
+
+// kill kills the processes of the job. It does not wait for their exit.
+func (c *command) kill() {
+	if c.id != "" && c.askKill(killAnswer) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.tree == nil {
+		return
+	}
+	for range 2 { // for children that were forked meanwhile
+		c.tree.Signal(syscall.SIGKILL)
+	}
+}
+
+// askKill reports whether the node daemon kills the job, or has found it over.
+func (c *command) askKill(patience time.Duration) bool {
+	if c.killed.Load() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), patience)
+	defer cancel()
+	err := c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+		_, err := daemon.KillJob(ctx, &gulmv1.KillJobRequest{Job: c.id})
+		return err
+	})
+	if err == nil || errors.Is(err, ErrInvalid) {
+		c.killed.Store(true)
+	}
+	return c.killed.Load()
+}
+
+// isDone reports whether no process of the job keeps the lock any more.
+func (c *command) isDone() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, done := c.tree.Keepers()
+	return done
+}

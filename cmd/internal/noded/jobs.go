@@ -1,0 +1,217 @@
+package noded
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/internal/jobtree"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
+)
+
+const (
+	// jobDir in the run directory has the jobs of the programs.
+	jobDir = "jobs"
+	// familyPeriod is the longest pause between two looks at the processes that keep the locks of a finished program.
+	familyPeriod = 50 * time.Millisecond
+	// logoutPatience is how long a logout waits for processes that are exiting, so that the lock is free when it returns.
+	logoutPatience = 200 * time.Millisecond
+	// holdersPeriod is how often /proc is scanned for the names of processes that only the descriptor shows.
+	holdersPeriod = 2 * time.Second
+	// maxKeepers is how many processes of one program the servers show.
+	maxKeepers = 8
+	// maxJobText bounds the texts of a request.
+	maxJobText = 4096
+)
+
+func (p process) inJob() jobtree.Process { return jobtree.Process{PID: p.pid, Started: p.started} }
+
+// descriptor returns how the path of the program's lock descriptor ends.
+func (r *record) descriptor() string { return "/" + familyDir + "/" + r.LoginID }
+
+// AddJob implements gulmv1.LocalServiceServer.
+func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1.AddJobReply, error) {
+	p := s.forwarder.programs
+	r, err := s.forwarder.own(ctx, req.GetLoginId())
+	switch streams := req.GetStreams(); {
+	case err != nil:
+		return nil, err
+	case p.hasLoggedOut(r):
+		return nil, gulmerr.New(gulmerr.ErrNoSession, "this program has logged out")
+	case len(streams) > 3 || slices.ContainsFunc(streams, func(id string) bool { return id == "" || len(id) > maxJobText }):
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "streams: want up to 3, of 1 to %d bytes each", maxJobText)
+	case req.GetLeaseMs() < 0 || req.GetLeaseMs() > 1<<32:
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "lease_ms is %d, which is negative or too large", req.GetLeaseMs())
+	}
+	j := jobtree.New(r.process().inJob(), r.UID)
+	j.Only, j.Streams, j.Descriptor = req.GetCommandOnly(), req.GetStreams(), r.descriptor()
+	if req.GetExec() {
+		j.Become()
+	}
+	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
+	noCgroup, err := p.jobs.Add(j, r.LoginID, lease.Kill, text.Clip(req.GetNoCgroup(), maxJobText))
+	if err != nil {
+		return nil, gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the job: %v", err)
+	}
+	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup}, nil
+}
+
+// forOwner makes a call that concerns a job of the caller, who need not be logged in any more.
+func forOwner(ctx context.Context, do func(owner jobtree.Process) error) error {
+	c, err := callerOf(ctx)
+	if err != nil {
+		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
+	}
+	if err := do(c.inJob()); err != nil {
+		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
+	}
+	return nil
+}
+
+// JobStarted implements gulmv1.LocalServiceServer.
+func (s localService) JobStarted(ctx context.Context, req *gulmv1.JobStartedRequest) (*gulmv1.JobStartedReply, error) {
+	return &gulmv1.JobStartedReply{}, forOwner(ctx, func(owner jobtree.Process) error {
+		return s.forwarder.programs.jobs.Started(req.GetJob(), owner, int(req.GetPid()))
+	})
+}
+
+// KillJob implements gulmv1.LocalServiceServer.
+func (s localService) KillJob(ctx context.Context, req *gulmv1.KillJobRequest) (*gulmv1.KillJobReply, error) {
+	return &gulmv1.KillJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Kill(req.GetJob(), owner) })
+}
+
+// DropJob implements gulmv1.LocalServiceServer.
+func (s localService) DropJob(ctx context.Context, req *gulmv1.DropJobRequest) (*gulmv1.DropJobReply, error) {
+	return &gulmv1.DropJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Drop(req.GetJob(), owner) })
+}
+
+// isInherited reports whether a process has the lock descriptor of a program open.
+func (p *programs) isInherited(r *record) bool {
+	f, err := os.Open(filepath.Join(p.dir, familyDir, r.LoginID))
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	defer f.Close()
+	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
+}
+
+// awaitFamily waits until no process keeps the locks of a finished program: none of its jobs, and none with its descriptor.
+// It calls kept after each look that has found some, and returns false if kept does or the daemon ends.
+func (p *programs) awaitFamily(r *record, kept func(keepers []jobtree.Named) bool) bool {
+	for pause := time.Millisecond; ; pause = min(2*pause, familyPeriod) {
+		inherited := p.isInherited(r)
+		keepers, done := p.jobs.Keepers(r.LoginID)
+		if done && !inherited {
+			return p.ctx.Err() == nil
+		}
+		if !kept(keepers) || !p.pause(pause) {
+			return false
+		}
+	}
+}
+
+// outwaitFamily is awaitFamily for any time. Meanwhile the servers show the processes.
+func (p *programs) outwaitFamily(r *record) bool {
+	defer p.setKeepers(r, nil)
+	var holders []jobtree.Named
+	nextScan, logged := time.Now().Add(logoutPatience), false
+	return p.awaitFamily(r, func(keepers []jobtree.Named) bool {
+		if len(keepers) == 0 && time.Now().After(nextScan) {
+			holders, nextScan = jobtree.Holders(r.descriptor(), 0), time.Now().Add(holdersPeriod)
+		}
+		if len(keepers) == 0 {
+			keepers = holders
+		}
+		if len(keepers) > 0 && !logged {
+			logged = true
+			p.log.Info("program has ended, its children keep its locks", "process", r, "session", p.session(r))
+		}
+		p.setKeepers(r, keepers)
+		return true
+	})
+}
+
+// deferLogout reports whether processes keep the locks of a program that logs out after its jobs. Its watcher then ends the session.
+func (p *programs) deferLogout(r *record) bool {
+	began := time.Now()
+	if p.awaitFamily(r, func([]jobtree.Named) bool { return time.Since(began) < logoutPatience }) {
+		return false
+	}
+	p.mu.Lock()
+	if !r.LoggedOut {
+		r.AfterJobs = true
+	}
+	p.mu.Unlock()
+	p.loggedOut(r)
+	return true
+}
+
+// setKeepers tells the servers which processes keep the locks of a program.
+func (p *programs) setKeepers(r *record, keepers []jobtree.Named) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if slices.Equal(r.keepers, keepers) {
+		return
+	}
+	r.keepers = keepers
+	var all []*gulmv1.Keepers
+	for _, r := range p.byID {
+		if len(r.keepers) == 0 {
+			continue
+		}
+		shown := &gulmv1.Keepers{Session: r.Session, Count: uint32(len(r.keepers))}
+		for _, k := range r.keepers[:min(len(r.keepers), maxKeepers)] {
+			shown.Processes = append(shown.Processes, &gulmv1.Keeper{Pid: uint32(k.PID), Name: []byte(k.Name)})
+		}
+		all = append(all, shown)
+	}
+	p.servers.showKeepers(all)
+}
+
+// showKeepers implements servers.
+func (f *forwarder) showKeepers(all []*gulmv1.Keepers) { f.node.ShowKeepers(all) }
+
+// endFamily sends a signal to a program and to all processes that keep its locks.
+func (p *programs) endFamily(r *record, s unix.Signal) {
+	p.mu.Lock()
+	finished := r.LoggedOut && (r.AfterJobs || r.Hold.For != 0)
+	p.mu.Unlock()
+	// The jobs come first: their processes are found by their living ancestors. No process gets the signal twice.
+	done := p.endJobs(r, s)
+	if !finished && !slices.Contains(done, r.process().inJob()) {
+		r.process().inJob().Signal(s)
+	}
+}
+
+// endJobs sends a signal to the processes that keep the locks of a program, and returns them. The program is one of them only
+// if it has become a command.
+func (p *programs) endJobs(r *record, s unix.Signal) []jobtree.Process {
+	done := p.jobs.Signal(r.LoginID, s)
+	if !p.isInherited(r) {
+		return done
+	}
+	for _, holder := range jobtree.Holders(r.descriptor(), r.UID) {
+		if holder.PID != r.PID && !slices.Contains(done, holder.Process) {
+			holder.Signal(s)
+		}
+	}
+	return done
+}
+
+// killLostJobs kills the jobs of a program whose session is over: others may have its locks, and nothing else tells a command.
+func (p *programs) killLostJobs(r *record) {
+	if !p.jobs.Has(r.LoginID) {
+		return
+	}
+	if !r.lost.Swap(true) {
+		p.log.Error("job is killed, its session is over", "process", r, "session", p.session(r))
+	}
+	p.endJobs(r, unix.SIGKILL)
+}

@@ -1,0 +1,378 @@
+package jobtree
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const (
+	// tendPeriod is how often the registry looks at each job. A job with a cgroup is followed only every cgroupTends times,
+	// for processes that were moved out of it.
+	tendPeriod  = 100 * time.Millisecond
+	cgroupTends = 10
+	// startTimeout is how long a job is kept for a command that does not start.
+	startTimeout = time.Minute
+	// MaxJobs is how many unfinished jobs a session may have.
+	MaxJobs = 4096
+)
+
+// Errors of a Registry.
+var (
+	ErrUnknown  = errors.New("the caller has no such job")
+	ErrNotChild = errors.New("the process is not a child of the caller")
+	ErrTooMany  = fmt.Errorf("the session has %d unfinished jobs, no more are allowed", MaxJobs)
+)
+
+// record is a job as its file has it.
+type record struct {
+	Job
+	// Login names the session whose locks the job keeps.
+	Login string `json:"login"`
+	// Deadline is the silence of the node after which the job must be killed, 0 for none.
+	Deadline time.Duration `json:"deadline,omitempty"`
+	// Killed: whatever it forks is killed too.
+	Killed bool `json:"killed,omitempty"`
+}
+
+// entry is a job in a registry. ID, Owner, Login and Deadline never change; mu guards the rest.
+type entry struct {
+	mu sync.Mutex
+	record
+	// saved is the content of its file.
+	saved string
+	added time.Time
+	// over: it has no keepers and will have none. Only its cgroup remains to be removed.
+	over bool
+}
+
+// Registry has the jobs of a node daemon, each in a file for the daemon's next process. A job stays until its last keeper
+// has exited, even if its session ends before. It is safe for concurrent use.
+type Registry struct {
+	dir string
+	log *slog.Logger
+
+	// moving is held while cgroups are made or dissolved, so that an application is not moved out of one that its next job needs.
+	moving sync.Mutex
+	// swept is when stale cgroups were last removed. moving guards it.
+	swept time.Time
+	// warned is when the last warning about a job without a cgroup was logged.
+	warned atomic.Pointer[time.Time]
+
+	tending sync.WaitGroup
+	closed  chan struct{}
+
+	mu   sync.Mutex
+	jobs map[string]*entry
+	// tends: a goroutine tends the jobs. It runs while there are any.
+	tends bool
+}
+
+// Open returns the registry in a directory that does not outlive the boot, with the jobs of the process that ran before.
+func Open(dir string, log *slog.Logger) (*Registry, error) {
+	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var loaded []*entry
+	for _, f := range files {
+		data, err := os.ReadFile(filepath.Join(dir, f.Name()))
+		if err != nil {
+			return nil, err
+		}
+		e := &entry{saved: string(data), added: time.Now()}
+		if json.Unmarshal(data, &e.record) != nil || e.ID != f.Name() {
+			_ = os.Remove(filepath.Join(dir, f.Name())) // it was being written
+			continue
+		}
+		loaded = append(loaded, e)
+	}
+	for _, e := range loaded {
+		r.insert(e)
+	}
+	return r, nil
+}
+
+// Close stops tending the jobs. They continue.
+func (r *Registry) Close() {
+	r.mu.Lock()
+	if !r.isClosed() {
+		close(r.closed)
+	}
+	r.mu.Unlock()
+	r.tending.Wait()
+}
+
+func (r *Registry) isClosed() bool {
+	select {
+	case <-r.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+func (r *Registry) insert(e *entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.jobs[e.ID] = e
+	if !r.tends && !r.isClosed() {
+		r.tends = true
+		r.tending.Go(r.tendAll)
+	}
+}
+
+// of returns the jobs of a session.
+func (r *Registry) of(login string) []*entry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var found []*entry
+	for _, e := range r.jobs {
+		if e.Login == login {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// save writes the file of a job if it has changed. The caller holds e.mu.
+func (r *Registry) save(e *entry) error {
+	data, err := json.Marshal(&e.record)
+	if err != nil || string(data) == e.saved {
+		return err
+	}
+	path := filepath.Join(r.dir, e.ID)
+	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
+		_ = os.Remove(path + ".new")
+		return err
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		return err
+	}
+	e.saved = string(data)
+	return nil
+}
+
+// with calls do for a job that is not over, and saves what has changed. With a full directory the last file stays valid.
+func (r *Registry) with(e *entry, do func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.over {
+		do()
+		_ = r.save(e)
+	}
+}
+
+// Add records a job of a session before its command starts. deadline is for KillOverdue. Unless noCgroup says why not, it makes
+// a cgroup for the job. It returns why the job has none, "" if it has one or needs none.
+func (r *Registry) Add(j *Job, login string, deadline time.Duration, noCgroup string) (string, error) {
+	if len(r.of(login)) >= MaxJobs {
+		return "", ErrTooMany
+	}
+	e := &entry{record: record{Job: *j, Login: login, Deadline: deadline}, added: time.Now()}
+	if noCgroup == "" && !j.isAlone() {
+		if err := r.place(e); err != nil {
+			noCgroup = err.Error()
+		}
+	}
+	err := r.save(e)
+	e.over = err != nil
+	r.insert(e)
+	if last, now := r.warned.Load(), time.Now(); err == nil && noCgroup != "" && (last == nil || now.Sub(*last) > time.Hour) {
+		r.warned.Store(&now)
+		r.log.Warn("job has no cgroup, some of its processes may go unnoticed", "process", j.Owner.PID, "reason", noCgroup)
+	}
+	return noCgroup, err
+}
+
+func (r *Registry) place(e *entry) error {
+	r.moving.Lock()
+	defer r.moving.Unlock()
+	err := e.place(func() error { return r.save(e) })
+	if err != nil && e.Cgroup != "" {
+		_ = cgroup(e.Cgroup).remove() // most often it was not made
+		e.Cgroup = ""
+	}
+	return err
+}
+
+// owned returns a job of owner.
+func (r *Registry) owned(id string, owner Process) (*entry, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.jobs[id]; e != nil && e.Owner == owner {
+		return e, nil
+	}
+	return nil, ErrUnknown
+}
+
+// Started records the command of a job; see Job.Started. A repeated call changes nothing.
+func (r *Registry) Started(id string, owner Process, pid int) error {
+	e, err := r.owned(id, owner)
+	if err != nil {
+		return err
+	}
+	r.with(e, func() {
+		if e.Root == (Process{}) && !e.Started(pid) {
+			err = ErrNotChild
+		}
+	})
+	return err
+}
+
+// Drop forgets a job whose command was not started.
+func (r *Registry) Drop(id string, owner Process) error {
+	e, err := r.owned(id, owner)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.over = true
+	r.remove(e)
+	return nil
+}
+
+// Kill kills the keepers of a job, and continues until none is left. It does not wait for that.
+func (r *Registry) Kill(id string, owner Process) error {
+	e, err := r.owned(id, owner)
+	if err == nil {
+		r.signal(e, syscall.SIGKILL)
+	}
+	return err
+}
+
+func (r *Registry) signal(e *entry, s syscall.Signal) (got []Process) {
+	r.with(e, func() {
+		e.Killed = e.Killed || s == syscall.SIGKILL
+		e.Signal(s)
+		got = slices.Clone(e.Doomed)
+	})
+	return got
+}
+
+// Signal sends a signal to the keepers of all jobs of a session, and returns them.
+func (r *Registry) Signal(login string, s syscall.Signal) (got []Process) {
+	for _, e := range r.of(login) {
+		got = append(got, r.signal(e, s)...)
+	}
+	return got
+}
+
+// KillOverdue kills the jobs of a session whose deadline a silence has reached. It reports whether there are any.
+func (r *Registry) KillOverdue(login string, silence time.Duration) (some bool) {
+	for _, e := range r.of(login) {
+		if e.Deadline != 0 && silence >= e.Deadline {
+			r.signal(e, syscall.SIGKILL)
+			some = true
+		}
+	}
+	return some
+}
+
+// Has reports whether a session has a job.
+func (r *Registry) Has(login string) bool { return len(r.of(login)) > 0 }
+
+// Keepers is Job.Keepers for all jobs of a session. The caller knows that its application starts no more commands.
+func (r *Registry) Keepers(login string) (keepers []Named, done bool) {
+	done = true
+	for _, e := range r.of(login) {
+		r.with(e, func() {
+			keepers = append(keepers, e.look()...)
+			done = done && e.over
+		})
+	}
+	return keepers, done
+}
+
+// look returns the keepers, and sets over. The caller holds mu.
+func (e *entry) look() (keepers []Named) {
+	if keepers, e.over = e.Keepers(); e.Killed && !e.over {
+		e.Signal(syscall.SIGKILL)
+	}
+	return keepers
+}
+
+// Clean removes what is left of the finished jobs of a session.
+func (r *Registry) Clean(login string) {
+	for _, e := range r.of(login) {
+		e.mu.Lock()
+		r.remove(e)
+		e.mu.Unlock()
+	}
+}
+
+// remove removes a job if it is over, unless its cgroup must stay for now. The caller holds e.mu.
+func (r *Registry) remove(e *entry) {
+	if !e.over || e.Cgroup != "" && !r.removeCgroup(cgroup(e.Cgroup)) {
+		return
+	}
+	_ = os.Remove(filepath.Join(r.dir, e.ID)) // else the next process finds the job over
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.jobs, e.ID)
+}
+
+func (r *Registry) removeCgroup(c cgroup) bool {
+	r.moving.Lock()
+	defer r.moving.Unlock()
+	if time.Since(r.swept) > time.Hour {
+		r.swept = time.Now()
+		c.parent().removeStale()
+	}
+	return c.remove() == nil
+}
+
+// tendAll tends the jobs until there are none.
+func (r *Registry) tendAll() {
+	tick := time.NewTicker(tendPeriod)
+	defer tick.Stop()
+	for round := 1; ; round++ {
+		select {
+		case <-r.closed:
+			return
+		case <-tick.C:
+		}
+		r.mu.Lock()
+		all := slices.Collect(maps.Values(r.jobs))
+		r.tends = len(all) > 0
+		r.mu.Unlock()
+		if len(all) == 0 {
+			return
+		}
+		for _, e := range all {
+			r.tend(e, round%cgroupTends == 0)
+		}
+	}
+}
+
+// tend follows a job, and removes it when it is over.
+func (r *Registry) tend(e *entry, thorough bool) {
+	r.with(e, func() {
+		starting := e.Root == Process{} && e.Owner.Alive() && time.Since(e.added) < startTimeout
+		switch {
+		case starting && e.Killed:
+			e.Signal(syscall.SIGKILL)
+		case e.Killed || !starting && !e.Root.Alive():
+			e.look()
+		case e.Cgroup == "" || thorough:
+			e.Follow()
+		}
+	})
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	r.remove(e)
+}

@@ -15,11 +15,10 @@ import (
 
 // Prefixes of the names of the cgroups that this package makes.
 const (
-	anyPrefix = "gulm-"
-	jobPrefix = anyPrefix + "job-"
+	jobPrefix = "gulm-job-"
 	// appPrefix: a process can start a child in another cgroup only if it may write to their common ancestor. An unprivileged
 	// application therefore stays in such a cgroup, which is its own, for as long as it has jobs below it.
-	appPrefix = anyPrefix + "app-"
+	appPrefix = "gulm-app-"
 )
 
 // cgroup is the directory of a cgroup v2. One that does not exist has no processes.
@@ -29,6 +28,7 @@ func (c cgroup) file(name string) string  { return filepath.Join(string(c), name
 func (c cgroup) child(name string) cgroup { return cgroup(c.file(name)) }
 func (c cgroup) parent() cgroup           { return cgroup(filepath.Dir(string(c))) }
 func (c cgroup) is(prefix string) bool    { return strings.HasPrefix(filepath.Base(string(c)), prefix) }
+func (c cgroup) isOurs() bool             { return c.is(jobPrefix) || c.is(appPrefix) }
 
 // cgroupOf returns the cgroup of a process, as the kernel names it to the caller.
 func cgroupOf(p Process) (cgroup, error) {
@@ -156,7 +156,7 @@ func (c cgroup) dissolve() error {
 // removeForeign removes the empty cgroups that the processes of a job have made below c.
 func (c cgroup) removeForeign() {
 	for _, child := range c.children() {
-		if !child.is(anyPrefix) {
+		if !child.isOurs() {
 			child.removeForeign()
 			_ = os.Remove(string(child))
 		}
@@ -176,7 +176,7 @@ func (c cgroup) remove() error {
 // node daemon loses its run directory.
 func (c cgroup) removeStale() {
 	for _, child := range c.children() {
-		if !child.is(anyPrefix) {
+		if !child.isOurs() {
 			continue
 		}
 		if info, err := os.Stat(string(child)); err == nil && time.Since(info.ModTime()) > startTimeout {

@@ -40,6 +40,7 @@ func TestMain(m *testing.M) {
 		"program":    program,
 		"gulm_tool":  func() { os.Exit(tool.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, toolCommand)) },
 		"runner":     runner,
+		"jobapp":     jobApp,
 	})
 }
 

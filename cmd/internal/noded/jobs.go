@@ -23,8 +23,6 @@ const (
 	familyPeriod = 50 * time.Millisecond
 	// logoutPatience is how long a logout waits for processes that are exiting, so that the lock is free when it returns.
 	logoutPatience = 200 * time.Millisecond
-	// holdersPeriod is how often /proc is scanned for the names of processes that only the descriptor shows.
-	holdersPeriod = 2 * time.Second
 	// maxKeepers is how many processes of one program the servers show.
 	maxKeepers = 8
 	// maxJobText bounds the texts of a request.
@@ -121,12 +119,13 @@ func (p *programs) awaitFamily(r *record, kept func(keepers []jobtree.Named) boo
 func (p *programs) outwaitFamily(r *record) bool {
 	defer p.setKeepers(r, nil)
 	var holders []jobtree.Named
-	nextScan, logged := time.Now().Add(logoutPatience), false
+	scanned, scanPause, logged := time.Now(), logoutPatience, false
 	return p.awaitFamily(r, func(keepers []jobtree.Named) bool {
-		if len(keepers) == 0 && time.Now().After(nextScan) {
-			holders, nextScan = jobtree.Holders(r.descriptor(), 0), time.Now().Add(holdersPeriod)
-		}
-		if len(keepers) == 0 {
+		if len(keepers) == 0 { // only a scan of /proc names those that have nothing but the descriptor
+			holders = slices.DeleteFunc(slices.Clone(holders), func(h jobtree.Named) bool { return !h.Alive() })
+			if len(holders) == 0 && time.Since(scanned) > scanPause {
+				holders, scanned, scanPause = jobtree.Holders(r.descriptor(), 0), time.Now(), min(4*scanPause, time.Minute)
+			}
 			keepers = holders
 		}
 		if len(keepers) > 0 && !logged {

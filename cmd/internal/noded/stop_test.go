@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // fakeSystemd is what the node daemon sees of it: a command and a socket for notifications.
@@ -184,6 +185,8 @@ func TestWatchdog(t *testing.T) {
 
 // ended is for programs without a session.
 type ended struct{}
+
+func (ended) showKeepers([]*gulmv1.Keepers) {}
 
 func (ended) endSession(context.Context, *record) error { return nil }
 

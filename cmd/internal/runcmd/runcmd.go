@@ -35,11 +35,14 @@ command's own. Of all commands that are run under one lock, one runs at a time i
 cluster. Needs gulm_noded on this machine, and neither settings nor a certificate: the global
 flags have no effect.
 
-The lock is released when the command has ended, with all processes that it has left behind.
-A process that closes files which it does not know, as daemons do, does not keep the lock.
-A command that is stopped keeps it. Without --lock the name is that of the command, without
-its folder: give one for commands such as sh. The command finds the token of the lock, a number
-that grows with each grant, in $GULM_TOKEN.
+The lock is released when the command and all its descendants have exited, except daemons:
+orphans in another session that have closed the inherited files. With --command-only no
+descendant keeps it. A command that is stopped keeps it. If the node loses its session,
+gulm_noded kills all processes that keep the lock.
+
+Without --lock the name is that of the command, without its directory: give one for commands
+such as sh. The command finds the token of the lock, a number that grows with each grant, in
+$GULM_TOKEN.
 
 For a cron job on several hosts give --wait 0 and a --min-hold that is longer than their clocks
 differ and shorter than the job's period. gulm_noded keeps the lock for that time after the
@@ -64,8 +67,9 @@ type job struct {
 	lease   time.Duration
 	minHold time.Duration
 	// hasLock tells an empty --lock from none.
-	hasLock bool
-	quiet   bool
+	quiet       bool
+	hasLock     bool
+	commandOnly bool
 }
 
 // Command returns the subcommand.
@@ -97,6 +101,7 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.DurationVar(&j.lease, "lease", 0, "no fence: others get the lock when this machine was silent for `D`; needs --lockspace")
 	flags.DurationVar(&j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
+	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(tool.UnknownFlag(cmd, err)) })
 	return cmd
 }
@@ -182,6 +187,9 @@ func (j *job) options(mode client.Mode, process string) []client.RunOption {
 	options := []client.RunOption{
 		client.WithConfig(client.Config{Process: process, Lease: j.lease}), client.WithMode(mode), client.WithLockspace(j.lockspace, join),
 		client.WithMinHold(j.minHold),
+	}
+	if j.commandOnly {
+		options = append(options, client.WithCommandOnly())
 	}
 	if j.hasWait {
 		options = append(options, client.WithWait(j.wait))

@@ -12,7 +12,7 @@ import (
 )
 
 // ProgramWords names the process of a session: for a program of the node daemon with pid and user, and
-// whether it is stopped.
+// whether it is stopped or which processes keep its locks.
 func ProgramWords(s *gulmv1.Session) string {
 	words := tool.Line(s.GetProcess())
 	if p := s.GetProgram(); p != nil {
@@ -21,7 +21,23 @@ func ProgramWords(s *gulmv1.Session) string {
 	if s.GetStopped() {
 		words += ", stopped"
 	}
-	return words
+	return words + keepersWords(s.GetKeepers())
+}
+
+// keepersWords names the first processes that keep the locks of a finished program; the JSON has more.
+func keepersWords(k *gulmv1.Keepers) string {
+	const most = 3
+	var names []string
+	for _, p := range k.GetProcesses()[:min(len(k.GetProcesses()), most)] {
+		names = append(names, fmt.Sprintf("%s[%d]", tool.Line(string(p.GetName())), p.GetPid()))
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	if more := int(k.GetCount()) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+	return ", finished; kept by " + strings.Join(names, " ")
 }
 
 // OnEnd returns what the end of a program means for its locks.
@@ -35,7 +51,11 @@ func ProgramToJSON(s *gulmv1.Session) *ProgramJSON {
 	if p == nil {
 		return nil
 	}
-	return &ProgramJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: OnEnd(p), Stopped: s.GetStopped()}
+	out := &ProgramJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: OnEnd(p), Stopped: s.GetStopped(), KeeperCount: s.GetKeepers().GetCount()}
+	for _, k := range s.GetKeepers().GetProcesses() {
+		out.Keepers = append(out.Keepers, KeeperJSON{k.GetPid(), string(k.GetName())})
+	}
+	return out
 }
 
 // receiveSessions returns the sessions of all nodes by their numbers.
@@ -60,4 +80,13 @@ type ProgramJSON struct {
 	User    string `json:"user"`
 	OnEnd   string `json:"on_end"`
 	Stopped bool   `json:"stopped"`
+	// Keepers are up to 8 of the KeeperCount processes that keep the locks of a finished program.
+	Keepers     []KeeperJSON `json:"keepers,omitempty"`
+	KeeperCount uint32       `json:"keeper_count,omitempty"`
+}
+
+// KeeperJSON is a living process of a job.
+type KeeperJSON struct {
+	PID  uint32 `json:"pid"`
+	Name string `json:"name"`
 }

@@ -54,7 +54,9 @@ func Exec(ctx context.Context, name string, args ...string) error {
 
 // run calls job while the lock is held, and logs out.
 func (l *Lock) run(ctx context.Context, r *run, job func(context.Context) error) (err error) {
-	commands := &jobs{lock: l, only: r.commandOnly, lease: r.join.Lease, ending: make(chan struct{}), started: map[*command]bool{}}
+	commands := &jobs{
+		lock: l, only: r.commandOnly, outer: jobsFrom(ctx), lease: r.join.Lease, ending: make(chan struct{}), started: map[*command]bool{},
+	}
 	running, cancel := context.WithCancelCause(context.WithValue(context.WithValue(ctx, lockKey{}, l), jobsKey{}, commands))
 	held := l.Context()
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })

@@ -44,6 +44,8 @@ func (n *Node) ShowKeepers(keepers []*gulmv1.Keepers) {
 type jobs struct {
 	lock *Lock
 	only bool
+	// outer are those of the enclosing call of RunLocked, nil for none.
+	outer *jobs
 	// lease is that of the lockspace, 0 for none.
 	lease time.Duration
 	// ending is closed when the function of RunLocked has returned.
@@ -95,12 +97,30 @@ func (j *jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) err
 	}
 }
 
+// describe adds the locks that a job keeps to its request, and the shortest of their leases.
+func (j *jobs) describe(req *gulmv1.AddJobRequest) {
+	req.LoginId, req.CommandOnly, req.LeaseMs, req.OuterLoginIds = j.lock.space.node.loginID, j.only, j.lease.Milliseconds(), nil
+	for outer := j.outer; outer != nil; outer = outer.outer {
+		n := outer.lock.space.node
+		if !n.cfg.local || outer.only && !j.only {
+			continue
+		}
+		req.OuterLoginIds = append(req.OuterLoginIds, n.loginID)
+		if ms := outer.lease.Milliseconds(); ms != 0 && (req.LeaseMs == 0 || ms < req.LeaseMs) {
+			req.LeaseMs = ms
+		}
+		if !req.GetExec() {
+			outer.registered.Store(true)
+		}
+	}
+}
+
 // add tells the node daemon about a job. The reply is nil if there is no daemon, or one that is too old for that.
 func (j *jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv1.AddJobReply, err error) {
 	n := j.lock.space.node
 	why := "the application has no node daemon"
 	if n.cfg.local {
-		req.LoginId, req.CommandOnly, req.LeaseMs = n.loginID, j.only, j.lease.Milliseconds()
+		j.describe(req)
 		asking, cancel := context.WithTimeout(ctx, answerTimeout)
 		defer cancel()
 		err = j.ask(asking, func(daemon gulmv1.LocalServiceClient) (err error) {

@@ -96,7 +96,7 @@ func (r *rig) start(script string) (*Job, *exec.Cmd) {
 
 	j := New(r.self, os.Geteuid())
 	j.Descriptor, j.Streams = "/descriptor", []string{StreamID(r.self.PID, int(out.Fd()))}
-	why, err := r.Add(j, "s", 0, r.noCgroup)
+	why, err := r.Add(j, []string{"s"}, 0, r.noCgroup)
 	must(r.t, err)
 	switch {
 	case why != r.noCgroup:
@@ -242,7 +242,7 @@ func TestRegistry_OnlyTheOwnerControlsAJob(t *testing.T) {
 			}
 		}
 		other := New(r.self, os.Geteuid())
-		_, err := r.Add(other, "s", 0, "not wanted")
+		_, err := r.Add(other, []string{"s"}, 0, "not wanted")
 		must(r.t, err)
 		if err := r.Started(other.ID, r.self, os.Getppid()); !errors.Is(err, ErrNotChild) {
 			r.t.Errorf("a process that is no child: %v", err)

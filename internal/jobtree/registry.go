@@ -16,10 +16,14 @@ import (
 )
 
 const (
-	// tendPeriod is how often the registry looks at each job. A job with a cgroup is followed only every cgroupTends times,
-	// for processes that were moved out of it.
+	// tendPeriod is how often the registry looks at a job without a cgroup. One with a cgroup needs that only for its removal,
+	// and for processes that were moved out of it, and gets it every cgroupTends times.
 	tendPeriod  = 100 * time.Millisecond
 	cgroupTends = 10
+	// restFactor bounds the CPU time that a large job costs: the next look at it comes that many times as long after the last
+	// one as that took, or after maxRest.
+	restFactor = 20
+	maxRest    = 2 * time.Second
 	// startTimeout is how long a job is kept for a command that does not start.
 	startTimeout = time.Minute
 	// MaxJobs is how many unfinished jobs a session may have.
@@ -36,15 +40,15 @@ var (
 // record is a job as its file has it.
 type record struct {
 	Job
-	// Login names the session whose locks the job keeps.
-	Login string `json:"login"`
+	// Logins name the sessions whose locks the job keeps, at least one.
+	Logins []string `json:"logins"`
 	// Deadline is the silence of the node after which the job must be killed, 0 for none.
 	Deadline time.Duration `json:"deadline,omitempty"`
 	// Killed: whatever it forks is killed too.
 	Killed bool `json:"killed,omitempty"`
 }
 
-// entry is a job in a registry. ID, Owner, Login and Deadline never change; mu guards the rest.
+// entry is a job in a registry. ID, Owner, Logins and Deadline never change; mu guards the rest.
 type entry struct {
 	mu sync.Mutex
 	record
@@ -53,6 +57,9 @@ type entry struct {
 	added time.Time
 	// over: it has no keepers and will have none. Only its cgroup remains to be removed.
 	over bool
+	// keepers are those of the last look, and restUntil is when the next one is due.
+	keepers   []Named
+	restUntil time.Time
 }
 
 // Registry has the jobs of a node daemon, each in a file for the daemon's next process. A job stays until its last keeper
@@ -73,13 +80,15 @@ type Registry struct {
 
 	mu   sync.Mutex
 	jobs map[string]*entry
+	// byLogin has the same jobs, and no empty list.
+	byLogin map[string][]*entry
 	// tends: a goroutine tends the jobs. It runs while there are any.
 	tends bool
 }
 
 // Open returns the registry in a directory that does not outlive the boot, with the jobs of the process that ran before.
 func Open(dir string, log *slog.Logger) (*Registry, error) {
-	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}}
+	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}, byLogin: map[string][]*entry{}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -129,6 +138,9 @@ func (r *Registry) insert(e *entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.jobs[e.ID] = e
+	for _, login := range e.Logins {
+		r.byLogin[login] = append(r.byLogin[login], e)
+	}
 	if !r.tends && !r.isClosed() {
 		r.tends = true
 		r.tending.Go(r.tendAll)
@@ -139,13 +151,7 @@ func (r *Registry) insert(e *entry) {
 func (r *Registry) of(login string) []*entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var found []*entry
-	for _, e := range r.jobs {
-		if e.Login == login {
-			found = append(found, e)
-		}
-	}
-	return found
+	return slices.Clone(r.byLogin[login])
 }
 
 // save writes the file of a job if it has changed. The caller holds e.mu.
@@ -176,13 +182,13 @@ func (r *Registry) with(e *entry, do func()) {
 	}
 }
 
-// Add records a job of a session before its command starts. deadline is for KillOverdue. Unless noCgroup says why not, it makes
+// Add records a job of some sessions before its command starts. deadline is for KillOverdue. Unless noCgroup says why not, it makes
 // a cgroup for the job. It returns why the job has none, "" if it has one or needs none.
-func (r *Registry) Add(j *Job, login string, deadline time.Duration, noCgroup string) (string, error) {
-	if len(r.of(login)) >= MaxJobs {
+func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup string) (string, error) {
+	if slices.ContainsFunc(logins, func(login string) bool { return len(r.of(login)) >= MaxJobs }) {
 		return "", ErrTooMany
 	}
-	e := &entry{record: record{Job: *j, Login: login, Deadline: deadline}, added: time.Now()}
+	e := &entry{record: record{Job: *j, Logins: logins, Deadline: deadline}, added: time.Now()}
 	if noCgroup == "" && !j.isAlone() {
 		if err := r.place(e); err != nil {
 			noCgroup = err.Error()
@@ -299,11 +305,19 @@ func (r *Registry) Keepers(login string) (keepers []Named, done bool) {
 }
 
 // look returns the keepers, and sets over. The caller holds mu.
-func (e *entry) look() (keepers []Named) {
-	if keepers, e.over = e.Keepers(); e.Killed && !e.over {
+func (e *entry) look() []Named {
+	if len(e.keepers) > 0 && time.Now().Before(e.restUntil) && e.keepers[0].Alive() {
+		return e.keepers
+	}
+	defer e.rest(time.Now())
+	if e.keepers, e.over = e.Keepers(); e.Killed && !e.over {
 		e.Signal(syscall.SIGKILL)
 	}
-	return keepers
+	return e.keepers
+}
+
+func (e *entry) rest(lookBegan time.Time) {
+	e.restUntil = time.Now().Add(min(restFactor*time.Since(lookBegan), maxRest))
 }
 
 // Clean removes what is left of the finished jobs of a session.
@@ -324,6 +338,11 @@ func (r *Registry) remove(e *entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.jobs, e.ID)
+	for _, login := range e.Logins {
+		if r.byLogin[login] = slices.DeleteFunc(r.byLogin[login], func(other *entry) bool { return other == e }); len(r.byLogin[login]) == 0 {
+			delete(r.byLogin, login)
+		}
+	}
 }
 
 func (r *Registry) removeCgroup(c cgroup) bool {
@@ -360,19 +379,26 @@ func (r *Registry) tendAll() {
 }
 
 // tend follows a job, and removes it when it is over.
-func (r *Registry) tend(e *entry, thorough bool) {
-	r.with(e, func() {
-		starting := e.Root == Process{} && e.Owner.Alive() && time.Since(e.added) < startTimeout
-		switch {
-		case starting && e.Killed:
-			e.Signal(syscall.SIGKILL)
-		case e.Killed || !starting && !e.Root.Alive():
-			e.look()
-		case e.Cgroup == "" || thorough:
-			e.Follow()
-		}
-	})
+func (r *Registry) tend(e *entry, withCgroups bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.Cgroup != "" && !e.Killed && !withCgroups {
+		return
+	}
+	starting := e.Root == Process{} && e.Owner.Alive() && time.Since(e.added) < startTimeout
+	switch {
+	case e.over:
+	case starting && e.Killed:
+		e.Signal(syscall.SIGKILL)
+	case e.Killed || !starting && !e.Root.Alive():
+		e.look()
+	case time.Now().After(e.restUntil):
+		began := time.Now()
+		e.Follow()
+		e.rest(began)
+	}
+	if !e.over {
+		_ = r.save(e) // as in with
+	}
 	r.remove(e)
 }

@@ -48,13 +48,20 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 	case req.GetLeaseMs() < 0 || req.GetLeaseMs() > 1<<32:
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "lease_ms is %d, which is negative or too large", req.GetLeaseMs())
 	}
+	logins := []string{r.LoginID}
+	for _, id := range req.GetOuterLoginIds() {
+		// One that is over, or belongs to another node daemon, has no lock to keep here.
+		if outer, err := s.forwarder.own(ctx, id); err == nil && !slices.Contains(logins, outer.LoginID) {
+			logins = append(logins, outer.LoginID)
+		}
+	}
 	j := jobtree.New(r.process().inJob(), r.UID)
 	j.Only, j.Streams, j.Descriptor = req.GetCommandOnly(), req.GetStreams(), r.descriptor()
 	if req.GetExec() {
 		j.Become()
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
-	noCgroup, err := p.jobs.Add(j, r.LoginID, lease.Kill, text.Clip(req.GetNoCgroup(), maxJobText))
+	noCgroup, err := p.jobs.Add(j, logins, lease.Kill, text.Clip(req.GetNoCgroup(), maxJobText))
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the job: %v", err)
 	}

@@ -37,7 +37,7 @@ func jobApp() {
 	options := jobAppOptions(has)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	err := client.RunLocked(ctx, os.Getenv("LOCK"), func(ctx context.Context) error {
+	work := func(ctx context.Context) error {
 		cmd := client.Command(ctx, os.Args[1], os.Args[2:]...)
 		if has("replace") {
 			cmd.SysProcAttr, cmd.Env, cmd.ExtraFiles = &syscall.SysProcAttr{Setsid: true}, []string{"PATH=" + os.Getenv("PATH")}, nil
@@ -65,8 +65,13 @@ func jobApp() {
 			return client.LockFrom(ctx).Lockspace().Node().Logout(ctx)
 		}
 		return err
-	}, options...)
-	fmt.Println("ended", err)
+	}
+	fmt.Println("ended", client.RunLocked(ctx, os.Getenv("LOCK"), func(ctx context.Context) error {
+		if has("nested") {
+			return client.RunLocked(ctx, "inner", work)
+		}
+		return work(ctx)
+	}, options...))
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
@@ -240,6 +245,15 @@ func TestJob_ChildWithoutDescriptorKeepsTheLock(t *testing.T) {
 		x.wantKept()
 	}
 	f.noneFenced()
+}
+
+// TestJob_KeepsTheLocksOfEnclosingCalls of RunLocked.
+func TestJob_KeepsTheLocksOfEnclosingCalls(t *testing.T) {
+	x := newJobFarm(t).newTrial("outer", "nested")
+	x.launch("Command", closedWriter+" & "+untilWritten)
+	x.queue()
+	x.launcher.reads(t, "ended <nil>")
+	x.wantKept()
 }
 
 // TestJob_CancelKillsTheTree, but neither the application nor its other children.

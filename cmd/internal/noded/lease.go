@@ -43,18 +43,22 @@ func newLeaseDeadlines(lease, expiry time.Duration) leaseDeadlines {
 func (p *programs) guardLeases() {
 	for p.pause(guardPeriod) {
 		guarded := slices.DeleteFunc(p.list(), func(r *record) bool { return r.Lease.Kill == 0 && !p.jobs.Has(r.LoginID) })
+		if len(guarded) == 0 {
+			continue
+		}
+		session, silence, known := client.Silence(p.dir) // after the list, so that no program is of a later session
+		if !known {
+			silence = math.MaxInt64
+		}
 		for _, r := range guarded {
-			p.guard(r)
+			p.guard(r, silence, known && session != r.Daemon)
 		}
 	}
 }
 
-func (p *programs) guard(r *record) {
-	session, silence, known := client.Silence(p.dir)
-	if !known {
-		silence = math.MaxInt64
-	}
-	switch over := known && session != r.Daemon; {
+// guard acts on the silence of the node. over says that the program's session is over.
+func (p *programs) guard(r *record, silence time.Duration, over bool) {
+	switch {
 	case r.Lease.Kill != 0 && (over || silence >= r.Lease.Kill):
 		p.endFamily(r, unix.SIGKILL)
 	case over:

@@ -37,6 +37,7 @@ func TestUnit(t *testing.T) {
 		"RestartPreventExitStatus": strconv.Itoa(ExitConfig),
 		"Environment":              "GOTRACEBACK=crash", // else a panic ends with ExitConfig
 		"FileDescriptorStoreMax":   "1",                 // for watchdog-mux
+		"ProtectControlGroups":     "",                  // it makes the cgroups of jobs
 		"KillMode":                 "process",
 		"TimeoutStopSec":           "infinity", // see wait
 		"OOMScoreAdjust":           "-1000",

@@ -214,7 +214,9 @@ type AddJobRequest struct {
 	// the target of its link in /proc/PID/fd. Optional: the daemon also looks at the command when it has started.
 	Streams []string `protobuf:"bytes,5,rep,name=streams,proto3" json:"streams,omitempty"`
 	// Why the caller cannot use a cgroup; empty if it can.
-	NoCgroup      string `protobuf:"bytes,6,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
+	NoCgroup string `protobuf:"bytes,6,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
+	// Other sessions of the caller, whose locks the job keeps too.
+	OuterLoginIds [][]byte `protobuf:"bytes,7,rep,name=outer_login_ids,json=outerLoginIds,proto3" json:"outer_login_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -289,6 +291,13 @@ func (x *AddJobRequest) GetNoCgroup() string {
 		return x.NoCgroup
 	}
 	return ""
+}
+
+func (x *AddJobRequest) GetOuterLoginIds() [][]byte {
+	if x != nil {
+		return x.OuterLoginIds
+	}
+	return nil
 }
 
 type AddJobReply struct {
@@ -605,14 +614,15 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x10EnclosingRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\",\n" +
 	"\x0eEnclosingReply\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xb3\x01\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xdb\x01\n" +
 	"\rAddJobRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x12\n" +
 	"\x04exec\x18\x02 \x01(\bR\x04exec\x12!\n" +
 	"\fcommand_only\x18\x03 \x01(\bR\vcommandOnly\x12\x19\n" +
 	"\blease_ms\x18\x04 \x01(\x03R\aleaseMs\x12\x18\n" +
 	"\astreams\x18\x05 \x03(\tR\astreams\x12\x1b\n" +
-	"\tno_cgroup\x18\x06 \x01(\tR\bnoCgroup\"<\n" +
+	"\tno_cgroup\x18\x06 \x01(\tR\bnoCgroup\x12&\n" +
+	"\x0fouter_login_ids\x18\a \x03(\fR\routerLoginIds\"<\n" +
 	"\vAddJobReply\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1b\n" +
 	"\tno_cgroup\x18\x02 \x01(\tR\bnoCgroup\"7\n" +

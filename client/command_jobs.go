@@ -40,6 +40,15 @@ func (n *Node) ShowKeepers(keepers []*gulmv1.Keepers) {
 	n.jobs.keepers = keepers[:min(len(keepers), maxStopped)]
 }
 
+// noteRejection acts on the result of one attempt to log in.
+func (n *Node) noteRejection(err error) {
+	n.replaces = blockingIncarnation(err)
+	err = gulmerr.FromStatus(err)
+	if n.cfg.OnExpired != nil && (errors.Is(err, ErrNodeExpired) || errors.Is(err, ErrNotFenced) || errors.Is(err, gulmerr.ErrFenceLied)) {
+		n.cfg.OnExpired()
+	}
+}
+
 // jobs are the commands of one call of RunLocked.
 type jobs struct {
 	lock *Lock

@@ -201,7 +201,7 @@ func (n *Node) login(ctx context.Context) (master way, reply *gulmv1.LoginReply,
 		var err error
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest())
 		unsure = unsure || ctx.Err() != nil
-		n.replaces = blockingIncarnation(err)
+		n.noteRejection(err)
 		return err
 	})
 	if err != nil && unsure {

@@ -74,6 +74,9 @@ type Config struct {
 	// OnShed is set by the node daemon only. It is called with each EventShed, and does not wait. A kernel that has fewer locks than
 	// above may keep them.
 	OnShed func(above uint64)
+	// OnExpired is set by the node daemon only. Dial calls it whenever the servers reject the login because the node has
+	// failed: the sessions of its earlier programs are over.
+	OnExpired func()
 
 	// Cluster is the name of the cluster. Servers of another cluster refuse the login.
 	Cluster string

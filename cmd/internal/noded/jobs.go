@@ -221,3 +221,10 @@ func (p *programs) killLostJobs(r *record) {
 	}
 	p.endJobs(r, unix.SIGKILL)
 }
+
+// killAllJobs is for the end of the node's session.
+func (p *programs) killAllJobs() {
+	for _, r := range p.list() {
+		p.killLostJobs(r)
+	}
+}

@@ -359,17 +359,24 @@ func TestJob_WithoutNodeDaemon(t *testing.T) {
 
 // TestJob_KilledWhenTheSessionIsOver: the fence does not stop this machine, so the job would run beside the next one.
 func TestJob_KilledWhenTheSessionIsOver(t *testing.T) {
-	f := newJobFarm(t)
-	x := f.newTrial("job", "")
-	x.launch("run", closedWriter+"; :")
-	x.queue()
-	daemon := f.procs["n1"]
-	daemon.Signal(syscall.SIGSTOP)
-	f.WaitFenced("lk1", "n1")
-	x.wantAlive()
-	daemon.Signal(syscall.SIGCONT)
-	f.eventually("the job to be killed", func() bool { return !procstat.Running(x.writer) && !x.launcher.Running() })
-	f.WaitLog(daemon.Command, "job is killed, its session is over")
+	for name, away := range map[string]syscall.Signal{"daemon was stopped": syscall.SIGSTOP, "daemon was dead": syscall.SIGKILL} {
+		t.Run(name, func(t *testing.T) {
+			f := newJobFarm(t)
+			x := f.newTrial("job", "")
+			x.launch("run", closedWriter+"; :")
+			x.queue()
+			f.procs["n1"].Signal(away)
+			f.WaitFenced("lk1", "n1")
+			x.wantAlive()
+			if away == syscall.SIGSTOP {
+				f.procs["n1"].Signal(syscall.SIGCONT)
+			} else {
+				f.startNode("n1") // which cannot log in
+			}
+			f.eventually("the job to be killed", func() bool { return !procstat.Running(x.writer) && !x.launcher.Running() })
+			f.WaitLog(f.procs["n1"].Command, "job is killed, its session is over")
+		})
+	}
 }
 
 // BenchmarkJobHandOver measures the time from the kill of a job until the next one has started, among other processes.

@@ -121,9 +121,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			notify("WATCHDOG=1")
 		case <-tick.C:
 			if err := d.forwarder.node.Err(); err != nil {
-				for _, r := range d.programs.list() {
-					d.programs.killLostJobs(r)
-				}
+				d.programs.killAllJobs()
 				return fmt.Errorf("session of the node is over: %w", err)
 			}
 			if stopping.IsZero() {

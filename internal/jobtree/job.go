@@ -50,6 +50,9 @@ type Job struct {
 	Known []Process `json:"known,omitempty"`
 	// Doomed are the members that were sent a signal. The exit of their parent does not turn them into daemons.
 	Doomed []Process `json:"doomed,omitempty"`
+
+	// scanned: /proc has been scanned since Root has exited.
+	scanned bool
 }
 
 // New returns a job that owner is about to start.
@@ -233,7 +236,10 @@ func (j *Job) keepers(m members) []Named {
 func (j *Job) Keepers() (keepers []Named, done bool) {
 	var daemons members
 	for round := range rounds {
-		m, complete := j.survey(round > 0)
+		// The known members usually suffice for the answer, but orphans must be found once to be named and followed.
+		first := !j.scanned && !j.Root.Alive()
+		j.scanned = j.scanned || first && j.Root != Process{}
+		m, complete := j.survey(round > 0 || first)
 		if keepers = j.keepers(m); len(keepers) > 0 {
 			return keepers, false
 		}

@@ -166,8 +166,12 @@ func (x *trial) queue() {
 	x.f.Must(err)
 	x.writer, err = strconv.Atoi(strings.TrimSpace(string(text)))
 	x.f.Must(err)
-	args := append(x.runArgs(), "sh", "-c", `echo new >>"$0"; sleep 0.2; echo held`, x.path("disk"))
-	x.next = x.f.start(x.name+" next", []string{x.f.socket("n2")}, args[0], args[1:]...)
+	args := x.runArgs()
+	if x.options == "lease" { // an outage would end gulm_tool run --lease while it waits
+		args = []string{"sh", "-c", `jobapp "$@" </dev/null | grep "ended <nil>" && echo held`, "sh"}
+	}
+	args = append(args, "sh", "-c", `echo new >>"$0"; sleep 0.2; echo held`, x.path("disk"))
+	x.next = x.f.start(x.name+" next", []string{x.f.socket("n2"), "LOCK=" + x.name, "OPTIONS=" + x.options}, args[0], args[1:]...)
 }
 
 func (x *trial) disk() string {

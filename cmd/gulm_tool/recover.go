@@ -101,7 +101,7 @@ func (r *recovery) ask(ctx context.Context, env *tool.Env, c *tool.Cluster, s to
 	if r.file != "" {
 		// It is sent once for the question and once more after the answer, and opening a FIFO would block.
 		if info, err := os.Stat(r.file); err == nil && !info.Mode().IsRegular() {
-			return nil, tool.Usage("%s is not a regular file: name one that gulm_tool state save has written", r.file)
+			return nil, tool.Usage("%s is not a regular file: name a saved state", r.file)
 		}
 		f, err := os.Open(r.file)
 		if err != nil {

@@ -22,7 +22,7 @@ var timedPackages = []string{"proto/timing", "server/master", "client", "fence"}
 // settingsFiles say which settings there are, by the pattern in which they do.
 var settingsFiles = map[string]*regexp.Regexp{
 	"ccs/cluster.go":                  regexp.MustCompile(`key: "([a-z_]+)"`),
-	"cmd/internal/daemon/settings.go": regexp.MustCompile(`mapstructure:"([a-z_]+)"`),
+	"cmd/internal/daemon/settings.go": regexp.MustCompile(`Name: "([a-z_]+)"`),
 }
 
 // timedSettings finds those with a time in ccs.

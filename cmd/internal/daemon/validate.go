@@ -72,7 +72,7 @@ func (s *Settings) rehearse(l *settings.Loader) {
 	if err := checkAppendable(s.AuditLog); err != nil {
 		l.Blame(settings.Mistake, "audit_log: %v", err)
 	}
-	// The default belongs to the service, not to whoever runs --check.
+	// The default belongs to the service, and --check may run as another user.
 	if err := settings.CheckCreatable(s.RunDir); err != nil && l.Source("run_dir") != settings.Default {
 		l.Blame(settings.Mistake, "run_dir: %v", err)
 	}

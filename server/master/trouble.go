@@ -43,6 +43,8 @@ type SessionReport struct {
 type Keepers struct {
 	Processes []Keeper
 	Count     uint32
+	// HoldUntilMs is the end of a minimum hold time, unix milliseconds; 0 for none.
+	HoldUntilMs int64
 }
 
 // Keeper is a process on a node.

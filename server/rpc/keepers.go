@@ -18,7 +18,7 @@ func keepersFromWire(in []*gulmv1.Keepers) map[uint64]master.Keepers {
 	}
 	out := map[uint64]master.Keepers{}
 	for _, k := range in[:min(len(in), maxStopped)] {
-		keepers := master.Keepers{Count: k.GetCount()}
+		keepers := master.Keepers{Count: k.GetCount(), HoldUntilMs: k.GetHoldUntilMs()}
 		for _, p := range k.GetProcesses()[:min(len(k.GetProcesses()), maxKeepers)] {
 			name := p.GetName()
 			keepers.Processes = append(keepers.Processes, master.Keeper{PID: p.GetPid(), Name: string(name[:min(len(name), maxKeeperName)])})
@@ -34,7 +34,7 @@ func keepersToWire(session uint64, all map[uint64]master.Keepers) *gulmv1.Keeper
 	if !ok {
 		return nil
 	}
-	out := &gulmv1.Keepers{Session: session, Count: keepers.Count}
+	out := &gulmv1.Keepers{Session: session, Count: keepers.Count, HoldUntilMs: keepers.HoldUntilMs}
 	for _, p := range keepers.Processes {
 		out.Processes = append(out.Processes, &gulmv1.Keeper{Pid: p.PID, Name: []byte(p.Name)})
 	}

@@ -71,6 +71,9 @@ func TestRun_edges(t *testing.T) {
 		{[]string{"--lockspace", "leased", "--lease", "1s", "true"}, runcmd.ExitFailed, "the lease must be at least 3s"},
 		{[]string{"--lockspace", "leased", "--lease", "3s", "true"}, 0, ""},
 		{[]string{"--lock", "a", "gulm_tool", "run", "--lock", "b", "true"}, 0, ""},
+		{[]string{"--lock", "c", "gulm_tool", "run", "--lock", "c", "true"}, runcmd.ExitFailed, "belongs to the job that holds it"},
+		{[]string{"--lock", "d", "sh", "-c", "gulm_tool run --lock e gulm_tool run --lock d true; exit $?"}, runcmd.ExitFailed, "belongs to the job"},
+		{[]string{"--lock", "f", "--command-only", "sh", "-c", "gulm_tool run --lock f --wait 0 true; exit $?"}, runcmd.ExitNotObtained, "held by"},
 		{[]string{"--lock", "r", "--mode", "PR", "gulm_tool", "run", "--lock", "r", "--mode", "PR", "true"}, 0, ""},
 	} {
 		p := f.start("run", []string{f.socket("n1")}, "gulm_tool", append([]string{"run"}, c.args...)...)

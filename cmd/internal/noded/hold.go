@@ -87,7 +87,17 @@ func (p *programs) awaitHold(r *record) bool {
 	}
 	r.finished.Store(true)
 	p.log.Info("job has finished, its lock is kept for the minimum hold time", "process", r, "session", p.session(r), "dur", left)
+	p.showHold(r, time.Now().Add(left).UnixMilli())
+	defer p.showHold(r, 0)
 	return p.pause(left)
+}
+
+// showHold tells the servers until when a hold keeps the locks of a program.
+func (p *programs) showHold(r *record, until int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.holdUntil = until
+	p.showKeepers()
 }
 
 // canRelease reports whether only a hold keeps a session, and the daemon can end it before its own logout. Without a

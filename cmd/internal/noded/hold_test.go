@@ -91,6 +91,7 @@ func TestMinHold_outlivesKilledJobAndDaemon(t *testing.T) {
 	f.wantTaken(t, "n2")
 	f.procs["n1"].End(syscall.SIGKILL)
 	f.awaitHolding(f.startNode("n1"))
+	f.eventually("the servers to show the hold", func() bool { return f.session("n1", "sh").GetKeepers().GetHoldUntilMs() > time.Now().UnixMilli() })
 	f.wantTaken(t, "n2")
 	f.noneFenced()
 }

@@ -167,12 +167,17 @@ func (p *programs) setKeepers(r *record, keepers []jobtree.Named) {
 		return
 	}
 	r.keepers = keepers
+	p.showKeepers()
+}
+
+// showKeepers tells the servers what keeps the locks of all finished programs. The caller holds mu.
+func (p *programs) showKeepers() {
 	var all []*gulmv1.Keepers
 	for _, r := range p.byID {
-		if len(r.keepers) == 0 {
+		if len(r.keepers) == 0 && r.holdUntil == 0 {
 			continue
 		}
-		shown := &gulmv1.Keepers{Session: r.Session, Count: uint32(len(r.keepers))}
+		shown := &gulmv1.Keepers{Session: r.Session, Count: uint32(len(r.keepers)), HoldUntilMs: r.holdUntil}
 		for _, k := range r.keepers[:min(len(r.keepers), maxKeepers)] {
 			shown.Processes = append(shown.Processes, &gulmv1.Keeper{Pid: uint32(k.PID), Name: []byte(k.Name)})
 		}

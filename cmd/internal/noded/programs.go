@@ -66,6 +66,8 @@ type record struct {
 	warned bool
 	// finished: its job has ended, and only Hold keeps the session.
 	finished atomic.Bool
+	// holdUntil is when that hold ends, unix milliseconds, for display; 0 outside awaitHold.
+	holdUntil int64
 	// lost: the log says that its jobs were killed.
 	lost atomic.Bool
 	// keepers are the processes that keep its locks after it has finished.

@@ -1963,8 +1963,10 @@ type Keepers struct {
 	// The session of the program.
 	Session uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	// Up to 8 of them, and how many there are.
-	Processes     []*Keeper `protobuf:"bytes,2,rep,name=processes,proto3" json:"processes,omitempty"`
-	Count         uint32    `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Processes []*Keeper `protobuf:"bytes,2,rep,name=processes,proto3" json:"processes,omitempty"`
+	Count     uint32    `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// Set if only a minimum hold time keeps the locks: when it ends, unix milliseconds by the node's clock. Display only.
+	HoldUntilMs   int64 `protobuf:"varint,4,opt,name=hold_until_ms,json=holdUntilMs,proto3" json:"hold_until_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2016,6 +2018,13 @@ func (x *Keepers) GetProcesses() []*Keeper {
 func (x *Keepers) GetCount() uint32 {
 	if x != nil {
 		return x.Count
+	}
+	return 0
+}
+
+func (x *Keepers) GetHoldUntilMs() int64 {
+	if x != nil {
+		return x.HoldUntilMs
 	}
 	return 0
 }
@@ -2183,11 +2192,12 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\tR\tlockspace\x12\x16\n" +
 	"\x06server\x18\x05 \x01(\tR\x06server\x12\x15\n" +
-	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\"h\n" +
+	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\"\x8c\x01\n" +
 	"\aKeepers\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12-\n" +
 	"\tprocesses\x18\x02 \x03(\v2\x0f.gulm.v1.KeeperR\tprocesses\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count\".\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x12\"\n" +
+	"\rhold_until_ms\x18\x04 \x01(\x03R\vholdUntilMs\".\n" +
 	"\x06Keeper\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name*T\n" +

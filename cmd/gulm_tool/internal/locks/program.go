@@ -26,6 +26,9 @@ func ProgramWords(s *gulmv1.Session) string {
 
 // keepersWords names the first processes that keep the locks of a finished program; the JSON has more.
 func keepersWords(k *gulmv1.Keepers) string {
+	if until := k.GetHoldUntilMs(); until != 0 {
+		return ", finished; minimum hold until " + tool.Stamp(until)
+	}
 	const most = 3
 	var names []string
 	for _, p := range k.GetProcesses()[:min(len(k.GetProcesses()), most)] {
@@ -52,6 +55,7 @@ func ProgramToJSON(s *gulmv1.Session) *ProgramJSON {
 		return nil
 	}
 	out := &ProgramJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: OnEnd(p), Stopped: s.GetStopped(), KeeperCount: s.GetKeepers().GetCount()}
+	out.HoldUntilMs = s.GetKeepers().GetHoldUntilMs()
 	for _, k := range s.GetKeepers().GetProcesses() {
 		out.Keepers = append(out.Keepers, KeeperJSON{k.GetPid(), string(k.GetName())})
 	}
@@ -83,6 +87,8 @@ type ProgramJSON struct {
 	// Keepers are up to 8 of the KeeperCount processes that keep the locks of a finished program.
 	Keepers     []KeeperJSON `json:"keepers,omitempty"`
 	KeeperCount uint32       `json:"keeper_count,omitempty"`
+	// HoldUntilMs is set while only a minimum hold time keeps them: its end, by the node's clock.
+	HoldUntilMs int64 `json:"hold_until_ms,omitempty"`
 }
 
 // KeeperJSON is a living process of a job.

@@ -51,6 +51,7 @@ func (t *term) fenceNode(ctx, agents context.Context, l member.NodeID) {
 		if !t.waitUntilFenceable(ctx, log, l) || !t.outwaitReopen(ctx, log, l, began) {
 			return
 		}
+		cluster := t.m.cfg.Cluster()
 		proof, err := t.fenceOnce(agents, log, l)
 		if err == nil {
 			t.commitProof(ctx, log, proof)
@@ -62,7 +63,7 @@ func (t *term) fenceNode(ctx, agents context.Context, l member.NodeID) {
 
 		pause := t.m.fencePause(round)
 		log.Error("node is not fenced, its locks stay retained", "attempt", round+1, "dur", pause, "err", err)
-		t.m.pauseFence(ctx, pause)
+		t.m.pauseFence(ctx, pause, cluster)
 	}
 }
 

@@ -88,7 +88,8 @@ func (p *powerOn) run(ctx, agents context.Context) {
 	t := p.term
 	for round, tried := 0, false; p.awaitSettled(ctx, tried); tried = true {
 		n, _ := t.m.node(p.id.Node)
-		plan, _ := t.m.cfg.Cluster().FencePlan(n.Name)
+		cluster := t.m.cfg.Cluster()
+		plan, _ := cluster.FencePlan(n.Name)
 		// Only straight after an undisturbed fence is the machine known to be off.
 		askFirst := tried || n.State != member.Fenced || n.Fence.Late || n.Ledger.PowerOn.Settles() > t.clock()
 		failed := false
@@ -105,7 +106,7 @@ func (p *powerOn) run(ctx, agents context.Context) {
 			}
 		}
 		if failed {
-			t.m.pauseFence(ctx, t.m.fencePause(round))
+			t.m.pauseFence(ctx, t.m.fencePause(round), cluster)
 			round++
 		}
 	}

@@ -64,9 +64,8 @@ func (m *Master) fencePause(round int) time.Duration {
 	return backoff.Pause(round + 2) // it counts the rounds to come from 1
 }
 
-// pauseFence waits for d, or until the configuration changes: that may be what the fence needs.
-func (m *Master) pauseFence(ctx context.Context, d time.Duration) {
-	before := m.cfg.Cluster()
+// pauseFence waits for d, or until the configuration differs from the one before the failed round: that may be what the fence needs.
+func (m *Master) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
 	for until := time.Now().Add(d); m.cfg.Cluster() == before && time.Now().Before(until); {
 		if !sleep(ctx, min(time.Until(until), configurationCheck)) {
 			return

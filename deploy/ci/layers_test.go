@@ -91,7 +91,14 @@ var layers = []rule{
 	{pattern: "server/console", layer: 6, only: []string{"proto/...", "server/diagnosis", "server/waits", "server/web"}},
 	{pattern: "server/metrics", layer: 0, only: []string{}},
 	{pattern: "server/admission", layer: 5, only: []string{"proto/..."}},
-	{pattern: "server/replica", layer: 5, only: []string{"proto/endpoint", "proto/timing"}},
+	{pattern: "server/replica/internal/raftlog", layer: 0, only: []string{}},
+	{pattern: "server/replica/internal/storetest", layer: 0, only: []string{}, testing: true},
+	{pattern: "server/replica/internal/storage", layer: 1, only: []string{}},
+	{pattern: "server/replica/internal/memstore", layer: 2, only: []string{"server/replica/internal/storage"}},
+	{pattern: "server/replica/internal/guard", layer: 2, only: []string{"server/replica/internal/storage"}},
+	{pattern: "server/replica/internal/handshake", layer: 2, only: []string{"server/replica/internal/storage"}},
+	{pattern: "server/replica/internal/election", layer: 3, only: []string{"server/replica/internal/storage", "server/replica/internal/guard"}},
+	{pattern: "server/replica", layer: 5, only: []string{"server/replica/internal/...", "proto/endpoint", "proto/timing"}},
 
 	{pattern: "server/machine", layer: 6, only: []string{"server/...", "proto/..."}, tests: []string{"server/session"}},
 

@@ -29,7 +29,7 @@ var reservedKeys = []string{"resource", "mode"}
 // freeLogs are the functions that may log a message or key that is no constant
 // of theirs, with the reason.
 var freeLogs = map[string]string{
-	"server/replica/hclog.go:Log": "passes on what the raft library logs",
+	"server/replica/internal/raftlog/hclog.go:Log": "passes on what the raft library logs",
 	"server/master/note.go:Note":  "the messages are the table of server/journal/note.go",
 }
 

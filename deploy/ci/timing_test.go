@@ -110,7 +110,7 @@ func timesOf(root string) (settings, constants map[string]bool, timed []string, 
 			timed = append(timed, m[1])
 		}
 	}
-	for _, pkg := range append([]string{"server/replica"}, timedPackages...) {
+	for _, pkg := range append([]string{"server/replica", "server/replica/internal/election", "server/replica/internal/guard"}, timedPackages...) {
 		found, err := timeConstants(root, pkg)
 		if err != nil {
 			return nil, nil, nil, err

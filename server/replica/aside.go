@@ -15,19 +15,6 @@ import (
 // long for its own write, measured by the disks of its followers. So it stays when all disks are slow.
 const takeoverWrites = 8
 
-// resignation is a term that this server has given up while raft, which waits for the disk, still leads it.
-type resignation struct {
-	term      uint64
-	successor string
-	at        time.Time
-}
-
-// hasResigned reports whether this server has given up the leadership of a term.
-func (t *transport) hasResigned(term uint64) bool {
-	x := t.resigned.Load()
-	return x != nil && x.term == term
-}
-
 // stall is the write that watchLeader has found in progress at its last check.
 type stall struct {
 	write *time.Time
@@ -51,12 +38,12 @@ func (r *Replica) checkStall(s *stall, interval time.Duration) {
 // stepAsideFull finds a successor for a leader that raft is about to depose because its disk is full. The followers would wait for
 // their timeout. It runs on raft's main goroutine.
 func (r *Replica) stepAsideFull() {
-	if !r.guard.running.Load() || !r.leads() {
+	if !r.guard.Running.Load() || !r.leads() {
 		return
 	}
 	// A follower that has the entries sent ahead would not vote for one that lacks them.
 	limit := timing.StepAside(r.cfg.Expiry())
-	for began := time.Now(); r.transport.ahead.isBusy() && time.Since(began) < limit/takeoverWrites; {
+	for began := time.Now(); r.transport.IsSendingAhead() && time.Since(began) < limit/takeoverWrites; {
 		time.Sleep(transferPoll)
 	}
 	r.tryStepAside(r.leadershipNow(), limit, nil, "disk is full")
@@ -87,12 +74,12 @@ func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, write *time.T
 // findHealthySuccessor returns a server that a majority without this leader can elect in less time than its write has lasted.
 // slow are servers that do not count.
 func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration, slow []string) (server string, found bool) {
-	others, voters := r.transport.others()
+	others, voters := r.transport.Others()
 	var unhealthy []string
 	for _, o := range others {
-		c, known := r.transport.contact(o.Name, l.Term)
-		isSlow := slices.Contains(slow, o.Name) || takeoverWrites*r.transport.latencies.of(o.Name) > lasted
-		if !known || !c.trusted || time.Since(c.asked) >= r.cfg.TransferContact || isSlow {
+		c, known := r.transport.Contact(o.Name, l.Term)
+		isSlow := slices.Contains(slow, o.Name) || takeoverWrites*r.transport.Latency(o.Name) > lasted
+		if !known || !c.Trusted || time.Since(c.Asked) >= r.cfg.TransferContact || isSlow {
 			unhealthy = append(unhealthy, o.Name)
 		}
 	}
@@ -106,13 +93,13 @@ func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration, slow 
 // probeDisks returns the voters that do not make a synced write within limit. Their earlier writes prove nothing if all disks
 // have become slow since, and an election on slow disks would outlast the nodes' locks.
 func (r *Replica) probeDisks(term uint64, limit time.Duration) (slow []string) {
-	others, _ := r.transport.others()
+	others, _ := r.transport.Others()
 	written := make(chan string, len(others))
 	for _, o := range others {
 		slow = append(slow, o.Name)
-		if known := r.transport.latencies.of(o.Name); known <= limit {
+		if known := r.transport.Latency(o.Name); known <= limit {
 			r.wg.Go(func() {
-				if r.probeDiskOf(raft.ServerID(o.Name), term, known) {
+				if r.transport.ProbeDisk(raft.ServerID(o.Name), term, known) {
 					written <- o.Name
 				}
 			})
@@ -127,20 +114,6 @@ func (r *Replica) probeDisks(term uint64, limit time.Duration) (slow []string) {
 		}
 	}
 	return nil
-}
-
-// probeDiskOf reports whether a follower has answered a probe. A quick answer does not lower the known latency, since an older
-// version makes no write.
-func (r *Replica) probeDiskOf(id raft.ServerID, term uint64, known time.Duration) bool {
-	request := &raft.AppendEntriesRequest{RPCHeader: withNote(r.header(), requestNote{Probe: true}.encode()), Term: term}
-	if r.transport.beforeSend(id, request) != nil {
-		return false
-	}
-	began, end := time.Now(), r.transport.latencies.begin(id)
-	var resp raft.AppendEntriesResponse
-	err := r.transport.NetworkTransport.AppendEntries(id, raft.ServerAddress(id), request, &resp)
-	end(err == nil && time.Since(began) > known)
-	return err == nil && resp.Success
 }
 
 // stepAside has the successor stand for election, and ends the term for the layer above. Neither needs the disk or raft's main
@@ -160,14 +133,14 @@ func (r *Replica) stepAside(term uint64, successor, reason string) {
 	}
 
 	r.log.Warn("master cannot write and steps aside", slog.String("server", r.cfg.Server), slog.String("peer", successor), slog.String("reason", reason))
-	r.transport.resigned.Store(&resignation{term, successor, time.Now()})
+	r.transport.Resign(term, successor)
 	select {
 	case r.notify <- false:
 	default: // watchLeadership is about to look
 	}
 	// If the successor fails before it has begun its term, raft would lead on without a master.
 	if r.raft.State() == raft.Leader {
-		r.transport.relay.raiseTerm(term+1, r.header())
+		r.transport.RaiseTerm(term + 1)
 	}
 }
 
@@ -180,7 +153,7 @@ func (r *Replica) askToStand(server string) <-chan error {
 	}
 	defer r.ops.done()
 	r.wg.Go(func() {
-		request := &raft.TimeoutNowRequest{RPCHeader: r.header()}
+		request := &raft.TimeoutNowRequest{RPCHeader: r.transport.Header()}
 		result <- r.transport.TimeoutNow(raft.ServerID(server), raft.ServerAddress(server), request, new(raft.TimeoutNowResponse))
 	})
 	return result
@@ -189,4 +162,10 @@ func (r *Replica) askToStand(server string) <-chan error {
 // hasSlowDisk reports whether this server's last write took so long that it would step aside as the leader.
 func (r *Replica) hasSlowDisk() bool {
 	return time.Duration(r.writes.last.Load()) >= timing.StepAside(r.cfg.Expiry())
+}
+
+// StepDown makes this server go on in a newer term than the given one, without
+// leadership, so that the servers elect again.
+func (r *Replica) StepDown(term uint64) {
+	r.transport.RaiseTerm(max(term, r.raft.CurrentTerm()) + 1)
 }

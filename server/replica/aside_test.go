@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // asideLimit is by when a stalled leader has a successor.
@@ -47,16 +48,16 @@ func (d *slowDisk) stallOnce(delay time.Duration) {
 }
 
 type delayedLog struct {
-	logStore
+	storage.Log
 	disk *slowDisk
 }
 
 func (l delayedLog) StoreLogs(logs []*raft.Log) error {
-	return l.disk.write(func() error { return l.logStore.StoreLogs(logs) })
+	return l.disk.write(func() error { return l.Log.StoreLogs(logs) })
 }
 
 func (l delayedLog) DeleteRange(lo, hi uint64) error {
-	return l.disk.write(func() error { return l.logStore.DeleteRange(lo, hi) })
+	return l.disk.write(func() error { return l.Log.DeleteRange(lo, hi) })
 }
 
 type delayedStable struct {

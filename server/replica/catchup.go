@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 var (
 	errTransferStalled = errors.New("the leader has stopped sending the snapshot")
-	errOldSnapshot     = errors.New("this server has a newer snapshot")
 	errCompacted       = errors.New("this server has compacted these entries")
 )
 
@@ -76,7 +78,7 @@ func (c *catchUp) ask(rpc raft.RPC) raft.RPCResponse {
 }
 
 func (c *catchUp) inTurn(rpc raft.RPC, answer func() raft.RPCResponse) raft.RPCResponse {
-	full, changed := c.r.guard.room.watch()
+	full, changed := c.r.guard.Room.Watch()
 	if full {
 		return c.answerFull(rpc)
 	}
@@ -84,7 +86,7 @@ func (c *catchUp) inTurn(rpc raft.RPC, answer func() raft.RPCResponse) raft.RPCR
 	case c.turn <- struct{}{}:
 	case <-changed:
 		return c.answerFull(rpc)
-	case <-c.r.transport.stop:
+	case <-c.r.transport.Done():
 		return raft.RPCResponse{Error: raft.ErrTransportShutdown}
 	}
 	defer func() { <-c.turn }()
@@ -102,7 +104,7 @@ func (c *catchUp) close() { c.turn <- struct{}{} }
 // disk hangs falls silent.
 func (c *catchUp) heartbeat(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
 	in := c.incoming.Load()
-	if in == nil || in.term != cmd.Term || c.r.standing.term() != cmd.Term || time.Since(*in.progress.Load()) > c.r.cfg.StoreStallLimit {
+	if in == nil || in.term != cmd.Term || c.r.standing.Term() != cmd.Term || time.Since(*in.progress.Load()) > c.r.cfg.StoreStallLimit {
 		return c.askUnlessWriting(rpc, cmd)
 	}
 	return c.answerHeartbeat(cmd)
@@ -122,7 +124,7 @@ func (c *catchUp) stop(cause error) raft.RPCResponse {
 
 func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
 	first, err := c.r.disk.log.FirstIndex()
-	if err == nil && (first == 0 || cmd.PrevLogEntry < first) && cmd.Term >= c.r.standing.term() {
+	if err == nil && (first == 0 || cmd.PrevLogEntry < first) && cmd.Term >= c.r.standing.Term() {
 		err = c.skipCompacted(cmd)
 	}
 	switch {
@@ -143,17 +145,17 @@ func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) ra
 // the previous entry in the log only, and stores entries in an empty log without a look at the snapshot.
 func (c *catchUp) skipCompacted(cmd *raft.AppendEntriesRequest) error {
 	h, err := c.r.disk.readHistory()
-	if err != nil || cmd.PrevLogEntry >= h.begin {
+	if err != nil || cmd.PrevLogEntry >= h.Begin {
 		return err
 	}
-	prev := position{cmd.PrevLogTerm, cmd.PrevLogEntry}
+	prev := storage.Position{Term: cmd.PrevLogTerm, Index: cmd.PrevLogEntry}
 	last, rest := prev, cmd.Entries
-	for len(rest) > 0 && rest[0].Index < h.begin {
-		last, rest = position{rest[0].Term, rest[0].Index}, rest[1:]
+	for len(rest) > 0 && rest[0].Index < h.Begin {
+		last, rest = storage.Position{Term: rest[0].Term, Index: rest[0].Index}, rest[1:]
 	}
 
-	hasPrev, err1 := h.has(prev)
-	hasLast, err2 := h.has(last)
+	hasPrev, err1 := h.Has(prev)
+	hasLast, err2 := h.Has(last)
 	switch {
 	case err1 != nil || err2 != nil:
 		return errors.Join(err1, err2)
@@ -170,25 +172,25 @@ func (c *catchUp) skipCompacted(cmd *raft.AppendEntriesRequest) error {
 		return errCompacted // the request has waited in a socket, and the leader has gone on
 	}
 	// The two logs part within the snapshot.
-	return c.r.disk.onlyLostSnapshot(h.name)
+	return c.r.disk.onlyLostSnapshot(h.Name)
 }
 
 // installSnapshot lets raft replace the log by a snapshot only if that takes nothing away that the leader has too.
 func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest, in *incoming) raft.RPCResponse {
-	offered := position{cmd.LastLogTerm, cmd.LastLogIndex}
+	offered := storage.Position{Term: cmd.LastLogTerm, Index: cmd.LastLogIndex}
 	h, err := c.r.disk.readHistory()
 	if err != nil {
 		return c.stop(err)
 	}
-	switch has, err := h.has(offered); {
+	switch has, err := h.Has(offered); {
 	case err != nil:
 		return c.stop(err)
-	case has || cmd.Term < c.r.standing.term():
+	case has || cmd.Term < c.r.standing.Term():
 		return c.skipSnapshot(cmd)
-	case offered.before(h.newest) && c.matched == cmd.Term:
-		return raft.RPCResponse{Error: errOldSnapshot} // the request has waited in a socket, too
-	case offered.before(h.newest):
-		return c.stop(c.r.disk.onlyLostSnapshot(h.name))
+	case offered.Before(h.Newest) && c.matched == cmd.Term:
+		return raft.RPCResponse{Error: storage.ErrOldSnapshot} // the request has waited in a socket, too
+	case offered.Before(h.Newest):
+		return c.stop(c.r.disk.onlyLostSnapshot(h.Name))
 	}
 
 	oldEnd := c.r.raft.LastIndex()
@@ -200,16 +202,16 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 	}
 	if reply, ok := a.Response.(*raft.InstallSnapshotResponse); !ok || !reply.Success {
 		c.checkNotInstalled(offered, a.Error)
-		if saysFull(a.Error) {
-			c.r.guard.setFull("writing the master's snapshot", uint64(max(cmd.Size, 0)))
+		if storage.SaysFull(a.Error) {
+			c.r.guard.SetFull("writing the master's snapshot", uint64(max(cmd.Size, 0)))
 		}
 		return a
 	}
 
 	c.matched = cmd.Term
 	c.r.fsm.applied.Store(offered.Index)
-	c.r.standing.noteInstalled(offered)
-	c.r.standing.noteServers(position{cmd.LastLogTerm, cmd.ConfigurationIndex})
+	c.r.standing.NoteInstalled(offered)
+	c.r.standing.NoteServers(storage.Position{Term: cmd.LastLogTerm, Index: cmd.ConfigurationIndex})
 	c.r.log.Info("server has caught up from a snapshot", slog.String("server", c.r.cfg.Server), slog.Uint64("index", offered.Index))
 	if oldEnd >= offered.Index {
 		// raft keeps the end of the removed log and its commit index in memory, and would reject all that follows.
@@ -221,7 +223,7 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 
 // checkNotInstalled ends the server if a snapshot that raft failed to install is on the disk nevertheless. The next
 // start would begin with it, so the machine and the log must not go on without it.
-func (c *catchUp) checkNotInstalled(offered position, cause error) {
+func (c *catchUp) checkNotInstalled(offered storage.Position, cause error) {
 	if cause == nil || errors.Is(cause, raft.ErrRaftShutdown) || errors.Is(cause, raft.ErrTransportShutdown) {
 		return
 	}
@@ -265,4 +267,39 @@ func (in *incoming) receive(conn io.Reader, limit time.Duration) (snapshot io.Re
 		_ = pr.Close()
 		<-done
 	}
+}
+
+// askUnlessFull lets raft answer a request, unless the disk is full or becomes so meanwhile: raft's main goroutine waits
+// for free space then, and the master would fence a server that stays silent. raft may still get the request later, as
+// it would one that the network has delayed.
+func (c *catchUp) askUnlessFull(rpc raft.RPC) raft.RPCResponse {
+	full, changed := c.r.guard.Room.Watch()
+	if !full {
+		answer := make(chan raft.RPCResponse, 1)
+		go func() { answer <- c.raft(rpc) }()
+		select {
+		case a := <-answer:
+			return a
+		case <-changed:
+		}
+	}
+	return c.answerFull(rpc)
+}
+
+// answerFull answers in raft's place while the disk is full. Such an answer is a sign of life and reports the free space,
+// but counts for no majority: see standing.answer.
+func (c *catchUp) answerFull(rpc raft.RPC) raft.RPCResponse {
+	term := c.r.standing.Term()
+	switch cmd := rpc.Command.(type) {
+	case *raft.RequestPreVoteRequest:
+		return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{Term: term}}
+	case *raft.AppendEntriesRequest:
+		if cmd.Term < term {
+			return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: term}}
+		}
+		if cmd.PrevLogEntry == 0 && len(cmd.Entries) == 0 {
+			return c.answerHeartbeat(cmd)
+		}
+	}
+	return raft.RPCResponse{Error: guard.ErrDiskFull}
 }

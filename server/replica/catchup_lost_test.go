@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/server/replica/internal/memstore"
 )
 
 // loseEntries makes the cluster forget n commands that lag has applied: third is cut off while they are committed, and
@@ -55,8 +57,8 @@ func (c *lagging) restartsOnce() {
 func (c *lagging) keepsItsFiles() {
 	c.t.Helper()
 	held := func() string {
-		names, err := memSnaps{c.lag.disk}.names()
-		return fmt.Sprint(c.lag.disk.first, c.lag.disk.last, names, err)
+		names, err := memstore.Snapshots{Stores: &c.lag.disk.data}.Names()
+		return fmt.Sprint(c.lag.disk.data.First, c.lag.disk.data.Last, names, err)
 	}
 	before := held()
 	c.wire.heal()

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/memstore"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // step is a point on a follower's way from a snapshot that arrives to the entries behind it.
@@ -67,7 +70,7 @@ func (c *lagging) reach(server string, at step) error {
 }
 
 type trappedLog struct {
-	logStore
+	storage.Log
 	c      *lagging
 	server string
 }
@@ -76,18 +79,18 @@ func (l trappedLog) DeleteRange(lo, hi uint64) error {
 	if err := l.c.reach(l.server, resetting); err != nil {
 		return err
 	}
-	return l.logStore.DeleteRange(lo, hi)
+	return l.Log.DeleteRange(lo, hi)
 }
 
 func (l trappedLog) GetLog(index uint64, entry *raft.Log) error {
 	if index > 0 && index == l.c.unreadable.Load() && l.server == l.c.lag.name {
 		return syscall.EIO
 	}
-	return l.logStore.GetLog(index, entry)
+	return l.Log.GetLog(index, entry)
 }
 
 func (l trappedLog) StoreLogs(logs []*raft.Log) error {
-	return errors.Join(l.logStore.StoreLogs(logs), l.c.reach(l.server, appendingOne))
+	return errors.Join(l.Log.StoreLogs(logs), l.c.reach(l.server, appendingOne))
 }
 
 type trappedSnaps struct {
@@ -368,15 +371,17 @@ func (c *lagging) silence(m *member) time.Duration {
 func (c *lagging) holdSnapshot() (deliver func() error) {
 	c.t.Helper()
 	r := c.lead.r
-	snaps := &snapStore{r.disk.snaps}
+	snaps := &storage.SnapStore{Inner: r.disk.snaps}
 	list, err := snaps.List()
 	must(c.t, err)
 	meta, file, err := snaps.Open(list[0].ID)
 	must(c.t, err)
 	data, err := io.ReadAll(file)
 	must(c.t, errors.Join(err, file.Close()))
+	header := r.transport.Header()
+	header.Addr = append(header.Addr, 0, 0) // an empty note
 	request := &raft.InstallSnapshotRequest{
-		RPCHeader: withNote(r.header(), requestNote{}.encode()), SnapshotVersion: meta.Version, Term: r.Status().Term, LastLogIndex: meta.Index, LastLogTerm: meta.Term,
+		RPCHeader: header, SnapshotVersion: meta.Version, Term: r.Status().Term, LastLogIndex: meta.Index, LastLogTerm: meta.Term,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size,
 	}
 	return func() error {
@@ -420,7 +425,7 @@ func TestStandby_KeepsItsLogWhenItCannotCompareASnapshot(t *testing.T) {
 		late, index := c.holdSnapshot(), c.lead.r.Status().LastIndex
 		c.commit(5)
 		c.agree(c.want)
-		acknowledged := c.lag.r.standing.end()
+		acknowledged := c.lag.r.standing.End()
 
 		c.unreadable.Store(index)
 		if late() == nil {
@@ -431,7 +436,7 @@ func TestStandby_KeepsItsLogWhenItCannotCompareASnapshot(t *testing.T) {
 		}
 		c.unreadable.Store(0)
 		c.isolate(c.lag)
-		if has := c.start(c.lag.name).standing.end(); has != acknowledged {
+		if has := c.start(c.lag.name).standing.End(); has != acknowledged {
 			t.Errorf("acknowledged %v, has %v", acknowledged, has)
 		}
 	})
@@ -458,7 +463,7 @@ func TestStandby_TakesItsOwnSnapshotBeforeTheLeaderHearsOfIt(t *testing.T) {
 
 // raft takes whichever snapshot is completed last for the newest.
 func TestSnapshot_OlderOneIsNotKept(t *testing.T) {
-	snaps := &snapStore{memSnaps{NewMemory()}}
+	snaps := &storage.SnapStore{Inner: memstore.Snapshots{Stores: &NewMemory().data}}
 	store := func(term, index uint64) error {
 		sink, err := snaps.Create(raft.SnapshotVersionMax, index, term, raft.Configuration{}, 1, nil)
 		must(t, err)

@@ -6,6 +6,11 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // Defaults of the settings in Config that are zero.
@@ -37,12 +42,6 @@ const (
 const (
 	LogStoreWAL  = "wal"  // files of a fixed size: one sync per append
 	LogStoreBolt = "bolt" // BoltDB: slower, one file
-)
-
-// Limits of names and of the configuration digest, in bytes.
-const (
-	maxName   = 255
-	maxDigest = 1024
 )
 
 // Peer is one server of the cluster as configured.
@@ -230,7 +229,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.MinFree, DefaultMinFree)
 	setDefault(&c.WarnFree, DefaultWarnFree)
 
-	setDefault(&c.hooks.segmentSize, segmentSize)
+	setDefault(&c.hooks.segmentSize, storage.SegmentSize)
 
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -240,16 +239,35 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// forGuard returns the settings of the guard around the stores.
+func (c Config) forGuard() guard.Config {
+	g := guard.Config{StallLimit: c.StoreStallLimit, Synced: c.Synced, Dir: c.Dir, Log: c.Log, NoPoison: c.hooks.noPoison}
+	if c.hooks.noStallWatch {
+		g.StallLimit = 0
+	}
+	return g
+}
+
+// forElection returns the settings of the transport.
+func (c Config) forElection() election.Config {
+	return election.Config{
+		Server: c.Server, Log: c.Log,
+		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout, LeaderLease: c.LeaderLease, RPCTimeout: c.RPCTimeout,
+		Expiry: c.Expiry, DoubtCommand: c.DoubtCommand, DoubtOpen: c.DoubtOpen, Digest: c.Digest, Node: c.Node,
+		FastPath: c.hooks.fastPath, Send: c.hooks.send,
+	}
+}
+
 // validate reports every fault of a configuration with its defaults filled in.
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 
-	if c.Cluster == "" || len(c.Cluster) > maxName {
-		bad("the cluster's name must have 1 to %d bytes", maxName)
+	if c.Cluster == "" || len(c.Cluster) > handshake.MaxName {
+		bad("the cluster's name must have 1 to %d bytes", handshake.MaxName)
 	}
-	if len(c.ConfigDigest) > maxDigest {
-		bad("the configuration digest has %d bytes, at most %d are allowed", len(c.ConfigDigest), maxDigest)
+	if len(c.ConfigDigest) > handshake.MaxDigest {
+		bad("the configuration digest has %d bytes, at most %d are allowed", len(c.ConfigDigest), handshake.MaxDigest)
 	}
 
 	if c.Stream == nil {
@@ -277,8 +295,8 @@ func (c Config) validateServers() []error {
 
 	for _, p := range c.Servers {
 		switch {
-		case p.Name == "" || len(p.Name) > maxName:
-			errs = append(errs, fmt.Errorf("server name %q must have 1 to %d bytes", p.Name, maxName))
+		case p.Name == "" || len(p.Name) > handshake.MaxName:
+			errs = append(errs, fmt.Errorf("server name %q must have 1 to %d bytes", p.Name, handshake.MaxName))
 		case names[p.Name]:
 			errs = append(errs, fmt.Errorf("server %s is listed twice", p.Name))
 		case p.RaftAddr == "":

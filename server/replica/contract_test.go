@@ -12,6 +12,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // contractDisk is a server's stores of one kind, opened as Open does it.
@@ -25,7 +31,7 @@ func newContractDisk(t *testing.T, store string) *contractDisk {
 	t.Helper()
 	cfg := Config{Memory: NewMemory()}
 	if store != inMemory {
-		cfg = Config{Dir: memoryDir(t), LogStore: store, MinFree: 1, hooks: hooks{segmentSize: 4 << 10}}
+		cfg = Config{Dir: storetest.MemoryDir(t), LogStore: store, MinFree: 1, hooks: hooks{segmentSize: 4 << 10}}
 	}
 	d := &contractDisk{t: t, cfg: cfg.withDefaults()}
 	d.reopen()
@@ -39,16 +45,8 @@ func (d *contractDisk) reopen() {
 		must(d.t, d.close())
 	}
 	var err error
-	d.disk, err = openDisk(d.cfg, newRaftLogger(slog.New(slog.DiscardHandler)))
+	d.disk, err = openDisk(d.cfg, raftlog.New(slog.New(slog.DiscardHandler)))
 	must(d.t, err)
-}
-
-func entries(from, to, term uint64) []*raft.Log {
-	var logs []*raft.Log
-	for i := from; i <= to; i++ {
-		logs = append(logs, &raft.Log{Index: i, Term: term, Type: raft.LogType(i % 2), Data: fmt.Appendf(nil, "entry %d of term %d", i, term)})
-	}
-	return logs
 }
 
 // holds checks that the log has exactly these entries.
@@ -81,7 +79,7 @@ func (d *contractDisk) holds(want []*raft.Log) {
 func TestContract_OptionalInterfaces(t *testing.T) {
 	onEachStore(t, func(t *testing.T, store string) {
 		d := newContractDisk(t, store)
-		marked := &markedLog{guardedLog: &guardedLog{inner: d.log}}
+		marked := &election.MarkedLog{Log: &guard.Log{Inner: d.log}}
 		cached, err := raft.NewLogCache(logCache, marked)
 		must(t, err)
 		for _, log := range []raft.LogStore{d.log, marked, cached} {
@@ -98,20 +96,20 @@ func TestContract_OptionalInterfaces(t *testing.T) {
 func TestContract_Log(t *testing.T) {
 	onEachStore(t, func(t *testing.T, store string) {
 		d := newContractDisk(t, store)
-		must(t, d.stable.SetUint64([]byte(raftTermKey), 1)) // a used disk without a term is doubtful
+		must(t, d.stable.SetUint64([]byte(storage.TermKey), 1)) // a used disk without a term is doubtful
 		d.holds(nil)
 		must(t, d.log.DeleteRange(0, 10))
 		must(t, d.log.StoreLogs(nil))
-		want := entries(7, 3000, 1) // an empty log begins anywhere
+		want := storetest.Entries(7, 3000, 1) // an empty log begins anywhere
 		must(t, d.log.StoreLog(want[0]))
 		must(t, d.log.StoreLogs(want[1:]))
 		d.holds(want)
 
 		for what, err := range map[string]error{
-			"a gap":                 d.log.StoreLogs(entries(3002, 3003, 1)),
-			"a gap within a write":  d.log.StoreLogs(slices.Delete(entries(3001, 3003, 1), 1, 2)),
-			"an overwrite":          d.log.StoreLog(entries(3000, 3000, 2)[0]),
-			"an entry in front":     d.log.StoreLog(entries(6, 6, 1)[0]),
+			"a gap":                 d.log.StoreLogs(storetest.Entries(3002, 3003, 1)),
+			"a gap within a write":  d.log.StoreLogs(slices.Delete(storetest.Entries(3001, 3003, 1), 1, 2)),
+			"an overwrite":          d.log.StoreLog(storetest.Entries(3000, 3000, 2)[0]),
+			"an entry in front":     d.log.StoreLog(storetest.Entries(6, 6, 1)[0]),
 			"extensions":            d.log.StoreLog(&raft.Log{Index: 3001, Term: 1, Extensions: []byte("x")}),
 			"removal in the middle": d.log.DeleteRange(8, 2999),
 		} {
@@ -130,7 +128,7 @@ func TestContract_Log(t *testing.T) {
 			d.holds(nil)
 			d.reopen()
 			d.holds(nil)
-			want = entries(next, next+5, 2)
+			want = storetest.Entries(next, next+5, 2)
 			must(t, d.log.StoreLogs(want))
 			d.reopen()
 			d.holds(want)
@@ -144,13 +142,13 @@ func TestContract_Log(t *testing.T) {
 func TestContract_LogSharesNoMemory(t *testing.T) {
 	onEachStore(t, func(t *testing.T, store string) {
 		d := newContractDisk(t, store)
-		written := entries(1, 1, 1)
+		written := storetest.Entries(1, 1, 1)
 		must(t, d.log.StoreLogs(written))
 		var read raft.Log
 		must(t, d.log.GetLog(1, &read))
 		clear(written[0].Data)
 		clear(read.Data)
-		d.holds(entries(1, 1, 1))
+		d.holds(storetest.Entries(1, 1, 1))
 	})
 }
 
@@ -165,11 +163,11 @@ func TestContract_LogRandom(t *testing.T) {
 			switch op := rnd.IntN(8); {
 			case len(live) == 0:
 				from := 1 + rnd.Uint64N(1000)
-				all, compacted = entries(from, from+rnd.Uint64N(50), term), 0
+				all, compacted = storetest.Entries(from, from+rnd.Uint64N(50), term), 0
 				must(t, d.log.StoreLogs(all))
 			case op < 4:
 				from := live[len(live)-1].Index + 1
-				more := entries(from, from+rnd.Uint64N(100), term)
+				more := storetest.Entries(from, from+rnd.Uint64N(100), term)
 				must(t, d.log.StoreLogs(more))
 				all = append(all, more...)
 			case op < 5:
@@ -211,7 +209,7 @@ func TestContract_Stable(t *testing.T) {
 			must(t, errors.Join(keys().SetUint64([]byte("number"), 1), keys().SetUint64([]byte("number"), 1<<63)))
 			must(t, keys().SetUint64([]byte("zero"), 0))
 			clear(value)
-			must(t, errors.Join(d.log.StoreLogs(entries(1, 3, 1)), d.log.DeleteRange(1, 3)))
+			must(t, errors.Join(d.log.StoreLogs(storetest.Entries(1, 3, 1)), d.log.DeleteRange(1, 3)))
 			for range 2 {
 				text, err1 := keys().Get([]byte("text"))
 				n, err2 := keys().GetUint64([]byte("number"))
@@ -225,11 +223,11 @@ func TestContract_Stable(t *testing.T) {
 		}
 
 		// Term and vote share one record with the copies of the small files.
-		must(t, d.stable.Set([]byte("file"), make([]byte, recordSlot/2)))
-		if d.stable.Set([]byte("file"), make([]byte, recordSlot)) == nil {
+		must(t, d.stable.Set([]byte("file"), make([]byte, storage.RecordSlot/2)))
+		if d.stable.Set([]byte("file"), make([]byte, storage.RecordSlot)) == nil {
 			t.Error("accepted more than a record holds")
 		}
-		if kept, err := d.stable.Get([]byte("file")); err != nil || len(kept) != recordSlot/2 {
+		if kept, err := d.stable.Get([]byte("file")); err != nil || len(kept) != storage.RecordSlot/2 {
 			t.Errorf("after a rejected write the value has %d bytes: %v", len(kept), err)
 		}
 	})
@@ -248,7 +246,7 @@ func TestContract_Snapshots(t *testing.T) {
 			must(t, err)
 			return sink
 		}
-		holds := func(want ...position) {
+		holds := func(want ...storage.Position) {
 			t.Helper()
 			list, err1 := d.snaps.List()
 			names, err2 := d.names()
@@ -260,9 +258,9 @@ func TestContract_Snapshots(t *testing.T) {
 				must(t, err)
 				data, err := io.ReadAll(file)
 				must(t, errors.Join(err, file.Close()))
-				term, index, _, err := parseSnapshotName(meta.ID)
+				term, index, _, err := storage.ParseSnapshotName(meta.ID)
 				must(t, err)
-				if (position{meta.Term, meta.Index}) != w || (position{term, index}) != w || string(data) != fmt.Sprint("state ", w.Term, w.Index) ||
+				if (storage.Position{Term: meta.Term, Index: meta.Index}) != w || (storage.Position{Term: term, Index: index}) != w || string(data) != fmt.Sprint("state ", w.Term, w.Index) ||
 					meta.Size != int64(len(data)) || meta.ConfigurationIndex != 3 || !slices.Equal(meta.Configuration.Servers, servers.Servers) {
 					t.Errorf("snapshot %d is %+v with %q, want %v", i, *meta, data, w)
 				}
@@ -279,29 +277,29 @@ func TestContract_Snapshots(t *testing.T) {
 		canceled, first := begin(1, 5), begin(1, 900)
 		holds()
 		must(t, errors.Join(canceled.Cancel(), first.Close()))
-		holds(position{1, 900})
+		holds(storage.Position{Term: 1, Index: 900})
 
 		// The term comes before the index, and the two newest ones are kept.
 		must(t, begin(2, 10).Close())
-		holds(position{2, 10}, position{1, 900})
+		holds(storage.Position{Term: 2, Index: 10}, storage.Position{Term: 1, Index: 900})
 		newest := begin(2, 100)
 		must(t, newest.Close())
 		d.reopen()
-		holds(position{2, 100}, position{2, 10})
+		holds(storage.Position{Term: 2, Index: 100}, storage.Position{Term: 2, Index: 10})
 
 		must(t, d.drop(newest.ID()))
 		if d.drop(newest.ID()) == nil {
 			t.Error("dropped a snapshot twice")
 		}
 		d.reopen()
-		holds(position{2, 10})
+		holds(storage.Position{Term: 2, Index: 10})
 	})
 }
 
 func TestContract_OneProcessAtATime(t *testing.T) {
 	onEachStore(t, func(t *testing.T, store string) {
 		d := newContractDisk(t, store)
-		if _, err := openDisk(d.cfg, newRaftLogger(slog.New(slog.DiscardHandler))); !errors.Is(err, ErrLocked) {
+		if _, err := openDisk(d.cfg, raftlog.New(slog.New(slog.DiscardHandler))); !errors.Is(err, ErrLocked) {
 			t.Errorf("opened twice: %v", err)
 		}
 		d.reopen()

@@ -8,19 +8,22 @@ import (
 	"log/slog"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // copiedFiles keeps a copy of each small file beside term and vote, where it has a
 // checksum and its room is reserved.
 type copiedFiles struct {
-	inner  smallFiles
+	inner  storage.SmallFiles
 	stable raft.StableStore
 }
 
-var _ smallFiles = copiedFiles{}
+var _ storage.SmallFiles = copiedFiles{}
 
-// load implements smallFiles. The copy is preferred: damage to it would have shown.
-func (f copiedFiles) load(name string) ([]byte, error) {
+// Load implements smallFiles. The copy is preferred: damage to it would have shown.
+func (f copiedFiles) Load(name string) ([]byte, error) {
 	file, saved, err := f.loadBoth(name)
 	if saved != nil {
 		return saved, err
@@ -30,23 +33,23 @@ func (f copiedFiles) load(name string) ([]byte, error) {
 
 // loadBoth returns the file and its copy, each nil if it is missing.
 func (f copiedFiles) loadBoth(name string) (file, saved []byte, err error) {
-	if file, err = f.inner.load(name); err != nil {
+	if file, err = f.inner.Load(name); err != nil {
 		return nil, nil, err
 	}
 	saved, err = f.stable.Get(copyKey(name))
-	if err != nil && absent(err) {
+	if err != nil && storage.Absent(err) {
 		return file, nil, nil
 	}
 	return file, saved, err
 }
 
-// save implements smallFiles. The copy is written first, so it is never the older one.
+// Save implements smallFiles. The copy is written first, so it is never the older one.
 // Without room for the file the copy is enough.
-func (f copiedFiles) save(name string, data []byte) error {
+func (f copiedFiles) Save(name string, data []byte) error {
 	if err := f.stable.Set(copyKey(name), data); err != nil {
 		return err
 	}
-	if err := f.inner.save(name, data); err != nil && !isFull(err) {
+	if err := f.inner.Save(name, data); err != nil && !storage.IsFull(err) {
 		return err
 	}
 	return nil
@@ -114,9 +117,9 @@ func (d *disk) repairVote(log *slog.Logger, id *identity) error {
 	}
 
 	var terms [2]uint64
-	for i, key := range []string{raftTermKey, raftVoteTermKey} {
+	for i, key := range []string{storage.TermKey, storage.VoteTermKey} {
 		v, err := d.stable.GetUint64([]byte(key))
-		if err != nil && !absent(err) {
+		if err != nil && !storage.Absent(err) {
 			return err
 		}
 		terms[i] = v
@@ -143,8 +146,8 @@ func (d *disk) repairVote(log *slog.Logger, id *identity) error {
 	term = max(term, voted, newest)
 	log.Warn("disk may have forgotten votes or entries", slog.String("dir", d.name), slog.Any("reason", d.doubts), slog.Uint64("term", term))
 	return errors.Join(
-		storeVote(d.stable, term, unknownVote),
-		d.stable.SetUint64([]byte(raftTermKey), term),
+		storage.StoreVote(d.stable, term, election.UnknownVote),
+		d.stable.SetUint64([]byte(storage.TermKey), term),
 		d.stable.Set(generationKey, []byte(id.Generation)),
 	)
 }
@@ -178,7 +181,7 @@ func (d *disk) readEnds() (e ends, err error) {
 // termAt returns the term of the log's entry index, 0 if there is none.
 func (d *disk) termAt(index uint64) (uint64, error) {
 	var l raft.Log
-	if err := d.log.GetLog(index, &l); err != nil && !absent(err) {
+	if err := d.log.GetLog(index, &l); err != nil && !storage.Absent(err) {
 		return 0, d.damaged("entry %d cannot be read: %w", index, err)
 	}
 	return l.Term, nil

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // Term and vote that are lost, or older than the log, do not end a server. It starts in
@@ -15,10 +18,10 @@ func TestLostVoteIsDoubtful(t *testing.T) {
 		doubt string
 	}{
 		"all gone":       {func(m *Memory) { clear(m.stable) }, "missing"},
-		"old term":       {func(m *Memory) { m.stable[raftTermKey] = []byte("1") }, "newest entry is of term"},
-		"vote too new":   {func(m *Memory) { m.stable[raftVoteTermKey] = []byte("999999999999") }, "last vote was in term 999999999999"},
+		"old term":       {func(m *Memory) { m.stable[storage.TermKey] = []byte("1") }, "newest entry is of term"},
+		"vote too new":   {func(m *Memory) { m.stable[storage.VoteTermKey] = []byte("999999999999") }, "last vote was in term 999999999999"},
 		"of other disk":  {func(m *Memory) { m.stable[string(generationKey)] = []byte("00") }, "of another disk"},
-		"peers.json too": {func(m *Memory) { clear(m.stable); delete(m.files, peersFile) }, "peers.json"},
+		"peers.json too": {func(m *Memory) { clear(m.stable); delete(m.files, handshake.PeersFile) }, "peers.json"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -42,7 +45,7 @@ func TestLostVoteIsDoubtful(t *testing.T) {
 				if got := fmt.Sprint(d.doubts); !strings.Contains(got, test.doubt) || log.matching("forgotten") != 1 {
 					t.Errorf("doubts %s, want one about %q", got, test.doubt)
 				}
-				voted, err := d.stable.GetUint64([]byte(raftVoteTermKey))
+				voted, err := d.stable.GetUint64([]byte(storage.VoteTermKey))
 				must(t, err)
 				if voted < term {
 					t.Errorf("this server may vote again in term %d, its log is of term %d", voted+1, term)
@@ -64,7 +67,7 @@ func (m *member) config(c *cluster) Config { return c.config(m.name) }
 
 // A damaged identity.json or peers.json is restored from its copy, without any doubt.
 func TestSmallFilesAreRestored(t *testing.T) {
-	for _, name := range []string{identityFile, peersFile} {
+	for _, name := range []string{identityFile, handshake.PeersFile} {
 		for what, spoil := range map[string]func(m *Memory){
 			"gone":  func(m *Memory) { delete(m.files, name) },
 			"empty": func(m *Memory) { m.files[name] = []byte{} },
@@ -85,8 +88,8 @@ func TestSmallFilesAreRestored(t *testing.T) {
 					}
 					c.propose(c.leader(), "b")
 					c.agree([]string{"a", "b"})
-					if known := m.r.ledger.known; len(known) != 2 {
-						t.Errorf("after the start %d disks of others are known", len(known))
+					if known := m.r.ledger.Len(); known != 2 {
+						t.Errorf("after the start %d disks of others are known", known)
 					}
 					if string(m.disk.files[identityFile]) == string(before.files[identityFile]) {
 						t.Error("identity.json does not record the new start")

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // What may come of a damaged folder.
@@ -96,7 +103,7 @@ func (f folderOf) segment(t *testing.T) (name string, end int) {
 	t.Helper()
 	for _, name := range f.names(walFolder) {
 		if strings.HasSuffix(name, ".wal") {
-			_, _, end := scanFrames(f[name], 1, 0)
+			_, _, end := storage.ScanFrames(f[name], 1, 0)
 			return name, int(end)
 		}
 	}
@@ -131,11 +138,11 @@ func newUsedServer(t *testing.T, name string) *usedServer {
 
 func newUsedServerOn(t *testing.T, name, store string) *usedServer {
 	t.Helper()
-	s := &usedServer{t: t, name: name, store: store, dir: memoryDir(t), marks: memoryDir(t)}
+	s := &usedServer{t: t, name: name, store: store, dir: storetest.MemoryDir(t), marks: storetest.MemoryDir(t)}
 	s.run(nil, "command a")
 	s.run(func(r *Replica) {
 		must(t, r.raft.Snapshot().Error())
-		must(t, r.ledger.save())
+		must(t, r.ledger.Save())
 	}, "command b")
 	s.run(nil, "command c")
 	s.old = readFolder(t, s.dir)
@@ -214,28 +221,28 @@ func TestDamagedFolder(t *testing.T) {
 		{"identity.json, a bit of the generation", func(f folderOf) { f[identityFile][bytes.Index(f[identityFile], []byte("generation"))+14] ^= 1 }, harmless, 0},
 		{"identity.json, old", func(f folderOf) { f.replace(identityFile, old) }, harmless, 0},
 		{"identity.json of another server", func(f folderOf) { f.replace(identityFile, other) }, harmless, 0},
-		{"peers.json gone", func(f folderOf) { f.remove(peersFile) }, harmless, 0},
-		{"peers.json empty", func(f folderOf) { f[peersFile] = nil }, harmless, 0},
-		{"peers.json full of zeros", func(f folderOf) { clear(f[peersFile]) }, harmless, 0},
+		{"peers.json gone", func(f folderOf) { f.remove(handshake.PeersFile) }, harmless, 0},
+		{"peers.json empty", func(f folderOf) { f[handshake.PeersFile] = nil }, harmless, 0},
+		{"peers.json full of zeros", func(f folderOf) { clear(f[handshake.PeersFile]) }, harmless, 0},
 		{"lock gone", func(f folderOf) { f.remove(lockFile) }, harmless, 0},
 		{"lock with contents", func(f folderOf) { f[lockFile] = []byte("4711") }, harmless, 0},
 		{"vote gone", func(f folderOf) { f.remove(voteFile) }, doubtful, 0},
 		{"vote empty", func(f folderOf) { f[voteFile] = nil }, doubtful, 0},
 		{"vote full of zeros", func(f folderOf) { clear(f[voteFile]) }, doubtful, 0},
 		{"vote cut in half", func(f folderOf) { f[voteFile] = f[voteFile][:len(f[voteFile])/2] }, doubtful, 0},
-		{"vote, one bit", func(f folderOf) { f[voteFile][recordHeadLen+3] ^= 1 }, harmless, 0},
+		{"vote, one bit", func(f folderOf) { f[voteFile][storage.RecordHeadLen+3] ^= 1 }, harmless, 0},
 		{"vote, a bit of each copy", func(f folderOf) {
-			for i := range recordSlots {
-				f[voteFile][i*recordSlot+recordHeadLen+3] ^= 1
+			for i := range storage.RecordSlots {
+				f[voteFile][i*storage.RecordSlot+storage.RecordHeadLen+3] ^= 1
 			}
 		}, doubtful, 0},
 		{"vote, old", func(f folderOf) { f.replace(voteFile, old) }, doubtful, 0},
 		{"vote of another server", func(f folderOf) { f.replace(voteFile, other) }, doubtful, 0},
 		{"vote and identity.json gone", func(f folderOf) { f.remove(voteFile); f.remove(identityFile) }, refused, 0},
-		{"vote and peers.json gone", func(f folderOf) { f.remove(voteFile); f.remove(peersFile) }, doubtful, 0},
+		{"vote and peers.json gone", func(f folderOf) { f.remove(voteFile); f.remove(handshake.PeersFile) }, doubtful, 0},
 		{"log, the last 20 bytes zero", func(f folderOf) { clear(f[segment][end-20:]) }, doubtful, 1},
 		{"log, the last 80 bytes zero", func(f folderOf) { clear(f[segment][end-80:]) }, doubtful, 2},
-		{"log, the last entry zero", func(f folderOf) { clear(f[segment][end-int(frameSize(envelopeLen+9)):]) }, marked, 1},
+		{"log, the last entry zero", func(f folderOf) { clear(f[segment][end-int(storage.FrameSize(storage.EnvelopeLen+9)):]) }, marked, 1},
 		{"log, a bit of the last entry", func(f folderOf) { f.flip(t, segment, "command e") }, doubtful, 1},
 		{"log, a bit in the middle", func(f folderOf) { f.flip(t, segment, "command c") }, refused, 0},
 		{"log, a bit covered by the snapshot", func(f folderOf) { f.flip(t, segment, "command a") }, harmless, 0},
@@ -244,11 +251,11 @@ func TestDamagedFolder(t *testing.T) {
 		{"log file full of zeros", func(f folderOf) { clear(f[segment]) }, doubtful, 3},
 		{"log file gone", func(f folderOf) { f.remove(segment) }, doubtful, 3},
 		{"log file renamed", func(f folderOf) {
-			f[segmentPath(walFolder, 900)] = f[segment]
+			f[storage.SegmentPath(walFolder, 900)] = f[segment]
 			f.remove(segment)
 		}, doubtful, 3},
-		{"log, keys gone", func(f folderOf) { f.remove(walFolder + "/" + walKeysFile) }, refused, 0},
-		{"log, keys, one bit", func(f folderOf) { f[walFolder+"/"+walKeysFile][recordHeadLen+3] ^= 1 }, harmless, 0},
+		{"log, keys gone", func(f folderOf) { f.remove(walFolder + "/" + storage.WalKeysFile) }, refused, 0},
+		{"log, keys, one bit", func(f folderOf) { f[walFolder+"/"+storage.WalKeysFile][storage.RecordHeadLen+3] ^= 1 }, harmless, 0},
 		{"log gone", func(f folderOf) { f.remove(walFolder) }, refused, 0},
 		{"log, old", func(f folderOf) { f.replace(walFolder, old) }, marked, 2},
 		{"log of another server", func(f folderOf) { f.replace(walFolder, other) }, refused, 0},
@@ -313,7 +320,7 @@ func TestOldLogBehindSnapshotIsDropped(t *testing.T) {
 
 // A damaged bolt file is refused with a remedy. bbolt itself ends the process when it opens one.
 func TestDamagedFolder_bolt(t *testing.T) {
-	dir := memoryDir(t)
+	dir := storetest.MemoryDir(t)
 	var commands []string
 	for i := range 100 {
 		commands = append(commands, fmt.Sprint("command ", i))
@@ -330,7 +337,7 @@ func TestDamagedFolder_bolt(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			f := good.clone()
-			f[boltLogFile] = spoil(f[boltLogFile])
+			f[storage.BoltLogFile] = spoil(f[storage.BoltLogFile])
 			f.write(t, dir)
 			if _, err := Open(realConfig(t, dir, LogStoreBolt), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
 				t.Errorf("opened with %v", err)
@@ -344,4 +351,70 @@ func damagePages(b []byte) {
 	for i := 8; i < len(b); i += os.Getpagesize() {
 		b[i] ^= 0xff
 	}
+}
+
+// The counterpart of TestDamagedFolder for the log itself.
+func TestDamagedFolder_boltEntries(t *testing.T) {
+	server := newUsedServerOn(t, "lk1", LogStoreBolt)
+	other := newUsedServerOn(t, "lk2", LogStoreBolt).now
+	flip := func(text string) func(f folderOf) { // old pages have copies
+		return func(f folderOf) {
+			f[storage.BoltLogFile] = bytes.ReplaceAll(f[storage.BoltLogFile], []byte(text), append([]byte{text[0] ^ 1}, text[1:]...))
+		}
+	}
+	all := []string{"command a", "command b", "command c", "command d", "command e"}
+	for what, test := range map[string]struct {
+		spoil func(f folderOf)
+		want  string
+		lost  int
+	}{
+		"nothing":                       {func(folderOf) {}, harmless, 0},
+		"a bit covered by the snapshot": {flip("command a"), harmless, 0},
+		"a bit in the middle":           {flip("command c"), refused, 0},
+		"a bit of the last entry":       {flip("command e"), refused, 0},
+		"a bit of the list of servers":  {flip("Suffrage"), harmless, 0},
+		"the name of the bucket":        {flip(storage.BoltEntries), refused, 0},
+		"the newest meta page":          {func(f folderOf) { spoilNewestMeta(t, f[storage.BoltLogFile]) }, doubtful, 1},
+		"gone":                          {func(f folderOf) { f.remove(storage.BoltLogFile) }, refused, 0},
+		"old":                           {func(f folderOf) { f.replace(storage.BoltLogFile, server.old) }, marked, 2},
+		"of another server":             {func(f folderOf) { f.replace(storage.BoltLogFile, other) }, refused, 0},
+	} {
+		t.Run(what, func(t *testing.T) {
+			f, server := server.now.clone(), *server
+			server.t = t
+			test.spoil(f)
+			f.write(t, server.dir)
+			server.mark.write(t, server.marks)
+			if test.want == refused {
+				if _, err := Open(server.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+					t.Fatalf("opened with %v", err)
+				}
+				return
+			}
+			if held, doubted := server.run(nil); !slices.Equal(held, all[:len(all)-test.lost]) || doubted != (test.want != harmless) {
+				t.Errorf("the machine holds %q, doubtful: %v", held, doubted)
+			}
+			server.run(func(r *Replica) {
+				// Any entry may be sent to a standby.
+				first, err := r.disk.log.FirstIndex()
+				for i := first; i <= r.raft.LastIndex() && err == nil; i++ {
+					var l raft.Log
+					err = errors.Join(r.disk.log.GetLog(i, &l), storage.CheckEntry(&l))
+				}
+				if err != nil || len(r.disk.doubts) > 0 {
+					t.Errorf("at the next start: %v, doubts %q", err, r.disk.doubts)
+				}
+			})
+		})
+	}
+}
+
+func spoilNewestMeta(t *testing.T, file []byte) {
+	t.Helper()
+	transaction := func(page int) []byte { return file[page*os.Getpagesize()+storage.BoltPageHead+48:] }
+	newest := transaction(0)
+	if other := transaction(1); binary.NativeEndian.Uint64(other) > binary.NativeEndian.Uint64(newest) {
+		newest = other
+	}
+	newest[8] ^= 1 // the checksum
 }

@@ -1,37 +1,37 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // Names inside the data folder.
 const (
 	lockFile     = "lock"
 	voteFile     = "vote" // term, vote, copies of the small files
-	boltLogFile  = "log.bolt"
 	walFolder    = "log.wal"
 	snapFolder   = "snapshots" // named by raft
 	identityFile = "identity.json"
-	peersFile    = "peers.json"
-	snapRetain   = 2
 )
 
 // disk is everything that one server keeps.
 type disk struct {
 	name   string // for messages: the folder
 	remedy string // for messages: see Config.remedy
-	log    logStore
-	file   fileLog // the same log; nil for Memory
-	store  string  // its kind; "" for Memory
+	log    storage.Log
+	file   storage.FileLog // the same log; nil for Memory
+	store  string          // its kind; "" for Memory
 	stable raft.StableStore
 	snaps  raft.SnapshotStore
 	names  func() ([]string, error) // names of all finished snapshots, readable or not
@@ -40,7 +40,7 @@ type disk struct {
 	files  copiedFiles
 	free   func() (Space, error)   // without a level
 	probe  func(size uint64) error // fails unless so many bytes can be allocated
-	member *membership             // outside the folder
+	member *storage.Membership     // outside the folder
 	close  func() error
 
 	// doubts say what the disk may have forgotten. A server that has any must not help
@@ -51,14 +51,6 @@ type disk struct {
 	// 0 for none.
 	lost     uint64
 	lostFile string
-}
-
-// smallFiles keeps files of a few kilobytes, each replaced as a whole.
-type smallFiles interface {
-	// load returns nil when there is no such file.
-	load(name string) ([]byte, error)
-	// save returns when the file is durable.
-	save(name string, data []byte) error
 }
 
 func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
@@ -86,15 +78,15 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 		return nil, errors.Join(err, closers.close())
 	}
 
-	member, err := openMembership(cfg)
+	member, err := storage.OpenMembership(cfg.MembershipDir, cfg.Cluster, cfg.Server, cfg.Dir)
 	if err != nil {
 		return nil, errors.Join(err, closers.close())
 	}
 	d := &disk{
 		name:   cfg.Dir,
 		remedy: cfg.remedy(),
-		files:  copiedFiles{inner: folder(cfg.Dir)},
-		free:   func() (Space, error) { return freeSpace(cfg.Dir) },
+		files:  copiedFiles{inner: storage.Folder(cfg.Dir)},
+		free:   func() (Space, error) { return storage.FreeSpace(cfg.Dir) },
 		probe:  func(size uint64) error { return probeSpace(cfg.Dir, size) },
 		member: member,
 	}
@@ -106,14 +98,14 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 }
 
 func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error {
-	stable, err := openRecord(filepath.Join(cfg.Dir, voteFile))
+	stable, err := storage.OpenRecord(filepath.Join(cfg.Dir, voteFile))
 	if err != nil {
 		return fmt.Errorf("term and vote: %w", err)
 	}
 	closers.add(stable.Close)
 	d.stable, d.files.stable = stable, stable
-	if stable.doubt != "" {
-		d.doubts = append(d.doubts, stable.doubt)
+	if stable.Doubt != "" {
+		d.doubts = append(d.doubts, stable.Doubt)
 	}
 
 	if err := d.openLog(cfg); err != nil {
@@ -123,17 +115,17 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 
 	var snaps raft.SnapshotStore
 	err = lendInode(cfg.Dir, func() (err error) {
-		snaps, err = raft.NewFileSnapshotStoreWithLogger(cfg.Dir, snapRetain, rl)
+		snaps, err = raft.NewFileSnapshotStoreWithLogger(cfg.Dir, storage.SnapRetain, rl)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	d.snaps = flushingSnaps{snaps, filepath.Join(cfg.Dir, snapFolder)}
+	d.snaps = storage.FlushingSnaps{SnapshotStore: snaps, Dir: filepath.Join(cfg.Dir, snapFolder)}
 	d.names = func() ([]string, error) { return snapshotNames(filepath.Join(cfg.Dir, snapFolder)) }
 	d.drop = func(name string) error { return dropSnapshot(filepath.Join(cfg.Dir, snapFolder), name) }
 	d.tidy = func() error { return removeUnfinished(filepath.Join(cfg.Dir, snapFolder)) }
-	return syncFolder(cfg.Dir)
+	return storage.SyncFolder(cfg.Dir)
 }
 
 // snapshotNames lists the finished snapshots in path.
@@ -169,7 +161,7 @@ func dropSnapshot(dir, name string) error {
 	if err := os.Rename(filepath.Join(dir, name), unfinished); err != nil {
 		return err
 	}
-	return errors.Join(syncFolder(dir), os.RemoveAll(unfinished))
+	return errors.Join(storage.SyncFolder(dir), os.RemoveAll(unfinished))
 }
 
 // lockFolder keeps a second process away from dir for as long as the file is open.
@@ -189,51 +181,6 @@ func lockFolder(dir string) (*os.File, error) {
 	return nil, fmt.Errorf("cannot lock %s: %w", dir, err)
 }
 
-// folder keeps small files in a directory.
-type folder string
-
-func (f folder) load(name string) ([]byte, error) {
-	b, err := os.ReadFile(filepath.Join(string(f), name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return b, err
-}
-
-func (f folder) save(name string, data []byte) error {
-	path := filepath.Join(string(f), name)
-	tmp, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = tmp.Write(data)
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if err = errors.Join(err, tmp.Close()); err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return syncFolder(string(f))
-}
-
-func (f folder) remove(name string) error {
-	if err := os.Remove(filepath.Join(string(f), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return syncFolder(string(f))
-}
-
-func syncFolder(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // closeList closes in reverse order.
 type closeList struct{ fns []func() error }
 
@@ -246,4 +193,45 @@ func (c *closeList) close() error {
 	}
 	c.fns = nil
 	return errors.Join(errs...)
+}
+
+// snapshots returns the finished snapshots as raft orders them, the newest first.
+func (d *disk) snapshots() ([]storage.StoredSnapshot, error) {
+	names, err := d.names()
+	if err != nil {
+		return nil, err
+	}
+	all := make([]storage.StoredSnapshot, len(names))
+	for i, name := range names {
+		s := &all[i]
+		if s.At.Term, s.At.Index, s.Msec, err = storage.ParseSnapshotName(name); err != nil {
+			return nil, d.damaged("%w", err)
+		}
+		s.Name = name
+	}
+	slices.SortFunc(all, func(a, b storage.StoredSnapshot) int {
+		return cmp.Or(cmp.Compare(b.At.Term, a.At.Term), cmp.Compare(b.At.Index, a.At.Index), cmp.Compare(b.Msec, a.Msec))
+	})
+	return all, nil
+}
+
+// newestSnapshot returns the newest snapshot and its last entry; "" if there is none.
+func (d *disk) newestSnapshot() (newest string, at storage.Position, err error) {
+	all, err := d.snapshots()
+	if len(all) == 0 {
+		return "", storage.Position{}, err
+	}
+	return all[0].Name, all[0].At, nil
+}
+
+func (d *disk) readHistory() (*storage.History, error) {
+	first, err := d.log.FirstIndex()
+	if err != nil {
+		return nil, err
+	}
+	snapshots, err := d.snapshots()
+	if err != nil {
+		return nil, err
+	}
+	return storage.NewHistory(first, snapshots, d.termAt)
 }

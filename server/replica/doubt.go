@@ -9,25 +9,16 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/memstore"
+	"lock_gulmd/server/replica/internal/storage"
 )
-
-// doubtJump is how far above all known terms a term won in doubt lies, at least: terms
-// may have been won with votes that are forgotten.
-const doubtJump = 1000
-
-// doubtTerm returns the term from which one may be won in doubt. If an earlier term was won
-// in doubt and is forgotten, the known terms lead to the same number again. So it is at
-// least the time in milliseconds since the year 2000, which also is doubtJump more a second
-// later. A clock that is wrong takes away this protection only.
-func doubtTerm(known uint64) uint64 {
-	clock := time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).Milliseconds()
-	return max(known+doubtJump, uint64(max(clock, 0)))
-}
 
 // openStanding compares the disk with the mark of the server's last start. Where the
 // disk is older it is doubtful, and term and vote are raised to what the mark knows, so
 // that the server never votes twice in one term.
-func openStanding(cfg Config, d *disk, id *identity) (*standing, error) {
+func openStanding(cfg Config, d *disk, id *identity) (*election.Standing, error) {
 	now, err := d.readMark()
 	if err != nil {
 		return nil, d.damaged("%w", err)
@@ -38,16 +29,16 @@ func openStanding(cfg Config, d *disk, id *identity) (*standing, error) {
 	if err != nil {
 		cfg.Log.Warn("no mark is kept: after each restart this server must catch up before it may vote",
 			slog.String("dir", cfg.MarkDir), slog.Any("err", err))
-		keeper = noMark{}
+		keeper = election.NoMark{}
 	}
 
-	s := &standing{keeper: keeper, confirmed: time.Now()}
-	old, reason := loadMark(keeper.load, now)
-	if stopped, none := loadMark(d.member.takeMark, now.withoutBoot()); reason != "" && none == "" {
+	began, unproven := time.Now(), false
+	old, reason := election.LoadMark(keeper.Load, now)
+	if stopped, none := election.LoadMark(d.member.TakeMark, now.WithoutBoot()); reason != "" && none == "" {
 		old, reason = stopped, "" // power was lost after a clean stop only
 	}
 	if reason == "" {
-		reason = now.olderThan(old)
+		reason = now.OlderThan(old)
 	}
 	if reason == "" {
 		now.Trusted, now.Pledged = old.Trusted, old.Pledged && old.VoteTerm == now.VoteTerm && old.Vote == now.Vote
@@ -67,25 +58,24 @@ func openStanding(cfg Config, d *disk, id *identity) (*standing, error) {
 	if !now.Trusted {
 		known, err := d.holdsServers(id, now.End)
 		if err != nil {
-			return nil, errors.Join(err, keeper.close())
+			return nil, errors.Join(err, keeper.Close())
 		}
-		if s.unproven = !known; !known {
+		if unproven = !known; !known {
 			reason += "; its disk is an old one or comes from another machine, and may not know who has a vote"
 		}
 	}
 
-	if err := now.raise(d, old, !now.Trusted && d.isLone()); err != nil {
-		return nil, errors.Join(err, keeper.close())
+	if err := now.Raise(d.stable, old, !now.Trusted && d.isLone()); err != nil {
+		return nil, errors.Join(err, keeper.Close())
 	}
-	s.mark, s.reason = now, reason
-	err = keeper.save(now.encode())
+	err = keeper.Save(now.Encode())
 	if err == nil {
 		err = id.endBeginning(d) // not before the mark says that the disk is trusted
 	}
 	if err != nil {
-		return nil, errors.Join(err, keeper.close())
+		return nil, errors.Join(err, keeper.Close())
 	}
-	return s, nil
+	return election.NewStanding(keeper, now, reason, unproven, began), nil
 }
 
 // isLone reports whether this server is the only one with a vote.
@@ -96,19 +86,19 @@ func (d *disk) isLone() bool {
 
 // newestServers returns the newest list of servers in the log and snapshots, and its place there. An
 // entry that cannot be read is reported by verifyData.
-func (d *disk) newestServers() (position, raft.Configuration) {
+func (d *disk) newestServers() (storage.Position, raft.Configuration) {
 	last, err := d.log.LastIndex()
 	for i := last; err == nil && i > 0; i-- {
 		var l raft.Log
 		if err = d.log.GetLog(i, &l); err == nil && l.Type == raft.LogConfiguration {
-			return position{l.Term, l.Index}, raft.DecodeConfiguration(l.Data)
+			return storage.Position{Term: l.Term, Index: l.Index}, raft.DecodeConfiguration(l.Data)
 		}
 	}
 	snaps, err := d.snaps.List()
 	if err != nil || len(snaps) == 0 {
-		return position{}, raft.Configuration{}
+		return storage.Position{}, raft.Configuration{}
 	}
-	return position{snaps[0].Term, snaps[0].ConfigurationIndex}, snaps[0].Configuration
+	return storage.Position{Term: snaps[0].Term, Index: snaps[0].ConfigurationIndex}, snaps[0].Configuration
 }
 
 func countVoters(c raft.Configuration) int {
@@ -122,132 +112,57 @@ func countVoters(c raft.Configuration) int {
 }
 
 // openKeeper opens the place of the mark and fills in the boot ID.
-func (c Config) openKeeper(m *mark) (markKeeper, error) {
+func (c Config) openKeeper(m *election.Mark) (election.MarkKeeper, error) {
 	switch {
 	case c.Memory != nil:
-		return memMark{c.Memory}, nil
+		return memstore.Mark{Stores: &c.Memory.data}, nil
 	case c.MarkDir == "":
-		return noMark{}, nil
+		return election.NoMark{}, nil
 	}
 	if c.BootID == "" {
 		return nil, errors.New("the boot ID of this machine is not known")
 	}
 	sum := sha256.Sum256([]byte(c.BootID))
 	copy(m.Boot[:], sum[:])
-	return openMark(c.MarkDir, c.Dir)
-}
-
-// loadMark returns the mark that the last start left, or why there is none that proves
-// anything. A mark of another disk or boot is returned as none.
-func loadMark(load func() ([]byte, error), now mark) (old mark, reason string) {
-	b, err := load()
-	if err != nil {
-		return mark{}, fmt.Sprintf("its mark cannot be read (%v)", err)
-	}
-	if b == nil {
-		return mark{}, "the machine may have lost power: there is no mark of its last start"
-	}
-	old, err = decodeMark(b)
-	switch {
-	case err != nil:
-		return mark{}, err.Error()
-	case old.Boot != now.Boot:
-		return mark{}, "the machine has been booted since"
-	case old.Generation != now.Generation:
-		return mark{}, "its disk is another one than at the last start"
-	case old.Start+1 != now.Start:
-		return old, "a start in between has left no mark"
-	}
-	return old, ""
-}
-
-// withoutBoot returns the mark as a clean stop leaves it: it is valid after any boot.
-func (m mark) withoutBoot() mark {
-	m.Boot, m.Pledged = [16]byte{}, false
-	return m
+	return election.OpenMark(c.MarkDir, c.Dir)
 }
 
 // leaveMark keeps the mark of a clean stop where it outlives the loss of power. Without it
 // the server must catch up after its next start.
 func (r *Replica) leaveMark() {
-	if r.hasFailed() || r.guard.poisoned() != nil {
+	if r.hasFailed() || r.guard.Poisoned() != nil {
 		return
 	}
-	m := r.standing.stopped()
-	if err := r.disk.member.saveMark(m.encode()); err != nil {
+	m := r.standing.Stopped()
+	if err := r.disk.member.SaveMark(m.Encode()); err != nil {
 		r.log.Warn("mark of a clean stop not kept", slog.String("server", r.cfg.Server), slog.Any("err", err))
 	}
 }
 
-// olderThan returns what the disk, described by m, has forgotten of what old says, ""
-// for nothing.
-func (m *mark) olderThan(old mark) string {
-	switch {
-	case m.End.before(old.End):
-		return fmt.Sprintf("its log ends at entry %d of term %d, but entry %d of term %d was acknowledged", m.End.Index, m.End.Term, old.End.Index, old.End.Term)
-	case m.Term < old.Term:
-		return fmt.Sprintf("its disk says term %d, but it has been in term %d", m.Term, old.Term)
-	case m.lacksVote(old):
-		return fmt.Sprintf("its disk has forgotten its vote in term %d", old.VoteTerm)
-	}
-	return ""
-}
-
-// lacksVote reports whether the disk, described by m, has forgotten the vote in old. The candidate of a past term does
-// not count: it may be the first half of the next vote (see storeVote).
-func (m *mark) lacksVote(old mark) bool {
-	return m.VoteTerm < old.VoteTerm || m.VoteTerm == old.VoteTerm && m.Vote != old.Vote && m.VoteTerm >= m.Term
-}
-
-// unknownVote stands for a vote of which only the term is known. It is no address, so
-// no candidate gets a second vote in that term.
-var unknownVote = []byte("?")
-
-// raise writes term and vote to the disk where old knows newer ones. For a lone server
-// in doubt the term also jumps, as it does for others in an election.
-func (m *mark) raise(d *disk, old mark, lone bool) error {
-	if m.lacksVote(old) && old.VoteTerm > 0 {
-		if err := storeVote(d.stable, old.VoteTerm, unknownVote); err != nil {
-			return err
-		}
-		m.VoteTerm, m.Vote = old.VoteTerm, hashName(unknownVote)
-	}
-
-	term := max(m.Term, old.Term, m.VoteTerm, m.End.Term)
-	if lone {
-		term = doubtTerm(term)
-	}
-	if term == m.Term {
-		return nil
-	}
-	m.Term = term
-	return d.stable.SetUint64([]byte(raftTermKey), term)
-}
-
 // readMark returns what the disk says about its log, term and vote.
-func (d *disk) readMark() (m mark, err error) {
+func (d *disk) readMark() (m election.Mark, err error) {
 	if m.End, err = d.end(); err != nil {
 		return m, err
 	}
-	if m.Term, err = d.stable.GetUint64([]byte(raftTermKey)); err != nil && !absent(err) {
+	if m.Term, err = d.stable.GetUint64([]byte(storage.TermKey)); err != nil && !storage.Absent(err) {
 		return m, err
 	}
-	if m.VoteTerm, err = d.stable.GetUint64([]byte(raftVoteTermKey)); err != nil && !absent(err) {
+	if m.VoteTerm, err = d.stable.GetUint64([]byte(storage.VoteTermKey)); err != nil && !storage.Absent(err) {
 		return m, err
 	}
-	vote, err := d.stable.Get([]byte(raftVoteKey))
-	if err != nil && !absent(err) {
+	vote, err := d.stable.Get([]byte(storage.VoteKey))
+	if err != nil && !storage.Absent(err) {
 		return m, err
 	}
 	if len(vote) > 0 {
-		m.Vote = hashName(vote)
+		m.Vote = election.HashName(vote)
 	}
 	return m, nil
 }
 
 // end returns the newer of the last entry and the newest snapshot.
-func (d *disk) end() (position, error) {
-	var end position
+func (d *disk) end() (storage.Position, error) {
+	var end storage.Position
 	last, err := d.log.LastIndex()
 	if err != nil {
 		return end, err
@@ -257,12 +172,30 @@ func (d *disk) end() (position, error) {
 		if err := d.log.GetLog(last, &l); err != nil {
 			return end, fmt.Errorf("last entry of the log: %w", err)
 		}
-		end = position{l.Term, l.Index}
+		end = storage.Position{Term: l.Term, Index: l.Index}
 	}
 
 	_, snap, err := d.newestSnapshot()
-	if end.before(snap) {
+	if end.Before(snap) {
 		end = snap
 	}
 	return end, err
+}
+
+// holdsServers reports whether a disk whose log ends at end still has the newest list of servers that it
+// acknowledged, as far as this machine knows. An older one may name servers whose votes were taken away.
+// What is not known counts as lost, but a server that has its vote alone must be able to move.
+func (d *disk) holdsServers(id *identity, end storage.Position) (bool, error) {
+	r, err := d.member.Load()
+	switch {
+	case err != nil || d.member.Files == nil:
+		return true, err
+	case r == nil || r.ClusterID != id.Roster.Cluster:
+		return id.Roster.Version == 0, nil
+	case r.Generation == id.Generation && !end.Before(r.Servers):
+		return true, nil
+	case d.isLone():
+		return false, d.damaged("the disk is an old one, or an old copy: other servers have a vote since")
+	}
+	return false, nil
 }

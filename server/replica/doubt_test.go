@@ -3,7 +3,6 @@ package replica
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -15,41 +14,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
-
-func TestNote_LeavesRaftsHeaderAlone(t *testing.T) {
-	shared := raft.RPCHeader{ID: []byte("lk1"), Addr: append(make([]byte, 0, 100), "address"...)}
-	want := answerNote{
-		Start: 3, StartID: startID{1, 2}, Trusted: true, Term: 7, End: position{6, 50}, Silent: time.Minute,
-	}
-	noted := withNote(shared, want.encode())
-	other := withNote(shared, answerNote{Counts: true}.encode())
-	got, err := takeAnswerNote(&noted)
-	if err != nil || got != want || string(noted.Addr) != "address" || string(shared.Addr) != "address" {
-		t.Errorf("got %+v, %v at address %q", got, err, noted.Addr)
-	}
-	if got, err := takeAnswerNote(&other); err != nil || !got.Counts || got.Trusted {
-		t.Errorf("the second note is %+v, %v", got, err)
-	}
-	if _, err := takeAnswerNote(&shared); !errors.Is(err, errNoNote) {
-		t.Errorf("a header without a note gave %v", err)
-	}
-}
-
-// TestNote_OtherVersions: a note may have more fields than this version knows, or fewer.
-func TestNote_OtherVersions(t *testing.T) {
-	want := answerNote{Start: 3, Trusted: true, Term: 7, Applied: 9, Node: true}
-	later := appendFixed(appendFixed(nil, want), [3]uint64{1, 2, 3})
-	earlier := appendFixed(nil, want)
-	earlier = earlier[:len(earlier)-1]
-	for what, note := range map[string][]byte{"later": later, "earlier": earlier} {
-		h := withNote(raft.RPCHeader{Addr: []byte("address")}, binary.BigEndian.AppendUint16(note, uint16(len(note))))
-		got, err := takeAnswerNote(&h)
-		if got.Node = got.Node || what == "earlier"; err != nil || got != want || string(h.Addr) != "address" {
-			t.Errorf("%s version: got %+v, %v at address %q", what, got, err, h.Addr)
-		}
-	}
-}
 
 // markedDisk has a disk in memory and a mark in a real file.
 type markedDisk struct {
@@ -59,7 +28,7 @@ type markedDisk struct {
 }
 
 // start opens the disk as a server does and returns its standing.
-func (m *markedDisk) start(t *testing.T) (*standing, *disk) {
+func (m *markedDisk) start(t *testing.T) (*election.Standing, *disk) {
 	t.Helper()
 	d, err := m.mem.open()
 	must(t, err)
@@ -73,7 +42,7 @@ func (m *markedDisk) start(t *testing.T) (*standing, *disk) {
 }
 
 func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
-	term := []byte(raftTermKey)
+	term := []byte(storage.TermKey)
 	tests := []struct {
 		name   string
 		change func(t *testing.T, m *markedDisk)
@@ -81,31 +50,31 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 	}{
 		{"killed", func(*testing.T, *markedDisk) {}, ""},
 		{"stored more than the mark says", func(_ *testing.T, m *markedDisk) {
-			m.mem.logs[11], m.mem.last = raft.Log{Index: 11, Term: 4}, 11
+			m.mem.data.Logs[11], m.mem.data.Last = raft.Log{Index: 11, Term: 4}, 11
 		}, ""},
 		{"log end lost", func(_ *testing.T, m *markedDisk) { m.mem.ForgetEnd(1) }, "ends at entry 9"},
 		{"older term", func(_ *testing.T, m *markedDisk) { m.mem.stable[string(term)] = []byte("3") }, "says term 3"},
-		{"vote lost", func(_ *testing.T, m *markedDisk) { delete(m.mem.stable, raftVoteTermKey) }, "forgotten its vote in term 4"},
-		{"other candidate", func(_ *testing.T, m *markedDisk) { m.mem.stable[raftVoteKey] = []byte("lk3") }, "forgotten its vote in term 4"},
+		{"vote lost", func(_ *testing.T, m *markedDisk) { delete(m.mem.stable, storage.VoteTermKey) }, "forgotten its vote in term 4"},
+		{"other candidate", func(_ *testing.T, m *markedDisk) { m.mem.stable[storage.VoteKey] = []byte("lk3") }, "forgotten its vote in term 4"},
 		{"mark gone", func(t *testing.T, m *markedDisk) { must(t, os.RemoveAll(m.cfg.MarkDir)) }, "no mark"},
 		{"no folder for marks", func(_ *testing.T, m *markedDisk) { m.cfg.MarkDir = "" }, "no mark"},
 		{"folder cannot be used", func(t *testing.T, m *markedDisk) {
 			m.cfg.MarkDir = filepath.Join(t.TempDir(), "file")
 			must(t, os.WriteFile(m.cfg.MarkDir, nil, 0o600))
 		}, "no mark"},
-		{"other boot", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *mark) { k.Boot[0]++ }) }, "booted since"},
-		{"other disk", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *mark) { k.Generation[0]++ }) }, "another one"},
-		{"start without a mark", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *mark) { k.Start-- }) }, "left no mark"},
-		{"doubtful before", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *mark) { k.Trusted = false }) }, "not caught up"},
+		{"other boot", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *election.Mark) { k.Boot[0]++ }) }, "booted since"},
+		{"other disk", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *election.Mark) { k.Generation[0]++ }) }, "another one"},
+		{"start without a mark", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *election.Mark) { k.Start-- }) }, "left no mark"},
+		{"doubtful before", func(t *testing.T, m *markedDisk) { changeMark(t, m, func(k *election.Mark) { k.Trusted = false }) }, "not caught up"},
 		{"newer slot damaged", func(t *testing.T, m *markedDisk) {
-			changeMark(t, m, func(*mark) {})
+			changeMark(t, m, func(*election.Mark) {})
 			names, err := filepath.Glob(filepath.Join(m.cfg.MarkDir, "*"))
 			must(t, err)
 			b, err := os.ReadFile(names[0])
 			must(t, err)
 			at := 0
-			if bytes.Compare(b[markSlot:markSlot+8], b[:8]) > 0 {
-				at = markSlot
+			if bytes.Compare(b[election.MarkSlot:election.MarkSlot+8], b[:8]) > 0 {
+				at = election.MarkSlot
 			}
 			b[at+20]++
 			must(t, os.WriteFile(names[0], b, 0o600))
@@ -118,27 +87,27 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 				cfg: Config{Cluster: "alpha", Server: "lk1", Dir: "data", MarkDir: t.TempDir(), BootID: "boot", Servers: make([]Peer, 3)}.withDefaults(),
 			}
 			s, d := m.start(t)
-			if s.doubt() != "" {
-				t.Fatalf("a new disk is doubtful: %s", s.doubt())
+			if s.Doubt() != "" {
+				t.Fatalf("a new disk is doubtful: %s", s.Doubt())
 			}
-			g := newGuard(m.cfg, nil)
-			log := &markedLog{&guardedLog{g, d.log, false}, s, d.end, func(*raft.Log) {}, func(uint64) {}}
-			stable := &markedStable{&guardedStable{g, d.stable}, s}
+			g := guard.New(m.cfg.forGuard(), nil)
+			log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.log, NoCRC: false}, Standing: s, End: d.end, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
+			stable := &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: d.stable}, Standing: s}
 			for i := range uint64(10) {
 				must(t, log.StoreLog(&raft.Log{Index: i + 1, Term: 4, Type: raft.LogNoop}))
 			}
-			must(t, stable.SetUint64([]byte(raftVoteTermKey), 4))
-			must(t, stable.Set([]byte(raftVoteKey), []byte("lk2")))
+			must(t, stable.SetUint64([]byte(storage.VoteTermKey), 4))
+			must(t, stable.Set([]byte(storage.VoteKey), []byte("lk2")))
 			must(t, stable.SetUint64(term, 4))
-			must(t, errors.Join(s.keeper.close(), d.close()))
+			must(t, errors.Join(s.Close(), d.close()))
 
 			tt.change(t, m)
 			s, d = m.start(t)
-			if got := s.doubt(); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
+			if got := s.Doubt(); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 				t.Errorf("doubtful because %q, want %q", got, tt.want)
 			}
-			if s.trusted() != (tt.want == "") {
-				t.Errorf("trusted: %v", s.trusted())
+			if s.Trusted() != (tt.want == "") {
+				t.Errorf("trusted: %v", s.Trusted())
 			}
 			// As far as the mark knows, no second vote is possible.
 			if v, err := d.stable.GetUint64(term); err != nil || v != 4 {
@@ -149,153 +118,16 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 }
 
 // changeMark rewrites the mark as another start would have left it.
-func changeMark(t *testing.T, m *markedDisk, change func(*mark)) {
+func changeMark(t *testing.T, m *markedDisk, change func(*election.Mark)) {
 	t.Helper()
-	f, err := openMark(m.cfg.MarkDir, m.cfg.Dir)
+	f, err := election.OpenMark(m.cfg.MarkDir, m.cfg.Dir)
 	must(t, err)
-	b, err := f.load()
+	b, err := f.Load()
 	must(t, err)
-	k, err := decodeMark(b)
+	k, err := election.DecodeMark(b)
 	must(t, err)
 	change(&k)
-	must(t, errors.Join(f.save(k.encode()), f.close()))
-}
-
-func TestBallot_PreVote(t *testing.T) {
-	long, short := time.Hour, time.Second
-	trusted := vote{true, answerNote{Trusted: true, Silent: long}}
-	doubtful := vote{true, answerNote{Silent: long}}
-	busy := vote{true, answerNote{Trusted: true, Silent: short}}
-	refuses := vote{false, answerNote{Trusted: true}}
-	moved := vote{true, answerNote{Silent: long, Unproven: true}}
-	absent := vote{}
-	tests := []struct {
-		name  string
-		self  bool // the candidate is trusted
-		votes []vote
-		won   bool
-		kind  electionKind
-		waits bool
-	}{
-		{"trusted majority", true, []vote{trusted, absent}, true, electNormal, false},
-		{"trusted majority of five", true, []vote{trusted, trusted, absent, refuses}, true, electNormal, false},
-		{"doubtful candidate and all", false, []vote{trusted, trusted}, true, electAll, false},
-		{"all doubtful", false, []vote{doubtful, doubtful}, true, electAll, false},
-		{"a better log elsewhere", true, []vote{doubtful, refuses}, false, electNormal, false},
-		{"one absent for long", true, []vote{doubtful, absent}, true, electDoubt, true},
-		{"doubtful candidate, one absent", false, []vote{trusted, absent}, true, electDoubt, true},
-		{"one absent, the other kept a master lately", false, []vote{busy, absent}, false, electNormal, true},
-		{"no majority", true, []vote{absent, absent}, false, electNormal, true},
-		{"the others have a trusted majority", false, []vote{trusted, trusted, trusted, absent}, false, electNormal, true},
-		{"two of five absent", true, []vote{trusted, doubtful, absent, absent}, true, electDoubt, true},
-		{"one absent, a disk from another machine", true, []vote{moved, absent}, false, electNormal, true},
-		{"all, one disk from another machine", true, []vote{moved, doubtful}, true, electAll, false},
-		{"both, one disk from another machine", true, []vote{moved}, false, electNormal, false},
-		{"a majority beside a disk from another machine", true, []vote{doubtful, doubtful, moved, absent}, true, electDoubt, true},
-		{"three of five absent", true, []vote{trusted, absent, absent, absent}, false, electNormal, true},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := &standing{keeper: noMark{}, confirmed: time.Now(), mark: mark{Trusted: tt.self, Term: 6}}
-				all := newBallots(Config{}.withDefaults(), s, func() int { return 3 })
-				time.Sleep(time.Minute) // the candidate has heard of no master either
-				var b *ballot
-				for range 2 { // the first one only finds out that the term must be higher
-					var others []Peer
-					for i := range tt.votes {
-						others = append(others, Peer{Name: fmt.Sprint("lk", i+2)})
-					}
-					args := &raft.RequestPreVoteRequest{Term: max(7, all.jump.term+1)}
-					for i, v := range tt.votes {
-						b = all.preVote(args, others, len(others)+1)
-						switch {
-						case v == absent:
-							b.miss(others[i].Name)
-						default:
-							go b.answer(others[i].Name, v.note, v.granted, nil)
-						}
-					}
-					synctest.Wait()
-				}
-				if b.won != tt.won || b.won && b.plan.kind != tt.kind {
-					t.Errorf("won: %v, kind %d", b.won, b.plan.kind)
-				}
-				if awaited, _ := all.waiting(); len(awaited) > 0 != tt.waits {
-					t.Errorf("the election waits for %v", awaited)
-				}
-				if b.won && tt.kind == electDoubt && b.plan.term <= 6+doubtJump {
-					t.Errorf("term %d is won in doubt", b.plan.term)
-				}
-				time.Sleep(time.Minute) // the ballots' timers
-			})
-		})
-	}
-}
-
-// relayTo returns a relay whose raft grants and accepts everything.
-func relayTo(s *standing) (*relay, func(raft.RPC) raft.RPCResponse) {
-	y := &relay{cfg: Config{}.withDefaults(), standing: s, heard: func(string) {}, voter: func() []byte { return nil }, lost: func() []byte { return nil }}
-	return y, func(rpc raft.RPC) raft.RPCResponse {
-		switch c := rpc.Command.(type) {
-		case *raft.RequestVoteRequest:
-			s.noteVoteTerm(c.Term)
-			s.noteVote(c.Addr)
-			s.noteTerm(c.Term)
-			return raft.RPCResponse{Response: &raft.RequestVoteResponse{Term: c.Term, Granted: true}}
-		case *raft.AppendEntriesRequest:
-			return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: c.Term, Success: true}}
-		}
-		return raft.RPCResponse{Response: &raft.TimeoutNowResponse{}}
-	}
-}
-
-func TestRelay_DoubtfulServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		id := startID{7}
-		s := &standing{keeper: noMark{}, confirmed: time.Now(), reason: "power", mark: mark{Term: 6, StartID: id}}
-		y, ask := relayTo(s)
-		from := func(name string, n requestNote) raft.RPCHeader {
-			return withNote(raft.RPCHeader{ID: []byte(name), Addr: []byte(name)}, n.encode())
-		}
-		granted := func(term uint64, kind electionKind) bool {
-			a := y.answer(raft.RPC{Command: &raft.RequestVoteRequest{RPCHeader: from("lk1", requestNote{Kind: kind}), Term: term}}, ask)
-			return a.Response.(*raft.RequestVoteResponse).Granted
-		}
-		counts := func(leader string, term uint64, trust startID) answerNote {
-			a := y.answer(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: from(leader, requestNote{Trusted: trust}), Term: term}}, ask)
-			n, err := takeAnswerNote(&a.Response.(*raft.AppendEntriesResponse).RPCHeader)
-			must(t, err)
-			return n
-		}
-
-		if granted(7, electNormal) {
-			t.Error("it voted in an ordinary election")
-		}
-		if a := y.answer(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: from("lk1", requestNote{})}}, ask); !errors.Is(a.Error, errDoubtful) {
-			t.Errorf("it took leadership over: %v", a.Error)
-		}
-		if counts("lk1", 6, startID{}).Counts {
-			t.Error("its acknowledgement counted")
-		}
-		if granted(2000, electDoubt) {
-			t.Error("it voted in doubt right after its start")
-		}
-		time.Sleep(DefaultExpiry)
-		if !granted(2000, electDoubt) {
-			t.Error("it did not vote in doubt after an expiry")
-		}
-		if !counts("lk1", 2000, startID{}).Counts || counts("lk3", 2000, startID{}).Counts || counts("lk1", 2001, startID{}).Counts {
-			t.Error("its acknowledgement must count for the leader and the term that it voted for, and for no other")
-		}
-
-		if counts("lk1", 2000, startID{9}).Trusted || counts("lk1", 1999, id).Trusted {
-			t.Error("it trusts itself for another start or an older leader")
-		}
-		if !counts("lk1", 2000, id).Trusted || s.doubt() != "" || !granted(2001, electNormal) {
-			t.Error("it is not trusted after its leader said so")
-		}
-	})
+	must(t, errors.Join(f.Save(k.Encode()), f.Close()))
 }
 
 func TestDoubtful_AcknowledgementCommitsNothing(t *testing.T) {
@@ -413,7 +245,7 @@ func TestDoubtful_LoneServer(t *testing.T) {
 		if got := m.tape.got(); !slices.Equal(got, []string{"a", "b", opened + "[]"}) {
 			t.Errorf("after a power cut the log holds %q", got)
 		}
-		if s := m.r.Status(); s.Term < term+doubtJump || !s.Doubtful {
+		if s := m.r.Status(); s.Term < term+election.DoubtJump || !s.Doubtful {
 			t.Errorf("it serves in term %d after %d, doubtful: %v", s.Term, term, s.Doubtful)
 		}
 		c.propose(m, closed)

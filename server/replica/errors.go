@@ -1,6 +1,10 @@
 package replica
 
-import "errors"
+import (
+	"errors"
+
+	"lock_gulmd/server/replica/internal/guard"
+)
 
 // Errors of Replica's methods; compare with errors.Is.
 var (
@@ -17,7 +21,7 @@ var (
 	ErrStopped = errors.New("replica stopped")
 	// ErrPoisoned: the disk failed or stalled once; nothing is asked of it again
 	// until the process has been restarted.
-	ErrPoisoned = errors.New("store failed earlier, restart the server")
+	ErrPoisoned = guard.ErrPoisoned
 	// ErrTransferRefused: leadership was not handed over and nothing was tried.
 	ErrTransferRefused = errors.New("leadership not handed over")
 	// ErrRecovered: this server has begun a new cluster, and takes part in it when it is

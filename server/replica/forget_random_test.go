@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // faults injects random faults into a cluster and compares what it keeps with what it has
@@ -129,13 +130,13 @@ func (f *faults) step() {
 		n := 1 + f.rand.IntN(4)
 		f.lossy = m.name
 		f.powerCut(m.name, n)
-		f.say("power cut %s, its disk ends at %d, %d entries less", m.name, m.disk.last, n)
+		f.say("power cut %s, its disk ends at %d, %d entries less", m.name, m.disk.data.Last, n)
 		if f.rand.IntN(2) == 0 {
 			f.say("... and forgets its newest terms")
-			l := m.disk.logs[m.disk.last]
-			m.disk.stable[raftTermKey] = fmt.Append(nil, l.Term)
-			delete(m.disk.stable, raftVoteTermKey)
-			delete(m.disk.stable, raftVoteKey)
+			l := m.disk.data.Logs[m.disk.data.Last]
+			m.disk.stable[storage.TermKey] = fmt.Append(nil, l.Term)
+			delete(m.disk.stable, storage.VoteTermKey)
+			delete(m.disk.stable, storage.VoteKey)
 		}
 	case k < 9:
 		f.say("isolate %s", m.name)

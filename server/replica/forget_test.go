@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // opened is the command that opens a doubt in these tests, closed the one that ends it.
@@ -116,7 +119,7 @@ func TestPowerCut_ForgottenEntryOpensDoubt(t *testing.T) {
 		if !here[0].r.Status().Doubtful {
 			t.Errorf("%s is trusted while the doubt is open", here[0].name)
 		}
-		if term := m.r.Status().Term; term < doubtJump {
+		if term := m.r.Status().Term; term < election.DoubtJump {
 			t.Errorf("term %d may have been won with a forgotten vote", term)
 		}
 
@@ -184,11 +187,11 @@ func TestPowerCut_ForgottenVoteHelpsNoOldLeader(t *testing.T) {
 			voter = c.members["lk3"]
 		}
 
-		end := old.disk.last
-		c.powerCut(voter.name, int(voter.disk.last-end))
-		voter.disk.stable[raftTermKey] = fmt.Append(nil, term)
-		delete(voter.disk.stable, raftVoteTermKey)
-		delete(voter.disk.stable, raftVoteKey)
+		end := old.disk.data.Last
+		c.powerCut(voter.name, int(voter.disk.data.Last-end))
+		voter.disk.stable[storage.TermKey] = fmt.Append(nil, term)
+		delete(voter.disk.stable, storage.VoteTermKey)
+		delete(voter.disk.stable, storage.VoteKey)
 		c.wire.isolate(next.name, "lk1", "lk2", "lk3")
 		c.wire.rejoin(old.name, voter.name)
 		c.start(voter.name)

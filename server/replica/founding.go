@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/internal/escape"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 const (
@@ -67,10 +69,10 @@ func (s *layer) found(f Founding) error {
 		return fmt.Errorf("server %s does not found the cluster: ask server %s", self, founder)
 	}
 
-	roster := Roster{Cluster: randomHex(len(generation{})), Disks: map[string]string{}}
+	roster := Roster{Cluster: randomHex(len(storage.Generation{})), Disks: map[string]string{}}
 	var former []string
 	var errs []error
-	include := func(h hello) {
+	include := func(h handshake.Hello) {
 		roster.Disks[h.Server] = fmt.Sprintf("%x", h.Generation)
 		if h.Former != "" {
 			former = append(former, h.Server)
@@ -123,7 +125,7 @@ func mayFound(server string, s sight, without bool) error {
 		return fmt.Errorf("server %s does not answer (%w): start it, or leave it out with --without %s", server, s.err, server)
 	case s.hello.Roster.Cluster != "":
 		return fmt.Errorf("server %s has the data of a cluster: let the other servers in with gulm_tool server replace NAME, or stop it and move its data folder away", server)
-	case s.refusal.Code != verdictUnfounded:
+	case s.refusal.Code != handshake.VerdictUnfounded:
 		return errors.New(s.refusal.Text)
 	case without:
 		return fmt.Errorf("server %s answers: found the cluster without leaving it out", server)
@@ -252,12 +254,12 @@ func (r *registry) waits() []string {
 		s, known := r.sights[p.Name]
 		switch {
 		case known && s.hello.Roster.Cluster != "":
-			return []string{s.hello.Roster.newDiskText(r.cfg.Server)}
+			return []string{Roster(s.hello.Roster).newDiskText(r.cfg.Server)}
 		case !known:
 			out = append(out, fmt.Sprintf("server %s to answer: a cluster is founded when all servers show an empty data folder", p.Name))
 		case s.err != nil:
 			out = append(out, fmt.Sprintf("server %s to answer (%v): a cluster is founded when all servers show an empty data folder; without it: gulm_tool found --without %s", p.Name, s.err, escape.ShellWord(p.Name)))
-		case s.refusal.Code != verdictUnfounded:
+		case s.refusal.Code != handshake.VerdictUnfounded:
 			out = append(out, s.refusal.Text)
 		case s.hello.Former != "":
 			former = append(former, p.Name)

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // establish is the command with which the first master puts the roster into the log.
@@ -255,12 +258,12 @@ func (d *dyingDisk) dead() *Memory {
 }
 
 type dyingFiles struct {
-	smallFiles
+	storage.SmallFiles
 	d *dyingDisk
 }
 
-func (f dyingFiles) save(name string, data []byte) error {
-	return f.d.write(func() error { return f.smallFiles.save(name, data) })
+func (f dyingFiles) Save(name string, data []byte) error {
+	return f.d.write(func() error { return f.SmallFiles.Save(name, data) })
 }
 
 type dyingStable struct {
@@ -277,14 +280,14 @@ func (s dyingStable) SetUint64(key []byte, val uint64) error {
 }
 
 type dyingLog struct {
-	logStore
+	storage.Log
 	d *dyingDisk
 }
 
 func (s dyingLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 func (s dyingLog) StoreLogs(logs []*raft.Log) error {
-	return s.d.write(func() error { return s.logStore.StoreLogs(logs) })
+	return s.d.write(func() error { return s.Log.StoreLogs(logs) })
 }
 
 // A founding that is interrupted goes on by itself, wherever a server dies in it.
@@ -455,9 +458,9 @@ func TestMembershipRecordIsRenewed(t *testing.T) {
 func TestFounderIsNotToBeReplaced(t *testing.T) {
 	cfg := Config{Server: "lk2", Servers: []Peer{{"lk1", "lk1"}, {"lk2", "lk2"}}}.withDefaults()
 	r := &registry{cfg: cfg, id: &identity{Generation: "02"}, joined: make(chan struct{})}
-	for disk, want := range map[string]verdictCode{"02": verdictUnfounded, "03": verdictNewDisk} {
+	for disk, want := range map[string]handshake.VerdictCode{"02": handshake.VerdictUnfounded, "03": handshake.VerdictNewDisk} {
 		roster := Roster{Cluster: "c", Disks: map[string]string{"lk1": "01", "lk2": disk}}
-		if v := r.examine(hello{Server: "lk1", Roster: roster}); v.Code != want {
+		if v := r.examine(handshake.Hello{Server: "lk1", Roster: handshake.Roster(roster)}); v.Code != want {
 			t.Errorf("the roster has disk %s: %+v, want %v", disk, v, want)
 		}
 	}
@@ -468,12 +471,12 @@ func TestFounderIsNotToBeReplaced(t *testing.T) {
 func TestExamine_ServersThatWereAddedLater(t *testing.T) {
 	cfg := Config{Cluster: "alpha", Server: "lk3", Servers: []Peer{{Name: "lk1"}, {Name: "lk3"}}}.withDefaults()
 	r := &registry{cfg: cfg, id: &identity{Generation: "03"}, joined: make(chan struct{})}
-	master := hello{Server: "lk2", Roster: Roster{Cluster: "c", Version: 4, Disks: map[string]string{"lk1": "01", "lk2": "02"}}}
-	if v := r.examine(master); v.Code != verdictNewServer {
+	master := handshake.Hello{Server: "lk2", Roster: handshake.Roster{Cluster: "c", Version: 4, Disks: map[string]string{"lk1": "01", "lk2": "02"}}}
+	if v := r.examine(master); v.Code != handshake.VerdictNewServer {
 		t.Errorf("the master is refused: %v %s", v.Code, v.Text)
 	}
-	master.Roster = Roster{}
-	if v := r.examine(master); v.Code != verdictServer {
+	master.Roster = handshake.Roster{}
+	if v := r.examine(master); v.Code != handshake.VerdictServer {
 		t.Errorf("an unknown server without a cluster: %v %s", v.Code, v.Text)
 	}
 }

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // Machine is what the log drives. All its methods are called from one goroutine
@@ -75,9 +76,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return applied{err: ErrStopped}
 	}
 
-	command, err := unseal(l.Data)
-	if err != nil && f.noCRC && len(l.Data) >= envelopeLen {
-		command, err = l.Data[envelopeLen:], nil
+	command, err := storage.Unseal(l.Data)
+	if err != nil && f.noCRC && len(l.Data) >= storage.EnvelopeLen {
+		command, err = l.Data[storage.EnvelopeLen:], nil
 	}
 	if err != nil {
 		err = fmt.Errorf("entry %d of term %d is not applied: %w", l.Index, l.Term, err)
@@ -127,7 +128,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 // ReadImage calls restore with an image that WriteImage has written. It returns an error if that is
 // damaged, or if restore has not read all of it.
 func ReadImage(r io.Reader, restore func(io.Reader) error) error {
-	frame, err := newFrameReader(r)
+	frame, err := storage.NewFrameReader(r)
 	if err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ type fsmImage struct {
 
 // Persist implements raft.FSMSnapshot.
 func (s fsmImage) Persist(sink raft.SnapshotSink) error {
-	if err := WriteImage(&restingWriter{w: sink, stop: s.stop, since: time.Now()}, s.image); err != nil {
+	if err := WriteImage(storage.NewRestingWriter(sink, s.stop), s.image); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
@@ -157,14 +158,14 @@ func (s fsmImage) Persist(sink raft.SnapshotSink) error {
 
 // WriteImage writes an image with its length and a checksum.
 func WriteImage(w io.Writer, image Image) error {
-	frame, err := newFrameWriter(w)
+	frame, err := storage.NewFrameWriter(w)
 	if err != nil {
 		return err
 	}
 	if err := image.Persist(frame); err != nil {
 		return err
 	}
-	return frame.finish()
+	return frame.Finish()
 }
 
 // Release implements raft.FSMSnapshot.

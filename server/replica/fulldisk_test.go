@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // peerOf returns what one server knows of another.
@@ -63,7 +66,7 @@ func TestFullDisk_ServerIsHeard(t *testing.T) {
 
 				m = c.leaderBut(hit)
 				c.staysHeard(m, hit)
-				if p := peerOf(m, hit); !p.Space.Full() || p.Space.Free != 0 || p.Space.Needed != roomNeeded || p.Counts {
+				if p := peerOf(m, hit); !p.Space.Full() || p.Space.Free != 0 || p.Space.Needed != guard.RoomNeeded || p.Counts {
 					t.Errorf("the master knows %+v", p)
 				}
 				if s := hit.r.Status(); !s.Space.Full() || s.Leader != m.name || s.Arbitrating() {
@@ -175,7 +178,7 @@ func TestFullDisk_SnapshotDoesNotFit(t *testing.T) {
 		c.start(hit.name)
 		time.Sleep(15 * time.Second)
 		c.staysHeard(m, hit)
-		if p := peerOf(m, hit); !p.Space.Full() || p.Space.Needed <= roomNeeded {
+		if p := peerOf(m, hit); !p.Space.Full() || p.Space.Needed <= guard.RoomNeeded {
 			t.Errorf("the master knows %+v", p)
 		}
 		full[hit.name].Store(false)
@@ -194,9 +197,9 @@ func TestSpace_ReachesTheMasterBeforeTheDiskIsFull(t *testing.T) {
 		defer c.close()
 		m := c.leader()
 		for _, want := range []Space{
-			{Level: SpaceOK, Free: DefaultWarnFree, Inodes: warnInodes},
-			{Level: SpaceLow, Free: DefaultWarnFree - 1, Inodes: warnInodes},
-			{Level: SpaceLow, Free: DefaultWarnFree, Inodes: warnInodes - 1},
+			{Level: SpaceOK, Free: DefaultWarnFree, Inodes: storage.WarnInodes},
+			{Level: SpaceLow, Free: DefaultWarnFree - 1, Inodes: storage.WarnInodes},
+			{Level: SpaceLow, Free: DefaultWarnFree, Inodes: storage.WarnInodes - 1},
 			{Level: SpaceOK, Free: 1 << 40, Inodes: math.MaxUint64},
 		} {
 			now.Store(&Space{Free: want.Free, Inodes: want.Inodes})
@@ -210,32 +213,9 @@ func TestSpace_ReachesTheMasterBeforeTheDiskIsFull(t *testing.T) {
 
 		gone := c.others(m)[0]
 		c.stop(gone.name)
-		time.Sleep(peerSpaceLimit + time.Second)
+		time.Sleep(guard.PeerSpaceLimit + time.Second)
 		if p := peerOf(m, gone); p.Space != (Space{}) {
 			t.Errorf("a stopped server has %+v", p.Space)
 		}
 	})
-}
-
-// Release 0.1.0 ends its note after Unproven.
-func TestSpace_NoteOfTheRelease(t *testing.T) {
-	type released struct {
-		Start           uint64
-		StartID         startID
-		Trusted, Counts bool
-		Term            uint64
-		End             position
-		Silent          time.Duration
-		Applied, Digest uint64
-		Node, Unproven  bool
-	}
-	var old released
-	h := withNote(raft.RPCHeader{Addr: []byte("lk1")}, answerNote{Start: 3, Unproven: true, Space: Space{SpaceFull, 1, 2, 3}}.encode())
-	if err := takeNote(&h, &old); err != nil || old != (released{Start: 3, Unproven: true}) || string(h.Addr) != "lk1" {
-		t.Errorf("the release reads %+v from %q: %v", old, h.Addr, err)
-	}
-	h = withNote(h, encodeNote(old))
-	if n, err := takeAnswerNote(&h); err != nil || n != (answerNote{Start: 3, Unproven: true}) {
-		t.Errorf("the note of the release is read as %+v: %v", n, err)
-	}
 }

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // patient makes lk1 the first leader and gives it timeouts so long that it does not
@@ -68,7 +71,7 @@ func deposedWriter(t *testing.T, fastPath bool) (diverged bool) {
 		alone.Store(false)
 		time.Sleep(3 * time.Second) // heartbeats only
 		// Propose would look at raft's state first; the fault lies behind that look.
-		f := n0.r.raft.Apply(seal([]byte("EVIL")), 0)
+		f := n0.r.raft.Apply(storage.Seal([]byte("EVIL")), 0)
 		time.Sleep(time.Second)
 		deaf.Store(false)
 		c.propose(m, "after")
@@ -90,7 +93,7 @@ func TestGuardHeartbeatFastPath(t *testing.T) {
 
 // faultyLog fails or hangs on demand.
 type faultyLog struct {
-	logStore
+	storage.Log
 	err  atomic.Pointer[error]
 	mu   sync.Mutex
 	hang chan struct{}
@@ -106,7 +109,7 @@ func (f *faultyLog) StoreLogs(logs []*raft.Log) error {
 	if e := f.err.Load(); e != nil {
 		return *e
 	}
-	return f.logStore.StoreLogs(logs)
+	return f.Log.StoreLogs(logs)
 }
 
 func (f *faultyLog) setHang(c chan struct{}) {
@@ -137,7 +140,7 @@ func faultyCluster(t *testing.T, tune func(*Config)) (*cluster, map[string]*faul
 		}
 		name := cfg.Server
 		cfg.hooks.faults = func(d *disk) {
-			logs[name] = &faultyLog{logStore: d.log}
+			logs[name] = &faultyLog{Log: d.log}
 			stables[name] = &faultyStable{StableStore: d.stable}
 			d.log, d.stable = logs[name], stables[name]
 		}
@@ -206,7 +209,7 @@ func TestGuardDiskErrorPoisons(t *testing.T) {
 		// The disk works again, but the store must not be used before a restart.
 		logs[m.name].err.Store(nil)
 		g := m.r.guard
-		store := &guardedLog{g, logs[m.name], false}
+		store := &guard.Log{Guard: g, Inner: logs[m.name], NoCRC: false}
 		if err := store.StoreLogs(nil); !errors.Is(err, ErrPoisoned) {
 			t.Errorf("a poisoned store answered %v", err)
 		}
@@ -242,33 +245,6 @@ func TestGuardTermNotWrittenDoesNotPanic(t *testing.T) {
 		c.stop(o.name)
 		c.start(o.name)
 		c.propose(c.leader(), "a")
-	})
-}
-
-func TestGuardUnit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var told []error
-		cfg := Config{StoreStallLimit: 8 * time.Second}
-		g := newGuard(cfg, func(err error) { told = append(told, err) })
-		g.running.Store(true)
-		must(t, g.call("reading", func() error { time.Sleep(7 * time.Second); return nil }))
-		if err := g.call("reading", func() error { return raft.ErrLogNotFound }); err != raft.ErrLogNotFound {
-			t.Errorf("an absent entry gave %v: raft compares with ==", err)
-		}
-		synctest.Wait()
-		if len(told) != 0 {
-			t.Errorf("harmless calls were fatal: %v", told)
-		}
-		if err := g.call("writing", func() error { time.Sleep(9 * time.Second); return nil }); !errors.Is(err, ErrPoisoned) {
-			t.Errorf("a call that took too long gave %v", err)
-		}
-		if err := g.call("writing", func() error { t.Error("a poisoned store was asked"); return nil }); !errors.Is(err, ErrPoisoned) {
-			t.Errorf("a poisoned store gave %v", err)
-		}
-		synctest.Wait()
-		if len(told) != 1 {
-			t.Errorf("told %d times: %v", len(told), told)
-		}
 	})
 }
 

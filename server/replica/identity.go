@@ -3,7 +3,6 @@ package replica
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,20 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/internal/escape"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
-
-// maxStartIDs is how many of its newest start IDs a disk keeps and shows to peers.
-const maxStartIDs = 200
 
 // generationKey holds the disk's generation in the log store and in the store of
 // term and vote, so that no part of the folder can be swapped alone.
 var generationKey = []byte("gulm/generation")
-
-// generation is drawn once for an empty disk.
-type generation [16]byte
-
-// startID is drawn at random at each start of a server.
-type startID [8]byte
 
 // identity identifies a disk and its starts. A peer remembers the newest start ID
 // that it has seen; a disk that does not have that ID among its own is another
@@ -47,14 +39,14 @@ type identity struct {
 // since the roster is durable before raft hears from another server.
 func (id *identity) isEmpty() bool { return id.Roster.Cluster == "" }
 
-func (id *identity) generation() (g generation) {
+func (id *identity) generation() (g storage.Generation) {
 	b, _ := hex.DecodeString(id.Generation)
 	copy(g[:], b)
 	return g
 }
 
-func (id *identity) startIDs() []startID {
-	out := make([]startID, len(id.StartIDs))
+func (id *identity) startIDs() []storage.StartID {
+	out := make([]storage.StartID, len(id.StartIDs))
 	for i, s := range id.StartIDs {
 		b, _ := hex.DecodeString(s)
 		copy(out[i][:], b)
@@ -62,20 +54,8 @@ func (id *identity) startIDs() []startID {
 	return out
 }
 
-func (id *identity) save(f smallFiles) error {
-	return saveJSON(f, identityFile, id)
-}
-
-// saveJSON writes v to the small file name, readable for operators.
-func saveJSON(f smallFiles, name string, v any) error {
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := f.save(name, append(b, '\n')); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return nil
+func (id *identity) save(f storage.SmallFiles) error {
+	return storage.SaveJSON(f, identityFile, id)
 }
 
 // randomHex returns n random bytes in hexadecimal. crypto/rand never fails.
@@ -128,7 +108,7 @@ func bindIdentity(cfg Config, d *disk) (*identity, error) {
 		}
 		host, _ := os.Hostname() // for display only
 		id = &identity{
-			Cluster: cfg.Cluster, Server: cfg.Server, Generation: randomHex(len(generation{})), Created: time.Now().UnixMilli(), Host: host,
+			Cluster: cfg.Cluster, Server: cfg.Server, Generation: randomHex(len(storage.Generation{})), Created: time.Now().UnixMilli(), Host: host,
 		}
 		return id, id.recordStart(d)
 	}
@@ -163,10 +143,10 @@ func bindIdentity(cfg Config, d *disk) (*identity, error) {
 
 func (id *identity) wellFormed() bool {
 	g, err := hex.DecodeString(id.Generation)
-	ok := err == nil && len(g) == len(generation{}) && id.Starts > 0 && len(id.StartIDs) > 0 && len(id.StartIDs) <= maxStartIDs
+	ok := err == nil && len(g) == len(storage.Generation{}) && id.Starts > 0 && len(id.StartIDs) > 0 && len(id.StartIDs) <= storage.MaxStartIDs
 	for _, s := range id.StartIDs {
 		b, err := hex.DecodeString(s)
-		ok = ok && err == nil && len(b) == len(startID{})
+		ok = ok && err == nil && len(b) == len(storage.StartID{})
 	}
 	return ok
 }
@@ -177,7 +157,7 @@ func (d *disk) generationMarks() ([2]string, error) {
 	var out [2]string
 	for i, s := range []raft.StableStore{d.stable, d.log} {
 		b, err := s.Get(generationKey)
-		if err != nil && !absent(err) {
+		if err != nil && !storage.Absent(err) {
 			return out, err
 		}
 		out[i] = string(b)
@@ -228,8 +208,8 @@ func (d *disk) checkReach() error {
 // stores the generation in every part of the folder.
 func (id *identity) recordStart(d *disk) error {
 	id.Starts++
-	id.StartIDs = append([]string{randomHex(len(startID{}))}, id.StartIDs...)
-	id.StartIDs = id.StartIDs[:min(len(id.StartIDs), maxStartIDs)]
+	id.StartIDs = append([]string{randomHex(len(storage.StartID{}))}, id.StartIDs...)
+	id.StartIDs = id.StartIDs[:min(len(id.StartIDs), storage.MaxStartIDs)]
 	if err := id.save(d.files); err != nil {
 		return err
 	}
@@ -247,7 +227,7 @@ func (d *disk) verifyData() error {
 		return err
 	}
 	if newest != "" {
-		if err := (&snapStore{d.snaps}).verify(newest); err != nil {
+		if err := (&storage.SnapStore{Inner: d.snaps}).Verify(newest); err != nil {
 			return d.damaged("snapshot %s: %w", newest, err)
 		}
 	}
@@ -288,10 +268,38 @@ func (d *disk) verifyLog(snapIndex uint64) error {
 			return d.damaged("entry %d claims to be entry %d of term %d", i, l.Index, l.Term)
 		}
 
-		if err := checkEntry(&l); err != nil {
+		if err := storage.CheckEntry(&l); err != nil {
 			return d.damaged("%w", err)
 		}
 		term = l.Term
 	}
 	return nil
+}
+
+func openLedger(d *disk) (*handshake.Ledger, error) {
+	l := handshake.NewLedger(d.files)
+	b, err := d.files.Load(handshake.PeersFile)
+	if err != nil {
+		return nil, err
+	}
+	if b == nil {
+		return l, beginLedger(l, d)
+	}
+	if err := l.Decode(b); err != nil {
+		return nil, d.damaged("%s cannot be read: %w", handshake.PeersFile, err)
+	}
+	return l, nil
+}
+
+// beginLedger saves an empty ledger. If the disk has been in use that is a doubt: the disks of
+// the other servers can no longer be told from copies.
+func beginLedger(l *handshake.Ledger, d *disk) error {
+	last, err := d.log.LastIndex()
+	if err != nil {
+		return err
+	}
+	if last > 1 {
+		d.addDoubt("%s and its copy are missing: the disks of the other servers are not known", handshake.PeersFile)
+	}
+	return l.Save()
 }

@@ -19,6 +19,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/memstore"
+	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // countingHandler keeps the messages that are logged.
@@ -181,20 +185,20 @@ func TestIncompleteFolderIsRefused(t *testing.T) {
 			m.files[identityFile] = m.files[identityFile][:20]
 			m.stable[string(copyKey(identityFile))] = []byte(`{"cluster": "alpha", "server": "lk1"}`)
 		},
-		"log":          func(m *Memory) { clear(m.logs); m.first, m.last = 0, 0; clear(m.logKV) },
-		"log emptied":  func(m *Memory) { clear(m.logs); m.first, m.last = 0, 0 },
-		"log beheaded": func(m *Memory) { delete(m.logs, 1); m.first = 2 },
+		"log":          func(m *Memory) { clear(m.data.Logs); m.data.First, m.data.Last = 0, 0; clear(m.logKV) },
+		"log emptied":  func(m *Memory) { clear(m.data.Logs); m.data.First, m.data.Last = 0, 0 },
+		"log beheaded": func(m *Memory) { delete(m.data.Logs, 1); m.data.First = 2 },
 		"other log":    func(m *Memory) { m.logKV[string(generationKey)] = []byte("00") },
 		"bit in the log": func(m *Memory) {
-			l := m.logs[m.last]
+			l := m.data.Logs[m.data.Last]
 			l.Data = bytes.Clone(l.Data)
 			l.Data[len(l.Data)-1] ^= 1
-			m.logs[m.last] = l
+			m.data.Logs[m.data.Last] = l
 		},
 		"wrong entry": func(m *Memory) {
-			l := m.logs[m.last]
+			l := m.data.Logs[m.data.Last]
 			l.Index--
-			m.logs[m.last] = l
+			m.data.Logs[m.data.Last] = l
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -232,10 +236,10 @@ func TestGuardFlippedCommandIsNeverApplied(t *testing.T) {
 			fatal := make(chan error, 1)
 			m := &tape{}
 			f := &fsm{machine: m, noCRC: !guarded, failed: func() bool { return len(fatal) > 0 }, fail: func(err error) { fatal <- err }}
-			data := seal([]byte("grant alpha"))
+			data := storage.Seal([]byte("grant alpha"))
 			data[len(data)-1] ^= 0x10
 			f.Apply(&raft.Log{Index: 7, Term: 2, Data: data})
-			f.Apply(&raft.Log{Index: 8, Term: 2, Data: seal([]byte("next"))})
+			f.Apply(&raft.Log{Index: 8, Term: 2, Data: storage.Seal([]byte("next"))})
 			if guarded && (len(m.got()) != 0 || len(fatal) != 1) {
 				t.Errorf("a damaged command: applied %q, fatal %d", m.got(), len(fatal))
 			}
@@ -259,12 +263,12 @@ func TestGuardFlippedEntryStaysOnItsServer(t *testing.T) {
 			want = append(want, fmt.Sprint("c", i))
 			c.propose(m, want[i])
 		}
-		m.disk.mu.Lock()
-		l := m.disk.logs[20]
+		m.disk.data.Mu.Lock()
+		l := m.disk.data.Logs[20]
 		l.Data = bytes.Clone(l.Data)
 		l.Data[len(l.Data)-1] ^= 1
-		m.disk.logs[20] = l
-		m.disk.mu.Unlock()
+		m.disk.data.Logs[20] = l
+		m.disk.data.Mu.Unlock()
 		c.start(lag.name)
 		if err := <-m.fatal; !strings.Contains(err.Error(), "entry 20") {
 			t.Errorf("Fatal was told %v", err)
@@ -273,28 +277,6 @@ func TestGuardFlippedEntryStaysOnItsServer(t *testing.T) {
 		c.stop(m.name)
 		c.agree(want)
 	})
-}
-
-func TestEnvelope(t *testing.T) {
-	for _, cmd := range []string{"", "x", strings.Repeat("y", 1000)} {
-		b := seal([]byte(cmd))
-		got, err := unseal(b)
-		if err != nil || string(got) != cmd {
-			t.Errorf("%q came back as %q, %v", cmd, got, err)
-		}
-		for i := range b {
-			for bit := range 8 {
-				bad := bytes.Clone(b)
-				bad[i] ^= 1 << bit
-				if _, err := unseal(bad); err == nil {
-					t.Errorf("bit %d of byte %d flipped unnoticed", bit, i)
-				}
-			}
-		}
-		if _, err := unseal(b[:min(len(b)-1, envelopeLen-1)]); err == nil {
-			t.Error("a short command was accepted")
-		}
-	}
 }
 
 // realConfig is the configuration of a single server with real files.
@@ -433,9 +415,9 @@ func TestGuardDamagedSnapshotIsRefused(t *testing.T) {
 // verifyFolder checks a folder's snapshots as Open does, without the rest.
 func verifyFolder(t *testing.T, dir string) error {
 	t.Helper()
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, snapRetain, newRaftLogger(slog.New(slog.DiscardHandler)))
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, storage.SnapRetain, raftlog.New(slog.New(slog.DiscardHandler)))
 	must(t, err)
-	d := &disk{name: dir, snaps: snaps, log: memLog{memKV{NewMemory(), nil}}}
+	d := &disk{name: dir, snaps: snaps, log: memstore.Log{KV: memstore.KV{Stores: &NewMemory().data, Keys: nil}}}
 	d.names = func() ([]string, error) { return snapshotNames(filepath.Join(dir, snapFolder)) }
 	return d.verifyData()
 }
@@ -459,10 +441,10 @@ func TestGuardRemovedRaftSkipsDamagedSnapshot(t *testing.T) {
 func TestRestoreOfADamagedImageIsFatal(t *testing.T) {
 	var fatal error
 	f := &fsm{machine: &tape{}, failed: func() bool { return fatal != nil }, fail: func(err error) { fatal = err }}
-	if err := f.Restore(io.NopCloser(strings.NewReader(frameMagic + "body"))); err == nil || fatal == nil {
+	if err := f.Restore(io.NopCloser(strings.NewReader(storage.FrameMagic + "body"))); err == nil || fatal == nil {
 		t.Errorf("restored with %v, fatal %v", err, fatal)
 	}
-	if err := f.Restore(io.NopCloser(strings.NewReader(""))); !errors.Is(err, errBadFrame) {
+	if err := f.Restore(io.NopCloser(strings.NewReader(""))); !errors.Is(err, storage.ErrBadFrame) {
 		t.Errorf("an older snapshot was tried: %v", err)
 	}
 }

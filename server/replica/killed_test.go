@@ -9,6 +9,10 @@ import (
 	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // killer ends the calling goroutine at one of the instants before and after each write, as SIGKILL ends a process.
@@ -22,7 +26,7 @@ type killedStable struct {
 }
 
 type killedLog struct {
-	logStore
+	storage.Log
 	*killer
 }
 
@@ -46,19 +50,19 @@ func (k killedStable) SetUint64(key []byte, val uint64) error {
 }
 
 func (k killedLog) StoreLogs(logs []*raft.Log) error {
-	return k.around(func() error { return k.logStore.StoreLogs(logs) })
+	return k.around(func() error { return k.Log.StoreLogs(logs) })
 }
 
 func (k killedLog) DeleteRange(lo, hi uint64) error {
-	return k.around(func() error { return k.logStore.DeleteRange(lo, hi) })
+	return k.around(func() error { return k.Log.DeleteRange(lo, hi) })
 }
 
 // follow makes raft's writes for a follower that votes for a candidate, and then takes its entries from an index on.
-func follow(log *markedLog, stable raft.StableStore, term uint64, candidate string, from, last uint64) error {
+func follow(log *election.MarkedLog, stable raft.StableStore, term uint64, candidate string, from, last uint64) error {
 	err := errors.Join(
-		stable.SetUint64([]byte(raftTermKey), term),
-		stable.SetUint64([]byte(raftVoteTermKey), term),
-		stable.Set([]byte(raftVoteKey), []byte(candidate)),
+		stable.SetUint64([]byte(storage.TermKey), term),
+		stable.SetUint64([]byte(storage.VoteTermKey), term),
+		stable.Set([]byte(storage.VoteKey), []byte(candidate)),
 	)
 	if from <= last {
 		err = errors.Join(err, log.DeleteRange(from, last))
@@ -78,9 +82,9 @@ func TestKilled_DuringAnElection(t *testing.T) {
 			cfg: Config{Cluster: "alpha", Server: "lk1", Dir: "data", MarkDir: t.TempDir(), BootID: "boot", Servers: make([]Peer, 3)}.withDefaults(),
 		}
 		s, d := m.start(t)
-		g, k := newGuard(m.cfg, nil), &killer{1000}
-		log := &markedLog{&guardedLog{g, killedLog{d.log, k}, false}, s, d.end, func(*raft.Log) {}, func(uint64) {}}
-		stable := &orderedVotes{StableStore: &markedStable{&guardedStable{g, killedStable{d.stable, k}}, s}}
+		g, k := guard.New(m.cfg.forGuard(), nil), &killer{1000}
+		log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: killedLog{d.log, k}, NoCRC: false}, Standing: s, End: d.end, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
+		stable := &storage.OrderedVotes{StableStore: &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: killedStable{d.stable, k}}, Standing: s}}
 		must(t, follow(log, stable, 4, "lk2", 1, 0))
 
 		k.left = instant
@@ -91,18 +95,18 @@ func TestKilled_DuringAnElection(t *testing.T) {
 		}()
 		var err error
 		err, finished = <-ended
-		must(t, errors.Join(err, s.keeper.close(), d.close()))
+		must(t, errors.Join(err, s.Close(), d.close()))
 
 		s, d = m.start(t)
-		if !s.trusted() {
-			t.Errorf("killed at instant %d: doubtful because %s", instant, s.doubt())
+		if !s.Trusted() {
+			t.Errorf("killed at instant %d: doubtful because %s", instant, s.Doubt())
 		}
-		term, _ := d.stable.GetUint64([]byte(raftVoteTermKey))
-		candidate, _ := d.stable.Get([]byte(raftVoteKey))
+		term, _ := d.stable.GetUint64([]byte(storage.VoteTermKey))
+		candidate, _ := d.stable.Get([]byte(storage.VoteKey))
 		if vote := fmt.Sprintf("%s in %d", candidate, term); vote == "lk2 in 5" || finished && vote != "lk3 in 5" {
 			t.Errorf("killed at instant %d: the disk has a vote for %s", instant, vote)
 		}
-		must(t, errors.Join(s.keeper.close(), d.close()))
+		must(t, errors.Join(s.Close(), d.close()))
 	}
 }
 
@@ -115,15 +119,15 @@ type voteWatcher struct {
 }
 
 func (w *voteWatcher) Set(key, val []byte) error {
-	if string(key) == raftVoteKey {
+	if string(key) == storage.VoteKey {
 		w.hasVoted = true
 	}
 	return w.StableStore.Set(key, val)
 }
 
 func (w *voteWatcher) SetUint64(key []byte, val uint64) error {
-	if string(key) == raftVoteTermKey {
-		if term, _ := w.GetUint64([]byte(raftTermKey)); !w.hasVoted || term != val {
+	if string(key) == storage.VoteTermKey {
+		if term, _ := w.GetUint64([]byte(storage.TermKey)); !w.hasVoted || term != val {
 			w.t.Errorf("a vote of term %d is written in term %d; with a candidate: %v", val, term, w.hasVoted)
 		}
 		w.hasVoted = false
@@ -152,12 +156,12 @@ func TestKilled_RaftWritesVotesAsAssumed(t *testing.T) {
 func TestMark_KeepsItsEndWhenATruncationFails(t *testing.T) {
 	m := &markedDisk{mem: NewMemory(), cfg: Config{Cluster: "alpha", Server: "lk1", Dir: "data", Servers: make([]Peer, 3)}.withDefaults()}
 	s, d := m.start(t)
-	g := newGuard(m.cfg, func(error) {})
-	log := &markedLog{&guardedLog{g, d.log, false}, s, d.end, func(*raft.Log) {}, func(uint64) { g.poison(errors.New("disk failed")) }}
+	g := guard.New(m.cfg.forGuard(), func(error) {})
+	log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.log, NoCRC: false}, Standing: s, End: d.end, Begin: func(*raft.Log) {}, Removed: func(uint64) { g.Poison(errors.New("disk failed")) }}
 	must(t, follow(log, d.stable, 4, "lk2", 1, 0))
-	g.running.Store(true)
-	close(g.released)
-	if err := log.DeleteRange(5, 5); !errors.Is(err, ErrPoisoned) || s.end() != (position{4, 5}) {
-		t.Errorf("the mark ends at %v after: %v", s.end(), err)
+	g.Running.Store(true)
+	g.ReleaseParked()
+	if err := log.DeleteRange(5, 5); !errors.Is(err, ErrPoisoned) || s.End() != (storage.Position{Term: 4, Index: 5}) {
+		t.Errorf("the mark ends at %v after: %v", s.End(), err)
 	}
 }

@@ -10,28 +10,21 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/raftlog"
 )
 
 // strangerLogPeriod is how often one kind of refused connection is logged.
 const strangerLogPeriod = 10 * time.Second
-
-// Mismatch says why a peer and this server refuse each other.
-type Mismatch struct {
-	Peer   string // the other server's name as it gave it, or its address
-	Field  string // "protocol", "cluster", "server", "config", "disk", "level", or ""
-	Ours   string // this server's value, for cluster and config
-	Theirs string // the peer's value, for cluster and config
-	Remote bool   // the peer refused this server, not the other way round
-	Err    error
-}
 
 // layer is the stream layer that raft's transport sees. Each connection has
 // passed the hello exchange; all are tracked, so that they can be closed at once.
 type layer struct {
 	cfg      Config
 	registry *registry
-	ledger   *ledger
-	limit    *limiter
+	ledger   *handshake.Ledger
+	limit    *raftlog.Limiter
 	log      *slog.Logger
 	// fail ends this server's part in the cluster.
 	fail func(error)
@@ -39,7 +32,7 @@ type layer struct {
 	ended func()
 
 	ready    chan net.Conn
-	slots    *handshakes
+	slots    *handshake.Slots
 	closed   chan struct{}
 	wg       sync.WaitGroup
 	founding sync.Mutex // held while the cluster is being founded
@@ -66,17 +59,17 @@ type advertised string
 func (advertised) Network() string  { return "raft" }
 func (a advertised) String() string { return string(a) }
 
-func newLayer(cfg Config, r *registry, l *ledger, fail func(error), ended func()) *layer {
+func newLayer(cfg Config, r *registry, l *handshake.Ledger, fail func(error), ended func()) *layer {
 	return &layer{
 		cfg:      cfg,
 		registry: r,
 		ledger:   l,
-		limit:    newLimiter(strangerLogPeriod),
+		limit:    raftlog.NewLimiter(strangerLogPeriod),
 		log:      cfg.Log,
 		fail:     fail,
 		ended:    ended,
 		ready:    make(chan net.Conn),
-		slots:    newHandshakes(cfg),
+		slots:    handshake.NewSlots(cfg.MaxHandshakes, cfg.servers.isHost),
 		closed:   make(chan struct{}),
 		conns:    map[net.Conn]connectedDisk{},
 	}
@@ -173,7 +166,7 @@ func (r *Replica) Connections() int {
 }
 
 // identify notes whose disk is at the other end of a connection.
-func (s *layer) identify(conn net.Conn, h hello) {
+func (s *layer) identify(conn net.Conn, h handshake.Hello) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if disk, open := s.conns[untracked(conn)]; open {
@@ -240,7 +233,7 @@ func (s *layer) listen() {
 
 		pause = shortest
 
-		if err := s.slots.enter(conn); err != nil {
+		if err := s.slots.Enter(conn); err != nil {
 			_ = conn.Close()
 			s.warnLimited("too many unidentified connections to the raft port", "", err)
 			continue
@@ -248,7 +241,7 @@ func (s *layer) listen() {
 
 		tracked, err := s.track(conn, true)
 		if err != nil {
-			s.slots.leave(conn)
+			s.slots.Leave(conn)
 			continue
 		}
 		s.wg.Go(func() { s.handleConnection(tracked) })
@@ -260,10 +253,10 @@ func (s *layer) listen() {
 func (s *layer) handleConnection(conn net.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(s.cfg.HelloTimeout))
 	peer, err := s.acceptHello(conn)
-	s.slots.leave(conn)
+	s.slots.Leave(conn)
 	if err != nil {
 		_ = conn.Close()
-		if !errors.Is(err, errNotYet) {
+		if !errors.Is(err, handshake.ErrNotYet) {
 			s.warnLimited("connection to the raft port refused", peer, err)
 		}
 		return
@@ -279,7 +272,7 @@ func (s *layer) handleConnection(conn net.Conn) {
 // warnLimited logs a warning, at most one per message and peer in
 // strangerLogPeriod.
 func (s *layer) warnLimited(msg, peer string, err error) {
-	suppressed, ok := s.limit.allow(msg + peer)
+	suppressed, ok := s.limit.Allow(msg + peer)
 	if !ok {
 		return
 	}
@@ -295,22 +288,22 @@ func (s *layer) warnLimited(msg, peer string, err error) {
 
 // acceptHello is the acceptor's side of the exchange.
 func (s *layer) acceptHello(conn net.Conn) (peer string, err error) {
-	h, err := readHello(conn)
+	h, err := handshake.ReadHello(conn)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", conn.RemoteAddr(), err)
 	}
 
 	// The check comes first: it may let this server join the peer's cluster.
 	ours := s.checkPeer(conn, h, "")
-	msg := append(encodeMessage(kindHello, s.registry.hello(h.Server).encode()), encodeMessage(kindVerdict, ours.encode())...)
+	msg := append(handshake.EncodeMessage(handshake.KindHello, s.registry.hello(h.Server).Encode()), handshake.EncodeMessage(handshake.KindVerdict, ours.Encode())...)
 	if _, err := conn.Write(msg); err != nil {
 		return h.Server, err
 	}
-	if ours.Code != verdictOK {
-		return h.Server, s.conclude(conn, h.Server, h, ours, verdict{})
+	if ours.Code != handshake.VerdictOK {
+		return h.Server, s.conclude(conn, h.Server, h, ours, handshake.Verdict{})
 	}
 
-	theirs, err := readVerdict(conn)
+	theirs, err := handshake.ReadVerdict(conn)
 	if err != nil {
 		return h.Server, err
 	}
@@ -361,7 +354,7 @@ func (s *layer) greet(conn net.Conn, want string, timeout time.Duration) (net.Co
 	_ = tracked.SetDeadline(time.Now().Add(timeout))
 	if err := s.dialHello(tracked, want); err != nil {
 		_ = tracked.Close()
-		if errors.Is(err, ErrRefused) && !errors.Is(err, errNotYet) {
+		if errors.Is(err, ErrRefused) && !errors.Is(err, handshake.ErrNotYet) {
 			s.warnLimited("connection to server refused", want, err)
 		}
 		return nil, err
@@ -379,16 +372,16 @@ func (s *layer) severedErr() error {
 
 // dialHello is the dialer's side of the exchange.
 func (s *layer) dialHello(conn net.Conn, want string) error {
-	if _, err := conn.Write(encodeMessage(kindHello, s.registry.hello(want).encode())); err != nil {
+	if _, err := conn.Write(handshake.EncodeMessage(handshake.KindHello, s.registry.hello(want).Encode())); err != nil {
 		return err
 	}
 
-	h, err := readHello(conn)
+	h, err := handshake.ReadHello(conn)
 	if err != nil {
 		s.registry.note(want, sight{err: err})
 		return err
 	}
-	theirs, err := readVerdict(conn)
+	theirs, err := handshake.ReadVerdict(conn)
 	if err != nil {
 		s.registry.note(want, sight{err: err})
 		return err
@@ -396,8 +389,8 @@ func (s *layer) dialHello(conn net.Conn, want string) error {
 
 	// A peer that refuses this server reads no verdict any more.
 	ours := s.checkPeer(conn, h, want)
-	if theirs.Code == verdictOK {
-		if _, err := conn.Write(encodeMessage(kindVerdict, ours.encode())); err != nil {
+	if theirs.Code == handshake.VerdictOK {
+		if _, err := conn.Write(handshake.EncodeMessage(handshake.KindVerdict, ours.Encode())); err != nil {
 			return err
 		}
 	}
@@ -406,78 +399,78 @@ func (s *layer) dialHello(conn net.Conn, want string) error {
 
 // checkPeer returns the verdict on a peer that has sent its hello and reports a
 // refusal. want is the name that the peer must have, or "".
-func (s *layer) checkPeer(conn net.Conn, h hello, want string) verdict {
+func (s *layer) checkPeer(conn net.Conn, h handshake.Hello, want string) handshake.Verdict {
 	if s.cfg.hooks.noHello {
-		return verdict{}
+		return handshake.Verdict{}
 	}
 	v := s.examinePeer(conn, h, want)
-	if v.Code != verdictOK {
+	if v.Code != handshake.VerdictOK {
 		s.reportMismatch(h, v, false)
 	}
 	return v
 }
 
-func (s *layer) examinePeer(conn net.Conn, h hello, want string) verdict {
-	refuse := func(code verdictCode, format string, args ...any) verdict {
-		return verdict{code, fmt.Sprintf(format, args...)}
+func (s *layer) examinePeer(conn net.Conn, h handshake.Hello, want string) handshake.Verdict {
+	refuse := func(code handshake.VerdictCode, format string, args ...any) handshake.Verdict {
+		return handshake.Verdict{Code: code, Text: fmt.Sprintf(format, args...)}
 	}
 
 	switch {
 	case h.Cluster != s.cfg.Cluster:
-		return refuse(verdictCluster, "server %s belongs to cluster %s, server %s to cluster %s", h.Server, h.Cluster, s.cfg.Server, s.cfg.Cluster)
+		return refuse(handshake.VerdictCluster, "server %s belongs to cluster %s, server %s to cluster %s", h.Server, h.Cluster, s.cfg.Server, s.cfg.Cluster)
 	case h.Server == s.cfg.Server:
-		return refuse(verdictServer, "two servers call themselves %s", h.Server)
+		return refuse(handshake.VerdictServer, "two servers call themselves %s", h.Server)
 	case want != "" && h.Server != want:
-		return refuse(verdictServer, "server %s answers at the address of server %s", h.Server, want)
+		return refuse(handshake.VerdictServer, "server %s answers at the address of server %s", h.Server, want)
 	case h.Target != s.cfg.Server:
-		return refuse(verdictServer, "server %s answers at the address where server %s looks for %s", s.cfg.Server, h.Server, h.Target)
+		return refuse(handshake.VerdictServer, "server %s answers at the address where server %s looks for %s", s.cfg.Server, h.Server, h.Target)
 	}
 
 	if s.cfg.VerifyPeer != nil {
 		if err := s.cfg.VerifyPeer(untracked(conn), h.Server); err != nil {
-			return refuse(verdictServer, "server %s has not proved its name: %v", h.Server, err)
+			return refuse(handshake.VerdictServer, "server %s has not proved its name: %v", h.Server, err)
 		}
 	}
 
 	// A founded cluster has its configuration in the log.
 	founded := h.Roster.Cluster != "" || s.registry.isMember()
 	if !founded && h.Digest != s.cfg.ConfigDigest {
-		return refuse(verdictConfig, "the configurations of servers %s and %s differ", s.cfg.Server, h.Server)
+		return refuse(handshake.VerdictConfig, "the configurations of servers %s and %s differ", s.cfg.Server, h.Server)
 	}
 
 	if s.cfg.CheckLevel != nil {
 		if err := s.cfg.CheckLevel(h.Level); err != nil {
-			return refuse(verdictLevel, "the program of server %s is too old: %v", h.Server, err)
+			return refuse(handshake.VerdictLevel, "the program of server %s is too old: %v", h.Server, err)
 		}
 	}
 
-	changed, err := s.registry.learn(h.Roster)
+	changed, err := s.registry.learn(Roster(h.Roster))
 	if err != nil {
-		return refuse(verdictBusy, "server %s cannot record the disks of its cluster: %v", s.cfg.Server, err)
+		return refuse(handshake.VerdictBusy, "server %s cannot record the disks of its cluster: %v", s.cfg.Server, err)
 	}
 	if changed {
 		s.applyRoster()
 	}
-	if v := s.registry.examine(h); v.Code != verdictOK {
+	if v := s.registry.examine(h); v.Code != handshake.VerdictOK {
 		return v
 	}
 
-	v, err := s.ledger.checkDisk(h)
+	v, err := s.ledger.CheckDisk(h)
 	if err != nil {
-		return refuse(verdictBusy, "server %s cannot record the disk of server %s: %v", s.cfg.Server, h.Server, err)
+		return refuse(handshake.VerdictBusy, "server %s cannot record the disk of server %s: %v", s.cfg.Server, h.Server, err)
 	}
 	return v
 }
 
 // conclude ends an exchange with the server called peer: it notes what that has shown,
 // and returns an error if one of the two servers refuses the other.
-func (s *layer) conclude(conn net.Conn, peer string, h hello, ours, theirs verdict) error {
-	if theirs.Code != verdictOK {
+func (s *layer) conclude(conn net.Conn, peer string, h handshake.Hello, ours, theirs handshake.Verdict) error {
+	if theirs.Code != handshake.VerdictOK {
 		s.reportMismatch(h, theirs, true)
 	}
 
 	refusal := ours
-	if theirs.Code != verdictOK && (ours.Code == verdictOK || ours.Code.isOrdinary()) {
+	if theirs.Code != handshake.VerdictOK && (ours.Code == handshake.VerdictOK || ours.Code.IsOrdinary()) {
 		refusal = theirs
 	}
 	if s.cfg.servers.has(peer) {
@@ -485,11 +478,11 @@ func (s *layer) conclude(conn net.Conn, peer string, h hello, ours, theirs verdi
 	}
 
 	switch refusal.Code {
-	case verdictOK:
+	case handshake.VerdictOK:
 		s.identify(conn, h)
 		return nil
-	case verdictUnfounded, verdictNewServer:
-		return fmt.Errorf("%w: %w", ErrRefused, errNotYet)
+	case handshake.VerdictUnfounded, handshake.VerdictNewServer:
+		return fmt.Errorf("%w: %w", ErrRefused, handshake.ErrNotYet)
 	}
 	return fmt.Errorf("%w: %s", ErrRefused, refusal.Text)
 }

@@ -4,6 +4,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 const (
@@ -19,13 +22,13 @@ const (
 func (r *Replica) limitLog() {
 	var nextSnapshot time.Time
 	for r.sleep(sizePoll) {
-		space, limit := r.guard.room.space(), r.cfg.MaxLog
+		space, limit := r.guard.Room.Space(), r.cfg.MaxLog
 		if space.Level != SpaceUnknown && space.Free < r.cfg.MinFree {
-			limit = min(limit, 2*segmentSize)
+			limit = min(limit, 2*storage.SegmentSize)
 		}
 		trimmed := r.trimLog(limit)
 		if w := r.disk.file; w != nil {
-			r.logSize.Store(w.diskSize())
+			r.logSize.Store(w.DiskSize())
 		}
 		if trimmed && !r.hasLongTail() || space.Full() || time.Now().Before(nextSnapshot) {
 			continue
@@ -51,7 +54,7 @@ func (r *Replica) hasLongTail() bool {
 	if len(snaps) > 0 {
 		newest = *snaps[0]
 	}
-	return w.sizeBehind(newest.Index) > max(r.cfg.SnapshotBytes, newest.Size)
+	return w.SizeBehind(newest.Index) > max(r.cfg.SnapshotBytes, newest.Size)
 }
 
 // trimLog removes the oldest entries of a log that is larger than limit, until it has half
@@ -59,7 +62,7 @@ func (r *Replica) hasLongTail() bool {
 // than limit.
 func (r *Replica) trimLog(limit uint64) bool {
 	w := r.disk.file
-	if w == nil || w.diskSize() <= int64(limit) {
+	if w == nil || w.DiskSize() <= int64(limit) {
 		return true
 	}
 
@@ -71,11 +74,11 @@ func (r *Replica) trimLog(limit uint64) bool {
 	}
 	tail := 2 * uint64(r.cfg.MaxInFlight)
 	last := r.raft.LastIndex()
-	first, end := w.surplus(int64(limit/2), min(snap.Index, last-min(last, tail)))
+	first, end := w.Surplus(int64(limit/2), min(snap.Index, last-min(last, tail)))
 	if end == 0 {
 		return false
 	}
 
-	log := &guardedLog{r.guard, r.disk.log, r.cfg.hooks.noCRC}
-	return log.DeleteRange(first, end) == nil && w.diskSize() <= int64(limit)
+	log := &guard.Log{Guard: r.guard, Inner: r.disk.log, NoCRC: r.cfg.hooks.noCRC}
+	return log.DeleteRange(first, end) == nil && w.DiskSize() <= int64(limit)
 }

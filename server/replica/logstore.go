@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -13,6 +12,9 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 const (
@@ -21,28 +23,6 @@ const (
 	// switchBatch is how many bytes of entries are copied with one sync.
 	switchBatch = 4 << 20
 )
-
-// fileLog is a log store in the data directory.
-type fileLog interface {
-	logStore
-	io.Closer
-	// damage returns what was found when the log was opened.
-	damage() logDamage
-	// diskSize returns the bytes that the log takes, and sizeBehind those of the entries behind an index.
-	diskSize() int64
-	sizeBehind(index uint64) int64
-	// surplus returns the oldest entries that have to go for the log to take no more than keep bytes, but none behind the
-	// entry covered; 0 and 0 if there are none.
-	surplus(keep int64, covered uint64) (first, last uint64)
-}
-
-// logDamage is what a log has lost, or may have.
-type logDamage struct {
-	// lost is the newest entry known to be unreadable, with lostFile its file; 0 for none. The log begins behind it.
-	lost     uint64
-	lostFile string
-	doubt    string // what else the log may have lost, or ""
-}
 
 // LogStore returns the kind of the log store in use, LogStoreWAL or LogStoreBolt. It differs from Config.LogStore if the
 // switch to that one has failed.
@@ -60,7 +40,7 @@ func logPath(dir, store string) string {
 	if store == LogStoreWAL {
 		return filepath.Join(dir, walFolder)
 	}
-	return filepath.Join(dir, boltLogFile)
+	return filepath.Join(dir, storage.BoltLogFile)
 }
 
 // hasLog is false only if it is certain that dir has no log of that store.
@@ -70,21 +50,21 @@ func hasLog(dir, store string) bool {
 }
 
 // openStore opens the log of a store at path, or begins an empty one.
-func (d *disk) openStore(cfg Config, store, path string) (fileLog, error) {
+func (d *disk) openStore(cfg Config, store, path string) (storage.FileLog, error) {
 	if store == LogStoreWAL {
 		if err := os.MkdirAll(path, 0o700); err != nil {
 			return nil, err
 		}
-		return openWAL(path, cfg.hooks.segmentSize)
+		return storage.OpenWAL(path, cfg.hooks.segmentSize)
 	}
-	f, err := checkBolt(path)
+	f, err := storage.CheckBolt(path)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, err
 	}
 	if err != nil {
 		return nil, d.damaged("%s: %w", filepath.Base(path), err)
 	}
-	return openBoltLog(path, f)
+	return storage.OpenBoltLog(path, f)
 }
 
 // openLog opens the log that the data directory has, of whichever store, and else begins one of the configured store.
@@ -102,21 +82,21 @@ func (d *disk) openLog(cfg Config) error {
 	if hasLog(cfg.Dir, other) {
 		if err := d.compareWith(cfg, log, other, logPath(cfg.Dir, other)); err != nil {
 			return errors.Join(fmt.Errorf("%w: %s and %s are different logs (%w): move the one away that this server did not use last",
-				ErrDamaged, walFolder, boltLogFile, err), log.Close())
+				ErrDamaged, walFolder, storage.BoltLogFile, err), log.Close())
 		}
 	}
 
-	found := log.damage()
-	d.log, d.file, d.store, d.lost, d.lostFile = log, log, store, found.lost, found.lostFile
-	if found.doubt != "" {
-		d.doubts = append(d.doubts, found.doubt)
+	found := log.Damage()
+	d.log, d.file, d.store, d.lost, d.lostFile = log, log, store, found.Lost, found.LostFile
+	if found.Doubt != "" {
+		d.doubts = append(d.doubts, found.Doubt)
 	}
 	return nil
 }
 
 // compareWith returns an error unless the log at path is of the same disk as log, ends at the same entry, and has the
 // same entries as far back as both reach.
-func (d *disk) compareWith(cfg Config, log logStore, store, path string) (err error) {
+func (d *disk) compareWith(cfg Config, log storage.Log, store, path string) (err error) {
 	other, err := d.openStore(cfg, store, path)
 	if err != nil {
 		return err
@@ -132,8 +112,8 @@ func (d *disk) compareWith(cfg Config, log logStore, store, path string) (err er
 		return errors.New("they are of different disks")
 	case ours.last != theirs.last:
 		return fmt.Errorf("the one of store %s ends at entry %d, the other at %d", store, theirs.last, ours.last)
-	case other.damage().lost >= max(ours.first, 1):
-		return fmt.Errorf("entry %d in %s cannot be read", other.damage().lost, path)
+	case other.Damage().Lost >= max(ours.first, 1):
+		return fmt.Errorf("entry %d in %s cannot be read", other.Damage().Lost, path)
 	}
 	for i := max(ours.first, theirs.first, 1); i <= ours.last; i++ {
 		var a, b raft.Log
@@ -153,8 +133,8 @@ type logHead struct {
 	first, last uint64
 }
 
-func readLogHead(log logStore) (h logHead, err error) {
-	if h.generation, err = log.Get(generationKey); err != nil && !absent(err) {
+func readLogHead(log storage.Log) (h logHead, err error) {
+	if h.generation, err = log.Get(generationKey); err != nil && !storage.Absent(err) {
 		return h, err
 	}
 	if h.first, err = log.FirstIndex(); err == nil {
@@ -197,8 +177,8 @@ func (d *disk) switchStore(cfg Config) error {
 // copyLog writes the log to path in the configured store, and reads it back.
 func (d *disk) copyLog(cfg Config, path string) error {
 	// The copy must not take the space that the server needs to run. Bolt may take twice the bytes.
-	if space, err := d.free(); err == nil && space.Free < uint64(2*d.file.diskSize()+roomNeeded) {
-		return fmt.Errorf("%w: %d MiB are free, %d MiB are needed", syscall.ENOSPC, space.Free>>20, (2*d.file.diskSize()+roomNeeded)>>20)
+	if space, err := d.free(); err == nil && space.Free < uint64(2*d.file.DiskSize()+guard.RoomNeeded) {
+		return fmt.Errorf("%w: %d MiB are free, %d MiB are needed", syscall.ENOSPC, space.Free>>20, (2*d.file.DiskSize()+guard.RoomNeeded)>>20)
 	}
 	to, err := d.openStore(cfg, cfg.LogStore, path)
 	if err != nil {
@@ -210,13 +190,13 @@ func (d *disk) copyLog(cfg Config, path string) error {
 	return d.compareWith(cfg, d.log, cfg.LogStore, path)
 }
 
-func copyEntries(from logStore, to fileLog) error {
+func copyEntries(from storage.Log, to storage.FileLog) error {
 	h, err := readLogHead(from)
 	if err == nil {
 		err = to.Set(generationKey, h.generation)
 	}
-	if w, isWAL := to.(*walLog); isWAL && err == nil && h.last == 0 {
-		return w.setCut(1) // or the next start would take the files for lost
+	if w, isWAL := to.(*storage.WAL); isWAL && err == nil && h.last == 0 {
+		return w.SetCut(1) // or the next start would take the files for lost
 	}
 
 	var batch []*raft.Log
@@ -225,7 +205,7 @@ func copyEntries(from logStore, to fileLog) error {
 		if err := from.GetLog(i, l); err != nil {
 			return err
 		}
-		batch, size = append(batch, l), size+frameHead+len(l.Data)
+		batch, size = append(batch, l), size+storage.FrameHead+len(l.Data)
 		if size >= switchBatch || i == h.last {
 			err = to.StoreLogs(batch)
 			batch, size = nil, 0
@@ -238,7 +218,7 @@ func copyEntries(from logStore, to fileLog) error {
 func (d *disk) adoptLog(cfg Config, path string) error {
 	final := logPath(cfg.Dir, cfg.LogStore)
 	if cfg.LogStore == LogStoreWAL {
-		if err := syncFolder(path); err != nil { // for the file of its keys
+		if err := storage.SyncFolder(path); err != nil { // for the file of its keys
 			return err
 		}
 	}
@@ -258,5 +238,5 @@ func renameDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(to))
+	return storage.SyncFolder(filepath.Dir(to))
 }

@@ -11,6 +11,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // onEachFileStore runs a test with each store that keeps files.
@@ -52,7 +57,7 @@ func (s *usedServer) switched(to string) folderOf {
 	s.t.Helper()
 	s.now.write(s.t, s.dir)
 	cfg := Config{Dir: s.dir, LogStore: to, hooks: hooks{segmentSize: 64 << 10}}.withDefaults()
-	d, err := openDisk(cfg, newRaftLogger(cfg.Log))
+	d, err := openDisk(cfg, raftlog.New(cfg.Log))
 	must(s.t, err)
 	must(s.t, errors.Join(d.switchStore(cfg), d.close()))
 	return readFolder(s.t, s.dir)
@@ -118,11 +123,13 @@ func TestSwitchStore_DamagedLog(t *testing.T) {
 func TestSwitchStore_WithoutFreeSpace(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, from string) {
 		synctest.Test(t, func(t *testing.T) {
-			dir, log := memoryDir(t), &countingHandler{}
+			dir, log := storetest.MemoryDir(t), &countingHandler{}
 			write(t, realConfig(t, dir, from), "a")
 			cfg := realConfig(t, dir, otherStore(from))
 			cfg.Log = log.logger()
-			cfg.hooks.faults = func(d *disk) { d.free = func() (Space, error) { return Space{Free: roomNeeded}, nil } }
+			cfg.hooks.faults = func(d *disk) {
+				d.free = func() (Space, error) { return Space{Free: guard.RoomNeeded}, nil }
+			}
 			if got := write(t, cfg, "b").got(); len(got) != 2 || log.matching("log store not switched") != 1 || hasLog(dir, cfg.LogStore) {
 				t.Errorf("the machine holds %q", got)
 			}
@@ -137,8 +144,8 @@ func TestSwitchStore_WithoutFreeSpace(t *testing.T) {
 func TestSwitchStore_EmptyLog(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, from string) {
 		d := newContractDisk(t, from)
-		must(t, errors.Join(d.stable.SetUint64([]byte(raftTermKey), 1), d.log.Set(generationKey, []byte("disk"))))
-		must(t, errors.Join(d.log.StoreLogs(entries(1, 9, 1)), d.log.DeleteRange(1, 9)))
+		must(t, errors.Join(d.stable.SetUint64([]byte(storage.TermKey), 1), d.log.Set(generationKey, []byte("disk"))))
+		must(t, errors.Join(d.log.StoreLogs(storetest.Entries(1, 9, 1)), d.log.DeleteRange(1, 9)))
 		d.cfg.LogStore = otherStore(from)
 		must(t, d.switchStore(d.cfg))
 		d.reopen()

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/handshake"
 )
 
 const (
@@ -42,16 +44,16 @@ func (r *Replica) ShowDisk(name string) (ShownDisk, error) {
 	switch {
 	case s.err != nil:
 		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data folder", name, s.err)
-	case s.refusal.Code != verdictOK && s.refusal.Code != verdictNewDisk && s.refusal.Code != verdictNewServer:
+	case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictNewServer:
 		return ShownDisk{}, errors.New(s.refusal.Text)
 	case s.hello.Roster.Cluster != "":
 		return ShownDisk{}, fmt.Errorf("the disk of server %s belongs to the cluster: to replace it, stop the server, move its data folder away and start it again", name)
 	}
-	return s.hello.disk(), nil
+	return shownDisk(s.hello), nil
 }
 
-// disk returns what the server shows of its disk.
-func (h hello) disk() ShownDisk {
+// shownDisk returns what a server shows of its disk.
+func shownDisk(h handshake.Hello) ShownDisk {
 	return ShownDisk{Generation: fmt.Sprintf("%x", h.Generation), Created: time.UnixMilli(h.Created), Host: h.Host, Former: h.Former}
 }
 
@@ -66,7 +68,7 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 	if err := r.changeServers(ctx, func() raft.Future { return r.raft.RemoveServer(raft.ServerID(name), 0, 0) }); err != nil {
 		return fmt.Errorf("server %s not removed: %w", name, err)
 	}
-	r.transport.forget(name)
+	r.transport.Forget(name)
 	r.log.Info("server removed from the cluster", slog.String("peer", name))
 	return nil
 }
@@ -89,7 +91,7 @@ func (r *Replica) Feed(ctx context.Context, name string) error {
 	}
 	r.registry.noteChanged(name, r.leadershipNow().Term)
 	// Its old disk may have answered once more after Remove.
-	r.transport.forget(name)
+	r.transport.Forget(name)
 	if err := r.changeServers(ctx, func() raft.Future { return r.raft.AddNonvoter(raft.ServerID(name), raft.ServerAddress(name), 0, 0) }); err != nil {
 		return fmt.Errorf("server %s not added: %w", name, err)
 	}
@@ -140,7 +142,7 @@ func (r *Replica) awaitCaughtUp(ctx context.Context, name string) error {
 		if !l.Leading {
 			return ErrNotLeader
 		}
-		if c, ok := r.transport.contact(name, l.Term); ok && c.match >= goal && c.match+caughtUpLag > r.raft.CommitIndex() && r.hasCaughtUp(c.applied) {
+		if c, ok := r.transport.Contact(name, l.Term); ok && c.Match >= goal && c.Match+caughtUpLag > r.raft.CommitIndex() && r.hasCaughtUp(c.Applied) {
 			return nil
 		}
 		select {

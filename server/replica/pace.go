@@ -3,74 +3,21 @@ package replica
 import (
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
 )
 
 const (
 	// checksPerTimeout is how often a follower looks for its leader within
 	// HeartbeatTimeout.
 	checksPerTimeout = 20
-	// delayFactor: a leader is gone when it has been silent for so many times the longest
-	// delay that was measured lately.
-	delayFactor = 3
-	// delayFall: a measured delay counts for less and less, by a second in so many.
-	delayFall = 60
-	// expiryShare bounds the silence to this part of the expiry time. What remains is for
-	// the election and for the nodes to find the new master before they lose their locks.
-	expiryShare = 3
 	// turnShare: followers let raft elect one after the other, in steps of this part of the
 	// silence. If two did so at once, each would vote for itself.
 	turnShare = 5
 )
-
-// adaptDelay returns the delay to reckon with after one more was seen: it rises at once
-// and falls slowly with the time that has passed.
-func adaptDelay(known, seen, passed time.Duration) time.Duration {
-	return max(seen, known-passed/delayFall)
-}
-
-// pace is how long this server waits for others, adapted to the delays that it measures.
-type pace struct {
-	least, most, lease time.Duration
-	silence            atomic.Int64
-	voteWrite          atomic.Pointer[timedWrite] // the newest one, nil before
-}
-
-type timedWrite struct {
-	took  time.Duration
-	ended time.Time
-}
-
-func (p *pace) noteVoteWrite(took time.Duration) { p.voteWrite.Store(&timedWrite{took, time.Now()}) }
-
-// forVotes returns how long the others may need for their votes if their disks are as slow as this one: raft makes three
-// writes for a vote. It is 0 unless this server is writing its own vote, or has just done so.
-func (p *pace) forVotes() time.Duration {
-	if w := p.voteWrite.Load(); w != nil && time.Since(w.ended) < 2*w.took {
-		return 5 * w.took
-	}
-	return 0
-}
-
-func newPace(cfg Config) *pace {
-	p := &pace{least: cfg.HeartbeatTimeout, most: max(cfg.HeartbeatTimeout, cfg.Expiry()/expiryShare), lease: cfg.LeaderLease}
-	p.adapt(0)
-	return p
-}
-
-// adapt sets the allowed silence for messages and timers that are late by up to delay.
-func (p *pace) adapt(delay time.Duration) {
-	p.silence.Store(int64(max(p.least, min(delayFactor*delay, p.most))))
-}
-
-// allowed returns how long a leader may be silent at present.
-func (p *pace) allowed() time.Duration { return time.Duration(p.silence.Load()) }
-
-// patience is a timeout for raft that the allowed silence never reaches.
-func (p *pace) patience() time.Duration { return 2 * max(p.most, p.lease) }
 
 // sighting is what a follower knows of its leader at one moment.
 type sighting struct {
@@ -112,8 +59,8 @@ func (r *Replica) watchLeader() {
 		if now.leader != "" && now.leader == last.leader && now.term == last.term {
 			seen = max(seen, now.heard.Sub(last.heard))
 		}
-		delay, last = adaptDelay(delay, seen, passed), now
-		r.pace.adapt(delay)
+		delay, last = election.AdaptDelay(delay, seen, passed), now
+		r.pace.Adapt(delay)
 
 		// What came while this process did not run is still to be read.
 		r.judgeLeader(now, checked.Sub(now.heard)-late)
@@ -123,7 +70,7 @@ func (r *Replica) watchLeader() {
 
 // judgeLeader has the leader replaced if it was silent for too long.
 func (r *Replica) judgeLeader(of sighting, silence time.Duration) {
-	allowed := r.pace.allowed()
+	allowed := r.pace.Allowed()
 	silent := ""
 	if silence >= allowed {
 		silent = of.leader
@@ -134,11 +81,11 @@ func (r *Replica) judgeLeader(of sighting, silence time.Duration) {
 	}
 	// What a majority of trusted servers cannot decide is left to raft's own election.
 	if of.leader != "" && silence < 2*allowed+r.turn(of.leader, of.term)*allowed/turnShare {
-		r.setTimeouts(r.pace.patience())
+		r.setTimeouts(r.pace.Patience())
 		return
 	}
 	// The first timeout is lowered only once: raft's timers start again with each such change.
-	if present := r.raft.ReloadableConfig().HeartbeatTimeout; present < r.pace.patience() {
+	if present := r.raft.ReloadableConfig().HeartbeatTimeout; present < r.pace.Patience() {
 		allowed = present
 	}
 	r.setTimeouts(allowed)
@@ -172,7 +119,7 @@ func (c Config) raftTimeouts(silence time.Duration) (heartbeat, election time.Du
 func (r *Replica) setTimeouts(silence time.Duration) {
 	conf := r.raft.ReloadableConfig()
 	heartbeat, election := r.cfg.raftTimeouts(silence)
-	election = max(election, r.pace.forVotes())
+	election = max(election, r.pace.ForVotes())
 	if conf.HeartbeatTimeout == heartbeat && conf.ElectionTimeout == election {
 		return
 	}

@@ -7,36 +7,6 @@ import (
 	"time"
 )
 
-// TestPace: the allowed silence rises with the first delay and falls slowly, within its
-// bounds.
-func TestPace(t *testing.T) {
-	const ms = time.Millisecond
-	for _, c := range []struct {
-		name                string
-		known, seen, passed time.Duration
-		delay, allowed      time.Duration
-	}{
-		{"idle", 0, 150 * ms, 50 * ms, 150 * ms, 1000 * ms},
-		{"first delay", 0, 500 * ms, 500 * ms, 500 * ms, 1500 * ms},
-		{"a longer one", 500 * ms, 600 * ms, 600 * ms, 600 * ms, 1800 * ms},
-		{"a shorter one", 600 * ms, 100 * ms, 60 * ms, 599 * ms, 1797 * ms},
-		{"long ago", 600 * ms, 100 * ms, time.Minute, 100 * ms, 1000 * ms},
-		{"as long as the expiry time permits", 0, 5000 * ms, 5000 * ms, 5000 * ms, 2000 * ms},
-	} {
-		p := newPace(Config{HeartbeatTimeout: time.Second, Expiry: func() time.Duration { return 6 * time.Second }})
-		delay := adaptDelay(c.known, c.seen, c.passed)
-		p.adapt(delay)
-		if delay != c.delay || p.allowed() != c.allowed {
-			t.Errorf("%s: delay %v, allowed silence %v; want %v, %v", c.name, delay, p.allowed(), c.delay, c.allowed)
-		}
-	}
-
-	p := newPace(Config{HeartbeatTimeout: 5 * time.Second, Expiry: func() time.Duration { return 6 * time.Second }})
-	if p.adapt(time.Minute); p.allowed() != 5*time.Second {
-		t.Errorf("with a heartbeat timeout of 5s the allowed silence is %v", p.allowed())
-	}
-}
-
 // TestPace_DelayedMessagesElectNoOtherLeader: servers whose messages are late keep their
 // leader, and wait longer for it. When messages are fast again they forget that.
 func TestPace_DelayedMessagesElectNoOtherLeader(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // maxBarriers is how many barriers may wait beside the commands.
@@ -157,7 +160,7 @@ func (r *Replica) Propose(command []byte) (*Future, error) {
 	if err := r.mayPropose(); err != nil {
 		return nil, err
 	}
-	f := &Future{data: seal(command), size: int64(len(command)), done: make(chan struct{}), gone: r.gone}
+	f := &Future{data: storage.Seal(command), size: int64(len(command)), done: make(chan struct{}), gone: r.gone}
 	if err := r.inflight.admit(f, r.uncommitted(), r.queue, &r.ops); err != nil {
 		return nil, err
 	}
@@ -176,7 +179,7 @@ func (r *Replica) mayPropose() error {
 		return fmt.Errorf("%w: %w", ErrStopped, *r.failure.Load())
 	case r.raft.State() == raft.Shutdown:
 		return ErrStopped
-	case r.raft.State() != raft.Leader || r.transport.hasResigned(r.raft.CurrentTerm()):
+	case r.raft.State() != raft.Leader || r.transport.HasResigned(r.raft.CurrentTerm()):
 		return ErrNotLeader
 	}
 	return nil
@@ -220,7 +223,7 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 		// raft also takes the answers of doubtful servers, at once and each time.
 		if round > 2 {
 			select {
-			case <-time.After(commitPoll):
+			case <-time.After(election.CommitPoll):
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -251,8 +254,8 @@ func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
 // confirmedSince reports whether this server and the followers that accepted a
 // newer request in its term are a majority.
 func (r *Replica) confirmedSince(since time.Time) bool {
-	others, voters := r.transport.others()
-	return voters-len(others)+r.transport.askedSince(others, r.raft.CurrentTerm(), since) > voters/2
+	others, voters := r.transport.Others()
+	return voters-len(others)+r.transport.AskedSince(others, r.raft.CurrentTerm(), since) > voters/2
 }
 
 func (r *Replica) callRaft(ctx context.Context, call func() raft.Future) error {

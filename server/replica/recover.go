@@ -8,6 +8,10 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // Recovery says how a new cluster is begun by one server after a majority of the disks of the old
@@ -108,8 +112,8 @@ func (r *Replica) mayRecover(saved bool) error {
 func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 	own := r.registry.hello("")
 	b := &Beginning{
-		Roster: Roster{Cluster: randomHex(len(generation{})), Version: 1, Disks: map[string]string{r.cfg.Server: fmt.Sprintf("%x", own.Generation)}},
-		Term:   doubtTerm(r.raft.CurrentTerm()), Index: r.raft.LastIndex() + 1,
+		Roster: Roster{Cluster: randomHex(len(storage.Generation{})), Version: 1, Disks: map[string]string{r.cfg.Server: fmt.Sprintf("%x", own.Generation)}},
+		Term:   election.DoubtTerm(r.raft.CurrentTerm()), Index: r.raft.LastIndex() + 1,
 	}
 	unconfirmed := &UnconfirmedError{}
 	confirm := func(server, format string, args ...any) {
@@ -132,13 +136,13 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 		case s.hello.Roster.Cluster != "":
 			refused = append(refused, fmt.Errorf("server %s answers and has data: start the others, or, if a majority is lost, stop it and name it with --off", server))
 			continue
-		case s.refusal.Code != verdictOK && s.refusal.Code != verdictNewDisk && s.refusal.Code != verdictUnfounded:
+		case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictUnfounded:
 			refused = append(refused, errors.New(s.refusal.Text))
 			continue
 		case s.hello.Former != "":
 			confirm(server, "server %s has belonged to the cluster, and its data folder is empty", server)
 		}
-		b.Present = append(b.Present, PresentServer{Name: server, ShownDisk: s.hello.disk(), Unused: s.hello.Unused})
+		b.Present = append(b.Present, PresentServer{Name: server, ShownDisk: shownDisk(s.hello), Unused: s.hello.Unused})
 	}
 	if err := errors.Join(refused...); err != nil {
 		return nil, err
@@ -170,7 +174,7 @@ func (r *Replica) writeBeginning(b *Beginning, image Image) error {
 	hurry := make(chan struct{})
 	close(hurry)
 	alone := raft.Configuration{Servers: []raft.Server{voter(r.cfg.Server)}}
-	sink, err := (&snapStore{r.disk.snaps}).Create(raft.SnapshotVersionMax, b.Index, b.Term, alone, 1, r.transport)
+	sink, err := (&storage.SnapStore{Inner: r.disk.snaps}).Create(raft.SnapshotVersionMax, b.Index, b.Term, alone, 1, r.transport)
 	if err != nil {
 		return err
 	}
@@ -199,11 +203,11 @@ func (id *identity) finishBeginning(d *disk) error {
 		return err
 	}
 	for _, s := range snapshots {
-		if counts == (s.at.Term == id.Begun.Term) {
+		if counts == (s.At.Term == id.Begun.Term) {
 			continue
 		}
-		if err := d.drop(s.name); err != nil {
-			return fmt.Errorf("snapshot %s belongs to another cluster and cannot be removed: %w", s.name, err)
+		if err := d.drop(s.Name); err != nil {
+			return fmt.Errorf("snapshot %s belongs to another cluster and cannot be removed: %w", s.Name, err)
 		}
 	}
 	if !counts {
@@ -223,11 +227,11 @@ func (id *identity) finishBeginning(d *disk) error {
 			return err
 		}
 	}
-	term, err := d.stable.GetUint64([]byte(raftTermKey))
-	if err != nil && !absent(err) || term >= id.Begun.Term {
+	term, err := d.stable.GetUint64([]byte(storage.TermKey))
+	if err != nil && !storage.Absent(err) || term >= id.Begun.Term {
 		return err
 	}
-	return d.stable.SetUint64([]byte(raftTermKey), id.Begun.Term)
+	return d.stable.SetUint64([]byte(storage.TermKey), id.Begun.Term)
 }
 
 // endBeginning notes that a new cluster is complete, or removed.
@@ -254,7 +258,7 @@ func (r *Replica) Commands(from uint64, apply func(index uint64, command []byte)
 		if l.Type != raft.LogCommand {
 			continue
 		}
-		command, err := unseal(l.Data)
+		command, err := storage.Unseal(l.Data)
 		if err == nil {
 			err = apply(i, command)
 		}

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // recovery returns what begins a new cluster with all commands of the server's log, and one more.
@@ -83,7 +86,7 @@ func TestRecover(t *testing.T) {
 		if got := fmt.Sprint(lk1.tape.got()); got != "[a b recovered c]" {
 			t.Errorf("lk1 holds %s", got)
 		}
-		if s := lk1.r.Status(); s.Term < term+doubtJump || s.Doubtful || lk1.r.HasMajority(nil) {
+		if s := lk1.r.Status(); s.Term < term+election.DoubtJump || s.Doubtful || lk1.r.HasMajority(nil) {
 			t.Errorf("lk1 leads: %+v, majority %v", s, lk1.r.HasMajority(nil))
 		}
 
@@ -200,23 +203,23 @@ func (s crashingStable) SetUint64(key []byte, val uint64) error {
 }
 
 type crashingFiles struct {
-	smallFiles
+	storage.SmallFiles
 	x *crashing
 }
 
-func (s crashingFiles) save(name string, data []byte) error {
+func (s crashingFiles) Save(name string, data []byte) error {
 	s.x.step()
-	return s.smallFiles.save(name, data)
+	return s.SmallFiles.Save(name, data)
 }
 
 type crashingLog struct {
-	logStore
+	storage.Log
 	x *crashing
 }
 
 func (s crashingLog) DeleteRange(lo, hi uint64) error {
 	s.x.step()
-	return s.logStore.DeleteRange(lo, hi)
+	return s.Log.DeleteRange(lo, hi)
 }
 
 type crashingSnaps struct {

@@ -5,6 +5,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // A disk that has joined a cluster learns only at its next start that it has had entries. They must be checked then.
@@ -15,7 +19,7 @@ func TestOpen_DamagedLogOfANewDisk(t *testing.T) {
 		f.remove(snapFolder)
 		f.write(t, s.dir)
 		cfg := s.config(&countingHandler{}).withDefaults()
-		d, err := openDisk(cfg, newRaftLogger(cfg.Log))
+		d, err := openDisk(cfg, raftlog.New(cfg.Log))
 		must(t, err)
 		id := parseIdentity(f[identityFile])
 		id.Bootstrapped, id.Roster.Version = false, 1
@@ -34,13 +38,13 @@ func TestOpen_DamagedLogOfANewDisk(t *testing.T) {
 }
 
 func TestCompareDisks_SaysWhatDiffers(t *testing.T) {
-	was := knownDisk{Starts: 4, StartID: "0400000000000000"}
+	was := handshake.KnownDisk{Starts: 4, StartID: "0400000000000000"}
 	for starts, want := range map[uint64]string{
 		3: "its newest start is number 3, but start 4 was seen already",
 		4: "it does not have the start number 4 that was seen, but another one",
 		5: "it does not have the start number 4 that was seen, but another one",
 	} {
-		v := compareDisks(was, knownDisk{Starts: starts}, hello{Server: "lk2", StartIDs: []startID{{9}, {8}}})
+		v := handshake.CompareDisks(was, handshake.KnownDisk{Starts: starts}, handshake.Hello{Server: "lk2", StartIDs: []storage.StartID{{9}, {8}}})
 		if !strings.Contains(v.Text, "server lk2 runs on a restored or copied disk ("+want+")") {
 			t.Errorf("start %d: %s", starts, v.Text)
 		}

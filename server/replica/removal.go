@@ -3,19 +3,21 @@ package replica
 import (
 	"errors"
 	"fmt"
+
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // stopAndKeep ends the server and fails all further calls to its log, so that the files stay as they are.
 func (r *Replica) stopAndKeep(cause error) {
 	r.Fail(cause)
-	r.guard.poison(cause)
+	r.guard.Poison(cause)
 }
 
 // checkRemoved is called before raft removes the end of the log. It ends a server that has applied some of these entries:
 // they were committed, and then forgotten by the servers that have opened a doubt since. raft would not apply what
 // takes their place, so the machine has to be rebuilt by a restart.
 func (r *Replica) checkRemoved(from uint64) {
-	running := r.transport.raft.Load()
+	running := r.transport.Raft()
 	if running == nil || r.catchUp.incoming.Load() != nil {
 		return // the leader's snapshot is on the disk and in the machine, and replaces the whole log
 	}
@@ -40,12 +42,12 @@ func (d *disk) dropSnapshots(from uint64) error {
 		return err
 	}
 	var lost []string
-	var kept storedSnapshot
+	var kept storage.StoredSnapshot
 	for _, s := range snapshots {
 		switch {
-		case s.at.Index >= from:
-			lost = append(lost, s.name)
-		case kept.name == "":
+		case s.At.Index >= from:
+			lost = append(lost, s.Name)
+		case kept.Name == "":
 			kept = s
 		}
 	}
@@ -53,7 +55,7 @@ func (d *disk) dropSnapshots(from uint64) error {
 		return nil
 	}
 
-	if !d.rebuildsFrom(kept.name, kept.at) {
+	if !d.rebuildsFrom(kept.Name, kept.At) {
 		return d.onlyLostSnapshot(lost[0])
 	}
 	for _, name := range lost {
@@ -65,13 +67,13 @@ func (d *disk) dropSnapshots(from uint64) error {
 }
 
 // rebuildsFrom reports whether a snapshot, "" for none, is intact and the log continues it without a gap.
-func (d *disk) rebuildsFrom(snapshot string, at position) bool {
+func (d *disk) rebuildsFrom(snapshot string, at storage.Position) bool {
 	h, err := d.readHistory()
-	if err != nil || h.begin > at.Index+1 || d.verifyLog(at.Index) != nil {
+	if err != nil || h.Begin > at.Index+1 || d.verifyLog(at.Index) != nil {
 		return false
 	}
-	has, err := h.has(at)
-	return err == nil && has && (snapshot == "" || (&snapStore{d.snaps}).verify(snapshot) == nil)
+	has, err := h.Has(at)
+	return err == nil && has && (snapshot == "" || (&storage.SnapStore{Inner: d.snaps}).Verify(snapshot) == nil)
 }
 
 // onlyLostSnapshot is the error of a disk that cannot go back to before the entries that the cluster has lost.
@@ -88,8 +90,8 @@ func (d *disk) verifyAndTidy(cfg Config) error {
 	if err := d.verifyData(); err != nil {
 		return err
 	}
-	if b, bolt := d.file.(*boltLog); bolt {
-		if err := b.dropLost(); err != nil {
+	if b, bolt := d.file.(*storage.BoltLog); bolt {
+		if err := b.DropLost(); err != nil {
 			return err
 		}
 	}
@@ -102,7 +104,7 @@ func (d *disk) verifyAndTidy(cfg Config) error {
 // dropSupersededLog removes a log that does not lead up to the newest snapshot, which must have been verified. That
 // is what remains if the process ends while it installs a snapshot. A log that is newer than the snapshot is kept.
 func (d *disk) dropSupersededLog(e ends) error {
-	if (position{e.snapTerm, e.snapIndex}).before(position{e.lastTerm, e.last}) {
+	if (storage.Position{Term: e.snapTerm, Index: e.snapIndex}).Before(storage.Position{Term: e.lastTerm, Index: e.last}) {
 		return d.damaged("the log, which ends at entry %d of term %d, contradicts the older snapshot of entry %d of term %d",
 			e.last, e.lastTerm, e.snapIndex, e.snapTerm)
 	}
@@ -125,7 +127,7 @@ func (d *disk) checkBeginning(b *begun) error {
 	case e.newestTerm() > b.Term:
 		err = fmt.Errorf("there are entries of term %d already", e.newestTerm())
 	default:
-		err = (&snapStore{d.snaps}).verify(name)
+		err = (&storage.SnapStore{Inner: d.snaps}).Verify(name)
 	}
 	if err != nil {
 		return d.damaged("the recovery that begins a new cluster in term %d cannot be completed: %w", b.Term, err)

@@ -14,6 +14,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // logAndSnapshots returns the files of a data directory that hold the state.
@@ -43,26 +47,26 @@ func refusesAndKeeps(t *testing.T, cfg Config, why string) {
 }
 
 // plantSnapshot adds a valid snapshot to the data directory of a server that is down.
-func plantSnapshot(t *testing.T, cfg Config, at position, image tapeImage) {
+func plantSnapshot(t *testing.T, cfg Config, at storage.Position, image tapeImage) {
 	t.Helper()
-	d, err := openDisk(cfg.withDefaults(), newRaftLogger(slog.New(slog.DiscardHandler)))
+	d, err := openDisk(cfg.withDefaults(), raftlog.New(slog.New(slog.DiscardHandler)))
 	must(t, err)
 	_, transport := raft.NewInmemTransport("lk1")
-	sink, err := (&snapStore{d.snaps}).Create(raft.SnapshotVersionMax, at.Index, at.Term, raft.Configuration{Servers: []raft.Server{voter("lk1")}}, 1, transport)
+	sink, err := (&storage.SnapStore{Inner: d.snaps}).Create(raft.SnapshotVersionMax, at.Index, at.Term, raft.Configuration{Servers: []raft.Server{voter("lk1")}}, 1, transport)
 	must(t, err)
 	must(t, errors.Join(WriteImage(sink, image), sink.Close(), d.close()))
 }
 
 func TestOpen_RemovesOnlyALogThatIsOlderThanTheSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir := memoryDir(t)
+		dir := storetest.MemoryDir(t)
 		cfg := func() Config { return realConfig(t, dir, LogStoreWAL) }
 		write(t, cfg(), "a", "b", "c")
 
-		plantSnapshot(t, cfg(), position{1, 3}, tapeImage{"of an old copy"})
+		plantSnapshot(t, cfg(), storage.Position{Term: 1, Index: 3}, tapeImage{"of an old copy"})
 		refusesAndKeeps(t, cfg(), "contradicts the older snapshot")
 
-		plantSnapshot(t, cfg(), position{9, 3}, tapeImage{"from the leader"})
+		plantSnapshot(t, cfg(), storage.Position{Term: 9, Index: 3}, tapeImage{"from the leader"})
 		if got := write(t, cfg(), "d").got(); !slices.Equal(got, []string{"from the leader", "d"}) {
 			t.Errorf("the machine holds %q", got)
 		}
@@ -72,22 +76,22 @@ func TestOpen_RemovesOnlyALogThatIsOlderThanTheSnapshot(t *testing.T) {
 // Release 0.1.0 keeps a bolt log in front of a snapshot that it has installed.
 func TestOpen_BoltLogWithAGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir := memoryDir(t)
+		dir := storetest.MemoryDir(t)
 		cfg := func() Config { return realConfig(t, dir, LogStoreBolt) }
 		write(t, cfg(), "a")
-		plantSnapshot(t, cfg(), position{9, 100}, tapeImage{"a", "b"})
-		plantSnapshot(t, cfg(), position{9, 101}, tapeImage{"a", "b", "c"})
-		log, err := openBolt(filepath.Join(dir, boltLogFile))
+		plantSnapshot(t, cfg(), storage.Position{Term: 9, Index: 100}, tapeImage{"a", "b"})
+		plantSnapshot(t, cfg(), storage.Position{Term: 9, Index: 101}, tapeImage{"a", "b", "c"})
+		log, err := storage.OpenBolt(filepath.Join(dir, storage.BoltLogFile))
 		must(t, err)
 		for i, command := range []string{"c", "d"} {
-			must(t, log.StoreLog(&raft.Log{Index: 101 + uint64(i), Term: 9, Data: seal([]byte(command))}))
+			must(t, log.StoreLog(&raft.Log{Index: 101 + uint64(i), Term: 9, Data: storage.Seal([]byte(command))}))
 		}
 		must(t, log.Close())
 
 		if got := write(t, cfg(), "e").got(); !slices.Equal(got, []string{"a", "b", "c", "d", "e"}) {
 			t.Errorf("the machine holds %q", got)
 		}
-		log, err = openBolt(filepath.Join(dir, boltLogFile))
+		log, err = storage.OpenBolt(filepath.Join(dir, storage.BoltLogFile))
 		must(t, err)
 		if first, err := log.FirstIndex(); err != nil || first != 101 {
 			t.Errorf("the log begins at %d: %v", first, err)
@@ -99,12 +103,12 @@ func TestOpen_BoltLogWithAGap(t *testing.T) {
 // A disk that loses the rename of a snapshot has it under the temporary name, and the log may be compacted already.
 func TestOpen_RemovesUnfinishedSnapshotsOnlyFromAGoodDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		parent := memoryDir(t)
+		parent := storetest.MemoryDir(t)
 		dir, neighbour := filepath.Join(parent, "lk?"), filepath.Join(parent, "lk2", snapFolder, "1-2-3.tmp")
 		cfg := func() Config { return realConfig(t, dir, LogStoreWAL) }
 		must(t, os.MkdirAll(neighbour, 0o700))
 		write(t, cfg(), "a")
-		plantSnapshot(t, cfg(), position{9, 100}, tapeImage{"a", "b"})
+		plantSnapshot(t, cfg(), storage.Position{Term: 9, Index: 100}, tapeImage{"a", "b"})
 		write(t, cfg(), "c")
 		names, err := snapshotNames(filepath.Join(dir, snapFolder))
 		must(t, err)
@@ -177,7 +181,7 @@ func TestSnapshot_FailedOneTakesNoSpace(t *testing.T) {
 	meta := filepath.Join(unfinished, "meta.json")
 	must(t, errors.Join(os.Remove(meta), os.Symlink("/dev/full", meta)))
 
-	if err := sink.Close(); !isFull(err) {
+	if err := sink.Close(); !storage.IsFull(err) {
 		t.Errorf("closed with %v", err)
 	}
 	if _, err := os.Stat(unfinished); err == nil {

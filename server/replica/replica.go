@@ -10,6 +10,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // logCache is how many of the newest entries are kept in memory for followers.
@@ -26,12 +32,12 @@ type Replica struct {
 	disk      *disk
 	id        *identity
 	registry  *registry
-	ledger    *ledger
-	guard     *guard
-	standing  *standing
-	pace      *pace
+	ledger    *handshake.Ledger
+	guard     *guard.Guard
+	standing  *election.Standing
+	pace      *election.Pace
 	layer     *layer
-	transport *transport
+	transport *election.Transport
 	catchUp   *catchUp
 	fsm       *fsm
 	raft      *raft.Raft
@@ -80,7 +86,7 @@ func Open(cfg Config, m Machine) (*Replica, error) {
 		}
 	}()
 
-	rl := newRaftLogger(cfg.Log)
+	rl := raftlog.New(cfg.Log)
 	d, err := openDisk(cfg, rl)
 	if err != nil {
 		return nil, err
@@ -94,7 +100,7 @@ func Open(cfg Config, m Machine) (*Replica, error) {
 	return r, nil
 }
 
-func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error) {
+func openOnDisk(cfg Config, m Machine, d *disk, rl *raftlog.Logger) (*Replica, error) {
 	if cfg.hooks.faults != nil {
 		cfg.hooks.faults(d)
 	}
@@ -119,7 +125,7 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 		return nil, err
 	}
 	if err := d.verifyAndTidy(cfg); err != nil {
-		return nil, errors.Join(err, st.keeper.close())
+		return nil, errors.Join(err, st.Close())
 	}
 
 	r := &Replica{
@@ -139,9 +145,9 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 	}
 	r.ops.init()
 	r.inflight = admission{maxCount: cfg.MaxInFlight, maxBytes: cfg.MaxInFlightBytes}
-	r.guard = newGuard(cfg, r.Fail)
-	st.fail = r.guard.poison
-	r.guard.room, r.guard.leads = &st.room, r.leads
+	r.guard = guard.New(cfg.forGuard(), r.Fail)
+	st.Fail = r.guard.Poison
+	r.guard.Room, r.guard.Leads = &st.Room, r.leads
 	r.measureRoom()
 	r.fsm = newFSM(r, m)
 
@@ -149,17 +155,20 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftLogger) (*Replica, error
 		err = r.startRaft(rl)
 	}
 	if err != nil {
-		return nil, errors.Join(err, st.keeper.close())
+		return nil, errors.Join(err, st.Close())
 	}
 	return r, nil
 }
 
 // startRaft bootstraps an empty disk and starts raft behind its guards.
-func (r *Replica) startRaft(rl *raftLogger) error {
+func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	conf := r.raftConfig(rl)
-	stable := &markedStable{&guardedStable{r.guard, r.disk.stable}, r.standing}
-	bare := &markedLog{&guardedLog{r.guard, r.disk.log, r.cfg.hooks.noCRC}, r.standing, r.disk.end, func(*raft.Log) {}, r.checkRemoved}
-	snaps := raft.SnapshotStore(&snapStore{r.disk.snaps})
+	stable := &election.MarkedStable{Stable: &guard.Stable{Guard: r.guard, Inner: r.disk.stable}, Standing: r.standing}
+	bare := &election.MarkedLog{
+		Log:      &guard.Log{Guard: r.guard, Inner: r.disk.log, NoCRC: r.cfg.hooks.noCRC},
+		Standing: r.standing, End: r.disk.end, Begin: func(*raft.Log) {}, Removed: r.checkRemoved,
+	}
+	snaps := raft.SnapshotStore(&storage.SnapStore{Inner: r.disk.snaps})
 	if r.cfg.hooks.noVerify {
 		snaps = r.disk.snaps
 	}
@@ -169,19 +178,19 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	}
 
 	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { wakeUp(r.succession.wake) })
-	r.transport = newTransport(r.cfg, r.layer, r.standing, rl, r.lostLeaderAddress, r.succession.promise)
-	bare.begin, r.guard.writing = r.transport.ballots.begin, r.transport.ahead.write
-	r.pace, r.catchUp = r.transport.ballots.pace, newCatchUp(r, r.transport.relay.ask)
+	r.transport = election.NewTransport(r.cfg.forElection(), r.layer, r.standing, rl, r.lostLeaderAddress, r.succession.promise)
+	bare.Begin, r.guard.Writing = r.transport.BeginTerm, r.transport.SendAhead
+	r.pace, r.catchUp = r.transport.Pace(), newCatchUp(r, r.transport.Ask)
 
 	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes, r.stepAsideFull})
 	if err == nil {
-		votes := &orderedVotes{StableStore: timedStable{stable, &r.writes, r.pace}}
+		votes := &storage.OrderedVotes{StableStore: timedStable{stable, &r.writes, r.pace}}
 		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, votes, snaps, r.transport)
 	}
 	if err == nil {
 		// From here on a fault calls Fatal; one that came before is reported here.
-		r.guard.running.Store(true)
-		err = r.guard.poisoned()
+		r.guard.Running.Store(true)
+		err = r.guard.Poisoned()
 	}
 
 	if r.hasFailed() {
@@ -197,10 +206,9 @@ func (r *Replica) startRaft(rl *raftLogger) error {
 	}
 
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.observe))
-	r.transport.raft.Store(r.raft)
+	r.transport.Attach(r.raft)
 	r.registry.bootstrap = r.bootstrap
-	r.transport.relay.probe = r.catchUp.probeDisk
-	go r.transport.relay.run(r.catchUp.ask)
+	r.transport.Serve(r.catchUp.ask, r.catchUp.probeDisk)
 	r.layer.start()
 	r.wg.Go(r.submitQueued)
 	r.wg.Go(r.collectAnswers)
@@ -225,7 +233,7 @@ func (d *disk) newRaft(conf *raft.Config, f raft.FSM, logs raft.LogStore, stable
 	return raft.NewRaft(conf, f, logs, stable, snaps, t)
 }
 
-func (r *Replica) raftConfig(rl *raftLogger) *raft.Config {
+func (r *Replica) raftConfig(rl *raftlog.Logger) *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(r.cfg.Server)
 	conf.Logger = rl
@@ -307,7 +315,7 @@ func (r *Replica) end(cause error, report func()) {
 		if r.layer != nil {
 			r.layer.severConnections(fmt.Errorf("%w: %w", ErrStopped, cause))
 		}
-		if !r.guard.running.Load() {
+		if !r.guard.Running.Load() {
 			return // Open reports it
 		}
 		report()
@@ -326,7 +334,7 @@ func (r *Replica) Close(ctx context.Context) error {
 func (r *Replica) close(ctx context.Context) error {
 	close(r.stop)
 	r.inflight.close()
-	r.guard.releaseParked()
+	r.guard.ReleaseParked()
 
 	quiesce, cancel := context.WithTimeout(ctx, quiesceLimit)
 	defer cancel()
@@ -357,7 +365,7 @@ func (r *Replica) shutdown() error {
 	defer cancel()
 	unanswered := r.ops.wait(answered)
 	close(r.gone)
-	err = errors.Join(err, r.standing.keeper.close())
+	err = errors.Join(err, r.standing.Close())
 	if unanswered != nil {
 		return errors.Join(err, r.disk.close(), errors.New("raft left commands unanswered"))
 	}
@@ -365,3 +373,6 @@ func (r *Replica) shutdown() error {
 	r.leaveMark()
 	return errors.Join(err, r.disk.close())
 }
+
+// leads reports whether raft's main goroutine, on which this must be called, leads.
+func (r *Replica) leads() bool { return r.raft.State() == raft.Leader }

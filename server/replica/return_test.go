@@ -55,8 +55,8 @@ func TestLeader_StepsDownForANewerTermAfterFailedRequests(t *testing.T) {
 		noEntries.Store(true)
 		noElection.Store(true)
 		for _, standby := range c.others(lead) {
-			vote := &raft.RequestVoteRequest{RPCHeader: standby.r.header(), Term: lead.r.Status().Term + 1, LeadershipTransfer: true}
-			standby.r.transport.relay.ask(raft.RPC{Command: vote}) // rejected, but it raises the term
+			vote := &raft.RequestVoteRequest{RPCHeader: standby.r.transport.Header(), Term: lead.r.Status().Term + 1, LeadershipTransfer: true}
+			standby.r.transport.Ask(raft.RPC{Command: vote}) // rejected, but it raises the term
 		}
 		time.Sleep(500 * time.Millisecond)
 

@@ -3,9 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -14,11 +12,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // fullDisk refuses entries while full is set.
 type fullDisk struct {
-	logStore
+	storage.Log
 	full *atomic.Bool
 	err  syscall.Errno
 }
@@ -27,7 +28,7 @@ func (d fullDisk) StoreLogs(logs []*raft.Log) error {
 	if d.full.Load() {
 		return &os.PathError{Op: "write", Path: "log", Err: d.err}
 	}
-	return d.logStore.StoreLogs(logs)
+	return d.Log.StoreLogs(logs)
 }
 
 // fullCluster has disks that can be made full.
@@ -129,49 +130,13 @@ func TestFullDisk_ServerCanBeStopped(t *testing.T) {
 	})
 }
 
-// folderSize returns the bytes that the files below dir take.
-func folderSize(t *testing.T, dir string) (n int64) {
-	t.Helper()
-	must(t, filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() {
-			return err
-		}
-		info, err := e.Info()
-		if err == nil {
-			n += info.Sys().(*syscall.Stat_t).Blocks * 512
-		}
-		return err
-	}))
-	return n
-}
-
-// Each election may remove the end of a server's log. That must not cost a file each time.
-func TestElectionsDoNotFillTheDisk(t *testing.T) {
-	dir := memoryDir(t)
-	w, err := openWAL(dir, segmentSize)
-	must(t, err)
-	last := uint64(0)
-	for term := range uint64(100) {
-		for range 3 {
-			last++
-			must(t, w.StoreLog(&raft.Log{Index: last, Term: term, Data: make([]byte, 200)}))
-		}
-		must(t, w.DeleteRange(last, last))
-		last--
-	}
-	if n := folderSize(t, dir); n > segmentSize+1<<20 {
-		t.Errorf("after 100 elections the log takes %d MiB", n>>20)
-	}
-	must(t, w.Close())
-}
-
 // Large commands fill the log long before there are enough of them for a snapshot.
 func TestLargeCommandsDoNotFillTheDisk(t *testing.T) {
 	onEachFileStore(t, testLargeCommandsDoNotFillTheDisk)
 }
 
 func testLargeCommandsDoNotFillTheDisk(t *testing.T, store string) {
-	cfg := realConfig(t, memoryDir(t), store)
+	cfg := realConfig(t, storetest.MemoryDir(t), store)
 	cfg.MaxLog, cfg.MaxInFlight = 1<<20, 4
 	cfg.hooks.segmentSize = 64 << 10
 	r, err := Open(cfg, &tape{})
@@ -192,11 +157,11 @@ func testLargeCommandsDoNotFillTheDisk(t *testing.T, store string) {
 				t.Fatal(err)
 			}
 			if !r.trimLog(cfg.MaxLog) {
-				t.Fatalf("after %d commands the log takes %d KiB", i, r.disk.file.diskSize()>>10)
+				t.Fatalf("after %d commands the log takes %d KiB", i, r.disk.file.DiskSize()>>10)
 			}
 		}
 	}
-	if n := r.disk.file.diskSize(); n > 2<<20 {
+	if n := r.disk.file.DiskSize(); n > 2<<20 {
 		t.Errorf("the log takes %d KiB", n>>10)
 	}
 	must(t, r.Close(context.Background()))
@@ -214,7 +179,7 @@ func TestLargeCommandsMakeASnapshotDue(t *testing.T) {
 }
 
 func testLargeCommandsMakeASnapshotDue(t *testing.T, store string) {
-	cfg := realConfig(t, memoryDir(t), store)
+	cfg := realConfig(t, storetest.MemoryDir(t), store)
 	cfg.SnapshotBytes = 200 << 10
 	cfg.hooks.segmentSize = 64 << 10
 	r, err := Open(cfg, &tape{})

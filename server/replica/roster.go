@@ -5,6 +5,9 @@ import (
 	"sync"
 
 	"lock_gulmd/internal/escape"
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // Roster lists the disks that take part in a cluster. The first one is drawn at the
@@ -21,9 +24,9 @@ type Roster struct {
 
 // sight is what another server has shown last.
 type sight struct {
-	hello   hello
-	refusal verdict // the first reason why the two servers do not talk; its code is OK if they do
-	err     error   // why there was no answer; hello and refusal are those of the answer before
+	hello   handshake.Hello
+	refusal handshake.Verdict // the first reason why the two servers do not talk; its code is OK if they do
+	err     error             // why there was no answer; hello and refusal are those of the answer before
 }
 
 // checkMember returns ErrRemoved if a cluster's roster has no disk of this server any more.
@@ -42,21 +45,21 @@ func (r Roster) checkMember(cfg Config) error {
 type registry struct {
 	cfg      Config
 	disk     *disk
-	standing *standing
+	standing *election.Standing
 	// bootstrap writes raft's first entry, the list of servers, to the empty log.
 	bootstrap func() error
 	joined    chan struct{} // closed once this disk belongs to a cluster
 
 	mu     sync.Mutex
 	id     *identity
-	record *memberRecord // kept outside the data folder; nil if there is none
+	record *storage.MemberRecord // kept outside the data folder; nil if there is none
 	sights map[string]sight
 	// changed has the newest term in which this server, as leader, removed or added each server.
 	changed map[string]uint64
 }
 
-func newRegistry(cfg Config, d *disk, id *identity, st *standing) (*registry, error) {
-	record, err := d.member.load()
+func newRegistry(cfg Config, d *disk, id *identity, st *election.Standing) (*registry, error) {
+	record, err := d.member.Load()
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +67,7 @@ func newRegistry(cfg Config, d *disk, id *identity, st *standing) (*registry, er
 		id.Roster.Cluster = id.Generation
 	}
 	r := &registry{cfg: cfg, disk: d, standing: st, id: id, record: record, joined: make(chan struct{}), sights: map[string]sight{}, changed: map[string]uint64{}}
-	st.noteServers = r.noteServers
+	st.NoteServers = r.noteServers
 	if !id.isEmpty() {
 		close(r.joined)
 	}
@@ -96,11 +99,11 @@ func (r *registry) rosterLocked() Roster {
 	return r.id.Roster
 }
 
-func (r *registry) hello(target string) hello {
+func (r *registry) hello(target string) handshake.Hello {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	h := hello{
+	h := handshake.Hello{
 		Cluster:    r.cfg.Cluster,
 		Server:     r.cfg.Server,
 		Target:     target,
@@ -108,7 +111,7 @@ func (r *registry) hello(target string) hello {
 		Starts:     r.id.Starts,
 		StartIDs:   r.id.startIDs(),
 		Digest:     r.cfg.ConfigDigest,
-		Roster:     r.rosterLocked(),
+		Roster:     handshake.Roster(r.rosterLocked()),
 		Created:    r.id.Created,
 		Host:       r.id.Host,
 		Level:      r.cfg.Level,
@@ -187,31 +190,31 @@ func (r *registry) remember() error {
 // mayRecord reports whether the machine may know this disk as the server's. One that may have forgotten who
 // has a vote must catch up first. The caller holds mu.
 func (r *registry) mayRecord() bool {
-	return r.id.Roster.Version > 0 && r.id.Roster.Disks[r.cfg.Server] == r.id.Generation && r.standing.knowsServers()
+	return r.id.Roster.Version > 0 && r.id.Roster.Disks[r.cfg.Server] == r.id.Generation && r.standing.KnowsServers()
 }
 
 // noteServers records that the disk has got a list of servers. A record that is too old must not stay
 // behind: it would later prove a disk that has forgotten this list.
-func (r *registry) noteServers(at position) {
+func (r *registry) noteServers(at storage.Position) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.mayRecord() || r.saveRecord(at) == nil {
 		return
 	}
-	if err := r.disk.member.removeRecord(); err != nil {
-		r.standing.fail(fmt.Errorf("membership record neither written nor removed: %w", err))
+	if err := r.disk.member.RemoveRecord(); err != nil {
+		r.standing.Fail(fmt.Errorf("membership record neither written nor removed: %w", err))
 	}
 	r.record = nil // it is written when there is room again
 }
 
 // saveRecord writes the record of this disk, whose newest list of servers is at the given place. The
 // caller holds mu.
-func (r *registry) saveRecord(servers position) error {
-	record := memberRecord{
+func (r *registry) saveRecord(servers storage.Position) error {
+	record := storage.MemberRecord{
 		Cluster: r.cfg.Cluster, ClusterID: r.id.Roster.Cluster, Server: r.cfg.Server, DataDir: r.disk.name, Generation: r.id.Generation,
 		Servers: servers,
 	}
-	if err := r.disk.member.save(record); err != nil {
+	if err := r.disk.member.Save(record); err != nil {
 		return err
 	}
 	r.record = &record
@@ -219,45 +222,45 @@ func (r *registry) saveRecord(servers position) error {
 }
 
 // examine compares a peer's cluster and disk with the roster.
-func (r *registry) examine(h hello) verdict {
+func (r *registry) examine(h handshake.Hello) handshake.Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	refuse := func(code verdictCode, format string, args ...any) verdict {
-		return verdict{code, fmt.Sprintf(format, args...)}
+	refuse := func(code handshake.VerdictCode, format string, args ...any) handshake.Verdict {
+		return handshake.Verdict{Code: code, Text: fmt.Sprintf(format, args...)}
 	}
 	disk := fmt.Sprintf("%x", h.Generation)
-	ours, theirs := r.rosterLocked(), h.Roster
+	ours, theirs := r.rosterLocked(), Roster(h.Roster)
 
 	switch {
 	case ours.Disks[h.Server] == "" && theirs.Cluster != "" && theirs.Cluster == ours.Cluster:
-		return refuse(verdictOldDisk, "server %s was removed from the cluster, and its disk is refused for good: to let it in again, give it an empty data folder", h.Server)
+		return refuse(handshake.VerdictOldDisk, "server %s was removed from the cluster, and its disk is refused for good: to let it in again, give it an empty data folder", h.Server)
 	case ours.Disks[h.Server] == "" && !r.cfg.servers.has(h.Server) && (ours.Cluster != "" || theirs.Cluster == ""):
 		// An empty disk may be let in by servers that were added after its configuration was written.
-		return refuse(verdictServer, "server %s does not know a server called %s", r.cfg.Server, h.Server)
+		return refuse(handshake.VerdictServer, "server %s does not know a server called %s", r.cfg.Server, h.Server)
 	case ours.Cluster == "" && theirs.Cluster == "":
-		return refuse(verdictUnfounded, "neither server %s nor server %s belongs to a cluster yet", r.cfg.Server, h.Server)
+		return refuse(handshake.VerdictUnfounded, "neither server %s nor server %s belongs to a cluster yet", r.cfg.Server, h.Server)
 	case ours.Cluster == "" && theirs.Disks[r.cfg.Server] == r.id.Generation:
-		return refuse(verdictUnfounded, "server %s is about to join the cluster", r.cfg.Server)
+		return refuse(handshake.VerdictUnfounded, "server %s is about to join the cluster", r.cfg.Server)
 	case ours.Cluster == "":
 		return refuse(theirs.newDiskCode(r.cfg.Server), "%s", theirs.newDiskText(r.cfg.Server))
 	case theirs.Cluster == "" && ours.Disks[h.Server] != disk:
 		return refuse(ours.newDiskCode(h.Server), "%s", ours.newDiskText(h.Server))
 	case theirs.Cluster != "" && theirs.Cluster != ours.Cluster:
-		return refuse(verdictCluster, "servers %s and %s belong to different clusters that are both called %s: stop the wrong one and move its data folder away",
+		return refuse(handshake.VerdictCluster, "servers %s and %s belong to different clusters that are both called %s: stop the wrong one and move its data folder away",
 			r.cfg.Server, h.Server, r.cfg.Cluster)
 	case ours.Disks[h.Server] != disk:
-		return refuse(verdictOldDisk, "the disk of server %s was replaced by another one and is refused for good: stop it and give it the newer one, or an empty folder", h.Server)
+		return refuse(handshake.VerdictOldDisk, "the disk of server %s was replaced by another one and is refused for good: stop it and give it the newer one, or an empty folder", h.Server)
 	}
-	return verdict{}
+	return handshake.Verdict{}
 }
 
 // newDiskCode tells a server that is to be added from one that has lost its disk.
-func (r Roster) newDiskCode(server string) verdictCode {
+func (r Roster) newDiskCode(server string) handshake.VerdictCode {
 	if r.Disks[server] == "" {
-		return verdictNewServer
+		return handshake.VerdictNewServer
 	}
-	return verdictNewDisk
+	return handshake.VerdictNewDisk
 }
 
 // newDiskText says what a server with an empty disk waits for.
@@ -292,4 +295,28 @@ func (r *registry) note(server string, s sight) {
 		s.hello, s.refusal = before.hello, before.refusal
 	}
 	r.sights[server] = s
+}
+
+// Mismatch says why a peer and this server refuse each other.
+type Mismatch struct {
+	Peer   string // the other server's name as it gave it, or its address
+	Field  string // "protocol", "cluster", "server", "config", "disk", "level", or ""
+	Ours   string // this server's value, for cluster and config
+	Theirs string // the peer's value, for cluster and config
+	Remote bool   // the peer refused this server, not the other way round
+	Err    error
+}
+
+func (s *layer) reportMismatch(h handshake.Hello, v handshake.Verdict, remote bool) {
+	if s.cfg.OnMismatch == nil || v.Code.IsOrdinary() {
+		return
+	}
+	m := Mismatch{Peer: h.Server, Field: v.Code.Field(), Remote: remote, Err: fmt.Errorf("%w: %s", ErrRefused, v.Text)}
+	switch v.Code {
+	case handshake.VerdictCluster:
+		m.Ours, m.Theirs = s.cfg.Cluster, h.Cluster
+	case handshake.VerdictConfig:
+		m.Ours, m.Theirs = s.cfg.ConfigDigest, h.Digest
+	}
+	s.cfg.OnMismatch(m)
 }

@@ -225,7 +225,7 @@ func TestServers_LogWithAddresses(t *testing.T) {
 
 // nameServersByAddress rewrites the log as earlier versions wrote it.
 func (m *Memory) nameServersByAddress() {
-	for i, l := range m.logs {
+	for i, l := range m.data.Logs {
 		if l.Type != raft.LogConfiguration {
 			continue
 		}
@@ -234,7 +234,7 @@ func (m *Memory) nameServersByAddress() {
 			servers.Servers[at].Address = raft.ServerAddress("10.0.0." + string(s.ID[2:]) + ":40041")
 		}
 		l.Data = raft.EncodeConfiguration(servers)
-		m.logs[i] = l
+		m.data.Logs[i] = l
 	}
 }
 

@@ -3,38 +3,33 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"math"
+	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
+	"time"
+
+	"lock_gulmd/server/replica/internal/storage"
 )
 
-// SpaceLevel says whether a data directory has enough free space. Servers exchange these values.
-type SpaceLevel uint8
+// Space is the free space of a data directory: its Level, the Free bytes and Inodes, and how many bytes are Needed
+// before a server with a full disk continues.
+type Space = storage.Space
+
+// SpaceLevel says whether a data directory has enough free space.
+type SpaceLevel = storage.SpaceLevel
 
 // The levels of free space.
 const (
-	SpaceUnknown SpaceLevel = iota // not measured, not heard of lately, or the server is of release 0.1.0
-	SpaceOK
-	SpaceLow  // less than Config.WarnFree, or few inodes
-	SpaceFull // a write has failed: the server stores no entries and does not vote until there is free space
+	SpaceUnknown = storage.SpaceUnknown // not measured, not heard of lately, or the server is of release 0.1.0
+	SpaceOK      = storage.SpaceOK
+	SpaceLow     = storage.SpaceLow  // less than Config.WarnFree, or few inodes
+	SpaceFull    = storage.SpaceFull // a write has failed: the server stores no entries and does not vote until there is free space
 )
 
-// Space is the free space of a data directory. All fields have a fixed size, since it is part of answerNote.
-type Space struct {
-	Level SpaceLevel
-	// Free is in bytes. It does not reflect a user's quota.
-	Free uint64
-	// Inodes is the number of free inodes, math.MaxUint64 if the file system has no limit.
-	Inodes uint64
-	// Needed is how many bytes must be free for a server with a full disk to continue, 0 for any other.
-	Needed uint64
-}
-
 const (
-	// warnInodes: with fewer free inodes the space is low.
-	warnInodes = 1000
+	// roomPoll is how often the free space is measured.
+	roomPoll = time.Second
 	// inodesNeeded covers a file of the log, a snapshot and the small files.
 	inodesNeeded = 8
 	// probeFile exists for a moment while a server tests whether it may allocate space again.
@@ -43,40 +38,10 @@ const (
 	spareFile = "lock.spare"
 )
 
-// Full reports whether the server waits for free space.
-func (s Space) Full() bool { return s.Level == SpaceFull }
-
-// FewInodes reports whether the file system is short of inodes.
-func (s Space) FewInodes() bool { return s.Level != SpaceUnknown && s.Inodes < warnInodes }
-
 // Free returns the bytes that are free for the data folder. The error is that of the file system.
 func (r *Replica) Free() (uint64, error) {
 	s, err := r.disk.free()
 	return s.Free, err
-}
-
-// isFull reports whether err says that the disk had no free space or inodes, or that a quota is used up. Nothing was
-// written then, and the call may be repeated.
-func isFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
-// saysFull is isFull for the errors of libraries that keep only the text of the cause.
-func saysFull(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
-}
-
-// freeSpace returns the bytes and inodes that are free for this server in dir, without a level.
-func freeSpace(dir string) (Space, error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return Space{}, &os.PathError{Op: "free space of", Path: dir, Err: err}
-	}
-	s := Space{Free: st.Bavail * uint64(st.Bsize), Inodes: st.Ffree}
-	if st.Files == 0 {
-		s.Inodes = math.MaxUint64
-	}
-	return s, nil
 }
 
 // measure returns the free space of the disk with its level, which is never SpaceFull.
@@ -99,7 +64,7 @@ func probeSpace(dir string, size uint64) error {
 		return err
 	}
 	if err = os.Remove(f.Name()); err == nil {
-		err = allocate(f, int64(size))
+		err = storage.Allocate(f, int64(size))
 	}
 	return errors.Join(err, f.Close())
 }
@@ -120,7 +85,7 @@ func lendInode(dir string, open func() error) error {
 // checkSpace refuses to begin a new disk without free space. A disk that is in use may be full:
 // its server starts, and waits where it needs space.
 func checkSpace(cfg Config) error {
-	s, err := freeSpace(cfg.Dir)
+	s, err := storage.FreeSpace(cfg.Dir)
 	if err != nil {
 		return err
 	}
@@ -128,4 +93,30 @@ func checkSpace(cfg Config) error {
 		return fmt.Errorf("%w: %d MiB are free in %s, a new data folder needs %d MiB: make room", syscall.ENOSPC, s.Free>>20, cfg.Dir, cfg.MinFree>>20)
 	}
 	return nil
+}
+
+// watchRoom measures the free space, and lets a server with a full disk continue when there is enough.
+func (r *Replica) watchRoom() {
+	for r.sleep(roomPoll) {
+		now := r.measureRoom()
+		needed := r.guard.Room.Space().Needed
+		if needed == 0 || now.Level != SpaceUnknown && (now.Free < needed || now.Inodes < inodesNeeded) {
+			continue
+		}
+		// After any other error the write itself shows what is wrong.
+		if !storage.IsFull(r.disk.probe(needed)) {
+			r.guard.Room.SetNeeded(0)
+			r.log.Info("disk has free space again, the server continues", slog.String("dir", r.disk.name), slog.Uint64("free_mib", now.Free>>20))
+		}
+	}
+}
+
+// measureRoom measures the free space, and warns when it has become low.
+func (r *Replica) measureRoom() Space {
+	now := r.disk.measure(r.cfg.WarnFree)
+	if before := r.guard.Room.SetMeasured(now); now.Level == SpaceLow && before.Level != SpaceLow {
+		r.log.Warn("little space left in the data folder", slog.String("dir", r.disk.name), slog.Uint64("free_mib", now.Free>>20),
+			slog.Uint64("free_inodes", now.Inodes))
+	}
+	return now
 }

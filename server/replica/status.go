@@ -70,7 +70,7 @@ const replayLag = 1024
 // than replayLag, and has not come within caughtUpLag again. A log that lacks entries which the leader has
 // committed may have an old list of servers, in which an earlier disk of this one has a vote.
 func (r *Replica) isReplaying() bool {
-	applied, last, committed := r.machineIndex(), r.raft.LastIndex(), r.transport.relay.committed.Load()
+	applied, last, committed := r.machineIndex(), r.raft.LastIndex(), r.transport.Committed()
 	switch lag := max(last, committed, applied) - applied; {
 	case lag > replayLag:
 		r.caughtUp.Store(false)
@@ -127,7 +127,7 @@ func (r *Replica) leadershipNow() Leadership {
 		term := r.raft.CurrentTerm()
 		leading := r.raft.State() == raft.Leader
 		if r.raft.CurrentTerm() == term {
-			return Leadership{leading && !r.hasFailed() && !r.transport.hasResigned(term), term}
+			return Leadership{leading && !r.hasFailed() && !r.transport.HasResigned(term), term}
 		}
 	}
 }
@@ -186,7 +186,7 @@ func (r *Replica) Status() Status {
 		s.Failed = *p
 	}
 
-	s.Dir, s.Space = r.cfg.Dir, r.guard.room.space()
+	s.Dir, s.Space = r.cfg.Dir, r.guard.Room.Space()
 	if s.Space.Full() && !l.Leading {
 		s.Candidate, s.Leader = false, r.leaderWhileFull(s.Leader)
 	}
@@ -198,17 +198,17 @@ func (r *Replica) Status() Status {
 		s.LastContact = 0
 	}
 
-	s.DoubtReason = r.standing.doubt()
+	s.DoubtReason = r.standing.Doubt()
 	s.Doubtful = s.DoubtReason != ""
 	if s.Leader == "" {
 		s.Successor = r.transfer.successor(r.cfg.ElectionTimeout)
-		s.Awaited, s.AwaitedUntil = r.transport.ballots.waiting()
+		s.Awaited, s.AwaitedUntil = r.transport.Awaited()
 	}
 
-	if x := r.transport.resigned.Load(); x != nil && x.term == l.Term {
+	if x := r.transport.Resigned(); x != nil && x.Term == l.Term {
 		s.Leader = r.leaderWhileFull("") // raft still names this server
-		if s.Leader == "" && time.Since(x.at) <= r.cfg.ElectionTimeout {
-			s.Successor = x.successor
+		if s.Leader == "" && time.Since(x.At) <= r.cfg.ElectionTimeout {
+			s.Successor = x.Successor
 		}
 	}
 
@@ -221,7 +221,7 @@ func (r *Replica) Status() Status {
 // leaderWhileFull returns the leader of a server whose disk is full, or "". raft hears no heartbeats then, and still
 // names the given one.
 func (r *Replica) leaderWhileFull(named string) string {
-	if time.Since(r.lastContact()) > r.pace.allowed() {
+	if time.Since(r.lastContact()) > r.pace.Allowed() {
 		return ""
 	}
 	if heard := r.catchUp.heard.Load(); heard != nil && heard.heard.After(r.raft.LastContact()) {
@@ -261,16 +261,16 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 			Self:        string(srv.ID) == r.cfg.Server,
 			LastContact: -1,
 		}
-		if c, ok := r.transport.contact(p.Name, l.Term); ok && l.Leading {
-			p.LastContact, p.MatchIndex = time.Since(c.when), c.match
-			p.Doubtful, p.Counts = !c.trusted, c.counts
-			p.Applied, p.Digest, p.Node = c.applied, c.digest, c.node
+		if c, ok := r.transport.Contact(p.Name, l.Term); ok && l.Leading {
+			p.LastContact, p.MatchIndex = time.Since(c.When), c.Match
+			p.Doubtful, p.Counts = !c.Trusted, c.Counts
+			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
 		}
 		shown := r.registry.sight(p.Name).hello
 		p.Level, p.Release = shown.Level, shown.Release
-		p.Dir, p.Space = shown.Dir, r.guard.room.peer(p.Name)
+		p.Dir, p.Space = shown.Dir, r.guard.Room.Peer(p.Name)
 		if p.Self {
-			p.Dir, p.Space = r.cfg.Dir, r.guard.room.space()
+			p.Dir, p.Space = r.cfg.Dir, r.guard.Room.Space()
 			p.Node = r.cfg.Node != nil && r.cfg.Node()
 			p.Level, p.Release = r.cfg.Level, r.cfg.Release
 		}
@@ -284,7 +284,7 @@ func (r *Replica) quorate(s Status) bool {
 		return false
 	}
 	if !s.Leading {
-		return s.Leader != "" && s.LastContact >= 0 && s.LastContact <= r.pace.allowed()
+		return s.Leader != "" && s.LastContact >= 0 && s.LastContact <= r.pace.Allowed()
 	}
 	voters, heard := 0, 0
 	for _, p := range s.Peers {
@@ -301,9 +301,9 @@ func (r *Replica) quorate(s Status) bool {
 
 // MasterSilence is how long a leader may be silent at present before another one is
 // elected, at least; some servers wait for up to twice as long.
-func (r *Replica) MasterSilence() time.Duration { return r.pace.allowed() }
+func (r *Replica) MasterSilence() time.Duration { return r.pace.Allowed() }
 
 // Election is the length of one election, at least; up to twice as long.
 func (r *Replica) Election() time.Duration {
-	return max(r.cfg.ElectionTimeout, r.pace.allowed())
+	return max(r.cfg.ElectionTimeout, r.pace.Allowed())
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // inMemory is the name of Memory beside LogStoreWAL and LogStoreBolt.
@@ -30,7 +32,7 @@ type storedCluster struct {
 
 func newStoredCluster(t *testing.T, store string, tune func(*Config)) *storedCluster {
 	t.Helper()
-	c := &storedCluster{dir: memoryDir(t), boots: map[string]int{}}
+	c := &storedCluster{dir: storetest.MemoryDir(t), boots: map[string]int{}}
 	c.cluster = doubtCluster(t, 3, func(cfg *Config) {
 		if store != inMemory {
 			machine := filepath.Join(c.dir, cfg.Server)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
 )
 
 const (
@@ -191,7 +193,7 @@ func (r *Replica) lostLeaderAddress() []byte {
 	if leader == "" || state == raft.Leader {
 		return nil
 	}
-	if state == raft.Candidate && time.Since(r.raft.LastContact()) > r.pace.allowed() || r.lostLeader(string(leader)) {
+	if state == raft.Candidate && time.Since(r.raft.LastContact()) > r.pace.Allowed() || r.lostLeader(string(leader)) {
 		return []byte(leader)
 	}
 	return nil
@@ -212,7 +214,7 @@ func (s *layer) hasEnded(server string) bool {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return true
 		}
-		if !connectionEnded(err) { // a process that is ending closes its port last
+		if !election.ConnectionEnded(err) { // a process that is ending closes its port last
 			return false
 		}
 	}
@@ -230,7 +232,7 @@ func (r *Replica) succeedLeader() {
 			return
 		}
 		lost := r.sightLeader()
-		if !r.standing.trusted() || !r.needsLeader(lost) {
+		if !r.standing.Trusted() || !r.needsLeader(lost) {
 			continue
 		}
 
@@ -246,7 +248,7 @@ func (r *Replica) succeedLeader() {
 		}
 		if r.hasMajority(lost) && r.follows(lost) {
 			r.log.Info("leader lost, standing for election", slog.String("server", r.cfg.Server), slog.String("peer", lost.leader), slog.Uint64("term", lost.term+1))
-			r.transport.relay.ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.header()}})
+			r.transport.Ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.transport.Header()}})
 			continue
 		}
 		r.sleep(pause)
@@ -270,7 +272,7 @@ func (r *Replica) needsLeader(now sighting) bool {
 	if now.leader == "" {
 		// One that has handed leadership over must not stand against its successor.
 		silence := min(time.Since(now.heard), time.Since(r.succession.began), r.succession.sinceTurn())
-		return r.raft.State() == raft.Follower && silence >= r.pace.allowed()/2
+		return r.raft.State() == raft.Follower && silence >= r.pace.Allowed()/2
 	}
 	return r.lostLeader(now.leader)
 }
@@ -284,12 +286,12 @@ func (r *Replica) follows(leader sighting) bool {
 // hasMajority reports whether a majority of the voters has lost its leader and promises this server its votes.
 // Only servers whose disks have forgotten nothing count.
 func (r *Replica) hasMajority(lost sighting) bool {
-	others, voters := r.transport.others()
+	others, voters := r.transport.Others()
 	if len(others) == voters || !r.succession.promise(r.cfg.Server) { // it has no vote, or none left
 		return false
 	}
-	end := r.standing.end()
-	args := &raft.RequestPreVoteRequest{RPCHeader: r.header(), Term: lost.term + 1, LastLogIndex: end.Index, LastLogTerm: end.Term}
+	end := r.standing.End()
+	args := &raft.RequestPreVoteRequest{RPCHeader: r.transport.Header(), Term: lost.term + 1, LastLogIndex: end.Index, LastLogTerm: end.Term}
 	answers := make(chan bool, len(others))
 	for _, o := range others {
 		if o.Name == lost.leader || !r.succession.ask(o.Name) {
@@ -298,7 +300,7 @@ func (r *Replica) hasMajority(lost sighting) bool {
 		}
 		r.wg.Go(func() {
 			defer r.succession.answered(o.Name)
-			answers <- r.transport.promises(raft.ServerID(o.Name), args)
+			answers <- r.transport.Promises(raft.ServerID(o.Name), args)
 		})
 	}
 

@@ -96,7 +96,7 @@ func (c *cluster) lateCandidate() (winner, late *member) {
 	old := c.leader()
 	time.Sleep(10 * time.Second)
 	for _, m := range c.others(old) {
-		go m.r.transport.relay.ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: m.r.header()}})
+		go m.r.transport.Ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: m.r.transport.Header()}})
 	}
 	time.Sleep(20 * time.Millisecond)
 	winner = c.leader()

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/raftlog"
 )
 
 // A master that was killed comes back with entries that no other server has. They
@@ -20,7 +22,7 @@ func TestLogStore_CutTailSurvivesRestarts(t *testing.T) {
 			// Each round opens the log, checks all of it, cuts it after an entry and
 			// goes on with another term.
 			for term, cut := range []uint64{0, 80, 70, 70, 1} {
-				d, err := openDisk(cfg, newRaftLogger(slog.New(slog.DiscardHandler)))
+				d, err := openDisk(cfg, raftlog.New(slog.New(slog.DiscardHandler)))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -80,8 +80,8 @@ func (r *Replica) letSucceed(ctx context.Context, server string, term uint64) er
 		return err
 	}
 	err := await(func() bool {
-		c, known := r.transport.contact(server, term)
-		return known && c.match >= r.raft.LastIndex()
+		c, known := r.transport.Contact(server, term)
+		return known && c.Match >= r.raft.LastIndex()
 	})
 	if err != nil || !leads() {
 		return err
@@ -135,7 +135,7 @@ func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error
 // wouldStay reports whether a successor would keep the leadership. One that is to be removed, or whose disk is slow, would
 // soon hand it over again.
 func (r *Replica) wouldStay(server string) bool {
-	return r.Configured(server) && r.transport.latencies.of(server) < timing.StepAside(r.cfg.Expiry())
+	return r.Configured(server) && r.transport.Latency(server) < timing.StepAside(r.cfg.Expiry())
 }
 
 // AwaitSuccessor returns when another server can take the leadership over at once, unless none is about

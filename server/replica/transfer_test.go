@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // TestTransfer_TargetOutOfReach: a server that does not take the leadership over costs a pause, and
@@ -94,7 +92,7 @@ func TestTransfer_NeedsServerInContact(t *testing.T) {
 		defer c.close()
 		m := c.leader()
 		for _, o := range c.others(m) {
-			forgetContact(m.r.transport, o.name)
+			m.r.transport.Forget(o.name)
 		}
 		if err := m.r.TransferLeadership(context.Background()); !errors.Is(err, ErrTransferRefused) {
 			t.Errorf("hand-over to servers not heard from: %v", err)
@@ -117,13 +115,6 @@ func TestTransferNeedsACaughtUpVoter(t *testing.T) {
 			t.Errorf("leadership went to %s", n.name)
 		}
 	})
-}
-
-// forgetContact removes what a leader knows of a follower until it answers again.
-func forgetContact(t *transport, name string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.known, raft.ServerID(name))
 }
 
 // leader0 returns the server that leads now, or nil; unlike leader it writes nothing.

@@ -17,11 +17,11 @@ const trustPoll = 100 * time.Millisecond
 func (r *Replica) watchTrust() {
 	for {
 		var poll <-chan time.Time
-		if !r.standing.trusted() {
+		if !r.standing.Trusted() {
 			poll = time.After(trustPoll)
 		}
 		select {
-		case <-r.transport.wake:
+		case <-r.transport.CaughtUp():
 		case <-poll:
 		case <-r.stop:
 			return
@@ -36,7 +36,7 @@ func (r *Replica) watchTrust() {
 // settleTerm returns true when an entry of this leader's term is committed and applied
 // here. Then the machine knows of every doubt that is open.
 func (r *Replica) settleTerm(term uint64) bool {
-	if r.transport.isSettled(term) {
+	if r.transport.IsSettled(term) {
 		return true
 	}
 	if err := r.callRaft(context.Background(), func() raft.Future { return r.raft.Barrier(0) }); err != nil {
@@ -45,13 +45,13 @@ func (r *Replica) settleTerm(term uint64) bool {
 	if now := r.leadershipNow(); !now.Leading || now.Term != term {
 		return false
 	}
-	r.transport.settle(term)
+	r.transport.Settle(term)
 	return true
 }
 
 // trustSelf makes a doubtful leader trusted: a majority holds the log that it has.
 func (r *Replica) trustSelf(term uint64) {
-	if !r.standing.trusted() && !r.transport.doubtOpen() && r.standing.trust(term) {
+	if !r.standing.Trusted() && !r.transport.DoubtOpen() && r.standing.Trust(term) {
 		r.log.Info("server is trusted again", slog.String("server", r.cfg.Server), slog.Uint64("term", term))
 	}
 }
@@ -71,13 +71,13 @@ type LogEnd struct {
 // was removed or added in this term: a new disk does not show what the old one had.
 func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 	l := r.leadershipNow()
-	c, ok := r.transport.contact(name, l.Term)
-	if !ok || !c.greeted || !l.Leading || r.registry.wasChanged(name, l.Term) {
+	c, ok := r.transport.Contact(name, l.Term)
+	if !ok || !c.Greeted || !l.Leading || r.registry.wasChanged(name, l.Term) {
 		return LogEnd{}, false
 	}
-	end = LogEnd{Term: c.shown.Term, Index: c.shown.Index}
+	end = LogEnd{Term: c.Shown.Term, Index: c.Shown.Index}
 	if h, err := r.disk.readHistory(); err == nil && end.Index > 0 {
-		end.Ours, _ = h.has(c.shown) // an entry that cannot be read proves nothing
+		end.Ours, _ = h.Has(c.Shown) // an entry that cannot be read proves nothing
 	}
 	return end, true
 }

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/storage"
 )
 
 // writePoll is how long a heartbeat waits for raft before a write in progress is taken for the reason.
@@ -54,7 +57,7 @@ func (c *catchUp) askUnlessWriting(rpc raft.RPC, cmd *raft.AppendEntriesRequest)
 		case <-poll.C:
 		}
 		leaving := w.ofTerm.Load() // before the term is read, which that write changes
-		if term := c.r.standing.term(); w.isPending(c.r.cfg.StoreStallLimit) && (cmd.Term > term || cmd.Term == term && !leaving) {
+		if term := c.r.standing.Term(); w.isPending(c.r.cfg.StoreStallLimit) && (cmd.Term > term || cmd.Term == term && !leaving) {
 			return c.answerHeartbeat(cmd)
 		}
 	}
@@ -62,7 +65,7 @@ func (c *catchUp) askUnlessWriting(rpc raft.RPC, cmd *raft.AppendEntriesRequest)
 
 // timedLog is a log store whose writes are timed.
 type timedLog struct {
-	*markedLog
+	*election.MarkedLog
 	writes *writes
 	// full is called when entries were not stored for lack of space, before raft learns that.
 	full func()
@@ -73,8 +76,8 @@ func (s timedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l
 
 // StoreLogs implements raft.LogStore.
 func (s timedLog) StoreLogs(logs []*raft.Log) error {
-	err := s.writes.time(func() error { return s.markedLog.StoreLogs(logs) })
-	if isFull(err) {
+	err := s.writes.time(func() error { return s.MarkedLog.StoreLogs(logs) })
+	if storage.IsFull(err) {
 		s.full()
 	}
 	return err
@@ -83,22 +86,22 @@ func (s timedLog) StoreLogs(logs []*raft.Log) error {
 // DeleteRange implements raft.LogStore. Another goroutine removes the beginning of the log, which matters only when an append
 // waits for it.
 func (s timedLog) DeleteRange(lo, hi uint64) error {
-	if hi < s.standing.end().Index {
-		return s.markedLog.DeleteRange(lo, hi)
+	if hi < s.Standing.End().Index {
+		return s.MarkedLog.DeleteRange(lo, hi)
 	}
-	return s.writes.time(func() error { return s.markedLog.DeleteRange(lo, hi) })
+	return s.writes.time(func() error { return s.MarkedLog.DeleteRange(lo, hi) })
 }
 
 // timedStable is a store of term and vote whose writes are timed.
 type timedStable struct {
 	raft.StableStore
 	writes *writes
-	pace   *pace
+	pace   *election.Pace
 }
 
 func (s timedStable) time(write func() error) error {
 	err := s.writes.time(write)
-	s.pace.noteVoteWrite(time.Duration(s.writes.last.Load()))
+	s.pace.NoteVoteWrite(time.Duration(s.writes.last.Load()))
 	return err
 }
 
@@ -109,7 +112,7 @@ func (s timedStable) Set(key, val []byte) error {
 
 // SetUint64 implements raft.StableStore.
 func (s timedStable) SetUint64(key []byte, val uint64) error {
-	s.writes.ofTerm.Store(string(key) == raftTermKey)
+	s.writes.ofTerm.Store(string(key) == storage.TermKey)
 	defer s.writes.ofTerm.Store(false)
 	return s.time(func() error {
 		s.writes.storingTerm.Lock()
@@ -125,12 +128,12 @@ func (c *catchUp) probeDisk(rpc raft.RPC) raft.RPCResponse {
 		r := c.r
 		r.writes.storingTerm.Lock()
 		defer r.writes.storingTerm.Unlock()
-		return raft.RPCResponse{Error: r.guard.callOnce("writing the term", func() error {
-			term, err := r.disk.stable.GetUint64([]byte(raftTermKey))
+		return raft.RPCResponse{Error: r.guard.CallOnce("writing the term", func() error {
+			term, err := r.disk.stable.GetUint64([]byte(storage.TermKey))
 			if err != nil {
 				return err
 			}
-			return r.disk.stable.SetUint64([]byte(raftTermKey), term)
+			return r.disk.stable.SetUint64([]byte(storage.TermKey), term)
 		})}
 	})
 }

@@ -1,0 +1,62 @@
+package storage
+
+import (
+	"bytes"
+	"io"
+	"testing"
+)
+
+func FuzzFrame(f *testing.F) {
+	var good bytes.Buffer
+	w, _ := NewFrameWriter(&good)
+	_, _ = w.Write([]byte("body"))
+	_ = w.Finish()
+	f.Add(good.Bytes(), 3)
+	f.Add([]byte(FrameMagic), 1)
+	f.Fuzz(func(t *testing.T, b []byte, step int) {
+		check := newFrameChecker()
+		for rest := b; len(rest) > 0; {
+			n := min(len(rest), max(step, 1))
+			_, _ = check.Write(rest[:n])
+			rest = rest[n:]
+		}
+		var body []byte
+		r, err := NewFrameReader(bytes.NewReader(b))
+		if err == nil {
+			body, err = io.ReadAll(r)
+		}
+		if (err == nil) != (check.check() == nil) {
+			t.Fatalf("reader says %v, checker %v", err, check.check())
+		}
+		if err == nil && len(body)+len(FrameMagic)+frameTrailerLen != len(b) {
+			t.Fatalf("body of %d bytes out of %d", len(body), len(b))
+		}
+	})
+}
+
+func TestFrameOfEveryLength(t *testing.T) {
+	for n := range 200 {
+		var buf bytes.Buffer
+		w, err := NewFrameWriter(&buf)
+		must(t, err)
+		body := bytes.Repeat([]byte{7}, n)
+		_, _ = w.Write(body)
+		must(t, w.Finish())
+		r, err := NewFrameReader(bytes.NewReader(buf.Bytes()))
+		must(t, err)
+		got, err := io.ReadAll(r)
+		must(t, err)
+		if !bytes.Equal(got, body) {
+			t.Fatalf("length %d: got %d bytes", n, len(got))
+		}
+		for i := range buf.Bytes() {
+			bad := bytes.Clone(buf.Bytes())
+			bad[i] ^= 4
+			c := newFrameChecker()
+			_, _ = c.Write(bad)
+			if c.check() == nil {
+				t.Fatalf("length %d: flipped bit in byte %d unnoticed", n, i)
+			}
+		}
+	}
+}

@@ -323,24 +323,6 @@ func (l *loader) integer(s *section, it item, low, high int) (n int, ok bool) {
 	return int(it.val.num), true
 }
 
-// boolean reads yes or no in one of the spellings of the older versions, as a
-// string or as an integer; ok is false after a fault.
-func (l *loader) boolean(s *section, it item) (yes, ok bool) {
-	switch it.val.kind {
-	case kindInt:
-		return it.val.num != 0, true
-	case kindString:
-		switch strings.ToLower(it.val.text) {
-		case "y", "yes", "on", "true":
-			return true, true
-		case "n", "no", "off", "false":
-			return false, true
-		}
-	}
-	l.fault(s.file, it.line, fmt.Sprintf("%q must be yes or no", it.key), fmt.Sprintf(`write %s = "yes" or %s = "no"`, it.key, it.key))
-	return false, false
-}
-
 // wrongType reports a value of the wrong type.
 func (l *loader) wrongType(s *section, it item, want, cure string) {
 	l.fault(s.file, it.line, fmt.Sprintf("%q must be %s, not %s", it.key, want, it.val.kind), cure)

@@ -191,26 +191,3 @@ func TestFileTooLarge(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 }
-
-func TestBoolean(t *testing.T) {
-	for text, want := range map[string]bool{
-		`"y"`: true, `"YES"`: true, `"On"`: true, `"true"`: true, `1`: true, `0x2`: true,
-		`"n"`: false, `"No"`: false, `"OFF"`: false, `"False"`: false, `0`: false,
-	} {
-		root, faults := parseFile(ClusterFile, []byte("key = "+text))
-		if len(faults) > 0 {
-			t.Fatal(faults)
-		}
-		l := &loader{}
-		if got, ok := l.boolean(root, root.items[0]); !ok || got != want {
-			t.Errorf("%s reads as %v, %v", text, got, ok)
-		}
-	}
-	for _, text := range []string{`"maybe"`, `1.0`, `[1]`, `""`} {
-		root, _ := parseFile(ClusterFile, []byte("key = "+text))
-		l := &loader{}
-		if _, ok := l.boolean(root, root.items[0]); ok || len(l.faults) != 1 {
-			t.Errorf("%s was taken for a boolean", text)
-		}
-	}
-}

@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
+
+	"lock_gulmd/fence/procstat"
 )
 
 // process is a local process, which the kernel names.
@@ -79,30 +80,17 @@ func (p peerCredentials) Clone() credentials.TransportCredentials { return p }
 
 // findProcess returns the process that has a pid now.
 func findProcess(pid, uid int) (process, error) {
-	p, _, err := readProcess(pid, uid)
-	return p, err
-}
-
-// readProcess returns the process that has a pid now, and its state as in proc(5).
-func readProcess(pid, uid int) (p process, state string, err error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, err := procstat.Process(pid)
 	if err != nil {
-		return process{}, "", err
+		return process{}, fmt.Errorf("process %d: %w", pid, err)
 	}
-	// The name in parentheses may have any character; after it come the state, field 3, and others.
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	const startTime = 22 - 3
-	if len(fields) <= startTime {
-		return process{}, "", fmt.Errorf("/proc/%d/stat has no start time", pid)
-	}
-	started, err := strconv.ParseUint(string(fields[startTime]), 10, 64)
-	return process{pid, uid, started}, string(fields[0]), err
+	return process{pid, uid, stat.Start}, nil
 }
 
 // isStopped reports whether the process is stopped by a signal or a debugger.
 func (p process) isStopped() bool {
-	now, state, err := readProcess(p.pid, p.uid)
-	return err == nil && now.started == p.started && (state == "T" || state == "t")
+	now, err := procstat.Process(p.pid)
+	return err == nil && now.Start == p.started && (now.State == 'T' || now.State == 't')
 }
 
 // awaitEnd returns when all threads of the process have ended, or with an error when ctx ends. Whether it

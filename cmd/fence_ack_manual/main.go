@@ -33,7 +33,15 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 
 func command(env *tool.Env) *cobra.Command {
 	cmd := env.AckCommand("fence_ack_manual [--yes] [--config DIR] NODE")
-	cmd.Long += "\n\n" + tool.ExitHelp
+	cmd.Long += `
+
+Exit status:
+  0  the fence was acknowledged
+  1  the operation failed or was not confirmed
+  2  usage or configuration error; no lock server was contacted
+  3  no master, no quorum, or timeout
+  4  no such node, or it has no pending fence
+  5  rejected by the lock servers`
 
 	// The flags of GFS 6.0.
 	node := cmd.Flags().StringP("node", "n", "", "the same as NODE")

@@ -53,13 +53,20 @@ const (
 )
 
 const usage = `usage: fence_node [-h] [-V] [-v] [--yes] [--config DIR] NODE
-Fences NODE with the methods of nodes.ccs, in order, until one succeeds.
-  --config DIR  folder of cluster.ccs, nodes.ccs and fence.ccs
-  --yes, -O     do not ask, even if the node is logged in or no lock server answers
-  -v            show what the agents write
+
+Fences NODE manually: tries its fence methods from nodes.ccs in order until one succeeds.
+
+  --config DIR  directory with cluster.ccs, nodes.ccs and fence.ccs
+  --yes, -O     do not ask, even if the node is logged in or no lock server responds
+  -v            show the output of the fence agents
   -V            show the version
-  -h            show this text
-Exit status: 0 fenced, 1 not fenced, 2 usage or configuration, 4 unknown node.
+  -h            show this help
+
+Exit status:
+  0  the node was fenced
+  1  the node was not fenced
+  2  usage or configuration error
+  4  no such node
 `
 
 func main() {

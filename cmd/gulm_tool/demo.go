@@ -19,16 +19,14 @@ func demoCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "demo",
 		Example: "  gulm_tool demo --story recovery",
-		Short:   "Show how a node fails while it writes, without loss of data",
-		Long: `Starts three real lock servers and three nodes on loopback addresses and in a
-temporary folder. The nodes share one file as their disk and write records under
-an exclusive lock. A node is stopped while it holds the lock; it is expired and
-fenced, and only then a waiting node gets the lock. The master is killed in the
-middle of the next recovery, and the next master completes it. At the end the file
-is checked. The demo needs no configuration, takes less than a minute and removes
-its files.
+		Short:   "Demonstrate fencing and failover on this host",
+		Long: `Runs three lock servers and three nodes on loopback addresses. The nodes write records to a shared
+file under an exclusive lock. One node is suspended while it holds the lock; a waiting node gets the
+lock only after the holder has been expired and fenced. During the next recovery the master is
+killed, and its successor completes the recovery. Finally the file is checked for corruption.
 
-Exit status 1 if a promise was broken.`,
+The demo needs no configuration, takes less than a minute and removes its temporary directory. It
+exits with status 1 if a guarantee was violated.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
@@ -38,8 +36,8 @@ Exit status 1 if a promise was broken.`,
 		},
 	}
 	cmd.Flags().StringVar(&opt.Story, "story", demo.StoryFence, "scenario to run: fence, or recovery (journals; two nodes fail together, then one that replays a journal)")
-	cmd.Flags().BoolVar(&opt.ShowLease, "show-lease", false, "repeat the scenario with a lease that ends by a timer, and show the overlapping writes")
-	cmd.Flags().BoolVar(&opt.Keep, "keep", false, "keep the temporary folder with its logs")
+	cmd.Flags().BoolVar(&opt.ShowLease, "show-lease", false, "repeat the scenario with a lease instead of fencing, and show the overlapping writes")
+	cmd.Flags().BoolVar(&opt.Keep, "keep", false, "keep the temporary directory and its logs")
 	return cmd
 }
 

@@ -23,14 +23,14 @@ func eventsCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "events [HOST]",
 		Example: "  gulm_tool events --follow",
-		Short:   "Show what has happened in the cluster lately",
-		Long: `Shows the last thousand events, the oldest first: elections, starts of lock servers, nodes that
-log in, fail and are fenced, journals, pauses of fencing, and changes of the configuration. All lock
-servers keep the same events, so this works without a master, too.
+		Short:   "Show recent cluster events",
+		Long: `Shows the last 1,000 events, oldest first: elections, lock server starts, node logins, failures and
+fences, journal recovery, fencing pauses and configuration changes. Every lock server stores the
+events, so no master is needed.
 
-With --json prints one object with the keys server and events; each event has index,
-stamp_ms, kind, description, node, incarnation, lockspace, jid, by and text. With --follow each
-event is an object on a line of its own.`,
+With --json, prints one object with the keys server and events. Each event has index, stamp_ms,
+kind, description, node, incarnation, lockspace, jid, by and text. With --follow, prints one object
+per event and line.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if follow {
@@ -39,7 +39,7 @@ event is an object on a line of its own.`,
 			return listEvents(cmd.Context(), env, args)
 		},
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on with new events")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	return cmd
 }
 

@@ -22,10 +22,9 @@ func expireCommand(env *tool.Env) *cobra.Command {
 		Use:     "expire NODE --reason TEXT",
 		Example: "  gulm_tool expire fs01 --reason \"hangs since 12:40, ticket 311\"",
 		Aliases: []string{"forceexpire"},
-		Short:   "Expire a logged-in node, so that it is fenced",
-		Long: `Expires NODE although it sends heartbeats. Its locks stay held until it is fenced;
-then they are released. Use it for a node that no longer does any work. You have to type
-its name, unless --yes is given.`,
+		Short:   "Declare a logged-in node failed, so that it is fenced",
+		Long: `Expires NODE even though it still sends heartbeats, for example because it hangs. Its locks are
+retained until it has been fenced. You are asked to type the node's name unless --yes is given.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(reason) == "" {
@@ -41,7 +40,7 @@ its name, unless --yes is given.`,
 			return expire(cmd.Context(), env, host, args[0], reason, yes)
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "reason `TEXT`, which is recorded (required)")
+	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` to record as the reason (required)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }

@@ -28,10 +28,10 @@ func fenceCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "fence",
 		Example: "  gulm_tool fence list",
-		Short:   "Show fences, test fence devices, pause and resume automatic fencing",
-		Long: `Shows pending and earlier fences, tests the fence devices, and pauses and resumes
-automatic expiry and fencing. During a pause the locks of failed nodes stay held;
-"gulm_tool expire" and "gulm_tool ack" still work.`,
+		Short:   "Show fences, test fence devices, pause or resume fencing",
+		Long: `Shows pending and past fences, tests fence devices, and pauses or resumes automatic expiry and
+fencing. During a pause the locks of failed nodes stay held; "gulm_tool expire" and "gulm_tool ack"
+still work.`,
 	}
 	return tool.Group(cmd, env, fenceSubcommands)
 }
@@ -42,9 +42,9 @@ func pauseCommand(env *tool.Env) *cobra.Command {
 		Use:     "pause --reason TEXT",
 		Example: "  gulm_tool fence pause --reason \"new firmware for switch 2\"",
 		Short:   "Pause automatic expiry and fencing",
-		Long: `Pauses automatic expiry and fencing of nodes until "gulm_tool fence resume", for
-example during work on a switch. The locks of a node that fails meanwhile stay held.
-Nodes can still be expired by hand.`,
+		Long: `Pauses automatic expiry and fencing until "gulm_tool fence resume", for example during network
+maintenance. If a node fails during the pause, its locks stay held. You can still expire a node
+manually.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
@@ -61,7 +61,7 @@ Nodes can still be expired by hand.`,
 			return printPause(env, true)
 		},
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "reason `TEXT`, which is recorded (required)")
+	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` to record as the reason (required)")
 	return cmd
 }
 
@@ -71,11 +71,12 @@ func resumeCommand(env *tool.Env) *cobra.Command {
 		Use:     "resume",
 		Example: "  gulm_tool fence resume",
 		Short:   "Resume automatic expiry and fencing",
-		Long: `Resumes automatic expiry and fencing: all missing nodes are expired and fenced, however
-many there are. The servers pause fencing by themselves when too many nodes vanish at
-once (breaker_nodes, breaker_percent and breaker_window in cluster.ccs), and resume it
-when the nodes are back. If nodes are missing, you have to type the cluster's name, unless
---yes is given.`,
+		Long: `Resumes automatic expiry and fencing. Every missing node is then expired and fenced, however many
+there are. If any node is missing, you are asked to type the cluster's name unless --yes is given.
+
+The lock servers also pause fencing automatically when too many nodes disappear at once
+(breaker_nodes, breaker_percent and breaker_window in cluster.ccs). That pause ends when the nodes
+return.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !yes {

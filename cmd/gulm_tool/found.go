@@ -21,19 +21,20 @@ func foundCommand(env *tool.Env) *cobra.Command {
 		Use:     "found [--without NAME]",
 		Aliases: []string{"bootstrap"},
 		Example: "  gulm_tool found --without lk3",
-		Short:   "Found the cluster without waiting for every lock server",
-		Long: `Lock servers found their cluster by themselves as soon as all of them run with empty
-data folders. This command does it without those that cannot start, or after all data of
-an earlier cluster were lost: its locks, its failed nodes and their pending fences are
-then forgotten. It is refused if any server has data. Servers that are left out are let
-in later with "gulm_tool server replace".`,
+		Short:   "Bootstrap the cluster without waiting for every lock server",
+		Long: `The cluster bootstraps automatically once every lock server is running with an empty data directory.
+Use this command if a server cannot be started, or if all data of a previous cluster is lost. In
+that case its locks, failed nodes and pending fences are forgotten.
+
+The command is rejected if any server has data. To admit a server that was left out, run "gulm_tool
+server replace" later.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return found(cmd.Context(), env, without, former)
 		},
 	}
-	cmd.Flags().StringSliceVar(&without, "without", nil, "leave out the lock server `NAME`, which does not answer; may be repeated")
-	cmd.Flags().StringVar(&former, "former", "", "do not ask: the data of the earlier cluster `NAME` are lost")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "leave out the unreachable lock server `NAME`; repeatable")
+	cmd.Flags().StringVar(&former, "former", "", "confirm that the data of the previous cluster `NAME` is lost, without a prompt")
 	return cmd
 }
 

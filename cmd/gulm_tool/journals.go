@@ -18,13 +18,12 @@ func journalsCommand(env *tool.Env) *cobra.Command {
 		Use:     "journals [LOCKSPACE]",
 		Example: "  gulm_tool journals farm7:data",
 		Short:   "List journals, mounts and recoveries",
-		Long: `Lists the journals and mounts of one lockspace, or of all that have any, as the master
-knows them, and what each of them waits for.
+		Long: `Lists the journals and mounts of LOCKSPACE, or of all lockspaces that have any, and what each is
+waiting for. It queries the master.
 
-With --json prints one object with the key lockspaces; each has lockspace,
-policy, journals (jid, state, node, incarnation, recoverer, age_ms, begun, error,
-waits_for) and mounts (node, incarnation, session, spectator, state, jid, age_ms,
-waits_for).`,
+With --json, prints one object with the key lockspaces. Each entry has lockspace, policy, journals
+(jid, state, node, incarnation, recoverer, age_ms, begun, error, waits_for) and mounts (node,
+incarnation, session, spectator, state, jid, age_ms, waits_for).`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return journals(cmd.Context(), env, strings.Join(args, ""))

@@ -25,8 +25,8 @@ func fenceListCommand(env *tool.Env) *cobra.Command {
 		Use:     "list",
 		Example: "  gulm_tool fence list",
 		Short:   "List pending and latest fences, and faulty fence devices",
-		Long: `Lists the pending fences with their round, latest attempt, age, and what they wait
-for; the latest fence of every other node; and the faults of fence devices.`,
+		Long: `Lists each pending fence with its round, latest attempt, age and what it is waiting for. Then lists
+the latest fence of every other node, and the fence devices that have failed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			nodes, err := fetchLedgers(cmd.Context(), env, "")
@@ -46,10 +46,9 @@ func fenceShowCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show NODE",
 		Example: "  gulm_tool fence show fs01",
-		Short:   "Show the fence ledger of a node",
-		Long: `Shows what the servers have recorded about the fencing of NODE: the pending or latest
-fence and earlier ones with the output of the agents, the latest answers of the fence
-devices, and fences by hand.`,
+		Short:   "Show the fencing history of a node",
+		Long: `Shows the pending and past fences of NODE with the output of the fence agents, the latest responses
+of its fence devices, and manual fences.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			nodes, err := fetchLedgers(cmd.Context(), env, args[0])
@@ -178,13 +177,12 @@ func rehearseCommand(env *tool.Env) *cobra.Command {
 		Use:     "rehearse [NODE]",
 		Example: "  gulm_tool fence rehearse fs01",
 		Short:   "Test fence devices without fencing",
-		Long: `Asks every fence device of NODE, or of all nodes that are logged in, for the power
-state of the node, and prints the answers. It is an alarm if an agent crashes, a
-device does not answer or reports off for a node that is alive, the node's watchdog is
-not armed, its sbd does not answer, or the timeout of fence_sbd is too short for msgwait.
-What only a fence could show is listed as "not tested". No outlet is switched.
+		Long: `Queries the power state of NODE, or of all logged-in nodes, from each of its fence devices. No power
+is switched. It raises an alarm if an agent crashes, a device is unreachable or reports a running
+node as off, the node's watchdog is not armed, its sbd does not respond, or the timeout of fence_sbd
+is too short for msgwait. Anything that only a real fence could verify is listed as "not tested".
 
-Exit status 1 if there is an alarm.`,
+Exits with status 1 if there is an alarm.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			answers, err := rehearse(cmd.Context(), env, strings.Join(args, ""))

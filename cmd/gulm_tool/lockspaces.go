@@ -18,13 +18,14 @@ func lockspacesCommand(env *tool.Env) *cobra.Command {
 		Use:     "lockspaces [LOCKSPACE]",
 		Example: "  gulm_tool lockspaces gfs01",
 		Short:   "List lockspaces and their members",
-		Long: `Lists the lockspaces with the nodes that have joined them. Of a lockspace whose members go on
-together, as those of a file system do, it also shows the view: the number of the present list of members,
-how far they have come with it, and which member has not stopped yet. With a name it lists the members.
+		Long: `Lists the lockspaces and the nodes that have joined them. For a lockspace with coordinated
+membership, such as a cluster file system, it also shows the view: the number of the current member
+list, the phase of the membership change, and which members have not stopped yet. With LOCKSPACE,
+lists its members.
 
-With --json prints one object with the key lockspaces; each has lockspace, policy, nodes, used_for, and
-view with number, phase, age_ms, members, gone (node, number, incarnation, joined, jid, state, confirmed) and
-waits_for.`,
+With --json, prints one object with the key lockspaces. Each entry has lockspace, policy, nodes,
+used_for and view. A view has number, phase, age_ms, members, gone (node, number, incarnation,
+joined, jid, state, confirmed) and waits_for.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return lockspaces(cmd.Context(), env, strings.Join(args, ""))

@@ -62,18 +62,26 @@ func rootCommand(env *tool.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "gulm_tool",
 		Short: "Query and control the lock servers",
-		Long: `gulm_tool queries and controls the lock servers. It finds the master by itself.
+		Long: `gulm_tool queries and controls the lock servers. It finds the master automatically.
 
-The lock servers are those of the configuration, or those named with --server.
-HOST is the name of a configured server, an address, or either with :PORT.
-Unencrypted connections are allowed to loopback addresses only; others need a
-certificate.
+The list of lock servers comes from the configuration, or from --server. HOST is the name or address
+of a server, optionally followed by :PORT. Connections use mutual TLS; without a certificate only
+loopback addresses are allowed.
 
-The layout of tables may change. Scripts should use --json, whose keys are stable,
-and the exit status. The packages have a JSON schema for the output of each command, in
-/usr/share/doc/gulm-tools/schemas. Whole numbers above 2^53 are strings.
+Scripts should use --json and the exit status: JSON keys are stable, table layouts are not. Integers
+above 2^53 are printed as strings. The packages install a JSON schema for each command in
+/usr/share/doc/gulm-tools/schemas.
 
-` + tool.ExitHelp,
+Exit status:
+  0  success
+  1  the operation failed or was not confirmed
+  2  usage or configuration error; no lock server was contacted
+  3  no master, no quorum, or timeout
+  4  no such node or lockspace, or no pending fence
+  5  rejected by the lock servers
+  6  status only: a lock server is missing or disagrees with the others
+
+The commands status, run and ctdb-lock describe their own exit statuses.`,
 		Example: "  gulm_tool status",
 	}
 	addReplaced(root)

@@ -20,10 +20,11 @@ func nodeinfoCommand(env *tool.Env) *cobra.Command {
 		Use:     "nodeinfo NODE",
 		Example: "  gulm_tool nodeinfo fs01",
 		Short:   "Show one node in detail",
-		Long: `Shows one node as the master knows it: its processes with their expiry time, watchdog
-and failing probes, its pending or latest fence with the output of the agents, and what
-the cluster waits for because of the node. Without a master it shows what another server
-knows, and the exit status is 3. With --json prints the node as one object.`,
+		Long: `Shows a node's sessions with their expiry times, watchdogs and failing probes, its pending or latest
+fence with the output of the fence agents, and what is blocked on the node.
+
+If there is no master, shows the view of another lock server and exits with status 3. With --json,
+prints the node as one object.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			host, args, err := cutHost(env, args)

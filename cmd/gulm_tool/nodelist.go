@@ -11,9 +11,10 @@ func nodelistCommand(env *tool.Env) *cobra.Command {
 		Use:     "nodelist [HOST]",
 		Example: "  gulm_tool nodelist",
 		Short:   "List all nodes and their states",
-		Long: `Lists all nodes as the master knows them. Without a master it shows what another
-server knows, and the exit status is 3. With --json prints one object with "view" (the
-server that answered), "quorate" and "nodes".`,
+		Long: `Lists all nodes and their states. If there is no master, shows the view of another lock server and
+exits with status 3.
+
+With --json, prints one object with the keys view (the server that responded), quorate and nodes.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := askServers(cmd.Context(), env, args)

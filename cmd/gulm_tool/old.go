@@ -58,9 +58,9 @@ func getstatsCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "getstats HOST",
 		Example: "  gulm_tool getstats localhost",
-		Short:   "Show the state of one lock server for scripts of GFS 6.0",
-		Long: `Shows the state of the lock server HOST as GFS 6.0 did, in lines with "key = value": I_am,
-Master, rank, quorate, run time and others. New scripts should use gulm_tool status --json.`,
+		Short:   "Show one lock server in the format of GFS 6.0",
+		Long: `Prints the state of the lock server HOST as "key = value" lines, for scripts written for GFS 6.0:
+I_am, Master, rank, quorate, run time and others. New scripts should use "gulm_tool status --json".`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := env.Cluster(args[0])

@@ -38,16 +38,16 @@ func recoverCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "recover {--from NAME | --from-file FILE}",
 		Example: "  gulm_tool recover --from lk1 --off lk2 --off lk3",
-		Short:   "Go on with what is left after the loss of a majority of the disks",
-		Long: `For the case that the disks of a majority of the lock servers are lost for good. A lock
-server that still has its data begins a new cluster with them; if none has, an empty one
-begins it with a file of "gulm_tool state save". Servers and disks of the old cluster can
-never join it, and while one of them answers the command is refused.
+		Short:   "Rebuild the cluster after permanent loss of quorum",
+		Long: `Use this command when a majority of the lock servers have permanently lost their disks. It starts a
+new cluster from the data of a surviving server or, if there is none, from a backup made with
+"gulm_tool state save". Servers and disks of the old cluster can never join the new one, and the
+command is rejected while one of them responds.
 
-The lost servers may have known of more locks and nodes. So every node is fenced before
-anything is granted, also those that seem logged out, except the machines of lock servers
-that take part and have no node daemon. That begins when a majority of the lock servers
-takes part: start the others with empty data folders.`,
+The lost servers may have known of more locks and nodes. Therefore every node is fenced before any
+lock is granted, even one that appears to be logged out. The only exceptions are hosts that run a
+lock server of the new cluster and no node daemon. Fencing begins once the new cluster has quorum,
+so start the other lock servers with empty data directories.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (r.from == "") == (r.file == "") || on != "" && r.file == "" {
@@ -57,10 +57,10 @@ takes part: start the others with empty data folders.`,
 			return r.run(cmd.Context(), env)
 		},
 	}
-	cmd.Flags().StringVar(&r.from, "from", "", "begin with the data of the lock server `NAME`")
-	cmd.Flags().StringVar(&r.file, "from-file", "", "begin with the saved state in `FILE`")
-	cmd.Flags().StringVar(&on, "on", "", "begin on the lock server `NAME`, which is empty (default: the first one)")
-	cmd.Flags().StringSliceVar(&r.off, "off", nil, "the lock server `NAME` is off for good, or at least the disk that it had; may be repeated")
+	cmd.Flags().StringVar(&r.from, "from", "", "use the data of the lock server `NAME`")
+	cmd.Flags().StringVar(&r.file, "from-file", "", "restore the backup `FILE`")
+	cmd.Flags().StringVar(&on, "on", "", "restore on the empty lock server `NAME` (default: the first one)")
+	cmd.Flags().StringSliceVar(&r.off, "off", nil, "confirm that the lock server `NAME`, or its old disk, is permanently gone; repeatable")
 	return cmd
 }
 

@@ -31,12 +31,13 @@ func reportCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "report [FILE]",
 		Example: "  gulm_tool report incident-311.tar.gz",
-		Short:   "Collect what an incident needs into one file",
-		Long: `Writes an archive with the state of the cluster as each lock server knows it, its latest events, locks, fences with the
-output of their agents, and the configuration without passwords. It has names and addresses of machines, users and locks.
-It does not have the logs: add those of the lock servers and of the node concerned, as with journalctl -u lock_gulmd.
+		Short:   "Collect diagnostic data into an archive",
+		Long: `Writes an archive with each lock server's view of the cluster, recent events, locks, fences with the
+output of the fence agents, and the configuration without passwords. It contains host names,
+addresses, user names and lock names. It does not contain logs: collect those from the lock servers
+and the affected node, for example with journalctl -u lock_gulmd.
 
-An existing file is not replaced. With --json prints one object with the keys file and failed.`,
+An existing file is not overwritten. With --json, prints one object with the keys file and failed.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := "gulm-report-" + time.Now().UTC().Format("20060102-150405") + ".tar.gz"

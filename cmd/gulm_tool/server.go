@@ -21,9 +21,9 @@ func serverCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "server",
 		Example: "  gulm_tool server replace lk2",
-		Short:   "Add, remove, move and replace lock servers while the cluster runs",
-		Long: `Changes which lock servers take part in the cluster, where they are, and with which disks. The master
-does one step at a time while the cluster serves: gulm_tool status shows what it waits for.`,
+		Short:   "Add, remove, move or replace lock servers online",
+		Long: `Changes the set of lock servers, their addresses or their disks. The master makes one change at a
+time while it continues to grant locks; "gulm_tool status" shows the progress.`,
 	}
 	return tool.Group(cmd, env, serverSubcommands)
 }
@@ -33,11 +33,13 @@ func replaceCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "replace NAME",
 		Example: "  gulm_tool server replace lk2",
-		Short:   "Let in the empty disk of a lock server in place of its old one",
-		Long: `Start the lock server NAME with an empty data folder first. This command shows the disk,
-asks for the server's name, and lets the disk in; the old one is refused for good from
-then on. The master does the rest while the cluster serves: gulm_tool status shows what
-it waits for.`,
+		Short:   "Rejoin a lock server after replacing its disk",
+		Long: `First start the lock server NAME with an empty data directory. This command shows the new disk, asks
+you to type the server's name, and admits the disk. The old disk is rejected permanently from then
+on.
+
+The server catches up while the cluster continues to grant locks; "gulm_tool status" shows the
+progress.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return replaceServer(cmd.Context(), env, args[0], yes)

@@ -18,17 +18,19 @@ func shutdownCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "shutdown HOST [--force]",
 		Example: "  gulm_tool shutdown lk3",
-		Short:   "Log out and stop one lock server",
-		Long: `Logs the lock server HOST out and stops it. It is not fenced; if it is the master,
-another server takes over. Refused with exit status 5 if the
-cluster would lose its quorum while nodes are logged in, also while another
-lock server is catching up after its start or on a new disk.`,
+		Short:   "Stop one lock server cleanly",
+		Long: `Logs out the lock server HOST and stops it. Its host is not fenced. If it is the master, another
+server takes over.
+
+While nodes are logged in, the command exits with status 5 instead if the cluster would lose quorum.
+A server that is still catching up after a restart or disk replacement does not count towards
+quorum.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return shutdown(cmd.Context(), env, args[0], force)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also if the cluster loses its quorum: no lock is granted then")
+	cmd.Flags().BoolVar(&force, "force", false, "stop it even if quorum is lost; lock requests then block")
 	return cmd
 }
 

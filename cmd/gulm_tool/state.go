@@ -22,8 +22,9 @@ func stateCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "state",
 		Example: "  gulm_tool state save /backup/farm.state",
-		Short:   "Save what the lock servers know, for the loss of all their disks",
-		Long:    `Saves nodes, locks, fences and journals, as the lock servers know them.`,
+		Short:   "Back up the state of the cluster",
+		Long:    `Backs up nodes, locks, fences and journals, for disaster recovery after the loss of all lock server
+disks.`,
 	}
 	return tool.Group(cmd, env, stateSubcommands)
 }
@@ -33,9 +34,9 @@ func saveCommand(env *tool.Env) *cobra.Command {
 		Use:     "save FILE",
 		Example: "  gulm_tool state save /backup/farm.state",
 		Short:   "Save nodes, locks, fences and journals to a file",
-		Long: `Writes what the lock server with the newest data knows to FILE, which has a checksum. It needs
-no master. "gulm_tool recover --from-file FILE" begins a new cluster with it. The
-configuration and its passwords are not in it.`,
+		Long: `Writes a checksummed backup from the most up-to-date lock server to FILE. No master is needed. The
+backup contains neither the configuration nor its passwords. To restore it, run "gulm_tool recover
+--from-file FILE".`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return saveState(cmd.Context(), env, args[0]) },
 	}

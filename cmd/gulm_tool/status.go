@@ -20,23 +20,25 @@ func statusCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status [HOST]",
 		Example: "  gulm_tool status --json",
-		Short:   "Show lock servers, nodes, fences, and what the cluster waits for",
-		Long: `Asks all lock servers and shows each server, the nodes, the file systems, mirrors and volume
-groups of the kernel's DLM with their members and journals, pending fences, and everything that
-the cluster waits for. Contradictions between servers come first. With HOST, asks that server and
-those that it names.
+		Short:   "Show cluster health, lock servers, nodes and pending fences",
+		Long: `Queries all lock servers and shows the servers, the nodes, pending fences and everything that the
+cluster is waiting for. File systems, mirrors and volume groups that use the kernel DLM are listed
+with their members and journals. Disagreements between servers are shown first. With HOST, queries
+that server and the servers that it knows.
 
-With --json prints one object with the keys
+With --json, prints one object with the keys
   cluster state problems quorate master view quorum disagreements servers nodes pending_fences
   waiting_for breaker faulty_fences ending_certificates kernel_lockspaces counters
   locks unused_locks waiters resources lockspaces sessions
-Durations (..._ms) are milliseconds, moments (since_ms, wanted_ms, settled_ms,
-start_ms) milliseconds since 1970; "view" is the server that reported all but "servers".
+Durations (..._ms) are in milliseconds; timestamps (since_ms, wanted_ms, settled_ms, start_ms) are
+milliseconds since the Unix epoch. "view" is the server that supplied everything except "servers".
 
-Exit status: 0 a master serves, with all lock servers; 6 it serves, but a lock server is
-missing or contradicts the others; 3 no master serves, or it grants nothing; 2 wrong
-command line or configuration. With --check it is 1 instead of 0 if there is any other
-problem, so 0 means "All is well".`,
+Exit status:
+  0  there is a master and all lock servers are present; with --check: "All is well"
+  1  with --check: any problem other than those of 3 and 6
+  2  usage or configuration error
+  3  there is no master, or it is granting no locks
+  6  there is a master, but a lock server is missing or disagrees with the others`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := askServers(cmd.Context(), env, args)
@@ -57,7 +59,7 @@ problem, so 0 means "All is well".`,
 			return v.anyProblem()
 		},
 	}
-	cmd.Flags().BoolVar(&check, "check", false, "for monitors: exit with a status other than 0 unless all is well")
+	cmd.Flags().BoolVar(&check, "check", false, "for monitoring: exit with a non-zero status if there is any problem")
 	return cmd
 }
 

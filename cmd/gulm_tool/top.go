@@ -36,10 +36,12 @@ func topCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "top",
 		Example: "  gulm_tool top --interval 5s",
-		Short:   "Watch the cluster in the terminal",
-		Long: `Shows the state of the cluster and renews it until Ctrl-C: what is wrong and what to do, the locks for which most
-requests wait, the nodes with the most locks, failed ones first, and the latest events. It works with any lock server that
-answers. Without a terminal it shows the state once; with --json it is that of gulm_tool status --json.`,
+		Short:   "Show a live view of the cluster",
+		Long: `Refreshes until Ctrl-C: problems and their remedies, the most contended locks, the nodes with the
+most locks (failed nodes first) and recent events. One reachable lock server is enough.
+
+If the output is not a terminal, prints the view once. With --json, the output is that of "gulm_tool
+status --json".`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < leastInterval {
@@ -57,7 +59,7 @@ answers. Without a terminal it shows the state once; with --json it is that of g
 			return tool.Live(ctx, env.Stdout, interval, func(w io.Writer) error { return drawTop(ctx, env, w) })
 		},
 	}
-	cmd.Flags().DurationVar(&interval, "interval", interval, "time `D` between two looks")
+	cmd.Flags().DurationVar(&interval, "interval", interval, "refresh interval `D`")
 	return cmd
 }
 

@@ -22,10 +22,10 @@ func upgradeCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "upgrade",
 		Example: "  gulm_tool upgrade status",
-		Short:   "Show, hold and finish a rolling upgrade of the lock servers",
-		Long: `Lock servers of two versions can run side by side, and each can go back to its old version, until
-the upgrade is finished. The master finishes it when all lock servers have run the new version for
-ten minutes. From then on the cluster uses what is new, and older versions are refused.`,
+		Short:   "Show, hold or finish a rolling upgrade",
+		Long: `During a rolling upgrade, lock servers of two versions run together and each can still be
+downgraded. The master finishes the upgrade once all lock servers have run the new version for ten
+minutes. That enables the new features, and older versions are rejected from then on.`,
 	}
 	return tool.Group(cmd, env, upgradeSubcommands)
 }
@@ -34,8 +34,8 @@ func upgradeStatusCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "status",
 		Example: "  gulm_tool upgrade status",
-		Short:   "Show the versions of the lock servers and what the upgrade waits for",
-		Long:    "Shows the versions of the lock servers, and what is missing until their upgrade is finished.",
+		Short:   "Show lock server versions and upgrade progress",
+		Long:    `Shows the version of each lock server, and what the upgrade is waiting for.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reply, err := askUpgrade(cmd.Context(), env)
@@ -54,9 +54,9 @@ func upgradeHoldCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "hold",
 		Example: "  gulm_tool upgrade hold",
-		Short:   "Keep the master from finishing the upgrade unasked",
-		Long: `Keeps every master from finishing the upgrade unasked, so that lock servers can go back to their
-old version for as long as you want. It lasts until gulm_tool upgrade finish.`,
+		Short:   "Prevent the upgrade from finishing automatically",
+		Long: `Prevents the upgrade from finishing automatically, so that lock servers can still be downgraded. The
+hold survives a failover and lasts until "gulm_tool upgrade finish".`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := askMaster(cmd.Context(), env, true, func(ctx context.Context, c gulmv1.AdminServiceClient) error {
@@ -80,9 +80,9 @@ func upgradeFinishCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "finish",
 		Example: "  gulm_tool upgrade finish",
-		Short:   "Finish the upgrade now: older versions are refused from then on",
-		Long: `Lets the cluster use what the new version of its lock servers brings, without waiting. There is no
-way back to an older version. It is refused while a lock server is older.`,
+		Short:   "Finish the upgrade now; downgrades are then impossible",
+		Long: `Enables the features of the new version immediately. Lock servers cannot be downgraded afterwards.
+The command is rejected while any lock server runs an older version.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := finishUpgrade(cmd.Context(), env, yes); err != nil {
@@ -91,7 +91,7 @@ way back to an older version. It is refused while a lock server is older.`,
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation: there is no way back")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation; this cannot be undone")
 	return cmd
 }
 

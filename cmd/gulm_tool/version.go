@@ -15,7 +15,7 @@ func versionCommand(env *tool.Env) *cobra.Command {
 		Use:     "version",
 		Example: "  gulm_tool version",
 		Short:   "Show the version of gulm_tool",
-		Long:    "Shows the version of gulm_tool. The versions of the servers are in gulm_tool status.",
+		Long:    `Shows the version of gulm_tool. "gulm_tool status" shows the versions of the lock servers.`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if env.JSON {

@@ -17,13 +17,13 @@ import (
 //go:embed metadata.xml
 var metadata string
 
-const usage = `fence_pacemaker: a fence agent that lets Pacemaker fence a node.
-It reads key=value lines on standard input:
-  action    off, on, reboot, monitor or metadata; reboot if not given
-  nodename  the machine
-  plug      its name in Pacemaker, if it has another one there
-It calls stonith_admin, whose user must be root or in the group haclient.
-Switches: -h this text, -o metadata the metadata.
+const usage = `fence_pacemaker: a fence agent that delegates fencing to Pacemaker.
+It reads its parameters as key=value lines from standard input:
+  action    off, on, reboot, monitor or metadata (default reboot)
+  nodename  the node to fence
+  plug      its name in Pacemaker, if different
+It runs stonith_admin, which requires root or membership of the group haclient.
+Options: -h shows this help, -o metadata prints the XML metadata.
 `
 
 // Main runs the agent once and returns its exit status: 0 done, 1 failed or unknown. args are the command line

@@ -24,16 +24,16 @@ const (
 //go:embed metadata.xml
 var metadata string
 
-const usage = `fence_process: a fence agent whose power switch is a process group.
-It reads key=value lines on standard input:
-  action         off, reboot, status, monitor or metadata; reboot if not given
-  nodename       the machine
-  pidfile_dir    the folder that holds NODENAME.pid
-  pidfile        the pidfile itself, instead of the folder
-  power_timeout  seconds until the group must be gone (20)
+const usage = `fence_process: a fence agent that kills a process group instead of a host.
+It reads its parameters as key=value lines from standard input:
+  action         off, reboot, status, monitor or metadata (default reboot)
+  nodename       the node to fence
+  pidfile_dir    directory that contains NODENAME.pid
+  pidfile        path of the pidfile, instead of pidfile_dir
+  power_timeout  seconds to wait for the process group to exit (20)
   delay          seconds to wait before off and reboot (0)
-  fail_first     how many times off and reboot fail first (0)
-Switches: -h this text, -o metadata the metadata.
+  fail_first     number of initial off and reboot attempts that fail (0)
+Options: -h shows this help, -o metadata prints the XML metadata.
 `
 
 // Main runs the agent once and returns its exit status: 0 done (or on), 1

@@ -17,19 +17,19 @@ import (
 //go:embed metadata.xml
 var metadata string
 
-const usage = `fence_watchdog: a fence agent that waits until the node's own watchdog has fired.
-It reads key=value lines on standard input:
-  action            off, reboot (both wait), status, monitor, metadata; reboot if not given
-  nodename          the machine
+const usage = `fence_watchdog: a fence agent that waits until the node's watchdog has reset it.
+It reads its parameters as key=value lines from standard input:
+  action            off, reboot (both wait), status, monitor, metadata (default reboot)
+  nodename          the node to fence
   armed_ms          timeout of the armed watchdog that the node reported at login,
                     milliseconds; without it off and reboot fail
   expiry            silence after which the servers expire the node, seconds
-  expiry_ms         the same in milliseconds; the longer one counts
+  expiry_ms         the same in milliseconds; the longer one is used
   watchdog_timeout  the watchdog's timeout if it is longer than reported, seconds
-  hardware_timeout  time by which the device may fire late, seconds (5)
-  margin            reserve, seconds (10)
-It waits for expiry + timeout + hardware_timeout + margin from its start.
-Switches: -h this text, -o metadata the metadata.
+  hardware_timeout  how late the device may fire, seconds (5)
+  margin            safety margin, seconds (10)
+The total wait is expiry + timeout + hardware_timeout + margin.
+Options: -h shows this help, -o metadata prints the XML metadata.
 `
 
 // Main runs the agent once and returns its exit status: 0 done, 1 failed, or

@@ -15,10 +15,10 @@ func outagesCommand(env *tool.Env) *cobra.Command {
 	where := place{env: env}
 	fault, tries, length := string(Kill), 10, time.Minute
 	cmd := &cobra.Command{
-		Use: "outages", Short: "Measure how long locks cannot be used when the master fails", Example: "  gulm_bench outages --local --fault stop",
-		Long: `Uses one lock again and again, and measures the longest time between two uses. With
---local it makes one master after the other fail and starts it again. Other servers
-are left alone: make the master fail yourself meanwhile.`,
+		Use: "outages", Short: "Measure failover time", Example: "  gulm_bench outages --local --fault stop",
+		Long: `Acquires one lock in a loop and measures the longest gap between two grants. With --local, it
+repeatedly fails and restarts the master. On a real cluster, cause the failover yourself while it
+runs.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			how := Fault(fault)
@@ -41,9 +41,9 @@ are left alone: make the master fail yourself meanwhile.`,
 		},
 	}
 	where.addFlags(cmd)
-	cmd.Flags().StringVar(&fault, "fault", fault, "with --local: how masters fail: kill (the process), stop (as if cut off), shutdown")
-	cmd.Flags().IntVar(&tries, "tries", tries, "with --local: `NUMBER` of masters that fail")
-	cmd.Flags().DurationVar(&length, "time", length, "without --local: watch for this time `D`")
+	cmd.Flags().StringVar(&fault, "fault", fault, "with --local: how the master fails: kill, stop (like a network partition) or shutdown")
+	cmd.Flags().IntVar(&tries, "tries", tries, "with --local: `NUMBER` of failovers")
+	cmd.Flags().DurationVar(&length, "time", length, "without --local: duration `D` of the measurement")
 	return cmd
 }
 
@@ -61,10 +61,9 @@ func crowdCommand(env *tool.Env) *cobra.Command {
 	where := place{env: env}
 	count, length := 1000, 10*time.Second
 	cmd := &cobra.Command{
-		Use: "crowd", Short: "Measure what idle sessions cost", Example: "  gulm_bench crowd --local --sessions 1000",
-		Long: `Logs many sessions in that do nothing, and measures how much of a core the master
-uses, with --local, and how long a lock takes in one of them. With --local each
-session is that of another node.`,
+		Use: "crowd", Short: "Measure the cost of idle sessions", Example: "  gulm_bench crowd --local --sessions 1000",
+		Long: `Opens many idle sessions and measures lock latency in one of them. With --local, each session
+belongs to a different node, and the master's CPU usage is measured too.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if count < 1 || length <= 0 {
@@ -81,7 +80,7 @@ session is that of another node.`,
 	}
 	where.addFlags(cmd)
 	cmd.Flags().IntVar(&count, "sessions", count, "`NUMBER` of idle sessions")
-	cmd.Flags().DurationVar(&length, "time", length, "measure for this time `D`, three times")
+	cmd.Flags().DurationVar(&length, "time", length, "duration `D` of each of three measurements")
 	return cmd
 }
 
@@ -89,9 +88,9 @@ func heldCommand(env *tool.Env) *cobra.Command {
 	where := place{env: env}
 	count := 1000000
 	cmd := &cobra.Command{
-		Use: "held", Short: "Measure what held locks cost", Example: "  gulm_bench held --local --locks 100000",
-		Long: `Takes many locks and holds them. With --local it measures the memory of the lock
-servers, and how long a lock takes when all of them have been killed and started.`,
+		Use: "held", Short: "Measure the cost of held locks", Example: "  gulm_bench held --local --locks 100000",
+		Long: `Acquires many locks and holds them. With --local, measures the memory of the lock servers, and the
+time until the first grant after all of them are killed and restarted.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if count < 1 {

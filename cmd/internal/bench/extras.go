@@ -44,18 +44,17 @@ var errNoExtras = &tool.Advised{
 func recordCommand(env *tool.Env, _ Extras) *cobra.Command {
 	length, dir := 30*time.Second, ""
 	cmd := &cobra.Command{
-		Use: "record FILE", Short: "Record what callers see while servers fail", Example: "  gulm_bench record history.jsonl --time 1m",
-		Long: `Starts three lock servers on this machine. Callers on three nodes lock and unlock,
-while masters are killed and stopped, and nodes are cut off from the master or from
-all servers. FILE gets one JSON object for each call: what was asked for, what came
-back, and when. "gulm_bench check" judges it.`,
+		Use: "record FILE", Short: "Record a history of lock operations under faults", Example: "  gulm_bench record history.jsonl --time 1m",
+		Long: `Runs three lock servers on this host. Callers on three nodes acquire and release locks while masters
+are killed or suspended and nodes are partitioned from the master or from all servers. FILE receives
+one JSON object per call, with its request, result and times. Verify it with "gulm_bench check".`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return recordTo(cmd.Context(), env, dir, args[0], length)
 		},
 	}
-	cmd.Flags().DurationVar(&length, "time", length, "record for this time `D`")
-	cmd.Flags().StringVar(&dir, "dir", dir, "folder `DIR` for the data of the servers (default the system's temporary one)")
+	cmd.Flags().DurationVar(&length, "time", length, "duration `D` of the recording")
+	cmd.Flags().StringVar(&dir, "dir", dir, "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }
 
@@ -85,11 +84,11 @@ func recordTo(ctx context.Context, env *tool.Env, dir, path string, length time.
 func checkCommand(env *tool.Env, extras Extras) *cobra.Command {
 	length, picture := 30*time.Second, ""
 	cmd := &cobra.Command{
-		Use: "check [FILE]", Short: "Check what callers saw while servers failed", Example: "  gulm_bench check --time 1m",
-		Long: `Lets porcupine, a checker for linearizability by other authors, judge the FILE that
-"gulm_bench record" has written: there must be an order of all operations, each
-between its call and its return, that a table of locks could have answered like this.
-Without FILE it records one first. Exit status 1 if there is no such order.`,
+		Use: "check [FILE]", Short: "Check a recorded history for linearizability", Example: "  gulm_bench check --time 1m",
+		Long: `Uses the Porcupine checker to verify that a history from "gulm_bench record" is linearizable: a
+single lock table could have produced these results, with each operation taking effect between its
+call and its return. Without FILE, records a history first. Exits with status 1 if it is not
+linearizable.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if extras.Judge == nil {
@@ -109,8 +108,8 @@ Without FILE it records one first. Exit status 1 if there is no such order.`,
 			return check(env.Stdout, args[0], picture, extras.Judge)
 		},
 	}
-	cmd.Flags().DurationVar(&length, "time", length, "without FILE: record for this time `D`")
-	cmd.Flags().StringVar(&picture, "picture", picture, "write a page for a browser with all operations to `FILE`")
+	cmd.Flags().DurationVar(&length, "time", length, "without FILE: duration `D` of the recording")
+	cmd.Flags().StringVar(&picture, "picture", picture, "write an HTML visualisation of the history to `FILE`")
 	return cmd
 }
 

@@ -26,22 +26,26 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, extras Extra
 	return tool.Main(args, stdin, stdout, stderr, func(env *tool.Env) *cobra.Command { return rootCommand(env, extras) })
 }
 
-const rootLong = `gulm_bench puts lock servers under load and measures them.
+const rootLong = `gulm_bench measures the throughput and latency of lock servers.
 
-Without further flags it logs in through gulm_noded on this machine, to the cluster
-that others use: the servers get as much work as they can do. With --local it starts
-three lock servers of its own on loopback addresses, and ends them. Several programs,
-also on several machines, share the locks that have common names.
+By default it connects through the local gulm_noded and saturates the real cluster. With
+--local it runs three lock servers of its own on loopback addresses. Instances that run
+at the same time, on one host or several, compete for locks of the same name.
 
-Times are those that callers waited. --timeout is for a login, not for the
-measurement.
+Latencies are measured at the caller. --timeout applies to the login, not to the measurement.
 
-`
+Exit status:
+  0  the measurement completed
+  1  the measurement failed, or check found a violation
+  2  usage or configuration error
+  3  no master, no quorum, or timeout
+  4  the node is not in the configuration
+  5  rejected by the lock servers`
 
 func rootCommand(env *tool.Env, extras Extras) *cobra.Command {
 	root := &cobra.Command{
 		Use: "gulm_bench", Short: "Measure lock servers under load",
-		Long: rootLong + tool.ExitHelp, Example: "  gulm_bench pairs --local",
+		Long: rootLong, Example: "  gulm_bench pairs --local",
 		RunE: func(*cobra.Command, []string) error { return tool.Usage("missing subcommand") },
 	}
 	for _, w := range works {
@@ -69,25 +73,25 @@ type work struct {
 // works are the loads that have a command of their own. All have the same flags.
 var works = []work{
 	{
-		name: "pairs", short: "Lock and unlock locks that others do not use", Load: Load{Callers: 16, Sessions: 1},
-		long: "Each caller locks and unlocks exclusive locks of its own, one after the other.",
+		name: "pairs", short: "Measure uncontended lock and unlock pairs", Load: Load{Callers: 16, Sessions: 1},
+		long: "Each caller repeatedly acquires and releases its own exclusive locks.",
 	},
 	{
-		name: "mix", short: "Lock and unlock shared and exclusive locks", Load: Load{Callers: 16, Sessions: 3, Names: 100, Shared: 90},
-		long: "The callers lock and unlock locks that all of them use, most of them shared.",
+		name: "mix", short: "Measure a mix of shared and exclusive locks", Load: Load{Callers: 16, Sessions: 3, Names: 100, Shared: 90},
+		long: "All callers acquire and release the same set of locks, mostly in shared mode.",
 	},
 	{
-		name: "handoffs", short: "Pass one lock on between many callers", Load: Load{Callers: 16, Sessions: 3, Names: 1}, options: options{cache: true},
-		long: `All callers want one exclusive lock. Those of one session pass it on among themselves
-until others want it. With as many sessions as callers each hand-off is one between nodes.`,
+		name: "handoffs", short: "Measure handoffs of one contended lock", Load: Load{Callers: 16, Sessions: 3, Names: 1}, options: options{cache: true},
+		long: `All callers compete for one exclusive lock. Callers in one session hand it over locally until
+another session requests it. With one session per caller, every handoff is between nodes.`,
 	},
 	{
-		name: "cached", short: "Lock and unlock locks that stay with the node", Load: Load{Callers: 1, Sessions: 1}, options: options{cache: true},
-		long: "Each caller uses exclusive locks of its own, which the node keeps: no message is sent.",
+		name: "cached", short: "Measure locks that are cached on the node", Load: Load{Callers: 1, Sessions: 1}, options: options{cache: true},
+		long: "Each caller uses its own exclusive locks. The node caches them, so no request reaches a lock server.",
 	},
 	{
-		name: "ranges", short: "Lock and unlock files as fcntl does", Load: Load{Callers: 1, Sessions: 1}, options: options{cache: true, ranges: true},
-		long: "Each caller locks and unlocks files of its own, as programs on a cluster file system do.",
+		name: "ranges", short: "Measure byte-range (fcntl) locks", Load: Load{Callers: 1, Sessions: 1}, options: options{cache: true, ranges: true},
+		long: "Each caller locks and unlocks its own files, like an application on a cluster file system.",
 	},
 }
 
@@ -113,12 +117,12 @@ func workCommand(env *tool.Env, w work) *cobra.Command {
 	}
 	where.addFlags(cmd)
 	flags := cmd.Flags()
-	flags.DurationVar(&length, "time", length, "measure for this time `D`")
-	flags.IntVar(&w.Callers, "callers", w.Callers, "`NUMBER` of callers that work at once")
-	flags.IntVar(&w.Sessions, "sessions", w.Sessions, "`NUMBER` of logins that the callers share")
+	flags.DurationVar(&length, "time", length, "duration `D` of the measurement")
+	flags.IntVar(&w.Callers, "callers", w.Callers, "`NUMBER` of concurrent callers")
+	flags.IntVar(&w.Sessions, "sessions", w.Sessions, "`NUMBER` of sessions that the callers share")
 	flags.IntVar(&w.Names, "names", w.Names, "`NUMBER` of locks that all callers use; 0: each has its own")
 	flags.IntVar(&w.Shared, "shared", w.Shared, "`PERCENT` of shared locks; the others are exclusive")
-	flags.BoolVar(&w.wait, "wait", w.wait, "wait until the servers have unlocked (UnlockWait)")
-	flags.BoolVar(&w.cache, "cache", w.cache, "keep unlocked locks with the node until others want them")
+	flags.BoolVar(&w.wait, "wait", w.wait, "wait for each unlock to be committed (UnlockWait)")
+	flags.BoolVar(&w.cache, "cache", w.cache, "cache released locks on the node until another node requests them")
 	return cmd
 }

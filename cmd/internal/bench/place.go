@@ -34,8 +34,8 @@ const localNodes = 3
 // addFlags adds the flags that choose the servers.
 func (p *place) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.BoolVar(&p.local, "local", false, "start three lock servers on this machine for the measurement")
-	flags.StringVar(&p.dir, "dir", "", "with --local: folder `DIR` for their data (default the system's temporary one)")
+	flags.BoolVar(&p.local, "local", false, "run three lock servers on this host for the measurement")
+	flags.StringVar(&p.dir, "dir", "", "with --local: directory `DIR` for their data (default: the temporary directory)")
 	flags.StringVar(&p.node, "node", "", "log in as the node `NAME`, without gulm_noded")
 }
 

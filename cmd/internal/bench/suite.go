@@ -222,10 +222,10 @@ func suiteCommand(env *tool.Env, extras Extras) *cobra.Command {
 	s := suite{extent: usualExtent, place: place{env: env, local: true}}
 	short := false
 	cmd := &cobra.Command{
-		Use: "suite", Short: "Measure all that has a target, for the documentation", Example: "  gulm_bench suite >table.md",
-		Long: `Starts lock servers on this machine, measures everything for which the project has a
-target, and prints a table in Markdown. It takes less than ten minutes; let nothing
-else run meanwhile. The program of cmd/gulm_bench/full measures etcd beside it.`,
+		Use: "suite", Short: "Run the standard benchmarks and print a Markdown table", Example: "  gulm_bench suite >table.md",
+		Long: `Runs the standard benchmarks against lock servers on this host and prints a Markdown table. It takes
+less than ten minutes; keep the host otherwise idle. The binary built from cmd/gulm_bench/full also
+measures etcd.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if short {
@@ -240,19 +240,18 @@ else run meanwhile. The program of cmd/gulm_bench/full measures etcd beside it.`
 			return show(env, s.rows, s.print)
 		},
 	}
-	cmd.Flags().BoolVar(&short, "short", false, "do everything for a moment only, to see that it works")
-	cmd.Flags().StringVar(&s.dir, "dir", "", "folder `DIR` for the data of the servers (default the system's temporary one)")
+	cmd.Flags().BoolVar(&short, "short", false, "run each benchmark briefly, as a smoke test")
+	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }
 
 func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 	s := suite{extent: usualExtent, place: place{env: env, local: true}}
 	cmd := &cobra.Command{
-		Use: "compare etcd", Short: "Measure lock servers beside etcd", Example: "  gulm_bench compare etcd --rounds 10",
-		Long: `Starts three lock servers and three of etcd on this machine, whose program is found in
-$PATH, and lets both do the same work in turns. Ratios are medians of turns side by
-side, with the least and the most in brackets. etcd is used through its own client
-library (concurrency.Mutex).`,
+		Use: "compare etcd", Short: "Compare the lock servers with etcd", Example: "  gulm_bench compare etcd --rounds 10",
+		Long: `Runs three lock servers and three etcd members on this host, and gives both the same workloads in
+alternating rounds. etcd must be in $PATH and is used through its client library
+(concurrency.Mutex). Ratios are medians of paired rounds, with the minimum and maximum in brackets.`,
 		Args: cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"etcd"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.rounds < 1 || s.slice <= 0 {
@@ -267,8 +266,8 @@ library (concurrency.Mutex).`,
 			return show(env, s.rows, s.print)
 		},
 	}
-	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of turns for each service and work")
-	cmd.Flags().DurationVar(&s.slice, "time", s.slice, "time `D` of a turn")
-	cmd.Flags().StringVar(&s.dir, "dir", "", "folder `DIR` for the data of the servers (default the system's temporary one)")
+	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of rounds per service and workload")
+	cmd.Flags().DurationVar(&s.slice, "time", s.slice, "duration `D` of a round")
+	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }

@@ -28,16 +28,17 @@ func (e *Env) AckCommand(use string) *cobra.Command {
 	yes := false
 	cmd := &cobra.Command{
 		Use:   use,
-		Short: "Confirm by hand that a node is fenced",
-		Long: `Acknowledges the pending fence of NODE: you confirm that the machine is switched off,
-or cut off from the shared disk. Its locks are then released. Your name is recorded.
-The lock servers do not switch the machine on afterwards.`,
+		Short: "Confirm manually that a node is fenced",
+		Long: `Acknowledges the pending fence of NODE. You confirm that the host is powered off or disconnected
+from the shared storage, and its locks are released. If it can still write, data may be corrupted.
+
+Your user name is recorded. The lock servers do not power the host on afterwards.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.acknowledge(cmd.Context(), args[0], yes)
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation: you are sure that the machine cannot write")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation: you have verified that the host cannot write")
 	return cmd
 }
 

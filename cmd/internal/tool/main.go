@@ -32,17 +32,6 @@ const (
 // DefaultTimeout bounds the network time of one command.
 const DefaultTimeout = 10 * time.Second
 
-// ExitHelp documents the exit codes; it belongs at the end of a root command's
-// Long text.
-const ExitHelp = `Exit status:
-  0  success; for status: a master serves, with all lock servers
-  1  failed, or not confirmed
-  2  wrong command line or configuration; no server was called
-  3  no master, no quorum, or no answer within the timeout
-  4  the node does not exist, or no fence of it is pending
-  5  refused by the servers
-  6  of status: a master serves, but a lock server is missing or contradicts the others`
-
 // Env is the environment of a command: its streams and the common flags.
 type Env struct {
 	// Stdin, Stdout and Stderr are the command's streams.
@@ -143,13 +132,13 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, build func(*
 // addFlags adds the common flags to a command and all its subcommands.
 func (e *Env) addFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()
-	flags.StringVar(&e.Config, "config", "", "folder `DIR` of cluster.ccs, nodes.ccs and fence.ccs (default $GULM_CONFIG, else /etc/gulm)")
-	flags.StringSliceVar(&e.Hosts, "server", nil, "lock server to contact first, `HOST[:PORT]` or name; repeatable (default those of the configuration)")
-	flags.BoolVar(&e.JSON, "json", false, "print one JSON object for programs")
-	flags.DurationVar(&e.Timeout, "timeout", DefaultTimeout, "timeout `D` of the whole command")
-	flags.StringVar(&e.Cert, "tls-cert", os.Getenv(EnvCert), "PEM `FILE` of your certificate ($"+EnvCert+")")
-	flags.StringVar(&e.Key, "tls-key", os.Getenv(EnvKey), "PEM `FILE` of its key ($"+EnvKey+")")
-	flags.StringVar(&e.CA, "tls-ca", os.Getenv(EnvCA), "PEM `FILE` of the cluster's CA ($"+EnvCA+")")
+	flags.StringVar(&e.Config, "config", "", "directory `DIR` with cluster.ccs, nodes.ccs and fence.ccs (default $GULM_CONFIG, else /etc/gulm)")
+	flags.StringSliceVar(&e.Hosts, "server", nil, "lock server to contact first, as `HOST[:PORT]`; repeatable (default: from the configuration)")
+	flags.BoolVar(&e.JSON, "json", false, "print JSON instead of text")
+	flags.DurationVar(&e.Timeout, "timeout", DefaultTimeout, "timeout `D` for the whole command")
+	flags.StringVar(&e.Cert, "tls-cert", os.Getenv(EnvCert), "PEM `FILE` with your certificate ($"+EnvCert+")")
+	flags.StringVar(&e.Key, "tls-key", os.Getenv(EnvKey), "PEM `FILE` with its private key ($"+EnvKey+")")
+	flags.StringVar(&e.CA, "tls-ca", os.Getenv(EnvCA), "PEM `FILE` with the cluster's CA ($"+EnvCA+")")
 	_ = root.RegisterFlagCompletionFunc("server", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		return e.ServerNames(), cobra.ShellCompDirectiveNoFileComp
 	})

@@ -21,11 +21,11 @@ var programs = []program{
 	{"lock_gulmd", "cluster lock server"},
 	{"gulm_noded", "node daemon of the cluster lock manager"},
 	{"gulm_tool", "query and control the lock servers"},
-	{"gulm_bench", "measure a cluster lock manager"},
-	{"fence_node", "fence a node by hand"},
-	{"fence_ack_manual", "confirm by hand that a node is fenced"},
+	{"gulm_bench", "benchmark the lock servers"},
+	{"fence_node", "fence a node manually"},
+	{"fence_ack_manual", "confirm manually that a node is fenced"},
 	{"fence_watchdog", "fence agent that waits for the watchdog of a node"},
-	{"fence_pacemaker", "fence agent that lets Pacemaker fence a node"},
+	{"fence_pacemaker", "fence agent that delegates fencing to Pacemaker"},
 }
 
 // pageNames are those of the agents, which are not in PATH. Pacemaker has a page fence_watchdog.

@@ -39,18 +39,18 @@ func Command(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "cert",
 		Example: "  gulm_tool cert issue server/lk1",
-		Short:   "Make, renew, revoke and show certificates",
-		Long: `Makes the certificates by which lock servers, nodes and people know each other. They are
-signed by the CA of the cluster, which is a folder on a machine of your choice:
+		Short:   "Manage the certificate authority and TLS certificates",
+		Long: `Manages the certificates for mutual TLS between lock servers, nodes and administrators. The
+cluster's certificate authority (CA) is a directory on a host of your choice:
 
-  ca.key      the key of the CA: with it any identity can be forged, so it stays there
-  ca.pem      the CA and the revoked certificates, for tls_ca on every machine
-  issued.pem  all certificates that it has issued
+  ca.key      the CA's private key, which can forge any identity; do not distribute it
+  ca.pem      the CA certificate and revocation list, for tls_ca on every host
+  issued.pem  all certificates issued so far
 
-A certificate is named ROLE/NAME: server/lk1 and node/fs01 for machines, admin/anna and
-observer/monitor for people and programs. No lock server is called.`,
+A certificate is named ROLE/NAME: server/lk1 and node/fs01 for hosts, admin/anna and
+observer/monitor for users and scripts. These commands do not contact a lock server.`,
 	}
-	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".", "folder `DIR` of the CA")
+	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".", "CA directory `DIR`")
 	return tool.Group(cmd, env, []func(*tool.Env) *cobra.Command{
 		o.initCommand, o.issueCommand, o.renewCommand, o.revokeCommand, o.showCommand,
 	})
@@ -60,9 +60,8 @@ func (o *certOptions) initCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "init [CLUSTER]",
 		Example: "  gulm_tool cert init farm7",
-		Short:   "Make the CA of a cluster",
-		Long: `Makes the CA of a cluster in a folder without one. Without CLUSTER it is that of the
-configuration.`,
+		Short:   "Create the cluster's CA",
+		Long: `Creates a CA in a directory that has none. CLUSTER defaults to the name in the configuration.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			cluster, err := clusterName(env, args)
@@ -84,16 +83,16 @@ func (o *certOptions) issueCommand(env *tool.Env) *cobra.Command {
 		Use:     "issue ROLE/NAME...",
 		Example: "  gulm_tool cert issue server/lk1 node/fs01 admin/anna",
 		Short:   "Issue certificates with new keys",
-		Long: `Writes a certificate and its key for each ROLE/NAME into the folder of the CA, such as
-node-fs01.pem and node-fs01.key. Move them to their machine, with ca.pem. Files that exist
-are kept, unless --replace is given.`,
+		Long: `Writes a certificate and a private key for each ROLE/NAME to the CA directory, for example
+node-fs01.pem and node-fs01.key. Move both to their host, with a copy of ca.pem. Existing files are
+overwritten only with --replace.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return o.change(env, func(f *caFolder) (*certResult, error) { return f.issue(args, o.valid(certDays), o.replace) })
 		},
 	}
 	o.addDays(cmd, fmt.Sprintf("default %d", certDays))
-	cmd.Flags().BoolVar(&o.replace, "replace", false, "replace files that exist")
+	cmd.Flags().BoolVar(&o.replace, "replace", false, "overwrite existing files")
 	return cmd
 }
 
@@ -102,12 +101,12 @@ func (o *certOptions) renewCommand(env *tool.Env) *cobra.Command {
 		Use:     "renew [ROLE/NAME...]",
 		Example: "  gulm_tool cert renew node/fs01",
 		Short:   "Renew certificates, or the CA",
-		Long: `Writes new certificates for the same keys, such as node-fs01.pem: only that file has to be
-copied to the machine, over the old one. It is used from the next connection on, without a
-restart. Without a name, renews all that end within 30 days or are signed by an earlier CA.
+		Long: `Issues new certificates for the existing keys. Copy each one, for example node-fs01.pem, over the
+old file on its host. New connections use it without a restart. Without arguments, renews every
+certificate that expires within 30 days or was signed by a previous CA.
 
-With "ca" makes a new CA. ca.pem then has both: copy it to every machine first, then renew
-the certificates and copy them, and at last remove the earlier CA with "cert revoke ca".`,
+"cert renew ca" rotates the CA; ca.pem then contains both CAs. First copy it to every host, then
+renew and distribute the certificates, and finally remove the previous CA with "cert revoke ca".`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return o.change(env, func(f *caFolder) (*certResult, error) {
 				if len(args) == 1 && args[0] == caName {
@@ -125,12 +124,12 @@ func (o *certOptions) revokeCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "revoke ROLE/NAME...",
 		Example: "  gulm_tool cert revoke node/fs01",
-		Short:   "Revoke certificates, or earlier CAs",
-		Long: `Adds all certificates of each ROLE/NAME to the revocation list in ca.pem. It counts as soon
-as that file has replaced the old one on the lock servers: they end the connections of the
-revoked names, and a node that uses locks is fenced.
+		Short:   "Revoke certificates, or previous CAs",
+		Long: `Adds all certificates of each ROLE/NAME to the revocation list in ca.pem. The revocation takes
+effect when you copy that file to the lock servers: they close the affected connections, and a
+revoked node that uses locks is fenced.
 
-With "ca" removes all CAs but the newest from ca.pem, and so refuses their certificates.`,
+"cert revoke ca" removes all but the newest CA from ca.pem, which invalidates their certificates.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return o.change(env, func(f *caFolder) (*certResult, error) {
@@ -141,7 +140,7 @@ With "ca" removes all CAs but the newest from ca.pem, and so refuses their certi
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&o.force, "force", false, "remove earlier CAs although certificates need them")
+	cmd.Flags().BoolVar(&o.force, "force", false, "remove previous CAs even if certificates still depend on them")
 	return cmd
 }
 
@@ -149,10 +148,9 @@ func (o *certOptions) showCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show [FILE...]",
 		Example: "  gulm_tool cert show /etc/gulm/tls/node.pem",
-		Short:   "Show what certificates are for, and when they end",
-		Long: `Shows the certificates in PEM files: what they permit, when they end, and whether they are
-revoked, if the files include ca.pem. Without FILE shows the CA and the newest certificate
-of each name that it has issued.`,
+		Short:   "Show the roles and expiry dates of certificates",
+		Long: `Shows what each certificate in the PEM files permits and when it expires. Include ca.pem to see
+whether it is revoked. Without FILE, shows the CA and the newest certificate issued for each name.`,
 		RunE: func(_ *cobra.Command, args []string) error { return showCerts(env, o.dir, args) },
 	}
 }

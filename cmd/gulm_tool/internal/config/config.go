@@ -24,13 +24,13 @@ func Command(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "config",
 		Example: "  gulm_tool config history",
-		Short:   "Show and change the configuration of the running cluster",
-		Long: `Shows and changes the configuration of the running cluster: cluster.ccs, nodes.ccs and
-fence.ccs. The lock servers keep it with its last 20 versions; the files of a server count
-at the first start only. To change it, write it to a folder with pull, edit the files there,
-and apply them. For a new node or server there are gulm_tool node and gulm_tool server.
+		Short:   "Show or change the configuration of the running cluster",
+		Long: `The lock servers replicate the configuration (cluster.ccs, nodes.ccs and fence.ccs) and keep its
+last 20 versions. A server's local files define it only at the first start. To change it, run
+"config pull DIR", edit the files, and run "config apply DIR". To add a node or a lock server, use
+"gulm_tool node" or "gulm_tool server".
 
-Passwords are sealed: "sealed:..." stands for one. It can be applied again, but not read.`,
+Passwords are encrypted and appear as "sealed:...". Such a value can be applied again, but not read.`,
 	}
 	return tool.Group(cmd, env, configSubcommands)
 }
@@ -39,8 +39,8 @@ func configShowCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show [VERSION]",
 		Example: "  gulm_tool config show 7",
-		Short:   "Print the configuration, or an earlier version",
-		Long:    "Prints the three files of the configuration that is in force, or of an earlier VERSION.",
+		Short:   "Print the current configuration or a previous version",
+		Long:    `Prints the three files of the current configuration, or of VERSION.`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := configurer{env: env}
@@ -65,7 +65,7 @@ func configHistoryCommand(env *tool.Env) *cobra.Command {
 		Use:     "history",
 		Example: "  gulm_tool config history",
 		Short:   "List the versions of the configuration",
-		Long:    "Lists the versions of the configuration that are kept, with who applied each, and when.",
+		Long:    `Lists the stored versions of the configuration, who applied each one, and when.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c := configurer{env: env}
@@ -82,9 +82,9 @@ func configDiffCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "diff DIR",
 		Example: "  gulm_tool config diff /etc/gulm",
-		Short:   "Show what the files of a folder would change",
-		Long: `Compares the files in the folder DIR with the configuration that is in force, and says when
-each difference would take effect. Nothing is changed.`,
+		Short:   "Compare a directory with the current configuration",
+		Long: `Shows how the files in DIR differ from the current configuration, and when each change would take
+effect. Nothing is applied.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := readFolder(args[0])
@@ -114,12 +114,12 @@ func configApplyCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "apply DIR",
 		Example: "  gulm_tool config apply /etc/gulm -m \"new password of rackpdu\"",
-		Short:   "Put the files of a folder in force",
-		Long: `Puts the files in the folder DIR in force for all lock servers, after it has shown each change
-with its effect. If one cannot be made, none is. Passwords may be sealed or in clear.
+		Short:   "Apply the configuration files in a directory",
+		Long: `Shows each change and its effect, then applies the files in DIR to all lock servers. Either all
+changes are applied or none. Passwords may be encrypted or in plain text.
 
-Files that were written by gulm_tool config pull name the version from which they were made. They are
-refused if the cluster has a newer one.`,
+Files written by "gulm_tool config pull" record their version, and are rejected if the cluster has a
+newer one.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.applyFolder(cmd.Context(), args[0]) },
 	})
@@ -151,9 +151,8 @@ func configRollbackCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "rollback VERSION",
 		Example: "  gulm_tool config rollback 7",
-		Short:   "Put an earlier version in force again",
-		Long: `Applies the files of an earlier VERSION, with the passwords of that time, as a new version.
-Like apply, it shows each change first.`,
+		Short:   "Restore a previous version of the configuration",
+		Long: `Applies the files and passwords of VERSION as a new version. Like apply, it shows each change first.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			version, err := parseVersion(args[0])
@@ -176,10 +175,10 @@ func configPullCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "pull DIR",
 		Example: "  gulm_tool config pull /etc/gulm",
-		Short:   "Write the configuration to a folder",
-		Long: `Writes the three files of the configuration that is in force to the folder DIR, with mode 0600.
-The last line of each names the version. Files that exist keep their owner and group. If they
-have other settings, they are replaced after a confirmation.`,
+		Short:   "Write the current configuration to a directory",
+		Long: `Writes the three configuration files to DIR. The last line of each records the version. New files
+get mode 0600; existing files keep their owner and group. You are asked for confirmation before
+files with different settings are overwritten.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c := configurer{env: env, yes: yes}

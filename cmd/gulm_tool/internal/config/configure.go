@@ -34,7 +34,7 @@ type configurer struct {
 
 // addFlags adds the flags of a command that changes the configuration.
 func (c *configurer) addFlags(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVarP(&c.comment, "message", "m", "", "`TEXT` for the history")
+	cmd.Flags().StringVarP(&c.comment, "message", "m", "", "`TEXT` to record in the history")
 	cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }

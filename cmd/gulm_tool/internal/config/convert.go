@@ -25,10 +25,10 @@ func ConvertCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "convert FILE DIR",
 		Example: "  gulm_tool convert /etc/cluster/cluster.conf /etc/gulm",
-		Short:   "Convert a cluster.conf of RHEL 4",
-		Long: `Writes cluster.ccs, nodes.ccs and fence.ccs for the cluster.conf FILE into the folder DIR,
-and says what is left to do. It looks up the addresses of the nodes. No file that exists
-is overwritten, and no server is called.`,
+		Short:   "Convert a RHEL 4 cluster.conf",
+		Long: `Converts the cluster.conf FILE to cluster.ccs, nodes.ccs and fence.ccs in DIR, and lists the
+remaining manual steps. It resolves the nodes' host names. It neither overwrites a file nor contacts
+a lock server.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error { return convert(cmd.Context(), env, args[0], args[1]) },
 	}

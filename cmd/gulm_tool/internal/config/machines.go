@@ -32,7 +32,7 @@ type fenceArg struct {
 
 func (m *machineArgs) addFlags(cmd *cobra.Command) *cobra.Command {
 	m.flags = cmd.Flags()
-	cmd.Flags().Var(m, "fence", "fence device `DEVICE`, followed by its parameters for this machine as key=value, or key=- to enter the value; repeat it for further methods, in order")
+	cmd.Flags().Var(m, "fence", "fence device `DEVICE`, followed by this host's parameters as key=value (key=- prompts for the value); repeat for fallback methods, in order")
 	return cmd
 }
 

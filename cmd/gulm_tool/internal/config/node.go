@@ -18,9 +18,9 @@ func NodeCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "node",
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence rackpdu port=7",
-		Short:   "Add, remove, forget and rename nodes while the cluster runs",
-		Long: `Adds, removes and renames nodes in the configuration of the running cluster. No other node
-notices. Each change is a new version of the configuration: see gulm_tool config.`,
+		Short:   "Add, remove, forget or rename nodes online",
+		Long: `Changes the nodes of the running cluster without affecting other nodes. Each change creates a new
+version of the configuration; see "gulm_tool config".`,
 	}
 	return tool.Group(cmd, env, nodeSubcommands)
 }
@@ -31,11 +31,13 @@ func nodeAddCommand(env *tool.Env) *cobra.Command {
 	return machines.addFlags(c.addFlags(&cobra.Command{
 		Use:     "add NAME ADDRESS",
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence bmc ip=192.0.2.124 passwd=-",
-		Short:   "Add a node, which can log in at once",
-		Long: `Adds a node with its address and the fence devices that switch it off. Each --fence names a device of
-fence.ccs, followed by the parameters for this node. Several are tried in their order. Other users
-of this machine may see the command line: with passwd=- the password is asked for, or is the next
-line of standard input.`,
+		Short:   "Add a node",
+		Long: `Adds a node with its address and fence devices. It can log in immediately. Each --fence names a
+device from fence.ccs and is followed by this node's parameters. Several devices are tried in the
+order given.
+
+Other local users may be able to see the command line. With passwd=- the password is prompted for,
+or read from the next line of standard input.`,
 		Args: cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			nodes, err := machines.parse(args)
@@ -57,10 +59,10 @@ func nodeRemoveCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "remove NAME...",
 		Example: "  gulm_tool node remove fs04",
-		Short:   "Remove nodes that are logged out",
-		Long: `Removes nodes from the configuration, and what the lock servers remember of them. A node that is
-logged in, or that has locks or journals left, is refused: log it out first. Its fence devices
-and its certificate stay: see gulm_tool config apply and gulm_tool cert revoke.`,
+		Short:   "Remove logged-out nodes",
+		Long: `Removes nodes from the configuration and from the lock servers' records. The command is rejected for
+a node that is logged in or still has locks or journals. Its fence devices and certificate are left
+in place; see "gulm_tool config apply" and "gulm_tool cert revoke".`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.edit(cmd.Context(), comment("remove node", args), func(src ccs.Source) (_ ccs.Source, err error) {
@@ -80,9 +82,9 @@ func nodeForgetCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "forget NAME...",
 		Example: "  gulm_tool node forget web-17",
-		Short:   "Remove the records of machines that are not in the configuration",
-		Long: `Removes what the lock servers remember of machines that the configuration does not name: those that
-logged in by a pattern of unfenced = [...] and will not come back. They must be logged out.`,
+		Short:   "Delete the records of nodes that are not in the configuration",
+		Long: `Deletes the lock servers' records of hosts that logged in through a pattern in unfenced = [...] and
+will not return. They must be logged out.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now, err := c.fetchOne(cmd.Context(), 0)
@@ -102,9 +104,9 @@ func nodeRenameCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "rename NAME TO",
 		Example: "  gulm_tool node rename fs04 web1",
-		Short:   "Give a node that is logged out another name",
-		Long: `Gives a node another name in the configuration. It must be logged out, and needs a certificate
-with the new name before it logs in again. A lock server cannot be renamed.`,
+		Short:   "Rename a logged-out node",
+		Long: `Renames a node in the configuration. It must be logged out, and needs a certificate with the new
+name before its next login. Lock servers cannot be renamed.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.edit(cmd.Context(), fmt.Sprintf("rename node %s to %s", args[0], args[1]), func(src ccs.Source) (ccs.Source, error) {

@@ -21,10 +21,12 @@ func ServerAddCommand(env *tool.Env) *cobra.Command {
 	return machines.addFlags(c.addFlags(&cobra.Command{
 		Use:     "add NAME ADDRESS",
 		Example: "  gulm_tool server add lk4 192.0.2.14 --fence rackpdu port=4",
-		Short:   "Add lock servers while the cluster runs",
-		Long: `Adds lock servers. Start each with an empty data folder and a certificate of its own: it takes part
-as soon as it has the state. A machine that is a node already needs neither address nor --fence.
-There may be 1, 3, 4 or 5 lock servers, so from one to three name both new ones.`,
+		Short:   "Add lock servers to the running cluster",
+		Long: `Adds lock servers. Start each with an empty data directory and its own certificate; it gets a vote
+once it has caught up. A host that is already a node needs neither ADDRESS nor --fence.
+
+A cluster has 1, 3, 4 or 5 lock servers, so to grow from one to three, name both new servers in one
+command.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			nodes, err := machines.parse(args)
@@ -74,10 +76,12 @@ func ServerRemoveCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "remove NAME...",
 		Example: "  gulm_tool server remove lk4 lk5",
-		Short:   "Remove lock servers while the cluster runs",
-		Long: `Removes lock servers. Each hands over what it does, leaves, and stops; its machine is not fenced, and
-stays a node: see gulm_tool node remove. There may be 1, 3, 4 or 5 lock servers, so from three to
-one name two of them.`,
+		Short:   "Remove lock servers from the running cluster",
+		Long: `Removes lock servers. Each hands over its work, leaves the cluster and exits. Its host is not fenced
+and remains a node; see "gulm_tool node remove".
+
+A cluster has 1, 3, 4 or 5 lock servers, so to shrink from three to one, name two servers in one
+command.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.edit(cmd.Context(), comment("remove lock server", args), func(src ccs.Source) (ccs.Source, error) {
@@ -93,9 +97,10 @@ func ServerMoveCommand(env *tool.Env) *cobra.Command {
 	return c.addFlags(&cobra.Command{
 		Use:     "move NAME ADDRESS",
 		Example: "  gulm_tool server move lk2 192.0.2.42",
-		Short:   "Give a lock server another address",
-		Long: `Changes the address of a lock server, and waits until the server knows it. Restart it at the new address
-then. If it is down, run gulm_tool config pull /etc/gulm on its machine before you start it there.`,
+		Short:   "Change the address of a lock server",
+		Long: `Changes a lock server's address and waits until that server has received the change. Then restart it
+at the new address. If it is down, run "gulm_tool config pull /etc/gulm" on its host before you
+start it.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.moveServer(cmd.Context(), args[0], args[1])

@@ -30,24 +30,23 @@ func Command(env *tool.Env) *cobra.Command {
 		Use:     "locks",
 		Example: "  gulm_tool locks --blocked --lockspace farm7:data",
 		Short:   "List locks, waiting requests and what blocks them",
-		Long: `Lists resources with their locks and waiting requests, as the master knows them.
-Names of resources are bytes, so they are quoted. A lock is called NODE/SESSION/LOCK.
-A waiter without a conflicting holder is queued behind earlier requests.
+		Long: `Lists each resource with its locks and waiting requests, as seen by the master. Resource names are
+arbitrary bytes and are therefore quoted. A lock is identified as NODE/SESSION/LOCK. A waiting
+request with no conflicting holder is queued behind earlier requests.
 
-Files with byte ranges follow; an owner of ranges is NODE/SESSION/NUMBER. Then come
-the wait chains: for each waiting request its blockers, the requests that these wait
-for, and so on to the end, through locks and ranges. Last come all deadlocks of the
-cluster with their cycles.
+Byte-range locks follow, by file; their owners are identified as NODE/SESSION/NUMBER. Next come the
+wait chains, which follow each waiting request through locks and ranges to its root cause. Deadlocks
+and their cycles are listed last.
 
-Locks of cluster file systems, Cluster MD and Cluster LVM are those of the kernel's DLM: each
-node daemon reads them, and they are called NODE/kernel/NUMBER. A node holds such a lock until another
-one wants it, whether a process uses the file or not. --file shows who holds a file.
+Cluster file systems, Cluster MD and Cluster LVM use kernel DLM locks. The node daemons report these
+as NODE/kernel/NUMBER. A node caches such a lock until another node requests it, even if no process
+is using the file. Use --file to find out who holds a file.
 
-With --json prints one object with the keys resources, range_files, truncated, left_out, missing,
-deadlocks (text, node, session, lock) and more_deadlocks; a resource
-has lockspace, name (quoted), name_hex, stands_for, policy, lease_ms and locks; a lock has id, node, session,
-lock, queue, granted, requested, token, age_ms, retained, blocked_by, behind, more_blockers, held_for, owner,
-timeout_ms, cached (perhaps unused), process, pid and program (pid, user, on_end, stopped).`,
+With --json, prints one object with the keys resources, range_files, truncated, left_out, missing,
+deadlocks (text, node, session, lock) and more_deadlocks. A resource has lockspace, name (quoted),
+name_hex, stands_for, policy, lease_ms and locks. A lock has id, node, session, lock, queue,
+granted, requested, token, age_ms, retained, blocked_by, behind, more_blockers, held_for, owner,
+timeout_ms, cached (possibly unused), process, pid and program (pid, user, on_end, stopped).`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req.Prefix = []byte(prefix)
@@ -63,13 +62,13 @@ timeout_ms, cached (perhaps unused), process, pid and program (pid, user, on_end
 	flags := cmd.Flags()
 	flags.StringVar(&req.Lockspace, "lockspace", "", "only lockspace `L`")
 	flags.StringVar(&prefix, "prefix", "", "only resources whose name begins with `P`")
-	flags.StringVar(&file, "file", "", "only locks on the file `PATH` of a cluster file system that is mounted here")
+	flags.StringVar(&file, "file", "", "only locks on `PATH`, a file in a locally mounted cluster file system")
 	cmd.MarkFlagsMutuallyExclusive("file", "lockspace")
 	cmd.MarkFlagsMutuallyExclusive("file", "prefix")
 	flags.BoolVar(&req.Contended, "contended", false, "only resources with waiting requests")
 	flags.BoolVar(&req.Contended, "blocked", false, "the same as --contended")
 	flags.StringVar(&req.Node, "node", "", "only resources on which node `NODE` has a lock or a request")
-	flags.Uint32Var(&req.Limit, "limit", DefaultLimit, "at most `N` resources, 0 for as many as the server lists")
+	flags.Uint32Var(&req.Limit, "limit", DefaultLimit, "at most `N` resources, 0 for the server's maximum")
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func Command(env *tool.Env) *cobra.Command {
 		Use:     "timeouts",
 		Example: "  gulm_tool timeouts explain",
 		Short:   "Explain failover timing",
-		Long:    "Explains how long it takes until the locks of a failed node are granted to others.",
+		Long:    `Explains how long a failed node's locks stay unavailable to other nodes.`,
 	}
 	return tool.Group(cmd, env, []func(*tool.Env) *cobra.Command{explainCommand})
 }
@@ -35,18 +35,18 @@ func explainCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "explain [NODE]",
 		Example: "  gulm_tool timeouts explain fs01 --offline",
-		Short:   "Show the parts of the time from the failure of a node to the grant of its locks",
-		Long: `Shows the parts of the time between the failure of a node (a crash, a power cut or a
-partition) and the grant of its locks to others: each with its best and its worst case
-under the master's settings, the usual case as measured lately, and the settings that
-it depends on. Nodes with equal times share a table. The first sum is for a node that
-fails alone; others are for fence methods that fail as well, and for a master that fails
-with the node or at any moment before the grant.
+		Short:   "Break down the time from a node failure to the release of its locks",
+		Long: `Breaks down the time from a node failure (crash, power loss or network partition) until its locks
+are granted to other nodes. Each phase shows the best and worst case under the master's settings,
+the typical case from recent measurements, and the settings that affect it. Nodes with identical
+times share a table.
 
-With --offline the times follow from the configuration files, and no server is asked.
-With --json prints one object with the keys
-  cluster server settings nodes
-All times are milliseconds, -1 where there is no bound.`,
+The first total assumes that only the node fails. The others add failing fence methods, or a master
+that fails with the node or at any time before the grant.
+
+With --offline, the times are computed from the configuration files alone. With --json, prints one
+object with the keys cluster, server, settings and nodes. Times are in milliseconds; -1 means
+unbounded.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			settings, nodes, err := timeoutsOf(cmd.Context(), env, offline)
@@ -63,7 +63,7 @@ All times are milliseconds, -1 where there is no bound.`,
 			return printTimeouts(env.Stdout, settings, list)
 		},
 	}
-	cmd.Flags().BoolVar(&offline, "offline", false, "read the configuration only, ask no server")
+	cmd.Flags().BoolVar(&offline, "offline", false, "use the configuration files and contact no server")
 	return cmd
 }
 

@@ -23,7 +23,7 @@ func stateCommand(env *tool.Env) *cobra.Command {
 		Use:     "state",
 		Example: "  gulm_tool state save /backup/farm.state",
 		Short:   "Back up the state of the cluster",
-		Long:    `Backs up nodes, locks, fences and journals, for disaster recovery after the loss of all lock server
+		Long: `Backs up nodes, locks, fences and journals, for disaster recovery after the loss of all lock server
 disks.`,
 	}
 	return tool.Group(cmd, env, stateSubcommands)

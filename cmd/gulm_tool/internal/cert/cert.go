@@ -61,8 +61,8 @@ func (o *certOptions) initCommand(env *tool.Env) *cobra.Command {
 		Use:     "init [CLUSTER]",
 		Example: "  gulm_tool cert init farm7",
 		Short:   "Create the cluster's CA",
-		Long: `Creates a CA in a directory that has none. CLUSTER defaults to the name in the configuration.`,
-		Args: cobra.MaximumNArgs(1),
+		Long:    `Creates a CA in a directory that has none. CLUSTER defaults to the name in the configuration.`,
+		Args:    cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			cluster, err := clusterName(env, args)
 			if err != nil {

@@ -152,8 +152,8 @@ func configRollbackCommand(env *tool.Env) *cobra.Command {
 		Use:     "rollback VERSION",
 		Example: "  gulm_tool config rollback 7",
 		Short:   "Restore a previous version of the configuration",
-		Long: `Applies the files and passwords of VERSION as a new version. Like apply, it shows each change first.`,
-		Args: cobra.ExactArgs(1),
+		Long:    `Applies the files and passwords of VERSION as a new version. Like apply, it shows each change first.`,
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			version, err := parseVersion(args[0])
 			if err != nil {

@@ -81,7 +81,7 @@ Exit status:
   5  rejected by the lock servers
   6  status only: a lock server is missing or disagrees with the others
 
-The commands status, run and ctdb-lock describe their own exit statuses.`,
+The help of status and run describes their own exit statuses.`,
 		Example: "  gulm_tool status",
 	}
 	addReplaced(root)

@@ -36,20 +36,20 @@ const (
 	methodsPeriod = 2 * time.Second
 )
 
-const ctdbLong = `Takes the cluster lock of CTDB, and keeps it until CTDB ends it or has ended. CTDB calls it if
-ctdb.conf has, in the section [cluster], the same line on all nodes:
+const ctdbLong = `Acquires the CTDB cluster lock and holds it until CTDB terminates this helper or exits. Put this
+line in the [cluster] section of ctdb.conf on all nodes:
 
   cluster lock = !/usr/bin/gulm_tool ctdb-lock
 
-It needs gulm_noded on this machine, and neither settings nor a certificate. A node that fails while
-it has the lock is fenced before another one gets it. LOCK is its name, ctdb by default: give one if
-several CTDB clusters use the same lock servers.
+It needs a local gulm_noded, but no configuration or certificate. If the holder's node fails, it is
+fenced before another node gets the lock. LOCK is the name of the lock (default ctdb); set it if
+several CTDB clusters share the lock servers.
 
-While the lock servers are unreachable it keeps the lock if every fence method of this node stops the
-machine. Otherwise it exits when the lock is in doubt. It always exits when its session ends.
+During a lock server outage the helper keeps the lock if every fence method of this node stops the
+host. Otherwise it exits when the lock is lost. It always exits when its session ends.
 
-It prints 0 when it has the lock, 1 if another node has it, 2 if the lock servers do not answer within
-10 s, and 3 after any other error.`
+As CTDB expects, it prints 0 once it holds the lock, 1 if another node holds it, 2 if the lock
+servers do not respond within 10 s, and 3 after any other error.`
 
 // CTDBCommand returns the subcommand for CTDB.
 func CTDBCommand(env *tool.Env) *cobra.Command {

@@ -22,16 +22,15 @@ import (
 // usage is shown by --help.
 const usage = `usage: lock_gulmd [options]
 
-The lock server. Without options it reads cluster.ccs, nodes.ccs and fence.ccs
-from the folder named by GULM_CONFIG, or from /etc/gulm, and serves as the server
-that has this host's name.
+The lock server. It reads cluster.ccs, nodes.ccs and fence.ccs from the
+configuration directory, and by default runs as the server with this host's name.
 
-  --config DIR     folder of the configuration
-  --name NAME      serve as this server
-  --check          check and show the effective configuration, and stop
+  --config DIR     configuration directory ($GULM_CONFIG, else /etc/gulm)
+  --name NAME      run as the lock server NAME
+  --check          validate and print the effective configuration, then exit
   --lenient        ` + settings.LenientUsage + `
   --version        show the version
-  --help           show this text
+  --help           show this help
 
 Settings of this daemon, each also as GULM_DATA_DIR and so on, and as data_dir
 and so on in lock_gulmd.toml in the same folder; an option overrides the
@@ -53,9 +52,14 @@ environment, the environment overrides the file:
   --agent-path DIR:DIR              folders of the fence agents
   --heartbeat-timeout, --election-timeout, --leader-lease DURATION   of raft
 
-Signals: TERM or INT stop it cleanly, a second one at once; HUP reloads the
-certificates. Exit status: 0 stopped on request, 1 failed, 2 usage or configuration,
-3 shut down with gulm_tool, or removed from the cluster.
+SIGTERM or SIGINT stops the server cleanly; a second signal stops it immediately.
+SIGHUP reloads the certificates.
+
+Exit status:
+  0  stopped on request
+  1  failed to start, or failed later
+  2  usage or configuration error
+  3  stopped by gulm_tool shutdown, or removed from the cluster
 `
 
 // commandLine is the parsed command line.

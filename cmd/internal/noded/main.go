@@ -34,12 +34,18 @@ const (
 	ExitConfig = 2
 )
 
-const usage = `gulm_noded is the node daemon: it logs this machine in to the lock servers, and local
-programs use their locks over its socket. Settings are options, environment variables
-(GULM_ and the name in capitals) or lines of %s.
+const usage = `gulm_noded is the node daemon. It logs this host in to the lock servers, and local
+applications acquire locks through its Unix socket. Each setting is an option, an environment
+variable (GULM_ and the name in upper case) or a key in %s.
+
+Exit status:
+  0  stopped on request
+  1  failed to start, or failed later
+  2  usage or configuration error
 
 Usage: gulm_noded [OPTIONS]
 
+Flags:
 %s`
 
 // Main runs a node daemon until it is stopped, and returns the exit status.

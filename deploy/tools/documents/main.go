@@ -15,9 +15,11 @@ import (
 )
 
 // installed says where files and folders of the sources are in the folder of documents; see gulm-tools.yaml.
+// The first match counts.
 var installed = []struct{ source, place string }{
 	{"README.md", "README.md"},
 	{"CHANGELOG.md", "NEWS.gz"},
+	{"deploy/docs/README.md", "index.md"},
 	{"deploy/docs/", ""},
 	{"deploy/examples/", "examples/"},
 	{"deploy/monitoring/dashboard.json", "examples/monitoring/dashboard.json"},
@@ -25,6 +27,9 @@ var installed = []struct{ source, place string }{
 	{"deploy/cmap/", "examples/cmap/"},
 	{"proto/gulm/v1", "proto/gulm/v1"},
 }
+
+// internals are the pages for contributors, which are not installed.
+const internals = "deploy/docs/internals"
 
 // link is a link of Markdown, with its text and its target.
 var link = regexp.MustCompile(`\[([^\[\]]*)\]\(([^()\s]+)\)`)
@@ -49,6 +54,10 @@ func write(folder string) error {
 		return err
 	}
 	for _, name := range append(names, "README.md") {
+		place, ok := placeOf(name)
+		if !ok {
+			continue
+		}
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return err
@@ -56,7 +65,7 @@ func write(folder string) error {
 		if strings.HasSuffix(name, ".md") {
 			text = []byte(strings.ReplaceAll(relink(path.Dir(name), string(text)), "deploy/examples/", "examples/"))
 		}
-		if err := os.WriteFile(filepath.Join(folder, path.Base(name)), text, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(folder, place), text, 0o644); err != nil {
 			return err
 		}
 	}
@@ -71,16 +80,26 @@ func relink(folder, text string) string {
 		if file == "" || strings.Contains(file, "://") {
 			return whole
 		}
-		source := path.Join(folder, file)
-		for _, x := range installed {
-			if below, found := strings.CutPrefix(source, x.source); found {
-				place := x.place + below
-				if anchor != "" {
-					place += "#" + anchor
-				}
-				return "[" + m[1] + "](" + place + ")"
-			}
+		place, ok := placeOf(path.Join(folder, file))
+		if !ok {
+			return m[1]
 		}
-		return m[1]
+		if anchor != "" {
+			place += "#" + anchor
+		}
+		return "[" + m[1] + "](" + place + ")"
 	})
+}
+
+// placeOf returns where a source file is installed, and false if it is not.
+func placeOf(source string) (string, bool) {
+	if strings.HasPrefix(source+"/", internals+"/") {
+		return "", false
+	}
+	for _, x := range installed {
+		if below, found := strings.CutPrefix(source, x.source); found {
+			return x.place + below, true
+		}
+	}
+	return "", false
 }

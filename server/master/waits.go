@@ -18,8 +18,8 @@ const (
 	spareDeadlines = 4096
 )
 
-// wakeups wakes the loops that watch waiting requests: those with an owner, a timeout,
-// or in a lock set; and the one that releases many locks.
+// wakeups wakes the loops that watch waiting requests: those with an owner or a
+// timeout; and the one that releases many locks.
 type wakeups struct{ deadlines, deadlocks, releases chan struct{} }
 
 func newWakeups() wakeups {

@@ -14,7 +14,7 @@ import (
 )
 
 // timingDocument has a table of all rules with a time in them.
-const timingDocument = "deploy/docs/timing.md"
+const timingDocument = "deploy/docs/internals/timers.md"
 
 // timedPackages are those of which each constant with a time in it is in the table.
 var timedPackages = []string{"proto/timing", "server/master", "client", "fence"}

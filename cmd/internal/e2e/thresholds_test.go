@@ -25,7 +25,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// The tests named TestThresholds_* cross the thresholds of deploy/docs/thresholds.md. This file has their cluster.
+// The tests named TestThresholds_* cross the thresholds of deploy/docs/internals/thresholds.md. This file has their cluster.
 
 // scenarioLimit only ends a scenario that hangs. The longest takes about two minutes.
 const scenarioLimit = 8 * time.Minute

@@ -7,7 +7,7 @@ agents() {
 	step "agents: IPMI, SCSI and a hypervisor by ssh, in the sandbox of lock_gulmd.service"
 	devices >"$dir/share/devices"
 	fence_devices >"$dir/share/agents"
-	# As operations.md asks for fence_scsi.
+	# As fencing.md asks for fence_scsi.
 	on fs1 'bash -ex /share/devices && cd /etc/systemd/system && cp lock_gulmd.service agents.service && mkdir -p agents.service.d
 		printf "[Service]\n%s\n" Type=oneshot Restart=no SuccessExitStatus= ExecStart= "ExecStart=/bin/bash -ex /share/agents" \
 			AmbientCapabilities=CAP_SYS_RAWIO SupplementaryGroups=disk >agents.service.d/agents.conf

@@ -37,22 +37,29 @@ func (t *Table) rejectsLock(o *session, flags Flags) bool {
 
 // keepsReserve reports whether the rest of a limit is kept from the node of a session.
 func (t *Table) keepsReserve(o *session, used int, limit uint64) bool {
-	return t.level >= 2 && inReserve(used, limit) && t.heldByNode(o.id.Node) >= t.share()
+	if t.level < 2 || !inReserve(used, limit) {
+		return false
+	}
+	// Counting the holders costs most, and is rarely needed: one node usually has far more or far less than any share.
+	held := t.heldByNode(o.id.Node)
+	return held >= t.shareAmong(1) || held >= t.shareAmong(len(t.sessions)) && held >= t.share()
 }
 
-// holders returns the nodes that have locks, sorted.
-func (t *Table) holders() (nodes []string) {
+// holders counts the nodes that have locks.
+func (t *Table) holders() int {
+	nodes := map[string]bool{}
 	for i := range t.sessions {
 		if o := &t.sessions[i]; o.locks.count > 0 {
-			nodes = append(nodes, o.id.Node)
+			nodes[o.id.Node] = true
 		}
 	}
-	slices.Sort(nodes)
-	return slices.Compact(nodes)
+	return len(nodes)
 }
 
 // share returns how many locks and ranges a node must have to be kept from the reserve, at least 1.
-func (t *Table) share() int { return max(1, t.records()/max(2, len(t.holders())+1)) }
+func (t *Table) share() int { return t.shareAmong(t.holders()) }
+
+func (t *Table) shareAmong(holders int) int { return max(1, t.records()/max(2, holders+1)) }
 
 // heldByNode counts the locks and ranges of all sessions of a node.
 func (t *Table) heldByNode(node string) (held int) {

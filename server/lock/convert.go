@@ -41,6 +41,7 @@ func (t *Table) Convert(s Session, req ConvertRequest) Reply {
 	if t.releasing > 0 {
 		t.releaseDue(resource)
 	}
+	t.endTriesBeforeUpgrade(slot, req.Mode)
 	since := t.lastToken
 	c := candidate{slot: slot, mode: req.Mode, flags: req.Flags, isNew: true}
 	if t.canGrant(resource, &c) == noObstacle {

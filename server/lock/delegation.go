@@ -1,6 +1,8 @@
 package lock
 
 import (
+	"math"
+
 	"lock_gulmd/proto/spans"
 	"lock_gulmd/server/reason"
 )
@@ -49,6 +51,16 @@ func (t *Table) ReleaseEarlier(s Session, lockspace uint32, before ID) Reply {
 		return released
 	}, nil))
 	return reply
+}
+
+// servedRoom returns how many ranges a session may serve in a lockspace, besides the first of each file. The table learns of them
+// too late to refuse them, so all sessions there together get no more than the reserve's part of what is free.
+func (t *Table) servedRoom(lockspace uint32) uint32 {
+	if t.limits.Locks == 0 {
+		return math.MaxInt32
+	}
+	free := t.limits.Locks - min(uint64(t.records()), t.limits.Locks)
+	return uint32(min(free/reservePart/uint64(max(1, len(t.space(lockspace).Members))), math.MaxInt32))
 }
 
 // checkDelegation refuses a request for a range of a file that is delegated to another session. It

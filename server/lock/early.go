@@ -22,7 +22,7 @@ func (t *Table) EarlyCallbacks(s Session, id ID, lockspace uint32, name []byte, 
 	} else if own = t.findLock(s, id); own != 0 {
 		resource = t.locks.Get(own).resource
 	}
-	if resource == 0 {
+	if resource == 0 || !t.wouldWait(resource, &candidate{slot: own, mode: mode, flags: flags, isNew: true}) {
 		return events
 	}
 
@@ -34,4 +34,12 @@ func (t *Table) EarlyCallbacks(s Session, id ID, lockspace uint32, name []byte, 
 		}
 	}
 	return events
+}
+
+// wouldWait reports whether a request could neither be granted, in its own mode or an alternative one, nor be refused as a deadlock.
+func (t *Table) wouldWait(resource uint32, c *candidate) bool {
+	if t.canGrant(resource, c) == noObstacle {
+		return false
+	}
+	return c.slot == 0 || c.flags&(NoQueue|ConvDeadlk|NoDlckWt) != 0 || !t.conversionDeadlock(c.slot)
 }

@@ -16,6 +16,9 @@ func TestEarlyCallbacks(t *testing.T) {
 	}{
 		{PR, 0, EX, 0, "[{1 1 EX}]"},
 		{PR, 0, PR, 0, "[]"},
+		{PR, 0, CW, 0, "[{1 1 CW}]"},
+		{PR, 0, CW, AltPR, "[]"},
+		{PW, 0, CW, AltPR, "[{1 1 CW}]"},
 		{PR, Cached, EX, 0, "[]"},
 		{PR, NoCallbacks, EX, 0, "[]"},
 		{PR, 0, EX, NoQueue, "[]"},

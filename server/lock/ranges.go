@@ -117,18 +117,24 @@ func (t *Table) RangeUnlock(s Session, req RangeRequest) Reply {
 
 // RangeTest says what keeps a range from being granted at once: Granted without a
 // token if nothing does, TryFailed with Conflicts otherwise, of which it returns
-// MaxConflicts at most; or Refused with Invalid, NoLockspace, or InUse as by RangeLock.
+// MaxConflicts at most; or Refused with Invalid, NoLockspace, or InUse as by RangeLock. From level 2 on, Granted for a file that is
+// delegated to the session has servedRoom plus one as its Number.
 func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 	if _, why := t.checkRange(s, &req, RangeFlock); why != reason.None {
 		return refuse(why)
 	}
-	if _, why := t.checkDelegation(s, &req); why != reason.None {
+	delegated, why := t.checkDelegation(s, &req)
+	if why != reason.None {
 		return refuse(why)
 	}
 	skip := int(min(req.Skip, 1<<30))
 	found, more := t.ranges.Test(req.owner(s), req.file(), req.Span, skip, MaxConflicts)
 	if len(found) == 0 && skip == 0 {
-		return Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}
+		reply := Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}
+		if delegated && t.level >= 2 {
+			reply.Number = 1 + t.servedRoom(req.Lockspace)
+		}
+		return reply
 	}
 	return Reply{Outcome: Refused, Reason: reason.TryFailed, Conflicts: found, More: more}
 }

@@ -21,7 +21,8 @@ func (l *lockRecord) mayBeUnused() bool {
 }
 
 // awaitsAnswer reports whether a request with NoQueue is kept from being granted by locks that may
-// be unused, and by nothing else. Others that wait for an answer do not count.
+// be unused, and by nothing else. Others that wait for an answer do not count; from level 2 on it waits behind them, also if no lock
+// blocks it.
 func (t *Table) awaitsAnswer(resource uint32, c *candidate) bool {
 	if resource == 0 || t.retained.Frozen {
 		return false
@@ -35,7 +36,7 @@ func (t *Table) awaitsAnswer(resource uint32, c *candidate) bool {
 		return false
 	}
 
-	blocked := false
+	blocked := t.level >= 2 && r.contention != 0
 	unused := t.eachHolder(r, func(slot uint32, l *lockRecord) bool {
 		if slot == c.slot || !t.blocks(l, c.mode, c.flags) {
 			return true
@@ -72,10 +73,34 @@ func (t *Table) InUse(s Session, id ID) Reply {
 	return Reply{Outcome: Noted}
 }
 
+// MayBeUnused revokes InUse: the lock has Cached again. Below level 2 it is InUse.
+func (t *Table) MayBeUnused(s Session, id ID) Reply {
+	if invariants {
+		defer t.mustHold()
+	}
+	slot := t.findLock(s, id)
+	if slot == 0 || t.level < 2 {
+		return t.InUse(s, id)
+	}
+	t.locks.Mut(slot).flags |= Cached
+	return Reply{Outcome: Noted}
+}
+
 // countInUse takes Cached from a lock, and refuses the requests that have waited to know that.
 func (t *Table) countInUse(slot uint32) {
 	t.locks.Mut(slot).flags &^= Cached
 	t.endTries(slot)
+}
+
+// endTriesBeforeUpgrade takes a conversion to a stronger mode for the answer that a lock is in use, from level 2 on. A converting try
+// that still waited would make that conversion a deadlock.
+func (t *Table) endTriesBeforeUpgrade(slot uint32, mode Mode) {
+	l := t.locks.Get(slot)
+	at := t.resources.Get(l.resource).contention
+	if t.level >= 2 && at != 0 && t.contentions.Get(at).tries > 0 && l.mayBeUnused() && claimsMore(mode, l.granted) {
+		t.endTries(slot)
+		t.grant(l.resource)
+	}
 }
 
 // endTries refuses the queued requests with NoQueue that a lock which is in use keeps from being

@@ -179,6 +179,9 @@ func (s *State) request(session lock.Session, req *Request) lock.Reply {
 	case OpCancel:
 		return s.locks.Cancel(session, req.Lock)
 	case OpInUse:
+		if req.Flags&lock.Cached != 0 {
+			return s.locks.MayBeUnused(session, req.Lock)
+		}
 		return s.locks.InUse(session, req.Lock)
 	case OpJoin:
 		return s.join(session, req)

@@ -124,13 +124,15 @@ const (
 	Op_OP_RANGE_LOCK Op = 8
 	// Unlocks the bytes of the range that the owner holds.
 	Op_OP_RANGE_UNLOCK Op = 9
-	// GRANTED if the range is free, else TRY_FAILED with `conflicts`.
+	// GRANTED if the range is free, else TRY_FAILED with `conflicts`. From level 2 on, GRANTED for a file that is delegated
+	// to the session has a `number`: the session may serve one range less than that in the lockspace, besides the first of each file.
 	Op_OP_RANGE_TEST Op = 10
 	// Unlocks all ranges of the owner in the file, and cancels its requests there; without a
 	// name, in all files of the lockspace.
 	Op_OP_RANGE_CLOSE Op = 11
 	// Answers a blocking callback for `lock`, which was taken with FLAG_CACHED: it is in use, and will be
-	// unlocked. NOTED. Requests with FLAG_NOQUEUE that wait for the answer are refused.
+	// unlocked. NOTED. Requests with FLAG_NOQUEUE that wait for the answer are refused. From level 2 on, FLAG_CACHED
+	// revokes that answer.
 	Op_OP_IN_USE Op = 12
 	// Views of a lockspace under POLICY_FENCE, see ViewEvent. ENTER_VIEW makes the session a member: NOTED.
 	// Repeated, it tells the present phase again. IN_USE if another session of the node is a member,

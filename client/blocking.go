@@ -9,15 +9,14 @@ type callback struct {
 	done func()
 	// result is the call that has ended, nil for others.
 	result *call
-	// gives: Cache.OnGiveBack is to be called, before the lock is weakened to the mode left.
-	gives bool
-	left  Mode
+	// held and left are the arguments of Cache.OnGiveBack; held is NL for others.
+	held, left Mode
 	// number is that of a call of OnBlocking.
 	number uint64
 }
 
 // isBlocking reports whether OnBlocking is to be called.
-func (c *callback) isBlocking() bool { return c.result == nil && !c.gives && c.done == nil }
+func (c *callback) isBlocking() bool { return c.result == nil && c.held == NL && c.done == nil }
 
 // callbackQueue has the callbacks in the order of what they are about, OnBlocking at most once for each
 // lock, and after its results. The node's lock protects it.
@@ -76,8 +75,8 @@ func (n *Node) runCallbacks(ctx context.Context) {
 		switch {
 		case c.done != nil:
 			c.done()
-		case c.gives:
-			l.space.cache.callGiveBack(l.claim, c.left)
+		case c.held != NL:
+			l.space.cache.callGiveBack(l.claim, c.held, c.left)
 		case c.result != nil:
 			l.space.onResult(l, l.resultOf(ctx, c.result))
 		case blocks && ctx.Err() == nil:

@@ -17,7 +17,8 @@ import (
 //
 // A program with KeepLocks cannot use it: locks that nothing uses would stay with the node after its end.
 //
-// Requests with flags, an owner or a value block go to the servers as ever, and so does an Unlock with flags.
+// Requests for NL, or with flags or an owner, go to the servers as ever, and their locks are not kept. Nor is a lock that is unlocked with
+// flags. The servers count a kept lock as held; deploy/docs/client.md lists where that shows.
 type Cache struct {
 	// Size is how many unused locks are kept, DefaultCacheSize by default. The one that was not used for the
 	// longest time is given back first.
@@ -28,10 +29,14 @@ type Cache struct {
 	// Hold is for how long after a grant by the servers a lock stays with the node although others want it, 0 by
 	// default, one second at most: then two nodes in turn do more than one thing for each message.
 	Hold time.Duration
-	// OnGiveBack, if not nil, is called before a lock that is not used is given back: write or forget what was kept
-	// under it. held is the mode of the lock, left the one that the node keeps, NL for none. The goroutine of
-	// JoinOptions.OnBlocking makes the calls, which delay Leave and Logout. There is none when the servers end the session,
-	// or after Unlock with flags.
+	// OnGiveBack, if not nil, is called before the node gives up a mode in which a caller has unlocked the lock: write or
+	// forget what was kept under it. held is that mode, left the one that the node keeps, NL for none. A later caller may be
+	// using the lock meanwhile, in a weaker mode or in Convert.
+	//
+	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Logout, other requests for the resource, and
+	// conversions of the lock that strengthen it or read the value block; so callbacks must not wait for those. There is no
+	// call when the servers end the session, or for LeaveForce and Withdraw. A caller that weakens its lock with Convert, or
+	// unlocks it with flags, writes its own changes before that.
 	OnGiveBack func(name string, held, left Mode)
 }
 
@@ -49,6 +54,8 @@ const (
 	// localLimit is how long a caller waits for one of the same node before its request goes to the servers, where
 	// everyone can see it.
 	localLimit = 50 * time.Millisecond
+	// roomLimit is how long a request that a limit has refused waits for the node to give back what it keeps.
+	roomLimit = time.Second
 	// maxPassed is how many callers of this node may get a lock that another node waits for.
 	maxPassed = 64
 	// idleParts is how many times the unused locks are looked at within Cache.Idle.
@@ -115,14 +122,20 @@ type cachedLock struct {
 	weakened uint64
 	// round of the cache in which it became unused.
 	round uint32
-	// need is the mode that its caller has asked for, if the node holds a stronger one, else NL.
-	need Mode
+	// used is the mode of its caller, NL while it has none; see callerMode.
+	used Mode
+	// owed covers the modes in which callers have unlocked it since the last OnGiveBack. The servers' mode always covers it. It is NL
+	// without an OnGiveBack.
+	owed Mode
 	// wanted is the mode that others want, NL for none.
 	wanted Mode
-	// returning: OnGiveBack is being called for it, or the ranges of its file are being told.
+	// returning: OnGiveBack is being called for it, or the ranges of its file are being told. returned, if not nil, is closed after OnGiveBack.
 	returning bool
+	returned  chan struct{}
 	// toldInUse: the servers know that it is in use, and expect its UNLOCK.
 	toldInUse bool
+	// final: no further caller gets it, since the servers know more of it than a new lock would tell them, or its mode is not known.
+	final bool
 }
 
 // notCached is for all locks that the node does not keep, and is never changed.
@@ -139,20 +152,21 @@ func newCache(ls *Lockspace, options *Cache) *cache {
 }
 
 // mayCache reports whether a request for a new lock can be answered from the cache.
-func mayCache(mode Mode, options []Option) bool {
-	if len(options) > 0 {
-		if ask := gather(options); ask.flags != 0 || ask.owner != 0 {
-			return false
-		}
+func mayCache(mode Mode, ask terms) bool {
+	if ask.flags != 0 || ask.owner != 0 || ask.number != 0 || ask.hasTimeout && ask.write(&gulmv1.Request{}) != nil {
+		return false
 	}
 	return mode.valid() && mode != NL
 }
 
-// take returns a lock that the node has, or nil if the servers have to be asked.
-func (c *cache) take(ctx context.Context, name string, mode Mode, flags Flag) (*Lock, error) {
+// take returns a lock that the node has, or nil if the servers have to be asked. With mayWait it waits for other callers of the node.
+func (c *cache) take(ctx context.Context, name string, mode Mode, mayWait bool) (*Lock, error) {
+	if ctx.Err() != nil {
+		return nil, nil // the request fails as without a cache
+	}
 	n := c.space.node
 	n.mu.Lock()
-	l, wait := c.find(name, mode, flags)
+	l, wait := c.find(name, mode, mayWait)
 	n.mu.Unlock()
 	if wait != nil {
 		l = c.await(ctx, name, wait)
@@ -163,26 +177,26 @@ func (c *cache) take(ctx context.Context, name string, mode Mode, flags Flag) (*
 
 	// The node may have been stopped: what it holds counts once a master has confirmed that it is alive.
 	if err := n.live.wait(ctx); err != nil {
-		l.giveUp()
+		_ = l.Unlock() // fails only when the session is over
 		return nil, l.wrap("lock", err)
 	}
 	return l, nil
 }
 
 // find takes an unused lock, or waits for one that another caller of the node has or has requested.
-func (c *cache) find(name string, mode Mode, flags Flag) (*Lock, *localWait) {
+func (c *cache) find(name string, mode Mode, mayWait bool) (*Lock, *localWait) {
 	in := c.names[name]
 	if in == nil || c.space.node.err != nil || c.space.phase != spaceJoined {
 		return nil, nil
 	}
 	for i := len(in.unused) - 1; i >= 0; i-- {
-		if l := in.unused[i]; join(l.mode, mode) == l.mode {
+		if l := in.unused[i]; covers(l.mode, mode) {
 			c.unlist(l)
 			return c.pass(l, mode), nil
 		}
 	}
 
-	if flags&noQueue != 0 || in.first == nil || !in.first.mayPassOn(mode) {
+	if !mayWait || in.first == nil || !in.first.mayPassOn(mode) {
 		return nil, nil
 	}
 	wait := &localWait{mode: mode, ready: make(chan *Lock, 1)}
@@ -193,15 +207,11 @@ func (c *cache) find(name string, mode Mode, flags Flag) (*Lock, *localWait) {
 // mayPassOn reports whether a request of another caller can wait for this lock: it gets all that it wants with it,
 // and could not have it before.
 func (l *claim) mayPassOn(mode Mode) bool {
-	held := l.mode
+	held, used := l.mode, l.callerMode()
 	if l.call != nil {
-		held = l.call.mode
+		held, used = l.call.mode, l.call.mode
 	}
-	used := held
-	if l.need != NL {
-		used = l.need
-	}
-	return l.in.passed < maxPassed && join(held, mode) == held && used.conflicts(mode)
+	return l.in.passed < maxPassed && !l.final && covers(held, mode) && used.conflicts(mode)
 }
 
 // await waits for another caller of the node, for a while. It returns nil if the servers have to be asked.
@@ -254,34 +264,9 @@ func (c *cache) run(ctx context.Context) {
 	}
 }
 
-// callGiveBack calls OnGiveBack for a lock, and gives it back.
-func (c *cache) callGiveBack(l *claim, left Mode) {
-	n := c.space.node
-	n.mu.Lock()
-	held := l.mode
-	n.mu.Unlock()
-	c.OnGiveBack(l.name, held, left)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	c.finishGiveBack(l, left)
-}
-
 // Reused reports whether the node has held the lock since a caller unlocked it (JoinOptions.Cache): what was read
 // under it then is still as it was.
 func (l *Lock) Reused() bool { return l.reused }
-
-// giveCacheBack gives back the locks for which OnGiveBack must be called, and reports whether there are any.
-func (n *Node) giveCacheBack() (some bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, ls := range n.spaces {
-		if ls.cache != nil && ls.cache.OnGiveBack != nil {
-			ls.cache.giveAllBack()
-			some = some || ls.abandoned > 0
-		}
-	}
-	return some
-}
 
 // unusedLocks returns how many locks no caller uses.
 func (n *Node) unusedLocks() (all uint64) {
@@ -291,14 +276,4 @@ func (n *Node) unusedLocks() (all uint64) {
 		}
 	}
 	return all
-}
-
-// shedCaches gives back all locks that are not used, since the servers hold too many.
-func (n *Node) shedCaches() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, ls := range n.spaces {
-		ls.cache.giveAllBack()
-		ls.delegations.giveBack(false)
-	}
 }

@@ -21,8 +21,15 @@ func (c *cache) begin(l *claim) {
 }
 
 // granted notes a grant by the servers.
-func (c *cache) granted(l *claim) {
-	l.need, l.in.passed = NL, 0
+func (c *cache) granted(l *claim, request *call) {
+	l.used, l.in.passed = l.mode, 0
+	if request.leavesSurplus {
+		l.used = request.mode
+		c.answerLater(l, 0)
+	}
+	if !l.mode.conflicts(l.wanted) {
+		l.wanted = NL
+	}
 	if c.Hold > 0 {
 		l.until = time.Since(c.began) + c.Hold
 	}
@@ -73,13 +80,10 @@ func (c *cache) pass(l *claim, mode Mode) *Lock {
 	to.claim, to.reused = l, true
 	to.held.Store(true)
 
-	l.later, l.phase = to, lockHeld
-	if l.need = NL; mode != l.mode {
-		l.need = mode
-	}
+	l.later, l.phase, l.used = to, lockHeld, mode
 	c.space.locks++
 	l.in.first = l
-	if l.wanted != NL {
+	if l.wanted != NL && mode.conflicts(l.wanted) {
 		l.blockedMode, l.blocks = l.wanted, true
 		l.passBlocked()
 	}
@@ -92,33 +96,44 @@ func (l *claim) endUse() {
 	user.held.Store(false)
 	user.lastToken = l.token
 	l.blocks, l.blockedMode = false, NL
-	l.lockExtras = &noExtras
+	if !l.final { // else no caller follows, and this one may still read its value block
+		l.lockExtras = &noExtras
+	}
 }
 
-// keep takes a lock back from a caller, and reports false if it must be unlocked: others have asked for it.
-func (c *cache) keep(l *claim) bool {
-	in := l.in
-	if l.mode == NL {
-		return false
+// unlock takes a lock back from its caller, and reports false if it has to be released at once. done, unless nil, is called when other
+// nodes can rely on the unlock.
+func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Reply, error)) bool {
+	if flags == 0 && c.OnGiveBack != nil {
+		l.owed = join(l.owed, l.callerMode())
 	}
-	if in.first == l && len(in.waiters) > 0 && in.passed < maxPassed && !l.toldInUse {
-		if l.wanted != NL {
-			in.passed++
-		}
-		if next := in.waiters[0].mode; join(l.mode, next) == l.mode {
-			l.endUse()
-			in.answer(0, c.pass(l, next))
-			in.sendOn()
-			return true
-		}
+	l.final = l.final || flags != 0 || l.mode == NL
+	if !l.final && !l.returning && c.passOn(l) {
+		answerUnlock(done)
+		return true
 	}
-	leaves := l.toldInUse || l.wanted != NL && (l.until == 0 || time.Since(c.began) >= l.until)
-	if leaves && c.OnGiveBack == nil {
+	leaves := l.final || l.wanted != NL && (l.until == 0 || time.Since(c.began) >= l.until)
+	if leaves && l.owed == NL && !l.returning {
 		return false
 	}
 
+	switch unlocked := asUnlock(done); {
+	case flags != 0 && l.callerMode() >= PW: // the write must not wait for OnGiveBack
+		c.revokeInUse(l, nil)
+		left := l.owed
+		if l.returning {
+			left = l.mode
+		}
+		l.weakenCached(left, flags, value, unlocked)
+	case !c.revokeInUse(l, unlocked):
+		answerUnlock(done)
+	}
 	l.endUse()
-	in.end(l)
+	l.in.end(l)
+	if l.returning { // finishGiveBack goes on
+		l.phase, l.used = lockUnused, NL
+		return true
+	}
 	c.list(l)
 	if leaves {
 		c.giveBack(l, NL)
@@ -126,6 +141,42 @@ func (c *cache) keep(l *claim) bool {
 		c.giveBack(c.oldestUnused(), NL)
 	}
 	return true
+}
+
+// passOn gives a lock to the next caller that waits for it, and reports false if there is none, or others come first.
+func (c *cache) passOn(l *claim) bool {
+	in := l.in
+	if in.first != l || len(in.waiters) == 0 || in.passed >= maxPassed || !covers(l.mode, in.waiters[0].mode) {
+		return false
+	}
+	if l.wanted != NL {
+		in.passed++
+	}
+	l.endUse()
+	in.answer(0, c.pass(l, in.waiters[0].mode))
+	in.sendOn()
+	return true
+}
+
+// answerUnlock completes an unlock that needs no request.
+func answerUnlock(done func(*gulmv1.Reply, error)) {
+	if done != nil {
+		done(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_UNLOCKED}, nil)
+	}
+}
+
+// asUnlock lets the reply to another request complete an unlock.
+func asUnlock(done func(*gulmv1.Reply, error)) func(*gulmv1.Reply, error) {
+	if done == nil {
+		return nil
+	}
+	return func(reply *gulmv1.Reply, err error) {
+		if err != nil || reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED {
+			done(reply, err)
+			return
+		}
+		answerUnlock(done)
+	}
 }
 
 // sendOn lets those waiters ask the servers that have nothing to wait for here, such as readers beside a reader.
@@ -141,7 +192,7 @@ func (in *cachedName) sendOn() {
 
 // list adds a lock to those that are not used.
 func (c *cache) list(l *claim) {
-	l.phase, l.need, l.round = lockUnused, NL, c.round
+	l.phase, l.used, l.round = lockUnused, NL, c.round
 	l.in.unused = append(l.in.unused, l)
 	c.unused++
 	if l == c.newest {
@@ -193,105 +244,18 @@ func (c *cache) oldestUnused() *claim {
 	return c.oldest
 }
 
-// askFor notes that others want the lock in a mode, and reports whether its caller has to know that.
-func (c *cache) askFor(l *claim, mode Mode) bool {
-	l.wanted = join(l.wanted, mode)
-	switch {
-	case l.returning:
-		return false
-	case l.need != NL && l.call == nil && !l.need.conflicts(l.wanted):
-		c.weaken(l, l.need)
-		return false
-	case l.phase == lockUnused && l.until == 0:
-		c.giveBack(l, l.leaves())
-		return false
-	}
-	at := time.Now().Add(answerDelay)
-	if until := c.began.Add(l.until); at.Before(until) {
-		at = until
-	}
-	c.asked = append(c.asked, askedLock{l, at})
-	signal(c.wake)
-	return l.phase != lockUnused
-}
-
-// leaves returns the strongest mode that the node can keep beside what others want.
-func (l *claim) leaves() Mode {
-	for m := l.mode; m > NL; m-- {
-		if join(l.mode, m) == l.mode && !m.conflicts(l.wanted) {
-			return m
-		}
-	}
-	return NL
-}
-
-// giveBack weakens a lock that is not used, or unlocks it with the mode NL.
-func (c *cache) giveBack(l *claim, left Mode) {
-	c.unlist(l)
-	c.unlink(l)
-	c.space.abandoned++
-	if c.OnGiveBack == nil {
-		c.finishGiveBack(l, left)
-		return
-	}
-	l.returning = true
-	c.space.node.callbacks.push(callback{lock: l.user(), gives: true, left: left})
-}
-
-// finishGiveBack does that after OnGiveBack.
-func (c *cache) finishGiveBack(l *claim, left Mode) {
-	l.returning = false
-	if c.space.node.err != nil {
-		return
-	}
-	if l.in == nil { // it was forgotten meanwhile
-		c.space.removeAbandoned()
-		return
-	}
-	if left == NL || left.conflicts(l.wanted) {
-		l.release(0, nil, func(*gulmv1.Reply, error) { c.space.removeAbandoned() })
-		return
-	}
-	c.space.removeAbandoned()
-	c.weaken(l, left)
-	c.list(l)
-}
-
-// forget drops a lock that is not used, and that the servers end by themselves.
-func (c *cache) forget(l *claim) {
-	if !l.returning {
-		c.unlist(l)
-	}
-	l.remove()
-}
-
-// weaken gives up a part of what a lock claims.
-func (c *cache) weaken(l *claim, left Mode) {
-	l.mode, l.need, l.wanted = left, NL, NL
-	c.space.node.pipe.push(&request{
-		msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(left)},
-		done: func(reply *gulmv1.Reply, _ error) { l.weakened = reply.GetToken() },
-	})
-}
-
 // settle answers for the locks that others have wanted for long enough, gives back those that were not used for long,
 // and returns when to look again.
 func (c *cache) settle(now time.Time) time.Time {
-	var later []askedLock
-	for _, a := range c.asked {
-		l := a.lock
-		switch {
-		case l.in == nil || l.wanted == NL || l.toldInUse || l.returning:
-		case now.Before(a.at):
-			later = append(later, a)
-		case l.phase == lockUnused:
-			c.giveBack(l, l.leaves())
-		default:
-			l.toldInUse = true
-			c.space.node.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+	asked := c.asked
+	c.asked = nil
+	for _, a := range asked {
+		if now.Before(a.at) {
+			c.asked = append(c.asked, a)
+		} else {
+			c.answer(a.lock)
 		}
 	}
-	c.asked = later
 
 	if !now.Before(c.nextRound) {
 		c.round++
@@ -302,17 +266,10 @@ func (c *cache) settle(now time.Time) time.Time {
 		c.space.delegations.settle(c.round)
 	}
 	next := c.nextRound
-	for _, a := range later {
+	for _, a := range c.asked {
 		if a.at.Before(next) {
 			next = a.at
 		}
 	}
 	return next
-}
-
-// giveAllBack gives back all locks that are not used.
-func (c *cache) giveAllBack() {
-	for c != nil && c.unused > 0 {
-		c.giveBack(c.oldestUnused(), NL)
-	}
 }

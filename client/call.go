@@ -20,6 +20,8 @@ type call struct {
 	queued bool
 	// sharesPlace: see places.go.
 	sharesPlace bool
+	// leavesSurplus: only the caller's mode changes, and the request is for the mode that the servers have; see prepareConversion.
+	leavesSurplus bool
 	// abandoned: its caller has returned, and the request is being withdrawn.
 	abandoned bool
 	// hopeless gets an error if the request could only wait for a lock that this process has forgotten.
@@ -44,7 +46,7 @@ func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
 
 // accepts reports whether a grant of this mode can belong to the call.
 func (c *call) accepts(mode Mode) bool {
-	return mode == c.mode || mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
+	return mode == Mode(c.req.msg.GetMode()) || mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
 }
 
 // weakestResult returns the mode that a lock in mode held has at least, however the conversion
@@ -94,7 +96,7 @@ func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*
 	}
 }
 
-// startCall queues a LOCK or CONVERT request. While an abandoned one is being withdrawn it
+// startCall queues a LOCK or CONVERT request. While an abandoned one is being withdrawn, or OnGiveBack comes first, it
 // returns nil and what is closed when that has ended.
 func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (c *call, busy <-chan struct{}, err error) {
 	n := l.space.node
@@ -111,8 +113,16 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	if busy, err := l.checkReady(c); busy != nil || err != nil {
 		return nil, busy, err
 	}
+	l.noteGulmHold()
 	ask.flags |= l.gulmValueFlag(mode)
 	c.flags = ask.flags
+	if l.in != nil {
+		if mode, busy = l.space.cache.prepareConversion(l.claim, c); busy != nil {
+			return nil, busy, nil
+		}
+		l.final = l.final || ask.flags&^noQueue != 0 || ask.owner != 0
+		ask.flags = c.flags
+	}
 	msg := &gulmv1.Request{Op: op, Mode: gulmv1.Mode(mode)}
 	if err := ask.write(msg); err != nil {
 		return nil, nil, err
@@ -361,7 +371,7 @@ func (l *claim) grantCall(c *call, mode Mode, token uint64) {
 		l.lockedBy = c.req.msg.GetSeq()
 	}
 	if l.in != nil {
-		l.space.cache.granted(l)
+		l.space.cache.granted(l, c)
 	}
 	l.user().held.Store(true) // before endCall: the caller continues without the node's lock
 	l.endCall(c, nil)

@@ -30,6 +30,11 @@ type delegations struct {
 	// files has at most so many.
 	files map[string]*file
 	most  int
+	// off: files do not serve ranges first come, first served.
+	off bool
+	// extra counts the served ranges but the first of each file, for which the servers count its delegation. room is how many the servers
+	// have allowed with the last delegation, less those that were given back since.
+	extra, room int
 	// round is that of the cache.
 	round uint32
 }
@@ -42,11 +47,12 @@ func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
 }
 
 // find returns the file of this name if it is delegated to this node, or a channel that is closed when that is known. With
-// ask the caller has to ask for the delegation. One that releases never has to: that would delay it by two round trips.
+// ask the caller has to ask for the delegation. One that releases neither asks nor waits: its ctx might end meanwhile, and the
+// servers have all ranges of a file that is not delegated.
 func (d *delegations) find(name string, releases bool) (f *file, asked <-chan struct{}, ask bool) {
 	f = d.files[name]
 	switch {
-	case f == nil && (releases || len(d.files) >= d.most || len(spans.Delegation(name)) > maxName):
+	case f == nil && (releases || d.off || len(d.files) >= d.most || len(spans.Delegation(name)) > maxName):
 		return nil, nil, false
 	case f == nil:
 		f = &file{space: d.space, name: name, held: map[RangeOwner]spans.List{}}
@@ -54,9 +60,11 @@ func (d *delegations) find(name string, releases bool) (f *file, asked <-chan st
 	case f.lock != nil:
 		f.round = d.round
 		return f, nil, false
+	case releases:
+		return nil, nil, false
 	case f.asked != nil:
 		return nil, f.asked, false
-	case releases || time.Now().Before(f.next):
+	case time.Now().Before(f.next):
 		return nil, nil, false
 	}
 	f.asked = make(chan struct{})
@@ -90,12 +98,20 @@ func (ls *Lockspace) cacheSize() int {
 func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*slot, *file, error) {
 	name, flags := string(msg.GetName()), Flag(msg.GetFlags())
 	releases := msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK || msg.GetOp() == gulmv1.Op_OP_RANGE_CLOSE
+	lock := ls.lockForRequest
+	if releases {
+		lock = ls.lockForRelease
+	}
 	for {
-		slot, err := ls.lockForRequest(ctx)
+		slot, err := lock(ctx)
 		if err != nil || name == "" || flags&rangeFlock != 0 {
 			return slot, nil, err
 		}
 		f, asked, ask := ls.delegations.find(name, releases)
+		if asked == nil && f != nil && !f.hasRoomFor(msg) {
+			f.overflow()
+			f, asked, ask = ls.delegations.find(name, releases)
+		}
 		if asked == nil {
 			return slot, f, nil
 		}
@@ -117,9 +133,9 @@ func (f *file) request(ctx context.Context) {
 	ls := f.space
 	l := ls.delegationLock(f.name, f)
 	err := l.request(ctx, gulmv1.Op_OP_LOCK, EX, terms{flags: noQueue | cached})
-	held := err == nil
+	held, room := err == nil, 0
 	if held { // the servers may still have ranges there, also of this node
-		err = ls.askAboutRange(ctx, f.name)
+		room, err = ls.askAboutRange(ctx, f.name)
 	}
 
 	n := ls.node
@@ -131,6 +147,7 @@ func (f *file) request(ctx context.Context) {
 	case n.err != nil || held && l.phase != lockHeld:
 	case err == nil && !l.blocks:
 		f.lock, f.round = l.claim, ls.delegations.round
+		ls.delegations.room = room
 		ls.locks-- // it is not the caller's
 		return
 	case held:
@@ -143,34 +160,55 @@ func (f *file) request(ctx context.Context) {
 	}
 }
 
-// askAboutRange returns nil if no owner has a range of the file.
-func (ls *Lockspace) askAboutRange(ctx context.Context, name string) error {
+// askAboutRange fails if an owner has a range of the file. It returns the new delegations.room.
+func (ls *Lockspace) askAboutRange(ctx context.Context, name string) (room int, err error) {
 	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_TEST, name, Range{Owner: ofNode, End: MaxOffset, Kind: RangeWrite}, 0)
-	if err == nil {
-		_, err = ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	if reply.GetNumber() == 0 { // below level 2
+		return maxSpans, err
+	}
+	return int(reply.GetNumber() - 1), err
 }
 
 // giveBack leaves a file to the servers. They are told its ranges first, those that are held before those that wait.
-func (f *file) giveBack() {
+func (f *file) giveBack() { f.giveBackThen(func() {}) }
+
+// overflow gives a file back so that the servers check its next range against their limit. They check none while the file is delegated,
+// so requests for ranges wait until the unlock is queued.
+func (f *file) overflow() {
+	returned := make(chan struct{})
+	f.asked = returned
+	f.giveBackThen(func() {
+		f.asked = nil
+		close(returned)
+	})
+}
+
+// giveBackThen is giveBack, and calls done when all ranges are answered.
+func (f *file) giveBackThen(done func()) {
 	ls, l := f.space, f.lock
 	n := ls.node
 	f.lock, f.next = nil, time.Now().Add(sharedTime)
 	l.returning = true
 	ls.abandoned++
 
-	left := 1
+	left, refused := 1, false
 	told := func(reply *gulmv1.Reply, err error) {
 		if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
-			if n.err == nil {
+			if refused = true; n.err == nil {
 				n.log.Error("servers have not taken a byte range: the file stays with this node", "resource", f.name, "err", err)
 			}
+		}
+		if left--; left > 0 {
 			return
 		}
-		if left--; left == 0 && l.phase == lockHeld {
+		if !refused && l.phase == lockHeld {
 			l.releaseUnused()
 		}
+		done()
 	}
 	for owner, held := range f.held {
 		for _, s := range held {
@@ -185,6 +223,8 @@ func (f *file) giveBack() {
 		n.pipe.push(c.req)
 	}
 	clear(f.held)
+	ls.delegations.extra -= extraSpans(f.spans)
+	ls.delegations.room -= extraSpans(f.spans) // the servers have that much less
 	f.waiting, f.spans = nil, 0
 	told(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED}, nil)
 }

@@ -19,8 +19,8 @@ type file struct {
 	name  string
 	// lock is held while the file is delegated to this node, else nil.
 	lock *claim
-	// asked is closed when it is known whether the file is delegated, nil if no caller asks for that. It is not
-	// asked before next.
+	// asked is closed when it is known whether the file is delegated, nil if no caller asks for that and the file has not just
+	// overflowed. It is not asked before next.
 	asked chan struct{}
 	next  time.Time
 	// round of the cache in which it was used.
@@ -33,6 +33,28 @@ type file struct {
 }
 
 func (f *file) isUnused() bool { return f.spans+len(f.waiting) == 0 }
+
+// extraSpans returns what a file with so many ranges adds to delegations.extra.
+func extraSpans(count int) int { return max(count-1, 0) }
+
+// hasRoomFor reports whether the node may serve the ranges that a request would add.
+func (f *file) hasRoomFor(msg *gulmv1.Request) bool {
+	d := &f.space.delegations
+	to := spans.New(msg.GetRangeStart(), msg.GetRangeEnd(), spans.Nothing)
+	switch op := msg.GetOp(); {
+	case d.extra+2 <= d.room: // no request adds more
+		return true
+	case op == gulmv1.Op_OP_RANGE_LOCK && msg.GetMode() == RangeRead.mode():
+		to.Mode = spans.Read
+	case op == gulmv1.Op_OP_RANGE_LOCK:
+		to.Mode = spans.Write
+	case op != gulmv1.Op_OP_RANGE_UNLOCK:
+		return true
+	}
+	before := f.held[RangeOwner(msg.GetRangeOwner())]
+	more := extraSpans(f.spans+len(before.Set(to))-len(before)) - extraSpans(f.spans)
+	return more <= 0 || d.extra+more <= d.room
+}
 
 // spanOf and rangeOf convert ranges.
 func spanOf(r Range) spans.Span {
@@ -74,7 +96,9 @@ func (f *file) grant(c *rangeCall) {
 func (f *file) set(owner RangeOwner, to spans.Span) {
 	before := f.held[owner]
 	after := before.Set(to)
-	f.spans += len(after) - len(before)
+	count := f.spans + len(after) - len(before)
+	f.space.delegations.extra += extraSpans(count) - extraSpans(f.spans)
+	f.spans = count
 	if len(after) == 0 {
 		delete(f.held, owner)
 	} else {

@@ -49,12 +49,17 @@ func (ls *Lockspace) removeLocks(mask []byte, err error) (ends []context.CancelC
 		if l.space != ls || !matches(mask, l.name) {
 			continue
 		}
+		if l.in != nil && l.hasSurplus() && l.owed == NL && !l.returning {
+			ls.cache.giveBack(l, NL) // or the servers would invalidate its value block, or retain it
+		}
 		if l.phase == lockUnused {
 			ls.cache.forget(l)
+		}
+		if l.phase == lockGone {
 			continue
 		}
 
-		abandoned := l.returning || l.phase == lockRequested && l.call.abandoned
+		abandoned := l.file != nil && l.returning || l.phase == lockRequested && l.call.abandoned
 		if l.call != nil {
 			l.endCall(l.call, err)
 		}

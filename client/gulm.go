@@ -55,7 +55,7 @@ var gulmFlags = [...]struct {
 // A holder has one lock on a key. A sub-id other than 0 is the owner of its locks, so it
 // should be one process or thread; see WithOwner.
 //
-// The value block of a key takes part while the node holds it; see Hold.
+// Every grant delivers the key's value block. Only a node that holds the block writes it; see Hold.
 type Gulm struct {
 	space *Lockspace
 	// locks has the lock of each holder, from its first request until it is gone. The
@@ -209,9 +209,10 @@ func (l *Lock) Sub() uint64 {
 // never written, or if a node failed that could have written it. Hold may be repeated to read
 // the block again.
 //
-// While the node holds the block, Lock.Value of its holders returns it as it was when they
-// got their state, and what Lock.SetValue was given is written when a holder leaves Exclusive.
-// Otherwise Lock.Value is nil and nothing is written.
+// Lock.Value of a holder returns the block as it was when the holder got its state, whichever
+// node holds it. It is nil if this node does not hold the block and the block is all zeros and
+// valid, as one that does not exist; and from Unhold until the holder's next state. What
+// Lock.SetValue was given is written when a holder leaves Exclusive while its node holds the block.
 //
 // The block exists as long as any lock on the key, of any node: it may outlive the last
 // Unhold. Errors as for Lock; ErrBusy during another Hold of the key.
@@ -269,6 +270,28 @@ func (l *claim) gulmValueFlag(next Mode) Flag {
 		return 0
 	}
 	return Value
+}
+
+// noteGulmHold records, at a request of a holder, with which lock the node holds the value block.
+func (l *claim) noteGulmHold() {
+	if l.holder == nil {
+		return
+	}
+	l.hold = nil
+	if hold := l.space.gulm.locks[gulmHolder{key: l.name, block: true}]; hold != nil {
+		l.hold = hold.claim
+	}
+}
+
+// gulmHasValue reports whether a holder has a value block. The servers do not tell a block of zeros from none.
+func (l *claim) gulmHasValue() bool {
+	switch {
+	case l.space.gulm.holdsBlock(l.name):
+		return true
+	case l.hold != nil:
+		return false // Unhold has ended it
+	}
+	return l.status&ValueNotValid != 0 || slices.ContainsFunc(l.value, func(b byte) bool { return b != 0 })
 }
 
 // holdsBlock reports whether the node holds the value block of a key.

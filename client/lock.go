@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -60,6 +61,7 @@ type claim struct {
 // lockExtras is what few locks have. Change it after ownExtras only.
 type lockExtras struct {
 	holder *gulmHolder // nil unless a Gulm keeps the lock
+	hold   *claim      // with which the node held the value block at the holder's last request, nil for none
 	file   *file       // whose delegation it is, nil for others
 	// value comes with grants. toWrite is from SetValue, nil unless SetValue was called since the last write.
 	value, toWrite []byte
@@ -99,17 +101,27 @@ func (l *Lock) isKept() bool { return l.phase == lockUnused || l.user() != l }
 
 // lockOrTake takes a lock that the node has kept, or a new one.
 func (ls *Lockspace) lockOrTake(ctx context.Context, name string, mode Mode, flags Flag, options []Option) (*Lock, error) {
-	if ls.cache != nil && mayCache(mode, options) {
-		if l, err := ls.cache.take(ctx, name, mode, flags); l != nil || err != nil {
+	ask := gather(options)
+	if ls.cache != nil && mayCache(mode, ask) {
+		// The servers measure a timeout, so such a request does not wait here.
+		if l, err := ls.cache.take(ctx, name, mode, flags&noQueue == 0 && !ask.hasTimeout); l != nil || err != nil {
 			return l, err
 		}
 		flags |= cached
 	}
-	return ls.lock(ctx, name, mode, gather(options).with(flags))
+	return ls.lock(ctx, name, mode, ask.with(flags))
 }
 
 // lock takes a new lock.
 func (ls *Lockspace) lock(ctx context.Context, name string, mode Mode, ask terms) (*Lock, error) {
+	l, err := ls.lockOnce(ctx, name, mode, ask)
+	if errors.Is(err, ErrLimit) && ls.node.makeRoom(ctx) {
+		return ls.lockOnce(ctx, name, mode, ask)
+	}
+	return l, err
+}
+
+func (ls *Lockspace) lockOnce(ctx context.Context, name string, mode Mode, ask terms) (*Lock, error) {
 	l, err := ls.newLock(name, ask)
 	if err == nil {
 		err = l.request(ctx, gulmv1.Op_OP_LOCK, mode, ask)
@@ -199,10 +211,7 @@ func (l *Lock) Mode() Mode {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	held := l.mode
-	if l.need != NL {
-		held = l.need
-	}
+	held := l.callerMode()
 	switch {
 	case l.isKept():
 		return NL

@@ -127,7 +127,7 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 	ls = &Lockspace{node: n, name: name, onBlocking: opts.OnBlocking, onResult: opts.OnResult, valueLen: opts.ValueLen, answered: make(chan struct{}), queued: map[string][]*claim{}}
 	n.spaces[name] = ls
 	if ls.cache = newCache(ls, opts.Cache); ls.cache != nil {
-		ls.delegations = delegations{space: ls, files: map[string]*file{}}
+		ls.delegations = delegations{space: ls, files: map[string]*file{}, off: opts.FairRanges}
 		if n.firstLock == 0 { // else ReleaseEarlier comes first
 			ls.delegations.most = ls.cacheSize()
 		}
@@ -327,6 +327,11 @@ func (ls *Lockspace) removeAbandoned() {
 func (n *Node) awaitAbandoned(ctx context.Context) {
 	ctx, cancel := withMinimum(ctx, logoutMinimum)
 	defer cancel()
+	n.awaitNoneAbandoned(ctx)
+}
+
+// awaitNoneAbandoned is awaitAbandoned without the minimum.
+func (n *Node) awaitNoneAbandoned(ctx context.Context) {
 	for {
 		none := n.firstAbandoned()
 		if none == nil {
@@ -379,6 +384,19 @@ func (ls *Lockspace) lockForRequest(ctx context.Context) (*slot, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ls.lockWith(slot)
+}
+
+// lockForRelease is lockForRequest for a request that goes on after ctx has ended: it takes no slot then.
+func (ls *Lockspace) lockForRelease(ctx context.Context) (*slot, error) {
+	taken, err := ls.node.takeSlot(ctx)
+	if err != nil {
+		taken = &slot{node: ls.node, none: true}
+	}
+	return ls.lockWith(taken)
+}
+
+func (ls *Lockspace) lockWith(slot *slot) (*slot, error) {
 	ls.node.mu.Lock()
 	if err := ls.checkJoined(); err != nil {
 		slot.unlock()

@@ -171,7 +171,7 @@ type JoinOptions struct {
 	// FairRanges grants byte ranges first come, first served: a free range is not granted either while an
 	// earlier request that conflicts waits. Without it only held ranges conflict, as on Linux, and readers
 	// may keep a writer waiting. It counts when the lockspace is created, and only between owners that hold
-	// nothing.
+	// nothing. With a Cache, set it in every session: no file is delegated then.
 	FairRanges bool
 	// ValueLen is the length of value blocks in bytes, 1 to 255. 0 means that of the lockspace, 32 for a
 	// new one.

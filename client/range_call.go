@@ -35,6 +35,14 @@ func (ls *Lockspace) rangeLock(ctx context.Context, name string, r Range, flags 
 	ask := gather(options)
 	ctx, cancel := ask.limit(ctx)
 	defer cancel()
+	token, err := ls.rangeLockOnce(ctx, name, r, flags, ask)
+	if errors.Is(err, ErrLimit) && ls.node.makeRoom(ctx) {
+		return ls.rangeLockOnce(ctx, name, r, flags, ask)
+	}
+	return token, err
+}
+
+func (ls *Lockspace) rangeLockOnce(ctx context.Context, name string, r Range, flags Flag, ask terms) (uint64, error) {
 	c, err := ls.startRangeCall(ctx, name, r, flags, ask)
 	if err == nil {
 		err = c.await(ctx)

@@ -197,6 +197,8 @@ func (p *pipeline) failAll(err error) {
 type slot struct {
 	node *Node
 	used bool
+	// none: it stands in for a slot, for a request that must not wait.
+	none bool
 }
 
 // takeSlot waits for a free slot. The caller defers releaseUnused.
@@ -217,12 +219,12 @@ func (n *Node) takeSlot(ctx context.Context) (*slot, error) {
 // use gives the slot to a request, for its field hasSlot. The reply releases it.
 func (s *slot) use() bool {
 	s.used = true
-	return true
+	return !s.none
 }
 
 // releaseUnused releases the slot unless a request uses it.
 func (s *slot) releaseUnused() {
-	if !s.used {
+	if !s.used && !s.none {
 		<-s.node.pipe.slots
 	}
 }

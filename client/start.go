@@ -100,7 +100,7 @@ func (l *Lock) InUse() {
 func (l *Lock) StartUnlock(flags ...Flag) error {
 	err := l.checkResults()
 	if err == nil {
-		err = l.unlock(union(flags), func(reply *gulmv1.Reply, err error) {
+		err = l.unlock(union(flags), false, func(reply *gulmv1.Reply, err error) {
 			ended := &call{err: checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)}
 			l.space.node.callbacks.push(callback{lock: l, result: ended})
 		})

@@ -10,6 +10,9 @@ import (
 // unlockFlags are the flags of Unlock.
 const unlockFlags = Value | SpoilValue
 
+// forceUnlock changes no result. The master delays the unlock of an NL lock to share a log entry, unless it has a flag.
+const forceUnlock = Flag(gulmv1.Flag_FLAG_FORCEUNLOCK)
+
 // Unlock unlocks the lock. It does not wait for the servers; all later requests reach them
 // after it. With Value, a lock in PW or EX writes the value block (see SetValue), with
 // SpoilValue it marks the block as not valid. Other flags are ErrInvalid.
@@ -18,7 +21,7 @@ const unlockFlags = Value | SpoilValue
 // ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid
 // the lock is still held.
 func (l *Lock) Unlock(flags ...Flag) error {
-	if err := l.unlock(union(flags), nil); err != nil {
+	if err := l.unlock(union(flags), false, nil); err != nil {
 		return l.wrap("unlock", err)
 	}
 	return nil
@@ -28,7 +31,7 @@ func (l *Lock) Unlock(flags ...Flag) error {
 // it returns ctx's error, and the request goes on.
 func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
 	answered := make(chan error, 1)
-	err := l.unlock(union(flags), func(reply *gulmv1.Reply, err error) {
+	err := l.unlock(union(flags), true, func(reply *gulmv1.Reply, err error) {
 		answered <- checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)
 	})
 	if err == nil {
@@ -45,9 +48,9 @@ func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
 }
 
 // unlock queues the request to unlock, for whose reply done is called unless it is nil, and ends
-// the lock's context.
-func (l *Lock) unlock(flags Flag, done func(*gulmv1.Reply, error)) error {
-	endContext, err := l.startUnlock(flags, done)
+// the lock's context. awaited says that a caller blocks until the reply.
+func (l *Lock) unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) error {
+	endContext, err := l.startUnlock(flags, awaited, done)
 	if endContext != nil {
 		endContext(ErrUnlocked)
 	}
@@ -56,7 +59,7 @@ func (l *Lock) unlock(flags Flag, done func(*gulmv1.Reply, error)) error {
 
 // startUnlock queues the request to unlock. It returns what ends the lock's context, to be
 // called without the node's lock, or nil if there is no context.
-func (l *Lock) startUnlock(flags Flag, done func(*gulmv1.Reply, error)) (context.CancelCauseFunc, error) {
+func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) (context.CancelCauseFunc, error) {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,14 +76,6 @@ func (l *Lock) startUnlock(flags Flag, done func(*gulmv1.Reply, error)) (context
 		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
 
-	endContext := l.cancel
-	if l.in != nil && l.call == nil && flags == 0 && l.value == nil && l.toWrite == nil && l.space.cache.keep(l.claim) {
-		l.space.locks--
-		if done != nil {
-			done(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_UNLOCKED}, nil)
-		}
-		return endContext, nil
-	}
 	if l.mode == EX {
 		flags |= l.gulmValueFlag(NL)
 	}
@@ -91,35 +86,51 @@ func (l *Lock) startUnlock(flags Flag, done func(*gulmv1.Reply, error)) (context
 
 	if l.call != nil { // the servers get its CANCEL before the UNLOCK
 		l.endCall(l.call, gulmerr.ErrCanceled)
+		if l.in != nil {
+			l.final = true
+		}
+	}
+	endContext := l.cancel
+	l.space.locks--
+	if l.in != nil && l.space.cache.unlock(l.claim, flags, value, done) {
+		return endContext, nil
+	}
+	if l.callerMode() < PW && l.hasSurplus() {
+		flags, value = 0, nil // the servers would take it for a writer
+	}
+	if awaited && l.mode == NL {
+		flags |= forceUnlock
 	}
 	l.release(flags, value, done)
-	l.space.locks--
 	return endContext, nil
 }
 
-// release removes the lock and queues its UNLOCK. The servers refuse a value that is too long
-// for the lockspace, whose length may not be known here. The lock must not stay held for that:
-// it is unlocked without the value, which is marked as not valid.
+// release removes the lock and queues its UNLOCK.
 func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.remove()
-	push := func(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
-		l.space.node.pipe.push(&request{done: done, lockedBy: l.lockedBy, msg: &gulmv1.Request{
-			Op: gulmv1.Op_OP_UNLOCK, Lock: l.number, Flags: uint32(flags), Value: value,
-		}})
-	}
-	if len(value) == 0 {
-		push(flags, nil, done)
-		return
-	}
+	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK}, flags, value, done)
+}
 
-	push(flags, value, func(reply *gulmv1.Reply, err error) {
-		if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {
-			push(SpoilValue, nil, nil)
+// pushWrite queues an UNLOCK or a weakening CONVERT, which may write the value block. The servers refuse a value that is too long
+// for the lockspace, whose length may not be known here. The lock must not stay held for that: the request is repeated without the
+// value, which is marked as not valid.
+func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
+	r := &request{msg: msg, done: done}
+	if msg.GetOp() == gulmv1.Op_OP_UNLOCK {
+		r.lockedBy = l.lockedBy
+	}
+	if len(value) > 0 {
+		r.done = func(reply *gulmv1.Reply, err error) {
+			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {
+				l.pushWrite(&gulmv1.Request{Op: msg.GetOp(), Mode: msg.GetMode()}, SpoilValue, nil, nil)
+			}
+			if done != nil {
+				done(reply, err)
+			}
 		}
-		if done != nil {
-			done(reply, err)
-		}
-	})
+	}
+	l.space.node.pipe.push(r)
 }
 
 // reasonInvalid is the reason that refuses an UNLOCK for its value.

@@ -49,7 +49,7 @@ func (l *Lock) Status() Status {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l.isKept() {
+	if l.user() != l {
 		return 0
 	}
 	return l.status
@@ -62,7 +62,7 @@ func (l *Lock) Value() []byte {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l.isKept() || l.holder != nil && !l.space.gulm.holdsBlock(l.name) {
+	if l.user() != l || l.holder != nil && !l.gulmHasValue() {
 		return nil
 	}
 	return slices.Clone(l.value)

@@ -1,0 +1,238 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// The servers may hold a cached lock in a stronger mode than its caller uses, and an unused lock has no caller at all. This file gives the
+// surplus back before it can change a result: when another request needs it, before a conversion, and when the node leaves.
+
+// covers reports whether mode a allows all that b does.
+func covers(a, b Mode) bool { return join(a, b) == a }
+
+// callerMode returns the mode in which a caller has the lock, NL if it is unused.
+func (l *claim) callerMode() Mode {
+	if l.in == nil {
+		return l.mode
+	}
+	return meet(l.used, l.mode)
+}
+
+func (l *claim) hasSurplus() bool { return l.callerMode() != l.mode }
+
+// askFor notes that others want the lock in a mode, and reports whether its caller has to know that.
+func (c *cache) askFor(l *claim, mode Mode) bool {
+	if l.call == nil && !l.mode.conflicts(mode) {
+		return false // it was weakened meanwhile
+	}
+	l.wanted = join(l.wanted, mode)
+	inTheWay := l.callerMode().conflicts(mode) || l.call != nil && l.call.mode.conflicts(mode)
+	switch {
+	case l.returning: // the servers ask again after the conversion
+	case inTheWay || l.call != nil || l.phase == lockUnused && l.until != 0:
+		c.answerLater(l, max(answerDelay, l.until-time.Since(c.began)))
+	default:
+		c.answer(l)
+	}
+	return inTheWay
+}
+
+func (c *cache) answerLater(l *claim, delay time.Duration) {
+	c.asked = append(c.asked, askedLock{l, time.Now().Add(delay)})
+	signal(c.wake)
+}
+
+// answer gives back what no caller uses of a lock, or tells the servers that all of it is in use.
+func (c *cache) answer(l *claim) {
+	switch {
+	case l.in == nil || l.returning || l.wanted == NL && !l.final:
+	case l.phase == lockUnused:
+		c.giveBack(l, l.leaves())
+	case l.hasSurplus() && l.call != nil:
+		c.answerLater(l, answerDelay) // the conversion's grant would overwrite the weaker mode
+	case l.hasSurplus():
+		c.giveBack(l, l.callerMode())
+	case l.wanted != NL && !l.toldInUse:
+		l.toldInUse, l.final = true, true
+		c.space.node.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+	}
+}
+
+// revokeInUse lets tries wait for the lock again, as they must while only OnGiveBack delays its return. It reports whether a request was
+// needed. Servers below level 2 ignore it.
+func (c *cache) revokeInUse(l *claim, done func(*gulmv1.Reply, error)) bool {
+	if !l.toldInUse {
+		return false
+	}
+	l.toldInUse = false
+	c.space.node.pipe.push(&request{done: done, msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number, Flags: uint32(cached)}})
+	return true
+}
+
+// leaves returns the strongest mode that the node can keep beside what others want.
+func (l *claim) leaves() Mode {
+	for m := l.mode; m > NL; m-- {
+		if covers(l.mode, m) && !m.conflicts(l.wanted) {
+			return m
+		}
+	}
+	return NL
+}
+
+// giveBack keeps a lock in the mode left only, or in that of its caller. The lock is not returning.
+func (c *cache) giveBack(l *claim, left Mode) {
+	if l.phase == lockUnused {
+		c.unlist(l)
+		c.unlink(l)
+	}
+	c.space.abandoned++
+	if covers(left, l.owed) {
+		c.finishGiveBack(l, left)
+		return
+	}
+	held := l.owed
+	l.owed, l.returning = meet(held, left), true
+	c.space.node.callbacks.push(callback{lock: l.user(), held: held, left: l.owed})
+}
+
+// callGiveBack calls OnGiveBack for a lock, and gives it back.
+func (c *cache) callGiveBack(l *claim, held, left Mode) {
+	c.OnGiveBack(l.name, held, left)
+	n := c.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l.returning = false
+	if l.returned != nil {
+		close(l.returned)
+		l.returned = nil
+	}
+	if n.err == nil {
+		c.finishGiveBack(l, left)
+	}
+}
+
+// finishGiveBack tells the servers. During OnGiveBack the lock's caller may have converted or unlocked it.
+func (c *cache) finishGiveBack(l *claim, left Mode) {
+	answered := func(*gulmv1.Reply, error) { c.space.removeAbandoned() }
+	left = join(join(left, l.owed), l.callerMode())
+	switch {
+	case l.in == nil: // it was forgotten meanwhile
+	case l.phase != lockUnused && (l.call != nil || left == l.mode):
+		c.answerLater(l, answerDelay)
+	case l.phase != lockUnused:
+		l.weakenCached(left, 0, nil, answered)
+		return
+	case l.owed == NL && (left == NL || l.final):
+		l.release(0, nil, answered)
+		return
+	case l.final:
+		c.list(l)
+		c.giveBack(l, NL)
+	default:
+		l.weakenCached(left, 0, nil, answered)
+		c.list(l)
+		return
+	}
+	c.space.removeAbandoned()
+}
+
+// weakenCached converts a lock to a mode that it covers, without a new token for its caller. The servers ask again for requests that
+// still wait.
+func (l *claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	l.mode, l.wanted = left, NL
+	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left)}, flags, value, func(reply *gulmv1.Reply, err error) {
+		l.weakened = max(l.weakened, reply.GetToken())
+		if done != nil {
+			done(reply, err)
+		}
+	})
+}
+
+// prepareConversion makes a conversion mean to the servers what it means to its caller, and returns the mode to request. While OnGiveBack
+// has to return first, it returns what is closed then.
+func (c *cache) prepareConversion(l *claim, conversion *call) (mode Mode, busy <-chan struct{}) {
+	used := l.callerMode()
+	least := conversion.weakestResult(used)
+	onlyServersWrite := used < PW && l.mode >= PW
+	reads := conversion.mode == used && conversion.flags&Value != 0
+	if covers(used, conversion.mode) && (l.returning || !covers(least, l.owed)) && (!reads || !onlyServersWrite) {
+		// OnBlocking may weaken a lock, and must not wait for OnGiveBack, which its own goroutine calls. So the servers keep their mode.
+		if onlyServersWrite {
+			conversion.flags &^= Value | SpoilValue
+		}
+		conversion.leavesSurplus = true
+		c.revokeInUse(l, nil)
+		return l.mode, nil
+	}
+
+	if !l.returning && (l.hasSurplus() || !covers(least, l.owed)) {
+		c.giveBack(l, least)
+	}
+	if l.returning && l.returned == nil {
+		l.returned = make(chan struct{})
+	}
+	return conversion.mode, l.returned
+}
+
+// forget drops a lock that is not used, and that the servers end by themselves.
+func (c *cache) forget(l *claim) {
+	if !l.returning {
+		c.unlist(l)
+	}
+	l.remove()
+}
+
+// giveAllBack gives back all locks that are not used.
+func (c *cache) giveAllBack() {
+	for c != nil && c.unused > 0 {
+		c.giveBack(c.oldestUnused(), NL)
+	}
+}
+
+// giveCacheBack is for the end of the session. It gives back what needs OnGiveBack, and surplus modes whose end would invalidate a value
+// block, and reports whether there is any.
+func (n *Node) giveCacheBack() (some bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.err != nil {
+		return false
+	}
+	for _, l := range n.locks {
+		if l.in == nil || !l.returning && l.owed == NL && (l.mode < PW || l.callerMode() >= PW) {
+			continue
+		}
+		some, l.final = true, true
+		if !l.returning {
+			l.space.cache.giveBack(l, NL)
+		}
+	}
+	return some
+}
+
+// shedCaches gives back all locks and files that are not used, since the servers hold too many, and reports whether the node has a cache.
+func (n *Node) shedCaches() (some bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, ls := range n.spaces {
+		ls.cache.giveAllBack()
+		ls.delegations.giveBack(false)
+		some = some || ls.cache != nil
+	}
+	return some
+}
+
+// makeRoom is for a request that a limit has refused. It sheds the node's caches, and reports whether the request should be repeated.
+// Caches that are empty may have been shed just after the refusal.
+func (n *Node) makeRoom(ctx context.Context) bool {
+	if !n.shedCaches() {
+		return false
+	}
+	// The caller may be a callback, behind which OnGiveBack waits.
+	ctx, cancel := context.WithTimeout(ctx, roomLimit)
+	defer cancel()
+	n.awaitNoneAbandoned(ctx)
+	return true
+}

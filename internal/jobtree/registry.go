@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 const (
@@ -98,7 +100,7 @@ func Open(dir string, log *slog.Logger) (*Registry, error) {
 	}
 	var loaded []*entry
 	for _, f := range files {
-		data, err := os.ReadFile(filepath.Join(dir, f.Name()))
+		data, err := smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // SmallFiles keeps files of a few kilobytes, each replaced as a whole.
@@ -21,7 +23,7 @@ type SmallFiles interface {
 type Folder string
 
 func (f Folder) Load(name string) ([]byte, error) {
-	b, err := os.ReadFile(filepath.Join(string(f), name))
+	b, err := smallfile.Read(filepath.Join(string(f), name), smallfile.Text)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

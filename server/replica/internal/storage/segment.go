@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/internal/smallfile"
 )
 
 // SegmentSize is the usual length of a segment file. All of it is allocated when the file
@@ -191,7 +193,7 @@ func openSegment(path string, first, cut uint64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := os.ReadFile(path)
+	b, err := smallfile.Read(path, smallfile.State)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

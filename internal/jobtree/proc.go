@@ -198,6 +198,9 @@ func StreamID(pid, fd int) string {
 // hasOpen reports whether a process has a file open for which is returns true. known is false if the caller may not look.
 func hasOpen(pid int, is func(fd int) bool) (has, known bool) {
 	fds, err := listNumbers(procPath(pid, "fd"))
+	if len(fds) > 0 { // root without CAP_SYS_PTRACE may list them, but not read them
+		_, err = os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fds[0])))
+	}
 	return slices.ContainsFunc(fds, is), !errors.Is(err, fs.ErrPermission)
 }
 

@@ -93,7 +93,7 @@ func (c cgroup) makeFor(uid int) error {
 	if err := os.Mkdir(string(c), 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := os.Chmod(string(c), 0o755); err != nil { // whatever the umask is
+	if err := os.Chmod(string(c), 0o755); err != nil { // the umask may have removed some
 		return err
 	}
 	return os.Chown(c.file("cgroup.procs"), uid, -1)

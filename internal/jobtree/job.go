@@ -195,7 +195,7 @@ func (j *Job) addDescendants(m members) {
 	}
 }
 
-// isTied reports whether a member keeps the lock whatever its ancestors are.
+// isTied reports whether a member keeps the lock regardless of its ancestors.
 func (j *Job) isTied(s stat) bool {
 	switch {
 	case s.Process == j.Root, s.session == j.Session, s.session == j.Root.PID, slices.Contains(j.Doomed, s.Process):

@@ -46,7 +46,7 @@ type record struct {
 	Logins []string `json:"logins"`
 	// Deadline is the silence of the node after which the job must be killed, 0 for none.
 	Deadline time.Duration `json:"deadline,omitempty"`
-	// Killed: whatever it forks is killed too.
+	// Killed: the children that it still forks are killed too.
 	Killed bool `json:"killed,omitempty"`
 }
 

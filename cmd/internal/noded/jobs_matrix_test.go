@@ -171,7 +171,7 @@ func TestJob_UnprivilegedApplication(t *testing.T) {
 	f, cgroup := newRootFarm(t)
 	f.Must(os.Chmod(cgroup, 0o755))
 	f.Must(os.Chmod(f.socketPath("n1"), 0o666))
-	x := f.newTrial("job", "nobody bystander replace")
+	x := f.newTrial("job", "unprivileged bystander replace")
 	x.cgroup = cgroup
 	x.launch("Command", "(env -i "+closedWriter+" &); sleep 1000") // nothing but the cgroup shows this writer
 	x.wantCancelled()

@@ -85,12 +85,12 @@ func jobAppOptions(has func(string) bool) (options []client.RunOption) {
 	if servers := os.Getenv("SERVERS"); servers != "" {
 		options = append(options, client.WithConfig(client.Config{Cluster: "farm", Node: "n1", Servers: []string{servers}}))
 	}
-	if has("nobody") {
-		const nobody = 65534
+	if has("unprivileged") {
+		const uid = 65534
 		// The directories above are root's.
 		dir, err := unix.Open(filepath.Dir(os.Getenv("GULM_SOCKET")), unix.O_PATH|unix.O_CLOEXEC, 0)
-		if err != nil || syscall.Setuid(nobody) != nil || unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0) != nil {
-			panic("cannot become nobody")
+		if err != nil || syscall.Setuid(uid) != nil || unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0) != nil {
+			panic("cannot drop privileges")
 		}
 		options = append(options, client.WithConfig(client.Config{Socket: fmt.Sprintf("/proc/self/fd/%d/%s", dir, nodeSocket)}))
 	}

@@ -144,6 +144,7 @@ print "$refused\n";
 PERL
 	use 1 2
 	for u in "${users[@]}"; do
+		on 1 "touch /$u/turns" # on OCFS2, open fails with EEXIST if another node creates the file at the same time
 		refused=$(limit=300 each "1 2" "perl /share/turns.pl /$u/turns" | awk '{ sum += $1 } END { print sum }')
 		step "$u: $refused of 200 refused"
 		[[ $MASTER != servers ]] || check "$u: refused calls" 0 "$refused" # else it is up to Linux

@@ -111,6 +111,11 @@ func TestHelp_pages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	internals, err := filepath.Glob("../../deploy/docs/internals/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages = append(pages, internals...)
 	root := rootCommand(&tool.Env{})
 	root.PersistentFlags().Bool("json", false, "")
 	for _, global := range []string{"config", "server", "timeout"} {

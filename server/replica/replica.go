@@ -164,10 +164,8 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftlog.Logger) (*Replica, e
 func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	conf := r.raftConfig(rl)
 	stable := &election.MarkedStable{Stable: &guard.Stable{Guard: r.guard, Inner: r.disk.stable}, Standing: r.standing}
-	bare := &election.MarkedLog{
-		Log:      &guard.Log{Guard: r.guard, Inner: r.disk.log, NoCRC: r.cfg.hooks.noCRC},
-		Standing: r.standing, End: r.disk.end, Begin: func(*raft.Log) {}, Removed: r.checkRemoved,
-	}
+	guarded := &guard.Log{Guard: r.guard, Inner: r.disk.log, NoCRC: r.cfg.hooks.noCRC}
+	bare := &election.MarkedLog{Log: guarded, Standing: r.standing, End: r.disk.end, Begin: func(*raft.Log) {}, Removed: r.checkRemoved}
 	snaps := raft.SnapshotStore(&storage.SnapStore{Inner: r.disk.snaps})
 	if r.cfg.hooks.noVerify {
 		snaps = r.disk.snaps

@@ -142,9 +142,14 @@ func (k *markFile) Close() error {
 // NoMark is used where there is no folder for a mark.
 type NoMark struct{}
 
+// Load implements MarkKeeper.
 func (NoMark) Load() ([]byte, error) { return nil, nil }
-func (NoMark) Save([]byte) error     { return nil }
-func (NoMark) Close() error          { return nil }
+
+// Save implements MarkKeeper.
+func (NoMark) Save([]byte) error { return nil }
+
+// Close implements MarkKeeper.
+func (NoMark) Close() error { return nil }
 
 // MarkedLog is the log store that raft sees: it enters each change in the mark before
 // raft can acknowledge it.

@@ -82,6 +82,7 @@ type Hello struct {
 // VerdictCode says why a connection is refused.
 type VerdictCode uint8
 
+// The codes of a verdict. All but VerdictOK name what does not match. They are sent as numbers.
 const (
 	VerdictOK VerdictCode = iota
 	verdictProtocol

@@ -34,6 +34,7 @@ type KV struct {
 	Keys   map[string][]byte
 }
 
+// Set implements raft.StableStore.
 func (s KV) Set(key, val []byte) error {
 	return s.Stores.WithLock(func() error {
 		keys := maps.Clone(s.Keys)
@@ -46,6 +47,7 @@ func (s KV) Set(key, val []byte) error {
 	})
 }
 
+// Get implements raft.StableStore.
 func (s KV) Get(key []byte) (val []byte, err error) {
 	err = s.Stores.WithLock(func() error {
 		v, ok := s.Keys[string(key)]
@@ -58,10 +60,12 @@ func (s KV) Get(key []byte) (val []byte, err error) {
 	return val, err
 }
 
+// SetUint64 implements raft.StableStore.
 func (s KV) SetUint64(key []byte, val uint64) error {
 	return s.Set(key, fmt.Append(nil, val))
 }
 
+// GetUint64 implements raft.StableStore.
 func (s KV) GetUint64(key []byte) (val uint64, err error) {
 	b, err := s.Get(key)
 	if err != nil {
@@ -74,18 +78,22 @@ func (s KV) GetUint64(key []byte) (val uint64, err error) {
 // Log is a log store with keys of its own.
 type Log struct{ KV }
 
+// IsMonotonic implements raft.MonotonicLogStore.
 func (Log) IsMonotonic() bool { return true }
 
+// FirstIndex implements raft.LogStore.
 func (s Log) FirstIndex() (i uint64, err error) {
 	err = s.Stores.WithLock(func() error { i = s.Stores.First; return nil })
 	return i, err
 }
 
+// LastIndex implements raft.LogStore.
 func (s Log) LastIndex() (i uint64, err error) {
 	err = s.Stores.WithLock(func() error { i = s.Stores.Last; return nil })
 	return i, err
 }
 
+// GetLog implements raft.LogStore.
 func (s Log) GetLog(index uint64, l *raft.Log) error {
 	return s.Stores.WithLock(func() error {
 		e, ok := s.Stores.Logs[index]
@@ -98,8 +106,10 @@ func (s Log) GetLog(index uint64, l *raft.Log) error {
 	})
 }
 
+// StoreLog implements raft.LogStore.
 func (s Log) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
+// StoreLogs implements raft.LogStore.
 func (s Log) StoreLogs(logs []*raft.Log) error {
 	s.Stores.notifyWatch(false, logs)
 	err := s.Stores.WithLock(func() error {
@@ -121,6 +131,7 @@ func (s Log) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
+// DeleteRange implements raft.LogStore.
 func (s Log) DeleteRange(lo, hi uint64) error {
 	return s.Stores.WithLock(func() error {
 		lo, hi := max(lo, s.Stores.First), min(hi, s.Stores.Last)
@@ -147,6 +158,7 @@ func (s Log) DeleteRange(lo, hi uint64) error {
 // Snapshots is a snapshot store.
 type Snapshots struct{ Stores *Stores }
 
+// Names lists the finished snapshots.
 func (s Snapshots) Names() (names []string, err error) {
 	err = s.Stores.WithLock(func() error {
 		names = slices.Sorted(maps.Keys(s.Stores.Snaps))
@@ -155,6 +167,7 @@ func (s Snapshots) Names() (names []string, err error) {
 	return names, err
 }
 
+// Drop removes a finished snapshot.
 func (s Snapshots) Drop(name string) error {
 	return s.Stores.WithLock(func() error {
 		if s.Stores.Snaps[name] == nil {
@@ -165,6 +178,7 @@ func (s Snapshots) Drop(name string) error {
 	})
 }
 
+// Create implements raft.SnapshotStore.
 func (s Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if v != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("unsupported snapshot version %d", v)
@@ -179,6 +193,7 @@ func (s Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft.
 	}}}, nil
 }
 
+// List implements raft.SnapshotStore.
 func (s Snapshots) List() (metas []*raft.SnapshotMeta, err error) {
 	err = s.Stores.WithLock(func() error {
 		for _, snap := range s.Stores.Snaps {
@@ -195,6 +210,7 @@ func compareMeta(a, b *raft.SnapshotMeta) int {
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.ID, b.ID))
 }
 
+// Open implements raft.SnapshotStore.
 func (s Snapshots) Open(id string) (meta *raft.SnapshotMeta, rc io.ReadCloser, err error) {
 	err = s.Stores.WithLock(func() error {
 		snap, ok := s.Stores.Snaps[id]
@@ -248,15 +264,18 @@ type Files struct {
 	Kept   map[string][]byte
 }
 
+// Load implements storage.SmallFiles.
 func (f Files) Load(name string) (data []byte, err error) {
 	err = f.Stores.WithLock(func() error { data = bytes.Clone(f.Kept[name]); return nil })
 	return data, err
 }
 
+// Save implements storage.SmallFiles.
 func (f Files) Save(name string, data []byte) error {
 	return f.Stores.WithLock(func() error { f.Kept[name] = bytes.Clone(data); return nil })
 }
 
+// Remove removes a file, which need not exist.
 func (f Files) Remove(name string) error {
 	return f.Stores.WithLock(func() error { delete(f.Kept, name); return nil })
 }
@@ -264,6 +283,7 @@ func (f Files) Remove(name string) error {
 // Mark keeps the mark.
 type Mark struct{ Stores *Stores }
 
+// Load implements election.MarkKeeper.
 func (k Mark) Load() (mark []byte, err error) {
 	err = k.Stores.WithLock(func() error { mark = k.Stores.Mark; return nil })
 	return mark, err
@@ -275,6 +295,7 @@ func (k Mark) Save(mark []byte) error {
 	return nil
 }
 
+// Close implements election.MarkKeeper.
 func (Mark) Close() error { return nil }
 
 // Snapshot is a finished snapshot.

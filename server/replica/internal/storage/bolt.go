@@ -77,6 +77,7 @@ func OpenBoltLog(path string, f *boltFile) (*BoltLog, error) {
 // Close closes the file.
 func (b *BoltLog) Close() error { return b.store.Close() }
 
+// Damage implements FileLog.
 func (b *BoltLog) Damage() logDamage { return b.found }
 
 // boltError makes sure that isFull is true for exactly those errors of bbolt after which a write may be repeated. That of
@@ -239,6 +240,7 @@ func (b *BoltLog) DropLost() error {
 // DiskSize returns the bytes of the file that the log takes. The file does not shrink, but its free pages are used again.
 func (b *BoltLog) DiskSize() int64 { return b.SizeBehind(0) }
 
+// SizeBehind implements FileLog.
 func (b *BoltLog) SizeBehind(index uint64) int64 {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -246,6 +248,7 @@ func (b *BoltLog) SizeBehind(index uint64) int64 {
 	return b.offsets[n] - b.offsets[min(n, max(index+1, b.first)-b.first)]
 }
 
+// Surplus implements FileLog.
 func (b *BoltLog) Surplus(keep int64, covered uint64) (first, last uint64) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -22,6 +22,7 @@ type SmallFiles interface {
 // Folder keeps small files in a directory.
 type Folder string
 
+// Load implements SmallFiles.
 func (f Folder) Load(name string) ([]byte, error) {
 	b, err := smallfile.Read(filepath.Join(string(f), name), smallfile.Text)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -30,6 +31,7 @@ func (f Folder) Load(name string) ([]byte, error) {
 	return b, err
 }
 
+// Save implements SmallFiles.
 func (f Folder) Save(name string, data []byte) error {
 	path := filepath.Join(string(f), name)
 	tmp, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -49,6 +51,7 @@ func (f Folder) Save(name string, data []byte) error {
 	return SyncFolder(string(f))
 }
 
+// Remove implements removableFiles.
 func (f Folder) Remove(name string) error {
 	if err := os.Remove(filepath.Join(string(f), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

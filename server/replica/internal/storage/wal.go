@@ -430,4 +430,5 @@ func (w *WAL) Surplus(keep int64, covered uint64) (first, last uint64) {
 	return first, last
 }
 
+// Damage implements FileLog.
 func (w *WAL) Damage() logDamage { return logDamage{w.lost, w.lostFile, w.doubt} }

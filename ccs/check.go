@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // crossCheck checks sections and files against each other. It also runs when single

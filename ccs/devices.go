@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Bounds of a device's timeout in seconds.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // The places of a configuration if the command line names no folder.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // topSection is the name of the one section of each file.

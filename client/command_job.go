@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/internal/jobtree"
+	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/internal/jobtree"
+	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
 )
 
 // DefaultSocket is where the node daemon listens.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // proofFile is the name of the file, beside the sockets of the node daemon, in which local programs

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/smallfile"
 )
 
 // serversFile, in the run directory of the node daemon, has what its next process needs to reach the master in time. Only

@@ -10,9 +10,9 @@ import (
 	"log/slog"
 	"time"
 
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/smallfile"
 )
 
 // TLSFiles returns the settings for Config.TLS from PEM files: the node's certificate, its key, and the

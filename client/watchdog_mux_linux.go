@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Proxmox's watchdog-mux keeps /dev/watchdog open and feeds it for the clients of its socket:

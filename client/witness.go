@@ -7,7 +7,7 @@ import (
 	"math"
 	"os"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // unplaced is the index of a position after which replies or events came without an index.

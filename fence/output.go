@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // Limits of what is kept of an agent's output.

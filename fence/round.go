@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // round is one pass over the methods of a plan, for a fence or a rehearsal.

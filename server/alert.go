@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/state"
 )
 

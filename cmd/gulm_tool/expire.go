@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )

@@ -33,8 +33,8 @@ type rule struct {
 // layers has every package of the module. Add a new package here, in the
 // lowest layer that holds what it needs.
 var layers = []rule{
-	{pattern: "internal/escape", layer: -1, std: true, anywhere: true, tests: []string{"cmd/proctest"}},
-	{pattern: "internal/smallfile", layer: -1, std: true, anywhere: true},
+	{pattern: "proto/escape", layer: -1, std: true, anywhere: true, tests: []string{"cmd/proctest"}},
+	{pattern: "proto/smallfile", layer: -1, std: true, anywhere: true},
 	{pattern: "proto/boot", layer: 0, std: true},
 	{pattern: "proto/timing", layer: 0, std: true},
 	{pattern: "proto/endpoint", layer: 0, std: true},
@@ -60,7 +60,7 @@ var layers = []rule{
 	{pattern: "proto/dial", layer: 2, only: []string{"proto/endpoint", "proto/timing"}},
 	{pattern: "proto/forward", layer: 2, only: []string{}},
 	{pattern: "proto/text", layer: 2, only: []string{}, tests: []string{"proto/gulm/v1", "cmd/proctest"}},
-	{pattern: "internal/jobtree", layer: 1, only: []string{}, std: true, tests: []string{"cmd/proctest"}},
+	{pattern: "client/jobtree", layer: 1, only: []string{}, std: true, tests: []string{"cmd/proctest"}},
 	{pattern: "fence/procstat", layer: 0, std: true},
 	{pattern: "cmd/internal/version", layer: 0, std: true},
 	{pattern: "cmd/internal/systemd", layer: 0, std: true},
@@ -77,7 +77,7 @@ var layers = []rule{
 
 	{pattern: "server/codec", layer: 5, only: []string{"server/..."}, std: true},
 	{pattern: "ccs", layer: 4, only: []string{"fence", "proto/timing", "proto/endpoint"}},
-	{pattern: "client", layer: 5, only: []string{"proto/...", "internal/jobtree"}, tests: []string{"server", "server/replica", "ccs"}},
+	{pattern: "client", layer: 5, only: []string{"proto/...", "client/jobtree"}, tests: []string{"server", "server/replica", "ccs"}},
 	{pattern: "client/kernel/internal/nodewait", layer: 6, only: []string{"client"}},
 	{pattern: "client/kernel/internal/plock", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
 	{pattern: "client/kernel/internal/dlmmaster", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
@@ -115,7 +115,7 @@ var layers = []rule{
 	{pattern: "cmd/internal/localcluster/clustertest", layer: 9, testing: true},
 	{pattern: "cmd/internal/certtest", layer: 2, testing: true},
 	{pattern: "cmd/internal/demo", layer: 10, tests: []string{"cmd/internal/daemon"}},
-	{pattern: "cmd/internal/noded", layer: 10, only: []string{"client", "internal/jobtree", "proto/...", "cmd/internal/version", "cmd/internal/settings", "cmd/internal/systemd", "client/kernel", "fence/procstat"}, tests: []string{"cmd/internal/daemon", "cmd/internal/runcmd", "cmd/internal/tool"}},
+	{pattern: "cmd/internal/noded", layer: 10, only: []string{"client", "client/jobtree", "proto/...", "cmd/internal/version", "cmd/internal/settings", "cmd/internal/systemd", "client/kernel", "fence/procstat"}, tests: []string{"cmd/internal/daemon", "cmd/internal/runcmd", "cmd/internal/tool"}},
 	{pattern: "cmd/internal/tool", layer: 10},
 	{pattern: "cmd/internal/...", layer: 11},
 	{pattern: "cmd/internal/bench", layer: 12},

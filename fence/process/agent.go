@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence/agent"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 const (

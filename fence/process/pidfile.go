@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/fence/procstat"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // pidfile is the content of NODE.pid: "PID START\n", a process group and the

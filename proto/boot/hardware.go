@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 const (

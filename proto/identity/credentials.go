@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"lock_gulmd/internal/escape"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/smallfile"
 )
 
 // WarnBefore is how long before the end of a certificate warnings begin.

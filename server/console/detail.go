@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )

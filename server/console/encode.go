@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"regexp"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // jsonString matches a string in encoded JSON.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/waits"
 )

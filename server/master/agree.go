@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )

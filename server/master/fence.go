@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"

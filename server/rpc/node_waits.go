@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"

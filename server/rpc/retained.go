@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"

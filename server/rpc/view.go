@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/diagnosis"

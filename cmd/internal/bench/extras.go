@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Extras is what gulm_bench does with the code of other projects, which this module does not need otherwise.

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"os"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // auditKey marks the lines of the log that belong to the audit log, too.

@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/settings"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 	"lock_gulmd/server/replica"
 )
 

@@ -23,8 +23,8 @@ import (
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Exit statuses.

@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/internal/jobtree"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Folders in the run folder.

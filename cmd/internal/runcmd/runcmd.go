@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // CheckLog notes the problems of log_level and log_format.

@@ -13,7 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // maxItems bounds the keys and the brackets of a file. The TOML parser recurses at each bracket, and its time grows with

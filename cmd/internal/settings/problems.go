@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // Severity says what a problem prevents.

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/internal/escape"
 	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/internal/version"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 func TestScreen_keepsOnlyItsOwnColours(t *testing.T) {

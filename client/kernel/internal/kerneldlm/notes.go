@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // notesFile is in the run folder.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Mount is a cluster file system that is mounted on this machine.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"lock_gulmd/client"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
 )
 

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/proto/smallfile"
 )
 
 // The files of a CA.

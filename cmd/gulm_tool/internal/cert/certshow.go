@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/proto/smallfile"
 )
 
 // certJSON is a certificate. State is valid, ends_soon, expired, not_yet_valid, revoked or signed_by_another_ca.

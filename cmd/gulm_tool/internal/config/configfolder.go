@@ -14,9 +14,9 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/smallfile"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
 )
 
 // configFiles are the files of a configuration, by name.

@@ -15,8 +15,8 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/internal/smallfile"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
 	"lock_gulmd/proto/text"
 )
 

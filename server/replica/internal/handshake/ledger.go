@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/replica/internal/storage"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // SmallFiles keeps files of a few kilobytes, each replaced as a whole.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 // SegmentSize is the usual length of a segment file. All of it is allocated when the file

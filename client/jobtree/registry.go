@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/internal/smallfile"
+	"lock_gulmd/proto/smallfile"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/internal/escape"
+	"lock_gulmd/proto/escape"
 )
 
 // hostile has control characters, all bidirectional controls, line separators and an invisible tag.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -28,8 +29,8 @@ const (
 	lag = 40 * time.Millisecond
 	// quiet is a time after which all that can be granted is granted.
 	quiet = 300 * time.Millisecond
-	// programSteps is the length of a program.
-	programSteps = 250
+	// programRounds is the length of a program.
+	programRounds = 40
 	// programLimit is max_locks.
 	programLimit = 400
 )
@@ -54,7 +55,7 @@ var variants = []variant{
 }
 
 func TestInvisible(t *testing.T) {
-	first, count := uint64(1), proctest.Size(6, 24)
+	first, count := uint64(1), proctest.Size(8, 24)
 	if text := os.Getenv(gulmtest.SeedVariable); text != "" {
 		var err error
 		if first, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -159,57 +160,104 @@ func (p *program) sleep(d time.Duration) { p.outside(func() { time.Sleep(d) }) }
 
 func pick[T any](rnd *rand.Rand, from ...T) T { return from[rnd.IntN(len(from))] }
 
-// run makes the steps in rounds. Each round has its own callers and subject, so that one node often has a resource to itself.
+// run makes the rounds. Steps that are all random seldom meet the few milliseconds in which a lock or a file changes hands, so most
+// rounds draw their callers, modes and order around such a moment.
 func (p *program) run() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rnd := p.seed.Rand("program")
-	for step := 0; step < programSteps && !p.failed; {
-		callers := p.callers[:pick(rnd, 1, 2, 3, 4, 4, 6)]
-		name, ranges := pick(rnd, "a", "a", "b"), rnd.IntN(4) == 0
-		for range 4 + rnd.IntN(16) {
-			step++
-			pick(rnd, callers...).start(p.seed.Rand(fmt.Sprint(step)), name, ranges)
-			pause := pick(rnd, 0, 0, 1, 1, 3, 3, 10, 10, 60, quiet/time.Millisecond) * time.Millisecond
-			if p.sleep(pause); pause == quiet {
-				p.checkQuiet()
-			}
-		}
-		p.sleep(pick(rnd, quiet, 4*quiet))
+	for i := 0; i < programRounds && !p.failed; i++ {
+		round := pick(rnd, p.mix, p.mix, p.handOver, p.handOver, p.handOver, p.handOver, p.handOver, p.shareFile)
+		round(p.seed.Rand(fmt.Sprint(i)), pick(rnd, "a", "a", "b"))
+		p.sleep(quiet)
 		p.checkQuiet()
-		if rnd.IntN(2) == 0 {
-			p.releaseAll()
-		}
+		p.releaseAll()
 	}
-	p.releaseAll()
 	if !p.failed {
 		p.checkLimit(rnd)
 		p.leave(rnd)
 	}
 }
 
-// start begins a call of a caller, or sometimes cancels the one that runs.
-func (c *caller) start(rnd *rand.Rand, name string, ranges bool) {
-	if c.cancel != nil {
-		if rnd.IntN(4) == 0 {
+// fork returns a source for another goroutine.
+func fork(rnd *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(rnd.Uint64(), 0)) }
+
+// mix makes random calls of some callers, and cancels a few.
+func (p *program) mix(rnd *rand.Rand, name string) {
+	callers, step := p.callers[:pick(rnd, 1, 2, 3, 4, 4, 6)], pick(rnd, (*caller).lockStep, (*caller).lockStep, (*caller).rangeStep)
+	for range 8 + rnd.IntN(24) {
+		c, own, timeout := pick(rnd, callers...), fork(rnd), time.Hour
+		if rnd.IntN(3) == 0 {
+			timeout = pick[time.Duration](rnd, 0, 1, 4, 30) * time.Millisecond
+		}
+		if cancels := rnd.IntN(4) == 0; cancels && c.cancel != nil {
 			c.cancel()
 		}
-		return
+		c.start(timeout, func(ctx context.Context) { step(c, ctx, own, name) })
+		pause := pick[time.Duration](rnd, 0, 0, 0, 1, 1, 1, 3, 3, 3, 10, 10, 60, 300, 1200) * time.Millisecond
+		if p.sleep(pause); pause >= quiet {
+			p.checkQuiet()
+		}
 	}
-	timeout := time.Hour
-	if rnd.IntN(3) == 0 {
-		timeout = pick[time.Duration](rnd, 0, 1, 4, 30) * time.Millisecond
+}
+
+// handOver lets a holder unlock while a caller of its node and one of another node come for the lock.
+func (p *program) handOver(rnd *rand.Rand, name string) {
+	holder, local, remote := p.callers[0], p.callers[1], pick(rnd, p.callers[3:]...)
+	takes := func(c *caller, flags client.Flag, modes ...client.Mode) func() {
+		mode, try := pick(rnd, modes...), rnd.IntN(8) == 0
+		return func() { c.start(time.Hour, func(ctx context.Context) { c.take(ctx, name, mode, flags, try) }) }
+	}
+	takes(holder, 0, client.EX, client.EX, client.EX, client.PW, client.PR)()
+	p.sleep(lag)
+
+	next := []client.Mode{client.PR, client.PR, client.PR, client.PR, client.CR, client.CW, client.EX}
+	wait, to, flags := rnd.IntN(2) == 0, client.Mode(rnd.IntN(6)), pick(rnd, 0, client.Value, client.Value, client.SpoilValue)
+	steps := []func(){takes(local, 0, next...), func() {
+		if holder.lock != nil {
+			holder.start(time.Hour, func(context.Context) { holder.unlock(0, wait) })
+		}
+	}, takes(remote, pick(rnd, 0, client.Value), next...)}
+	rnd.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+	if rnd.IntN(2) == 0 {
+		steps = slices.Insert(steps, 2+rnd.IntN(2), func() {
+			if local.lock != nil {
+				local.start(time.Hour, func(ctx context.Context) { local.convert(ctx, to, flags, false) })
+			}
+		})
+	}
+	for _, step := range steps {
+		step()
+		p.sleep(pick[time.Duration](rnd, 1, 2, 2, 3, 4, 10) * time.Millisecond)
+	}
+}
+
+// shareFile lets two nodes take ranges, and go on when they may ask for the file's delegation again.
+func (p *program) shareFile(rnd *rand.Rand, name string) {
+	callers := []*caller{p.callers[0], p.callers[1], p.callers[3]}
+	for _, c := range callers {
+		at := rnd.Uint64N(fileBytes)
+		c.lockRange(p.t.Context(), name, client.Range{Owner: c.owner, Start: at, End: at, Kind: client.RangeKind(rnd.IntN(2))}, true)
+	}
+	p.sleep(4 * quiet)
+	for _, c := range callers {
+		own := fork(rnd)
+		c.start(time.Hour, func(ctx context.Context) { c.rangeStep(ctx, own, name) })
+		p.sleep(pick(rnd, 0, time.Millisecond))
+	}
+}
+
+// start begins a call of a caller, unless one runs.
+func (c *caller) start(timeout time.Duration, call func(context.Context)) {
+	if c.cancel != nil {
+		return
 	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	c.cancel = cancel
 	c.running.Go(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if ranges {
-			c.rangeStep(ctx, rnd, name)
-		} else {
-			c.lockStep(ctx, rnd, name)
-		}
+		call(ctx)
 		cancel()
 		c.cancel = nil
 	})

@@ -36,6 +36,7 @@ func TestGuide(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	checkPartitionCancelsWork(t)
 	main()
 	ctx := t.Context()
 	node, err := client.Dial(ctx, client.Config{})

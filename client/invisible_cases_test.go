@@ -70,7 +70,7 @@ func TestCache_ConvertReadsTheValue(t *testing.T) {
 	})
 }
 
-// TestCache_GiveBackBeforeOthersRead: whatever the next caller does with a lock, what a writer has left is written back first.
+// TestCache_GiveBackBeforeOthersRead: what a writer has left is written back first, for each use of the lock by the next caller.
 func TestCache_GiveBackBeforeOthersRead(t *testing.T) {
 	for name, next := range map[string]func(p pair){
 		"reads":                 func(p pair) { p.lock(p.own, client.PR) },

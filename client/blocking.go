@@ -1,6 +1,9 @@
 package client
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // callback is a call of OnResult or OnBlocking that has to be made.
 type callback struct {
@@ -24,12 +27,20 @@ type callbackQueue struct {
 	calls []callback
 	last  uint64 // number of a callback
 	wake  chan struct{}
+	// inOther: a callback other than OnGiveBack runs.
+	inOther bool
+	// giveBacks, if not nil, has all calls of OnGiveBack; see bypassCallback.
+	giveBacks *callbackQueue
 }
 
 func newCallbackQueue() callbackQueue { return callbackQueue{wake: make(chan struct{}, 1)} }
 
 // push adds a callback.
 func (q *callbackQueue) push(c callback) {
+	if c.held != NL && q.giveBacks != nil {
+		q.giveBacks.push(c)
+		return
+	}
 	if c.isBlocking() {
 		q.last++
 		c.number, c.lock.inCallbacks = q.last, q.last
@@ -59,12 +70,31 @@ func (q *callbackQueue) pop() callback {
 	return callback{}
 }
 
-// runCallbacks makes the calls in the queue until ctx ends. The results are passed on also then.
-func (n *Node) runCallbacks(ctx context.Context) {
+// bypassCallback lets another goroutine make the calls of OnGiveBack if some other callback runs. That may be the caller of Logout, which waits
+// for them.
+func (n *Node) bypassCallback() {
+	q := &n.callbacks
+	if !q.inOther || q.giveBacks != nil {
+		return
+	}
+	giveBacks := newCallbackQueue()
+	q.giveBacks = &giveBacks
+	q.calls = slices.DeleteFunc(q.calls, func(c callback) bool {
+		if c.held != NL {
+			giveBacks.push(c)
+		}
+		return c.held != NL
+	})
+	go n.runCallbacks(n.ctx, q.giveBacks)
+}
+
+// runCallbacks makes the calls in a queue until ctx ends. The results are passed on also then.
+func (n *Node) runCallbacks(ctx context.Context, q *callbackQueue) {
 	for {
 		n.mu.Lock()
-		c := n.callbacks.pop()
+		c := q.pop()
 		l := c.lock
+		q.inOther = l != nil && c.held == NL
 		wanted, blocks := NL, false
 		if l != nil && c.isBlocking() {
 			wanted, blocks = l.takeBlocked()
@@ -83,7 +113,7 @@ func (n *Node) runCallbacks(ctx context.Context) {
 			l.space.onBlocking(l, wanted)
 		case l == nil:
 			select {
-			case <-n.callbacks.wake:
+			case <-q.wake:
 			case <-ctx.Done():
 				return
 			}

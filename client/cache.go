@@ -34,7 +34,8 @@ type Cache struct {
 	// using the lock meanwhile, in a weaker mode or in Convert.
 	//
 	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Logout, other requests for the resource, and
-	// conversions of the lock that strengthen it or read the value block; so callbacks must not wait for those. There is no
+	// conversions of the lock that strengthen it or read the value block; so callbacks must not wait for those. The exception is
+	// Logout in OnBlocking or OnResult: if it begins while one of them runs, another goroutine makes the remaining calls. There is no
 	// call when the servers end the session, or for LeaveForce and Withdraw. A caller that weakens its lock with Convert, or
 	// unlocks it with flags, writes its own changes before that.
 	OnGiveBack func(name string, held, left Mode)
@@ -122,6 +123,8 @@ type cachedLock struct {
 	weakened uint64
 	// round of the cache in which it became unused.
 	round uint32
+	// valueStatus adds to the status of the newest grant; see askValueStatus.
+	valueStatus Status
 	// used is the mode of its caller, NL while it has none; see callerMode.
 	used Mode
 	// owed covers the modes in which callers have unlocked it since the last OnGiveBack. The servers' mode always covers it. It is NL
@@ -132,6 +135,8 @@ type cachedLock struct {
 	// returning: OnGiveBack is being called for it, or the ranges of its file are being told. returned, if not nil, is closed after OnGiveBack.
 	returning bool
 	returned  chan struct{}
+	// writing: a value that its caller has left at Unlock is without an answer. awaitsWrite: only that keeps it returning.
+	writing, awaitsWrite bool
 	// toldInUse: the servers know that it is in use, and expect its UNLOCK.
 	toldInUse bool
 	// final: no further caller gets it, since the servers know more of it than a new lock would tell them, or its mode is not known.

@@ -22,7 +22,7 @@ func (c *cache) begin(l *claim) {
 
 // granted notes a grant by the servers.
 func (c *cache) granted(l *claim, request *call) {
-	l.used, l.in.passed = l.mode, 0
+	l.used, l.in.passed, l.valueStatus = l.mode, 0, request.valueStatus
 	if request.leavesSurplus {
 		l.used = request.mode
 		c.answerLater(l, 0)
@@ -124,7 +124,7 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 		if l.returning {
 			left = l.mode
 		}
-		l.weakenCached(left, flags, value, unlocked)
+		c.writeAhead(l, left, flags, value, unlocked)
 	case !c.revokeInUse(l, unlocked):
 		answerUnlock(done)
 	}
@@ -132,6 +132,7 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 	l.in.end(l)
 	if l.returning { // finishGiveBack goes on
 		l.phase, l.used = lockUnused, NL
+		c.unlink(l)
 		return true
 	}
 	c.list(l)

@@ -104,12 +104,34 @@ func (c *cache) callGiveBack(l *claim, held, left Mode) {
 	n := c.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if l.awaitsWrite = l.writing; !l.awaitsWrite {
+		c.endReturning(l, left)
+	}
+}
+
+// writeAhead writes the value block for an unlock that OnGiveBack delays. The lock stays with the node until the answer: if the servers
+// refuse the value, pushWrite needs it to invalidate the block.
+func (c *cache) writeAhead(l *claim, left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	l.writing = len(value) > 0
+	l.weakenCached(left, flags, value, func(reply *gulmv1.Reply, err error) {
+		if l.writing = false; l.awaitsWrite {
+			l.awaitsWrite = false
+			c.endReturning(l, NL)
+		}
+		if done != nil {
+			done(reply, err)
+		}
+	})
+}
+
+// endReturning goes on after OnGiveBack.
+func (c *cache) endReturning(l *claim, left Mode) {
 	l.returning = false
 	if l.returned != nil {
 		close(l.returned)
 		l.returned = nil
 	}
-	if n.err == nil {
+	if c.space.node.err == nil {
 		c.finishGiveBack(l, left)
 	}
 }
@@ -161,6 +183,9 @@ func (c *cache) prepareConversion(l *claim, conversion *call) (mode Mode, busy <
 	if covers(used, conversion.mode) && (l.returning || !covers(least, l.owed)) && (!reads || !onlyServersWrite) {
 		// OnBlocking may weaken a lock, and must not wait for OnGiveBack, which its own goroutine calls. So the servers keep their mode.
 		if onlyServersWrite {
+			if conversion.flags&Value != 0 {
+				c.askValueStatus(l, conversion)
+			}
 			conversion.flags &^= Value | SpoilValue
 		}
 		conversion.leavesSurplus = true
@@ -175,6 +200,21 @@ func (c *cache) prepareConversion(l *claim, conversion *call) (mode Mode, busy <
 		l.returned = make(chan struct{})
 	}
 	return conversion.mode, l.returned
+}
+
+// askValueStatus is for a conversion that cannot ask whether the value block is valid, since the servers would take that for a write. An NL
+// lock asks just before it. Without an answer the block counts as not valid.
+func (c *cache) askValueStatus(l *claim, conversion *call) {
+	n := c.space.node
+	n.lastLock++
+	conversion.valueStatus = ValueNotValid
+	ask := &gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: n.lastLock, Lockspace: c.space.number, Name: []byte(l.name), Flags: uint32(Value | Expedite)}
+	n.pipe.push(&request{msg: ask, done: func(reply *gulmv1.Reply, _ error) {
+		if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED {
+			conversion.valueStatus = Status(reply.GetStatus())
+		}
+	}})
+	n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: n.lastLock, Flags: uint32(forceUnlock)}})
 }
 
 // forget drops a lock that is not used, and that the servers end by themselves.
@@ -208,6 +248,9 @@ func (n *Node) giveCacheBack() (some bool) {
 		if !l.returning {
 			l.space.cache.giveBack(l, NL)
 		}
+	}
+	if some {
+		n.bypassCallback()
 	}
 	return some
 }

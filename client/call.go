@@ -22,6 +22,8 @@ type call struct {
 	sharesPlace bool
 	// leavesSurplus: only the caller's mode changes, and the request is for the mode that the servers have; see prepareConversion.
 	leavesSurplus bool
+	// valueStatus is what the grant cannot tell of the value block; see askValueStatus.
+	valueStatus Status
 	// abandoned: its caller has returned, and the request is being withdrawn.
 	abandoned bool
 	// hopeless gets an error if the request could only wait for a lock that this process has forgotten.
@@ -307,17 +309,19 @@ func (l *claim) handleCancelReply(c *call, reply *gulmv1.Reply) {
 	}
 }
 
-// handleEvent takes an event of the lock. A grant that does not match the present call, or is
-// older than the newest one, is a repetition.
+// handleEvent takes an event of the lock. A grant that does not match the present call, is older than the newest one, or
+// comes before the servers have the call, is a repetition.
 func (l *claim) handleEvent(e *gulmv1.Event) {
-	if c := l.call; c != nil && c.isLock() && !c.isKnown(l.space.node.applied) {
+	c := l.call
+	known := c != nil && c.isKnown(l.space.node.applied)
+	if c != nil && c.isLock() && !known {
 		return // it is about an earlier lock with this number; see WithNumber
 	}
 	mode := Mode(e.GetMode())
 	switch e.GetKind() {
 	case gulmv1.EventKind_EVENT_KIND_GRANTED:
-		if l.call != nil && l.call.accepts(mode) && e.GetToken() > l.newestToken() {
-			l.grantCall(l.call, mode, e.GetToken())
+		if known && c.accepts(mode) && e.GetToken() > l.newestToken() {
+			l.grantCall(c, mode, e.GetToken())
 		}
 		if l.phase == lockHeld && e.GetToken() == l.token {
 			l.readGrant(e.GetStatus(), e.GetValue())

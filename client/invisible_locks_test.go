@@ -306,7 +306,7 @@ func (p *program) onGiveBack(node int, name string, left client.Mode) {
 			due = append(due, d)
 		}
 	}
-	p.sleep(3 * time.Millisecond)
+	p.sleep(p.writeTime)
 	for _, d := range due {
 		delete(p.debts, d)
 	}

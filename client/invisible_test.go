@@ -42,6 +42,8 @@ type variant struct {
 	cache *client.Cache
 	// writesBack adds an OnGiveBack.
 	writesBack bool
+	// writeTime is how long OnGiveBack takes.
+	writeTime time.Duration
 	// silent: all locks have NoBlocking, so the master sends no early callbacks and delays no request for one.
 	silent bool
 }
@@ -50,8 +52,9 @@ var variants = []variant{
 	{name: "plain", silent: true},
 	{name: "early callbacks"},
 	{name: "cache", cache: &client.Cache{}},
-	{name: "write-back", cache: &client.Cache{}, writesBack: true},
-	{name: "small cache that holds", cache: &client.Cache{Size: 1, Idle: time.Second, Hold: 20 * time.Millisecond}, writesBack: true},
+	{name: "write-back", cache: &client.Cache{}, writesBack: true, writeTime: 3 * time.Millisecond},
+	{name: "slow write-back", cache: &client.Cache{Size: 1, Idle: 8 * time.Millisecond}, writesBack: true, writeTime: 12 * time.Millisecond},
+	{name: "small cache that holds", cache: &client.Cache{Size: 1, Idle: time.Second, Hold: 20 * time.Millisecond}, writesBack: true, writeTime: 3 * time.Millisecond},
 }
 
 func TestInvisible(t *testing.T) {

@@ -281,7 +281,7 @@ func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) 
 	n.running.Go(func() { n.showRenewed(n.ctx) })
 	n.running.Go(func() { n.watchPaths(n.ctx) })
 	n.running.Go(func() { n.watchFormer(n.ctx) })
-	go n.runCallbacks(n.ctx) // a callback may wait for all others in Logout
+	go n.runCallbacks(n.ctx, &n.callbacks) // a callback may wait for all others in Logout
 	probed, probes := n.startProbes()
 
 	if err := n.live.wait(ctx); err != nil {
@@ -378,7 +378,7 @@ func (n *Node) Events() <-chan Event { return n.events.ch }
 // ErrClosed, and the contexts of all locks end. A file system that is still mounted is withdrawn as
 // by Mount.Withdraw.
 //
-// Callbacks may call Logout, those for Mount with their context. Logout waits for the end of all other
+// Callbacks except OnGiveBack may call Logout, those for Mount with their context. Logout waits for the end of all other
 // recoveries, since they write to the file system. Others may still run when it returns.
 //
 // Logout waits for the servers' answer until ctx ends, and at least for two seconds: a program that is

@@ -52,7 +52,7 @@ func (l *Lock) Status() Status {
 	if l.user() != l {
 		return 0
 	}
-	return l.status
+	return l.status | l.valueStatus
 }
 
 // Value returns a copy of the resource's value block as this lock has read or written it last,

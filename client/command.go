@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"sync"
 )
 
 // Command is exec.CommandContext for a job of RunLocked. The command and its descendants, except daemons, are killed when
 // ctx ends, and so when the lock is in doubt. They keep the lock until they have exited, even if RunLocked returns or this
 // process is killed; deploy/docs/jobs.md has the details. The environment variable TokenVariable has the lock's token.
+// Unlock and Logout end ctx too, but do not kill what a finished command has left.
 //
 // If the caller replaces Cancel, the descendants are killed when the command has exited, and WaitDelay has passed or the job of
 // RunLocked has returned. Start fails with ErrUnavailable if the node daemon is away for five seconds.
@@ -21,6 +23,7 @@ func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 		return exec.CommandContext(ctx, name, args...)
 	}
 	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
+	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && !c.root.Alive() })
 	c.cmd = exec.CommandContext(c, name, args...)
 	c.cmd.Cancel = c.cancel
 	c.cmd.Env = withToken(c.cmd.Environ(), j.lock.Token())
@@ -55,7 +58,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 // run calls job while the lock is held, and logs out.
 func (l *Lock) run(ctx context.Context, r *run, job func(context.Context) error) (err error) {
 	commands := &jobs{
-		lock: l, only: r.commandOnly, outer: jobsFrom(ctx), lease: r.join.Lease, ending: make(chan struct{}), started: map[*command]bool{},
+		lock: l, only: r.commandOnly, outer: jobsFrom(ctx), lease: r.leaseOf(ctx, l.space), ending: make(chan struct{}), started: map[*command]bool{},
 	}
 	running, cancel := context.WithCancelCause(context.WithValue(context.WithValue(ctx, lockKey{}, l), jobsKey{}, commands))
 	held := l.Context()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -50,6 +51,9 @@ type command struct {
 	// tree is nil if the command is not tracked.
 	tree *jobtree.Job
 
+	// isLeft reports whether the command had exited when Unlock or Logout ended its context, so that nothing is killed. The
+	// first call decides: it comes after the end of the context, and before anything ends the command.
+	isLeft func() bool
 	// killed: the node daemon has taken over the kill.
 	killed atomic.Bool
 	// reaped is closed when the job was killed after the end of the context.
@@ -108,6 +112,12 @@ func (c *command) prepare() error {
 	if cmd.Cancel == nil { // Start would not call Done again
 		c.immortal = cmd.WaitDelay == 0
 		cmd.Cancel = func() error { return os.ErrProcessDone }
+	}
+	if own := cmd.Cancel; !c.immortal && reflect.ValueOf(own).Pointer() != reflect.ValueOf(c.cancel).Pointer() {
+		cmd.Cancel = func() error {
+			c.doom()
+			return own()
+		}
 	}
 	return nil
 }
@@ -170,14 +180,36 @@ func (c *command) started() {
 
 // cancel is the default of exec.Cmd.Cancel.
 func (c *command) cancel() error {
-	c.kill()
+	if !c.isLeft() {
+		c.kill()
+	}
 	return c.cmd.Process.Kill()
+}
+
+// doom comes before the caller's own Cancel. Without it a child in another session would count as a daemon once that has ended
+// the command.
+func (c *command) doom() {
+	if c.isLeft() {
+		return
+	}
+	if c.id != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), killAnswer)
+		defer cancel()
+		// If the node daemon does not answer, this process still kills what it can.
+		_ = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+			_, err := daemon.DoomJob(ctx, &gulmv1.DoomJobRequest{Job: c.id})
+			return err
+		})
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tree.Doom()
 }
 
 // reap kills what is left of the job after the end of its context. The command may have exited long before, or the caller's own
 // Cancel may be ending it gracefully.
 func (c *command) reap(grace time.Duration) {
-	if c.immortal {
+	if c.immortal || c.isLeft() {
 		close(c.reaped)
 		return
 	}
@@ -200,12 +232,10 @@ func (c *command) reap(grace time.Duration) {
 
 // kill kills the processes of the job. It does not wait for their exit.
 func (c *command) kill() {
-	if c.id != "" && c.askKill(killAnswer) {
-		return
-	}
+	asked := c.id != "" && c.askKill(killAnswer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tree == nil {
+	if c.tree == nil || asked && len(c.tree.Doomed) == 0 { // the node daemon may have missed doom
 		return
 	}
 	for range 2 { // for children that were forked meanwhile

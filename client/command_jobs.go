@@ -28,6 +28,8 @@ func WithCommandOnly() RunOption { return func(r *run) { r.commandOnly = true } 
 type nodeJobs struct {
 	// awaited: the logout is to wait for them; see gulmv1.LogoutRequest.
 	awaited atomic.Bool
+	// loggedOut tells Logout from Close, which releases nothing.
+	loggedOut atomic.Bool
 	// keepers: see ShowKeepers. The node's lock guards it.
 	keepers []*gulmv1.Keepers
 }
@@ -74,6 +76,16 @@ type jobsKey struct{}
 func jobsFrom(ctx context.Context) *jobs {
 	j, _ := ctx.Value(jobsKey{}).(*jobs)
 	return j
+}
+
+// isRelease reports whether Unlock or Logout is the cause with which a command's context has ended.
+func (j *jobs) isRelease(cause error) bool {
+	for ; j != nil; j = j.outer {
+		if errors.Is(cause, ErrUnlocked) && !j.lock.held.Load() || errors.Is(cause, ErrClosed) && j.lock.space.node.jobs.loggedOut.Load() {
+			return true
+		}
+	}
+	return false
 }
 
 // newTree returns this process's view of the job of a command.
@@ -236,8 +248,11 @@ func (j *jobs) end(ctx context.Context, cancel func()) {
 			}
 		}
 	}
-	j.await(ctx, slices.DeleteFunc(all, func(c *command) bool { return c.id != "" }), spared)
-	if n := j.lock.space.node; j.registered.Load() && j.lock.held.Load() {
+	n := j.lock.space.node
+	if !n.jobs.loggedOut.Load() {
+		j.await(ctx, slices.DeleteFunc(all, func(c *command) bool { return c.id != "" }), spared)
+	}
+	if j.registered.Load() && j.lock.held.Load() {
 		n.jobs.awaited.Store(true)
 		_ = n.family.Close() // the daemon waits for all who have it open
 	}

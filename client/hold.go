@@ -12,7 +12,8 @@ import (
 )
 
 // WithMinHold keeps the lock until at least d after the job has started, however the job ends. Together with WithWait(0),
-// a short job that several hosts start at about the same time runs once. A job that calls Unlock gives up the hold.
+// a short job that several hosts start at about the same time runs once. A job that calls Unlock gives up the hold; with a
+// node daemon it outlasts Logout.
 //
 // The node daemon keeps the lock, so RunLocked returns when the job does and the process may exit. A daemon of an older
 // version cannot: then the error wraps gulmerr.ErrVersion, and the job is not called. Without a node daemon RunLocked itself

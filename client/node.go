@@ -389,6 +389,7 @@ func (n *Node) Logout(ctx context.Context) error {
 	if n.giveCacheBack() || n.cfg.OnEnd == KeepLocks {
 		n.awaitAbandoned(ctx)
 	}
+	n.jobs.loggedOut.Store(true)
 	if err := n.end(StateClosed, ErrClosed); err != nil {
 		n.stop()
 		return err

@@ -48,7 +48,7 @@ type Job struct {
 	Strangers []Process `json:"strangers,omitempty"`
 	// Known are the members outside Cgroup that were alive at the last look, by PID.
 	Known []Process `json:"known,omitempty"`
-	// Doomed are the members that were sent a signal. The exit of their parent does not turn them into daemons.
+	// Doomed are the members that kept the lock at the last Signal or Doom. The exit of their parent does not turn them into daemons.
 	Doomed []Process `json:"doomed,omitempty"`
 
 	// scanned: /proc has been scanned since Root has exited.
@@ -261,6 +261,9 @@ func (j *Job) Keepers() (keepers []Named, done bool) {
 
 // Follow notes the descendants of the members, so that they stay known when their parents exit.
 func (j *Job) Follow() { j.survey(false) }
+
+// Doom records the keepers in Doomed, before something else than Signal ends the command.
+func (j *Job) Doom() { j.Signal(0) }
 
 // Signal sends a signal to the processes that keep the lock, as far as the caller may. Unless the whole cgroup can be killed,
 // a child that is forked at that moment is missed: repeat SIGKILL until Keepers is done. Doomed has the processes afterwards.

@@ -225,7 +225,7 @@ func TestKill_OutrunsForks(t *testing.T) {
 		must(r.t, r.Kill(j.ID, r.self))
 		_ = cmd.Wait() // it is killed
 		r.awaitEmpty()
-		if left := Holders(filepath.Join(r.work, "descriptor"), os.Geteuid()); len(left) > 0 || !daemon.Alive() {
+		if left := Holders(filepath.Join(r.work, "descriptor"), os.Geteuid(), 0); len(left) > 0 || !daemon.Alive() {
 			r.t.Errorf("left: %v; daemon alive: %v", left, daemon.Alive())
 		}
 	})

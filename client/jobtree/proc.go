@@ -182,10 +182,11 @@ func linkOf(pid, fd int) string {
 }
 
 // StreamID identifies an open file of a process; it is "" for /dev/null and for a closed one. It does not call stat, which on
-// a cluster file system could wait for the node daemon.
+// a cluster file system could wait for the node daemon. So the null device is known by its name, which for a process in a chroot
+// has that directory in front.
 func StreamID(pid, fd int) string {
 	link := linkOf(pid, fd)
-	if link == "" || link == os.DevNull {
+	if link == "" || strings.HasSuffix(link, os.DevNull) {
 		return ""
 	}
 	info := procPath(pid, "fdinfo/"+strconv.Itoa(fd))
@@ -204,8 +205,10 @@ func hasOpen(pid int, is func(fd int) bool) (has, known bool) {
 	return slices.ContainsFunc(fds, is), !errors.Is(err, fs.ErrPermission)
 }
 
-// Holders returns the processes of a user, or all for root, that have a file open whose path ends with suffix. It scans /proc.
-func Holders(suffix string, uid int) []Named {
+// Holders returns the processes that have a file open whose path ends with suffix. It scans /proc. It leaves out those that
+// the user uid may not kill if they have started before since: they cannot descend from a process that started then, and any
+// service that accepts descriptors can be made to hold this one.
+func Holders(suffix string, uid int, since uint64) []Named {
 	var found []Named
 	all, _ := listNumbers("/proc")
 	for _, pid := range all {
@@ -213,8 +216,8 @@ func Holders(suffix string, uid int) []Named {
 		if !ok || pid == os.Getpid() {
 			continue
 		}
-		// Any service that accepts descriptors can be made to hold this one.
-		if has, _ := hasOpen(pid, func(fd int) bool { return strings.HasSuffix(linkOf(pid, fd), suffix) }); has && mayKill(uid, pid) {
+		has, _ := hasOpen(pid, func(fd int) bool { return strings.HasSuffix(linkOf(pid, fd), suffix) })
+		if has && (s.Started >= since || mayKill(uid, pid)) {
 			found = append(found, s.Named)
 		}
 	}

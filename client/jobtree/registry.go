@@ -254,6 +254,15 @@ func (r *Registry) Drop(id string, owner Process) error {
 	return nil
 }
 
+// Doom is Job.Doom for a job of owner.
+func (r *Registry) Doom(id string, owner Process) error {
+	e, err := r.owned(id, owner)
+	if err == nil {
+		r.with(e, e.Doom)
+	}
+	return err
+}
+
 // Kill kills the keepers of a job, and continues until none is left. It does not wait for that.
 func (r *Registry) Kill(id string, owner Process) error {
 	e, err := r.owned(id, owner)

@@ -87,6 +87,11 @@ func (s localService) JobStarted(ctx context.Context, req *gulmv1.JobStartedRequ
 	})
 }
 
+// DoomJob implements gulmv1.LocalServiceServer.
+func (s localService) DoomJob(ctx context.Context, req *gulmv1.DoomJobRequest) (*gulmv1.DoomJobReply, error) {
+	return &gulmv1.DoomJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Doom(req.GetJob(), owner) })
+}
+
 // KillJob implements gulmv1.LocalServiceServer.
 func (s localService) KillJob(ctx context.Context, req *gulmv1.KillJobRequest) (*gulmv1.KillJobReply, error) {
 	return &gulmv1.KillJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Kill(req.GetJob(), owner) })
@@ -131,7 +136,7 @@ func (p *programs) outwaitFamily(r *record) bool {
 		if len(keepers) == 0 { // only a scan of /proc names those that have nothing but the descriptor
 			holders = slices.DeleteFunc(slices.Clone(holders), func(h jobtree.Named) bool { return !h.Alive() })
 			if len(holders) == 0 && time.Since(scanned) > scanPause {
-				holders, scanned, scanPause = jobtree.Holders(r.descriptor(), 0), time.Now(), min(4*scanPause, time.Minute)
+				holders, scanned, scanPause = jobtree.Holders(r.descriptor(), 0, 0), time.Now(), min(4*scanPause, time.Minute)
 			}
 			keepers = holders
 		}
@@ -208,7 +213,7 @@ func (p *programs) endJobs(r *record, s unix.Signal) []jobtree.Process {
 	if !p.isInherited(r) {
 		return done
 	}
-	for _, holder := range jobtree.Holders(r.descriptor(), r.UID) {
+	for _, holder := range jobtree.Holders(r.descriptor(), r.UID, r.Started) {
 		if holder.PID != r.PID && !slices.Contains(done, holder.Process) {
 			holder.Signal(s)
 		}

@@ -2,6 +2,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -60,11 +61,11 @@ func jobApp() {
 			_, err := client.Command(short, "sh", "-c", "sleep 1000; :").Output() // waits for all who have the pipe
 			fmt.Println("timed out", err)
 		}
-		err := cmd.Wait()
-		if has("logout") {
-			return client.LockFrom(ctx).Lockspace().Node().Logout(ctx)
+		if has("early") { // it releases the lock when its input ends
+			_, _ = io.Copy(io.Discard, os.Stdin)
+			return errors.Join(jobAppRelease(ctx, has), cmd.Wait())
 		}
-		return err
+		return errors.Join(cmd.Wait(), jobAppRelease(ctx, has))
 	}
 	fmt.Println("ended", client.RunLocked(ctx, os.Getenv("LOCK"), func(ctx context.Context) error {
 		if has("nested") {
@@ -75,7 +76,20 @@ func jobApp() {
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
+func jobAppRelease(ctx context.Context, has func(string) bool) error {
+	switch l := client.LockFrom(ctx); {
+	case has("logout"):
+		return l.Lockspace().Node().Logout(ctx)
+	case has("unlock"):
+		return l.Unlock()
+	}
+	return nil
+}
+
 func jobAppOptions(has func(string) bool) (options []client.RunOption) {
+	if has("existing") {
+		options = append(options, client.WithLockspace("leased", client.JoinOptions{Policy: client.PolicyLease}))
+	}
 	if has("lease") {
 		options = append(options, client.WithLockspace("leased", client.JoinOptions{Policy: client.PolicyLease, Lease: jobLease}))
 	}
@@ -315,16 +329,6 @@ func TestJob_WhatDoesNotKeepTheLock(t *testing.T) {
 	for _, x := range all {
 		x.wantNotKept()
 	}
-}
-
-// TestJob_LogoutReleasesAtOnce, even if a process of a command is left.
-func TestJob_LogoutReleasesAtOnce(t *testing.T) {
-	f := newJobFarm(t)
-	x := f.newTrial("job", "logout")
-	x.launch("Command", closedWriter+" & "+untilWritten)
-	x.queue()
-	x.next.reads(t, "held")
-	f.eventually("the end of its context to kill the writer", func() bool { return !procstat.Running(x.writer) })
 }
 
 // TestJob_CancelWhileTheDaemonIsAway: the application kills the tree itself.

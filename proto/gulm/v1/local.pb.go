@@ -442,6 +442,86 @@ func (*JobStartedReply) Descriptor() ([]byte, []int) {
 	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
 }
 
+type DoomJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DoomJobRequest) Reset() {
+	*x = DoomJobRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DoomJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DoomJobRequest) ProtoMessage() {}
+
+func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DoomJobRequest.ProtoReflect.Descriptor instead.
+func (*DoomJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DoomJobRequest) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+type DoomJobReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DoomJobReply) Reset() {
+	*x = DoomJobReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DoomJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DoomJobReply) ProtoMessage() {}
+
+func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DoomJobReply.ProtoReflect.Descriptor instead.
+func (*DoomJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+}
+
 type KillJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -451,7 +531,7 @@ type KillJobRequest struct {
 
 func (x *KillJobRequest) Reset() {
 	*x = KillJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +543,7 @@ func (x *KillJobRequest) String() string {
 func (*KillJobRequest) ProtoMessage() {}
 
 func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +556,7 @@ func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
 func (*KillJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KillJobRequest) GetJob() string {
@@ -494,7 +574,7 @@ type KillJobReply struct {
 
 func (x *KillJobReply) Reset() {
 	*x = KillJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +586,7 @@ func (x *KillJobReply) String() string {
 func (*KillJobReply) ProtoMessage() {}
 
 func (x *KillJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +599,7 @@ func (x *KillJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobReply.ProtoReflect.Descriptor instead.
 func (*KillJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 type DropJobRequest struct {
@@ -531,7 +611,7 @@ type DropJobRequest struct {
 
 func (x *DropJobRequest) Reset() {
 	*x = DropJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +623,7 @@ func (x *DropJobRequest) String() string {
 func (*DropJobRequest) ProtoMessage() {}
 
 func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +636,7 @@ func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobRequest.ProtoReflect.Descriptor instead.
 func (*DropJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DropJobRequest) GetJob() string {
@@ -574,7 +654,7 @@ type DropJobReply struct {
 
 func (x *DropJobReply) Reset() {
 	*x = DropJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -586,7 +666,7 @@ func (x *DropJobReply) String() string {
 func (*DropJobReply) ProtoMessage() {}
 
 func (x *DropJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -599,7 +679,7 @@ func (x *DropJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobReply.ProtoReflect.Descriptor instead.
 func (*DropJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 var File_gulm_v1_local_proto protoreflect.FileDescriptor
@@ -630,18 +710,22 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\"\x11\n" +
 	"\x0fJobStartedReply\"\"\n" +
+	"\x0eDoomJobRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
+	"\fDoomJobReply\"\"\n" +
 	"\x0eKillJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
 	"\fKillJobReply\"\"\n" +
 	"\x0eDropJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
-	"\fDropJobReply2\xf3\x02\n" +
+	"\fDropJobReply2\xae\x03\n" +
 	"\fLocalService\x120\n" +
 	"\x04Hold\x12\x14.gulm.v1.HoldRequest\x1a\x12.gulm.v1.HoldReply\x12?\n" +
 	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x126\n" +
 	"\x06AddJob\x12\x16.gulm.v1.AddJobRequest\x1a\x14.gulm.v1.AddJobReply\x12B\n" +
 	"\n" +
 	"JobStarted\x12\x1a.gulm.v1.JobStartedRequest\x1a\x18.gulm.v1.JobStartedReply\x129\n" +
+	"\aDoomJob\x12\x17.gulm.v1.DoomJobRequest\x1a\x15.gulm.v1.DoomJobReply\x129\n" +
 	"\aKillJob\x12\x17.gulm.v1.KillJobRequest\x1a\x15.gulm.v1.KillJobReply\x129\n" +
 	"\aDropJob\x12\x17.gulm.v1.DropJobRequest\x1a\x15.gulm.v1.DropJobReplyB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
@@ -657,7 +741,7 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_gulm_v1_local_proto_goTypes = []any{
 	(*HoldRequest)(nil),       // 0: gulm.v1.HoldRequest
 	(*HoldReply)(nil),         // 1: gulm.v1.HoldReply
@@ -667,26 +751,30 @@ var file_gulm_v1_local_proto_goTypes = []any{
 	(*AddJobReply)(nil),       // 5: gulm.v1.AddJobReply
 	(*JobStartedRequest)(nil), // 6: gulm.v1.JobStartedRequest
 	(*JobStartedReply)(nil),   // 7: gulm.v1.JobStartedReply
-	(*KillJobRequest)(nil),    // 8: gulm.v1.KillJobRequest
-	(*KillJobReply)(nil),      // 9: gulm.v1.KillJobReply
-	(*DropJobRequest)(nil),    // 10: gulm.v1.DropJobRequest
-	(*DropJobReply)(nil),      // 11: gulm.v1.DropJobReply
+	(*DoomJobRequest)(nil),    // 8: gulm.v1.DoomJobRequest
+	(*DoomJobReply)(nil),      // 9: gulm.v1.DoomJobReply
+	(*KillJobRequest)(nil),    // 10: gulm.v1.KillJobRequest
+	(*KillJobReply)(nil),      // 11: gulm.v1.KillJobReply
+	(*DropJobRequest)(nil),    // 12: gulm.v1.DropJobRequest
+	(*DropJobReply)(nil),      // 13: gulm.v1.DropJobReply
 }
 var file_gulm_v1_local_proto_depIdxs = []int32{
 	0,  // 0: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
 	2,  // 1: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
 	4,  // 2: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
 	6,  // 3: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
-	8,  // 4: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
-	10, // 5: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
-	1,  // 6: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	3,  // 7: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	5,  // 8: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
-	7,  // 9: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
-	9,  // 10: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
-	11, // 11: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
-	6,  // [6:12] is the sub-list for method output_type
-	0,  // [0:6] is the sub-list for method input_type
+	8,  // 4: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
+	10, // 5: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	12, // 6: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	1,  // 7: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	3,  // 8: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	5,  // 9: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	7,  // 10: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	9,  // 11: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
+	11, // 12: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	13, // 13: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	7,  // [7:14] is the sub-list for method output_type
+	0,  // [0:7] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -703,7 +791,7 @@ func file_gulm_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_local_proto_rawDesc), len(file_gulm_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

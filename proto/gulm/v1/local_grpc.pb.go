@@ -25,6 +25,7 @@ const (
 	LocalService_Enclosing_FullMethodName  = "/gulm.v1.LocalService/Enclosing"
 	LocalService_AddJob_FullMethodName     = "/gulm.v1.LocalService/AddJob"
 	LocalService_JobStarted_FullMethodName = "/gulm.v1.LocalService/JobStarted"
+	LocalService_DoomJob_FullMethodName    = "/gulm.v1.LocalService/DoomJob"
 	LocalService_KillJob_FullMethodName    = "/gulm.v1.LocalService/KillJob"
 	LocalService_DropJob_FullMethodName    = "/gulm.v1.LocalService/DropJob"
 )
@@ -47,6 +48,9 @@ type LocalServiceClient interface {
 	AddJob(ctx context.Context, in *AddJobRequest, opts ...grpc.CallOption) (*AddJobReply, error)
 	// JobStarted names the command, unless the caller has become it.
 	JobStarted(ctx context.Context, in *JobStartedRequest, opts ...grpc.CallOption) (*JobStartedReply, error)
+	// DoomJob announces that the caller is about to end the command. The processes that keep the lock now keep it until they
+	// exit, and KillJob reaches them, even if they become orphans.
+	DoomJob(ctx context.Context, in *DoomJobRequest, opts ...grpc.CallOption) (*DoomJobReply, error)
 	// KillJob sends SIGKILL to the processes of a job until none is left. It does not wait for that.
 	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*KillJobReply, error)
 	// DropJob cancels AddJob for a command that was not started.
@@ -101,6 +105,16 @@ func (c *localServiceClient) JobStarted(ctx context.Context, in *JobStartedReque
 	return out, nil
 }
 
+func (c *localServiceClient) DoomJob(ctx context.Context, in *DoomJobRequest, opts ...grpc.CallOption) (*DoomJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DoomJobReply)
+	err := c.cc.Invoke(ctx, LocalService_DoomJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *localServiceClient) KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*KillJobReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(KillJobReply)
@@ -139,6 +153,9 @@ type LocalServiceServer interface {
 	AddJob(context.Context, *AddJobRequest) (*AddJobReply, error)
 	// JobStarted names the command, unless the caller has become it.
 	JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error)
+	// DoomJob announces that the caller is about to end the command. The processes that keep the lock now keep it until they
+	// exit, and KillJob reaches them, even if they become orphans.
+	DoomJob(context.Context, *DoomJobRequest) (*DoomJobReply, error)
 	// KillJob sends SIGKILL to the processes of a job until none is left. It does not wait for that.
 	KillJob(context.Context, *KillJobRequest) (*KillJobReply, error)
 	// DropJob cancels AddJob for a command that was not started.
@@ -164,6 +181,9 @@ func (UnimplementedLocalServiceServer) AddJob(context.Context, *AddJobRequest) (
 }
 func (UnimplementedLocalServiceServer) JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method JobStarted not implemented")
+}
+func (UnimplementedLocalServiceServer) DoomJob(context.Context, *DoomJobRequest) (*DoomJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method DoomJob not implemented")
 }
 func (UnimplementedLocalServiceServer) KillJob(context.Context, *KillJobRequest) (*KillJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
@@ -264,6 +284,24 @@ func _LocalService_JobStarted_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LocalService_DoomJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DoomJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).DoomJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_DoomJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).DoomJob(ctx, req.(*DoomJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _LocalService_KillJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(KillJobRequest)
 	if err := dec(in); err != nil {
@@ -322,6 +360,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "JobStarted",
 			Handler:    _LocalService_JobStarted_Handler,
+		},
+		{
+			MethodName: "DoomJob",
+			Handler:    _LocalService_DoomJob_Handler,
 		},
 		{
 			MethodName: "KillJob",

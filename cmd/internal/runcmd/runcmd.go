@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os/exec"
 	"path/filepath"
 	"time"
@@ -70,6 +71,8 @@ type job struct {
 	quiet       bool
 	hasLock     bool
 	commandOnly bool
+	// log is nil for none.
+	log *slog.Logger
 }
 
 // Command returns the subcommand.
@@ -88,6 +91,9 @@ func Command(env *tool.Env) *cobra.Command {
 			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
 			if cmd.Flags().Changed("timeout") {
 				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, timeout(1) the command")
+			}
+			if !j.quiet {
+				j.log = trackingLog(env.Stderr)
 			}
 			return j.run(cmd.Context(), args)
 		},
@@ -185,8 +191,8 @@ func (j *job) options(mode client.Mode, process string) []client.RunOption {
 		join = client.JoinOptions{Policy: client.PolicyLease, Lease: j.lease}
 	}
 	options := []client.RunOption{
-		client.WithConfig(client.Config{Process: process, Lease: j.lease}), client.WithMode(mode), client.WithLockspace(j.lockspace, join),
-		client.WithMinHold(j.minHold),
+		client.WithConfig(client.Config{Process: process, Lease: j.lease, Log: j.log}), client.WithMode(mode),
+		client.WithLockspace(j.lockspace, join), client.WithMinHold(j.minHold),
 	}
 	if j.commandOnly {
 		options = append(options, client.WithCommandOnly())

@@ -36,8 +36,15 @@ type Screen struct {
 	out      io.Writer
 	width    int
 	coloured bool
+	terminal bool
 	// column is where the next character goes.
 	column int
+}
+
+// IsTerminal reports whether a stream of Env goes to a terminal.
+func IsTerminal(w io.Writer) bool {
+	s, ok := w.(*Screen)
+	return ok && s.terminal
 }
 
 // NewScreen returns a screen that writes to out.
@@ -48,6 +55,7 @@ func NewScreen(out io.Writer) *Screen {
 	}
 	if file, ok := out.(*os.File); ok {
 		if size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ); err == nil {
+			s.terminal = true
 			s.coloured = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 			if size.Col > 0 {
 				s.width = max(int(size.Col), leastWidth)

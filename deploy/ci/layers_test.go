@@ -193,7 +193,8 @@ func TestLayers_unreachable(t *testing.T) {
 		}
 		var paths []string
 		for _, dep := range deps {
-			if dep.ImportPath != modulePath+"/"+pkg {
+			// Package escape is below all layers, and imports only the standard library.
+			if dep.ImportPath != modulePath+"/"+pkg && dep.ImportPath != modulePath+"/proto/escape" {
 				paths = append(paths, dep.ImportPath)
 			}
 		}

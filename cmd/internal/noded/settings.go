@@ -83,13 +83,13 @@ func defaults() *Settings {
 func (s *Settings) keys() []settings.Key {
 	return []settings.Key{
 		{Name: "servers", To: &s.Servers, Usage: "lock servers, `HOST[:PORT],...`"},
-		{Name: "tls_cert", To: &s.TLSCert, Usage: "PEM `FILE` of the node's certificate (default node.pem in the folder of --config)"},
+		{Name: "tls_cert", To: &s.TLSCert, Usage: "PEM `FILE` of the node's certificate (default node.pem in the --config directory)"},
 		{Name: "tls_key", To: &s.TLSKey, Usage: "PEM `FILE` of its key (default node.key there)"},
 		{Name: "tls_ca", To: &s.TLSCA, Usage: "PEM `FILE` of the cluster's CA (default ca.pem there)"},
 		{Name: "development", To: &s.Development, Usage: "unencrypted connections to loopback addresses; needs --cluster and --name"},
 		{Name: "cluster", To: &s.Cluster, Usage: "`NAME` of the cluster, if no certificate has it"},
 		{Name: "name", To: &s.Name, Usage: "`NAME` of this node in nodes.ccs, if no certificate has it"},
-		{Name: "run_dir", To: &s.RunDir, Usage: "`FOLDER` of the sockets, emptied by a boot"},
+		{Name: "run_dir", To: &s.RunDir, Usage: "`DIRECTORY` for the sockets; must be empty after a boot"},
 		{Name: "group", To: &s.Group, Usage: "`GROUP` that may use the socket"},
 		{Name: "sessions_per_user", To: &s.SessionsPerUser, Usage: "`NUMBER` of programs that one user may have"},
 		{Name: "watchdog", To: &s.Watchdog, Usage: "`DEVICE` that resets the machine when its locks are lost"},
@@ -108,7 +108,7 @@ func (x *SocketSettings) keys() []settings.Key {
 
 // addFlags adds an option for each setting.
 func addFlags(flags *pflag.FlagSet) {
-	flags.String("config", defaultConfig, "`FOLDER` of "+SettingsFile)
+	flags.String("config", defaultConfig, "`DIRECTORY` that contains "+SettingsFile)
 	settings.AddFlags(flags, defaults().keys())
 }
 

@@ -30,7 +30,7 @@ var reservedKeys = []string{"resource", "mode"}
 // of theirs, with the reason.
 var freeLogs = map[string]string{
 	"server/replica/internal/raftlog/hclog.go:Log": "passes on what the raft library logs",
-	"server/master/note.go:Note":  "the messages are the table of server/journal/note.go",
+	"server/master/note.go:Note":                   "the messages are the table of server/journal/note.go",
 }
 
 // messageAt says which argument of a method of *slog.Logger is the message; -1

@@ -214,3 +214,20 @@ func takeOneWay(u *user, sub uint64, whole bool, state client.Mode) (unlock func
 	}
 	return func() error { return g.UnlockPart(u.t.Context(), "k", sub, everything) }, u.part(sub, sub, sub+1, state, client.GulmAny)
 }
+
+func TestPart_MaskLongerThanKey(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		a, b := boot(t, c, "n1"), boot(t, c, "n2")
+		a.must(a.part(1, 0, 9, client.EX))
+		for mask, want := range map[string]error{"k\xff": client.ErrInvalid, "k\x00": client.ErrInvalid, "\xff\xff": client.ErrInvalid, "kx": nil} {
+			if n, err := a.ls.Gulm().Withdraw(t.Context(), []byte(mask)); n != 0 || !errors.Is(err, want) {
+				t.Errorf("mask %q: %d, %v, want %v", mask, n, err, want)
+			}
+		}
+		wantIs(t, b.part(1, 0, 9, client.EX, client.GulmTry), client.ErrTryFailed)
+		a.unlockPart(1, everything)
+		_, err := a.ls.Gulm().Withdraw(t.Context(), []byte("k\xff"))
+		a.must(err)
+		b.must(b.part(1, 0, 9, client.EX, client.GulmTry))
+	})
+}

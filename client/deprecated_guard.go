@@ -228,3 +228,13 @@ func (g *Gulm) excludeParts(ctx context.Context, holder gulmHolder, l *Lock) (*L
 	}
 	return l, nil
 }
+
+// checkMask rejects a mask that would withdraw parts without their guard. The caller has the node's lock.
+func (g *Gulm) checkMask(mask []byte) error {
+	for holder := range g.locks {
+		if holder.sub == guardSub && !matches(mask, holder.key) && matches(mask, spans.Parts(holder.key)) {
+			return gulmerr.New(ErrInvalid, "the mask is longer than the key %q, but matches its parts: unlock them, or change the mask", holder.key)
+		}
+	}
+	return nil
+}

@@ -22,6 +22,10 @@ import (
 // Parts do not exclude a CW lock that is taken with Lockspace.Lock, or by the library of release 0.1.0.
 // Keys with parts have at most 249 bytes.
 //
+// A mask that is longer than a key matches its parts if it matches the key followed by "\x00parts", as "ab\xff" does for "ab".
+// Withdraw rejects it with ErrInvalid while this process has parts of that key. DropExpired releases the retained parts, but
+// the key stays retained in Deferred until a mask matches it. Keys of one length avoid both.
+//
 // Deprecated: Use byte ranges, see [Lockspace.RangeLock].
 type Part struct{ Start, End uint64 }
 

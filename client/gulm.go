@@ -347,7 +347,7 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 
 // DropExpired releases the retained locks of a node, or of all nodes with "", on keys that
 // match a mask, and returns how many there were. A mask is compared byte by byte; 0xff matches
-// any byte, and the key may be longer.
+// any byte, and the key may be longer. For keys with parts, see Part.
 //
 // Errors: gulmerr.ErrNotFenced until the node's fence has succeeded; ErrUnknownNode;
 // gulmerr.ErrNotRecovering in a lockspace with journals, whose recovery releases the locks;
@@ -368,7 +368,7 @@ func (g *Gulm) DropExpired(ctx context.Context, node string, mask []byte) (int, 
 //
 // The locks end for this process when Withdraw begins; calls that wait for one fail with
 // ErrUnlocked, those for byte ranges with gulmerr.ErrCanceled. Errors: gulmerr.ErrInUse in a
-// lockspace with journals, see Mount.Withdraw; ErrInvalid; ctx's, after which the request
+// lockspace with journals, see Mount.Withdraw; ErrInvalid, see also Part; ctx's, after which the request
 // goes on; what ended the session.
 func (g *Gulm) Withdraw(ctx context.Context, mask []byte) (int, error) {
 	if len(mask) == 0 {
@@ -402,6 +402,9 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []contex
 	}
 	if ls.mount != nil {
 		return nil, nil, gulmerr.New(gulmerr.ErrInUse, "it is mounted: use Mount.Withdraw")
+	}
+	if err := g.checkMask(mask); err != nil {
+		return nil, nil, err
 	}
 
 	ls.delegations.giveBack(true)

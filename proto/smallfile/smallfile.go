@@ -25,18 +25,17 @@ const (
 )
 
 const (
-	// writerWait is how long a FIFO may be without a writer, and writerPause the time between two looks.
-	writerWait  = time.Second
+	// writerPause is the time between two looks for the writer of a FIFO.
 	writerPause = 20 * time.Millisecond
-	// streamWait is how long a pipe or terminal may take. Its writer may be asking for a password.
+	// streamWait is how long a pipe or terminal may take, or a FIFO be without a writer. The writer may be asking for a password.
 	streamWait = 30 * time.Second
 )
 
 // ErrTooLarge is the cause of the error for a file above the limit.
 var ErrTooLarge = errors.New("file is too large")
 
-// Read is os.ReadFile for a file of at most limit bytes. Pipes work if they have a writer and end within 30 seconds.
-// The error is an *fs.PathError.
+// Read is os.ReadFile for a file of at most limit bytes. Pipes work if they get a writer within 30 seconds, and end within 30 more.
+// A pipe that has no writer any more gives what this process read from it last. The error is an *fs.PathError.
 func Read(path string, limit int64) ([]byte, error) { return read(path, limit, streamWait) }
 
 func read(path string, limit int64, wait time.Duration) ([]byte, error) {
@@ -55,17 +54,23 @@ func read(path string, limit int64, wait time.Duration) ([]byte, error) {
 	if info.Mode().IsRegular() && info.Size() > limit {
 		return fail(tooLarge)
 	}
+	deadline := time.Now().Add(wait)
 	if !info.Mode().IsRegular() {
-		_ = f.SetReadDeadline(time.Now().Add(wait)) // fails for files whose reads never wait
+		_ = f.SetReadDeadline(deadline) // fails for files whose reads never wait
 	}
 
 	data, err := io.ReadAll(io.LimitReader(f, limit+1))
-	// A FIFO whose writer has not opened it yet looks like an empty file.
-	for waited := time.Duration(0); err == nil && len(data) == 0 && info.Mode()&fs.ModeNamedPipe != 0; waited += writerPause {
-		if waited >= writerWait {
+	isPipe := info.Mode()&fs.ModeNamedPipe != 0
+	// A pipe without a writer looks like an empty file.
+	for isPipe && err == nil && len(data) == 0 {
+		if data = drained.recall(info); data != nil {
+			break
+		}
+		if !hasName(path) || time.Now().After(deadline) {
 			return fail(errors.New("it is a pipe that nothing writes to"))
 		}
 		time.Sleep(writerPause)
+		_ = f.SetReadDeadline(time.Now().Add(wait)) // a late writer has the whole time
 		data, err = io.ReadAll(io.LimitReader(f, limit+1))
 	}
 	switch {
@@ -75,6 +80,10 @@ func read(path string, limit int64, wait time.Duration) ([]byte, error) {
 		return nil, err
 	case int64(len(data)) > limit:
 		return fail(tooLarge)
+	case isPipe:
+		if written, err := f.Stat(); err == nil { // with the time of the last write
+			drained.remember(written, data)
+		}
 	}
 	return data, nil
 }

@@ -2,6 +2,7 @@ package smallfile
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -39,7 +40,7 @@ func TestRead_pipe(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Read(path, Line); err == nil || !strings.Contains(err.Error(), "nothing writes") {
+	if _, err := read(path, Line, 50*time.Millisecond); err == nil || !strings.Contains(err.Error(), "nothing writes") {
 		t.Errorf("without a writer: %v", err)
 	}
 
@@ -64,4 +65,52 @@ func TestRead_pipe(t *testing.T) {
 	if data, err := Read(path, Line); err != nil || string(data) != "text" {
 		t.Errorf("with a writer: %q, %v", data, err)
 	}
+}
+
+func TestRead_pipeAgain(t *testing.T) {
+	for _, text := range []string{"key", ""} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = w.WriteString(text)
+		if err := errors.Join(err, w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // an empty one must fail without a wait
+			data, err := read(fmt.Sprint("/dev/fd/", r.Fd()), Line, time.Hour)
+			if string(data) != text || (err != nil) != (text == "") {
+				t.Errorf("%q: %q, %v", text, data, err)
+			}
+			clear(data)
+		}
+		_ = r.Close()
+	}
+}
+
+func TestRead_lateWriter(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "fifo")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect := func(want string) {
+		t.Helper()
+		if data, err := Read(path, Line); err != nil || string(data) != want {
+			t.Fatalf("%q, %v, want %q", data, err, want)
+		}
+	}
+	time.AfterFunc(1500*time.Millisecond, func() { _ = os.WriteFile(path, []byte("first"), 0o600) })
+	expect("first")
+	expect("first")
+
+	keeper, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer keeper.Close()
+	if err := os.WriteFile(path, []byte("renewed"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect("renewed")
+	expect("renewed")
 }

@@ -3,15 +3,16 @@ package noded
 import (
 	"bytes"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/proto/identity"
 )
@@ -220,10 +221,41 @@ func TestCheck_notAFile(t *testing.T) {
 	s.expect("3 GB", rejected, nil, path, "too large")
 	_ = os.Remove(path)
 	s.expect("missing", rejected, nil, path+" does not exist")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
+	if err := os.Symlink(pipeWith(t, nil), path); err != nil {
 		t.Fatal(err)
 	}
-	s.expect("FIFO", rejected, nil, path, "pipe")
+	s.expect("empty pipe", rejected, nil, path, "pipe")
+}
+
+// pipeWith returns a path as the shell's process substitution does.
+func pipeWith(t *testing.T, data []byte) string {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Close() })
+	_, err = w.Write(data)
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprint("/dev/fd/", r.Fd())
+}
+
+func TestCheck_leavesPipesToTheLogin(t *testing.T) {
+	s := newSite(t)
+	s.write("")
+	var pipes []string
+	for _, file := range []string{s.files.Cert, s.files.Key, s.files.CA} {
+		data, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pipes = append(pipes, pipeWith(t, data))
+	}
+	s.expect("pipes", good, []string{"--tls-cert", pipes[0], "--tls-key", pipes[1], "--tls-ca", pipes[2]})
+	if _, err := client.TLSFiles(pipes[0], pipes[1], pipes[2]); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestStart_withMistakes: a daemon starts with what --check rejects, and logs it.

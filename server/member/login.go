@@ -69,7 +69,7 @@ func (r *Registry) numberOf(node string, want Numbering) (uint32, bool) {
 // first), NoSession (the node daemon of the program is not logged in, or the session whose watchdog is
 // to be replaced has ended) or NodeNumber.
 func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSessions uint64) (Session, reason.Reason) {
-	if !req.valid() {
+	if !req.valid() || req.Flags.Has(LaterRelease) && r.migrated == 0 {
 		return Session{}, reason.Invalid
 	}
 	if n := r.node(req.Node); n != nil && n.State == LoggedIn && n.BootID == req.BootID {

@@ -24,8 +24,11 @@ const (
 	Server
 	// Unfenced: the machine has no fence device, and may only join lockspaces with leases.
 	Unfenced
+	// LaterRelease: its login shows that it is no client of the release from which the cluster was migrated. Set only
+	// in such a cluster, and so never below level 2.
+	LaterRelease
 
-	allFlags = Unimportant | Locked | Container | Server | Unfenced
+	allFlags = Unimportant | Locked | Container | Server | Unfenced | LaterRelease
 )
 
 // ServerLogin returns the login ID of every lock server's session.

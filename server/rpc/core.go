@@ -60,7 +60,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	cluster := e.cfg.Cluster() // which may change meanwhile
 	login.Expiry = cluster.Expiry().Milliseconds()
 	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), e.watchdogUse(req)
-	login.Flags = flagsOf(req)
+	login.Flags = flagsOf(req) | e.releaseFlag(req)
 	if cluster.IsUnfenced(req.GetNode()) {
 		login.Flags |= member.Unfenced
 	}

@@ -37,9 +37,9 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err != nil {
 		return err
 	}
-	named := attach.GetNode() != "" // e.attach fills it in
 	box, attached, err := e.attach(stream.Context(), first, held)
 	if err != nil {
+		e.endEarlierRelease(stream.Context(), attach, err)
 		return err
 	}
 	defer func() { e.cfg.Hub.Detach(box) }()
@@ -56,7 +56,7 @@ func (e *Edge) Session(stream sessionStream) error {
 	// stream that it reads; Close waits for it.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach, named)) })
+	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach)) })
 	if attached.GetDoubt() {
 		granting, err := e.waitForGrants(ctx, stream, box, attach)
 		if err != nil {
@@ -159,8 +159,8 @@ func (e *Edge) session(ctx context.Context, s *state.State, number uint64, login
 	return found, checkName(ctx, found.Node)
 }
 
-// read hands the session's requests on until the stream ends. named: the client gave Attach.Node itself.
-func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach, named bool) error {
+// read hands the session's requests on until the stream ends.
+func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach) error {
 	number, confirmed := a.GetSession(), a.GetConfirmed()
 	for message := first; ; {
 		e.cfg.Master.Alive(a.GetNode(), number, message.GetBeat())
@@ -183,9 +183,6 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if len(message.GetRequests()) > 0 || message.GetConfirmed() > confirmed {
 			confirmed = max(confirmed, message.GetConfirmed())
 			group := state.Group{Session: number, Confirmed: confirmed, Requests: requestsFromWire(message.GetRequests())}
-			if !named {
-				refuseAmbiguous(group.Requests)
-			}
 			if err := e.cfg.Master.Submit(ctx, a.GetNode(), group); err != nil {
 				return err
 			}

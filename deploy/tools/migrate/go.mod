@@ -3,7 +3,10 @@ module lock_gulmd/deploy/tools/migrate
 
 go 1.26.0
 
-require lock_gulmd v0.0.0
+require (
+	google.golang.org/grpc v1.85.0
+	lock_gulmd v0.0.0
+)
 
 require (
 	github.com/armon/go-metrics v0.4.1 // indirect
@@ -23,7 +26,6 @@ require (
 	golang.org/x/sys v0.49.0 // indirect
 	golang.org/x/text v0.42.0 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261019180522-ce908d29299b // indirect
-	google.golang.org/grpc v1.85.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
 

@@ -43,7 +43,7 @@ func TestMigrate(t *testing.T) {
 	first := c.server("new", "lk1", "new1")
 	c.awaitTool("new", `(?s)lk1 .*lk2 [^\n]* standby .*lk3 [^\n]* standby `, "status")
 	c.awaitOutput(holder, "ended: .*expired.* logout: .*expired")
-	c.awaitOutput(c.startOldClient("late"), "clients of release 2a4989d cannot use this cluster")
+	checkClientReleases(c)
 
 	// The others must have the state too.
 	first.End(syscall.SIGTERM)

@@ -1195,8 +1195,8 @@ type Attach struct {
 	SeenIndex uint64 `protobuf:"varint,3,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	SeenTerm  uint64 `protobuf:"varint,5,opt,name=seen_term,json=seenTerm,proto3" json:"seen_term,omitempty"`
 	Confirmed uint64 `protobuf:"varint,4,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	// The name of the session's node. Without it the caller may be a client of release 2a4989d: QUERY is refused if it names
-	// a lock, and a cluster that was migrated from that release ends the stream with VERSION.
+	// The name of the session's node. A cluster that was migrated from release 2a4989d needs it or expiry_ms, unless the
+	// login had `program`, `hardware` or `takes_over`: otherwise it logs the new session out and answers VERSION.
 	Node string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
 	// LoginReply.expiry_ms: the servers may have lost the login, and the configuration at that time.
 	ExpiryMs int64 `protobuf:"varint,7,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`

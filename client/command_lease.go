@@ -10,16 +10,13 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// leaseAnswer is how long the lock servers have to name the lease of a lockspace. The lock is held meanwhile.
-const leaseAnswer = time.Second
-
 // leaseOf returns the lease of the lockspace that was joined, 0 for none. If neither the options nor the servers name it, it is
 // the shortest that a lockspace can have: a job is then killed too early rather than too late.
 func (r *run) leaseOf(ctx context.Context, ls *Lockspace) time.Duration {
 	if r.join.Policy != PolicyLease || r.join.Lease != 0 {
 		return r.join.Lease
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaseAnswer)
+	ctx, cancel := context.WithTimeout(ctx, logoutMinimum)
 	defer cancel()
 	var reply *gulmv1.NodesReply
 	_ = ls.node.askMaster(ctx, "ask for the lease", func(ctx context.Context, conn *grpc.ClientConn) (err error) {

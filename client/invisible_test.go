@@ -191,13 +191,13 @@ func (p *program) mix(rnd *rand.Rand, name string) {
 	for range 8 + rnd.IntN(24) {
 		c, own, timeout := pick(rnd, callers...), fork(rnd), time.Hour
 		if rnd.IntN(3) == 0 {
-			timeout = pick[time.Duration](rnd, 0, 1, 4, 30) * time.Millisecond
+			timeout = time.Duration(pick(rnd, 0, 1, 4, 30)) * time.Millisecond
 		}
 		if cancels := rnd.IntN(4) == 0; cancels && c.cancel != nil {
 			c.cancel()
 		}
 		c.start(timeout, func(ctx context.Context) { step(c, ctx, own, name) })
-		pause := pick[time.Duration](rnd, 0, 0, 0, 1, 1, 1, 3, 3, 3, 10, 10, 60, 300, 1200) * time.Millisecond
+		pause := time.Duration(pick(rnd, 0, 0, 0, 1, 1, 1, 3, 3, 3, 10, 10, 60, 300, 1200)) * time.Millisecond
 		if p.sleep(pause); pause >= quiet {
 			p.checkQuiet()
 		}
@@ -231,7 +231,7 @@ func (p *program) handOver(rnd *rand.Rand, name string) {
 	}
 	for _, step := range steps {
 		step()
-		p.sleep(pick[time.Duration](rnd, 1, 2, 2, 3, 4, 10) * time.Millisecond)
+		p.sleep(time.Duration(pick(rnd, 1, 2, 2, 3, 4, 10)) * time.Millisecond)
 	}
 }
 

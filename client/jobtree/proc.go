@@ -43,8 +43,8 @@ func readStat(pid int) (stat, bool) {
 	if err != nil || begin < 0 || end < begin {
 		return stat{}, false
 	}
-	// Field numbers of proc(5), less the two up to the name.
-	const state, parent, session, threads, started = 3 - 3, 4 - 3, 6 - 3, 20 - 3, 22 - 3
+	const first = 3 // the number in proc(5) of the field after the name
+	const state, parent, session, threads, started = 0, 4 - first, 6 - first, 20 - first, 22 - first
 	f := strings.Fields(string(text[end+1:]))
 	if len(f) <= started {
 		return stat{}, false

@@ -33,12 +33,12 @@ configuration directory, and by default runs as the server with this host's name
   --help           show this help
 
 Settings of this daemon, each also as GULM_DATA_DIR and so on, and as data_dir
-and so on in lock_gulmd.toml in the same folder; an option overrides the
+and so on in lock_gulmd.toml in the same directory; an option overrides the
 environment, the environment overrides the file:
 
   --data-dir DIR                    replicated log (/var/lib/gulm)
-  --run-dir DIR                     emptied by a loss of power (/run/lock_gulmd)
-  --membership-dir DIR              remembers the cluster if the data folder is lost
+  --run-dir DIR                     must be empty after a boot (/run/lock_gulmd)
+  --membership-dir DIR              remembers the cluster if the data directory is lost
                                     (/var/lib/gulm-membership)
   --core-listen, --raft-listen ADDRESS:PORT   (those of nodes.ccs)
   --http-listen ADDRESS:PORT|off    console (127.0.0.1:40042)
@@ -49,7 +49,7 @@ environment, the environment overrides the file:
   --audit-log FILE                  who did what, from which address (only in the log)
   --alert-program FILE              run for each event of the cluster (none)
   --log-store wal|bolt              (wal)
-  --agent-path DIR:DIR              folders of the fence agents
+  --agent-path DIR:DIR              search path for fence agents
   --heartbeat-timeout, --election-timeout, --leader-lease DURATION   of raft
 
 SIGTERM or SIGINT stops the server cleanly; a second signal stops it immediately.
@@ -59,7 +59,7 @@ Exit status:
   0  stopped on request
   1  failed to start, or failed later
   2  usage or configuration error
-  3  stopped by gulm_tool shutdown, or removed from the cluster
+  3  stopped by gulm_tool shutdown HOST, or removed from the cluster
 `
 
 // commandLine is the parsed command line.

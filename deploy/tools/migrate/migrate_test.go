@@ -171,7 +171,7 @@ func checkRanges(ctx context.Context, c *cluster, app *client.Lockspace) {
 		if _, err := app.TryRangeLock(ctx, "file", client.Range{Start: offset, End: offset}); !errors.Is(err, want) {
 			c.t.Errorf("byte %d of the file: %v, want %v", offset, err, want)
 		}
-		part, lock, unlock := client.Part{Start: offset, End: offset}, app.Gulm().StatePart, app.Gulm().UnlockPart //nolint:staticcheck // the release has left parts
+		part, lock, unlock := client.Part{Start: offset, End: offset}, app.Gulm().StatePart, app.Gulm().UnlockPart
 		if _, err := lock(ctx, "key", 1, part, client.PR, client.GulmTry); !errors.Is(err, want) {
 			c.t.Errorf("byte %d of the key: %v, want %v", offset, err, want)
 		}

@@ -37,7 +37,7 @@ func (c *conversion) retain(h holding) retained.Entry {
 		} else if kind != awaited {
 			e.Until = retained.Drop
 		}
-		if kind != remains {
+		if kind == awaited || kind == awaitedRemains {
 			e.Until |= retained.Operator
 		}
 	}

@@ -229,7 +229,7 @@ func TestRead_noMaster(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	noMaster(c)
 	for _, command := range []string{"locks", "journals", "lockspaces", "fence list", "config history", "timeouts explain"} {
-		r := on(c, append(strings.Fields(command), "--timeout", "1s")...)
+		r := on(c, append(strings.Fields(command), "--timeout", "4s")...) // half of it passes before a standby is asked
 		if r.Code != gulmerr.ExitNoQuorum || !strings.HasPrefix(r.Stderr, "warning: no master serves; this is the view of lk") || r.Stdout == "" {
 			t.Errorf("%s: %+v", command, r)
 		}

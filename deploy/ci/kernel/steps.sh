@@ -36,7 +36,7 @@ not_fenced() {
 }
 
 # recovered M N...: node M waits until it can read what the failed nodes N have written, and finds all that was synced.
-# It is printed how long after the latest fence the kernels had recovered each user. Clocks of their logs are up to 0.7 s early.
+# It is printed how long after the latest fence the kernels had recovered each user. Clocks of their logs are up to 1 s early.
 recovered() {
 	local by=$1 command survivors=() ended n u
 	shift

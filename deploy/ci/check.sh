@@ -108,9 +108,9 @@ step_e2e() {
 		sed -nE 's#^([^ ]+)\.test .*/cmd/proctest .*#\1#p' <<<"$imports"
 	} | sort -u | grep -vxE 'lock_gulmd/cmd/internal/(agenttest|noded|e2e)')
 	run go test -tags e2e -count=1 -timeout 30m "${packages[@]}"
-	# One at a time: each starts hundreds of processes, among them lock servers that raise their priority. Healthy nodes of other
-	# tests would get no CPU, and expire.
-	run go test -tags e2e -count=1 -p 1 -timeout 20m ./cmd/internal/noded ./cmd/internal/e2e
+	# Each starts hundreds of processes, so they run one at a time. Lock servers keep a nice value that they inherit; without one they
+	# raise their priority, and the nodes inside the test process get no CPU and expire.
+	run nice -n 1 go test -tags e2e -count=1 -p 1 -timeout 20m ./cmd/internal/noded ./cmd/internal/e2e
 	# Again on the other log store. The tests left out choose their stores themselves, or take too long to run twice.
 	run env GULM_LOG_STORE=bolt go test -tags e2e -count=1 -timeout 10m \
 		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestFaults|TestReadme|TestWeek' ./cmd/internal/daemon ./cmd/internal/e2e

@@ -34,7 +34,7 @@ func (c *conversion) retain(h holding) retained.Entry {
 	default:
 		if jid, left := p.remainsOf(n.Name, h.origin); left != nil {
 			e.NodeID, e.JID, e.Until = left.Life, jid, left.until()
-		} else if kind != awaited {
+		} else if kind == remains || kind == awaitedRemains {
 			e.Until = retained.Drop
 		}
 		if kind == awaited || kind == awaitedRemains {

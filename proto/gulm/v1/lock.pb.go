@@ -1201,7 +1201,10 @@ type Attach struct {
 	// LoginReply.expiry_ms: the servers may have lost the login, and the configuration at that time.
 	ExpiryMs int64 `protobuf:"varint,7,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`
 	// Replies or events came after seen_index, in a message without an index.
-	SeenMore      bool `protobuf:"varint,8,opt,name=seen_more,json=seenMore,proto3" json:"seen_more,omitempty"`
+	SeenMore bool `protobuf:"varint,8,opt,name=seen_more,json=seenMore,proto3" json:"seen_more,omitempty"`
+	// The process has taken the session over and knows none of its locks yet. It gets SessionReply.settled in place of
+	// their repeated events, except with Attached.doubt or Attached.lost and from older servers.
+	ListSettled   bool `protobuf:"varint,9,opt,name=list_settled,json=listSettled,proto3" json:"list_settled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1288,6 +1291,13 @@ func (x *Attach) GetExpiryMs() int64 {
 func (x *Attach) GetSeenMore() bool {
 	if x != nil {
 		return x.SeenMore
+	}
+	return false
+}
+
+func (x *Attach) GetListSettled() bool {
+	if x != nil {
+		return x.ListSettled
 	}
 	return false
 }
@@ -1437,8 +1447,10 @@ type HeldLock struct {
 	Waits bool `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
 	// The resource, since the number of a lock may be used again. Older clients send neither, and the servers send
 	// only the lockspace.
-	Lockspace     uint32 `protobuf:"varint,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
-	Name          []byte `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	Lockspace uint32 `protobuf:"varint,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Name      []byte `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	// SessionReply.settled only, which also has the name: the token of the newest grant.
+	Token         uint64 `protobuf:"varint,6,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1506,6 +1518,13 @@ func (x *HeldLock) GetName() []byte {
 		return x.Name
 	}
 	return nil
+}
+
+func (x *HeldLock) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
 }
 
 type Request struct {
@@ -2097,7 +2116,11 @@ type SessionReply struct {
 	// With `servers`: how the kernels' DLM shares its locks.
 	KernelDlm KernelDLM `protobuf:"varint,44,opt,name=kernel_dlm,json=kernelDlm,proto3,enum=gulm.v1.KernelDLM" json:"kernel_dlm,omitempty"`
 	// The master asks a node daemon for locks of the kernel's DLM.
-	KernelLocks   *KernelLocksQuery `protobuf:"bytes,45,opt,name=kernel_locks,json=kernelLocks,proto3" json:"kernel_locks,omitempty"`
+	KernelLocks *KernelLocksQuery `protobuf:"bytes,45,opt,name=kernel_locks,json=kernelLocks,proto3" json:"kernel_locks,omitempty"`
+	// After `attached` and before all else, in as many messages as are needed: the granted locks of the session that have
+	// nothing outstanding; see Attach.list_settled. The list is valid once this stream has acknowledged a heartbeat, since a
+	// replaced master may have missed requests of the earlier process. Any event for a lock takes it off the list.
+	Settled       []*HeldLock `protobuf:"bytes,46,rep,name=settled,proto3" json:"settled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2219,6 +2242,13 @@ func (x *SessionReply) GetKernelDlm() KernelDLM {
 func (x *SessionReply) GetKernelLocks() *KernelLocksQuery {
 	if x != nil {
 		return x.KernelLocks
+	}
+	return nil
+}
+
+func (x *SessionReply) GetSettled() []*HeldLock {
+	if x != nil {
+		return x.Settled
 	}
 	return nil
 }
@@ -2577,7 +2607,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\"4\n" +
 	"\bPosition\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xe5\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x88\x02\n" +
 	"\x06Attach\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1d\n" +
@@ -2587,7 +2617,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\tconfirmed\x18\x04 \x01(\x04R\tconfirmed\x12\x12\n" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x12\x1b\n" +
 	"\texpiry_ms\x18\a \x01(\x03R\bexpiryMs\x12\x1b\n" +
-	"\tseen_more\x18\b \x01(\bR\bseenMore\"\xb3\x01\n" +
+	"\tseen_more\x18\b \x01(\bR\bseenMore\x12!\n" +
+	"\flist_settled\x18\t \x01(\bR\vlistSettled\"\xb3\x01\n" +
 	"\bHoldings\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.gulm.v1.HeldLockR\x05locks\x12\x1f\n" +
 	"\vothers_term\x18\x02 \x01(\x04R\n" +
@@ -2597,13 +2628,14 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04last\x18\x05 \x01(\bR\x04last\"1\n" +
 	"\x05Doubt\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x89\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9f\x01\n" +
 	"\bHeldLock\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\x04R\x04lock\x12!\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05waits\x18\x03 \x01(\bR\x05waits\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\rR\tlockspace\x12\x12\n" +
-	"\x04name\x18\x05 \x01(\fR\x04name\"\xe1\x04\n" +
+	"\x04name\x18\x05 \x01(\fR\x04name\x12\x14\n" +
+	"\x05token\x18\x06 \x01(\x04R\x05token\"\xe1\x04\n" +
 	"\aRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\x02op\x18\x02 \x01(\x0e2\v.gulm.v1.OpR\x02op\x12\x12\n" +
@@ -2659,7 +2691,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\x84\x04\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xb1\x04\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2675,7 +2707,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\aservers\x18* \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x121\n" +
 	"\n" +
 	"kernel_dlm\x18, \x01(\x0e2\x12.gulm.v1.KernelDLMR\tkernelDlm\x12<\n" +
-	"\fkernel_locks\x18- \x01(\v2\x19.gulm.v1.KernelLocksQueryR\vkernelLocks\"\xb9\x01\n" +
+	"\fkernel_locks\x18- \x01(\v2\x19.gulm.v1.KernelLocksQueryR\vkernelLocks\x12+\n" +
+	"\asettled\x18. \x03(\v2\x11.gulm.v1.HeldLockR\asettled\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +
@@ -2862,19 +2895,20 @@ var file_gulm_v1_lock_proto_depIdxs = []int32{
 	39, // 37: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
 	0,  // 38: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
 	9,  // 39: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	6,  // 40: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	37, // 41: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	40, // 42: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	40, // 43: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	18, // 44: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	17, // 45: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 46: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	23, // 47: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	47, // [47:48] is the sub-list for method output_type
-	46, // [46:47] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	18, // 40: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	6,  // 41: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	37, // 42: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	40, // 43: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	40, // 44: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	18, // 45: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
+	17, // 46: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
+	7,  // 47: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	23, // 48: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	48, // [48:49] is the sub-list for method output_type
+	47, // [47:48] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }

@@ -22,7 +22,8 @@ func Listen(address netip.AddrPort, log *slog.Logger) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &kernelListener{Listener: l, log: log, sockets: "/proc/self/net/tcp"}, nil
+	// /proc/self is the main thread, which may have entered another network namespace.
+	return &kernelListener{Listener: l, log: log, sockets: "/proc/thread-self/net/tcp"}, nil
 }
 
 // kernelListener closes all connections that are not the kernel's, before anything is read from them.

@@ -78,6 +78,7 @@ var layers = []rule{
 	{pattern: "server/codec", layer: 5, only: []string{"server/..."}, std: true},
 	{pattern: "ccs", layer: 4, only: []string{"fence", "proto/timing", "proto/endpoint"}},
 	{pattern: "client", layer: 5, only: []string{"proto/...", "client/jobtree"}, tests: []string{"server", "server/replica", "ccs"}},
+	{pattern: "client/kernel/internal/delegationmodel", layer: 1, only: []string{}, std: true, tests: []string{"cmd/proctest"}},
 	{pattern: "client/kernel/internal/nodewait", layer: 6, only: []string{"client"}},
 	{pattern: "client/kernel/internal/plock", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},
 	{pattern: "client/kernel/internal/dlmmaster", layer: 7, only: kernelOnly, tests: []string{"server/gulmtest"}},

@@ -49,13 +49,17 @@ func (t *Table) eachEarlier(slot uint32, yield func(uint32) bool) {
 }
 
 // eachBlocker calls yield for what keeps a queued request from being granted in the mode that
-// it asks for: holders, then the request before it unless that is such a holder.
+// it asks for: holders, delegations, then the request before it unless that is such a holder.
 func (t *Table) eachBlocker(slot uint32, yield func(by uint32, behind bool)) {
 	l := t.locks.Get(slot)
 	t.eachHolder(t.resources.Get(l.resource), func(by uint32, holder *lockRecord) bool {
 		if by != slot && t.blocksRequest(holder, l, l.requested) {
 			yield(by, false)
 		}
+		return true
+	})
+	t.eachDelegation(t.contentions.Get(t.resources.Get(l.resource).contention), func(by uint32, _ *lockRecord) bool {
+		yield(by, false)
 		return true
 	})
 	t.eachEarlier(slot, func(by uint32) bool {

@@ -15,6 +15,9 @@ func (t *Table) Check() error {
 			continue
 		}
 		n, err := t.checkResource(slot)
+		if err == nil {
+			err = t.checkRole(slot)
+		}
 		if err != nil {
 			return err
 		}

@@ -33,6 +33,9 @@ func (t *Table) Convert(s Session, req ConvertRequest) Reply {
 		defer t.mustHold()
 	}
 	slot := t.findLock(s, req.ID)
+	if slot != 0 && t.resources.Get(t.locks.Get(slot).resource).role == RoleDelegation {
+		return t.convertDelegation(slot, &req)
+	}
 	if why := t.checkConvert(slot, &req); why != reason.None {
 		return refuse(why)
 	}
@@ -44,14 +47,18 @@ func (t *Table) Convert(s Session, req ConvertRequest) Reply {
 	t.endTriesBeforeUpgrade(slot, req.Mode)
 	since := t.lastToken
 	c := candidate{slot: slot, mode: req.Mode, flags: req.Flags, isNew: true}
-	if t.canGrant(resource, &c) == noObstacle {
+	switch t.canGrant(resource, &c) {
+	case noObstacle:
 		return t.convertInPlace(&c, &req, since)
+	case unreported:
+		return t.convertAfterReports(&c, &req)
 	}
 	if req.Flags&NoQueue != 0 && t.awaitsAnswer(resource, &c) && !t.conversionDeadlock(slot) {
 		req.awaitAnswer()
 	} else if req.Flags&NoQueue != 0 {
 		if req.Flags&NoQueueBast != 0 {
 			t.askForTry(resource, req.Mode, slot)
+			t.recall(resource)
 		}
 		return refuse(reason.TryFailed)
 	}
@@ -122,6 +129,7 @@ func (t *Table) queueConversion(c *candidate, req *ConvertRequest, since uint64,
 		t.sendCallbacks(l.resource, since)
 	}
 	t.askHolders(l.resource, req.Mode, c.slot)
+	t.recall(l.resource)
 	if deadlock {
 		t.ask(c.slot, req.Mode) // NoDlckWt: its holder is asked to resolve the deadlock
 	}

@@ -46,6 +46,7 @@
 //	recovery.go   requests that pass retained locks
 //	blocked.go    what blocks each request, for displays
 //	deadlock.go cycle.go   cycles of waits over several resources
+//	inodes.go     ranges of inodes whose locks a session grants by itself
 //	ranges.go     byte ranges of files (package byterange)
 //
 // # Memory

@@ -31,21 +31,29 @@ const (
 	bypassLimit
 	// frozen: the servers may have forgotten who holds the resource; see retained.Table.
 	frozen
+	// unreported: nothing else does, but the holders of a delegation may have locks there; see inodes.go.
+	unreported
 )
 
 // canGrant says what keeps a candidate from being granted. If only an alternative mode is
 // free, the candidate takes that.
 func (t *Table) canGrant(resource uint32, c *candidate) obstacle {
 	found := t.obstacleFor(resource, c, c.mode)
-	if found == noObstacle || c.flags&(AltPR|AltCW) == 0 {
+	if found == noObstacle || found == unreported || c.flags&(AltPR|AltCW) == 0 {
 		return found
 	}
 
 	for _, alt := range alternatives {
-		if c.flags&alt.flag != 0 && c.mode != alt.mode && t.obstacleFor(resource, c, alt.mode) == noObstacle {
+		if c.flags&alt.flag == 0 || c.mode == alt.mode {
+			continue
+		}
+		switch t.obstacleFor(resource, c, alt.mode) {
+		case noObstacle:
 			c.mode = alt.mode
 			c.status |= AltMode
 			return noObstacle
+		case unreported:
+			return unreported
 		}
 	}
 	return found
@@ -61,6 +69,15 @@ var alternatives = [2]struct {
 // obstacleFor is the rule of the package comment for one mode.
 func (t *Table) obstacleFor(resource uint32, c *candidate, mode Mode) obstacle {
 	r := t.resources.Get(resource)
+	found := t.knownObstacle(resource, r, c, mode)
+	if found == noObstacle && r.role == RoleCovered && t.needsReports(c, mode) {
+		return unreported
+	}
+	return found
+}
+
+// knownObstacle is obstacleFor without delegations.
+func (t *Table) knownObstacle(resource uint32, r *resourceRecord, c *candidate, mode Mode) obstacle {
 	if t.retained.Frozen {
 		return frozen
 	}

@@ -3,7 +3,6 @@ package lock
 import (
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
-	"lock_gulmd/server/slab"
 )
 
 // LockRequest asks for a new lock.
@@ -17,6 +16,8 @@ type LockRequest struct {
 	Mode  Mode
 	Flags Flags
 	WaitOptions
+	// Value is the value block of a Report; not kept.
+	Value []byte
 }
 
 // Lock makes a lock: Granted, Queued (an EventGranted or EventDenied follows), or Refused
@@ -28,6 +29,12 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 		defer t.mustHold()
 	}
 	o := t.session(s)
+	switch {
+	case req.Flags&Delegation != 0 && t.level >= inodeLevel:
+		return t.delegateInodes(o, &req)
+	case req.Flags&Report != 0 && t.level >= inodeLevel:
+		return t.report(o, &req)
+	}
 	if why := t.checkLock(o, &req); why != reason.None {
 		return refuse(why)
 	}
@@ -39,7 +46,11 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 			return reply
 		}
 	}
+	return t.makeLock(o, &req)
+}
 
+// makeLock is Lock for a valid request that takes no lock over.
+func (t *Table) makeLock(o *session, req *LockRequest) Reply {
 	resource := t.findResource(req.Lockspace, req.Name)
 	if t.releasing > 0 && resource != 0 {
 		t.releaseDue(resource)
@@ -50,9 +61,18 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 	if resource != 0 {
 		free = t.canGrant(resource, &c) == noObstacle
 	}
-	if !free && req.Flags&NoQueue != 0 && t.awaitsAnswer(resource, &c) {
+	role := RoleOrdinary
+	switch {
+	case resource != 0 && t.resources.Get(resource).role == RoleDelegation:
+		return refuse(reason.Invalid)
+	case t.isCovered(req.Lockspace, resource, req.Name):
+		if role, free = RoleCovered, false; req.Flags&Expedite != 0 {
+			req.Flags |= NoOrder // it waits for the reports only
+		}
+	case free || req.Flags&NoQueue == 0:
+	case t.awaitsAnswer(resource, &c):
 		req.awaitAnswer()
-	} else if !free && req.Flags&NoQueue != 0 {
+	default:
 		if req.Flags&NoQueueBast != 0 && resource != 0 {
 			t.askForTry(resource, req.Mode, 0)
 		}
@@ -62,8 +82,7 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 		if t.rejects(o, req.Flags, t.liveResources(), t.limits.Resources) {
 			return refuse(reason.MaxResources)
 		}
-		resource = t.newResource(t.space(req.Lockspace), req.Name)
-		slab.Insert(&t.resourceIndex, &t.resources, resource)
+		resource = t.addResource(req.Lockspace, req.Name, role)
 	}
 
 	slot, l := t.newLock(o, req.ID, resource)
@@ -77,6 +96,7 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 	t.setWait(slot, req.WaitOptions)
 	t.enqueue(slot, QueueWaiting)
 	t.askHolders(resource, req.Mode, slot)
+	t.recall(resource)
 	return Reply{Outcome: Queued, Mode: req.Mode}
 }
 

@@ -1,5 +1,7 @@
 package lock
 
+import "cmp"
+
 // QueuedRequests are those that wait on one resource, or one that waits for a byte range.
 type QueuedRequests struct {
 	Lockspace uint32
@@ -30,6 +32,10 @@ func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 				if holder.entry != 0 && by != first && t.blocksRequest(holder, l, l.requested) {
 					q.Entry = holder.entry
 				}
+				return q.Entry == 0
+			})
+			t.eachDelegation(c, func(_ uint32, holder *lockRecord) bool {
+				q.Entry = cmp.Or(q.Entry, holder.entry)
 				return q.Entry == 0
 			})
 		}

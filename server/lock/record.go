@@ -64,6 +64,7 @@ type resourceRecord struct {
 	value      uint32    // slot of the value block; 0 or lostValue while there is none
 	shared     [3]uint32 // how many locks are held in CR, CW and PR
 	strong     modeSet   // PW and EX, which only one lock can hold; see incompatible
+	role       Role
 	name       slab.Name
 }
 
@@ -81,6 +82,7 @@ type contentionRecord struct {
 	unordered                uint32        // queued requests with NoOrder
 	tries                    uint32        // queued requests with NoQueue
 	bypasses                 uint32        // requests granted before earlier ones, since one of those was granted
+	delegation               uint32        // resource of the delegations that cover this one, 0 for none
 }
 
 // first returns the slot of the queued request whose turn is next.

@@ -65,6 +65,10 @@ const (
 	// Cached is for a lock that its session may keep although nothing uses it. It belongs to the
 	// lock until the session answers a blocking callback with InUse; see tries.go.
 	Cached Flags = 0x4000000
+	// Delegation requests or converts the delegation of a range of inodes, and Report enters a lock that was granted
+	// under one; see inodes.go. Neither stays with the lock.
+	Delegation Flags = 0x8000000
+	Report     Flags = 0x10000000
 
 	commonFlags = NoQueue | ValBlk | IvValBlk | Persistent | NoDlckWt | NoQueueBast | HeadQue | NoOrder |
 		AltPR | AltCW | Timeout | Recovery

@@ -31,6 +31,7 @@ func (t *Table) newResource(sp *space, name []byte) uint32 {
 	r.lockspace = sp.Number
 	r.hash = resourceHash(sp.Number, name)
 	t.names.Set(&r.name, name)
+	t.listInode(sp.Number, slot, name)
 	sp.resources++
 	return slot
 }
@@ -44,14 +45,18 @@ func (t *Table) sweepResource(slot uint32) {
 	if r.lockspace == 0 || r.head != 0 || r.contention != 0 {
 		return
 	}
+	if r.hasValue() && t.space(r.lockspace).KeepValues {
+		return
+	}
+	if r.role == RoleDelegation {
+		t.uncover(t.rangeOf(r), r.hasValue() && t.values.Get(r.value).invalid)
+	}
 	if r.hasValue() {
-		if t.space(r.lockspace).KeepValues {
-			return
-		}
 		t.values.Release(r.value)
 	}
 
 	lockspace := r.lockspace
+	t.unlistInode(lockspace, slot, t.nameOf(r))
 	t.names.Drop(&t.resources.Mut(slot).name)
 	slab.Remove(&t.resourceIndex, &t.resources, slot)
 	t.resources.Release(slot)

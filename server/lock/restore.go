@@ -103,6 +103,9 @@ func (r *Restore) Resource(state *ResourceState) error {
 	}
 
 	resource := t.newResource(sp, state.Name)
+	if err := t.restoreRole(resource, state); err != nil {
+		return err
+	}
 	if len(state.Value) > 0 {
 		v := t.ensureValue(resource)
 		if len(state.Value) != int(v.length) {
@@ -231,6 +234,9 @@ func (r *Restore) Finish() (*Table, error) {
 		return nil, err
 	}
 	t.listWatched()
+	if err := t.linkDelegations(); err != nil {
+		return nil, err
+	}
 
 	ranges, err := r.ranges.Finish(t.lastToken)
 	if err != nil {

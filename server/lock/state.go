@@ -75,6 +75,7 @@ type ResourceState struct {
 	// Bypasses is how many requests were granted before earlier ones, because their flags
 	// ask for it, since one of those was granted.
 	Bypasses uint32
+	Role     Role
 }
 
 // Fields lists the fields for snapshots.
@@ -86,6 +87,8 @@ func (r *ResourceState) Fields(c *record.Coder) {
 	record.Uint(c, 5, &r.ValueVersion)
 	record.Bool(c, 6, &r.ValueInvalid)
 	record.Uint(c, 7, &r.Bypasses)
+	c.Since(inodeLevel)
+	record.Uint(c, 8, &r.Role)
 }
 
 // EndedState is one request that ended without its session having acknowledged that.
@@ -167,7 +170,7 @@ func (t *Table) Walk(yield func(*ResourceState) bool) {
 // resourceState fills in a state; the locks reuse the slice that it has.
 func (t *Table) resourceState(slot uint32, state *ResourceState) {
 	r := t.resources.Get(slot)
-	*state = ResourceState{Lockspace: r.lockspace, Name: t.nameOf(r), Locks: state.Locks[:0]}
+	*state = ResourceState{Lockspace: r.lockspace, Name: t.nameOf(r), Locks: state.Locks[:0], Role: r.role}
 	if r.contention != 0 {
 		state.Bypasses = t.contentions.Get(r.contention).bypasses
 	}

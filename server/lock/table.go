@@ -26,6 +26,9 @@ type Table struct {
 	// A clone has no indexes.
 	lockIndex     slab.Index
 	resourceIndex slab.Index
+	// inodes has all resources that can be delegated, in no order, and delegations the resources with RoleDelegation.
+	inodes      map[inodeRange][]inodeResource
+	delegations map[inodeRange]uint32
 
 	spaces   []space     // by number
 	sessions []session   // by number
@@ -64,7 +67,9 @@ type moment struct {
 // New returns an empty table. The locks of sessions that are gone belong to the retained
 // entries, whose conditions say when they are released.
 func New(limits Limits, entries *retained.Table) *Table {
-	return &Table{limits: limits, retained: entries, ranges: &byterange.Table{}}
+	return &Table{
+		limits: limits, retained: entries, ranges: &byterange.Table{}, inodes: map[inodeRange][]inodeResource{}, delegations: map[inodeRange]uint32{},
+	}
 }
 
 // SetLimits replaces the limits. What exists beyond a lowered limit stays.

@@ -24,7 +24,7 @@ func (l *lockRecord) mayBeUnused() bool {
 // be unused, and by nothing else. Others that wait for an answer do not count; from level 2 on it waits behind them, also if no lock
 // blocks it.
 func (t *Table) awaitsAnswer(resource uint32, c *candidate) bool {
-	if resource == 0 || t.retained.Frozen {
+	if resource == 0 || t.retained.Frozen || t.resources.Get(resource).role == RoleCovered {
 		return false
 	}
 	r := t.resources.Get(resource)
@@ -97,7 +97,8 @@ func (t *Table) countInUse(slot uint32) {
 func (t *Table) endTriesBeforeUpgrade(slot uint32, mode Mode) {
 	l := t.locks.Get(slot)
 	at := t.resources.Get(l.resource).contention
-	if t.level >= 2 && at != 0 && t.contentions.Get(at).tries > 0 && l.mayBeUnused() && claimsMore(mode, l.granted) {
+	awaited := l.mayBeUnused() || t.resources.Get(l.resource).role == RoleCovered
+	if t.level >= 2 && at != 0 && t.contentions.Get(at).tries > 0 && awaited && claimsMore(mode, l.granted) {
 		t.endTries(slot)
 		t.grant(l.resource)
 	}

@@ -40,7 +40,9 @@ func (w *lockLister) concernsInode(lockspace string, name []byte) bool {
 	_, isKernel := kernelname.Kernel(lockspace)
 	file := strconv.FormatUint(inode, 10)
 	_, of := kernelname.StandsFor(name)
-	return inode == 0 || isKernel && (of == inode || string(name) == file || string(name) == spans.Delegation(file))
+	number, delegates := kernelname.Delegated(name)
+	delegates = delegates && uint64(number) == inode/kernelname.RangeInodes
+	return inode == 0 || isKernel && (of == inode || delegates || string(name) == file || string(name) == spans.Delegation(file))
 }
 
 // concernsRanges reports whether the requested node has a range of the file or waits for

@@ -168,7 +168,7 @@ func (s *State) request(session lock.Session, req *Request) lock.Reply {
 	case OpLock:
 		return s.locks.Lock(session, lock.LockRequest{
 			ID: req.Lock, Lockspace: req.Lockspace, Name: req.Name, Mode: req.Mode, Flags: req.Flags,
-			WaitOptions: req.WaitOptions,
+			WaitOptions: req.WaitOptions, Value: req.Value,
 		})
 	case OpConvert:
 		return s.locks.Convert(session, lock.ConvertRequest{

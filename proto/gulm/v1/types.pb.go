@@ -136,31 +136,41 @@ const (
 	// callback, or answers with IN_USE. Until then a request with NOQUEUE that only this lock keeps from being
 	// granted is QUEUED, for a second at most.
 	Flag_FLAG_CACHED Flag = 67108864
+	// From level 2 on, alone, with LOCK and CONVERT to PR or EX: the resource is the delegation of a range of 512 inodes, see
+	// client/kernel/DESIGN.md. GRANTED at once, or TRY_FAILED. The reply's `value` has a bit for each excluded inode, and its `number`
+	// says how many locks the session may grant by itself in the lockspace. Requests on the other inodes are QUEUED until all
+	// delegations of the range have ended, also with NOQUEUE or RECOVERY; QUERY does not see unreported locks.
+	Flag_FLAG_DELEGATION Flag = 134217728
+	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
+	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive.
+	Flag_FLAG_REPORT Flag = 268435456
 )
 
 // Enum value maps for Flag.
 var (
 	Flag_name = map[int32]string{
-		0:        "FLAG_NONE",
-		1:        "FLAG_NOQUEUE",
-		8:        "FLAG_VALBLK",
-		16:       "FLAG_QUECVT",
-		32:       "FLAG_IVVALBLK",
-		64:       "FLAG_CONVDEADLK",
-		128:      "FLAG_PERSISTENT",
-		256:      "FLAG_NODLCKWT",
-		1024:     "FLAG_EXPEDITE",
-		2048:     "FLAG_NOQUEUEBAST",
-		4096:     "FLAG_HEADQUE",
-		8192:     "FLAG_NOORDER",
-		16384:    "FLAG_ORPHAN",
-		32768:    "FLAG_ALTPR",
-		65536:    "FLAG_ALTCW",
-		131072:   "FLAG_FORCEUNLOCK",
-		262144:   "FLAG_TIMEOUT",
-		16777216: "FLAG_NOCALLBACKS",
-		33554432: "FLAG_RECOVERY",
-		67108864: "FLAG_CACHED",
+		0:         "FLAG_NONE",
+		1:         "FLAG_NOQUEUE",
+		8:         "FLAG_VALBLK",
+		16:        "FLAG_QUECVT",
+		32:        "FLAG_IVVALBLK",
+		64:        "FLAG_CONVDEADLK",
+		128:       "FLAG_PERSISTENT",
+		256:       "FLAG_NODLCKWT",
+		1024:      "FLAG_EXPEDITE",
+		2048:      "FLAG_NOQUEUEBAST",
+		4096:      "FLAG_HEADQUE",
+		8192:      "FLAG_NOORDER",
+		16384:     "FLAG_ORPHAN",
+		32768:     "FLAG_ALTPR",
+		65536:     "FLAG_ALTCW",
+		131072:    "FLAG_FORCEUNLOCK",
+		262144:    "FLAG_TIMEOUT",
+		16777216:  "FLAG_NOCALLBACKS",
+		33554432:  "FLAG_RECOVERY",
+		67108864:  "FLAG_CACHED",
+		134217728: "FLAG_DELEGATION",
+		268435456: "FLAG_REPORT",
 	}
 	Flag_value = map[string]int32{
 		"FLAG_NONE":        0,
@@ -183,6 +193,8 @@ var (
 		"FLAG_NOCALLBACKS": 16777216,
 		"FLAG_RECOVERY":    33554432,
 		"FLAG_CACHED":      67108864,
+		"FLAG_DELEGATION":  134217728,
+		"FLAG_REPORT":      268435456,
 	}
 )
 
@@ -2207,7 +2219,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\aMODE_CW\x10\x02\x12\v\n" +
 	"\aMODE_PR\x10\x03\x12\v\n" +
 	"\aMODE_PW\x10\x04\x12\v\n" +
-	"\aMODE_EX\x10\x05*\x92\x03\n" +
+	"\aMODE_EX\x10\x05*\xbf\x03\n" +
 	"\x04Flag\x12\r\n" +
 	"\tFLAG_NONE\x10\x00\x12\x10\n" +
 	"\fFLAG_NOQUEUE\x10\x01\x12\x0f\n" +
@@ -2230,7 +2242,9 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\fFLAG_TIMEOUT\x10\x80\x80\x10\x12\x17\n" +
 	"\x10FLAG_NOCALLBACKS\x10\x80\x80\x80\b\x12\x14\n" +
 	"\rFLAG_RECOVERY\x10\x80\x80\x80\x10\x12\x12\n" +
-	"\vFLAG_CACHED\x10\x80\x80\x80 *\x85\x01\n" +
+	"\vFLAG_CACHED\x10\x80\x80\x80 \x12\x16\n" +
+	"\x0fFLAG_DELEGATION\x10\x80\x80\x80@\x12\x13\n" +
+	"\vFLAG_REPORT\x10\x80\x80\x80\x80\x01*\x85\x01\n" +
 	"\bJoinFlag\x12\x12\n" +
 	"\x0eJOIN_FLAG_NONE\x10\x00\x12\x17\n" +
 	"\x13JOIN_FLAG_EXCLUSIVE\x10\x01\x12\x16\n" +

@@ -1,0 +1,364 @@
+package lock
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/slab"
+)
+
+// From level 2 on, a session may grant the locks of a range of inodes by itself while it holds the range's delegation: a lock in EX, or in PR
+// for NL, CR and PR. The resources of such a range are excluded (ordinary), or covered: the table may not know their holders.
+// client/kernel/DESIGN.md has the protocol.
+
+// Role is what a resource has to do with delegations of inodes. The numbers stand in snapshots.
+type Role uint8
+
+// The roles.
+const (
+	RoleOrdinary Role = iota
+	// RoleCovered: its range is delegated, and no holder knows that it exists. Only reports and weaker modes are granted.
+	RoleCovered
+	// RoleDelegation: its locks are delegations. It has no queued requests. With EX it has a value block, which is invalid if the holder
+	// has ended without its reports.
+	RoleDelegation
+)
+
+// inodeLevel is the level from which inodes are delegated.
+const inodeLevel = 2
+
+// inodeRange is a range of inodes in a lockspace.
+type inodeRange struct{ lockspace, number uint32 }
+
+// inodeResource is a resource that can be delegated.
+type inodeResource struct {
+	slot   uint32
+	offset uint32 // of its inode in the range
+}
+
+// placeOf returns where a resource is in Table.inodes, if it can be delegated.
+func placeOf(lockspace, slot uint32, name []byte) (inodeRange, inodeResource, bool) {
+	inode, ok := kernelname.Delegable(name)
+	return inodeRange{lockspace, inode.Range()}, inodeResource{slot, uint32(inode % kernelname.RangeInodes)}, ok
+}
+
+// listInode adds a new resource to Table.inodes.
+func (t *Table) listInode(lockspace, slot uint32, name []byte) {
+	if in, x, ok := placeOf(lockspace, slot, name); ok {
+		t.inodes[in] = append(t.inodes[in], x)
+	}
+}
+
+// unlistInode takes a resource out of Table.inodes.
+func (t *Table) unlistInode(lockspace, slot uint32, name []byte) {
+	in, x, ok := placeOf(lockspace, slot, name)
+	if !ok {
+		return
+	}
+	all := t.inodes[in]
+	all[slices.Index(all, x)] = all[len(all)-1]
+	if t.inodes[in] = all[:len(all)-1]; len(all) == 1 {
+		delete(t.inodes, in)
+	}
+}
+
+// isCovered reports whether a resource is covered, or with slot 0 whether a new one of that name would be. An inode with an excluded
+// resource has had one since before each delegation, so all holders know it.
+func (t *Table) isCovered(lockspace, slot uint32, name []byte) bool {
+	if slot != 0 {
+		return t.resources.Get(slot).role == RoleCovered
+	}
+	if len(t.delegations) == 0 {
+		return false
+	}
+	in, x, ok := placeOf(lockspace, 0, name)
+	return ok && t.delegations[in] != 0 && !slices.ContainsFunc(t.inodes[in], func(other inodeResource) bool {
+		return other.offset == x.offset && t.resources.Get(other.slot).role == RoleOrdinary
+	})
+}
+
+// excluded returns the inodes of a range that have ordinary resources, and whether any resource is covered.
+func (t *Table) excluded(in inodeRange) (set *kernelname.InodeSet, covers bool) {
+	set = new(kernelname.InodeSet)
+	for _, x := range t.inodes[in] {
+		if t.resources.Get(x.slot).role == RoleCovered {
+			covers = true
+		} else {
+			set.Add(kernelname.Inode(x.offset))
+		}
+	}
+	return set, covers
+}
+
+// rangeOf returns the range of a delegation's resource.
+func (t *Table) rangeOf(r *resourceRecord) inodeRange {
+	number, _ := kernelname.Delegated(t.nameOf(r))
+	return inodeRange{r.lockspace, number}
+}
+
+// delegationOf returns the resource of the delegations that cover a resource.
+func (t *Table) delegationOf(covered uint32) uint32 {
+	r := t.resources.Get(covered)
+	in, _, _ := placeOf(r.lockspace, 0, t.nameOf(r))
+	return t.delegations[in]
+}
+
+// delegateInodes grants a new delegation at once, or refuses it.
+func (t *Table) delegateInodes(o *session, req *LockRequest) Reply {
+	plain := LockRequest{ID: req.ID, Lockspace: req.Lockspace, Name: req.Name, Mode: req.Mode}
+	if why := t.checkLock(o, &plain); why != reason.None {
+		return refuse(why)
+	}
+	number, ok := kernelname.Delegated(req.Name)
+	if !ok || !isDelegation(req.Mode, req.Flags, req.WaitOptions) || t.space(req.Lockspace).KeepValues {
+		return refuse(reason.Invalid)
+	}
+
+	in, resource := inodeRange{req.Lockspace, number}, t.findResource(req.Lockspace, req.Name)
+	set, covers := t.excluded(in)
+	switch {
+	case resource != t.delegations[in], covers, t.mayBeLost(req.Lockspace, NL, req.Mode, 0):
+		return refuse(reason.TryFailed)
+	case resource != 0 && t.canGrant(resource, &candidate{mode: req.Mode, isNew: true}) != noObstacle:
+		return refuse(reason.TryFailed)
+	case resource == 0 && t.rejects(o, 0, t.liveResources(), t.limits.Resources):
+		return refuse(reason.MaxResources)
+	case resource == 0:
+		resource = t.addResource(req.Lockspace, req.Name, RoleDelegation)
+		t.delegations[in] = resource
+	}
+	slot, l := t.newLock(o, req.ID, resource)
+	l.requested = req.Mode
+	return t.holdDelegation(slot, true, set)
+}
+
+func isDelegation(mode Mode, flags Flags, options WaitOptions) bool {
+	return (mode == PR || mode == EX) && flags == Delegation && options == WaitOptions{}
+}
+
+// convertDelegation changes the mode of a delegation at once, or refuses that. The recall is repeated: a new process converts to
+// the same mode.
+func (t *Table) convertDelegation(slot uint32, req *ConvertRequest) Reply {
+	l := t.locks.Get(slot)
+	resource := l.resource
+	if !isDelegation(req.Mode, req.Flags, req.WaitOptions) {
+		return refuse(reason.Invalid)
+	}
+	set, covers := t.excluded(t.rangeOf(t.resources.Get(resource)))
+	if req.Mode > l.granted && (covers || t.canGrant(resource, &candidate{slot: slot, mode: req.Mode, isNew: true}) != noObstacle) {
+		return refuse(reason.TryFailed)
+	}
+	t.dequeue(slot)
+	t.locks.Mut(slot).requested = req.Mode
+	reply := t.holdDelegation(slot, false, set)
+	if covers {
+		t.ask(slot, EX)
+	}
+	return reply
+}
+
+// holdDelegation is hold with the reply for a delegation.
+func (t *Table) holdDelegation(slot uint32, first bool, excluded *kernelname.InodeSet) Reply {
+	reply := t.hold(slot, first, 0, nil)
+	resource := t.locks.Get(slot).resource
+	if reply.Mode == EX {
+		t.ensureValue(resource)
+	}
+	reply.Value, reply.Number = excluded[:], t.servedRoom(t.resources.Get(resource).lockspace)
+	return reply
+}
+
+// report enters a lock that the holder of a delegation has granted. No limit applies: the lock is held already.
+func (t *Table) report(o *session, req *LockRequest) Reply {
+	switch {
+	case o == nil:
+		return refuse(reason.NoSession)
+	case !t.joined(req.Lockspace, o.number):
+		return refuse(reason.NoLockspace)
+	case req.ID == 0 || req.Mode >= modes || req.Flags&^(Report|ValBlk|IvValBlk) != 0 || len(req.Value) > t.space(req.Lockspace).valueBytes():
+		return refuse(reason.Invalid)
+	}
+	resource := t.findResource(req.Lockspace, req.Name)
+	if slot := t.findLock(o.number, req.ID); slot != 0 && t.locks.Get(slot).resource == resource {
+		return Reply{Outcome: Noted}
+	}
+	delegated := t.delegatedMode(o.number, req.Lockspace, req.Name)
+	switch {
+	case t.inUse(o, req.ID):
+		return refuse(reason.Invalid)
+	case delegated == NL || claimsMore(req.Mode, delegated) || !t.isCovered(req.Lockspace, resource, req.Name):
+		return refuse(reason.NotHeld)
+	case resource == 0:
+		resource = t.addResource(req.Lockspace, req.Name, RoleCovered)
+	case t.resources.Get(resource).heldSet(NL)&conflicts[req.Mode] != 0:
+		return refuse(reason.TryFailed)
+	}
+
+	slot, l := t.newLock(o, req.ID, resource)
+	l.requested = req.Mode
+	if delegated == EX {
+		t.writeValue(resource, req.Flags, req.Value)
+	}
+	if at := t.resources.Get(resource).contention; at != 0 { // the new holder is asked when the delegations have ended
+		t.contentions.Mut(at).notified = 0
+	}
+	return t.hold(slot, true, 0, nil)
+}
+
+// delegatedMode returns the mode of a session's delegation for a name, NL if it has none.
+func (t *Table) delegatedMode(s Session, lockspace uint32, name []byte) (mode Mode) {
+	if in, _, ok := placeOf(lockspace, 0, name); ok && t.delegations[in] != 0 {
+		t.eachHolder(t.resources.Get(t.delegations[in]), func(_ uint32, l *lockRecord) bool {
+			if l.session == s && l.entry == 0 {
+				mode = l.granted
+			}
+			return mode == NL
+		})
+	}
+	return mode
+}
+
+// addResource makes a resource that can be found.
+func (t *Table) addResource(lockspace uint32, name []byte, role Role) uint32 {
+	slot := t.newResource(t.space(lockspace), name)
+	t.resources.Mut(slot).role = role
+	slab.Insert(&t.resourceIndex, &t.resources, slot)
+	return slot
+}
+
+// needsReports reports whether a request on a covered resource may conflict with a lock that is not reported, or read an old value block.
+func (t *Table) needsReports(c *candidate, mode Mode) bool {
+	if c.slot == 0 {
+		return true
+	}
+	l := t.locks.Get(c.slot)
+	return l.queue == QueueWaiting || claimsMore(mode, l.granted)
+}
+
+// recall asks for the reports if a resource is covered.
+func (t *Table) recall(resource uint32) {
+	r := t.resources.Get(resource)
+	if r.role != RoleCovered {
+		return
+	}
+	delegation := t.delegationOf(resource)
+	if r.contention != 0 {
+		t.contentions.Mut(r.contention).delegation = delegation
+	}
+	t.askHolders(delegation, EX, 0)
+}
+
+// convertAfterReports queues a conversion that only a delegation keeps from being granted in place. It comes first: behind a
+// conversion that waits for its lock it would be a deadlock.
+func (t *Table) convertAfterReports(c *candidate, req *ConvertRequest) Reply {
+	t.queueConversion(c, req, t.lastToken, false)
+	t.dequeue(c.slot)
+	t.setWait(c.slot, req.WaitOptions) // dequeue has dropped the timeout
+	l := t.locks.Mut(c.slot)
+	if l.wait != 0 {
+		t.watch(c.slot)
+	}
+	t.pushHead(c.slot, l, QueueConverting)
+	return Reply{Outcome: Queued, Mode: req.Mode}
+}
+
+// uncover makes the resources of a range ordinary, whose last delegation has ended. unreported says that value blocks may have been written.
+func (t *Table) uncover(in inodeRange, unreported bool) {
+	delete(t.delegations, in)
+	var contended []uint32
+	for _, x := range t.inodes[in] {
+		if r := t.resources.Get(x.slot); r.role == RoleCovered {
+			if t.resources.Mut(x.slot).role = RoleOrdinary; r.contention != 0 {
+				contended = append(contended, x.slot)
+			}
+		}
+	}
+	slices.SortFunc(contended, func(a, b uint32) int { // the order of Table.inodes differs between servers
+		return bytes.Compare(t.nameOf(t.resources.Get(a)), t.nameOf(t.resources.Get(b)))
+	})
+	for _, resource := range contended {
+		t.contentions.Mut(t.resources.Get(resource).contention).delegation = 0
+		if unreported {
+			t.ensureValue(resource).invalid = true
+		}
+		since := t.lastToken
+		t.decideTries(resource)
+		t.sendCallbacks(resource, since)
+		t.sweepResource(resource)
+	}
+}
+
+// decideTries grants what is possible on a resource, and refuses the requests with NoQueue that have waited for reports in vain.
+func (t *Table) decideTries(resource uint32) {
+	for {
+		t.grantQueued(resource, false)
+		heads, tried := t.queueHeads(t.resources.Get(resource)), uint32(0)
+		for _, slot := range heads[QueueConverting:] {
+			for ; slot != 0 && tried == 0; slot = t.locks.Get(slot).next {
+				if t.locks.Get(slot).flags&NoQueue != 0 {
+					tried = slot
+				}
+			}
+		}
+		if tried == 0 {
+			return
+		}
+		l := t.locks.Get(tried)
+		if l.flags&NoQueueBast != 0 {
+			t.askForTry(resource, l.requested, tried)
+		}
+		t.denyLock(tried, &Denial{Session: l.session, ID: l.id, Reason: reason.TryFailed})
+	}
+}
+
+// eachDelegation calls yield for the delegations for whose reports the queued requests of a resource wait. It works on a clone.
+func (t *Table) eachDelegation(c *contentionRecord, yield func(uint32, *lockRecord) bool) {
+	if c.delegation != 0 {
+		t.eachHolder(t.resources.Get(c.delegation), yield)
+	}
+}
+
+// restoreRole gives a restored resource its role, if its name can have that.
+func (t *Table) restoreRole(slot uint32, state *ResourceState) error {
+	_, isInode := kernelname.Delegable(state.Name)
+	number, isRange := kernelname.Delegated(state.Name)
+	switch {
+	case state.Role == RoleDelegation && isRange && !slices.ContainsFunc(state.Locks, func(l LockState) bool { return l.Queue != QueueGranted }):
+		t.delegations[inodeRange{state.Lockspace, number}] = slot
+	case state.Role != RoleOrdinary && (state.Role != RoleCovered || !isInode):
+		return fmt.Errorf("resource %q cannot have role %d", state.Name, state.Role)
+	}
+	t.resources.Mut(slot).role = state.Role
+	return nil
+}
+
+// linkDelegations ends the restoring of roles.
+func (t *Table) linkDelegations() error {
+	for slot := uint32(1); slot < t.resources.End(); slot++ {
+		r := t.resources.Get(slot)
+		if r.role == RoleCovered && r.contention != 0 {
+			t.contentions.Mut(r.contention).delegation = t.delegationOf(slot)
+		}
+		if err := t.checkRole(slot); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRole checks that a resource is covered only while its range is delegated, and that its queued requests name the delegation.
+func (t *Table) checkRole(slot uint32) error {
+	r, delegation := t.resources.Get(slot), uint32(0)
+	if r.role == RoleCovered {
+		if delegation = t.delegationOf(slot); delegation == 0 {
+			return fmt.Errorf("resource %q is covered by no delegation", t.nameOf(r))
+		}
+	}
+	if r.contention != 0 && t.contentions.Get(r.contention).delegation != delegation {
+		return fmt.Errorf("resource %q: requests wait for the wrong delegation", t.nameOf(r))
+	}
+	return nil
+}

@@ -289,7 +289,11 @@ func (l *claim) handleReply(c *call, reply *gulmv1.Reply, err error) {
 		return
 	}
 	l.grantCall(c, Mode(reply.GetMode()), reply.GetToken())
-	l.readGrant(reply.GetStatus(), reply.GetValue())
+	if c.flags&DelegateInodes != 0 {
+		l.readInodeTerms(reply)
+	} else {
+		l.readGrant(reply.GetStatus(), reply.GetValue())
+	}
 }
 
 // handleCancelReply takes the reply to the CANCEL of a call: the request was withdrawn, or

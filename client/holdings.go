@@ -40,7 +40,7 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 	var locks []*gulmv1.HeldLock
 	for _, l := range n.locks {
 		waits := l.call != nil && l.call.queued
-		if waits || l.phase == lockHeld || l.phase == lockUnused {
+		if waits || l.phase == lockHeld && !l.unreported || l.phase == lockUnused {
 			locks = append(locks, &gulmv1.HeldLock{
 				Lock: l.number, Mode: gulmv1.Mode(l.mode), Waits: waits, Lockspace: l.space.number, Name: []byte(l.name),
 			})
@@ -140,9 +140,10 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 }
 
 // isForNewLock reports whether the request is about a lock of which the servers have not heard; applied is the newest
-// request that they know.
+// request that they know. A report may repeat that of an earlier process.
 func (r *request) isForNewLock(applied uint64) bool {
-	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && (!r.sent || r.msg.GetSeq() > applied)
+	isLock := r.msg.GetOp() == gulmv1.Op_OP_LOCK && Flag(r.msg.GetFlags())&reported == 0
+	return r.grantLost || isLock && (!r.sent || r.msg.GetSeq() > applied)
 }
 
 // mayBeEarlier reports whether a lock that this process does not know may be one of an earlier process, and still in use.

@@ -53,6 +53,7 @@ type claim struct {
 	blocks      bool
 	inCallbacks uint64 // number of the call of OnBlocking in the node's callbackQueue, 0 for none
 	partial     bool   // other locks of its set are still missing
+	unreported  bool   // its Report has no answer, so the delegation stands for it
 
 	// first is the Lock of the first caller.
 	first Lock
@@ -63,6 +64,7 @@ type lockExtras struct {
 	holder *gulmHolder // nil unless a Gulm keeps the lock
 	hold   *claim      // with which the node held the value block at the holder's last request, nil for none
 	file   *file       // whose delegation it is, nil for others
+	inodes *InodeTerms // nil unless it is a delegation of inodes
 	// value comes with grants. toWrite is from SetValue, nil unless SetValue was called since the last write.
 	value, toWrite []byte
 	blocking       chan Mode

@@ -28,7 +28,7 @@ func TestMaster_Agrees(t *testing.T) {
 	for seed := range seeds {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			users := func(k *kernel) []requester {
-				return []requester{&double{kernel: k}, &double{kernel: k}, &double{kernel: k}}
+				return []requester{&double{kernel: k, name: "agree"}, &double{kernel: k, name: "agree"}, &double{kernel: k, name: "agree"}}
 			}
 			s := newSequence(t, rand.New(rand.NewPCG(seed, 0)), users(a), users(b))
 			s.wait = func(_ *user, isAll func() bool) {
@@ -187,10 +187,11 @@ func resultText(result int32, value []byte) string {
 // double is a user of the kernel that these tests play.
 type double struct {
 	kernel *kernel
+	name   string
 	l      *lkb
 }
 
-func (d *double) lock(mode client.Mode, flags uint32) { d.l = d.kernel.lock("agree", mode, flags) }
+func (d *double) lock(mode client.Mode, flags uint32) { d.l = d.kernel.lock(d.name, mode, flags) }
 func (d *double) cancel()                             { d.l.cancel() }
 
 func (d *double) convert(mode client.Mode, flags uint32, value []byte) {

@@ -174,7 +174,11 @@ func (u *randomUser) act(rnd *rand.Rand, all []*randomUser) {
 // TestDevice_Restarts: node daemons are killed while conversions between PR and CW, tries and cancels are under way. The kernels' own tables
 // never have modes that conflict, and every request ends.
 func TestDevice_Restarts(t *testing.T) {
-	nodes := openDevices(t, "restarts", 3)
+	each := 3
+	if *inodes {
+		each = 1
+	}
+	nodes := openDevices(t, "", each)
 	var users []*randomUser
 	for _, d := range nodes {
 		for _, u := range d.users[1:] {
@@ -189,8 +193,15 @@ func TestDevice_Restarts(t *testing.T) {
 	}
 	compared := 0
 	for round := range 12 {
+		for _, d := range nodes { // all locks have ended before the name changes
+			d.name = deviceName("restarts", uint64(round/2))
+		}
 		victim := nodes[rnd.IntN(len(nodes))]
-		act(10)
+		if *inodes {
+			act(rnd.IntN(3))
+		} else {
+			act(10)
+		}
 		if rnd.IntN(2) == 0 { // what the kernel sends now is lost
 			victim.control(deviceFreeze)
 			act(5)

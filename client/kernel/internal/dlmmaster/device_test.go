@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/kernelname"
 )
 
 var (
 	devices = flag.String("devices", "", "addresses where nodes pass requests on to the DLM of their kernel, separated by commas")
 	first   = flag.Uint64("first", 0, "the seed of the first sequence of requests")
+	inodes  = flag.Bool("inodes", false, "use the names of inodes in ever new ranges, which dlm_master = servers delegates")
 )
 
 func nodeAddresses(t *testing.T) []string {
@@ -27,18 +29,30 @@ func nodeAddresses(t *testing.T) []string {
 	return strings.Split(*devices, ",")
 }
 
+// deviceName returns the name of a resource, with -inodes that of an inode of OCFS2 in a range of its own.
+func deviceName(prefix string, number uint64) string {
+	if *inodes {
+		return fmt.Sprintf("M000000%016x%.5s000", (1000*uint64(len(prefix))+number)*kernelname.RangeInodes, prefix)
+	}
+	return fmt.Sprint(prefix, number)
+}
+
 // TestDevice_Agrees: random sequences of requests have the same results with real kernels as in the lock engine, whether they manage the
 // locks or the lock servers.
 func TestDevice_Agrees(t *testing.T) {
 	addresses := nodeAddresses(t)
-	for seed := *first; seed < *first+10; seed++ {
+	sequences, requests, users := uint64(10), 200, 3
+	if *inodes { // a lock is local until a second one is requested in its range
+		sequences, requests, users = 100, 10, 1
+	}
+	for seed := *first; seed < *first+sequences; seed++ {
 		t.Log("seed", seed)
 		var nodes [][]requester
 		var all []*device
 		for _, address := range addresses {
-			d := openDevice(t, address, fmt.Sprint("agree", seed), 4)
+			d := openDevice(t, address, deviceName("agree", seed), 4)
 			all = append(all, d)
-			nodes = append(nodes, []requester{d.users[1], d.users[2], d.users[3]})
+			nodes = append(nodes, []requester{d.users[1], d.users[2], d.users[3]}[:users])
 		}
 		s := newSequence(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
 		s.wait = func(by *user, isAll func() bool) {
@@ -54,7 +68,7 @@ func TestDevice_Agrees(t *testing.T) {
 				}
 			}
 		}
-		s.run(200)
+		s.run(requests)
 		for _, d := range all {
 			d.close()
 		}
@@ -204,7 +218,11 @@ func (u *deviceUser) told() (all string) {
 
 // await waits until the manager of the locks has all requests of this node: it gets them in order, and answers this one.
 func (d *device) await() {
-	u := d.users[0]
+	u, name := d.users[0], d.name
+	if *inodes { // a second lock on the name would end the delegation
+		d.name = "await"
+		defer func() { d.name = name }()
+	}
 	u.lock(client.NL, flagExpedite)
 	u.next()
 	u.unlock(0, nil)

@@ -9,8 +9,8 @@ import (
 // A program that locks a file with flock uses the file next. So a node that gets the lock of flock wants the one of the inode's content
 // then. If that was so before, the kernel is told at once to give up both, and the second one need not wait for two messages more.
 
-// typeOfFlock begins the name of a lock for flock. The number of the inode follows, as in typesOfInode.
-const typeOfFlock = "       6"
+// These begin the names of GFS2's locks for the content of an inode and for flock. The number of the inode follows.
+const typeOfContent, typeOfFlock = "       2", "       6"
 
 const (
 	// maxFollowed is for how many inodes that is remembered.
@@ -33,7 +33,7 @@ type follower struct {
 
 // noteFollower is called when others want a lock.
 func (f *followed) noteFollower(k *kernelLock) {
-	inode, isContent := strings.CutPrefix(k.name, typesOfInode[1])
+	inode, isContent := strings.CutPrefix(k.name, typeOfContent)
 	if !isContent || inode != f.given {
 		return
 	}

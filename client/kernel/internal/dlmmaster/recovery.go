@@ -35,7 +35,7 @@ func (s *Space) Stop() {
 	if s.flags&noDirectory != 0 && s.locks != nil {
 		s.forgetLocks()
 	}
-	drains := s.inherited && len(s.former) > 0
+	drains := s.inherited && len(s.former)+len(s.delegations) > 0
 	s.stopped, s.inherited = true, false
 	s.mu.Unlock()
 	if drains {

@@ -127,9 +127,9 @@ func (s *Space) noteGrant(k *kernelLock) {
 func (s *Space) limitFlags(k *kernelLock) client.Flag {
 	switch now := time.Now(); {
 	case k.exempt:
-	case now.Before(s.allUntil), strings.HasPrefix(k.name, typeOfJournal), now.Before(s.inodesUntil) && strings.HasPrefix(k.name, typesOfInode[1]):
+	case now.Before(s.allUntil), strings.HasPrefix(k.name, typeOfJournal), now.Before(s.inodesUntil) && strings.HasPrefix(k.name, typeOfContent):
 		k.exempt = true
-	case s.exemptions > 0: // also one that is requested ahead, or a scan would save them up
+	case s.exemptions > 0:
 		k.exempt = true
 		s.exemptions--
 	}

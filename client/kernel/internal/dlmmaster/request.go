@@ -70,7 +70,7 @@ func (s *Space) handle(l *link, m *message) bool {
 	case k == nil && m.kind == unlock: // it has followed a cancel that has ended the lock
 		reply := m.answer(unlockReply, noSuchLock)
 		s.send(&reply)
-	case k == nil || s.ahead.has(k) || k.isEnding():
+	case k == nil || k.isEnding():
 		s.log.Warn("kernel names a lock that the master does not know", "lock", m.sent)
 	case m.kind == convert && k.awaited() < 0:
 		s.convert(k, m)
@@ -84,8 +84,11 @@ func (s *Space) handle(l *link, m *message) bool {
 
 // remember keeps the kernel's newest request, without its name or value block.
 func (k *kernelLock) remember(m *message) {
-	k.newest = *m
-	k.newest.extra, k.demoted = nil, false
+	k.newest = asked{
+		kind: m.kind, pid: m.pid, flags: m.flags, status: m.status, internal: m.internal, valueNumber: m.valueNumber, callbacks: m.callbacks,
+		granted: m.granted, requested: m.requested,
+	}
+	k.demoted = false
 }
 
 // awaited returns the index of the task for whose result the kernel waits, or -1.
@@ -100,13 +103,8 @@ func (k *kernelLock) isEnding() bool {
 
 // request takes a new lock.
 func (s *Space) request(m *message) {
-	isAhead := s.takeAhead(m)
-	if before := s.byNumber[m.sent]; before != nil && !isAhead {
+	if before := s.byNumber[m.sent]; before != nil {
 		before.next = m
-		return
-	}
-	defer s.lookAhead(m)
-	if isAhead {
 		return
 	}
 	k := &kernelLock{number: m.sent, name: resourceName(m.extra)}
@@ -177,6 +175,9 @@ func (s *Space) unlock(k *kernelLock, m *message) {
 	}
 	x.answer = 0
 	delete(s.byNumber, k.number)
+	if k.in == nil {
+		s.unlocking[k.number] = k
+	}
 	s.add(k, x)
 	s.tell(k, unlockReply, unlocked)
 }
@@ -203,7 +204,7 @@ func (s *Space) withdraw(k *kernelLock) {
 
 // stopWaiting withdraws the first request. If there is none by now, its result is on the way.
 func (k *kernelLock) stopWaiting() {
-	if k.lock != nil { // else it was refused, and is repeated
+	if k.lock != nil { // else it is parked, or was refused and is repeated
 		_ = k.lock.Cancel()
 	}
 }

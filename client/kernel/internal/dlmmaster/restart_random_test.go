@@ -16,35 +16,40 @@ import (
 func TestRestart_random(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(6, 60)) {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			rnd := seed.Rand("restart")
-			split := func() *rand.Rand { return rand.New(rand.NewPCG(rnd.Uint64(), 0)) }
-			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
-			var users, faults sync.WaitGroup
-			over := make(chan struct{})
-			for _, k := range []*kernel{a, b} {
-				k.linux = []linux{linux612, linux612, linux613, linux70}[rnd.IntN(4)]
-				if rnd.IntN(4) == 0 {
-					k.dropDirectory()
-				}
-				for range 2 {
-					own := split()
-					users.Go(func() {
-						for i := 0; i < 25 && !t.Failed(); i++ {
-							r.useAnyhow(k, own)
-						}
-					})
-				}
-				own := split()
-				faults.Go(func() { k.keepFailing(over, own) })
-			}
-			users.Wait()
-			close(over)
-			faults.Wait()
+			failWhileUsed(t, seed, a, b, func(*rand.Rand) string { return "r" })
 			for _, k := range []*kernel{a, b} {
 				k.hold("r").release()
 			}
 		})
 	}
+}
+
+// failWhileUsed runs users of the given names on both kernels, and keepFailing.
+func failWhileUsed(t *testing.T, seed *gulmtest.Seed, a, b *kernel, name func(*rand.Rand) string) {
+	rnd := seed.Rand("restart")
+	split := func() *rand.Rand { return rand.New(rand.NewPCG(rnd.Uint64(), 0)) }
+	r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
+	var users, faults sync.WaitGroup
+	over := make(chan struct{})
+	for _, k := range []*kernel{a, b} {
+		k.linux = []linux{linux612, linux612, linux613, linux70}[rnd.IntN(4)]
+		if rnd.IntN(4) == 0 {
+			k.dropDirectory()
+		}
+		for range 2 {
+			own := split()
+			users.Go(func() {
+				for i := 0; i < 25 && !t.Failed(); i++ {
+					r.useAnyhow(k, name(own), own)
+				}
+			})
+		}
+		own := split()
+		faults.Go(func() { k.keepFailing(over, own) })
+	}
+	users.Wait()
+	close(over)
+	faults.Wait()
 }
 
 // keepFailing kills the daemon or stops the kernel at random messages, until over is closed and a recovery is complete.
@@ -100,8 +105,8 @@ func randomMode(rnd *rand.Rand) client.Mode {
 }
 
 // useAnyhow takes a lock, converts it a few times, and ends it.
-func (r *registry) useAnyhow(k *kernel, rnd *rand.Rand) {
-	l := k.lock("r", randomMode(rnd), []uint32{0, 0, flagNoQueue}[rnd.IntN(3)])
+func (r *registry) useAnyhow(k *kernel, name string, rnd *rand.Rand) {
+	l := k.lock(name, randomMode(rnd), []uint32{0, 0, flagNoQueue}[rnd.IntN(3)])
 	result, exited := r.awaitOrGiveUp(l, rnd, false)
 	if exited || result != granted {
 		return

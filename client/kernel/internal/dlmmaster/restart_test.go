@@ -219,8 +219,8 @@ func TestRestart_DuringRecovery(t *testing.T) {
 	})
 }
 
-// TestRestart_AfterLocksAhead: a lock ahead takes the number of one whose unlock has no answer yet.
-func TestRestart_AfterLocksAhead(t *testing.T) {
+// TestRestart_AfterLocalLocks: a lock of an inode takes the number of one whose unlock has no answer yet.
+func TestRestart_AfterLocalLocks(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		var old []*lkb
 		for i := range 11 {
@@ -245,8 +245,8 @@ func TestRestart_AfterLocksAhead(t *testing.T) {
 	})
 }
 
-// TestMaster_TryForLockAhead: a try waits to learn whether a lock that was requested ahead is in use. Its refusal is no grant message.
-func TestMaster_TryForLockAhead(t *testing.T) {
+// TestMaster_TryForLocalLock: a try waits to learn whether a lock in a delegated range is in use. Its refusal is no grant message.
+func TestMaster_TryForLocalLock(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		for inode := range uint64(8) {
 			makeInode(a, 0x100+inode)

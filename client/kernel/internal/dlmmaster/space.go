@@ -22,12 +22,12 @@ type Space struct {
 	mu    sync.Mutex
 	locks Locks // nil after Close
 	link  *link // the kernel's connection to the master
-	// byNumber has the locks that own a number of the kernel, also those requested ahead. byLock also has those that are being
+	// byNumber has the locks that own a number of the kernel. byLock has those of the servers, also if they are being
 	// unlocked and have given their number up.
 	byNumber map[uint32]*kernelLock
 	byLock   map[*client.Lock]*kernelLock
 	present  present
-	ahead    ahead
+	delegating
 	followed
 	recovering
 	refusals
@@ -38,16 +38,16 @@ type Space struct {
 type kernelLock struct {
 	// number is the kernel's. It gives it to another lock once this one is unlocked.
 	number uint32
+	newest asked
 	name   string
-	lock   *client.Lock // nil until it is requested
-	newest message      // the kernel's newest request, some of which it wants back
+	lock   *client.Lock // nil until it is requested from the servers, or reported
+	// tasks are requests to the lock servers, of which the first is under way.
+	tasks []task
 	// mode is the one that the kernel was told or has taken. The servers have a mode that covers it, and keep doing so until the kernel
 	// has confirmed another one: a recovery may end a conversion without asking. The one exception is marked as lowered.
 	mode client.Mode
 	// wanted is what others have asked for since the newest grant, EX for different modes, NL for none.
 	wanted client.Mode
-	// tasks are requests to the lock servers, of which the first is under way.
-	tasks []task
 	// canceling: the kernel has withdrawn the first request and waits for an answer.
 	canceling bool
 	// grantedAtOnce: the newest result was a grant in the reply to a conversion. The kernel takes that for the answer to a cancel, too.
@@ -55,8 +55,8 @@ type kernelLock struct {
 	// noted is what the next process would find. marks are the bits of it that describe a conversion between PR and CW.
 	noted, marks presence
 	// weakening is how often the kernel has taken a weaker mode that the servers do not have yet.
-	weakening int
-	// unused: the servers do not know that the kernel has use for the lock; see ahead.
+	weakening uint16
+	// unused: a process of release 22a83ccc may have requested the lock ahead, with client.Unused.
 	unused bool
 	// unread: the kernel wants the value block of a grant for which an earlier process has waited.
 	unread bool
@@ -64,13 +64,21 @@ type kernelLock struct {
 	demoted bool
 	// next is the request that the kernel sends again after a recovery, while this lock is still being unlocked.
 	next *message
+	local
 	refusal
+}
+
+// asked is what a lock keeps of the kernel's newest request, some of which it wants back; see message.
+type asked struct {
+	kind                                                 kind
+	pid, flags, status, internal, valueNumber, callbacks uint32
+	granted, requested                                   int32
 }
 
 // Open returns the space for a lockspace of the kernel.
 func (m *Master) Open(name string, id uint32) (*Space, error) {
 	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*client.Lock]*kernelLock{}}
-	s.name = name
+	s.name, s.delegating = name, newDelegating()
 	var err error
 	if s.present, s.former, err = openPresent(m.cfg.Dir, id); err != nil {
 		return nil, fmt.Errorf("list of the kernel's locks: %w", err)
@@ -97,6 +105,7 @@ type Locks interface {
 	StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error)
 	Recall(number uint64, name string, held, wanted client.Mode, flags client.Flag) *client.Lock
 	Recalled()
+	Report(x client.InodeLock, done func(error)) *client.Lock
 	Release(number uint64) <-chan struct{}
 }
 
@@ -105,7 +114,11 @@ func (s *Space) Use(locks Locks) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.locks = locks
+	s.recallDelegations()
 }
+
+// isOver reports whether results do not matter any more: the lockspace is left, or the next process goes on.
+func (s *Space) isOver() bool { return s.locks == nil || s.master.ctx.Err() != nil }
 
 // Close forgets the lockspace, which the kernel has left. Its locks end with that of the servers.
 func (s *Space) Close() {

@@ -47,6 +47,7 @@ func (s *Space) beginTakeover() {
 		s.starts++
 	}
 	delete(s.former, noLock)
+	s.inheritDelegations()
 }
 
 // forgetLocks makes the space take the kernel's locks over again, as a new process would.
@@ -58,7 +59,7 @@ func (s *Space) forgetLocks() {
 	}
 	delete(former, inboxNumber)
 	delete(former, outboxNumber)
-	s.byNumber, s.byLock, s.ahead, s.followed = map[uint32]*kernelLock{}, map[*client.Lock]*kernelLock{}, ahead{}, followed{}
+	s.byNumber, s.byLock, s.delegating, s.followed = map[uint32]*kernelLock{}, map[*client.Lock]*kernelLock{}, newDelegating(), followed{}
 	s.takeover = takeover{former: former, round: s.round + 1}
 	s.beginTakeover()
 }
@@ -143,7 +144,7 @@ func (s *Space) compare(l *link, r *recovery) error {
 		}
 		s.forced = append(s.forced, t.message().answer(unlockReply, unlocked))
 	case k != nil:
-	case s.former[t.sent] == gone && t.queue != isWaiting: // the process may have ended before it has noted a request
+	case s.former[t.sent] == gone && t.queue != isWaiting && s.delegationOf(resourceName(t.name)) == nil: // the process may have ended before it has noted a request
 		s.log.Error("kernel has a lock that the master does not know", "resource", string(t.name), "lock", t.sent)
 		return nil // it waits, and so does all that it could damage
 	default:
@@ -197,7 +198,8 @@ func (t *told) heldMode(noted presence) client.Mode {
 
 // recall takes over a lock from an earlier process. It returns nil if the takeover has ended meanwhile.
 func (s *Space) recall(t *told) *kernelLock {
-	k := &kernelLock{number: t.sent, name: resourceName(t.name), unused: true, newest: *t.message()}
+	k := &kernelLock{number: t.sent, name: resourceName(t.name), unused: true}
+	k.remember(t.message())
 	s.byNumber[t.sent] = k
 	s.mayOrphan = s.mayOrphan || t.flags&flagPersistent != 0
 	if t.queue == isWaiting {
@@ -208,7 +210,9 @@ func (s *Space) recall(t *told) *kernelLock {
 		return k
 	}
 	k.noted = s.former[t.sent]
-	k.mode = t.heldMode(k.noted)
+	if k.mode = t.heldMode(k.noted); s.recallLocal(k, t) {
+		return k
+	}
 	marks := presence(0)
 	if t.granted == noMode && k.mode != client.PW {
 		marks = markOf(k.mode)
@@ -289,6 +293,9 @@ func (s *Space) dropFormer() (ok bool) {
 		}
 	}
 	s.former = nil
+	for _, d := range s.sortedDelegations() {
+		s.advance(d)
+	}
 	return true
 }
 

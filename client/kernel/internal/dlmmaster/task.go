@@ -15,8 +15,6 @@ type task struct {
 	mode  client.Mode
 	flags client.Flag
 	value []byte
-	// isAhead: the kernel has not requested it; see ahead.
-	isAhead bool
 	// waited: the servers have queued it, so it did not begin a deadlock.
 	waited bool
 	// tries is how often a request that does not wait has failed.
@@ -42,8 +40,11 @@ func (s *Space) add(k *kernelLock, next task) {
 	}
 }
 
-// start sends the first request. Its result comes to OnResult.
+// start sends the first request, unless a delegation serves it. Its result comes to OnResult.
 func (s *Space) start(k *kernelLock) {
+	if s.startLocally(k) {
+		return
+	}
 	x := &k.tasks[0]
 	if x.value != nil { // only a lock that is held has one
 		k.lock.SetValue(x.value)
@@ -103,8 +104,15 @@ func (k *kernelLock) isBetween() bool { return between(k.mode, client.Mode(k.new
 
 // next removes the first request, and starts the one after it.
 func (s *Space) next(k *kernelLock) {
-	if k.tasks = k.tasks[1:]; len(k.tasks) > 0 {
+	if k.removeTask(); len(k.tasks) > 0 {
 		s.start(k)
+	}
+}
+
+// removeTask removes the first request. An idle lock keeps no array.
+func (k *kernelLock) removeTask() {
+	if k.tasks = k.tasks[1:]; len(k.tasks) == 0 {
+		k.tasks = nil
 	}
 }
 
@@ -121,16 +129,16 @@ func (s *Space) weakened(k *kernelLock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k.weakening--
-	if s.locks != nil && s.master.ctx.Err() == nil {
+	if !s.isOver() {
 		s.noteAnswered(k, false)
 	}
 }
 
-// noteAnswered notes what the servers have of a lock after an answer, unless the kernel has given its number to another one. As long
+// noteAnswered notes what the servers have of a lock after an answer, unless they may have another one with its number. As long
 // as it may write the value block, or they do not have what it wrote, that stays noted.
 func (s *Space) noteAnswered(k *kernelLock, isOver bool) {
 	switch present := s.byNumber[k.number]; {
-	case isOver && present == nil:
+	case isOver && (present == nil || present.noted == gone):
 		s.noteOrLog(k, gone)
 	case present != k || k.mode >= client.PW || k.weakening > 0 || slices.ContainsFunc(k.tasks, func(x task) bool { return x.kind == weaken }):
 	default:
@@ -146,16 +154,18 @@ func (s *Space) OnResult(l *client.Lock, err error) {
 		s.end(k, err)
 	} else if o := s.own[l]; o != nil {
 		o.result <- err
+	} else if d := s.byDelegation[l]; d != nil && !s.isOver() {
+		s.endDelegating(d, err)
 	}
 }
 
 // end takes the result of the first request, and starts the next one.
 func (s *Space) end(k *kernelLock, err error) {
-	if s.locks == nil || s.master.ctx.Err() != nil || s.goesOn(k, err) { // the next process goes on
+	if s.isOver() || s.goesOn(k, err) {
 		return
 	}
 	x := k.tasks[0]
-	k.tasks = k.tasks[1:]
+	k.removeTask()
 	if err == nil && x.kind == convert && k.marks&lowered != 0 {
 		s.mark(k, k.marks&^lowered)
 	}
@@ -170,7 +180,7 @@ func (s *Space) end(k *kernelLock, err error) {
 		s.noteAnswered(k, isOver)
 	}
 	s.answerKernel(k, &x, err)
-	if x.kind == convert && x.answer != 0 && k.lock.Mode() != k.mode {
+	if x.kind == convert && x.answer != 0 && k.grantedMode() != k.mode {
 		k.tasks = []task{{kind: confirm}, {kind: weaken, mode: k.mode}}
 	}
 	switch {
@@ -180,6 +190,9 @@ func (s *Space) end(k *kernelLock, err error) {
 		s.start(k)
 	case isOver && k.next != nil:
 		s.request(k.next)
+	case isOver && s.unlocking[k.number] == k:
+		delete(s.unlocking, k.number)
+		s.unpark(s.byNumber[k.number])
 	}
 }
 
@@ -188,14 +201,11 @@ func (s *Space) goesOn(k *kernelLock, err error) bool {
 	x := &k.tasks[0]
 	isTry, isDeadlock := errors.Is(err, client.ErrTryFailed), errors.Is(err, client.ErrDeadlock)
 	switch {
-	case errors.Is(err, client.ErrWaits): // a try waits only to learn whether a lock is in use
+	case errors.Is(err, client.ErrWaits): // a try waits only for reports, or to learn whether a lock is in use
 		if x.waited = true; x.answer != 0 && x.answer != grant && x.flags&flagNoQueue == 0 && !k.hasForgotten(x) {
 			s.tell(k, x.answer, queued)
 			x.answer = grant
 		}
-		return true
-	case x.isAhead && err != nil:
-		s.refuseAhead(k)
 		return true
 	case err != nil && !isTry && !isDeadlock && !errors.Is(err, gulmerr.ErrCanceled):
 		s.repeat(k, s.noteRefusal(k, err))
@@ -253,7 +263,7 @@ func (s *Space) answerKernel(k *kernelLock, x *task, err error) {
 	case x.kind == unlock:
 		s.tell(k, unlockReply, unlocked)
 	case err == nil:
-		if x.answer == convertReply && k.lock.Status()&client.OtherMode != 0 { // the kernel takes no other mode from this reply
+		if x.answer == convertReply && k.grantStatus()&client.OtherMode != 0 { // the kernel takes no other mode from this reply
 			s.tell(k, convertReply, queued)
 			x.answer = grant
 		}
@@ -291,12 +301,8 @@ func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		switch x := &k.tasks[0]; {
-		case s.locks == nil || s.round != round:
-		case k.canceling || (x.kind == request || x.kind == convert) && k.isEnding():
-			s.end(k, gulmerr.ErrCanceled)
-		default:
-			s.start(k)
+		if s.locks != nil && s.round == round {
+			s.startAgain(k)
 		}
 	})
 }

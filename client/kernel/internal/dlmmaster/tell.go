@@ -9,12 +9,12 @@ func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 	if o := s.own[l]; o != nil && len(o.wanted) == 0 {
 		o.wanted <- struct{}{}
 	}
+	if d := s.byDelegation[l]; d != nil && !s.isOver() {
+		s.giveBack(d)
+	}
 	k := s.byLock[l]
 	switch {
 	case k == nil:
-		return
-	case s.ahead.has(k):
-		s.pauseAhead()
 		return
 	case k.unused:
 		k.unused = false
@@ -36,8 +36,11 @@ func (s *Space) tell(k *kernelLock, what kind, result int32) {
 	if what == blocking && k.newest.callbacks&takesBlocking == 0 {
 		return
 	}
-	m := k.newest.answer(what, result)
-	m.sent, m.received, m.wanted = k.number, k.number, int32(k.wanted)
+	a := &k.newest
+	m := message{
+		kind: what, sent: k.number, received: k.number, pid: a.pid, flags: a.flags, status: a.status, internal: a.internal,
+		valueNumber: a.valueNumber, granted: a.granted, requested: a.requested, wanted: int32(k.wanted), callbacks: a.callbacks, result: result,
+	}
 	if what == grant || what == requestReply || what == convertReply {
 		k.grantedAtOnce = what == convertReply && result == granted
 		if result == granted {
@@ -61,7 +64,7 @@ func (m *message) answer(what kind, result int32) message {
 
 // fillGrant records the granted mode, and adds the status and the value block to the message.
 func (s *Space) fillGrant(k *kernelLock, m *message) {
-	before, status := k.mode, k.lock.Status()
+	before, status := k.mode, k.grantStatus()
 	if k.mode = client.Mode(k.newest.requested); status&client.OtherMode != 0 {
 		k.mode = k.lock.Mode()
 	}
@@ -72,7 +75,7 @@ func (s *Space) fillGrant(k *kernelLock, m *message) {
 	if k.mode >= client.PW {
 		s.noteOrLog(k, writes)
 	}
-	m.extra = k.lock.Value()
+	m.extra = k.value()
 	m.extra = m.extra[:min(len(m.extra), int(s.valueLen))]
 	if before == client.CW && k.mode == client.PR && len(m.extra) == 0 { // an earlier process has got it
 		m.status |= uint32(client.ValueNotValid)
@@ -97,7 +100,7 @@ func (s *Space) note(k *kernelLock, now presence) error {
 	if now != gone {
 		now |= k.marks
 	}
-	if k.noted == now {
+	if k.noted == now || k.in != nil {
 		return nil
 	}
 	if err := s.present.set(k.number, now); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/kernel/internal/dlmmaster"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/kernelname"
 )
@@ -37,8 +38,10 @@ func (c *Controller) ListLocks(q *gulmv1.KernelLocksQuery) {
 		l := &lister{query: q, kernel: c.Kernel, own: c.Number(), send: c.servers.SendKernelLocks, until: time.Now().Add(time.Duration(q.GetTimeMs()) * time.Millisecond)}
 		for _, name := range c.Lockspaces() {
 			if wanted := q.GetRequest().GetLockspace(); wanted == "" || wanted == kernelname.Lockspace(name) {
-				if c.dlm() != client.DLMOfServers { // else the lock servers have them
+				if c.dlm() != client.DLMOfServers {
 					l.list(name)
+				} else if !q.GetRequest().GetContended() { // the lock servers have all others
+					l.addLocal(name, c.Master)
 				}
 				l.addFiles(c.servers.ServedRanges(kernelname.Lockspace(name), l.wantsFile))
 			}
@@ -88,6 +91,16 @@ func (l *lister) list(name string) {
 			kernelname.Lockspace(name), resources, time.Duration(l.query.GetTimeMs())*time.Millisecond))
 	case err != nil:
 		l.part.Missing = append(l.part.Missing, fmt.Sprintf("locks of %s: %s_all: %v", kernelname.Lockspace(name), name, err))
+	}
+}
+
+// addLocal lists the locks that this node has granted under delegations.
+func (l *lister) addLocal(lockspace string, master *dlmmaster.Master) {
+	for _, x := range master.LocalLocks(ID(lockspace), func(name string) bool { return l.wants(&kernelResource{name: []byte(name)}) }) {
+		lock := kernelLock{id: x.Number, pid: x.PID, status: statusGranted, granted: int(x.Mode), since: l.kernel.Monotonic()}
+		if l.add(lockspace, &kernelResource{name: []byte(x.Name), locks: []kernelLock{lock}}) != nil {
+			return
+		}
 	}
 }
 

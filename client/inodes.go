@@ -1,0 +1,85 @@
+package client
+
+import (
+	"slices"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/kernelname"
+)
+
+// DelegateInodes, with StartLock, StartConvert and Recall, is for the node daemon. It requests the resource kernelname.Delegation in PR or
+// EX, whose holder grants the locks of those inodes by itself. The request never waits: it fails with ErrTryFailed, and below level 2
+// with ErrInvalid. After a blocking callback the holder calls Report for its locks there, and then unlocks the delegation.
+const DelegateInodes = Flag(gulmv1.Flag_FLAG_DELEGATION)
+
+// reported is the flag of Report.
+const reported = Flag(gulmv1.Flag_FLAG_REPORT)
+
+// InodeTerms are the conditions of a delegation of inodes.
+type InodeTerms struct {
+	// Excluded are the inodes whose locks only the servers grant.
+	Excluded kernelname.InodeSet
+	// Room is how many locks the session may grant by itself in the whole lockspace.
+	Room int
+}
+
+// InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil if a stream has ended
+// before the reply that had them.
+func (l *Lock) InodeTerms() *InodeTerms {
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return l.inodes
+}
+
+// readInodeTerms takes the reply that grants a delegation.
+func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
+	if value := reply.GetValue(); len(value) == len(kernelname.InodeSet{}) {
+		l.ownExtras().inodes = &InodeTerms{Excluded: kernelname.InodeSet(value), Room: int(reply.GetNumber())}
+	}
+}
+
+// InodeLock is a lock that the holder of a delegation has granted.
+type InodeLock struct {
+	// Number is as for WithNumber.
+	Number uint64
+	Name   string
+	Mode   Mode
+	// Value is the value block, nil if it was never written.
+	Value        []byte
+	ValueInvalid bool
+}
+
+// Report tells the servers of a lock that was granted under a delegation, and returns it as an ordinary held lock. It does not wait; all
+// later requests reach the servers after it. It changes nothing there if the session has that lock already. The goroutine of OnResult
+// calls done with the result. After an error the delegation is the lock's only protection.
+func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
+	n := ls.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := ls.newClaim(x.Name)
+	l.number, l.phase, l.mode, l.unreported = x.Number, lockHeld, x.Mode, true
+	l.held.Store(true)
+	l.add()
+
+	flags := reported
+	if x.Value != nil {
+		flags |= Value
+		l.ownExtras().value = slices.Clone(x.Value)
+	}
+	if x.ValueInvalid {
+		flags |= SpoilValue
+	}
+	r := &request{msg: &gulmv1.Request{
+		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: l.value,
+	}}
+	r.done = func(reply *gulmv1.Reply, err error) {
+		if err != nil || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_NOTED {
+			err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
+		}
+		l.unreported, l.token, l.lockedBy = false, max(l.token, reply.GetToken()), r.msg.GetSeq()
+		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
+	}
+	n.pipe.push(r)
+	return l
+}

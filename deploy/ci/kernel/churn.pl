@@ -4,7 +4,7 @@
 #   churn.pl verify    afterwards: reads all files, and prints the rounds of both nodes
 #
 # In a round a node writes a file that stays and one that it removes, counts the round in a shared file under flock, and reads
-# the new files of the other node. Sizes vary, so that gulm_noded cannot request the locks of the next inodes ahead.
+# the new files of the other node. Sizes vary, and so do the distances between inode numbers.
 use strict;
 use warnings;
 use Fcntl qw(:DEFAULT :flock);

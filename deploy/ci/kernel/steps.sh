@@ -66,7 +66,7 @@ finish() {
 		for u in "${users[@]}"; do commands[reader]+="has $u $n $(synced "$u" "$n"); "; done
 	done
 	for n in "${!commands[@]}"; do
-		on "$n" "${commands[n]}" &
+		limit=600 on "$n" "${commands[n]}" & # after a long story there are many items
 		jobs+=($!)
 	done
 	all_succeed "${jobs[@]}"

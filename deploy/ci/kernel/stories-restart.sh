@@ -5,7 +5,7 @@ debs+=(nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libgmp1
 modules+=(net/netfilter/{nf_tables,nfnetlink}.ko.xz)
 [[ ! " ${stories[*]}" =~ ^(\ (agree|granted|direct|turns|anyuser))+$ ]] || nodes=(1 2) # these need no third node
 
-# test_devices TESTS runs tests of the package dlmmaster against the DLM of nodes 1 and 2.
+# test_devices TESTS [FLAG] runs tests of the package dlmmaster against the DLM of nodes 1 and 2.
 test_devices() {
 	local n
 	serve_device >"$dir/device.pl"
@@ -14,7 +14,7 @@ test_devices() {
 	each "1 2" 'mountpoint -q /sys/kernel/debug || mount -t debugfs debug /sys/kernel/debug 2>/dev/null || true
 		perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'
 	for n in 1 2; do soon 60 test -e "$dir/begins$n"; done
-	within "$dir/bin/agree" -test.run "$1" -devices 10.9.0.1:4000,10.9.0.2:4000 -tables "$dir" -test.v 2>&1 | tee "$dir/agree.log" | grep -v '^ *=' || die "see agree.log"
+	within "$dir/bin/agree" -test.run "$1" "${@:2}" -devices 10.9.0.1:4000,10.9.0.2:4000 -tables "$dir" -test.v 2>&1 | tee "$dir/agree.log" | grep -v '^ *=' || die "see agree.log"
 	each "1 2" 'kill $(</run/device); while [[ -e /sys/kernel/dlm/agree ]]; do pause 0.1; done'
 }
 
@@ -58,6 +58,7 @@ PERL
 
 agree() { # story: random requests of two nodes have the results of the lock engine; with daemons killed, the kernels' tables never conflict
 	test_devices 'Device_(Agrees|Restarts)'
+	[[ $MASTER != servers ]] || test_devices 'Device_(Agrees|Restarts)' -inodes
 	not_fenced
 }
 

@@ -209,12 +209,18 @@ func (e *Edge) AcknowledgeFence(ctx context.Context, req *gulmv1.AcknowledgeFenc
 // state.
 func (e *Edge) Locks(req *gulmv1.LocksRequest, stream grpc.ServerStreamingServer[gulmv1.LocksReply]) error {
 	w := e.newLister(req, stream.Send)
+	leasesOnly := e.leasesOnly(caller(stream.Context()))
+	if leasesOnly {
+		w.keepLeases()
+	}
 	if err := w.checkFilters(); err != nil {
 		return err
 	}
 	w.list()
-	w.addDeadlocks()
-	w.addKernelLocks(stream.Context())
+	if !leasesOnly { // a deadlock can span lockspaces
+		w.addDeadlocks()
+		w.addKernelLocks(stream.Context())
+	}
 	w.flush(true)
 	return w.err
 }
@@ -286,8 +292,8 @@ func (w *lockLister) hasName(name []byte) bool {
 }
 
 func (w *lockLister) add(r *lock.View) bool {
-	space := w.names[r.Lockspace]
-	if w.req.GetLockspace() != "" && w.req.GetLockspace() != space ||
+	space, visible := w.names[r.Lockspace]
+	if !visible || w.req.GetLockspace() != "" && w.req.GetLockspace() != space ||
 		!w.hasName(r.Name) || !w.concernsInode(space, r.Name) || !w.concernsLocks(r.Locks) || !w.room() {
 		return true
 	}

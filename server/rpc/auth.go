@@ -27,14 +27,14 @@ var permissions = map[string]identity.Role{
 	gulmv1.CoreService_Nodes_FullMethodName:             identity.Any,
 	gulmv1.CoreService_Watch_FullMethodName:             identity.Any,
 	gulmv1.AdminService_Status_FullMethodName:           identity.Any,
-	gulmv1.AdminService_Locks_FullMethodName:            identity.Server | identity.Admin | identity.Observer,
-	gulmv1.AdminService_Journals_FullMethodName:         identity.Server | identity.Admin | identity.Observer,
-	gulmv1.AdminService_Lockspaces_FullMethodName:       identity.Server | identity.Admin | identity.Observer,
+	gulmv1.AdminService_Locks_FullMethodName:            identity.Any,
+	gulmv1.AdminService_Journals_FullMethodName:         identity.Any,
+	gulmv1.AdminService_Lockspaces_FullMethodName:       identity.Any,
 	gulmv1.AdminService_Timeouts_FullMethodName:         identity.Any,
 	gulmv1.AdminService_Shutdown_FullMethodName:         identity.Admin,
 	gulmv1.AdminService_ForceExpire_FullMethodName:      identity.Admin,
 	gulmv1.AdminService_AcknowledgeFence_FullMethodName: identity.Admin,
-	gulmv1.AdminService_Fences_FullMethodName:           identity.Server | identity.Admin | identity.Observer,
+	gulmv1.AdminService_Fences_FullMethodName:           identity.Any,
 	gulmv1.AdminService_RehearseFence_FullMethodName:    identity.Admin,
 	gulmv1.AdminService_RecordFence_FullMethodName:      identity.Admin,
 	gulmv1.AdminService_PauseFencing_FullMethodName:     identity.Admin,
@@ -45,10 +45,10 @@ var permissions = map[string]identity.Role{
 	gulmv1.AdminService_Configure_FullMethodName:        identity.Admin,
 	gulmv1.AdminService_SaveState_FullMethodName:        identity.Admin,
 	gulmv1.AdminService_RecoverCluster_FullMethodName:   identity.Admin,
-	gulmv1.AdminService_Upgrade_FullMethodName:          identity.Server | identity.Admin | identity.Observer,
+	gulmv1.AdminService_Upgrade_FullMethodName:          identity.Any,
 	gulmv1.AdminService_HoldUpgrade_FullMethodName:      identity.Admin,
 	gulmv1.AdminService_FinishUpgrade_FullMethodName:    identity.Admin,
-	gulmv1.AdminService_Events_FullMethodName:           identity.Server | identity.Admin | identity.Observer,
+	gulmv1.AdminService_Events_FullMethodName:           identity.Any,
 	gulmv1.PeerService_Settings_FullMethodName:          identity.Server,
 	gulmv1.PeerService_Enter_FullMethodName:             identity.Server,
 	gulmv1.PeerService_Leave_FullMethodName:             identity.Server,
@@ -110,7 +110,7 @@ func (e *Edge) authorize(ctx context.Context, method string) (context.Context, e
 		e.log.Warn("call refused", "audit", true, "call", method, "caller", id.String(), "address", callerAddress(ctx), "err", err)
 		return nil, gulmerr.ToStatus(err)
 	}
-	if permissions[method]&id.Role == 0 {
+	if permissions[method]&id.Role == 0 || beyondLeases[method] && e.leasesOnly(id) {
 		e.countRefusal("role")
 		e.log.Warn("call refused", "audit", true, "call", method, "caller", id.String(), "address", callerAddress(ctx))
 		return nil, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrPermission, "%s may not be called by %q", method, id.Name))

@@ -230,13 +230,13 @@ func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.Nodes
 	if len(req.GetLockspace()) == 0 {
 		return &gulmv1.NodesReply{Nodes: nodes}, nil
 	}
-	members := e.members(string(req.GetLockspace()))
-	return &gulmv1.NodesReply{Nodes: slices.DeleteFunc(nodes, func(n *gulmv1.Node) bool { return !members[n.GetName()] })}, nil
+	members, sessions := e.members(string(req.GetLockspace()))
+	return &gulmv1.NodesReply{Nodes: slices.DeleteFunc(nodes, func(n *gulmv1.Node) bool { return !members[n.GetName()] }), Members: sessions}, nil
 }
 
-// members returns the names of the nodes of which a session has joined a lockspace.
-func (e *Edge) members(lockspace string) map[string]bool {
-	names := map[string]bool{}
+// members returns the names of the nodes of which a session has joined a lockspace, and those sessions.
+func (e *Edge) members(lockspace string) (names map[string]bool, sessions []uint64) {
+	names = map[string]bool{}
 	e.cfg.Machine.View(func(s *state.State) {
 		for sp := range s.Locks().Spaces(0) {
 			if sp.Name != lockspace {
@@ -244,12 +244,12 @@ func (e *Edge) members(lockspace string) map[string]bool {
 			}
 			for _, member := range sp.Members {
 				if x, ok := s.Members().Session(uint64(member)); ok {
-					names[x.Node] = true
+					names[x.Node], sessions = true, append(sessions, x.Number)
 				}
 			}
 		}
 	})
-	return names
+	return names, sessions
 }
 
 // Watch sends all nodes, then every one that changes.

@@ -20,8 +20,12 @@ import (
 )
 
 // Lockspaces shows who has joined each lockspace, and their views.
-func (e *Edge) Lockspaces(_ context.Context, req *gulmv1.LockspacesRequest) (*gulmv1.LockspacesReply, error) {
-	list, err := selectLockspace(e.lockspaces(), req.GetLockspace(), "does not exist")
+func (e *Edge) Lockspaces(ctx context.Context, req *gulmv1.LockspacesRequest) (*gulmv1.LockspacesReply, error) {
+	visible := e.lockspaces()
+	if e.leasesOnly(caller(ctx)) {
+		visible = slices.DeleteFunc(visible, func(l *gulmv1.LockspaceInfo) bool { return l.GetPolicy() != gulmv1.Policy_POLICY_LEASE })
+	}
+	list, err := selectLockspace(visible, req.GetLockspace(), "does not exist")
 	if err != nil {
 		return nil, err
 	}

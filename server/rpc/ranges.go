@@ -40,8 +40,8 @@ const (
 
 // addRanges lists a file with ranges.
 func (w *lockLister) addRanges(f *byterange.FileState) {
-	space := w.names[f.Lockspace]
-	if w.req.GetLockspace() != "" && w.req.GetLockspace() != space ||
+	space, visible := w.names[f.Lockspace]
+	if !visible || w.req.GetLockspace() != "" && w.req.GetLockspace() != space ||
 		!w.hasName(f.Name) || !w.concernsInode(space, f.Name) || !w.concernsRanges(f) || !w.room() {
 		return
 	}

@@ -990,7 +990,9 @@ type NodesReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Nodes []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The node of NodesRequest.fence_of has fence methods, and each of them stops the machine.
-	FenceStops    bool `protobuf:"varint,2,opt,name=fence_stops,json=fenceStops,proto3" json:"fence_stops,omitempty"`
+	FenceStops bool `protobuf:"varint,2,opt,name=fence_stops,json=fenceStops,proto3" json:"fence_stops,omitempty"`
+	// The sessions that have joined NodesRequest.lockspace. Empty from older servers.
+	Members       []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1037,6 +1039,13 @@ func (x *NodesReply) GetFenceStops() bool {
 		return x.FenceStops
 	}
 	return false
+}
+
+func (x *NodesReply) GetMembers() []uint64 {
+	if x != nil {
+		return x.Members
+	}
+	return nil
 }
 
 type Node struct {
@@ -1955,12 +1964,13 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"G\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
-	"\bfence_of\x18\x02 \x01(\tR\afenceOf\"R\n" +
+	"\bfence_of\x18\x02 \x01(\tR\afenceOf\"l\n" +
 	"\n" +
 	"NodesReply\x12#\n" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
-	"fenceStops\"\xd1\x05\n" +
+	"fenceStops\x12\x18\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\xd1\x05\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +

@@ -23,6 +23,104 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ServersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServersRequest) Reset() {
+	*x = ServersRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServersRequest) ProtoMessage() {}
+
+func (x *ServersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServersRequest.ProtoReflect.Descriptor instead.
+func (*ServersRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{0}
+}
+
+type ServersReply struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Cluster string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// As the daemon knows them: a server may be missing or listed twice. Those in a relayed LocateReply can be asked too.
+	Addresses []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The only lockspace that this socket shows; empty for all.
+	Lockspace     string `protobuf:"bytes,3,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServersReply) Reset() {
+	*x = ServersReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServersReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServersReply) ProtoMessage() {}
+
+func (x *ServersReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServersReply.ProtoReflect.Descriptor instead.
+func (*ServersReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ServersReply) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ServersReply) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *ServersReply) GetLockspace() string {
+	if x != nil {
+		return x.Lockspace
+	}
+	return ""
+}
+
 type HoldRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LoginId []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
@@ -34,7 +132,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[0]
+	mi := &file_gulm_v1_local_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -46,7 +144,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[0]
+	mi := &file_gulm_v1_local_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -59,7 +157,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{0}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *HoldRequest) GetLoginId() []byte {
@@ -84,7 +182,7 @@ type HoldReply struct {
 
 func (x *HoldReply) Reset() {
 	*x = HoldReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[1]
+	mi := &file_gulm_v1_local_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -96,7 +194,7 @@ func (x *HoldReply) String() string {
 func (*HoldReply) ProtoMessage() {}
 
 func (x *HoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[1]
+	mi := &file_gulm_v1_local_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -109,7 +207,7 @@ func (x *HoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReply.ProtoReflect.Descriptor instead.
 func (*HoldReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{1}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{3}
 }
 
 type EnclosingRequest struct {
@@ -121,7 +219,7 @@ type EnclosingRequest struct {
 
 func (x *EnclosingRequest) Reset() {
 	*x = EnclosingRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[2]
+	mi := &file_gulm_v1_local_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -133,7 +231,7 @@ func (x *EnclosingRequest) String() string {
 func (*EnclosingRequest) ProtoMessage() {}
 
 func (x *EnclosingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[2]
+	mi := &file_gulm_v1_local_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -146,7 +244,7 @@ func (x *EnclosingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnclosingRequest.ProtoReflect.Descriptor instead.
 func (*EnclosingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *EnclosingRequest) GetLoginId() []byte {
@@ -165,7 +263,7 @@ type EnclosingReply struct {
 
 func (x *EnclosingReply) Reset() {
 	*x = EnclosingReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[3]
+	mi := &file_gulm_v1_local_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +275,7 @@ func (x *EnclosingReply) String() string {
 func (*EnclosingReply) ProtoMessage() {}
 
 func (x *EnclosingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[3]
+	mi := &file_gulm_v1_local_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +288,7 @@ func (x *EnclosingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnclosingReply.ProtoReflect.Descriptor instead.
 func (*EnclosingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EnclosingReply) GetSessions() []uint64 {
@@ -223,7 +321,7 @@ type AddJobRequest struct {
 
 func (x *AddJobRequest) Reset() {
 	*x = AddJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[4]
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -235,7 +333,7 @@ func (x *AddJobRequest) String() string {
 func (*AddJobRequest) ProtoMessage() {}
 
 func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[4]
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -248,7 +346,7 @@ func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobRequest.ProtoReflect.Descriptor instead.
 func (*AddJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AddJobRequest) GetLoginId() []byte {
@@ -311,7 +409,7 @@ type AddJobReply struct {
 
 func (x *AddJobReply) Reset() {
 	*x = AddJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[5]
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -323,7 +421,7 @@ func (x *AddJobReply) String() string {
 func (*AddJobReply) ProtoMessage() {}
 
 func (x *AddJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[5]
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -336,7 +434,7 @@ func (x *AddJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobReply.ProtoReflect.Descriptor instead.
 func (*AddJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AddJobReply) GetJob() string {
@@ -364,7 +462,7 @@ type JobStartedRequest struct {
 
 func (x *JobStartedRequest) Reset() {
 	*x = JobStartedRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +474,7 @@ func (x *JobStartedRequest) String() string {
 func (*JobStartedRequest) ProtoMessage() {}
 
 func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +487,7 @@ func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedRequest.ProtoReflect.Descriptor instead.
 func (*JobStartedRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JobStartedRequest) GetJob() string {
@@ -414,7 +512,7 @@ type JobStartedReply struct {
 
 func (x *JobStartedReply) Reset() {
 	*x = JobStartedReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -426,7 +524,7 @@ func (x *JobStartedReply) String() string {
 func (*JobStartedReply) ProtoMessage() {}
 
 func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -439,7 +537,7 @@ func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedReply.ProtoReflect.Descriptor instead.
 func (*JobStartedReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
 type DoomJobRequest struct {
@@ -451,7 +549,7 @@ type DoomJobRequest struct {
 
 func (x *DoomJobRequest) Reset() {
 	*x = DoomJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +561,7 @@ func (x *DoomJobRequest) String() string {
 func (*DoomJobRequest) ProtoMessage() {}
 
 func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +574,7 @@ func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobRequest.ProtoReflect.Descriptor instead.
 func (*DoomJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DoomJobRequest) GetJob() string {
@@ -494,7 +592,7 @@ type DoomJobReply struct {
 
 func (x *DoomJobReply) Reset() {
 	*x = DoomJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +604,7 @@ func (x *DoomJobReply) String() string {
 func (*DoomJobReply) ProtoMessage() {}
 
 func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +617,7 @@ func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobReply.ProtoReflect.Descriptor instead.
 func (*DoomJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 type KillJobRequest struct {
@@ -531,7 +629,7 @@ type KillJobRequest struct {
 
 func (x *KillJobRequest) Reset() {
 	*x = KillJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +641,7 @@ func (x *KillJobRequest) String() string {
 func (*KillJobRequest) ProtoMessage() {}
 
 func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +654,7 @@ func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
 func (*KillJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *KillJobRequest) GetJob() string {
@@ -574,7 +672,7 @@ type KillJobReply struct {
 
 func (x *KillJobReply) Reset() {
 	*x = KillJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -586,7 +684,7 @@ func (x *KillJobReply) String() string {
 func (*KillJobReply) ProtoMessage() {}
 
 func (x *KillJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -599,7 +697,7 @@ func (x *KillJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobReply.ProtoReflect.Descriptor instead.
 func (*KillJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 type DropJobRequest struct {
@@ -611,7 +709,7 @@ type DropJobRequest struct {
 
 func (x *DropJobRequest) Reset() {
 	*x = DropJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -623,7 +721,7 @@ func (x *DropJobRequest) String() string {
 func (*DropJobRequest) ProtoMessage() {}
 
 func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -636,7 +734,7 @@ func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobRequest.ProtoReflect.Descriptor instead.
 func (*DropJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DropJobRequest) GetJob() string {
@@ -654,7 +752,7 @@ type DropJobReply struct {
 
 func (x *DropJobReply) Reset() {
 	*x = DropJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +764,7 @@ func (x *DropJobReply) String() string {
 func (*DropJobReply) ProtoMessage() {}
 
 func (x *DropJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,14 +777,19 @@ func (x *DropJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobReply.ProtoReflect.Descriptor instead.
 func (*DropJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 var File_gulm_v1_local_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"\x13gulm/v1/local.proto\x12\agulm.v1\"A\n" +
+	"\x13gulm/v1/local.proto\x12\agulm.v1\"\x10\n" +
+	"\x0eServersRequest\"d\n" +
+	"\fServersReply\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x1c\n" +
+	"\tlockspace\x18\x03 \x01(\tR\tlockspace\"A\n" +
 	"\vHoldRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x17\n" +
 	"\ahold_ms\x18\x02 \x01(\x03R\x06holdMs\"\v\n" +
@@ -718,7 +821,7 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\fKillJobReply\"\"\n" +
 	"\x0eDropJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
-	"\fDropJobReply2\xae\x03\n" +
+	"\fDropJobReply2\xe9\x03\n" +
 	"\fLocalService\x120\n" +
 	"\x04Hold\x12\x14.gulm.v1.HoldRequest\x1a\x12.gulm.v1.HoldReply\x12?\n" +
 	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x126\n" +
@@ -727,7 +830,8 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"JobStarted\x12\x1a.gulm.v1.JobStartedRequest\x1a\x18.gulm.v1.JobStartedReply\x129\n" +
 	"\aDoomJob\x12\x17.gulm.v1.DoomJobRequest\x1a\x15.gulm.v1.DoomJobReply\x129\n" +
 	"\aKillJob\x12\x17.gulm.v1.KillJobRequest\x1a\x15.gulm.v1.KillJobReply\x129\n" +
-	"\aDropJob\x12\x17.gulm.v1.DropJobRequest\x1a\x15.gulm.v1.DropJobReplyB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
+	"\aDropJob\x12\x17.gulm.v1.DropJobRequest\x1a\x15.gulm.v1.DropJobReply\x129\n" +
+	"\aServers\x12\x17.gulm.v1.ServersRequest\x1a\x15.gulm.v1.ServersReplyB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
 var (
 	file_gulm_v1_local_proto_rawDescOnce sync.Once
@@ -741,40 +845,44 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_gulm_v1_local_proto_goTypes = []any{
-	(*HoldRequest)(nil),       // 0: gulm.v1.HoldRequest
-	(*HoldReply)(nil),         // 1: gulm.v1.HoldReply
-	(*EnclosingRequest)(nil),  // 2: gulm.v1.EnclosingRequest
-	(*EnclosingReply)(nil),    // 3: gulm.v1.EnclosingReply
-	(*AddJobRequest)(nil),     // 4: gulm.v1.AddJobRequest
-	(*AddJobReply)(nil),       // 5: gulm.v1.AddJobReply
-	(*JobStartedRequest)(nil), // 6: gulm.v1.JobStartedRequest
-	(*JobStartedReply)(nil),   // 7: gulm.v1.JobStartedReply
-	(*DoomJobRequest)(nil),    // 8: gulm.v1.DoomJobRequest
-	(*DoomJobReply)(nil),      // 9: gulm.v1.DoomJobReply
-	(*KillJobRequest)(nil),    // 10: gulm.v1.KillJobRequest
-	(*KillJobReply)(nil),      // 11: gulm.v1.KillJobReply
-	(*DropJobRequest)(nil),    // 12: gulm.v1.DropJobRequest
-	(*DropJobReply)(nil),      // 13: gulm.v1.DropJobReply
+	(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
+	(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
+	(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
+	(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
+	(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
+	(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
+	(*AddJobRequest)(nil),     // 6: gulm.v1.AddJobRequest
+	(*AddJobReply)(nil),       // 7: gulm.v1.AddJobReply
+	(*JobStartedRequest)(nil), // 8: gulm.v1.JobStartedRequest
+	(*JobStartedReply)(nil),   // 9: gulm.v1.JobStartedReply
+	(*DoomJobRequest)(nil),    // 10: gulm.v1.DoomJobRequest
+	(*DoomJobReply)(nil),      // 11: gulm.v1.DoomJobReply
+	(*KillJobRequest)(nil),    // 12: gulm.v1.KillJobRequest
+	(*KillJobReply)(nil),      // 13: gulm.v1.KillJobReply
+	(*DropJobRequest)(nil),    // 14: gulm.v1.DropJobRequest
+	(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
 }
 var file_gulm_v1_local_proto_depIdxs = []int32{
-	0,  // 0: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
-	2,  // 1: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
-	4,  // 2: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
-	6,  // 3: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
-	8,  // 4: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
-	10, // 5: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
-	12, // 6: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
-	1,  // 7: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	3,  // 8: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	5,  // 9: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
-	7,  // 10: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
-	9,  // 11: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
-	11, // 12: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
-	13, // 13: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
-	7,  // [7:14] is the sub-list for method output_type
-	0,  // [0:7] is the sub-list for method input_type
+	2,  // 0: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
+	4,  // 1: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
+	6,  // 2: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
+	8,  // 3: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
+	10, // 4: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
+	12, // 5: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	14, // 6: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	0,  // 7: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
+	3,  // 8: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	5,  // 9: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	7,  // 10: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	9,  // 11: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	11, // 12: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
+	13, // 13: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	15, // 14: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	1,  // 15: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
+	8,  // [8:16] is the sub-list for method output_type
+	0,  // [0:8] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -791,7 +899,7 @@ func file_gulm_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_local_proto_rawDesc), len(file_gulm_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

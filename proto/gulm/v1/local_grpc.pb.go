@@ -28,6 +28,7 @@ const (
 	LocalService_DoomJob_FullMethodName    = "/gulm.v1.LocalService/DoomJob"
 	LocalService_KillJob_FullMethodName    = "/gulm.v1.LocalService/KillJob"
 	LocalService_DropJob_FullMethodName    = "/gulm.v1.LocalService/DropJob"
+	LocalService_Servers_FullMethodName    = "/gulm.v1.LocalService/Servers"
 )
 
 // LocalServiceClient is the client API for LocalService service.
@@ -35,7 +36,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // LocalService is served on the sockets of the node daemon. An older daemon answers with the gRPC code UNIMPLEMENTED.
-// Each call is accepted only from the process that has logged in with login_id. Errors: NO_SESSION, PERMISSION.
+// A call with login_id is accepted only from the process that has logged in with it. Errors: NO_SESSION, PERMISSION.
 type LocalServiceClient interface {
 	// Hold keeps the session, and so its locks, for a minimum time from now on, even if the application logs out or
 	// exits. It replaces an earlier call.
@@ -55,6 +56,9 @@ type LocalServiceClient interface {
 	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*KillJobReply, error)
 	// DropJob cancels AddJob for a command that was not started.
 	DropJob(ctx context.Context, in *DropJobRequest, opts ...grpc.CallOption) (*DropJobReply, error)
+	// Servers lists the lock servers to which the daemon relays queries. It needs neither a session nor a master. A query is
+	// Locate, Nodes or a call of AdminService that a node may make, with a server's address in the metadata "gulm-relay-to-bin".
+	Servers(ctx context.Context, in *ServersRequest, opts ...grpc.CallOption) (*ServersReply, error)
 }
 
 type localServiceClient struct {
@@ -135,12 +139,22 @@ func (c *localServiceClient) DropJob(ctx context.Context, in *DropJobRequest, op
 	return out, nil
 }
 
+func (c *localServiceClient) Servers(ctx context.Context, in *ServersRequest, opts ...grpc.CallOption) (*ServersReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ServersReply)
+	err := c.cc.Invoke(ctx, LocalService_Servers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LocalServiceServer is the server API for LocalService service.
 // All implementations must embed UnimplementedLocalServiceServer
 // for forward compatibility.
 //
 // LocalService is served on the sockets of the node daemon. An older daemon answers with the gRPC code UNIMPLEMENTED.
-// Each call is accepted only from the process that has logged in with login_id. Errors: NO_SESSION, PERMISSION.
+// A call with login_id is accepted only from the process that has logged in with it. Errors: NO_SESSION, PERMISSION.
 type LocalServiceServer interface {
 	// Hold keeps the session, and so its locks, for a minimum time from now on, even if the application logs out or
 	// exits. It replaces an earlier call.
@@ -160,6 +174,9 @@ type LocalServiceServer interface {
 	KillJob(context.Context, *KillJobRequest) (*KillJobReply, error)
 	// DropJob cancels AddJob for a command that was not started.
 	DropJob(context.Context, *DropJobRequest) (*DropJobReply, error)
+	// Servers lists the lock servers to which the daemon relays queries. It needs neither a session nor a master. A query is
+	// Locate, Nodes or a call of AdminService that a node may make, with a server's address in the metadata "gulm-relay-to-bin".
+	Servers(context.Context, *ServersRequest) (*ServersReply, error)
 	mustEmbedUnimplementedLocalServiceServer()
 }
 
@@ -190,6 +207,9 @@ func (UnimplementedLocalServiceServer) KillJob(context.Context, *KillJobRequest)
 }
 func (UnimplementedLocalServiceServer) DropJob(context.Context, *DropJobRequest) (*DropJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropJob not implemented")
+}
+func (UnimplementedLocalServiceServer) Servers(context.Context, *ServersRequest) (*ServersReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Servers not implemented")
 }
 func (UnimplementedLocalServiceServer) mustEmbedUnimplementedLocalServiceServer() {}
 func (UnimplementedLocalServiceServer) testEmbeddedByValue()                      {}
@@ -338,6 +358,24 @@ func _LocalService_DropJob_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LocalService_Servers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ServersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).Servers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_Servers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).Servers(ctx, req.(*ServersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LocalService_ServiceDesc is the grpc.ServiceDesc for LocalService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -372,6 +410,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DropJob",
 			Handler:    _LocalService_DropJob_Handler,
+		},
+		{
+			MethodName: "Servers",
+			Handler:    _LocalService_Servers_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1,0 +1,35 @@
+package rpc
+
+import (
+	"maps"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/identity"
+)
+
+// beyondLeases has the queries that nodes may make, except those for which leasesOnly is true.
+var beyondLeases = map[string]bool{
+	gulmv1.AdminService_Journals_FullMethodName: true,
+	gulmv1.AdminService_Fences_FullMethodName:   true,
+	gulmv1.AdminService_Upgrade_FullMethodName:  true,
+	gulmv1.AdminService_Events_FullMethodName:   true,
+}
+
+// leasesOnly reports whether a caller sees only lockspaces with leases. A node sees what it could join, and a machine without
+// a fence device can join no others. Nor can one that was removed from nodes.ccs and has kept its certificate.
+func (e *Edge) leasesOnly(id identity.ID) bool {
+	if id.Role != identity.Node {
+		return false
+	}
+	cluster := e.cfg.Cluster()
+	_, listed := cluster.Node(id.Name)
+	return !listed || cluster.IsUnfenced(id.Name)
+}
+
+// keepLeases hides all lockspaces without leases from the list.
+func (w *lockLister) keepLeases() {
+	maps.DeleteFunc(w.names, func(number uint32, _ string) bool {
+		policy, _ := w.policy(number)
+		return policy != gulmv1.Policy_POLICY_LEASE
+	})
+}

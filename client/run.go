@@ -31,6 +31,8 @@ type run struct {
 	minHold time.Duration
 	// commandOnly: see WithCommandOnly.
 	commandOnly bool
+	// onWait is nil for none.
+	onWait func(why string)
 }
 
 // RunOption changes how RunLocked and Lead take their lock.
@@ -54,6 +56,10 @@ func WithMode(mode Mode) RunOption { return func(r *run) { r.mode = mode } }
 // ErrUnavailable; test for that first, since it also wraps ErrTimedOut unless d is 0. They always have five seconds to answer, so
 // the call can take some seconds longer than d.
 func WithWait(d time.Duration) RunOption { return func(r *run) { r.wait = max(d, 0) } }
+
+// WithOnWait calls f before RunLocked begins to wait for a lock that is not free. why is one line for display, which names
+// the lock and its holders.
+func WithOnWait(f func(why string)) RunOption { return func(r *run) { r.onWait = f } }
 
 // RunLocked takes the lock of this name, calls job, and unlocks. In the whole cluster one job of a name
 // runs at a time. Without options it needs nothing but the node daemon on this machine.
@@ -108,9 +114,12 @@ func (r *run) lock(ctx context.Context, name string) (*Lock, error) {
 		var l *Lock
 		space, err := r.joinOn(login, n)
 		if err == nil {
-			l, err = tryLock(login, space, name, r.mode)
+			l, err = tryLock(login, space, name, r.mode, r.wait == 0 || r.onWait != nil)
 		}
 		if r.wait != 0 && errors.Is(err, ErrTryFailed) {
+			if r.onWait != nil {
+				r.onWait(err.Error())
+			}
 			l, err = r.await(ctx, deadline, space, name)
 		}
 		if err == nil {
@@ -168,9 +177,9 @@ func (r *run) await(ctx context.Context, deadline time.Time, space *Lockspace, n
 	// A request that is not granted looks the same whether the lock is still held or the servers have gone.
 	asking, cancel := r.answerContext(ctx, 0)
 	defer cancel()
-	l, err = tryLock(asking, space, name, r.mode)
+	l, err = tryLock(asking, space, name, r.mode, true)
 	if taken := (*takenError)(nil); errors.As(err, &taken) {
-		late := &takenError{ErrTimedOut, fmt.Sprintf("not obtained within %v", r.wait), taken.holders}
+		late := &takenError{ErrTimedOut, fmt.Sprintf("not obtained within %v", r.wait), taken.holders, taken.processes}
 		return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, late)
 	}
 	return l, err

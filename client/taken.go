@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -28,6 +29,8 @@ type takenError struct {
 	what string
 	// holders is empty if they are not known, or if earlier requests wait.
 	holders []*gulmv1.Holder
+	// processes describes those of the holders' sessions that are known.
+	processes map[uint64]string
 }
 
 func (e *takenError) Unwrap() error { return e.kind }
@@ -38,6 +41,8 @@ func (e *takenError) Error() string {
 		name := "held by node " + h.GetNode()
 		if h.GetRetained() {
 			name = "retained for failed node " + h.GetNode()
+		} else if process := e.processes[h.GetSession()]; process != "" {
+			name += " (" + process + ")"
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)
@@ -53,7 +58,8 @@ func (e *takenError) Error() string {
 }
 
 // tryLock is TryLock for a job. If the lock is not free the error is a *takenError, or wraps ErrDeadlock if waiting cannot help.
-func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode) (*Lock, error) {
+// With shown, the error will be read, which is worth one more call for the names of the processes.
+func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, shown bool) (*Lock, error) {
 	l, err := space.TryLock(ctx, name, mode)
 	if !errors.Is(err, ErrTryFailed) {
 		return l, err
@@ -65,9 +71,38 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode) (*Lo
 	if space.node.isEnclosedBy(ctx, reply.GetHolders()) {
 		err = gulmerr.New(ErrDeadlock, "this process belongs to the job that holds it")
 	} else {
-		err = &takenError{kind: ErrTryFailed, what: "not free", holders: reply.GetHolders()}
+		taken := &takenError{kind: ErrTryFailed, what: "not free", holders: reply.GetHolders()}
+		if shown && len(taken.holders) > 0 {
+			taken.processes = space.processes(ctx)
+		}
+		err = taken
 	}
 	return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, space.name, err)
+}
+
+// processes describes the processes of the lockspace's nodes by session, each in one line. It is empty if no master answers.
+func (ls *Lockspace) processes(ctx context.Context) map[uint64]string {
+	var reply *gulmv1.NodesReply
+	_ = ls.node.askMaster(ctx, "list processes", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name)})
+		return err
+	})
+	processes := map[uint64]string{}
+	for _, node := range reply.GetNodes() {
+		for _, s := range node.GetSessions() {
+			words := s.GetProcess()
+			if p := s.GetProgram(); p != nil {
+				words = fmt.Sprintf("%s[%d] of %s", words, p.GetPid(), p.GetUser())
+			}
+			if s.GetStopped() {
+				words += ", stopped"
+			} else if s.GetKeepers().GetCount() > 0 || s.GetKeepers().GetHoldUntilMs() != 0 {
+				words += ", finished"
+			}
+			processes[s.GetSession()] = escape.Line(words)
+		}
+	}
+	return processes
 }
 
 // isEnclosedBy reports whether the node daemon knows that one of the holders is a job to which this process belongs.

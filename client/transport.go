@@ -71,3 +71,15 @@ func (l *locator) connect(w way) (*grpc.ClientConn, error) {
 func (n *Node) Connect(addr string) (*grpc.ClientConn, error) {
 	return n.servers.connect(way{addr, true})
 }
+
+// ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
+func (n *Node) ConnectDirect(addr string) (*grpc.ClientConn, error) {
+	return n.servers.connect(way{addr, false})
+}
+
+// Servers returns the addresses of the lock servers that the node knows: those of Config.Servers, and those that servers
+// have named. Behind a node daemon it returns the socket.
+func (n *Node) Servers() []string { return n.servers.known() }
+
+// Cluster returns the name of the cluster.
+func (n *Node) Cluster() string { return n.cfg.Cluster }

@@ -36,6 +36,7 @@ type forwarder struct {
 	log       *slog.Logger
 	// calls forwards them to the server with the daemon's own stream.
 	calls *forward.Forwarder
+	relay relay
 
 	gulmv1.UnimplementedCoreServiceServer
 }
@@ -43,6 +44,7 @@ type forwarder struct {
 func newForwarder(share int, log *slog.Logger) *forwarder {
 	f := &forwarder{share: share, log: log}
 	f.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
+	f.relay.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
 	return f
 }
 
@@ -113,8 +115,10 @@ func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.Co
 // Locate answers for the master: the programs reach it through this daemon.
 func (f *forwarder) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
 	var reply *gulmv1.LocateReply
-	err := f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {
-		reply, err = core.Locate(ctx, req)
+	err := f.query(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {
+		if reply, err = core.Locate(ctx, req); err == nil && forward.RelayTarget(ctx) != "" {
+			f.relay.learn(reply.GetServers())
+		}
 		return err
 	})
 	return reply, err
@@ -261,8 +265,19 @@ func (f *forwarder) own(ctx context.Context, loginID []byte) (*record, error) {
 
 // Nodes forwards the call.
 func (f *forwarder) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv1.NodesReply, error) {
+	c, err := callerOf(ctx)
+	if err != nil {
+		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
+	}
+	if lockspace := c.socket.confinedTo(); lockspace != "" {
+		return f.confinedNodes(ctx, lockspace, req)
+	}
+	return f.nodes(ctx, req)
+}
+
+func (f *forwarder) nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv1.NodesReply, error) {
 	var reply *gulmv1.NodesReply
-	err := f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {
+	err := f.query(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {
 		reply, err = core.Nodes(ctx, req)
 		return err
 	})
@@ -306,10 +321,6 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame
 		return nil, gulmerr.New(gulmerr.ErrPermission, "session %d is not that of %v", message.GetAttach().GetSession(), r)
 	}
 	return witnessed{program, f.node.WitnessProgram(session)}, nil
-}
-
-func admitAll(program grpc.ServerStream, _ *forward.Frame) (grpc.ServerStream, error) {
-	return program, nil
 }
 
 // witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.

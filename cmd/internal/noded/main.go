@@ -286,5 +286,6 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	err = errors.Join(err, d.end())
 	running.Wait()
 	d.forwarder.calls.Close()
+	d.forwarder.relay.calls.Close()
 	return err
 }

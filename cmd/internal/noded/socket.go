@@ -129,9 +129,10 @@ func (s *socket) server(f *forwarder, creds credentials.TransportCredentials) *g
 		ServiceName: gulmv1.CoreService_ServiceDesc.ServiceName, HandlerType: (*any)(nil),
 		Methods: gulmv1.CoreService_ServiceDesc.Methods,
 		Streams: []grpc.StreamDesc{{
-			StreamName: "Watch", ServerStreams: true, Handler: f.forward(gulmv1.CoreService_Watch_FullMethodName, admitAll),
+			StreamName: "Watch", ServerStreams: true, Handler: f.forward(gulmv1.CoreService_Watch_FullMethodName, s.admitWatch),
 		}},
 	}, f)
+	server.RegisterService(f.adminService(s), f)
 	gulmv1.RegisterLocalServiceServer(server, localService{forwarder: f})
 	return server
 }

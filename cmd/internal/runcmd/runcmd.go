@@ -45,6 +45,8 @@ Without --lock the name is that of the command, without its directory: give one 
 such as sh. The command finds the token of the lock, a number that grows with each grant, in
 $GULM_TOKEN.
 
+Before it waits for the lock, it names the holder on standard error if that is a terminal.
+
 For a cron job on several hosts give --wait 0 and a --min-hold that is longer than their clocks
 differ and shorter than the job's period. gulm_noded keeps the lock for that time after the
 command's start; the command's exit is not delayed.
@@ -73,11 +75,14 @@ type job struct {
 	commandOnly bool
 	// log is nil for none.
 	log *slog.Logger
+	// onWait is nil unless a wait for the lock is announced.
+	onWait func(why string)
 }
 
 // Command returns the subcommand.
 func Command(env *tool.Env) *cobra.Command {
 	var j job
+	verbose := false
 	cmd := &cobra.Command{
 		Use:     "run [--lock NAME] -- COMMAND",
 		Example: "  gulm_tool run --lock backup -- rsync -a /data/ /backup",
@@ -95,6 +100,10 @@ func Command(env *tool.Env) *cobra.Command {
 			if !j.quiet {
 				j.log = trackingLog(env.Stderr)
 			}
+			// Not by default without a terminal: cron would mail the line after each run that has waited.
+			if verbose || !j.quiet && tool.IsTerminal(env.Stderr) {
+				j.onWait = func(why string) { fmt.Fprintln(env.Stderr, "gulm_tool: waiting:", escape.Line(why)) }
+			}
 			return j.run(cmd.Context(), args)
 		},
 	}
@@ -107,6 +116,7 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.DurationVar(&j.lease, "lease", 0, "no fence: others get the lock when this machine was silent for `D`; needs --lockspace")
 	flags.DurationVar(&j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
+	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(tool.UnknownFlag(cmd, err)) })
 	return cmd
@@ -192,7 +202,7 @@ func (j *job) options(mode client.Mode, process string) []client.RunOption {
 	}
 	options := []client.RunOption{
 		client.WithConfig(client.Config{Process: process, Lease: j.lease, Log: j.log}), client.WithMode(mode),
-		client.WithLockspace(j.lockspace, join), client.WithMinHold(j.minHold),
+		client.WithLockspace(j.lockspace, join), client.WithMinHold(j.minHold), client.WithOnWait(j.onWait),
 	}
 	if j.commandOnly {
 		options = append(options, client.WithCommandOnly())

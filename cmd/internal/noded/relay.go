@@ -1,0 +1,177 @@
+package noded
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"lock_gulmd/proto/forward"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+const (
+	// maxQueries fit into one connection to each server, so that local users cannot use up the connections of the node.
+	maxQueries = 56
+	// maxUserQueries leaves room for other users.
+	maxUserQueries = 24
+)
+
+// queries has the calls of AdminService that the daemon relays, with their requests. They only read. In development mode the
+// servers would accept any call, so this list must not rely on them.
+var queries = map[string]proto.Message{
+	gulmv1.AdminService_Status_FullMethodName:     (*gulmv1.StatusRequest)(nil),
+	gulmv1.AdminService_Locks_FullMethodName:      (*gulmv1.LocksRequest)(nil),
+	gulmv1.AdminService_Lockspaces_FullMethodName: (*gulmv1.LockspacesRequest)(nil),
+	gulmv1.AdminService_Journals_FullMethodName:   (*gulmv1.JournalsRequest)(nil),
+	gulmv1.AdminService_Timeouts_FullMethodName:   (*gulmv1.TimeoutsRequest)(nil),
+	gulmv1.AdminService_Fences_FullMethodName:     (*gulmv1.FencesRequest)(nil),
+	gulmv1.AdminService_Upgrade_FullMethodName:    (*gulmv1.UpgradeRequest)(nil),
+	gulmv1.AdminService_Events_FullMethodName:     (*gulmv1.EventsRequest)(nil),
+}
+
+// relay passes the queries of local users to the lock server that they name, with the node's certificate. It needs no master,
+// and shares no connection with sessions.
+type relay struct {
+	calls *forward.Forwarder
+
+	mu sync.Mutex
+	// named are the addresses in the newest relayed LocateReply, which the daemon's own session may not have seen.
+	named []string
+	// running has the user ID of each query under way.
+	running []int
+}
+
+// learn notes the servers that a lock server has listed.
+func (r *relay) learn(servers []*gulmv1.ServerAddress) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.named = nil
+	for _, s := range servers {
+		r.named = append(r.named, s.GetAddress())
+	}
+}
+
+// begin admits a query of a user. The target must be a lock server: a user must not make the daemon connect elsewhere.
+func (r *relay) begin(uid int, target string, known []string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.Contains(known, target) && !slices.Contains(r.named, target) {
+		return gulmerr.New(gulmerr.ErrInvalid, "node daemon knows no lock server at %.100q", target)
+	}
+	own := 0
+	for _, other := range r.running {
+		if other == uid {
+			own++
+		}
+	}
+	if own >= maxUserQueries || len(r.running) >= maxQueries {
+		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays %d queries already, %d of them for this user", len(r.running), own)
+	}
+	r.running = append(r.running, uid)
+	return nil
+}
+
+func (r *relay) end(uid int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i := slices.Index(r.running, uid)
+	r.running = slices.Delete(r.running, i, i+1)
+}
+
+// relayCall makes a call on the lock server that the caller has named.
+func (f *forwarder) relayCall(ctx context.Context, do func(context.Context, *grpc.ClientConn) error) error {
+	c, err := callerOf(ctx)
+	if err != nil {
+		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
+	}
+	target := forward.RelayTarget(ctx)
+	if err := f.relay.begin(c.uid, target, f.node.Servers()); err != nil {
+		return err
+	}
+	defer f.relay.end(c.uid)
+	return f.relay.calls.Call(ctx, target, do)
+}
+
+// query makes a call that only reads: on the lock server that the caller has named, or else on the master.
+func (f *forwarder) query(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
+	if forward.RelayTarget(ctx) == "" {
+		return f.call(ctx, do)
+	}
+	return f.relayCall(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		return do(ctx, gulmv1.NewCoreServiceClient(conn))
+	})
+}
+
+// Servers lists the lock servers to which queries can be relayed.
+func (l localService) Servers(ctx context.Context, _ *gulmv1.ServersRequest) (*gulmv1.ServersReply, error) {
+	c, err := callerOf(ctx)
+	if err != nil {
+		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
+	}
+	node := l.forwarder.node
+	return &gulmv1.ServersReply{Cluster: node.Cluster(), Addresses: node.Servers(), Lockspace: c.socket.confinedTo()}, nil
+}
+
+// adminService returns AdminService as a socket offers it: it relays the queries and rejects all other calls.
+func (f *forwarder) adminService(s *socket) *grpc.ServiceDesc {
+	all := &gulmv1.AdminService_ServiceDesc
+	service := &grpc.ServiceDesc{ServiceName: all.ServiceName, HandlerType: (*any)(nil)}
+	add := func(name string) {
+		handler := func(_ any, user grpc.ServerStream) error { return f.relayQuery(s, "/"+all.ServiceName+"/"+name, user) }
+		service.Streams = append(service.Streams, grpc.StreamDesc{StreamName: name, ServerStreams: true, ClientStreams: true, Handler: handler})
+	}
+	for _, m := range all.Methods {
+		add(m.MethodName)
+	}
+	for _, m := range all.Streams {
+		add(m.StreamName)
+	}
+	return service
+}
+
+// relayQuery serves one call of AdminService.
+func (f *forwarder) relayQuery(s *socket, method string, user grpc.ServerStream) error {
+	kind, isQuery := queries[method]
+	if !isQuery {
+		return gulmerr.New(gulmerr.ErrPermission, "%s may not be called through the node daemon", method)
+	}
+	req := kind.ProtoReflect().New().Interface()
+	if err := user.RecvMsg(req); err != nil {
+		return err
+	}
+	pass := func(req proto.Message, send func(*forward.Frame) error) error {
+		return f.relayCall(user.Context(), func(ctx context.Context, conn *grpc.ClientConn) error {
+			return receiveAll(ctx, conn, method, req, send)
+		})
+	}
+	if lockspace := s.confinedTo(); lockspace != "" {
+		return confinedQuery(lockspace, req, user, pass)
+	}
+	return pass(req, func(reply *forward.Frame) error { return user.SendMsg(reply) })
+}
+
+// receiveAll makes a call with one request, and passes its replies to send.
+func receiveAll(ctx context.Context, conn *grpc.ClientConn, method string, req proto.Message, send func(*forward.Frame) error) error {
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, method, grpc.ForceCodecV2(forward.Codec()))
+	if err != nil {
+		return err
+	}
+	if err := stream.SendMsg(req); err != nil {
+		return err
+	}
+	for err == nil {
+		reply := &forward.Frame{}
+		if err = stream.RecvMsg(reply); errors.Is(err, io.EOF) {
+			return nil
+		} else if err == nil {
+			err = send(reply)
+		}
+	}
+	return err
+}

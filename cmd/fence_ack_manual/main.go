@@ -32,6 +32,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 }
 
 func command(env *tool.Env) *cobra.Command {
+	env.Discover = true
 	cmd := env.AckCommand("fence_ack_manual [--yes] [--config DIR] NODE")
 	cmd.Long += `
 

@@ -59,14 +59,20 @@ func sections() []section {
 }
 
 func rootCommand(env *tool.Env) *cobra.Command {
+	env.Discover = true
 	root := &cobra.Command{
 		Use:   "gulm_tool",
 		Short: "Query and control the lock servers",
 		Long: `gulm_tool queries and controls the lock servers. It finds the master automatically.
 
-The list of lock servers comes from the configuration, or from --server. HOST is the name or address
-of a server, optionally followed by :PORT. Connections use mutual TLS; without a certificate only
-loopback addresses are allowed.
+Connections use mutual TLS. Without --tls-cert or $GULM_TLS_CERT, the first of these is used:
+  1. admin-NAME.pem in the current directory, if no other user can write there
+  2. the certificate of the lock server or the node in /etc/gulm (queries only)
+  3. the socket of the node daemon, for members of the group gulm (queries only)
+--config or $GULM_CONFIG replaces both directories. $GULM_SOCKET alone selects that socket.
+
+The list of lock servers comes from the same place, or from --server. HOST is the name or address
+of a server, optionally followed by :PORT. Servers in development mode need no certificate.
 
 Scripts should use --json and the exit status: JSON keys are stable, table layouts are not. Integers
 above 2^53 are printed as strings. The packages install a JSON schema for each command in

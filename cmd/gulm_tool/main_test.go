@@ -13,6 +13,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/cmd/internal/version"
@@ -25,11 +26,12 @@ import (
 func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
-	for _, name := range []string{"GULM_CONFIG", tool.EnvCert, tool.EnvKey, tool.EnvCA} {
+	for _, name := range []string{"GULM_CONFIG", tool.EnvSocket, tool.EnvCert, tool.EnvKey, tool.EnvCA} {
 		os.Unsetenv(name)
 	}
 	testscript.Main(everyTest{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
+		"gulm_noded": func() { os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 	})
 }
 
@@ -250,6 +252,7 @@ func TestConfiguration(t *testing.T) {
 
 func TestPlainTextStaysOnThisMachine(t *testing.T) {
 	unfolded(t)
+	t.Setenv(tool.EnvSocket, "no.sock") // so that no certificate of this machine is found
 	for _, host := range []string{"192.0.2.1", "192.0.2.1:40040", "[2001:db8::1]:40040", "2001:db8::1", "lk1.example"} {
 		for _, args := range [][]string{{"status", host}, {"locks", "--server", host}, {"shutdown", host}} {
 			r := run(args...)

@@ -44,6 +44,9 @@ func plain(answers []answer) (out []diagnosis.Answer) {
 // askServers asks all servers for their status. Servers that do not answer are no error.
 func askServers(ctx context.Context, env *tool.Env, hosts []string) (*view, error) {
 	c, err := env.Cluster(hosts...)
+	if err == nil {
+		err = c.SeesAll()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,9 @@ const (
 	maxReply = 64 << 20
 )
 
+// errHungUp is what becomes of an unencrypted call to a server that uses TLS.
+var errHungUp = errors.New("it closed the connection; if it requires certificates, give --tls-cert, --tls-key and --tls-ca")
+
 // Unreachable is the error of a call that a server did not answer.
 type Unreachable struct {
 	// Server is the called one.
@@ -57,6 +60,9 @@ func (u *Unreachable) Unwrap() []error { return []error{gulmerr.ErrUnavailable, 
 func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, *grpc.ClientConn) error) error {
 	if err := c.mayAsk(s); err != nil {
 		return err
+	}
+	if c.socket != "" {
+		return c.askRelayed(ctx, s, call)
 	}
 
 	d := &dialer{server: s, plain: c.credential == nil}
@@ -150,7 +156,7 @@ func (d *dialer) explain(err error, start time.Time) error {
 	case late:
 		lost.Why = fmt.Errorf("no answer within %v", time.Since(start).Round(100*time.Millisecond))
 	case d.plain:
-		lost.Why = errors.New("it closed the connection; if it requires certificates, give --tls-cert, --tls-key and --tls-ca")
+		lost.Why = errHungUp
 	}
 	return lost
 }

@@ -54,16 +54,46 @@ type Cluster struct {
 	config     *ccs.Config           // nil if there is none
 	credential *identity.Credentials // nil for plain text
 	learns     bool                  // the operator named servers, which name the others
+	// listed are the servers as a node knows them, in place of a configuration.
+	listed []Server
+	// socket is that of the node daemon if it relays the calls, and lockspace the only one that it shows, "" for all.
+	socket, lockspace string
 }
+
+// errNoCertificate marks the error for a lock server on another machine.
+var errNoCertificate = errors.New("no certificate")
+
+// marked is an error that is also of another kind, which its text does not show.
+type marked struct {
+	error
+	kind error
+}
+
+func (m marked) Unwrap() []error { return []error{m.error, m.kind} }
 
 // Cluster returns the servers to ask: hosts, else those of --server, else those of
 // the configuration. The configuration may be missing if the operator names servers.
-// Errors wrap gulmerr.ErrBadConfig or gulmerr.ErrInvalid; no server was called.
+// Errors wrap gulmerr.ErrBadConfig or gulmerr.ErrInvalid.
+//
+// With Env.Discover it looks for what flags and variables leave open: the operator's certificate in the current directory, that
+// of a daemon in the configuration directory, or the socket of the node daemon. It may then ask for the list of servers, and
+// fail as a call does.
 func (e *Env) Cluster(hosts ...string) (*Cluster, error) {
 	if len(hosts) == 0 {
 		hosts = e.Hosts
 	}
+	c, err := e.stated(hosts)
+	if e.Discover {
+		c, err = e.discover(hosts, c, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
 
+// stated returns the cluster that flags and variables describe, nil with an error.
+func (e *Env) stated(hosts []string) (*Cluster, error) {
 	// The certificate is checked against the cluster's name, so it comes second.
 	c := &Cluster{env: e, learns: len(hosts) > 0}
 	var err error
@@ -79,23 +109,30 @@ func (e *Env) Cluster(hosts ...string) (*Cluster, error) {
 	if c.credential != nil {
 		c.Name = c.credential.ID.Cluster
 	}
+	if err := c.choose(hosts); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
 
+// choose sets the servers to ask: hosts, or else all.
+func (c *Cluster) choose(hosts []string) error {
 	if !c.learns {
 		c.Servers = c.configured()
 	}
 	for _, host := range hosts {
 		s, err := c.parseServer(host)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		c.Servers = append(c.Servers, s)
 	}
 	for _, s := range c.Servers {
 		if err := c.mayAsk(s); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return c, nil
+	return nil
 }
 
 // ServerNames returns the lock servers of the configuration, for completion in a shell.
@@ -117,19 +154,23 @@ func (e *Env) loadConfig(byHand bool) (*ccs.Config, error) {
 			return nil, nil
 		}
 		return nil, &Advised{
-			gulmerr.New(gulmerr.ErrBadConfig, "%v", err),
+			marked{gulmerr.New(gulmerr.ErrBadConfig, "%v", err), ccs.ErrNotFound},
 			"name a folder as said above, or a lock server with --server HOST",
 		}
 	}
+	return e.readConfig(dir, byHand && source != "--config")
+}
 
+// readConfig returns the configuration in dir. If it is optional, a fault is only a warning.
+func (e *Env) readConfig(dir string, optional bool) (*ccs.Config, error) {
 	config, err := ccs.LoadWithoutSecrets(dir)
 	var faults *ccs.Faults
 	switch {
 	case err == nil:
 		return config, nil
-	case byHand && source != "--config":
+	case optional:
 		// An operator must be able to ask a server in spite of a faulty file.
-		fmt.Fprintf(e.Stderr, "warning: going on without the configuration in %s: %v\n", dir, err)
+		e.warnOnce("going on without the configuration in %s: %v", dir, err)
 		return nil, nil
 	case errors.As(err, &faults):
 		return nil, &Advised{gulmerr.New(gulmerr.ErrBadConfig, "%v", err), "correct the files, or name a lock server with --server HOST"}
@@ -140,7 +181,7 @@ func (e *Env) loadConfig(byHand bool) (*ccs.Config, error) {
 // configured returns the servers of the configuration in rank order.
 func (c *Cluster) configured() []Server {
 	if c.config == nil {
-		return nil
+		return slices.Clone(c.listed)
 	}
 	var list []Server
 	for _, s := range c.config.Servers() {
@@ -220,7 +261,7 @@ func localServer(configured []Server) (Server, error) {
 func noServer(machine string, configured []Server) error {
 	var names []string
 	for _, s := range configured {
-		names = append(names, s.Name)
+		names = append(names, s.String())
 	}
 	return &Advised{
 		gulmerr.New(gulmerr.ErrInvalid, "%s runs no lock server of the configuration, which has %s", machine, strings.Join(names, ", ")),
@@ -264,7 +305,10 @@ func (c *Cluster) addPort(host string) (string, error) {
 
 // mayAsk refuses unencrypted connections to other machines.
 func (c *Cluster) mayAsk(s Server) error {
-	if c.credential != nil || endpoint.IsLoopback(s.Address) {
+	if c.socket != "" && s.Name == "" && !slices.Contains(c.listed, s) {
+		return noServer(s.Address, c.listed)
+	}
+	if c.credential != nil || c.socket != "" || endpoint.IsLoopback(s.Address) {
 		return nil
 	}
 	if host, names := c.unknownName(s); host != "" {
@@ -274,7 +318,10 @@ func (c *Cluster) mayAsk(s Server) error {
 		}
 	}
 	return &Advised{
-		gulmerr.New(gulmerr.ErrInvalid, "lock server %v is on another machine, and unencrypted connections are allowed to loopback addresses only", s.described()),
+		marked{
+			gulmerr.New(gulmerr.ErrInvalid, "lock server %v is on another machine, and unencrypted connections are allowed to loopback addresses only", s.described()),
+			errNoCertificate,
+		},
 		fmt.Sprintf("give --tls-cert, --tls-key and --tls-ca (or %s, %s and %s)", EnvCert, EnvKey, EnvCA),
 	}
 }

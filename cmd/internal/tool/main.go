@@ -47,6 +47,12 @@ type Env struct {
 	Hosts []string
 	// Cert, Key and CA are PEM files: all three or none.
 	Cert, Key, CA string
+	// Discover lets Cluster look for a certificate or a node daemon if none is named.
+	Discover bool
+
+	machineDir string   // replaces /etc/gulm in tests of the search
+	found      string   // the certificate or socket that the search has chosen
+	warned     []string // see warnOnce
 
 	started  bool // the command line was correct
 	noMaster bool // the output comes from another server
@@ -183,7 +189,7 @@ func (e *Env) reportError(program string, cmd *cobra.Command, err error) int {
 		fmt.Fprintf(e.Stderr, "what to do: %s\n", usageAdvice(cmd))
 		return gulmerr.ExitUsage
 	}
-	if text := advice(err); text != "" {
+	if text := advice(e.adviseOnFound(err)); text != "" {
 		fmt.Fprintf(e.Stderr, "what to do: %s\n", text)
 	}
 	return gulmerr.ExitCode(err)

@@ -144,11 +144,7 @@ func (c *Cluster) findMaster(ctx context.Context) (Server, error) {
 	servers := slices.Clone(c.Servers)
 	answers := make([]located, len(servers))
 	c.Each(ctx, servers, func(ctx context.Context, i int, s Server) {
-		a := &answers[i]
-		a.err = c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-			a.reply, err = gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{})
-			return err
-		})
+		answers[i].reply, answers[i].err = c.locate(ctx, s)
 	})
 
 	var claiming []Server // servers that say that they are the master

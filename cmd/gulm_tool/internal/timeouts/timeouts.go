@@ -69,7 +69,7 @@ unbounded.`,
 
 // configuredTimeouts returns the settings of the configuration files.
 func configuredTimeouts(env *tool.Env) (*gulmv1.TimeoutsReply, error) {
-	dir, _, err := ccs.Find(env.Config)
+	dir, err := env.ConfigDir()
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrBadConfig, "%v", err)
 	}

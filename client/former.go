@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 
 	"google.golang.org/grpc"
 )
@@ -153,10 +155,17 @@ func (n *Node) logOutFormer(ctx context.Context) {
 }
 
 // logOutLogin logs out of the session with a login ID, if there is one. A login with the same ID finds
-// it, or starts one that ends at once.
+// it, or starts one that ends at once. The node daemon finds it by itself, and records the logout even without servers.
 func (n *Node) logOutLogin(ctx context.Context, id []byte) error {
 	_, err := n.servers.withMaster(ctx, "log out", func(ctx context.Context, conn *grpc.ClientConn) error {
 		core := gulmv1.NewCoreServiceClient(conn)
+		if n.cfg.local {
+			_, err := core.Logout(ctx, &gulmv1.LogoutRequest{LoginId: id})
+			if errors.Is(gulmerr.FromStatus(err), ErrNoSession) {
+				return nil
+			}
+			return err
+		}
 		req := n.loginRequest()
 		req.LoginId = id
 		reply, err := core.Login(ctx, req)

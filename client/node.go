@@ -117,7 +117,7 @@ type Node struct {
 // Config.Probes that does not succeed once.
 //
 // ctx bounds Dial only; the session lasts until Logout or Close. If Dial fails after it has logged
-// in, it tries to log out for a moment. If that fails, too, the node is expired and fenced.
+// in, it tries to log out for a moment. If that fails, too, the node is expired and fenced, unless a node daemon goes on with it.
 func Dial(ctx context.Context, cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -196,7 +196,7 @@ func (c *Config) loginCall() string {
 
 // login logs in, and tries again after errors that may pass.
 func (n *Node) login(ctx context.Context) (master way, reply *gulmv1.LoginReply, err error) {
-	unsure := false // a server may have logged the node in without an answer
+	unsure := n.cfg.local && n.cfg.OnEnd == FenceNode // a server, or a node daemon that was killed, may have logged it in without an answer
 	master, err = n.servers.withMasterInTime(ctx, n.cfg.loginCall(), time.Duration(n.servers.expiry.Load()), func(ctx context.Context, conn *grpc.ClientConn) error {
 		var err error
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest())

@@ -239,8 +239,11 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 		f.programs.loggedOut(r) // its watcher ends the session after the hold
 		return &gulmv1.LogoutReply{}, nil
 	}
+	first := f.programs.beginLogout(r) // the program may give up, and exit, before the servers answer
 	if err := f.logout(context.WithoutCancel(ctx), r, false); err != nil {
-		f.programs.loggedOut(r)
+		if first {
+			f.programs.finishLogout(r)
+		}
 		return nil, err
 	}
 	f.programs.forget(r)

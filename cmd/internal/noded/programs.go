@@ -192,8 +192,7 @@ func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession)
 		err = p.makeFamily(r)
 	}
 	if errors.Is(err, unix.ENOSPC) {
-		path := filepath.Join(p.dir, recordDir, id)
-		_, _ = os.Remove(path), os.Remove(path+".new") // at most one of them exists
+		_ = os.Remove(filepath.Join(p.dir, recordDir, id)) // it may not exist
 		return nil, gulmerr.New(gulmerr.ErrLimit, "the run directory of the node daemon, %s, is full: free some space there", p.dir)
 	}
 	if err != nil {
@@ -226,20 +225,36 @@ func (p *programs) loggedIn(r *record, session uint64) error {
 	return p.save(r)
 }
 
-// loggedOut goes on with the logout of a program that the servers have not confirmed. The program may have
-// given up, but it has stopped using its locks.
-func (p *programs) loggedOut(r *record) {
+// beginLogout records that a program has stopped using its locks, so that its end means nothing any more. After true
+// the record has no watcher: the caller forgets it, or calls finishLogout.
+func (p *programs) beginLogout(r *record) (first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.LoggedOut || p.byID[r.LoginID] != r {
-		return
+		return false
 	}
 	r.LoggedOut = true
 	if err := p.save(r); err != nil {
 		p.log.Warn("logout of a program is not recorded", "process", r, "err", err)
 	}
 	r.forgotten()
-	p.watch(r)
+	return true
+}
+
+// finishLogout leaves a logout that the servers have not confirmed to a watcher.
+func (p *programs) finishLogout(r *record) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.byID[r.LoginID] == r {
+		p.watch(r)
+	}
+}
+
+// loggedOut is for a logout whose caller does not wait for the servers.
+func (p *programs) loggedOut(r *record) {
+	if p.beginLogout(r) {
+		p.finishLogout(r)
+	}
 }
 
 // hasLoggedOut reports whether a program has asked for its logout.
@@ -257,6 +272,7 @@ func (p *programs) save(r *record) error {
 	}
 	path := filepath.Join(p.dir, recordDir, r.LoginID)
 	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
+		_ = os.Remove(path + ".new") // it may not exist
 		return err
 	}
 	return os.Rename(path+".new", path)
@@ -358,7 +374,7 @@ func (p *programs) watch(r *record) {
 			p.log.Error("cannot see when a program ends: its locks stay held", "process", r, "err", err)
 			return
 		}
-		if r.OnEnd == client.FenceNode {
+		if r.OnEnd == client.FenceNode && p.session(r) != 0 { // without a session it has begun no work
 			if p.kernel.stopKind() != stopForShutdown { // the logout of the node leaves its locks held until the next boot
 				p.fail(r)
 			}

@@ -12,13 +12,16 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// endingKernel is a kernel on which every process has ended.
+// endingKernel is a kernel on which every process ends in a moment.
 type endingKernel struct {
 	kernel
 	stop stopKind
 }
 
-func (endingKernel) awaitEnd(context.Context, process) error { return nil }
+func (endingKernel) awaitEnd(context.Context, process) error {
+	time.Sleep(time.Millisecond)
+	return nil
+}
 
 func (k endingKernel) stopKind() stopKind { return k.stop }
 
@@ -34,7 +37,11 @@ func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
 			}
 			defer p.close()
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
-			if _, err := p.add(caller{process: process{uid: os.Getuid()}, socket: &socket{}}, agent, daemonSession{}); err != nil {
+			r, err := p.add(caller{process: process{uid: os.Getuid()}, socket: &socket{}}, agent, daemonSession{})
+			if err == nil {
+				err = p.loggedIn(r, 1)
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)

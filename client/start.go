@@ -40,6 +40,9 @@ func (l *Lock) StartConvert(ctx context.Context, mode Mode, options ...Option) e
 // requests reach them after it. flags may be Value and SpoilValue, which mean the same as for Unlock. The goroutine of
 // OnResult calls done, unless it is nil, when the servers have the new mode.
 //
+// A value that is too long is ErrInvalid if the length is known, from JoinOptions.ValueLen or a block that was read. Otherwise
+// the lock is weakened without it and Config.Log gets a warning; if the new mode is below PW, the block is marked as not valid.
+//
 // Errors, which leave the lock as it was: ErrInvalid; ErrNotHeld; ErrBusy while another call converts it; what ended the session.
 func (l *Lock) Weaken(mode Mode, done func(), flags ...Flag) error {
 	if err := l.weaken(mode, union(flags), done); err != nil {
@@ -66,9 +69,32 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 	if err != nil {
 		return err
 	}
-	c.req = &request{msg: &gulmv1.Request{Op: c.op, Lock: l.number, Mode: gulmv1.Mode(mode), Flags: uint32(flags), Value: value}}
-	c.req.done = func(reply *gulmv1.Reply, err error) {
-		if checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED) != nil {
+	if len(value) == 0 || l.space.valueLen != 0 {
+		c.req = l.pushWeaken(mode, flags, value, done)
+	} else {
+		// The servers may refuse the value. A repetition after their reply could undo a later conversion, so it follows at
+		// once. If the first request succeeds, the second changes nothing: below PW a lock cannot spoil the block.
+		c.req = l.pushWeaken(mode, flags, value, nil)
+		spoil := SpoilValue
+		if mode >= PW {
+			spoil = 0
+		}
+		l.pushWeaken(mode, spoil, nil, done)
+	}
+	l.storeWritten(c, mode)
+	l.mode = mode
+	return nil
+}
+
+// pushWeaken queues a conversion that is granted at once, unless its value is too long.
+func (l *Lock) pushWeaken(mode Mode, flags Flag, value []byte, done func()) *request {
+	n := l.space.node
+	r := &request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(mode), Flags: uint32(flags), Value: value}}
+	r.done = func(reply *gulmv1.Reply, err error) {
+		if err := checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
+			if reply.GetReason() == reasonInvalid {
+				n.log.Warn("value is too long for the lockspace and is not written", "err", l.wrap("weaken", err))
+			}
 			return
 		}
 		l.token = max(l.token, reply.GetToken()) // a later grant may have come as an event, before this reply
@@ -76,10 +102,8 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 			n.callbacks.push(callback{lock: l, done: done})
 		}
 	}
-	l.storeWritten(c, mode)
-	l.mode = mode
-	n.pipe.push(c.req)
-	return nil
+	n.pipe.push(r)
+	return r
 }
 
 // Unused, with StartLock, is for a lock that its caller may not need. A TryLock of another node does not fail because of it, but waits for

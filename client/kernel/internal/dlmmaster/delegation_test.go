@@ -251,6 +251,28 @@ func TestDelegation_LostEntries(t *testing.T) {
 	}
 }
 
+// TestDelegation_Level: the servers grant all locks at level 1, and delegate soon after the upgrade.
+func TestDelegation_Level(t *testing.T) {
+	install := func(c *gulmtest.Cluster) {
+		for _, name := range []string{"lk1", "lk2", "lk3"} {
+			c.InstallLevel(name, 1)
+		}
+	}
+	runOn(t, "", install, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		x := makeInode(a, 1)[1]
+		a.wantLocal(0)
+		b.lock(x.name, client.PR, flagNoQueue).want(notGranted, none)
+		for _, name := range []string{"lk1", "lk2", "lk3"} {
+			c.KillServer(name)
+			c.InstallLevel(name, 2)
+			c.StartServer(name)
+			time.Sleep(levelPause)
+		}
+		makeInode(a, kernelname.RangeInodes)
+		a.wantLocal(2)
+	})
+}
+
 // BenchmarkLocalLocks measures the heap that an idle local lock keeps.
 func BenchmarkLocalLocks(b *testing.B) {
 	const locks = 60_000

@@ -21,9 +21,15 @@ func run(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) 
 
 // runWith is run with further settings of cluster.ccs.
 func runWith(t *testing.T, settings string, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
+	runOn(t, settings, func(*gulmtest.Cluster) {}, f)
+}
+
+// runOn is runWith, and calls prepare before the servers start.
+func runOn(t *testing.T, settings string, prepare func(*gulmtest.Cluster), f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: 3, Nodes: 2, Settings: settings})
 		defer c.Close()
+		prepare(c)
 		c.StartAll()
 		c.AwaitMaster(time.Minute)
 		kernels := make([]*kernel, 2)

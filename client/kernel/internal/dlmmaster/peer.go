@@ -47,7 +47,7 @@ func (l *kernelListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if err = l.check(conn); err == nil {
-			return conn, nil
+			return newRawConn(conn), nil
 		}
 		if time.Since(l.logged) >= rejectionPause {
 			l.logged = time.Now()

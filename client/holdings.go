@@ -15,7 +15,7 @@ import (
 type position struct{ term, index uint64 }
 
 // othersSeen is the place in the log of the newest event, or answer other than a refusal, that is about
-// something else than locks: a lockspace, a mount or a byte range. The number of the request would not
+// something else than locks: a lockspace, a mount, a byte range or a delegation of inodes. The number of the request would not
 // do: after a loss numbers are used again.
 type othersSeen struct {
 	// newest is that position, or a later one. fresh: something newer came, in a message without a
@@ -140,10 +140,9 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 }
 
 // isForNewLock reports whether the request is about a lock of which the servers have not heard; applied is the newest
-// request that they know. A report may repeat that of an earlier process.
+// request that they know.
 func (r *request) isForNewLock(applied uint64) bool {
-	isLock := r.msg.GetOp() == gulmv1.Op_OP_LOCK && Flag(r.msg.GetFlags())&reported == 0
-	return r.grantLost || isLock && (!r.sent || r.msg.GetSeq() > applied)
+	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && !r.mayRepeat && (!r.sent || r.msg.GetSeq() > applied)
 }
 
 // mayBeEarlier reports whether a lock that this process does not know may be one of an earlier process, and still in use.

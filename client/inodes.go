@@ -48,6 +48,8 @@ type InodeLock struct {
 	// Value is the value block, nil if it was never written.
 	Value        []byte
 	ValueInvalid bool
+	// MayRepeat: an earlier process may have reported or requested this lock.
+	MayRepeat bool
 }
 
 // Report tells the servers of a lock that was granted under a delegation, and returns it as an ordinary held lock. It does not wait; all
@@ -58,6 +60,11 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := ls.newClaim(x.Name)
+	if err := ls.checkJoined(); err != nil {
+		l.phase = lockGone
+		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
+		return l
+	}
 	l.number, l.phase, l.mode, l.unreported = x.Number, lockHeld, x.Mode, true
 	l.held.Store(true)
 	l.add()
@@ -70,14 +77,17 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 	if x.ValueInvalid {
 		flags |= SpoilValue
 	}
-	r := &request{msg: &gulmv1.Request{
+	r := &request{mayRepeat: x.MayRepeat, msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: l.value,
 	}}
 	r.done = func(reply *gulmv1.Reply, err error) {
 		if err != nil || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_NOTED {
 			err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
 		}
-		l.unreported, l.token, l.lockedBy = false, max(l.token, reply.GetToken()), r.msg.GetSeq()
+		l.token, l.lockedBy = max(l.token, reply.GetToken()), r.msg.GetSeq()
+		if present := n.locks[x.Number]; present != nil { // Recall may have replaced it
+			present.unreported = false
+		}
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 	}
 	n.pipe.push(r)

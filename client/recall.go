@@ -15,8 +15,9 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	ls.forget(number)
 	l := ls.newClaim(name)
+	l.unreported = n.locks[number] != nil && n.locks[number].unreported
+	ls.forget(number)
 	l.number, l.phase, l.mode = number, lockHeld, held
 	l.held.Store(true)
 	n.locks[number] = l.claim

@@ -11,7 +11,9 @@ import (
 
 // request is one message to the servers, from when it is queued until it is answered.
 type request struct {
-	msg *gulmv1.Request
+	// mayRepeat: it is a report that an earlier process may have made.
+	mayRepeat bool
+	msg       *gulmv1.Request
 	// hasSlot: the request occupies one of the pipeline's slots. Requests that clean up
 	// have none, so that they never wait for others; a lock has at most two of them.
 	hasSlot bool
@@ -158,7 +160,9 @@ func (p *pipeline) handleReply(reply *gulmv1.Reply) {
 	if r.grantLost {
 		reply = &gulmv1.Reply{Seq: seq, Outcome: gulmv1.Outcome_OUTCOME_UNLOCKED}
 	}
-	if op := r.msg.GetOp(); !aboutLock(op) && !reads(op) && reply.GetOutcome() != gulmv1.Outcome_OUTCOME_REFUSED {
+	// Each grant of a delegation of inodes has its own terms, which a comparison of locks does not see.
+	isLock := aboutLock(r.msg.GetOp()) && Flag(r.msg.GetFlags())&DelegateInodes == 0
+	if !isLock && !reads(r.msg.GetOp()) && reply.GetOutcome() != gulmv1.Outcome_OUTCOME_REFUSED {
 		p.others.fresh = true
 	}
 	if r.done != nil {

@@ -135,6 +135,7 @@ func (t *Table) WalkWaits(most int, contended bool, yield func(*View) bool) {
 	var v View
 	visit := func(slot uint32) bool {
 		t.resourceState(slot, &v.ResourceState)
+		t.addDelegations(slot, &v.ResourceState)
 		v.Waits, v.More = t.waitsOn(slot, most, v.Waits[:0])
 		return yield(&v)
 	}

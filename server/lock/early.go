@@ -13,7 +13,7 @@ func (t *Table) IsNull(s Session, id ID) bool {
 // for a new lock, nil for a conversion of the session's lock id. Nothing is noted: once the request is applied, those that still
 // hold the resource are asked as always. So locks with Cached are left out: their sessions answer each callback.
 func (t *Table) EarlyCallbacks(s Session, id ID, lockspace uint32, name []byte, mode Mode, flags Flags, events []Event) []Event {
-	if mode >= modes || flags&NoQueue != 0 && flags&NoQueueBast == 0 {
+	if mode >= modes || flags&(Delegation|Report) != 0 || flags&NoQueue != 0 && flags&NoQueueBast == 0 {
 		return events
 	}
 	own, resource := uint32(0), uint32(0)
@@ -22,7 +22,7 @@ func (t *Table) EarlyCallbacks(s Session, id ID, lockspace uint32, name []byte, 
 	} else if own = t.findLock(s, id); own != 0 {
 		resource = t.locks.Get(own).resource
 	}
-	if resource == 0 || !t.wouldWait(resource, &candidate{slot: own, mode: mode, flags: flags, isNew: true}) {
+	if resource == 0 || t.resources.Get(resource).role == RoleDelegation || !t.wouldWait(resource, &candidate{slot: own, mode: mode, flags: flags, isNew: true}) {
 		return events
 	}
 

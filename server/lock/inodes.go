@@ -48,18 +48,20 @@ func placeOf(lockspace, slot uint32, name []byte) (inodeRange, inodeResource, bo
 // listInode adds a new resource to Table.inodes.
 func (t *Table) listInode(lockspace, slot uint32, name []byte) {
 	if in, x, ok := placeOf(lockspace, slot, name); ok {
+		t.resources.Mut(slot).place = uint32(len(t.inodes[in]))
 		t.inodes[in] = append(t.inodes[in], x)
 	}
 }
 
 // unlistInode takes a resource out of Table.inodes.
 func (t *Table) unlistInode(lockspace, slot uint32, name []byte) {
-	in, x, ok := placeOf(lockspace, slot, name)
+	in, _, ok := placeOf(lockspace, slot, name)
 	if !ok {
 		return
 	}
-	all := t.inodes[in]
-	all[slices.Index(all, x)] = all[len(all)-1]
+	all, place := t.inodes[in], t.resources.Get(slot).place
+	all[place] = all[len(all)-1]
+	t.resources.Mut(all[place].slot).place = place
 	if t.inodes[in] = all[:len(all)-1]; len(all) == 1 {
 		delete(t.inodes, in)
 	}
@@ -255,14 +257,20 @@ func (t *Table) recall(resource uint32) {
 // conversion that waits for its lock it would be a deadlock.
 func (t *Table) convertAfterReports(c *candidate, req *ConvertRequest) Reply {
 	t.queueConversion(c, req, t.lastToken, false)
-	t.dequeue(c.slot)
-	t.setWait(c.slot, req.WaitOptions) // dequeue has dropped the timeout
-	l := t.locks.Mut(c.slot)
-	if l.wait != 0 {
-		t.watch(c.slot)
-	}
-	t.pushHead(c.slot, l, QueueConverting)
+	t.convertFirst(c.slot)
 	return Reply{Outcome: Queued, Mode: req.Mode}
+}
+
+// convertFirst moves a queued conversion to the head.
+func (t *Table) convertFirst(slot uint32) {
+	w := t.waitOf(t.locks.Get(slot))
+	t.dequeue(slot)
+	t.setWait(slot, WaitOptions{Timeout: w.timeout}) // dequeue has dropped it
+	l := t.locks.Mut(slot)
+	if l.wait != 0 {
+		t.watch(slot)
+	}
+	t.pushHead(slot, l, QueueConverting)
 }
 
 // uncover makes the resources of a range ordinary, whose last delegation has ended. unreported says that value blocks may have been written.
@@ -285,6 +293,7 @@ func (t *Table) uncover(in inodeRange, unreported bool) {
 			t.ensureValue(resource).invalid = true
 		}
 		since := t.lastToken
+		t.releaseDue(resource)
 		t.decideTries(resource)
 		t.sendCallbacks(resource, since)
 		t.sweepResource(resource)
@@ -307,6 +316,10 @@ func (t *Table) decideTries(resource uint32) {
 			return
 		}
 		l := t.locks.Get(tried)
+		if l.queue == QueueConverting && t.canGrant(resource, &candidate{slot: tried, mode: l.requested, flags: l.flags, isNew: true}) == noObstacle {
+			t.convertFirst(tried) // a later conversion has passed it
+			continue
+		}
 		if l.flags&NoQueueBast != 0 {
 			t.askForTry(resource, l.requested, tried)
 		}
@@ -318,6 +331,18 @@ func (t *Table) decideTries(resource uint32) {
 func (t *Table) eachDelegation(c *contentionRecord, yield func(uint32, *lockRecord) bool) {
 	if c.delegation != 0 {
 		t.eachHolder(t.resources.Get(c.delegation), yield)
+	}
+}
+
+// addDelegations shows the delegations for which requests wait as granted locks of their resource, with the flag Delegation.
+func (t *Table) addDelegations(resource uint32, state *ResourceState) {
+	if at := t.resources.Get(resource).contention; at != 0 {
+		t.eachDelegation(t.contentions.Get(at), func(_ uint32, l *lockRecord) bool {
+			shown := t.lockState(l)
+			shown.Flags |= Delegation
+			state.Locks = slices.Insert(state.Locks, 0, shown)
+			return true
+		})
 	}
 }
 

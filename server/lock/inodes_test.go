@@ -103,6 +103,12 @@ func TestInodes_Recall(t *testing.T) {
 		x.want(x.inode(3, inode+1, EX, flags), Queued, reason.None)
 	}
 	x.wantEvents("1/1000 blocking 0", "2/1000 blocking 0")
+	x.Clone(x.retained).WalkWaits(9, true, func(v *View) bool {
+		if len(v.Locks) != 3 || v.Locks[0].Flags != Delegation || v.Waits[0].By.ID != delegationID {
+			t.Errorf("the delegations are not shown as holders: %+v", v)
+		}
+		return true
+	})
 	blockers := 0
 	x.Clone(x.retained).WalkBlockers(func(_, _ Session, _ uint32) { blockers++ })
 	if blockers != 8 {
@@ -142,6 +148,33 @@ func TestInodes_ConversionInPlace(t *testing.T) {
 	x.TakeEvents()
 	x.giveBack(2)
 	x.wantEvents("1/1 granted 0", "1/1 blocking 0")
+}
+
+// TestInodes_TryPassed: a try that can convert in place is granted, also if a later conversion has passed it and must wait.
+func TestInodes_TryPassed(t *testing.T) {
+	x := newInodeTable(t)
+	for s := range Session(3) {
+		x.delegate(s+1, PR)
+	}
+	x.inode(1, 1, NL, Report)
+	x.inode(2, 1, NL, Report)
+	x.want(convert(x.Table, 1, PR, NoQueue), Queued, reason.None)
+	x.want(convert(x.Table, 2, EX, 0), Queued, reason.None)
+	x.inode(3, 1, PR, Report)
+	x.TakeEvents()
+	for s := range Session(3) {
+		x.giveBack(s + 1)
+	}
+	x.wantEvents("1/1 granted 0", "1/1 blocking 0", "3/1 blocking 0")
+}
+
+// TestInodes_NoEarlyRecall: a delegation that is refused recalls no other one.
+func TestInodes_NoEarlyRecall(t *testing.T) {
+	x := newInodeTable(t)
+	x.delegate(1, EX)
+	if events := x.EarlyCallbacks(2, 0, 1, []byte(kernelname.Delegation(0)), PR, Delegation, nil); len(events) > 0 {
+		t.Errorf("%+v", events)
+	}
 }
 
 // TestInodes_Failure: the delegation of a failed node blocks until its release. Only an exclusive one invalidates value blocks.

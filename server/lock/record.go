@@ -62,6 +62,7 @@ type resourceRecord struct {
 	head, tail uint32    // granted queue
 	contention uint32    // slot of its contentionRecord, 0 while no request is queued
 	value      uint32    // slot of the value block; 0 or lostValue while there is none
+	place      uint32    // in its slice of Table.inodes, if it is in one
 	shared     [3]uint32 // how many locks are held in CR, CW and PR
 	strong     modeSet   // PW and EX, which only one lock can hold; see incompatible
 	role       Role

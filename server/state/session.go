@@ -159,6 +159,12 @@ func (s *State) applyRequest(n *numbers, req *Request, r *Result) {
 	r.add(n.session, req.Seq, reply)
 }
 
+// isProgram reports whether a node daemon has logged a session in for one of its programs.
+func (s *State) isProgram(session lock.Session) bool {
+	x, _ := s.members.Session(uint64(session))
+	return x.Program.Daemon != 0
+}
+
 func (s *State) request(session lock.Session, req *Request) lock.Reply {
 	if why := s.checkMounted(session, req); why != reason.None {
 		return lock.Reply{Reason: why}
@@ -166,6 +172,9 @@ func (s *State) request(session lock.Session, req *Request) lock.Reply {
 
 	switch req.Op {
 	case OpLock:
+		if req.Flags&lock.Delegation != 0 && s.Level() >= 2 && s.isProgram(session) { // any local user is one, and no limit binds reports
+			return lock.Reply{Reason: reason.Invalid}
+		}
 		return s.locks.Lock(session, lock.LockRequest{
 			ID: req.Lock, Lockspace: req.Lockspace, Name: req.Name, Mode: req.Mode, Flags: req.Flags,
 			WaitOptions: req.WaitOptions, Value: req.Value,

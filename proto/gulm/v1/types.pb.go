@@ -140,6 +140,7 @@ const (
 	// client/kernel/DESIGN.md. GRANTED at once, or TRY_FAILED. The reply's `value` has a bit for each excluded inode, and its `number`
 	// says how many locks the session may grant by itself in the lockspace. Requests on the other inodes are QUEUED until all
 	// delegations of the range have ended, also with NOQUEUE or RECOVERY; QUERY does not see unreported locks.
+	// INVALID for a program of a node daemon.
 	Flag_FLAG_DELEGATION Flag = 134217728
 	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
 	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive.

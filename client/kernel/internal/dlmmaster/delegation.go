@@ -39,6 +39,8 @@ type delegation struct {
 	busy, unlocking bool
 	// wanted: it is to be returned. returning: it has no local locks, gets none, and that is noted.
 	wanted, returning bool
+	// retries: the return could not be noted, and begins again after a pause.
+	retries bool
 	// unreported counts the reports without an answer, and all requests with an unknown or wrong result. It is unlocked only at 0.
 	unreported int
 
@@ -259,8 +261,12 @@ func (s *Space) advance(d *delegation) {
 	if s.former != nil {
 		return
 	}
-	if d.wanted {
-		s.reportAll(d)
+	if d.wanted && !s.reportAll(d) && !d.retries {
+		d.retries = true
+		s.after(repeatPause, func() {
+			d.retries = false
+			s.advance(d)
+		})
 	}
 	if d.returning && d.unreported == 0 && !d.busy && !d.unlocking {
 		d.unlocking = true
@@ -275,31 +281,43 @@ func (s *Space) advance(d *delegation) {
 	}
 }
 
-// reportAll begins the return of a delegation, unless that cannot be noted.
-func (s *Space) reportAll(d *delegation) {
-	if d.returning || !s.noteDelegation(firstReturning, d.number, presenceOf(d.mode)) {
-		return
+// reportAll begins the return of a delegation. It returns false, and all locks stay local, if that cannot be noted.
+func (s *Space) reportAll(d *delegation) bool {
+	if d.returning {
+		return true
+	}
+	locks := slices.SortedFunc(maps.Values(d.locks), func(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) })
+	for _, k := range locks { // a full file system refuses only the first write to a page
+		if err := s.present.set(k.number, gone); err != nil {
+			s.log.Error("lock of the kernel is not noted", "resource", k.name, "err", err)
+			return false
+		}
+	}
+	if !s.noteDelegation(firstReturning, d.number, presenceOf(d.mode)) {
+		return false
 	}
 	s.noteDelegation(firstDelegation, d.number, gone)
 	d.returning = true
-	s.served -= 1 + len(d.locks)
-	for _, k := range slices.SortedFunc(maps.Values(d.locks), func(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) }) {
+	s.served -= 1 + len(locks)
+	for _, k := range locks {
 		s.report(d, k)
 		s.byLock[k.lock] = k
 	}
 	d.locks, d.values = nil, nil
+	return true
 }
 
 // report makes a local lock one of the servers.
 func (s *Space) report(d *delegation, k *kernelLock) {
-	k.in = nil
-	if k.noted == gone && k.held >= client.PW {
+	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: d.values[k], ValueInvalid: k.invalid, MayRepeat: k.noted != gone}
+	if k.in = nil; k.noted == gone && k.held >= client.PW {
 		s.noteOrLog(k, writes)
 	} else if k.noted == gone {
 		s.noteOrLog(k, there)
 	}
-	d.unreported++
-	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: d.values[k], ValueInvalid: k.invalid}
+	if d.unreported++; k.noted == gone || !d.returning { // the next process needs the delegation to find this lock
+		d.unreported++
+	}
 	k.lock = s.locks.Report(x, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

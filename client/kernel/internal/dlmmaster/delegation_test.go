@@ -3,6 +3,7 @@ package dlmmaster
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"runtime"
 	"testing"
 	"time"
@@ -251,14 +252,81 @@ func TestDelegation_LostEntries(t *testing.T) {
 	}
 }
 
+// TestDelegation_LostTerms: the servers lose a grant of a delegation that they still have, and that no longer excluded an inode.
+func TestDelegation_LostTerms(t *testing.T) {
+	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		name := nameOfInode(1, 1)
+		others := []*lkb{b.holdIn(name, client.NL), b.holdIn(name, client.NL)}
+		time.Sleep(time.Second)
+		a.hold(nameOfInode(1, 2)).release()
+		a.hold(nameOfInode(1, 3)).release()
+		c.LoseEntries(func() {
+			for _, l := range others {
+				l.release()
+			}
+			time.Sleep(time.Second)
+			a.lock(nameOfInode(1, 4), client.EX, 0).result()
+			second := a.holdIn(nameOfInode(1, 4), client.NL)
+			for _, l := range a.sorted() {
+				l.release()
+			}
+			for range firstPause {
+				a.hold(second.name).release()
+			}
+			time.Sleep(time.Second)
+			a.hold(name)
+			a.wantLocal(1)
+		})
+		if !b.isGrantedWithin("free", 10*time.Minute) {
+			t.Error("the doubt does not end")
+		}
+		wantFenced(t, c, true)
+	})
+}
+
+// TestDelegation_LostUnlock: a lock is reported whose number the servers have for another one again.
+func TestDelegation_LostUnlock(t *testing.T) {
+	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		makeInode(a, 1)
+		old := a.hold("old")
+		c.LoseEntries(func() {
+			old.release()
+			a.hold(nameOfInode(1, 2))
+			c.Net.SetDelay("n1", c.Master(), time.Hour, 0)
+			a.lock(nameOfInode(1, 2), client.NL, 0)
+			time.Sleep(time.Millisecond)
+			c.Net.SetDelay("n1", c.Master(), 0, 0)
+		})
+		if !b.isGrantedWithin("old", 10*time.Minute) {
+			t.Error("the lost unlock is not repeated")
+		}
+		wantFenced(t, c, false)
+		b.lock(nameOfInode(1, 2), client.EX, flagNoQueue).want(notGranted, none)
+	})
+}
+
+// TestDelegation_NotNoted: a delegation stays while its return cannot be noted, and is returned afterwards.
+func TestDelegation_NotNoted(t *testing.T) {
+	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x := makeInode(a, 1)[1]
+		swap := func(with *os.File) (before *os.File) {
+			a.space.mu.Lock()
+			defer a.space.mu.Unlock()
+			before, a.space.present.file = a.space.present.file, with
+			return before
+		}
+		file := swap(nil)
+		y := b.lock(x.name, client.EX, flagNoQueue)
+		y.wantNoResult()
+		a.wantLocal(2)
+		swap(file)
+		y.want(notGranted, none)
+	})
+}
+
 // TestDelegation_Level: the servers grant all locks at level 1, and delegate soon after the upgrade.
 func TestDelegation_Level(t *testing.T) {
-	install := func(c *gulmtest.Cluster) {
-		for _, name := range []string{"lk1", "lk2", "lk3"} {
-			c.InstallLevel(name, 1)
-		}
-	}
-	runOn(t, "", install, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+	runOn(t, gulmtest.ClusterOptions{Level: 1}, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
 		a.wantLocal(0)
 		b.lock(x.name, client.PR, flagNoQueue).want(notGranted, none)
@@ -266,8 +334,9 @@ func TestDelegation_Level(t *testing.T) {
 			c.KillServer(name)
 			c.InstallLevel(name, 2)
 			c.StartServer(name)
-			time.Sleep(levelPause)
+			time.Sleep(10 * time.Second)
 		}
+		time.Sleep(11 * time.Minute) // until the master raises the level
 		makeInode(a, kernelname.RangeInodes)
 		a.wantLocal(2)
 	})

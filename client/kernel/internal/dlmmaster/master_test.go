@@ -21,15 +21,15 @@ func run(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) 
 
 // runWith is run with further settings of cluster.ccs.
 func runWith(t *testing.T, settings string, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
-	runOn(t, settings, func(*gulmtest.Cluster) {}, f)
+	runOn(t, gulmtest.ClusterOptions{Settings: settings}, f)
 }
 
-// runOn is runWith, and calls prepare before the servers start.
-func runOn(t *testing.T, settings string, prepare func(*gulmtest.Cluster), f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
+// runOn is run with further options.
+func runOn(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
+	options.Servers, options.Nodes = 3, 2
 	synctest.Test(t, func(t *testing.T) {
-		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: 3, Nodes: 2, Settings: settings})
+		c := gulmtest.NewCluster(t, 1, options)
 		defer c.Close()
-		prepare(c)
 		c.StartAll()
 		c.AwaitMaster(time.Minute)
 		kernels := make([]*kernel, 2)

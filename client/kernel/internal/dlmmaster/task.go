@@ -292,6 +292,11 @@ func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 	if k.tasks[0].kind == request { // the next try is another lock
 		delete(s.byLock, k.lock)
 	}
+	s.after(pause, func() { s.startAgain(k) })
+}
+
+// after calls f with mu after a pause, unless the locks are forgotten by then.
+func (s *Space) after(pause time.Duration, f func()) {
 	round := s.round
 	s.master.running.Go(func() {
 		select {
@@ -302,7 +307,7 @@ func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.locks != nil && s.round == round {
-			s.startAgain(k)
+			f()
 		}
 	})
 }

@@ -37,6 +37,7 @@ const locksPerReport = 2048
 func (n *Node) holdings() []*gulmv1.SessionRequest {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.pipe.settled.spaces = nil // these are not reported, so nothing would notice that one is lost
 	var locks []*gulmv1.HeldLock
 	for _, l := range n.locks {
 		waits := l.call != nil && l.call.queued
@@ -78,9 +79,9 @@ func (n *Node) resume(a *gulmv1.Attached) {
 		n.events.put(Event{Kind: EventForgotten, At: time.Now()})
 		n.log.Warn("lock servers have lost their newest log entries; the locks of this node are still held")
 	}
-	if n.takesOver {
-		n.takesOver = false
-		n.pipe.confirmed = a.GetApplied() // an earlier process has sent them
+	n.takesOver = false
+	if n.awaitsTakeover() {
+		n.pipe.startAfter(a.GetApplied()) // an earlier process has sent them
 	}
 	for _, ls := range n.spaces {
 		if ls.membership != nil {

@@ -11,6 +11,9 @@ import (
 // on it is in mode wanted: the same or a weaker one, after a conversion that still waits is withdrawn, or a stronger one for which that process
 // has waited, and which keeps its place. flags are those of a conversion. JoinOptions.OnResult learns when the servers have done so. Until then
 // other requests are ErrBusy.
+//
+// Without flags, no request is sent for a lock that stays in its mode, if the servers have listed it so and with nothing
+// outstanding. It keeps its token then.
 func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags Flag) *Lock {
 	n := ls.node
 	n.mu.Lock()
@@ -23,9 +26,15 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	n.locks[number] = l.claim
 	ls.locks++
 
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
-	c := newCall(msg.GetOp(), wanted)
+	c := newCall(gulmv1.Op_OP_CONVERT, wanted)
 	c.flags, c.passesOn = flags, true
+	l.call = c
+	if token, ok := n.pipe.settled.take(ls.number, number, name, held); ok && wanted == held && flags == 0 && n.err == nil {
+		l.grantCall(c, held, token)
+		return l
+	}
+
+	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
 	c.req = &request{msg: msg, done: func(reply *gulmv1.Reply, err error) {
 		if errors.Is(checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED), ErrBusy) {
 			reply = &gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED} // the former request waits still
@@ -36,7 +45,6 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 		}
 		l.handleReply(c, reply, err)
 	}}
-	l.call = c
 	if join(held, wanted) == held {
 		n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	}
@@ -64,6 +72,7 @@ func (ls *Lockspace) Recalled() {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
 	ls.recalled = true
+	delete(ls.node.pipe.settled.spaces, ls.number)
 }
 
 // Release ends a lock, or a request for one, that an earlier process has left; see Recall. Its value block becomes not valid if

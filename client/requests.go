@@ -48,6 +48,7 @@ type pipeline struct {
 	paused  bool
 	resumed time.Time
 	others  othersSeen
+	settled settledLocks
 	// slots bounds the requests of callers.
 	slots chan struct{}
 	// wake tells the writer that there is something to send.
@@ -72,6 +73,7 @@ func signal(ch chan<- struct{}) {
 
 // push queues a request and wakes the writer.
 func (p *pipeline) push(r *request) {
+	p.settled.noteRequest(r.msg)
 	p.queue = append(p.queue, r)
 	signal(p.wake)
 }

@@ -225,11 +225,15 @@ func (s *stream) attach() error {
 	n := s.node
 	n.mu.Lock()
 	seen, seenMore, confirmed := n.seen, n.seenMore, n.pipe.confirmed
+	listSettled := n.awaitsTakeover()
+	if listSettled {
+		n.pipe.settled.spaces = nil
+	}
 	n.mu.Unlock()
 
 	attach := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{
 		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.term, SeenIndex: seen.index, SeenMore: seenMore,
-		Confirmed: confirmed, ExpiryMs: n.expiry.Milliseconds(),
+		Confirmed: confirmed, ExpiryMs: n.expiry.Milliseconds(), ListSettled: listSettled,
 	}, Confirmed: confirmed}
 	n.addPrograms(attach, 0)
 	_ = s.grpc.Send(attach) // if that fails, Recv returns the reason
@@ -298,6 +302,9 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		return err
 	}
 
+	if len(message.GetSettled()) > 0 { // heartbeats are acknowledged only after the whole list
+		s.silence.reset(s.firstBeat)
+	}
 	if message.GetIndex() != 0 && n.witnesses != nil && n.cfg.Programs != nil {
 		n.witnesses.boundPrograms(n.cfg.Programs)
 	}
@@ -340,6 +347,7 @@ func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 		}
 	}
 	n.seenMore = n.seenMore || tells(message)
+	n.pipe.settled.note(message)
 
 	for _, r := range message.GetReplies() {
 		if r.GetReason() == reasonOutOfOrder {

@@ -63,6 +63,10 @@ func (e *Edge) Session(stream sessionStream) error {
 			return err
 		}
 		box = granting
+	} else if listsSettled(attach, attached) {
+		if err := e.sendSettled(stream, attach.GetSession()); err != nil {
+			return err
+		}
 	}
 	err = e.send(ctx, stream, box)
 	e.rejections.noteStreamEnd(attach.GetNode(), err)
@@ -110,12 +114,7 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: seen})
 			return
 		}
-		box = e.cfg.Hub.Attach(found.Number, session.Message{
-			Index:    s.Index(),
-			Events:   s.Locks().Changed(lock.Session(found.Number), seen, nil),
-			Journals: s.Journals().Changed(found.Number, seen, nil),
-			Views:    s.Views().Changed(found.Number, seen),
-		})
+		box = e.cfg.Hub.Attach(found.Number, missed(s, a, attached))
 	})
 	if lost != "" {
 		return nil, nil, e.refuseNode(ctx, a, lost)
@@ -132,6 +131,44 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 		return nil, nil, e.notMaster()
 	}
 	return box, attached, nil
+}
+
+// missed returns what a session has to be told first on a new stream.
+func missed(s *state.State, a *gulmv1.Attach, attached *gulmv1.Attached) session.Message {
+	number, seen := a.GetSession(), attached.GetSeenIndex()
+	m := session.Message{Index: s.Index(), Journals: s.Journals().Changed(number, seen, nil), Views: s.Views().Changed(number, seen)}
+	if listsSettled(a, attached) {
+		m.Events = s.Locks().Unacknowledged(lock.Session(number))
+	} else {
+		m.Events = s.Locks().Changed(lock.Session(number), seen, nil)
+	}
+	return m
+}
+
+// listsSettled reports whether a stream begins with the list of the session's settled locks.
+func listsSettled(a *gulmv1.Attach, attached *gulmv1.Attached) bool {
+	return a.GetListSettled() && !attached.GetDoubt() && !attached.GetLost()
+}
+
+// sendSettled sends the list of a session's settled locks. It reads a clone, so that the log is applied meanwhile. The session
+// must have its outbox already: then no change falls between the list and the events that follow it.
+func (e *Edge) sendSettled(stream sessionStream, number uint64) error {
+	part := &gulmv1.SessionReply{}
+	for l := range e.cfg.Machine.Clone().Locks().Settled(lock.Session(number)) {
+		if len(part.GetSettled()) == itemsPerMessage {
+			if err := stream.Send(part); err != nil {
+				return err
+			}
+			part = &gulmv1.SessionReply{}
+		}
+		part.Settled = append(part.Settled, &gulmv1.HeldLock{
+			Lock: uint64(l.ID), Lockspace: l.Lockspace, Name: l.Name, Mode: gulmv1.Mode(l.Mode), Token: l.Token,
+		})
+	}
+	if len(part.GetSettled()) == 0 {
+		return nil
+	}
+	return stream.Send(part)
 }
 
 // confirmed returns err if this server still is the master: to a session it says

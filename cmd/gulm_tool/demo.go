@@ -8,10 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/daemon"
 	"lock_gulmd/cmd/internal/demo"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/fence/process"
 )
 
 func demoCommand(env *tool.Env) *cobra.Command {
@@ -41,17 +39,9 @@ exits with status 1 if a guarantee was violated.`,
 	return cmd
 }
 
-// runAsDemoPart runs a lock server, fence agent or node if this executable was started
-// under its name, as the demo does. It reports whether it did.
-func runAsDemoPart() (code int, done bool) {
-	switch args := os.Args[1:]; filepath.Base(os.Args[0]) {
-	case demo.AsServer:
-		return daemon.Main(args, os.Stdout, os.Stderr), true
-	case demo.AsAgent:
-		return process.Main(os.Stdin, os.Stdout, os.Stderr, args), true
-	case demo.AsNode:
-		return demo.NodeMain(args, os.Stdin, os.Stdout, os.Stderr), true
-	default:
-		return 0, false
+// runAsDemoNode runs a node of the demo and exits, if this binary was started under that name.
+func runAsDemoNode() {
+	if filepath.Base(os.Args[0]) == demo.AsNode {
+		os.Exit(demo.NodeMain(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 }

@@ -12,18 +12,18 @@ import (
 
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/gulm_tool/internal/config"
+	"lock_gulmd/cmd/gulm_tool/internal/dev"
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
+	"lock_gulmd/cmd/internal/devcluster"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/fence"
 )
 
 func main() {
-	fence.Supervise() // as the lock server of the demo
-	if code, done := runAsDemoPart(); done {
-		os.Exit(code)
-	}
+	devcluster.RunPart() // the demo's lock servers and fence agent too
+	dev.RunGuard()
+	runAsDemoNode()
 	os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
@@ -54,7 +54,7 @@ func sections() []section {
 		{"Configuration", builders{config.Command, config.NodeCommand, cert.Command, config.ConvertCommand}},
 		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
 		{"Locking", builders{runcmd.Command, runcmd.CTDBCommand}},
-		{"Other", builders{demoCommand, getstatsCommand, versionCommand}},
+		{"Other", builders{dev.Command, demoCommand, getstatsCommand, versionCommand}},
 	}
 }
 
@@ -87,7 +87,7 @@ Exit status:
   5  rejected by the lock servers
   6  status only: a lock server is missing or disagrees with the others
 
-The help of status and run describes their own exit statuses.`,
+The help of status, run and dev describes their own exit statuses.`,
 		Example: "  gulm_tool status",
 	}
 	addReplaced(root)

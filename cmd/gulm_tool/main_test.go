@@ -26,6 +26,7 @@ import (
 func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
+	actForDevHost()
 	for _, name := range []string{"GULM_CONFIG", tool.EnvSocket, tool.EnvCert, tool.EnvKey, tool.EnvCA} {
 		os.Unsetenv(name)
 	}

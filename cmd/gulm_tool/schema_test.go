@@ -83,7 +83,7 @@ var outputs = []struct {
 }
 
 // withoutJSON are the commands that print nothing of their own, or the lines of old scripts.
-var withoutJSON = []string{"completion", "ctdb-lock", "demo", "getstats", "help", "run"}
+var withoutJSON = []string{"completion", "ctdb-lock", "demo", "dev", "getstats", "help", "run"}
 
 // schemaOf returns the schema of an object. It allows no other keys than those of today.
 func schemaOf(t testing.TB, object any) *jsonschema.Schema {

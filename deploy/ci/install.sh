@@ -96,14 +96,8 @@ daemons+=($!)
 soon 60 timeout 10 gulm_tool run --lock trial -- true
 
 step "run the jobs"
-# The README's program calls rsync. This one copies nothing, and records the fencing token of each run.
-cat >"$GOBIN/rsync" <<-END
-	#!/bin/sh
-	echo "\$GULM_TOKEN" >>"$dir/tokens"
-END
-chmod +x "$GOBIN/rsync"
-timeout 60 gulm_tool run --lock backup -- "$GOBIN/rsync"
-timeout 60 program/program
+timeout 60 gulm_tool run --lock backup -- printenv GULM_TOKEN >tokens
+timeout 60 program/program 2>&1 | sed 's/^backup with token //' >>tokens
 mapfile -t tokens <tokens
 ((${#tokens[@]} == 2 && 0 < tokens[0] && tokens[0] < tokens[1])) || die "want two growing fencing tokens, got: ${tokens[*]}"
 step "passed"

@@ -120,12 +120,15 @@ var layers = []rule{
 	{pattern: "cmd/internal/tool", layer: 10},
 	{pattern: "cmd/internal/...", layer: 11},
 	{pattern: "cmd/internal/bench", layer: 12},
+	{pattern: "cmd/internal/devcluster", layer: 12},
 	{pattern: "cmd/internal/soak", layer: 13},
+	{pattern: "cmd/devtest", layer: 13, testing: true},
 
 	{pattern: "cmd/lock_gulmd", layer: 12},
 	{pattern: "cmd/gulm_noded", layer: 12},
 	{pattern: "cmd/gulm_tool/internal/...", layer: 12}, // command families: none imports another
-	{pattern: "cmd/gulm_tool", layer: 13},
+	{pattern: "cmd/gulm_tool/internal/dev", layer: 13},
+	{pattern: "cmd/gulm_tool", layer: 14},
 	{pattern: "cmd/fence_node", layer: 12},
 	{pattern: "cmd/fence_process", layer: 12},
 	{pattern: "cmd/fence_watchdog", layer: 12},

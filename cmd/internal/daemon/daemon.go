@@ -55,6 +55,15 @@ func Main(args []string, stdout, stderr io.Writer) int {
 
 // MainWith is Main for the binary lock_gulmd. It calls protect before the server starts anything; see reclaim.Protect.
 func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
+	return start(protect, false, args, stdout, stderr)
+}
+
+// MainSimulated is Main for a server of a development cluster, which has nothing to do with this host's node daemon.
+func MainSimulated(args []string, stdout, stderr io.Writer) int {
+	return start(func(*slog.Logger) {}, true, args, stdout, stderr)
+}
+
+func start(protect func(*slog.Logger), simulated bool, args []string, stdout, stderr io.Writer) int {
 	cmd, err := parse(args)
 	switch {
 	case err != nil:
@@ -97,7 +106,7 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	d := &daemon{configuration: c, signals: signals, log: log, runner: c.settings.runner(log)}
+	d := &daemon{configuration: c, signals: signals, log: log, runner: c.settings.runner(log), simulated: simulated}
 	if status, ready := d.awaitConfiguration(func() (*configuration, []string) {
 		c, problems := configure(cmd)
 		return c, problems.Texts(settings.Fatal)
@@ -127,6 +136,8 @@ type daemon struct {
 	// waitsFor is what the start waits for, and waitLogged when that was logged.
 	waitsFor   string
 	waitLogged time.Time
+	// simulated: see MainSimulated.
+	simulated bool
 }
 
 // instance is a server.Server.
@@ -218,7 +229,7 @@ func (d *daemon) open() error {
 	}
 	if !s.Development {
 		opt.MembershipDir = s.MembershipDir
-		opt.Node = func() bool { return client.HasLogin(filepath.Dir(client.DefaultSocket)) }
+		opt.Node = func() bool { return !d.simulated && client.HasLogin(filepath.Dir(client.DefaultSocket)) }
 	}
 	if d.certs != nil {
 		d.certs.SetLog(d.log)

@@ -27,6 +27,7 @@ import (
 	"testing/synctest"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/devtest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -36,6 +37,7 @@ func TestGuide(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	checkLockMovesAfterFence(t)
 	checkPartitionCancelsWork(t)
 	main()
 	ctx := t.Context()

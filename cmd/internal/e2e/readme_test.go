@@ -10,8 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/escape"
 )
 
 // page is a document with code that readers copy.
@@ -38,58 +37,53 @@ func (p page) code(t *testing.T, below, language string) string {
 	return block + "\n"
 }
 
-// build builds a program in a module of its own, as the README says, with a clone of this module beside it.
-func build(t *testing.T, program string) string {
+// freshClone copies the sources to a directory lock_gulmd.
+func freshClone(t *testing.T) string {
 	t.Helper()
-	clone, err := filepath.Abs(root)
-	if err != nil {
+	clone := filepath.Join(t.TempDir(), "lock_gulmd")
+	if err := errors.Join(listSources(), os.Mkdir(clone, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	folder := filepath.Join(dir, "program")
-	err = errors.Join(os.Symlink(clone, filepath.Join(dir, "lock_gulmd")), os.Mkdir(folder, 0o700), os.WriteFile(filepath.Join(folder, "main.go"), []byte(program), 0o600))
-	if err != nil {
-		t.Fatal(err)
-	}
-	commands := readPage(t, "README.md").code(t, "\nThe module has no public address yet.", "")
-	cmd := exec.Command("sh", "-exc", "go mod init example.com/program\n"+commands+"go build -o program .")
-	cmd.Dir = folder
-	// All that it needs is in the module cache.
-	cmd.Env = append(os.Environ(), "GOPROXY=off", "GOSUMDB=off")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return filepath.Join(folder, "program")
+	paste(t, root, "cp -R go.mod go.sum ccs client cmd fence proto server "+escape.ShellWord(clone))
+	return clone
 }
 
-// TestReadme: the README's command and its program of fewer than ten lines do the job, as they are.
+// paste runs commands in a directory, and returns their output.
+func paste(t *testing.T, dir, commands string) string {
+	t.Helper()
+	cmd := exec.Command("sh", "-ec", commands)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "GOPROXY=off", "GOSUMDB=off") // all that it needs is in the module cache
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", commands, err, out)
+	}
+	return string(out)
+}
+
+// TestReadme runs the README's commands and its program of fewer than ten lines, as they are, in a copy of the sources.
 func TestReadme(t *testing.T) {
-	readme := readPage(t, "README.md")
+	readme, clone := readPage(t, "README.md"), freshClone(t)
+	expect := func(output, want string) {
+		t.Helper()
+		if !strings.Contains(output, want) {
+			t.Errorf("no %q in:\n%s", want, output)
+		}
+	}
+	runProgram := func(program string) string {
+		dir, err := os.MkdirTemp(filepath.Dir(clone), "program")
+		if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		return paste(t, dir, readme.code(t, "\nThe module has no public address yet.", ""))
+	}
+
+	expect(paste(t, clone, readme.code(t, "In a clone of this repository:", "")), "All is well")
+	expect(paste(t, clone, readme.code(t, "\n## Run a job on one machine only\n", "")), "backup with token 1\n")
 	program := readme.code(t, "\n## Locks from your program\n", "go")
 	if lines := strings.Count(strings.ReplaceAll(program, "\n\n", "\n"), "\n"); lines >= 10 {
 		t.Errorf("the program has %d lines", lines)
 	}
-
-	c := newCluster(t, localcluster.Config{Servers: []string{"lk1"}, Nodes: []string{"n1"}})
-	c.StartServers()
-	c.StartNode("n1")
-	bin := t.TempDir()
-	done := filepath.Join(bin, "done")
-	if err := os.WriteFile(filepath.Join(bin, "rsync"), []byte("#!/bin/sh\necho $* with token $GULM_TOKEN >> "+done+"\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	c.Env = []string{"PATH=" + bin + ":" + binDir + ":" + os.Getenv("PATH")}
-	for i, command := range []string{readme.code(t, "\n## Run a job on one machine only\n", ""), build(t, program)} {
-		proctest.Start(t, c.Machine("n1").Command("sh", "-c", command)).Exits(0)
-		log, _ := os.ReadFile(done)
-		if strings.Count(string(log), "-a /data/ /backup with token ") != i+1 {
-			t.Errorf("%s: %s", command, log)
-		}
-	}
-
-	etcd := readPage(t, "deploy/docs/moving-from-etcd.md").code(t, "\nA program with one lock:\n", "go")
-	proctest.Start(t, c.Machine("n1").Command(build(t, etcd))).Exits(0)
-	if fenced := c.Fenced(); fenced != "" {
-		t.Errorf("fenced: %s", fenced)
-	}
+	expect(runProgram(program), "backup with token 1\n")
+	runProgram(readPage(t, "deploy/docs/moving-from-etcd.md").code(t, "\nA program with one lock:\n", "go"))
 }

@@ -1,4 +1,4 @@
-// Package localcluster runs a cluster of real processes on this host, for the demo, the benchmarks and tests.
+// Package localcluster runs a cluster of real processes on this host, for development, the demo, benchmarks and tests.
 //
 // New writes the configuration and starts nothing. A Machine is a name in nodes.ccs with an address, directories
 // and processes. Each cluster has a range of loopback addresses of its own, so that several can run at once. Every
@@ -43,6 +43,9 @@ const (
 type Config struct {
 	// Dir is an existing directory that the cluster fills. Close does not remove it.
 	Dir string
+	// Resume, if not nil, continues the cluster that has used Dir before, with the same machines and this Network. Its
+	// .ccs files, data and logs stay; bin/, cert/, pid/ and the nodes' run directories are replaced.
+	Resume *Network
 	// Name is the cluster's name; the default is "local".
 	Name string
 	// Servers are the lock servers in rank order; the default is lk1, lk2 and lk3.
@@ -112,10 +115,17 @@ func New(cfg Config) (*Cluster, error) {
 		cfg.Servers = Names("lk", 3)
 	}
 	c := &Cluster{Config: cfg, machines: map[string]*Machine{}, procs: map[string]*Process{}}
-	if c.network, err = reserveNetwork(); err != nil {
+	steps := []func() error{c.writeBin, c.createAuthority, c.WriteConfig}
+	if cfg.Resume == nil {
+		c.network, err = reserveNetwork()
+	} else {
+		c.network, err = resumeNetwork(*cfg.Resume)
+		steps = []func() error{c.removeVolatile, c.writeBin, c.createAuthority, c.addMachines}
+	}
+	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{c.writeBin, c.createAuthority, c.WriteConfig} {
+	for _, step := range steps {
 		if err := step(); err != nil {
 			c.Close()
 			return nil, fmt.Errorf("create a local cluster in %s: %w", c.Dir, err)
@@ -146,9 +156,21 @@ func (c *Cluster) Binary(name string) string {
 	return name
 }
 
+// removeVolatile removes what belongs to the processes of an earlier run. A lock server's run directory stays: it proves that the
+// log is complete, unless this host has rebooted.
+func (c *Cluster) removeVolatile() (err error) {
+	for _, sub := range []string{"bin", "cert", "pid"} {
+		err = errors.Join(err, os.RemoveAll(c.Path(sub)))
+	}
+	for _, name := range c.Nodes {
+		err = errors.Join(err, os.RemoveAll(c.Path("run", name)))
+	}
+	return err
+}
+
 func (c *Cluster) writeBin() error {
 	for _, sub := range []string{"bin", "etc", "log", "pid", "data", "membership", "run"} {
-		if err := os.Mkdir(c.Path(sub), 0o700); err != nil {
+		if err := os.MkdirAll(c.Path(sub), 0o700); err != nil {
 			return err
 		}
 	}
@@ -165,19 +187,27 @@ func (c *Cluster) writeBin() error {
 	return err
 }
 
-// WriteConfig writes the three .ccs files from Config, and adds the machines that are new in it.
-func (c *Cluster) WriteConfig() error {
-	var nodes strings.Builder
+func (c *Cluster) addMachines() error {
 	for _, name := range slices.Concat(c.Servers, c.Nodes) {
-		m, err := c.AddMachine(name)
-		if err != nil {
+		if _, err := c.AddMachine(name); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// WriteConfig writes the three .ccs files from Config, and adds the machines that are new in it.
+func (c *Cluster) WriteConfig() error {
+	if err := c.addMachines(); err != nil {
+		return err
+	}
+	var nodes strings.Builder
+	for _, name := range slices.Concat(c.Servers, c.Nodes) {
 		methods := "power { switch { } }"
 		if c.Methods != nil {
 			methods = c.Methods(name)
 		}
-		fmt.Fprintf(&nodes, "  %s { ip_interfaces { lo = %q } fence { %s } }\n", name, m.IP, methods)
+		fmt.Fprintf(&nodes, "  %s { ip_interfaces { lo = %q } fence { %s } }\n", name, c.Machine(name).IP, methods)
 	}
 	devices := cmp.Or(c.Devices, fmt.Sprintf("switch { agent = %q action = \"off\" pidfile_dir = %q }", AgentBinary, c.Path("pid")))
 

@@ -16,6 +16,8 @@ const (
 	ports     = 12000
 	// hostsPerBlock is how many machines share the third number of their addresses.
 	hostsPerBlock = 250
+
+	claimPrefix = "@lock_gulmd/localcluster/"
 )
 
 // network is the addresses of one cluster. All its servers use the same ports.
@@ -23,7 +25,7 @@ type network struct {
 	prefix           string // the first two numbers of every address
 	core, raft, http int
 	// claim is an abstract Unix socket that is named after prefix. It keeps other clusters out of the range, and
-	// vanishes with this process.
+	// vanishes with this process. It is nil if the range is shared.
 	claim net.Listener
 }
 
@@ -32,7 +34,7 @@ func reserveNetwork() (*network, error) {
 	var err error
 	for _, i := range rand.Perm(ranges) {
 		n := &network{prefix: fmt.Sprint("127.", firstRange+i)}
-		if n.claim, err = net.Listen("unix", "@lock_gulmd/localcluster/"+n.prefix); err != nil {
+		if n.claim, err = net.Listen("unix", claimPrefix+n.prefix); err != nil {
 			continue
 		}
 		n.core = firstPort + rand.IntN(ports)
@@ -43,6 +45,30 @@ func reserveNetwork() (*network, error) {
 		n.release()
 	}
 	return nil, fmt.Errorf("no free range of loopback addresses: %w", err)
+}
+
+// Network is where a cluster listens.
+type Network struct {
+	// Prefix is the first two numbers of every address.
+	Prefix string `json:"prefix"`
+	// Port is the first of three.
+	Port int `json:"port"`
+}
+
+// Network returns the value for Config.Resume.
+func (c *Cluster) Network() Network { return Network{c.network.prefix, c.network.core} }
+
+// resumeNetwork returns the addresses of an earlier cluster. Another one may have the range by now, but hardly the ports too.
+func resumeNetwork(at Network) (*network, error) {
+	n := &network{prefix: at.Prefix, core: at.Port, raft: at.Port + 1, http: at.Port + 2}
+	if !net.ParseIP(n.ip(0)).IsLoopback() || at.Port < firstPort || at.Port >= firstPort+ports {
+		return nil, fmt.Errorf("prefix %q with port %d is no address of a local cluster", at.Prefix, at.Port)
+	}
+	if err := n.checkPorts(); err != nil {
+		return nil, err
+	}
+	n.claim, _ = net.Listen("unix", claimPrefix+n.prefix)
+	return n, nil
 }
 
 // checkPorts tries one address: in a reserved range only a listener on all addresses can be in the way.
@@ -64,6 +90,10 @@ func (n *network) ip(i int) string {
 	return fmt.Sprintf("%s.%d.%d", n.prefix, i/hostsPerBlock, i%hostsPerBlock+1)
 }
 
-func (n *network) release() { _ = n.claim.Close() } // fails only if it is closed already
+func (n *network) release() {
+	if n.claim != nil {
+		_ = n.claim.Close() // fails only if it is closed already
+	}
+}
 
 func hostPort(ip string, port int) string { return net.JoinHostPort(ip, strconv.Itoa(port)) }

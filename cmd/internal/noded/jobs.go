@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -61,7 +62,7 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		j.Become()
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
-	noCgroup, err := p.jobs.Add(j, logins, lease.Kill, text.Clip(req.GetNoCgroup(), maxJobText))
+	noCgroup, err := p.jobs.Add(j, logins, lease.Kill, cmp.Or(p.noCgroup, text.Clip(req.GetNoCgroup(), maxJobText)))
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the job: %v", err)
 	}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
@@ -55,6 +56,10 @@ func Main(args []string, stdout, stderr io.Writer) int {
 
 // MainWith is Main for the binary gulm_noded. It calls protect before the daemon starts anything; see reclaim.Protect.
 func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
+	return start(protect, "", args, stdout, stderr)
+}
+
+func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdout, stderr io.Writer) int {
 	flags := pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	addFlags(flags)
@@ -88,6 +93,7 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 	if !isWanted() {
 		return ExitOK
 	}
+	s.simulatedBoot = simulatedBoot
 	l.Log(log)
 	protect(log)
 	slog.SetDefault(log) // for what the client library says about certificates
@@ -177,6 +183,9 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 		d.closeDLM()
 		return nil, err
 	}
+	if s.simulatedBoot != "" {
+		d.programs.noCgroup = jobtree.CgroupsOff
+	}
 	d.forwarder.programs, d.forwarder.feedsIdle = d.programs, s.WatchdogFeedIdle && s.Watchdog != ""
 	return d, nil
 }
@@ -198,6 +207,9 @@ func (d *nodeDaemon) config() client.Config {
 	}
 	if d.forwarder.feedsIdle {
 		cfg.Holds = d.holds
+	}
+	if s.simulatedBoot != "" {
+		cfg.BootID, cfg.Machine, cfg.Container = s.simulatedBoot, s.Name, new(bool)
 	}
 	return cfg
 }

@@ -113,6 +113,8 @@ type programs struct {
 	kernel  kernel
 	log     *slog.Logger
 	jobs    *jobtree.Registry
+	// noCgroup says why no job gets a cgroup, "" if they do.
+	noCgroup string
 
 	ctx      context.Context
 	cancel   context.CancelFunc

@@ -58,6 +58,9 @@ type Settings struct {
 	LogFormat    string
 	// Sockets are further sockets, each for one lockspace.
 	Sockets []SocketSettings
+
+	// simulatedBoot is the boot ID of a simulated machine, "" on a real one. See MainSimulated.
+	simulatedBoot string
 }
 
 // SocketSettings are a table [[socket]] in the settings file.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"
 )
@@ -35,6 +36,9 @@ func (h trackingHandler) Handle(_ context.Context, r slog.Record) error {
 	}
 	line := r.Message
 	for attr := range r.Attrs {
+		if attr.Value.String() == jobtree.CgroupsOff {
+			return nil
+		}
 		line += ": " + attr.Value.String()
 	}
 	_, err := fmt.Fprintln(h.stderr, "gulm_tool: warning:", escape.Line(line))

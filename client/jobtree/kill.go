@@ -1,0 +1,53 @@
+package jobtree
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"lock_gulmd/proto/smallfile"
+)
+
+// CgroupsOff is the reason that the node daemon of a development cluster gives for a job without a cgroup. It is no fault.
+const CgroupsOff = "a development cluster creates no cgroups"
+
+const (
+	killPause = 5 * time.Millisecond
+	// killLimit is how long killed processes may take to exit.
+	killLimit = 10 * time.Second
+)
+
+// Kill kills the processes that keep the lock, and waits until they have exited.
+func (j *Job) Kill() error {
+	for began := time.Now(); ; time.Sleep(killPause) {
+		j.Signal(syscall.SIGKILL)
+		keepers, done := j.Keepers()
+		if done {
+			return nil
+		}
+		if time.Since(began) > killLimit {
+			return fmt.Errorf("processes of a job survive SIGKILL: %v", keepers)
+		}
+	}
+}
+
+// KillAll is Job.Kill for the jobs in the directory of a Registry whose process has exited. The directory may be missing.
+func KillAll(dir string) error {
+	files, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, f := range files {
+		var r record
+		// A file that was being written has no ID, or not the one of its name.
+		if data, unread := smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text); unread == nil && json.Unmarshal(data, &r) == nil && r.ID == f.Name() {
+			err = errors.Join(err, r.Kill())
+		}
+	}
+	return err
+}

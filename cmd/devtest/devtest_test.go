@@ -1,0 +1,91 @@
+package devtest_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/devtest"
+	"lock_gulmd/cmd/proctest"
+)
+
+func join(ctx context.Context, t *testing.T, on *devtest.Node) *client.Lockspace {
+	t.Helper()
+	node, err := client.Dial(ctx, on.Config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = node.Close() })
+	space, err := node.Join(ctx, "billing", client.JoinOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return space
+}
+
+func TestFail_LockMovesAfterTheFence(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
+	defer cancel()
+	cluster := devtest.Start(t, devtest.Options{Servers: 3, Nodes: 2})
+	n1, other := cluster.Node("n1"), join(ctx, t, cluster.Node("n2"))
+	first, err := join(ctx, t, n1).Lock(ctx, "invoices", client.EX)
+	if err != nil {
+		t.Fatal(err)
+	}
+	work := first.Context()
+	if _, err := other.TryLock(ctx, "invoices", client.EX); !errors.Is(err, client.ErrTryFailed) {
+		t.Fatalf("a second holder: %v", err)
+	}
+
+	n1.Fail()
+	second, err := other.Lock(ctx, "invoices", client.EX)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first.Valid() == nil || second.Token() <= first.Token() {
+		t.Errorf("tokens %d and %d, and the first lock says %v", first.Token(), second.Token(), first.Valid())
+	}
+	if <-work.Done(); !errors.Is(context.Cause(work), client.ErrLost) {
+		t.Errorf("the work ended with %v", context.Cause(work))
+	}
+
+	n1.Restart()
+	again := join(ctx, t, n1)
+	if _, err := again.TryLock(ctx, "invoices", client.EX); !errors.Is(err, client.ErrTryFailed) {
+		t.Errorf("the lock of n2, after the restart: %v", err)
+	}
+	if _, err := again.TryLock(ctx, "orders", client.EX); err != nil {
+		t.Errorf("a free lock, after the restart: %v", err)
+	}
+}
+
+func TestRestart_NodeWithoutLocks(t *testing.T) {
+	t.Parallel()
+	node := devtest.Start(t, devtest.Options{}).Node("n1")
+	node.Fail()
+	node.Restart()
+	join(t.Context(), t, node)
+}
+
+func TestStart_ClustersAreSeparateAndRemoved(t *testing.T) {
+	t.Parallel()
+	var sockets []string
+	t.Run("two", func(t *testing.T) {
+		for range 2 {
+			node := devtest.Start(t, devtest.Options{}).Node("n1")
+			if _, err := join(t.Context(), t, node).TryLock(t.Context(), "invoices", client.EX); err != nil {
+				t.Fatal(err)
+			}
+			sockets = append(sockets, node.Config().Socket)
+		}
+	})
+	for _, socket := range sockets {
+		if _, err := os.Stat(filepath.Dir(socket)); err == nil {
+			t.Errorf("the directory of %s is left", socket)
+		}
+	}
+}

@@ -122,7 +122,7 @@ type claim struct {
 	name       uint8
 	held, want mode
 	try        bool
-	former     bool // the request is that of an earlier daemon, so its result reaches nobody
+	former     bool // the request is that of an earlier daemon, so its result reaches no one
 }
 
 func (c claim) exists() bool { return c.held != none || c.want != none }

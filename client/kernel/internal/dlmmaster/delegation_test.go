@@ -219,7 +219,7 @@ func TestDelegation_Failure(t *testing.T) {
 	})
 }
 
-// TestDelegation_Limit: local locks count for max_locks, but for the allowance, and a report is not refused.
+// TestDelegation_Limit: local locks count for max_locks beyond the allowance, and a report is not refused.
 func TestDelegation_Limit(t *testing.T) {
 	const limit = 1280
 	runWith(t, fmt.Sprint("max_locks = ", limit), func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

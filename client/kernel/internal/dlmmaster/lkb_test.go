@@ -284,6 +284,9 @@ func (l *lkb) takeReply(m *message) {
 	case m.result == notGranted:
 		l.complete(m.result)
 	case !l.ended:
+		if l.internal&isUserLock != 0 && l.granted == none {
+			l.t.Errorf("%q: result %d without a mode, after which Linux lets no program unlock it", l.name, m.result)
+		}
 		l.queue, l.requested = isGranted, none
 		l.complete(m.result)
 	}

@@ -209,12 +209,18 @@ func (k *kernelLock) stopWaiting() {
 	}
 }
 
+// needsGrant reports whether a recovery has erased the mode of a program's lock. The kernel would take any other result for the end of the
+// lock, and keep it where the program cannot unlock it.
+func (k *kernelLock) needsGrant() bool {
+	return k.newest.internal&isUserLock != 0 && k.newest.granted == noMode && k.mode != client.NL
+}
+
 // cancel withdraws a request. The result granted says that it is too late for that. The kernel also sends it for a granted lock
 // that becomes an orphan.
 func (s *Space) cancel(k *kernelLock, m *message) {
 	switch i := k.awaited(); {
 	case i < 0 && k.grantedAtOnce && m.requested != noMode: // a reply could be taken for that to a later cancel
-	case i < 0, k.marks&lowered != 0 && k.tasks[i].answer == grant: // there is no mode to go back to
+	case i < 0, (k.marks&lowered != 0 || k.needsGrant()) && k.tasks[i].answer == grant: // there is no mode to go back to
 		s.tell(k, cancelReply, granted)
 	case i == 0:
 		k.canceling = true

@@ -183,6 +183,32 @@ func TestRestart_Overlaps(t *testing.T) {
 	})
 }
 
+// TestRestart_ForgottenModeOfProgram: a program's conversion is canceled only if the kernel still knows the mode. Otherwise it goes on.
+func TestRestart_ForgottenModeOfProgram(t *testing.T) {
+	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for _, cancelIsLost := range []bool{false, true} {
+			x := a.lockFor(7, "c", client.PR, 0)
+			x.want(granted, client.PR)
+			y := b.holdIn("c", client.PR)
+			a.losing(func() {
+				if x.convert(client.CW, 0); cancelIsLost {
+					x.cancel()
+				}
+			})
+			x.cancel()
+			if a.linux == linux612 {
+				x.wantNoResult()
+				y.release()
+				x.want(granted, client.CW)
+			} else {
+				x.want(canceled, client.PR)
+				y.release()
+			}
+			x.release()
+		}
+	})
+}
+
 // TestRestart_ForgottenMode: a lock whose mode the kernel has forgotten can be canceled across a restart, and is not demoted.
 func TestRestart_ForgottenMode(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

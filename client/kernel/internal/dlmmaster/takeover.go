@@ -221,7 +221,7 @@ func (s *Space) recall(t *told) *kernelLock {
 		marks, k.demoted = markOf(k.mode)|lowered, true
 	}
 	if t.queue == isConverting && t.flags&flagCancel != 0 && marks&lowered == 0 {
-		s.canceled[k] = k.noted&(wasPR|wasCW) == 0 // else an earlier process may have answered it
+		s.canceled[k] = k.noted&(wasPR|wasCW) == 0 && !k.needsGrant() // else an earlier process may have answered it
 	}
 	s.mark(k, marks)
 	k.tasks = s.recallTasks(k, t)

@@ -69,7 +69,7 @@ func Convert(data []byte, resolve func(host string) (string, error)) (files map[
 	decoder := xml.NewDecoder(bytes.NewReader(data))
 	decoder.CharsetReader = readCharset
 	if err := decoder.Decode(&c.conf); errors.Is(err, io.EOF) {
-		return nil, nil, fmt.Errorf("not a %s: it has no XML; for a corosync.conf, write the three files by hand", ClusterConf)
+		return nil, nil, fmt.Errorf("not a %s: it has no XML; for a corosync.conf, use gulm_tool init CLUSTER --corosync FILE", ClusterConf)
 	} else if err != nil {
 		return nil, nil, fmt.Errorf("not a %s: %w", ClusterConf, err)
 	}

@@ -127,10 +127,7 @@ func (l *loader) readParams(s *section, agent string) []Param {
 	before := make(map[string]item, len(s.items))
 	for _, it := range s.items {
 		name := it.key
-		base := secretFileKey(it.key)
-		if foldKey(it.key) == ownFile[agentName(agent)] {
-			base = ""
-		}
+		base := SecretOfFile(agent, it.key)
 		if base != "" {
 			name = base
 		}

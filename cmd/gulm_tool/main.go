@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/gulm_tool/internal/config"
 	"lock_gulmd/cmd/gulm_tool/internal/dev"
+	"lock_gulmd/cmd/gulm_tool/internal/join"
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
 	"lock_gulmd/cmd/internal/devcluster"
@@ -46,6 +47,7 @@ type section struct {
 // initialization cycle.
 func sections() []section {
 	return []section{
+		{"Setup", builders{config.InitCommand, join.Command}},
 		{"Monitoring", builders{
 			statusCommand, topCommand, eventsCommand, nodelistCommand, nodeinfoCommand, locks.Command, lockspacesCommand,
 			journalsCommand, timeouts.Command, reportCommand,

@@ -77,7 +77,7 @@ var (
 	commandEnd   = regexp.MustCompile(`[;,)"\n` + "`" + `]|[.:](\s|$)`)
 	formatVerb   = regexp.MustCompile(`%(\[\d\])?[sqvd]|\{\{.*?\}\}|\{\w+\}`)
 	// argument tells arguments from the words of a sentence that continues after a command.
-	argument = regexp.MustCompile(`^([A-Z][A-Z/]+|<[a-z]+>|\S*[/\d]\S*|ca)$`)
+	argument = regexp.MustCompile(`^([A-Z][A-Z/]+|<[a-z]+>|\S*[/\d]\S*|ca|-)$`)
 	// requiredFlag is a flag outside brackets in a command's usage line, or a choice of flags in braces.
 	requiredFlag = regexp.MustCompile(`\[[^]]*\]|\{[^}]*\}|--[a-z-]+`)
 )

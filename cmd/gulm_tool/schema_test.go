@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/gulm_tool/internal/config"
+	"lock_gulmd/cmd/gulm_tool/internal/join"
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
 	"lock_gulmd/cmd/internal/tool"
@@ -38,6 +39,7 @@ var outputs = []struct {
 	{"ack", tool.Acknowledgement{}, "ack --yes fs01"},
 	{"cert init", cert.JSON{}, "cert --dir CA init farm7"},
 	{"cert issue", cert.JSON{}, "cert --dir CA issue node/fs01"},
+	{"cert bundle", cert.JSON{}, "cert --dir CA bundle fs01"},
 	{"cert renew", cert.JSON{}, "cert --dir CA renew node/fs01"},
 	{"cert revoke", cert.JSON{}, "cert --dir CA revoke node/fs01"},
 	{"cert show", cert.JSON{}, "cert --dir CA show"},
@@ -56,6 +58,8 @@ var outputs = []struct {
 	{"fence resume", pausedJSON{}, "fence resume --yes"},
 	{"fence show", ledgerJSON{}, "fence show fs01"},
 	{"found", foundedJSON{}, "found --former farm7"},
+	{"init", config.InitJSON{}, "init solo --device me agent=fence_manual lk1 192.0.2.1 --fence me"},
+	{"join", join.JSON{}, "join solo/lk1.bundle --root image --name lk1 --no-services"},
 	{"journals", journalsJSON{}, "journals"},
 	{"locks", locks.JSON{}, "locks"},
 	{"lockspaces", lockspacesJSON{}, "lockspaces"},
@@ -174,6 +178,7 @@ func TestJSON_everyCommand(t *testing.T) {
 	if err := os.WriteFile("cluster.conf", []byte(rhel4), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	emptyImage(t, "image")
 	var known []string
 	for _, o := range outputs {
 		known = append(known, o.command)

@@ -16,6 +16,11 @@ const maxAnswer = 4096
 // AskLine asks the operator a question and returns the answer, "" if stdin is at its end. What follows the
 // line is left for the next question.
 func AskLine(stdin io.Reader, w io.Writer, question string) (string, error) {
+	line, err := ask(stdin, w, question)
+	return strings.TrimSpace(line), err
+}
+
+func ask(stdin io.Reader, w io.Writer, question string) (string, error) {
 	fmt.Fprint(w, question)
 	line, err := readLine(stdin)
 	if err != nil {
@@ -26,13 +31,17 @@ func AskLine(stdin io.Reader, w io.Writer, question string) (string, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", fmt.Errorf("read the answer: %w", err)
 	}
-	return strings.TrimSpace(line), nil
+	return line, nil
 }
 
-// AskSecret does the same, and a terminal does not show what is typed.
+// AskSecret does the same, and a terminal does not show what is typed. Spaces are part of the answer.
 func AskSecret(stdin io.Reader, w io.Writer, question string) (string, error) {
 	defer hideTyping(stdin, w)()
-	return AskLine(stdin, w, question)
+	line, err := ask(stdin, w, question)
+	if len(line) >= maxAnswer {
+		return "", Usage("the answer has %d bytes or more", maxAnswer)
+	}
+	return strings.TrimSuffix(line, "\r"), err
 }
 
 // readLine returns the bytes up to the next line feed, and reads none after it.

@@ -10,8 +10,20 @@ import (
 func TestAskLine(t *testing.T) {
 	stdin := strings.NewReader("secret\n yes \nlast")
 	for _, want := range []string{"secret", "yes", "last", ""} {
+		if got, err := AskLine(stdin, io.Discard, "? "); got != want || err != nil {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+}
+
+func TestAskSecret_KeepsSpaces(t *testing.T) {
+	stdin := strings.NewReader(" a b \r\nlast\n" + strings.Repeat("x", maxAnswer+1))
+	for _, want := range []string{" a b ", "last"} {
 		if got, err := AskSecret(stdin, io.Discard, "? "); got != want || err != nil {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
+	}
+	if _, err := AskSecret(stdin, io.Discard, "? "); err == nil {
+		t.Error("a secret was cut off without an error")
 	}
 }

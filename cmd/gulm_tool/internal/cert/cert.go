@@ -31,6 +31,7 @@ type certOptions struct {
 	days    int
 	replace bool
 	force   bool
+	all     bool
 }
 
 // Command builds "gulm_tool cert".
@@ -48,11 +49,14 @@ cluster's certificate authority (CA) is a directory on a host of your choice:
   issued.pem  all certificates issued so far
 
 A certificate is named ROLE/NAME: server/lk1 and node/fs01 for hosts, admin/anna and
-observer/monitor for users and scripts. These commands do not contact a lock server.`,
+observer/monitor for users and scripts. These commands do not contact a lock server.
+
+If the directory also has the configuration, as after "gulm_tool init", or any bundle, each command
+updates the bundles NAME.bundle, which "gulm_tool join" installs.`,
 	}
 	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".", "CA directory `DIR`")
 	return tool.Group(cmd, env, []func(*tool.Env) *cobra.Command{
-		o.initCommand, o.issueCommand, o.renewCommand, o.revokeCommand, o.showCommand,
+		o.initCommand, o.issueCommand, o.renewCommand, o.revokeCommand, o.bundleCommand, o.showCommand,
 	})
 }
 
@@ -101,23 +105,46 @@ func (o *certOptions) renewCommand(env *tool.Env) *cobra.Command {
 		Use:     "renew [ROLE/NAME...]",
 		Example: "  gulm_tool cert renew node/fs01",
 		Short:   "Renew certificates, or the CA",
-		Long: `Issues new certificates for the existing keys. Copy each one, for example node-fs01.pem, over the
-old file on its host. New connections use it without a restart. Without arguments, renews every
-certificate that expires within 30 days or was signed by a previous CA.
+		Long: `Issues new certificates for the existing keys. Install the updated bundles with "gulm_tool join", or
+copy each certificate, for example node-fs01.pem, over the old file on its host. New connections use
+it without a restart. Without arguments, renews every certificate that expires within 30 days or was
+signed by a previous CA; with --all, every one that is not revoked.
 
 "cert renew ca" rotates the CA; ca.pem then contains both CAs. First copy it to every host, then
 renew and distribute the certificates, and finally remove the previous CA with "cert revoke ca".`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return o.change(env, func(f *caFolder) (*certResult, error) {
+				if o.all && len(args) > 0 {
+					return nil, tool.Usage("give --all or names, not both")
+				}
 				if len(args) == 1 && args[0] == caName {
 					return f.renewCA(o.valid(caDays))
 				}
-				return f.renew(args, o.valid(certDays))
+				return f.renew(args, o.valid(certDays), o.all)
 			})
 		},
 	}
 	o.addDays(cmd, fmt.Sprintf("default %d, of a CA %d", certDays, caDays))
+	cmd.Flags().BoolVar(&o.all, "all", false, "renew every certificate, regardless of its expiry date")
 	return cmd
+}
+
+func (o *certOptions) bundleCommand(env *tool.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "bundle [NAME...]",
+		Example: "  gulm_tool cert bundle fs04",
+		Short:   "Write the bundles of machines",
+		Long: `Writes NAME.bundle, the file that "gulm_tool join" installs, from the certificates and the
+configuration in the CA directory. A named machine gets the certificates that it lacks. Without
+arguments, covers every machine that has a certificate.
+
+Other commands keep the bundles current. Use this one after editing the .ccs files of a cluster that
+has not started yet, or for a cluster that was set up manually. Without the .ccs files in the
+directory, a bundle only renews credentials.`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			return o.change(env, func(f *caFolder) (*certResult, error) { return f.bundle(args) })
+		},
+	}
 }
 
 func (o *certOptions) revokeCommand(env *tool.Env) *cobra.Command {
@@ -172,13 +199,17 @@ func (o *certOptions) change(env *tool.Env, run func(*caFolder) (*certResult, er
 	if o.days < 0 || o.days > 36500 {
 		return tool.Usage("--days %d: choose 1 to 36500", o.days)
 	}
-	unlock, err := lockFolder(o.dir)
+	unlock, err := LockDirectory(o.dir)
 	if err != nil {
 		return certFault(err)
 	}
 	defer unlock()
 
-	result, err := run(&caFolder{dir: o.dir})
+	f := &caFolder{dir: o.dir}
+	result, err := run(f)
+	if err == nil && f.ca != nil && result.bundles == nil && f.keepsBundles() {
+		result.bundles, err = f.updateBundles()
+	}
 	if err != nil {
 		return certFault(err)
 	}

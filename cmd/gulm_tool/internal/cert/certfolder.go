@@ -1,6 +1,7 @@
 package cert
 
 import (
+	"crypto"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -26,15 +27,15 @@ const (
 	issuedFile = "issued.pem"
 )
 
-// caFolder is the folder of a CA. Its methods need the lock of lockFolder.
+// caFolder is the folder of a CA. Its methods need the lock of LockDirectory.
 type caFolder struct {
 	dir    string
 	ca     *authority.Authority
 	issued []*x509.Certificate // in the order in which they were issued
 }
 
-// lockFolder waits until no other command changes the folder. unlock ends that.
-func lockFolder(dir string) (unlock func(), err error) {
+// LockDirectory waits until no other command changes a directory. unlock ends that.
+func LockDirectory(dir string) (unlock func(), err error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
@@ -140,6 +141,20 @@ func (f *caFolder) record(certs ...*x509.Certificate) error {
 	return tool.WriteFile(f.path(issuedFile), text, tool.PublicMode)
 }
 
+// sign returns a new certificate. "gulm_tool join" orders those of one name by their start, which has whole seconds, so
+// where there are bundles no two may be signed in the same second.
+func (f *caFolder) sign(id identity.ID, key crypto.PublicKey, valid time.Duration) (*x509.Certificate, error) {
+	cert, err := f.ca.Issue(id, key, valid)
+	tied := func(old *x509.Certificate) bool {
+		return old.Subject.CommonName == id.String() && old.NotBefore.Equal(cert.NotBefore)
+	}
+	if err != nil || !slices.ContainsFunc(f.issued, tied) || !f.keepsBundles() {
+		return cert, err
+	}
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+	return f.ca.Issue(id, key, valid)
+}
+
 // certPath returns the file of a certificate or its key.
 func (f *caFolder) certPath(id identity.ID, ending string) string {
 	return f.path(strings.ReplaceAll(id.String(), "/", "-") + ending)
@@ -177,6 +192,11 @@ func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*cer
 		}
 	}
 
+	return f.issueKeys(ids, valid)
+}
+
+// issueKeys writes certificates with new keys, over any that exist.
+func (f *caFolder) issueKeys(ids []identity.ID, valid time.Duration) (*certResult, error) {
 	r := &certResult{}
 	for _, id := range ids {
 		key, err := authority.NewKey()
@@ -187,7 +207,7 @@ func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*cer
 		if err != nil {
 			return nil, err
 		}
-		cert, err := f.ca.Issue(id, key.Public(), valid)
+		cert, err := f.sign(id, key.Public(), valid)
 		if err != nil {
 			return nil, err
 		}
@@ -208,8 +228,10 @@ func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*cer
 // newest returns the newest certificate of each name, sorted.
 func (f *caFolder) newest() []*x509.Certificate {
 	var out []*x509.Certificate
+	seen := map[string]bool{}
 	for _, cert := range slices.Backward(f.issued) {
-		if !slices.ContainsFunc(out, func(other *x509.Certificate) bool { return other.Subject.CommonName == cert.Subject.CommonName }) {
+		if !seen[cert.Subject.CommonName] {
+			seen[cert.Subject.CommonName] = true
 			out = append(out, cert)
 		}
 	}
@@ -224,7 +246,7 @@ func (f *caFolder) isRevoked(cert *x509.Certificate) (bool, error) {
 }
 
 // renew writes new certificates for the same keys; without names, for those that need it.
-func (f *caFolder) renew(args []string, valid time.Duration) (*certResult, error) {
+func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certResult, error) {
 	if err := f.load(); err != nil {
 		return nil, err
 	}
@@ -240,7 +262,7 @@ func (f *caFolder) renew(args []string, valid time.Duration) (*certResult, error
 			return nil, err
 		}
 		at := slices.IndexFunc(ids, func(id identity.ID) bool { return id.String() == cert.Subject.CommonName })
-		needed := !revoked && (time.Until(cert.NotAfter) < identity.WarnBefore || cert.CheckSignatureFrom(f.ca.Newest()) != nil)
+		needed := !revoked && (all || time.Until(cert.NotAfter) < identity.WarnBefore || cert.CheckSignatureFrom(f.ca.Newest()) != nil)
 		switch {
 		case at >= 0 && revoked:
 			return nil, &tool.Advised{Err: fmt.Errorf("the certificate of %s is revoked, and its key with it", ids[at]), Advice: "gulm_tool cert issue --replace " + ids[at].String()}
@@ -262,7 +284,7 @@ func (f *caFolder) renew(args []string, valid time.Duration) (*certResult, error
 		}
 	}
 	if len(r.certs) > 0 {
-		r.notes = append(r.notes, "copy each to its machine, over the old one: no restart is needed")
+		r.byHand = "copy each to its machine, over the old one: no restart is needed"
 	}
 	return r, nil
 }
@@ -272,7 +294,7 @@ func (f *caFolder) renewOne(r *certResult, old *x509.Certificate, valid time.Dur
 	if err != nil {
 		return err
 	}
-	cert, err := f.ca.Issue(id, old.PublicKey, valid)
+	cert, err := f.sign(id, old.PublicKey, valid)
 	if err != nil {
 		return err
 	}

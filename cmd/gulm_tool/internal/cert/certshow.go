@@ -48,13 +48,17 @@ type certResult struct {
 	none string
 	// notes are the next steps.
 	notes []string
+	// byHand is the next step if no bundle was written.
+	byHand string
+	// bundles are to be installed.
+	bundles Bundles
 }
 
 func (r *certResult) print(env *tool.Env) error {
 	if env.JSON {
-		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...)})
+		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...), r.bundles})
 	}
-	if len(r.certs) == 0 {
+	if len(r.certs)+len(r.bundles) == 0 {
 		fmt.Fprintln(env.Stdout, r.none)
 	}
 	for _, c := range r.certs {
@@ -68,12 +72,15 @@ func (r *certResult) print(env *tool.Env) error {
 		}
 		fmt.Fprintf(env.Stdout, "%s: %s, in %s\n", tool.Line(c.Name), text, tool.Line(files))
 	}
+	if r.byHand != "" && len(r.bundles) == 0 {
+		r.notes = append(r.notes, r.byHand)
+	}
 	for _, note := range r.notes {
 		if _, err := fmt.Fprintf(env.Stdout, "%s\n", tool.Line(note)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return r.bundles.Print(env.Stdout)
 }
 
 // readShown returns the certificates in files, and the content of all as a CA file.
@@ -121,7 +128,7 @@ func showCerts(env *tool.Env, dir string, files []string) error {
 		rows = append(rows, []string{tool.Line(c.Name), tool.Line(c.Cluster), c.Permits, tool.Date(c.EndsMs), strconv.Itoa(left), state})
 	}
 	if env.JSON {
-		return env.PrintJSON(JSON{all})
+		return env.PrintJSON(JSON{Certificates: all})
 	}
 	return tool.Table(env.Stdout, "", rows, "CLUSTER")
 }
@@ -129,4 +136,5 @@ func showCerts(env *tool.Env, dir string, files []string) error {
 // JSON is the object of all commands below "gulm_tool cert".
 type JSON struct {
 	Certificates []certJSON `json:"certificates"`
+	Bundles      Bundles    `json:"bundles,omitempty"`
 }

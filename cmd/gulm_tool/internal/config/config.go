@@ -1,5 +1,5 @@
 // Package config implements the commands of gulm_tool that read or change the cluster configuration:
-// config, node, convert, and server add, remove and move.
+// init, config, node, convert, and server add, remove and move.
 package config
 
 import (
@@ -29,6 +29,9 @@ func Command(env *tool.Env) *cobra.Command {
 last 20 versions. A server's local files define it only at the first start. To change it, run
 "config pull DIR", edit the files, and run "config apply DIR". To add a node or a lock server, use
 "gulm_tool node" or "gulm_tool server".
+
+A change made in the directory of the cluster's CA, or with --config naming it, also updates the
+files and bundles there. Files with edits that were not applied are kept as FILE.before-VERSION.
 
 Passwords are encrypted and appear as "sealed:...". Such a value can be applied again, but not read.`,
 	}

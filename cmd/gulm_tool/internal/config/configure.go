@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -28,6 +29,8 @@ type configurer struct {
 	yes     bool
 	// cure is the remedy for files with faults.
 	cure string
+	// added are the machines that the change adds, and that need a bundle.
+	added []cert.Machine
 
 	cluster *tool.Cluster
 }
@@ -129,24 +132,39 @@ func (c *configurer) apply(ctx context.Context, request *gulmv1.ConfigureRequest
 			return 0, err
 		}
 	}
+	return c.commit(ctx, request, changes)
+}
+
+// commit applies a confirmed request, updates the operator's directory and prints the result. changes is false if
+// at most comments differ.
+func (c *configurer) commit(ctx context.Context, request *gulmv1.ConfigureRequest, changes bool) (uint64, error) {
+	dir, err := c.openDirectory(ctx)
+	if err != nil {
+		return 0, err
+	}
 	request.DryRun = false
 	done, err := c.ask(ctx, request)
 	if err != nil {
 		return 0, err
 	}
-	applied := done.GetVersion() != request.GetBase()
-	if c.env.JSON {
-		return done.GetVersion(), c.env.PrintJSON(changesToJSON(done, applied))
+	version := done.GetVersion()
+	if version == request.GetBase() {
+		return version, c.report(done)
 	}
-	if !applied {
-		return done.GetVersion(), c.report(done)
+	if !c.env.JSON {
+		hint := ""
+		if !changes {
+			hint = ", and differs in comments only"
+		}
+		fmt.Fprintf(c.env.Stdout, "version %d is in force%s\n", version, hint)
 	}
-	hint := ""
-	if !changes {
-		hint = ", and differs in comments only"
+	bundles, err := c.updateDirectory(ctx, dir)
+	if !c.env.JSON {
+		return version, errors.Join(err, bundles.Print(c.env.Stdout))
 	}
-	_, err = fmt.Fprintf(c.env.Stdout, "version %d is in force%s\n", done.GetVersion(), hint)
-	return done.GetVersion(), err
+	out := changesToJSON(done, true)
+	out.Bundles = bundles
+	return version, errors.Join(err, c.env.PrintJSON(out))
 }
 
 // messages returns where texts for people go.
@@ -210,6 +228,8 @@ type ChangesJSON struct {
 	// Applied: the changes are made, and led to this version.
 	Applied bool         `json:"applied"`
 	Changes []changeJSON `json:"changes"`
+	// Bundles are those of added machines.
+	Bundles cert.Bundles `json:"bundles,omitempty"`
 }
 
 type changeJSON struct {

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,12 +23,23 @@ type machineArgs struct {
 	env    *tool.Env
 	flags  *pflag.FlagSet
 	fences []fenceArg
+	// first is the number of leading arguments that describe no machine.
+	first int
+	// noSecrets rejects passwords on the command line.
+	noSecrets bool
+
+	// nodes and devices are what parse has read so far. The next parameter goes to params, which belong to owner.
+	nodes   []ccs.Node
+	devices []ccs.Device
+	params  *[]ccs.Param
+	owner   string
 }
 
-// fenceArg is one --fence.
+// fenceArg is one --fence or --device.
 type fenceArg struct {
-	device string
-	after  int // number of the arguments before it that are no flags
+	device  string
+	after   int  // number of the arguments before it that are no flags
+	defines bool // it is --device
 }
 
 func (m *machineArgs) addFlags(cmd *cobra.Command) *cobra.Command {
@@ -38,7 +50,7 @@ func (m *machineArgs) addFlags(cmd *cobra.Command) *cobra.Command {
 
 // Set notes a --fence and its place among the other arguments.
 func (m *machineArgs) Set(device string) error {
-	m.fences = append(m.fences, fenceArg{device, m.flags.NArg()})
+	m.fences = append(m.fences, fenceArg{device: device, after: m.flags.NArg()})
 	return nil
 }
 
@@ -50,44 +62,69 @@ func (m *machineArgs) Type() string { return "DEVICE" }
 
 // parse returns the machines that the arguments describe. One without an address has no interface.
 func (m *machineArgs) parse(args []string) ([]ccs.Node, error) {
-	var nodes []ccs.Node
-	fences := m.fences
-	for i := 0; i <= len(args); i++ {
-		for ; len(fences) > 0 && fences[0].after == i; fences = fences[1:] {
-			if len(nodes) == 0 {
-				return nil, tool.Usage("--fence %s stands before the name of the machine", fences[0].device)
+	for i := m.first; i <= len(args); i++ {
+		for ; len(m.fences) > 0 && m.fences[0].after <= i; m.fences = m.fences[1:] {
+			if err := m.begin(m.fences[0]); err != nil {
+				return nil, err
 			}
-			addMethod(&nodes[len(nodes)-1], fences[0].device)
 		}
 		if i == len(args) {
 			break
 		}
-
-		key, value, isParam := strings.Cut(args[i], "=")
-		addr, err := netip.ParseAddr(args[i])
-		switch {
-		case err == nil && (len(nodes) == 0 || len(nodes[len(nodes)-1].Interfaces) > 0):
-			return nil, tool.Usage("%s stands where the name of a machine is expected", addr)
-		case err == nil:
-			nodes[len(nodes)-1].Interfaces = []ccs.Interface{{Addr: addr}}
-		case !isParam:
-			nodes = append(nodes, ccs.Node{Name: args[i]})
-		case len(nodes) == 0 || len(nodes[len(nodes)-1].Methods) == 0:
-			return nil, tool.Usage("%s does not follow --fence DEVICE", key+"=...") // the value may be a secret
-		default:
-			node := &nodes[len(nodes)-1]
-			use := &node.Methods[len(node.Methods)-1].Uses[0]
-			if value == fromInput {
-				if value, err = m.askParam(node.Name, use.Device, key); err != nil {
-					return nil, err
-				}
-			}
-			m.adviseOnOutlet(key, value)
-			use.Params = append(use.Params, ccs.Param{Key: key, Value: value})
+		if err := m.parseWord(args[i]); err != nil {
+			return nil, err
 		}
 	}
-	return nodes, nil
+	return m.nodes, nil
 }
+
+// begin starts the fence method or device that the next parameters belong to.
+func (m *machineArgs) begin(f fenceArg) error {
+	if f.defines {
+		m.devices = append(m.devices, ccs.Device{Name: f.device})
+		m.params, m.owner = &m.devices[len(m.devices)-1].Params, f.device
+		return nil
+	}
+	if len(m.nodes) == 0 {
+		return tool.Usage("--fence %s stands before the name of the machine", f.device)
+	}
+	node := &m.nodes[len(m.nodes)-1]
+	addMethod(node, f.device)
+	m.params, m.owner = &node.Methods[len(node.Methods)-1].Uses[0].Params, f.device+" for "+node.Name
+	return nil
+}
+
+// parseWord reads a name, an address or a parameter.
+func (m *machineArgs) parseWord(word string) error {
+	key, value, isParam := strings.Cut(word, "=")
+	addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(word, "["), "]"))
+	switch {
+	case err == nil && (len(m.nodes) == 0 || len(m.nodes[len(m.nodes)-1].Interfaces) > 0):
+		return tool.Usage("%s stands where the name of a machine is expected", addr)
+	case err == nil:
+		m.nodes[len(m.nodes)-1].Interfaces = []ccs.Interface{{Addr: addr}}
+		return nil
+	case !isParam:
+		m.nodes, m.params = append(m.nodes, ccs.Node{Name: word}), nil
+		return nil
+	case m.params == nil:
+		return tool.Usage("%s does not follow --fence DEVICE", key+"=...") // the value may be a secret
+	case !paramKey.MatchString(key):
+		return tool.Usage("%q is not the name of a parameter", key)
+	case value == fromInput:
+		if value, err = m.askParam(key); err != nil {
+			return err
+		}
+	case m.noSecrets && ccs.IsSecret(key, value):
+		return tool.Usage("%s is a secret, and other users can see the command line: write %[1]s=- to enter it, or %[1]s_file=FILE", key)
+	}
+	m.adviseOnOutlet(key, value)
+	*m.params = append(*m.params, ccs.Param{Key: key, Value: value})
+	return nil
+}
+
+// paramKey matches what a .ccs file takes for one key.
+var paramKey = regexp.MustCompile(`^[\w.-]+$`)
 
 // adviseOnOutlet warns of a leading zero, which means something else here than in nodes.ccs.
 func (m *machineArgs) adviseOnOutlet(key, value string) {
@@ -96,11 +133,11 @@ func (m *machineArgs) adviseOnOutlet(key, value string) {
 	}
 }
 
-// askParam lets the operator enter a parameter of a fence device for a machine.
-func (m *machineArgs) askParam(machine, device, key string) (string, error) {
-	value, err := tool.AskSecret(m.env.Stdin, m.env.Stderr, fmt.Sprintf("%s of %s for %s: ", key, device, machine))
+// askParam lets the operator enter a parameter of a fence device.
+func (m *machineArgs) askParam(key string) (string, error) {
+	value, err := tool.AskSecret(m.env.Stdin, m.env.Stderr, fmt.Sprintf("%s of %s: ", key, m.owner))
 	if err == nil && value == "" {
-		err = tool.Usage("no %s was entered for %s", key, machine)
+		err = tool.Usage("no %s was entered for %s", key, m.owner)
 	}
 	return value, err
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -32,9 +33,11 @@ func nodeAddCommand(env *tool.Env) *cobra.Command {
 		Use:     "add NAME ADDRESS",
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence bmc ip=192.0.2.124 passwd=-",
 		Short:   "Add a node",
-		Long: `Adds a node with its address and fence devices. It can log in immediately. Each --fence names a
-device from fence.ccs and is followed by this node's parameters. Several devices are tried in the
-order given.
+		Long: `Adds a node with its address and fence devices. Each --fence names a device from fence.ccs and is
+followed by this node's parameters. Several devices are tried in the order given.
+
+In the directory of the cluster's CA, or with --config naming it, the command also issues the node's
+certificate and writes NAME.bundle for "gulm_tool join".
 
 Other local users may be able to see the command line. With passwd=- the password is prompted for,
 or read from the next line of standard input.`,
@@ -47,6 +50,7 @@ or read from the next line of standard input.`,
 			if len(nodes) != 1 || len(nodes[0].Interfaces) == 0 {
 				return tool.Usage("want the name of one node, and its IP address")
 			}
+			c.added = []cert.Machine{{Name: nodes[0].Name, Node: true}}
 			return c.edit(cmd.Context(), "add node "+nodes[0].Name, func(src ccs.Source) (ccs.Source, error) {
 				return ccs.AddNode(src, nodes[0])
 			})

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -18,12 +19,17 @@ import (
 func ServerAddCommand(env *tool.Env) *cobra.Command {
 	c := &configurer{env: env, cure: "name 1, 3, 4 or 5 lock servers in all, and the fence devices of new machines, as in --fence rackpdu port=4"}
 	machines := &machineArgs{env: env}
-	return machines.addFlags(c.addFlags(&cobra.Command{
+	serverOnly := false
+	cmd := machines.addFlags(c.addFlags(&cobra.Command{
 		Use:     "add NAME ADDRESS",
 		Example: "  gulm_tool server add lk4 192.0.2.14 --fence rackpdu port=4",
 		Short:   "Add lock servers to the running cluster",
 		Long: `Adds lock servers. Start each with an empty data directory and its own certificate; it gets a vote
 once it has caught up. A host that is already a node needs neither ADDRESS nor --fence.
+
+In the directory of the cluster's CA, or with --config naming it, the command also issues the
+certificates and writes NAME.bundle for "gulm_tool join". A new host with a fence method also runs
+the node daemon, unless --server-only is given.
 
 A cluster has 1, 3, 4 or 5 lock servers, so to grow from one to three, name both new servers in one
 command.`,
@@ -36,12 +42,15 @@ command.`,
 			var names []string
 			for i := range nodes {
 				names = append(names, nodes[i].Name)
+				c.added = append(c.added, cert.Machine{Name: nodes[i].Name, Server: true, Node: !serverOnly && len(nodes[i].Methods) > 0})
 			}
 			return c.edit(cmd.Context(), comment("add lock server", names), func(src ccs.Source) (ccs.Source, error) {
 				return addServers(src, nodes)
 			})
 		},
 	}))
+	cmd.Flags().BoolVar(&serverOnly, "server-only", false, "the bundles of new hosts have no node daemon")
+	return cmd
 }
 
 // addServers adds machines to the lock servers, and to the nodes if they are none yet.

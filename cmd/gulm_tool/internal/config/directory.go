@@ -1,0 +1,139 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/cmd/internal/tool"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/smallfile"
+)
+
+// directory is the operator's directory: the one with the CA of the cluster that is being changed.
+type directory struct {
+	path string
+	// current: before the change its files said nothing that the cluster did not have, so replacing them loses nothing.
+	current bool
+}
+
+// openDirectory returns the operator's directory, nil if none is at hand. It is called before the change, to see
+// whether the files have edits of their own.
+func (c *configurer) openDirectory(ctx context.Context) (*directory, error) {
+	for _, path := range []string{cmp.Or(c.env.Config, os.Getenv(ccs.EnvDir)), "."} {
+		if _, err := os.Lstat(filepath.Join(path, ccs.ClusterFile)); path == "" || err != nil && len(c.added) == 0 {
+			continue
+		}
+		cluster, err := cert.ClusterOf(path)
+		if err != nil && len(c.added) > 0 { // it may be the site's own CA
+			fmt.Fprintf(c.env.Stderr, "warning: %s\n", tool.Line(err.Error()))
+		}
+		if cluster == "" || !c.cluster.Trusts(cluster, filepath.Join(path, "ca.pem")) {
+			continue
+		}
+		now, err := c.fetch(ctx, 0)
+		if err != nil {
+			return nil, err
+		}
+		return &directory{path, c.hasVersion(ctx, path, now)}, nil
+	}
+	return nil, nil
+}
+
+// literal matches a string of a .ccs file.
+var literal = regexp.MustCompile(`"(\\.|[^"\\\n])*"|'[^'\n]*'`)
+
+// hasVersion reports whether a directory has the settings and comments of the current version. Only the master can
+// compare passwords, since it has them sealed.
+func (c *configurer) hasVersion(ctx context.Context, path string, now *gulmv1.ConfigurationReply) bool {
+	f, err := readFolder(path)
+	if err != nil {
+		return false
+	}
+	for _, file := range configFiles {
+		if literal.ReplaceAllString(*file.text(f.files), "") != literal.ReplaceAllString(*file.text(now.GetFiles()), "") {
+			return false
+		}
+	}
+	plan, err := c.ask(ctx, &gulmv1.ConfigureRequest{Base: now.GetVersion().GetVersion(), Files: f.files, DryRun: true})
+	return err == nil && len(plan.GetChanges()) == 0
+}
+
+// updateDirectory writes the new version and the bundles to the operator's directory, and returns the bundles of the
+// added machines.
+func (c *configurer) updateDirectory(ctx context.Context, d *directory) (cert.Bundles, error) {
+	if d == nil {
+		if len(c.added) > 0 && c.cluster.UsesTLS() {
+			fmt.Fprintln(c.env.Stderr, `note: no bundle was written, since the cluster's CA is not here. In its directory, run "gulm_tool config pull ./" and "gulm_tool cert bundle NAME"`)
+		}
+		return nil, nil
+	}
+	unlock, err := cert.LockDirectory(d.path)
+	var bundles cert.Bundles
+	if err == nil {
+		defer unlock()
+		err = c.writeVersion(ctx, d)
+	}
+	if err == nil {
+		bundles, err = cert.Enroll(d.path, c.added)
+	}
+	if err != nil {
+		return nil, &tool.Advised{
+			Err:    fmt.Errorf("the change is applied, but the directory %s is not up to date: %v", d.path, err),
+			Advice: `correct that, then run "gulm_tool config pull ./" and "gulm_tool cert bundle NAME" there`,
+		}
+	}
+	return bundles, nil
+}
+
+// writeVersion writes the current version to the directory. Files that already say the same keep their text.
+func (c *configurer) writeVersion(ctx context.Context, d *directory) error {
+	now, err := c.fetch(ctx, 0)
+	if err != nil {
+		return err
+	}
+	version := now.GetVersion().GetVersion()
+	if c.hasVersion(ctx, d.path, now) { // as after "config apply ."
+		f, err := readFolder(d.path)
+		if err != nil || f.version == 0 {
+			return err
+		}
+		return f.write(version)
+	}
+	if !d.current {
+		if err := c.keepEdits(d.path, fmt.Sprintf(".before-%d", version)); err != nil {
+			return err
+		}
+	}
+	return (&configFolder{dir: d.path, files: now.GetFiles()}).write(version)
+}
+
+// keepEdits copies the configuration files of a directory to names with a suffix.
+func (c *configurer) keepEdits(dir, suffix string) error {
+	kept := false
+	for _, file := range configFiles {
+		path := filepath.Join(dir, file.name)
+		data, err := smallfile.Read(path, smallfile.Text)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			err = tool.WriteFile(path+suffix, data, tool.SecretMode)
+		}
+		if err != nil {
+			return err
+		}
+		kept = true
+	}
+	if kept {
+		fmt.Fprintf(c.env.Stderr, "note: the files differed from the cluster's configuration, and are kept as %s\n", filepath.Join(dir, "*.ccs"+suffix))
+	}
+	return nil
+}

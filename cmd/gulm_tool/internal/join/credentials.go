@@ -1,0 +1,152 @@
+package join
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/proto/identity"
+)
+
+const (
+	adviceNewest = `use the current bundle; "gulm_tool cert bundle" in the operator's directory lists them`
+	adviceLeave  = "use this machine's bundle; to give it a new identity, first stop its services and empty /etc/gulm"
+)
+
+// blocks returns the PEM blocks of a text whose type has a suffix.
+func blocks(text []byte, suffix string) (out []byte) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if strings.HasSuffix(block.Type, suffix) {
+			out = append(out, pem.EncodeToMemory(block)...)
+		}
+	}
+	return out
+}
+
+// leafOf returns the first certificate of a PEM file, and its identity.
+func leafOf(text []byte) (*x509.Certificate, identity.ID, error) {
+	block, _ := pem.Decode(blocks(text, "CERTIFICATE"))
+	if block == nil {
+		return nil, identity.ID{}, errors.New("no certificate in PEM form")
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, identity.ID{}, err
+	}
+	id, err := identity.Of(cert)
+	return cert, id, err
+}
+
+// checkCredentials checks that the cluster would accept a certificate and key as want.
+func checkCredentials(want identity.ID, cert, key []byte, cas *identity.Authorities) (*x509.Certificate, error) {
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, err
+	}
+	id, err := identity.Of(pair.Leaf)
+	if err != nil {
+		return nil, err
+	}
+	if id != want {
+		return nil, fmt.Errorf("it names %s", id.URI())
+	}
+	return pair.Leaf, (&identity.Credentials{ID: id, Pair: &pair, Authorities: cas}).Check(x509.ExtKeyUsageClientAuth)
+}
+
+// checkNotOlder compares certificates by when they were issued: a replacement may well expire earlier.
+func checkNotOlder(path string, offered, installed *x509.Certificate) error {
+	if offered.Equal(installed) || offered.NotBefore.After(installed.NotBefore) {
+		return nil
+	}
+	return reject(adviceNewest, "the bundle is older than %s: its certificate is valid from %s, the installed one from %s",
+		path, offered.NotBefore.UTC().Format(time.DateTime), installed.NotBefore.UTC().Format(time.DateTime))
+}
+
+// compareCAs rejects a CA file of another cluster, and one that would undo a rotation or a revocation. added is true if it
+// has a new CA. The newest CA comes first in a file.
+func compareCAs(path string, offered, installed *identity.Authorities) (added bool, err error) {
+	isInstalled := func(ca *x509.Certificate) bool { return slices.ContainsFunc(installed.CAs, ca.Equal) }
+	if !slices.ContainsFunc(offered.CAs, isInstalled) {
+		return false, reject(adviceLeave, "the bundle is of another cluster, or of another step of a CA rotation: it shares no CA with %s", path)
+	}
+	added = !isInstalled(offered.CAs[0])
+	if !slices.ContainsFunc(offered.CAs, installed.CAs[0].Equal) || !added && slices.ContainsFunc(offered.CAs, func(ca *x509.Certificate) bool { return !isInstalled(ca) }) {
+		return false, reject(adviceNewest, "the bundle is older than %s: it would undo a CA rotation", path)
+	}
+	for _, list := range installed.Lists {
+		if !slices.ContainsFunc(offered.CAs, func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }) {
+			continue // its CA is dropped, with all its certificates
+		}
+		for _, entry := range list.RevokedCertificateEntries {
+			if !offered.Revoked(&x509.Certificate{RawIssuer: list.RawIssuer, SerialNumber: entry.SerialNumber}) {
+				return false, reject(adviceNewest, "the bundle is older than %s: it would undo a revocation", path)
+			}
+		}
+	}
+	return added, nil
+}
+
+// installCA writes ca.pem unless it has that content.
+func (p *plan) installCA(t *transaction) error {
+	path := p.file(bundle.CAFile)
+	if old, err := content(path); err != nil || bytes.Equal(old, p.bundle.Files[bundle.CAFile]) {
+		return err
+	}
+	return t.write(path, public(p.bundle.Files[bundle.CAFile]))
+}
+
+// installPair writes the certificate and key of a role, so that they match after every step, and so after a crash.
+//
+// A new key needs one rename that replaces both. For that moment the certificate file also holds the key, and the key
+// file is a link to it; readers skip the PEM blocks that they do not want. A reader whose two reads straddle that rename
+// keeps its old credentials, and reads again at its next handshake (identity.Source).
+func (p *plan) installPair(t *transaction, r *role) error {
+	certPath, keyPath := p.file(r.name+".pem"), p.file(r.name+".key")
+	oldCert, certErr := content(certPath)
+	oldKey, keyErr := content(keyPath)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return err
+	}
+	key := file{data: r.key, mode: 0o600, uid: r.uid, gid: r.gid}
+	if info, err := os.Stat(keyPath); err == nil && r.joined { // the site may have chosen others
+		stat := info.Sys().(*syscall.Stat_t)
+		key.mode, key.uid, key.gid = info.Mode().Perm(), int(stat.Uid), int(stat.Gid)
+	}
+	with := func(cert, secret []byte) *file {
+		both := key
+		both.data = append(blocks(cert, "CERTIFICATE"), blocks(secret, "PRIVATE KEY")...)
+		return &both
+	}
+
+	var steps []func() error
+	write := func(path string, f *file) { steps = append(steps, func() error { return t.write(path, f) }) }
+	if _, err := tls.X509KeyPair(r.cert, oldKey); err != nil && oldCert != nil {
+		write(certPath, with(oldCert, oldKey))
+		write(keyPath, &file{link: filepath.Base(certPath)})
+		write(certPath, with(r.cert, r.key))
+	}
+	if !bytes.Equal(oldKey, r.key) || !r.joined {
+		write(keyPath, &key)
+	}
+	if !bytes.Equal(oldCert, r.cert) || len(steps) > 0 {
+		write(certPath, public(r.cert))
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func public(data []byte) *file { return &file{data: data, mode: 0o644, uid: -1, gid: -1} }

@@ -1,0 +1,159 @@
+package join
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/smallfile"
+)
+
+// account runs the lock server. The packages create it.
+const account = "gulm"
+
+// host is the machine, or the image of one, that joins.
+type host struct {
+	options
+	hostname  string
+	addresses []netip.Addr
+	// image: root is not the running system, so nothing is started.
+	image    bool
+	warnings io.Writer
+	// step is called before each change, and its error counts as that of the change. Tests interrupt join with it.
+	step func() error
+}
+
+func findHost(o options, warnings io.Writer) (*host, error) {
+	h := &host{options: o, warnings: warnings, step: func() error { return nil }}
+	var err error
+	if h.root, err = filepath.Abs(o.root); o.root != "" && h.root != "/" {
+		h.image = true
+		name, _ := smallfile.Read(h.path("/etc/hostname"), smallfile.Line) // without it, --name is needed
+		h.hostname = strings.TrimSpace(string(name))
+		return h, err
+	}
+	if os.Geteuid() != 0 {
+		return nil, reject("run it as root", "join writes to %s and starts services", ccs.DefaultDir)
+	}
+	h.root = "/"
+	if h.hostname, err = os.Hostname(); err != nil {
+		return nil, err
+	}
+	own, err := net.InterfaceAddrs()
+	for _, a := range own {
+		if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+			h.addresses = append(h.addresses, prefix.Addr())
+		}
+	}
+	return h, err
+}
+
+func (h *host) path(parts ...string) string { return filepath.Join(h.root, filepath.Join(parts...)) }
+
+// file returns the path of a file in /etc/gulm.
+func (h *host) file(name string) string { return h.path(ccs.DefaultDir, name) }
+
+// checkMachine rejects the bundle of another machine: with it, a fence would power off the wrong one. config is nil
+// if the bundle has none.
+func (h *host) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
+	hasAddress := slices.ContainsFunc(b.Addresses, func(a netip.Addr) bool { return slices.Contains(h.addresses, a.WithZone("")) })
+	namesOther := false
+	if config != nil {
+		n, ok := config.NodeOf(h.hostname)
+		namesOther = ok && n.Name != b.Machine
+	}
+	switch {
+	case h.name == b.Machine, ccs.SameHost(h.hostname, b.Machine) && !namesOther:
+	case hasAddress && !namesOther:
+	default:
+		return reject("use this machine's bundle; if this is the right machine, add --name "+escape.ShellWord(b.Machine),
+			"the bundle is for the machine %s %v, but this is %q", b.Machine, b.Addresses, h.hostname)
+	}
+	if !hasAddress && !h.image && len(b.Addresses) > 0 {
+		fmt.Fprintf(h.warnings, "warning: this machine has none of the addresses %v, which %s gives it\n", b.Addresses, ccs.NodesFile)
+	}
+	return nil
+}
+
+// owner returns the IDs of the lock server's account.
+func (h *host) owner() (uid, gid int, err error) {
+	text, err := smallfile.Read(h.path("/etc/passwd"), smallfile.Text)
+	if err != nil {
+		return 0, 0, err
+	}
+	for line := range strings.Lines(string(text)) {
+		if f := strings.Split(line, ":"); len(f) > 3 && f[0] == account {
+			if uid, err = strconv.Atoi(f[2]); err == nil {
+				gid, err = strconv.Atoi(f[3])
+			}
+			return uid, gid, err
+		}
+	}
+	return 0, 0, reject("install the package lock-gulmd", "%s has no user %s", h.path("/etc/passwd"), account)
+}
+
+// findProgram looks in PATH, and in /usr/sbin, which su leaves out of it.
+func findProgram(name, advice string) (string, error) {
+	for _, candidate := range []string{name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(candidate); err == nil {
+			return path, nil
+		}
+	}
+	return "", reject(advice, "%s is not installed", name)
+}
+
+// run runs a program without the GULM_ variables, which services do not inherit either. Its messages become
+// warnings, or part of the error.
+func (h *host) run(program string, args ...string) error {
+	var messages strings.Builder
+	cmd := exec.Command(program, args...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GULM_") })
+	cmd.Stderr = &messages
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", filepath.Base(program), strings.Join(args, " "), err, strings.TrimSpace(messages.String()))
+	}
+	for line := range strings.Lines(messages.String()) {
+		if strings.Contains(line, "warning") {
+			fmt.Fprintln(h.warnings, tool.Line(strings.TrimSpace(line)))
+		}
+	}
+	return nil
+}
+
+// startServices enables and starts units. It does not wait for them, since they wait for the other machines.
+func (h *host) startServices(t *transaction, systemctl string, units []string) error {
+	run := func(args ...string) error {
+		if h.image {
+			args = append([]string{"--root=" + h.root}, args...)
+		}
+		return h.run(systemctl, args...)
+	}
+	for _, unit := range units {
+		if run("is-enabled", unit) != nil {
+			t.undo = append(t.undo, func() error {
+				if run("is-enabled", unit) != nil {
+					return nil
+				}
+				return run("disable", unit)
+			})
+		}
+		if err := t.do(func() error { return run("enable", unit) }); err != nil {
+			return err
+		}
+	}
+	if h.image {
+		return nil
+	}
+	return t.do(func() error { return run(append([]string{"start", "--no-block"}, units...)...) })
+}

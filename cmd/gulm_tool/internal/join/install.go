@@ -1,0 +1,122 @@
+package join
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/identity"
+)
+
+// join installs a bundle, or changes nothing.
+func (h *host) join(b *bundle.Bundle) (*JSON, error) {
+	// /etc/gulm may not exist yet.
+	unlock, err := cert.LockDirectory(h.path("/etc"))
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	p, err := h.plan(b)
+	if err != nil {
+		return nil, err
+	}
+	t := &transaction{step: h.step}
+	result, err := p.apply(t)
+	if err == nil {
+		return result, nil
+	}
+	if stuck := t.rollback(); stuck != nil {
+		return nil, &tool.Advised{Err: fmt.Errorf("%w\nThe previous state could not be restored: %v", err, stuck), Advice: "correct both, and run the command again"}
+	}
+	if advised := (*tool.Advised)(nil); errors.As(err, &advised) {
+		return nil, err
+	}
+	return nil, &tool.Advised{Err: err, Advice: "correct that, and run the command again; nothing was changed"}
+}
+
+func (p *plan) apply(t *transaction) (*JSON, error) {
+	result := &JSON{Cluster: p.bundle.Cluster, Machine: p.bundle.Machine, Installed: []string{}, Enabled: []string{}, Started: []string{}}
+	if err := t.mkdir(p.path(ccs.DefaultDir)); err != nil {
+		return nil, err
+	}
+	var fresh []*role
+	var units []string
+	for _, r := range p.roles {
+		if r.joined {
+			continue
+		}
+		fresh, units, result.Installed = append(fresh, r), append(units, r.unit), append(result.Installed, r.name)
+		if err := p.installSettings(t, r); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.installCredentials(t); err != nil {
+		return nil, err
+	}
+	for _, r := range fresh {
+		if err := p.check(r); err != nil {
+			return nil, err
+		}
+	}
+	if p.systemctl != "" {
+		if err := p.startServices(t, p.systemctl, units); err != nil {
+			return nil, err
+		}
+		result.Enabled = units
+		if !p.image {
+			result.Started = units
+		}
+	}
+	// The services run, so there is no way back. A marker that stays only makes the next run repeat this one.
+	for _, r := range fresh {
+		if err := t.do(func() error { return store(p.file(r.marker()), nil) }); err != nil {
+			fmt.Fprintf(p.warnings, "warning: %v\n", err)
+		}
+	}
+	result.Files = append([]string{}, t.written...)
+	return result, nil
+}
+
+// installSettings marks a role as being installed, and writes its files other than credentials.
+func (p *plan) installSettings(t *transaction, r *role) error {
+	_, unmarked := os.Lstat(p.file(r.marker()))
+	if r.role == identity.Server && unmarked != nil { // otherwise the files are those of an interrupted run
+		if err := p.checkNoOtherConfiguration(); err != nil {
+			return err
+		}
+	}
+	if err := t.put(p.file(r.marker()), public([]byte("interrupted: run gulm_tool join BUNDLE again\n"))); err != nil {
+		return err
+	}
+	if r.role == identity.Server {
+		return p.installServer(t, r)
+	}
+	return addSettings(t, p.file(bundle.NodeSettings), p.bundle.Files[bundle.NodeSettings])
+}
+
+func (p *plan) installCredentials(t *transaction) error {
+	if p.newCA {
+		if err := p.installCA(t); err != nil {
+			return err
+		}
+	}
+	for _, r := range p.roles {
+		if err := p.installPair(t, r); err != nil {
+			return err
+		}
+	}
+	return p.installCA(t)
+}
+
+// check lets the daemon of a role check its files.
+func (p *plan) check(r *role) error {
+	args := []string{"--check", "--config", p.path(ccs.DefaultDir)}
+	if r.role == identity.Server {
+		args = append(args, "--name", p.bundle.Machine)
+	}
+	return p.run(r.program, args...)
+}

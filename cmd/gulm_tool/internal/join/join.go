@@ -1,0 +1,127 @@
+// Package join implements "gulm_tool join", which installs a bundle on its machine.
+package join
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
+)
+
+// options is the command line.
+type options struct {
+	name, root string
+	noServices bool
+}
+
+// Command builds "gulm_tool join".
+func Command(env *tool.Env) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:     "join BUNDLE",
+		Example: "  gulm_tool join lk1.bundle",
+		Short:   "Install this machine's bundle, or renew its credentials",
+		Long: `Installs the bundle that "gulm_tool init", "node add", "server add" or "cert renew" wrote for this
+machine. Run it as root, after installing the packages. With - it reads standard input:
+
+  ssh root@lk1 gulm_tool join - <lk1.bundle
+
+It writes the files to /etc/gulm, checks them with the daemons' --check, and enables and starts the
+services without waiting for other machines. Settings in an existing gulm_noded.toml are kept.
+
+On a machine that has already joined, it replaces only certificates, keys and ca.pem, never with older
+ones, and restarts nothing. If the bundle has a further role, it installs and starts that one.
+
+The bundle must be for this machine's host name or one of its addresses; otherwise confirm its name
+with --name. After an error nothing has changed. After an interruption, run the command again.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if env.Config != "" && o.root == "" {
+				return tool.Usage("join installs to /etc/gulm, where the services look; --root DIR names another root directory")
+			}
+			b, err := read(env.Stdin, args[0])
+			if err != nil {
+				return err
+			}
+			h, err := findHost(o, env.Stderr)
+			if err != nil {
+				return err
+			}
+			result, err := h.join(b)
+			if err != nil {
+				return err
+			}
+			return result.print(env)
+		},
+	}
+	cmd.Flags().StringVar(&o.name, "name", "", "this machine's `NAME` in the cluster, if neither its host name nor its address shows it")
+	cmd.Flags().StringVar(&o.root, "root", "", "install into the system image at `DIR`, and enable its services without starting them")
+	cmd.Flags().BoolVar(&o.noServices, "no-services", false, "neither enable nor start services, as on a machine without systemd")
+	_ = cmd.MarkFlagDirname("root")
+	return cmd
+}
+
+// read reads a bundle from a file, or from standard input for "-".
+func read(stdin io.Reader, path string) (*bundle.Bundle, error) {
+	var data []byte
+	var err error
+	if path == "-" {
+		path = "standard input"
+		data, err = io.ReadAll(io.LimitReader(stdin, bundle.MaxSize+1))
+	} else {
+		data, err = smallfile.Read(path, bundle.MaxSize)
+	}
+	if err != nil {
+		return nil, reject("name the file NAME.bundle from the operator's directory", "%v", err)
+	}
+	b, err := bundle.Decode(data)
+	if err != nil {
+		return nil, reject("copy NAME.bundle from the operator's directory again, and use ssh without -t", "cannot use %s: %v", path, err)
+	}
+	return b, nil
+}
+
+// reject returns the error for a bundle that must not be installed.
+func reject(advice, format string, args ...any) error {
+	return &tool.Advised{Err: gulmerr.New(gulmerr.ErrInvalid, format, args...), Advice: advice + "; nothing was changed"}
+}
+
+// JSON is the object of "gulm_tool join --json".
+type JSON struct {
+	Cluster string `json:"cluster"`
+	Machine string `json:"machine"`
+	// Installed are the roles that are new on this machine: server, node.
+	Installed []string `json:"installed"`
+	// Files were written.
+	Files []string `json:"files"`
+	// Enabled and Started are systemd units.
+	Enabled []string `json:"enabled"`
+	Started []string `json:"started"`
+}
+
+func (r *JSON) print(env *tool.Env) error {
+	if env.JSON {
+		return env.PrintJSON(r)
+	}
+	var text string
+	switch {
+	case len(r.Started) > 0:
+		text = fmt.Sprintf("joined cluster %s; started %s", r.Cluster, strings.Join(r.Started, " and "))
+	case len(r.Enabled) > 0:
+		text = fmt.Sprintf("joined cluster %s; enabled %s", r.Cluster, strings.Join(r.Enabled, " and "))
+	case len(r.Installed) > 0:
+		text = fmt.Sprintf("has the files of a %s of cluster %s; no service was started", strings.Join(r.Installed, " and "), r.Cluster)
+	case len(r.Files) > 0:
+		text = fmt.Sprintf("has new credentials in %s; no restart is needed", strings.Join(r.Files, ", "))
+	default:
+		text = "already has the credentials of this bundle"
+	}
+	_, err := fmt.Fprintln(env.Stdout, tool.Line(r.Machine+" "+text))
+	return err
+}

@@ -1,0 +1,247 @@
+package join
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/proto/identity"
+)
+
+var ccsFiles = []string{ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile}
+
+// role is what a bundle has for one daemon, and what this machine has of it.
+type role struct {
+	role identity.Role
+	// name is that of the role, and of its certificate files. unit is also the name of the daemon.
+	name, unit, pkg string
+	// needs are the files without which the role cannot be installed.
+	needs []string
+
+	cert, key []byte
+	// joined: the role is completely installed, so only its credentials change.
+	joined bool
+	// program, uid and gid are the daemon and the owner of its key, if it is not joined.
+	program  string
+	uid, gid int
+}
+
+func roles() []*role {
+	return []*role{
+		{role: identity.Server, name: "server", unit: "lock_gulmd", pkg: "lock-gulmd", needs: append([]string{"server.key"}, ccsFiles...)},
+		{role: identity.Node, name: "node", unit: "gulm_noded", pkg: "gulm-noded", needs: []string{"node.key", bundle.NodeSettings}},
+	}
+}
+
+// marker is the file that exists from the first change for a role until its service is started.
+func (r *role) marker() string { return ".joining-" + r.name }
+
+// plan is a bundle that was checked against a host. Making one changes nothing.
+type plan struct {
+	*host
+	bundle *bundle.Bundle
+	cas    *identity.Authorities
+	// config is nil unless the bundle installs a lock server.
+	config *ccs.Config
+	roles  []*role
+	// newCA: the certificates may depend on the new ca.pem, so it comes first. Otherwise it comes last, since it may drop
+	// the CA of the old ones.
+	newCA bool
+	// systemctl is empty if no service is to be enabled.
+	systemctl string
+}
+
+func (h *host) plan(b *bundle.Bundle) (*plan, error) {
+	p := &plan{host: h, bundle: b, newCA: true}
+	var err error
+	if p.cas, err = identity.ParseAuthorities(b.Files[bundle.CAFile]); err != nil {
+		return nil, reject(adviceNewest, "the bundle's %s %v", bundle.CAFile, err)
+	}
+	if h.name != "" && h.name != b.Machine {
+		return nil, reject("use this machine's bundle", "the bundle is for the machine %s, not for %s", b.Machine, h.name)
+	}
+	known, err := p.checkIdentity()
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range roles() {
+		if err := p.addRole(r); err != nil {
+			return nil, err
+		}
+	}
+	if len(p.roles) == 0 {
+		return nil, reject(`in the operator's directory, run "gulm_tool config pull ./" and "gulm_tool cert bundle NAME"`,
+			"the bundle of %s has no configuration or no key, so it can only renew a machine that has joined", b.Machine)
+	}
+	if !known {
+		if err := h.checkMachine(b, p.config); err != nil {
+			return nil, err
+		}
+	}
+	return p, p.findPrograms()
+}
+
+// checkIdentity compares the bundle with the credentials that the machine has. known is true if those name the machine.
+func (p *plan) checkIdentity() (known bool, err error) {
+	for _, r := range roles() {
+		path := p.file(r.name + ".pem")
+		text, err := content(path)
+		if err != nil {
+			return false, err
+		}
+		if text == nil {
+			continue
+		}
+		switch _, id, err := leafOf(text); {
+		case err != nil:
+			return false, reject("move that file away", "%s: %v", path, err)
+		case id.Cluster != p.bundle.Cluster:
+			return false, reject(adviceLeave, "the bundle is of another cluster, %s: this machine has joined %s", p.bundle.Cluster, id.Cluster)
+		case id.Name != p.bundle.Machine:
+			return false, reject(adviceLeave, "the bundle is for the machine %s, but this one has joined as %s", p.bundle.Machine, id.Name)
+		}
+		known = true
+	}
+	path := p.file(bundle.CAFile)
+	text, err := content(path)
+	if text == nil || err != nil {
+		return known, err
+	}
+	installed, err := identity.ParseAuthorities(text)
+	if err != nil {
+		return false, reject("move that file away", "%s %v", path, err)
+	}
+	p.newCA, err = compareCAs(path, p.cas, installed)
+	return known, err
+}
+
+// addRole adds a role to the plan if the bundle can renew or install it.
+func (p *plan) addRole(r *role) error {
+	files, certPath := p.bundle.Files, p.file(r.name+".pem")
+	r.cert, r.key, r.uid, r.gid = files[r.name+".pem"], files[r.name+".key"], -1, -1
+	if r.cert == nil {
+		return nil
+	}
+	oldCert, certErr := content(certPath)
+	oldKey, keyErr := content(p.file(r.name + ".key"))
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return err
+	}
+	_, unmarked := os.Lstat(p.file(r.marker()))
+	r.joined = oldCert != nil && oldKey != nil && unmarked != nil
+	if !r.joined && slices.ContainsFunc(r.needs, func(name string) bool { return files[name] == nil }) {
+		return nil
+	}
+	if r.key == nil { // the operator has kept no copy
+		r.key = blocks(oldKey, "PRIVATE KEY")
+	}
+	id := identity.ID{Cluster: p.bundle.Cluster, Role: r.role, Name: p.bundle.Machine}
+	offered, err := checkCredentials(id, r.cert, r.key, p.cas)
+	if err != nil {
+		return reject(adviceNewest, "the bundle's certificate for %s is unusable: %v", id, err)
+	}
+	if installed, _, err := leafOf(oldCert); err == nil {
+		if err := checkNotOlder(certPath, offered, installed); err != nil {
+			return err
+		}
+	}
+	p.roles = append(p.roles, r)
+	if r.joined || r.role != identity.Server {
+		return nil
+	}
+	p.config, err = ccs.Parse(ccs.Source{Cluster: files[ccs.ClusterFile], Nodes: files[ccs.NodesFile], Fence: files[ccs.FenceFile], Closed: true})
+	if err != nil {
+		return reject("install the version of the packages that the workstation has", "the bundle's configuration: %v", err)
+	}
+	return nil
+}
+
+// findPrograms finds what the new roles need on this machine.
+func (p *plan) findPrograms() (err error) {
+	for _, r := range p.roles {
+		if r.joined {
+			continue
+		}
+		if r.program, err = findProgram(r.unit, "install the package "+r.pkg); err != nil {
+			return err
+		}
+		if r.role == identity.Server {
+			if r.uid, r.gid, err = p.owner(); err != nil {
+				return err
+			}
+		}
+		if !p.noServices {
+			if p.systemctl, err = findProgram("systemctl", "add --no-services, and start the daemons with their init scripts"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkNoOtherConfiguration keeps a new lock server from overwriting .ccs files that join has not written.
+func (p *plan) checkNoOtherConfiguration() error {
+	for _, name := range ccsFiles {
+		old, err := content(p.file(name))
+		if err != nil {
+			return err
+		}
+		if old != nil && !bytes.Equal(old, p.bundle.Files[name]) {
+			return reject("move the .ccs files away", "%s exists, and differs from the bundle's", p.file(name))
+		}
+	}
+	return nil
+}
+
+// installServer writes the configuration of a new lock server.
+func (p *plan) installServer(t *transaction, r *role) error {
+	for _, name := range ccsFiles {
+		f := public(p.bundle.Files[name])
+		if name != ccs.ClusterFile { // both can have passwords
+			f.mode, f.gid = 0o640, r.gid
+		}
+		if err := t.write(p.file(name), f); err != nil {
+			return err
+		}
+	}
+	if n, ok := p.config.NodeOf(p.hostname); ok && n.Name == p.bundle.Machine {
+		return nil
+	}
+	if err := t.mkdir(p.path("/etc/default")); err != nil {
+		return err
+	}
+	return addSettings(t, p.path("/etc/default/lock_gulmd"), fmt.Appendf(nil, "GULM_NAME=%s\n", p.bundle.Machine))
+}
+
+// addSettings puts those lines KEY=VALUE at the top of a file whose keys it does not set, and creates it if needed.
+func addSettings(t *transaction, path string, lines []byte) error {
+	old, err := content(path)
+	if err != nil {
+		return err
+	}
+	old = bytes.TrimPrefix(old, []byte("\ufeff"))
+	var added []byte
+	for line := range bytes.Lines(lines) {
+		key, _, _ := bytes.Cut(line, []byte("="))
+		set, err := regexp.Compile(`(?m)^\s*["']?` + regexp.QuoteMeta(string(bytes.TrimSpace(key))) + `["']?\s*=`)
+		if err != nil {
+			return err
+		}
+		if !set.Match(old) {
+			added = append(added, line...)
+		}
+	}
+	if added == nil {
+		return nil
+	}
+	f := public(append(added, old...))
+	if before, err := load(path); err == nil && before != nil && before.link == "" {
+		f.mode, f.uid, f.gid = before.mode, before.uid, before.gid
+	}
+	return t.write(path, f)
+}

@@ -8,6 +8,8 @@
 # are switched off in order, and all lose their power and one stays off. Each time the file system is mounted again without a hand, and
 # only the machine that stays off is fenced. The other stories:
 #
+#   guide        on four machines of its own, the commands of deploy/docs/filesystems.md: packages, init, join, GFS2, a further node;
+#                then those of certificates.md renew all certificates under load
 #   home         both daemons restart while the file system is mounted at /home, /srv, /opt, /var/tmp and /tmp
 #   agents       stock fence agents work in the sandbox of the lock server
 #   softdog      the kernel's watchdog resets a partitioned machine before its journal is replayed
@@ -22,7 +24,8 @@
 # It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, Go, current package lists (apt-get update), 5 GB of disk and
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
-# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of the last release.
+# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of the last release,
+# PACKAGES=FOLDER those of this tree for the story guide.
 # EXPIRY=SECONDS (20) is how long a node may be silent. MASTER=servers lets the lock servers manage the locks of the DLM.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -43,7 +46,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/packages.sh
 # shellcheck source=deploy/ci/boot/home.sh
 . deploy/ci/boot/home.sh
-stories=(restart home reboot shutdown outage agents softdog idle sbd packages procedures pacemaker)
+# shellcheck source=deploy/ci/boot/guide.sh
+. deploy/ci/boot/guide.sh
+stories=(guide restart home reboot shutdown outage agents softdog idle sbd packages procedures pacemaker)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"
@@ -51,9 +56,14 @@ done
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-boot.XXXXXX")
 net=gulm-${dir##*.} switch='' witness=''
-: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${EXPIRY:=20}" "${MASTER:=nodes}"
+: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${PACKAGES:=$dir/packages}" "${EXPIRY:=20}" "${MASTER:=nodes}"
 trap clean EXIT
-cluster_up
-install_volume
-for story in "$@"; do "$story"; done
+if [[ $* == guide ]]; then
+	guide
+else
+	[[ " $* " != *" guide "* ]] || DEBIAN=$DEBIAN EXPIRY=$EXPIRY deploy/ci/boot.sh guide
+	cluster_up
+	install_volume
+	for story in "$@"; do [[ $story == guide ]] || "$story"; done
+fi
 step "passed"

@@ -58,11 +58,16 @@ for n in 1 2 3; do
 
 	program $m systemctl <<-'SYSTEMCTL'
 		#!/bin/bash
-		unit=${*: -1}
-		[[ $1 != enable ]] || touch "/etc/gulm/$unit.enabled"
-		[[ "$*" =~ ^start|--now ]] || exit 0
-		"/etc/init.d/$unit" start
-		[[ $* == *--no-block* ]] || until [[ -S /run/gulm/node.sock ]]; do sleep 0.1; done
+		for unit in "${@:2}"; do
+			[[ $unit != -* ]] || continue
+			case $1 in
+			enable) touch "/etc/gulm/$unit.enabled" ;;
+			disable) rm "/etc/gulm/$unit.enabled" ;;
+			is-enabled) [[ -e /etc/gulm/$unit.enabled ]] ;;
+			start) "/etc/init.d/$unit" start ;;
+			esac || exit
+		done
+		[[ $* != "start gulm_noded" ]] || until [[ -S /run/gulm/node.sock ]]; do sleep 0.1; done
 	SYSTEMCTL
 	program $m fence_apc_snmp <<-'AGENT'
 		#!/bin/bash
@@ -104,9 +109,10 @@ SCP
 on_desk() { chroot "$desk" /bin/bash -euc "cd /packages; $1"; }
 
 step "quick start"
-awk '/^```$/ { block = !block; next } block' deploy/docs/quickstart.md >"$desk/commands"
-check "number of commands" 10 "$(($(grep -c '^```$' deploy/docs/quickstart.md) / 2))"
-on_desk 'declare -x PS4="+ "; set -x; . /commands; set +x; declare -px >/environment' >"$dir/commands.log" 2>&1 || die "$(tail -n 50 "$dir/commands.log")"
+# The operator types the community when init asks for it.
+blocks deploy/docs/quickstart.md 'Quick start' | sed '/^gulm_tool init/s/^/echo private | /' >"$desk/commands"
+check "number of steps" 6 "$(($(grep -c '^```$' deploy/docs/quickstart.md) / 2))"
+on_desk 'declare -x PS4="+ "; set -x; . /commands; set +x; echo "cd $PWD" >/environment' >"$dir/commands.log" 2>&1 || die "$(tail -n 50 "$dir/commands.log")"
 check "the job that waited for the fence" "lk1 has the lock" "$(tail -n 2 "$dir/commands.log" | head -n 1)"
 
 step "paste the advice for a fence that fails"

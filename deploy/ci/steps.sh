@@ -22,6 +22,15 @@ check() { # WHAT WANT GOT
 	[[ $2 == "$3" ]] || die "$1: want $2, got $3"
 }
 
+# blocks PAGE HEADING [N] prints the code blocks of a section of a page, or only its Nth.
+blocks() {
+	awk -v heading="$2" -v want="${3-}" '
+		/^```$/ { code = !code; n += code && inside; next }
+		!code && sub(/^#+ /, "") { inside = $0 == heading }
+		code && inside && (want == "" || n == want) { print; found = 1 }
+		END { exit !found }' "$1"
+}
+
 # --- machines of User-Mode Linux and QEMU, in the network namespace $net ---
 
 # find_machine NAME sets kernel and traced: the processes that are the machine's kernel, and those that run in it.

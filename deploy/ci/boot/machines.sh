@@ -5,6 +5,9 @@
 # shellcheck shell=bash
 
 machines=(fs1 fs2 fs3)
+# number is the last part of a machine's addresses.
+declare -A number=([fs1]=1 [fs2]=2 [fs3]=3 [witness]=100)
+subnet=10.9.0 bridge=10.9.0.100
 declare -A units=([fs1]="lock_gulmd gulm_noded" [fs2]="lock_gulmd gulm_noded" [fs3]=gulm_noded)
 
 clean() {
@@ -27,14 +30,14 @@ debian() {
 	printf '#!/bin/sh\nexit 101\n' >"$DEBIAN.new/usr/sbin/policy-rc.d" # starts nothing
 	chmod +x "$DEBIAN.new/usr/sbin/policy-rc.d"
 	DEBIAN_FRONTEND=noninteractive chroot "$DEBIAN.new" apt-get install -qy --no-install-recommends \
-		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd resource-agents psmisc fence-agents ipmitool openipmi openssh-server open-iscsi sg3-utils tgt
+		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd resource-agents psmisc fence-agents ipmitool openipmi openssh-server open-iscsi sg3-utils tgt nftables
 	rm "$DEBIAN.new/usr/sbin/policy-rc.d"
 	mv "$DEBIAN.new" "$DEBIAN"
 }
 
-# image copies the root folder, adds kernel modules and our files, and makes a disk of it.
+# image PREPARE copies the root folder, adds kernel modules, lets the function PREPARE add to it, and makes a disk of it.
 image() {
-	local root=$dir/root modules p m
+	local root=$dir/root modules m
 	cp -a "$DEBIAN" "$root"
 	(cd "$dir" && apt-get -q -o APT::Sandbox::User=root download user-mode-linux)
 	dpkg -x "$dir"/user-mode-linux_*.deb "$dir/uml"
@@ -44,8 +47,8 @@ image() {
 	chroot "$root" depmod "${modules##*/}"
 	host_unit >"$root/etc/systemd/system/host.service"
 	for m in "${machines[@]}"; do
-		echo "10.9.0.${m#fs} $m" >>"$root/etc/hosts"
-		printf '[Match]\nMACAddress=00:1b:21:00:00:0%d\n[Network]\nAddress=10.9.0.%d/24\n' "${m#fs}" "${m#fs}" >"$root/etc/systemd/network/$m.network"
+		echo "$subnet.${number[$m]} $m" >>"$root/etc/hosts"
+		printf '[Match]\nMACAddress=00:1b:21:00:00:%02x\n[Network]\nAddress=%s/24\n' "${number[$m]}" "$subnet.${number[$m]}" >"$root/etc/systemd/network/$m.network"
 	done
 	rm -f "$root"/etc/hostname "$root"/var/lib/dbus/machine-id
 	: >"$root/etc/machine-id"
@@ -56,7 +59,16 @@ image() {
 	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker sbd sbd_remote pcsd pcsd-ruby logd ssh tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
 	chroot "$root" systemctl -q enable host systemd-networkd
 	chroot "$root" systemctl -q mask getty.target systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
+	"$1" "$root"
 
+	truncate -s 3G "$dir/root.img"
+	mke2fs -q -t ext4 -d "$root" "$dir/root.img"
+	rm -r "$root"
+}
+
+# without_packages ROOT installs our files.
+without_packages() {
+	local root=$1 p
 	install "$dir"/bin/* "$root/usr/sbin/"
 	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/* deploy/systemd/sbd-stop
 	install -m 644 deploy/systemd/*.service "$root/etc/systemd/system/"
@@ -69,10 +81,6 @@ image() {
 	chroot "$root" useradd --system --user-group --home-dir /var/lib/gulm --shell /usr/sbin/nologin gulm
 	# LVM does not take the disks of this kernel for disks.
 	sed -i 's/# use_lvmlockd = 0/use_lvmlockd = 1/; s/^devices {/&\n\ttypes = [ "ubd", 16 ]/' "$root/etc/lvm/lvm.conf"
-
-	truncate -s 3G "$dir/root.img"
-	mke2fs -q -t ext4 -d "$root" "$dir/root.img"
-	rm -r "$root"
 }
 
 # host_unit prints the unit that runs the commands that the host puts into the machine's folder.
@@ -140,10 +148,10 @@ network() {
 	ip netns add "$net"
 	ip -n "$net" link set lo up
 	ip -n "$net" link add br0 type bridge
-	ip -n "$net" address add 10.9.0.100/24 dev br0
+	ip -n "$net" address add "$bridge/24" dev br0
 	for m in "${machines[@]}"; do
-		ip -n "$net" tuntap add "tap${m#fs}" mode tap
-		ip -n "$net" link set "tap${m#fs}" master br0 up
+		ip -n "$net" tuntap add "tap${number[$m]}" mode tap
+		ip -n "$net" link set "tap${number[$m]}" master br0 up
 	done
 	ip -n "$net" link set br0 up
 }
@@ -158,10 +166,10 @@ power_off() {
 power_on() {
 	local m n
 	for m in "$@"; do
-		n=${m#fs}
+		n=${number[$m]}
 		rm -f "$dir/share/$m"/*
 		TMPDIR=/dev/shm within setsid "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 \
-			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:0$n" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
+			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:$(printf %02x "$n")" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
 			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" "ubd3c=$dir/disk/sbd" </dev/null >>"$dir/$m.log" 2>&1 &
 		disown
 	done
@@ -264,7 +272,7 @@ cluster_up() {
 	commands >"$dir/share/commands"
 	configuration
 	debian >>"$dir/setup.log" 2>&1
-	image >>"$dir/setup.log" 2>&1
+	image without_packages >>"$dir/setup.log" 2>&1
 	truncate -s 1G "$dir"/disk/{shared,plain,sbd}
 
 	step "boot"

@@ -1,0 +1,134 @@
+# The commands of the GFS2 guide and of the renewal of certificates, taken from the pages: boot.sh reads this file.
+#
+# The workstation is a chroot with the machines' Debian, so apt-get, ssh and scp are real. The PDU's agent is a stand-in, and for a
+# busy host the timeouts are longer.
+# shellcheck shell=bash disable=SC2154,SC2016,SC2034 # boot.sh and machines.sh share the variables; commands are expanded in the machines
+
+guide() {
+	local page=deploy/docs/filesystems.md n
+	machines=(fs1 fs2 fs3 witness) subnet=192.0.2 bridge=192.0.2.200
+	guide_machines
+
+	step "guide: install the packages"
+	from_page $page 'Set up GFS2' 1
+	step "guide: init, and three joins"
+	from_page $page 'Set up GFS2' 2 <<<private
+	from_page $page 'Set up GFS2' 3
+	from_page $page 'Set up GFS2' 4
+	grep -q 'All is well' "$dir/desk.out" || die "the cluster is not healthy: $(<"$dir/desk.out")"
+	check "outlets that are on" 2 "$(grep -cE '^fs[12] .* on( |$)' "$dir/desk.out")"
+
+	step "guide: mkfs and mount"
+	from_page $page 'Set up GFS2' 5
+	check "what fs2 reads" hello "$(tail -n 1 "$dir/desk.out")"
+	on_desk 'gulm_tool config show | grep "dlm_master = .servers."; gulm_tool lockspaces | grep data'
+
+	step "guide: a fourth machine"
+	on_desk 'scp ../*.deb root@fs3:/var/tmp/; ssh root@fs3 "apt-get install -y /var/tmp/*gulm*.deb"'
+	check "number of commands" 2 "$(blocks $page 'Add a node' 1 | wc -l)"
+	for n in 1 2; do from_page $page 'Add a node' $n; done
+	check "what fs3 reads" hello "$(tail -n 1 "$dir/desk.out")"
+	on_desk 'gulm_tool config diff . | grep "nothing differs"'
+	on_desk 'for m in fs1 witness fs3; do ssh root@$m gulm_tool status --check; done'
+
+	renewal
+}
+
+renewal() {
+	local m before
+	step "guide: renew all certificates under load"
+	writer >"$dir/share/writer.service"
+	for m in fs1 fs2 fs3; do
+		on $m 'cp /share/writer.service /etc/systemd/system/ && systemctl start writer &&
+			systemd-run -q --unit holder gulm_tool run --lock "held-$(hostname)" -- sleep infinity'
+		writes $m
+	done
+	soon 300 on_desk '(($(gulm_tool locks --prefix held- | grep -o "held-fs." | sort -u | wc -l) == 3))'
+	before=$(processes)
+	cp -r "$dir/desk/packages/farm" "$dir/before"
+
+	from_page deploy/docs/certificates.md 'Renew certificates' 1
+	check "machines with new credentials" 4 "$(grep -c 'has new credentials' "$dir/desk.out")"
+	on_desk 'gulm_tool status --check'
+	for m in server-fs1 server-fs2 server-witness node-fs1 node-fs2 node-fs3; do
+		! cmp -s "$dir"/{before,desk/packages/farm}/$m.pem || die "$m is not renewed"
+		check "certificate $m" "$(<"$dir/desk/packages/farm/$m.pem")" "$(on "${m#*-}" "cat /etc/gulm/${m%-*}.pem")"
+	done
+	for m in fs1 fs2 witness; do on $m 'journalctl -u lock_gulmd | grep -q "certificates changed"' || die "$m does not use its new certificate"; done
+	for m in fs1 fs2 fs3; do writes $m; done
+	check "daemons, writers and lock holders" "$before" "$(processes)"
+	on_desk 'ssh root@fs2 gulm_tool run --wait 0 --lock held-fs1 -- true || (($? == 124))'
+	fenced
+}
+
+# processes prints what a restart of a daemon, a failed write or a lost lock would change.
+processes() {
+	local m
+	for m in "${machines[@]}"; do on "$m" 'systemctl show -p Id,MainPID,ActiveState lock_gulmd gulm_noded writer holder' | xargs; done
+}
+
+# from_page PAGE HEADING N runs a code block on the workstation.
+from_page() {
+	local code
+	code=$(blocks "$@") || die "$1 has no block $3 in \"$2\""
+	on_desk "$code" || die "$code"$'\n'"$(tail -n 40 "$dir/desk.out")"
+}
+
+# on_desk COMMANDS runs them on the workstation, in the directory where the last ones ended. Their output is in desk.out.
+on_desk() {
+	local status=0
+	echo "$1" >"$dir/desk/commands"
+	within timeout 1800 unshare --mount --pid --fork --kill-child --mount-proc="$dir/desk/proc" chroot "$dir/desk" env -i HOME=/root COLUMNS=200 \
+		PATH=/usr/sbin:/usr/bin MISSES=$((EXPIRY / 2 - 1)) bash -euc '
+		gulm_tool() { if [[ $1 == init ]]; then command gulm_tool "$@" --set allowed_misses=$MISSES; else command gulm_tool "$@"; fi; }
+		cd "$(</cwd)"; . /commands; status=$?; pwd >/cwd; exit $status' >"$dir/desk.out" 2>&1 || status=$?
+	cat "$dir/desk/commands" "$dir/desk.out" >>"$dir/desk.log"
+	return $status
+}
+
+# guide_machines boots machines that have nothing of ours.
+guide_machines() {
+	mkdir -p "$dir"/{disk,uml,share/{fs1,fs2,fs3,witness,power}}
+	chmod 777 "$dir/share/power"
+	step "guide: packages and machines"
+	if [[ ! -e $PACKAGES ]]; then
+		deploy/package/build.sh 99.0.0 "$PACKAGES.new" >"$dir/packages.log"
+		mv "$PACKAGES.new" "$PACKAGES"
+	fi
+	commands >"$dir/share/commands"
+	debian >>"$dir/setup.log" 2>&1
+	image with_ssh >>"$dir/setup.log" 2>&1
+	truncate -s 1G "$dir"/disk/{shared,plain,sbd}
+	network
+	power_switch &
+	switch=$!
+	power_on "${machines[@]}"
+	each on 'systemctl start ssh'
+}
+
+# with_ssh ROOT adds ssh access, the shared disk's name and the PDU's agent, and copies the result for the workstation.
+with_ssh() {
+	local root=$1
+	rm -rf "$root"/var/lib/apt/lists/* "$root"/var/cache/apt/archives/*.deb # there is no mirror
+	install -d -m 700 "$root/root/.ssh"
+	chroot "$root" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+	cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
+	echo "* $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"
+	cp -a "$root" "$dir/desk"
+	cp -r "$PACKAGES" "$dir/desk/packages"
+	echo /packages >"$dir/desk/cwd"
+
+	echo 'KERNEL=="ubdb", SYMLINK+="disk/by-id/YOUR-DISK"' >"$root/etc/udev/rules.d/70-shared.rules"
+	printf '%s = "5s"\n' heartbeat_timeout election_timeout leader_lease >"$root/etc/gulm/lock_gulmd.toml"
+	fence_switch | install /dev/stdin "$root/usr/local/sbin/fence_switch"
+	install /dev/stdin "$root/usr/local/sbin/fence_apc_snmp" <<-'AGENT'
+		#!/bin/bash
+		call=$(cat)
+		if [[ $call == *=metadata* ]]; then # Python would take too long
+			fence_switch <<<action=metadata | sed 's|<parameters>|&<parameter name="ip"/><parameter name="community"/><parameter name="port"/>|; s/ required="1"//'
+			exit
+		fi
+		grep -qx community=private <<<"$call" || { echo "wrong community" >&2; exit 1; }
+		sed -E 's/^(port|plug)=/plug=fs/' <<<"$call" | fence_switch
+	AGENT
+}

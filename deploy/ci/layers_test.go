@@ -163,6 +163,9 @@ var outside = []struct {
 	{"go.etcd.io/bbolt", []string{"server/replica/..."}},
 	{"github.com/boltdb/bolt", nil},
 	{"go.etcd.io/etcd", []string{"cmd/gulm_bench/full"}}, // a module of its own
+	{"github.com/go-zookeeper", []string{"cmd/gulm_bench/full"}},
+	{"github.com/go-redsync", []string{"cmd/gulm_bench/full"}},
+	{"github.com/redis", []string{"cmd/gulm_bench/full"}},
 	{"github.com/anishathalye/porcupine", []string{"cmd/gulm_bench/full"}},
 	{"github.com/prometheus", []string{"server/metrics", "server/monitor"}},
 	{"github.com/spf13/viper", []string{"ccs", "cmd/..."}},

@@ -62,7 +62,7 @@ func TestPrint(t *testing.T) {
 	part, seconds := 4.25, 2.9
 	c := &Crowd{Sessions: 1000, LoginSeconds: 1.5, Without: &seconds, With: &part, Pair: 1.25}
 	h := &Held{Locks: 1000000, PerSecond: 26000, Megabytes: []float64{240, 241, 255}, RestartSeconds: &seconds}
-	s := suite{rows: []Row{{"pairs, 1 caller", "4 x", "3 x [2..5]: 752/s", "254/s"}}}
+	s := suite{rows: []Row{{Work: "pairs, 1 caller", Target: "4 x", Measured: "3 x [2..5]: 752/s", Rival: "254/s"}}}
 	if err := errors.Join(printResult(&out, r), printOutages(&out, o), c.print(&out), h.print(&out), s.print(&out)); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,8 @@ func TestUsage(t *testing.T) {
 		{"outages", "--fault", "bogus"},
 		{"crowd", "--sessions", "0"},
 		{"held", "--locks", "0"},
-		{"compare"},
+		{"compare", "etcd", "etcd"},
+		{"compare", "--failovers", "-1"},
 		{"compare", "redis"},
 		{"record"},
 	} {
@@ -95,7 +96,7 @@ func TestUsage(t *testing.T) {
 			t.Errorf("%q: exit code %d: %s", args, code, text)
 		}
 	}
-	for _, args := range [][]string{{"compare", "etcd"}, {"check", "file"}} {
+	for _, args := range [][]string{{"compare"}, {"compare", "etcd"}, {"compare", "redlock", "zookeeper"}, {"check", "file"}} {
 		if code, text := main(Extras{}, args...); code == 0 || !strings.Contains(text, "cmd/gulm_bench/full") {
 			t.Errorf("%q: exit code %d, and no word of the other program: %s", args, code, text)
 		}

@@ -37,14 +37,16 @@ type Figure struct {
 	// Pairs is how often a lock was taken and unlocked.
 	Pairs     uint64  `json:"pairs"`
 	PerSecond float64 `json:"pairs_per_second"`
-	P50       float64 `json:"p50_ms"`
-	P90       float64 `json:"p90_ms"`
-	P99       float64 `json:"p99_ms"`
-	P999      float64 `json:"p999_ms"`
-	Longest   float64 `json:"longest_ms"`
+	// MedianPerSecond is the rate of the median slice.
+	MedianPerSecond float64 `json:"median_pairs_per_second"`
+	P50             float64 `json:"p50_ms"`
+	P90             float64 `json:"p90_ms"`
+	P99             float64 `json:"p99_ms"`
+	P999            float64 `json:"p999_ms"`
+	Longest         float64 `json:"longest_ms"`
 	// Messages is how many messages the nodes sent for a pair, heartbeats included; absent if that is not known.
 	Messages *float64 `json:"messages_per_pair,omitempty"`
-	// Ratio compares the rates with those of the last service, slice by slice. The last has none.
+	// Ratio divides the first service's rates by this one's, slice by slice. The first has none.
 	Ratio *Ratio `json:"ratio,omitempty"`
 
 	times *histogram
@@ -91,8 +93,9 @@ func (c contest) run(ctx context.Context) (result *Result, err error) {
 	result = &Result{Work: c.work, Callers: c.Callers, Sessions: c.Sessions, Seconds: (time.Duration(c.rounds) * c.slice).Seconds()}
 	for i, service := range c.services {
 		f := newFigure(service.Name(), &sums[i])
-		if last := len(all) - 1; i < last {
-			f.Ratio = compare(rates[i], rates[last])
+		f.MedianPerSecond = median(rates[i])
+		if i > 0 {
+			f.Ratio = compare(rates[0], rates[i])
 		}
 		result.Services = append(result.Services, f)
 	}
@@ -111,7 +114,7 @@ func messagesOf(s Service) float64 {
 func newFigure(service string, m *measured) Figure {
 	quantile := func(part float64) float64 { return milliseconds(m.times.quantile(part)) }
 	f := Figure{
-		Service: service, Pairs: m.times.count, PerSecond: m.rate(),
+		Service: service, Pairs: m.times.count, PerSecond: m.rate(), MedianPerSecond: m.rate(),
 		P50: quantile(0.5), P90: quantile(0.9), P99: quantile(0.99), P999: quantile(0.999),
 		Longest: milliseconds(m.times.longest), times: &m.times,
 	}
@@ -132,6 +135,11 @@ func compare(rates, others []float64) *Ratio {
 		}
 		ratios[i] = rates[i] / others[i]
 	}
-	slices.Sort(ratios)
-	return &Ratio{Median: ratios[len(ratios)/2], Least: ratios[0], Most: ratios[len(ratios)-1]}
+	return &Ratio{Median: median(ratios), Least: slices.Min(ratios), Most: slices.Max(ratios)}
+}
+
+// median returns the middle one of at least one value, or the mean of the middle two.
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }

@@ -1,3 +1,3 @@
-// Package bench is the program gulm_bench: it measures lock servers under load, alone or beside another
-// lock service, and records what their users saw while servers failed.
+// Package bench is the program gulm_bench: it measures lock servers under load, alone or beside other
+// lock services, and records what their users saw while servers failed.
 package bench

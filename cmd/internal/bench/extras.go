@@ -18,18 +18,11 @@ import (
 
 // Extras is what gulm_bench does with the code of other projects, which this module does not need otherwise.
 type Extras struct {
-	// StartRival starts three servers of another lock service on this machine, with their data below dir, "" for
-	// the system's temporary folder.
-	StartRival func(ctx context.Context, dir string) (Rival, error)
+	// Rivals start the other lock services, by the names that compare takes.
+	Rivals map[string]StartRival
 	// Judge returns an error that wraps ErrWrong if no order of the operations explains what the callers saw. If
 	// picture is not empty, it writes a page for a browser to that file.
 	Judge func(history []Operation, picture string) error
-}
-
-// Rival is another lock service with its servers.
-type Rival interface {
-	Service
-	Servers
 }
 
 // ErrWrong is returned for a history that locks cannot have.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,66 +33,54 @@ type Row struct {
 	Work     string `json:"work"`
 	Target   string `json:"target"`
 	Measured string `json:"measured"`
-	// Rival is what the other lock service did, "-" without one.
+	// Rival is what the first other lock service did, "-" without one.
 	Rival string `json:"rival"`
+	// Rivals is what each of the other services did, by name.
+	Rivals map[string]string `json:"rivals,omitempty"`
+	// Services are the figures of a compared workload, lock_gulmd's first.
+	Services []Figure `json:"services,omitempty"`
 }
 
 // suite measures one row after the other.
 type suite struct {
 	extent
 	place
-	rival Rival // may be nil
-	rows  []Row
+	rivals []Rival
+	rows   []Row
 }
 
-// contests are the works that the suite and compare have in common. Each has the targets of its services but the last,
-// as multiples of the rival's rate.
-var contests = []struct {
+// features are workloads with asynchronous unlock or local hand-off. No rival has either, so they are not compared.
+var features = []struct {
 	work string
 	Load
-	how     []options
-	targets []string
+	how options
 }{
-	{"pairs, 1 caller", Load{Callers: 1, Sessions: 1}, []options{{}, {wait: true}}, []string{"4 x", "2.5 x"}},
-	{"pairs, 16 callers", Load{Callers: 16, Sessions: 1}, []options{{}}, []string{"-"}},
-	{"pairs, 256 callers", Load{Callers: 256, Sessions: 1}, []options{{}}, []string{"15 x"}},
-	{"hand-offs, 16 callers in 3 sessions", Load{Callers: 16, Sessions: 3, Names: 1}, []options{{cache: true}}, []string{"20 x"}},
-	{"hand-offs, 16 callers in 16 sessions", Load{Callers: 16, Sessions: 16, Names: 1}, []options{{}}, []string{"the floor"}},
+	{"pairs, 1 caller", Load{Callers: 1, Sessions: 1}, options{}},
+	{"pairs, 16 callers", Load{Callers: 16, Sessions: 1}, options{}},
+	{"pairs, 256 callers", Load{Callers: 256, Sessions: 1}, options{}},
+	{"hand-offs, 16 callers in 3 sessions", Load{Callers: 16, Sessions: 3, Names: 1}, options{cache: true}},
+	{"hand-offs, 16 callers in 16 sessions", Load{Callers: 16, Sessions: 16, Names: 1}, options{}},
 }
 
-// runContests measures them, each beside the rival if there is one.
-func (s *suite) runContests(ctx context.Context) error {
-	for _, c := range contests {
-		var services []Service
-		for _, how := range c.how {
-			services = append(services, s.service(how))
-		}
-		if s.rival != nil {
-			services = append(services, s.rival)
-		}
-		result, err := contest{work: c.work, Load: c.Load, services: services, rounds: s.rounds, slice: s.slice}.run(ctx)
+// runFeatures measures them.
+func (s *suite) runFeatures(ctx context.Context) error {
+	for _, c := range features {
+		result, err := contest{Load: c.Load, services: []Service{s.service(c.how)}, rounds: s.rounds, slice: s.slice}.run(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.work, err)
 		}
-		for i, target := range c.targets {
-			f := result.Services[i]
-			row := Row{Work: c.work, Target: target, Measured: rate(f), Rival: "-"}
-			if c.how[i].wait {
-				row.Work += ", UnlockWait"
-			}
-			if s.rival != nil {
-				row.Measured = f.Ratio.String() + ": " + row.Measured
-				row.Rival = rate(result.Services[len(result.Services)-1])
-			}
-			s.add(row)
+		note := " (asynchronous unlock)"
+		if c.how.cache {
+			note = " (local hand-off)"
 		}
+		s.add(Row{Work: c.work, Target: "-", Measured: rate(result.Services[0]) + note, Rival: "-"})
 	}
 	return nil
 }
 
 // rate formats the speed of a service.
 func rate(f Figure) string {
-	return fmt.Sprintf("%s/s, p50 %s, p99 %s", thousands(f.PerSecond), inUnits(f.P50), inUnits(f.P99))
+	return fmt.Sprintf("%s/s, p50 %s, p99 %s", thousands(f.MedianPerSecond), inUnits(f.P50), inUnits(f.P99))
 }
 
 // runOwn measures what has no counterpart.
@@ -115,6 +104,9 @@ func (s *suite) runOwn(ctx context.Context) error {
 
 // runOutages makes masters fail.
 func (s *suite) runOutages(ctx context.Context) error {
+	if s.others == 0 {
+		return nil
+	}
 	for _, fault := range []struct {
 		work, target string
 		how          Fault
@@ -129,11 +121,13 @@ func (s *suite) runOutages(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", fault.work, err)
 		}
 		row := Row{Work: fault.work, Target: fault.target, Measured: spread(o), Rival: "-"}
-		if s.rival != nil && fault.how == Kill { // a client of etcd may wait for a stopped server without end
-			if o, err = measureOutages(ctx, s.rival, s.rival, fault.how, min(s.others, fault.tries)); err != nil {
-				return fmt.Errorf("%s, %s: %w", fault.work, s.rival.Name(), err)
+		for _, rival := range s.rivals {
+			if servers, ok := rival.(Failover); ok && fault.how != Shutdown {
+				if o, err = measureOutages(ctx, servers.Impatient(), servers, fault.how, s.others); err != nil {
+					return fmt.Errorf("%s, %s: %w", fault.work, rival.Name(), err)
+				}
+				s.setRival(&row, rival.Name(), spread(o))
 			}
-			row.Rival = spread(o)
 		}
 		s.add(row)
 	}
@@ -185,14 +179,16 @@ func (s *suite) add(r Row) {
 	fmt.Fprintf(s.env.Stderr, "%s: %s\n", r.Work, r.Measured)
 }
 
-// run starts the servers of both services and calls the parts.
-func (s *suite) run(ctx context.Context, extras Extras, parts ...func(context.Context) error) error {
+// run starts the lock servers and those of the rivals, and calls the parts.
+func (s *suite) run(ctx context.Context, rivals []StartRival, parts ...func(context.Context) error) error {
 	return s.use(ctx, localNodes, func(ctx context.Context) (err error) {
-		if extras.StartRival != nil {
-			if s.rival, err = extras.StartRival(ctx, s.dir); err != nil {
-				return err
+		for _, start := range rivals {
+			rival, startErr := start(ctx, s.dir)
+			if startErr != nil {
+				return startErr
 			}
-			defer func() { err = errors.Join(err, s.rival.Close()) }()
+			defer func() { err = errors.Join(err, rival.Close()) }()
+			s.rivals = append(s.rivals, rival)
 		}
 		for _, part := range parts {
 			if err := part(ctx); err != nil {
@@ -205,14 +201,21 @@ func (s *suite) run(ctx context.Context, extras Extras, parts ...func(context.Co
 
 // print prints the table in Markdown.
 func (s *suite) print(w io.Writer) error {
-	rival := "other service"
-	if s.rival != nil {
-		rival = s.rival.Name()
+	var names []string
+	for _, rival := range s.rivals {
+		names = append(names, rival.Name())
+	}
+	if len(names) == 0 {
+		names = []string{"other service"}
 	}
 	var text strings.Builder
-	fmt.Fprintf(&text, "| work | target | measured | %s |\n|---|---|---|---|\n", rival)
+	fmt.Fprintf(&text, "| work | target | measured | %s |\n|---|---|---|%s\n", strings.Join(names, " | "), strings.Repeat("---|", len(names)))
 	for _, r := range s.rows {
-		fmt.Fprintf(&text, "| %s | %s | %s | %s |\n", r.Work, r.Target, r.Measured, r.Rival)
+		cells := []string{r.Work, r.Target, r.Measured, r.Rival}
+		for _, name := range names[1:] {
+			cells = append(cells, cmp.Or(r.Rivals[name], "-"))
+		}
+		fmt.Fprintf(&text, "| %s |\n", strings.Join(cells, " | "))
 	}
 	_, err := io.WriteString(tool.Verbatim(w), text.String())
 	return err
@@ -225,13 +228,17 @@ func suiteCommand(env *tool.Env, extras Extras) *cobra.Command {
 		Use: "suite", Short: "Run the standard benchmarks and print a Markdown table", Example: "  gulm_bench suite >table.md",
 		Long: `Runs the standard benchmarks against lock servers on this host and prints a Markdown table. It takes
 less than ten minutes; keep the host otherwise idle. The binary built from cmd/gulm_bench/full also
-measures etcd.`,
+measures etcd, as "gulm_bench compare" does.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if short {
 				s.extent = shortExtent
 			}
-			if err := s.run(cmd.Context(), extras, s.runOutages, s.runContests, s.runOwn); err != nil {
+			var rivals []StartRival
+			if etcd := extras.Rivals["etcd"]; etcd != nil {
+				rivals = append(rivals, etcd)
+			}
+			if err := s.run(cmd.Context(), rivals, s.runOutages, s.runContests, s.runFeatures, s.runOwn); err != nil {
 				return err
 			}
 			if err := s.runCrowds(cmd.Context()); err != nil {
@@ -241,33 +248,6 @@ measures etcd.`,
 		},
 	}
 	cmd.Flags().BoolVar(&short, "short", false, "run each benchmark briefly, as a smoke test")
-	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
-	return cmd
-}
-
-func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
-	s := suite{extent: usualExtent, place: place{env: env, local: true}}
-	cmd := &cobra.Command{
-		Use: "compare etcd", Short: "Compare the lock servers with etcd", Example: "  gulm_bench compare etcd --rounds 10",
-		Long: `Runs three lock servers and three etcd members on this host, and gives both the same workloads in
-alternating rounds. etcd must be in $PATH and is used through its client library
-(concurrency.Mutex). Ratios are medians of paired rounds, with the minimum and maximum in brackets.`,
-		Args: cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"etcd"},
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.rounds < 1 || s.slice <= 0 {
-				return tool.Usage("--rounds and --time must be positive")
-			}
-			if extras.StartRival == nil {
-				return errNoExtras
-			}
-			if err := s.run(cmd.Context(), extras, s.runContests); err != nil {
-				return err
-			}
-			return show(env, s.rows, s.print)
-		},
-	}
-	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of rounds per service and workload")
-	cmd.Flags().DurationVar(&s.slice, "time", s.slice, "duration `D` of a round")
 	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"lock_gulmd/cmd/internal/bench"
+	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/fence"
+)
+
+// TestMain is a part of a local cluster when it is started as one.
+func TestMain(m *testing.M) {
+	fence.Supervise()
+	if name := filepath.Base(os.Args[0]); name == localcluster.ServerBinary || name == localcluster.AgentBinary {
+		main()
+	}
+	os.Exit(m.Run())
+}
+
+// shared lets compare use servers that outlive it, since starting them takes longer than the test.
+type shared struct{ bench.Rival }
+
+func (shared) Close() error { return nil }
+
+func TestRivals(t *testing.T) {
+	proctest.Long(t)
+	for _, program := range []string{"etcd", "java", "redis-server"} {
+		proctest.Need(t, program)
+	}
+	if _, err := os.Stat(zooKeeperJar); err != nil {
+		proctest.Missing(t, "%v", err)
+	}
+	rivals, running := map[string]bench.Rival{}, bench.Extras{Rivals: map[string]bench.StartRival{}}
+	for name, start := range extras.Rivals {
+		rival, err := start(t.Context(), t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { must(t, rival.Close()) })
+		rivals[name] = rival
+		running.Rivals[name] = func(context.Context, string) (bench.Rival, error) { return shared{rival}, nil }
+	}
+	for name, rival := range rivals {
+		t.Run(name+" excludes", func(t *testing.T) { testExcludes(t, rival) })
+	}
+	t.Run("Redis syncs", func(t *testing.T) { testRedisSyncs(t, rivals["redlock"].(redlock)) })
+	t.Run("compare", func(t *testing.T) { testCompare(t, running) })
+	t.Run("etcd fails over", func(t *testing.T) { testFailover(t, rivals["etcd"].(bench.Failover)) })
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openSession(t *testing.T, service bench.Service) *session {
+	t.Helper()
+	s, err := service.Open(context.WithoutCancel(t.Context()), 0)
+	must(t, err)
+	t.Cleanup(func() { must(t, s.Close(context.Background())) })
+	return s.(*session)
+}
+
+// testExcludes: a second session gets other locks, but the held one only after its release.
+func testExcludes(t *testing.T, rival bench.Rival) {
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
+	defer cancel()
+	holder, waiter := openSession(t, rival), openSession(t, rival)
+	unlock, err := holder.lock(ctx, "a")
+	must(t, err)
+	got := make(chan error, 1)
+	go func() { got <- waiter.Pair(ctx, "a", false) }()
+	for range 10 {
+		must(t, waiter.Pair(ctx, "b", false))
+	}
+	select {
+	case err := <-got:
+		t.Fatalf("the second caller did not wait for the holder: %v", err)
+	case <-time.After(300 * time.Millisecond):
+	}
+	must(t, unlock())
+	must(t, <-got)
+}
+
+func testRedisSyncs(t *testing.T, r redlock) {
+	for _, address := range r.addresses() {
+		c := redis.NewClient(&redis.Options{Addr: address})
+		config, err := c.ConfigGet(t.Context(), "append*").Result()
+		must(t, err)
+		must(t, c.Close())
+		if config["appendonly"] != "yes" || config["appendfsync"] != "always" {
+			t.Errorf("%s: %v", address, config)
+		}
+	}
+}
+
+// testCompare: only confirmed unlocks are set against a rival, and Redlock has no figure for a queue.
+func testCompare(t *testing.T, running bench.Extras) {
+	var out, errs bytes.Buffer
+	args := []string{"compare", "--json", "--rounds", "1", "--time", "1ms", "--failovers", "0", "--dir", t.TempDir()}
+	if code := bench.Main(args, nil, &out, &errs, running); code != 0 {
+		t.Fatalf("exit status %d: %s", code, &errs)
+	}
+	var rows []bench.Row
+	must(t, json.Unmarshal(out.Bytes(), &rows))
+	var compared []string
+	for _, row := range rows {
+		if !strings.HasSuffix(row.Work, "UnlockWait") {
+			if row.Rival != "-" || len(row.Rivals) > 0 || strings.Contains(row.Measured+row.Target, " x") {
+				t.Errorf("a feature is compared with a rival: %+v", row)
+			}
+			continue
+		}
+		var names []string
+		for i, f := range row.Services {
+			names = append(names, f.Service)
+			if f.Pairs == 0 || f.MedianPerSecond <= 0 || (f.Ratio != nil) != (i > 0) {
+				t.Errorf("%s: %+v", row.Work, f)
+			}
+		}
+		compared = append(compared, strings.Join(names[1:], " "))
+	}
+	const all = "etcd ZooKeeper Redlock, "
+	if got, want := strings.Join(compared, ", "), all+all+all+"etcd ZooKeeper"; got != want {
+		t.Errorf("compared with %s, want %s", got, want)
+	}
+}
+
+// testFailover: without a deadline, a call to the stopped master would never return.
+func testFailover(t *testing.T, rival bench.Failover) {
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
+	defer cancel()
+	s := openSession(t, rival.Impatient())
+	must(t, s.Pair(ctx, "a", false))
+	master, err := rival.Master(ctx)
+	must(t, err)
+	must(t, rival.Fail(ctx, master, bench.Stop))
+	for range 3 { // the client takes the servers in turn
+		must(t, s.Pair(ctx, "a", false))
+	}
+	must(t, rival.Restart(master))
+	must(t, rival.WaitReady(ctx))
+}

@@ -20,7 +20,8 @@ type ahead struct {
 	// committed returns the commit index.
 	committed func() uint64
 
-	wg sync.WaitGroup // requests that raft has not asked for
+	crew *crew
+	wg   sync.WaitGroup // requests that raft has not asked for
 
 	mu     sync.Mutex
 	closed bool
@@ -179,7 +180,9 @@ func (a *ahead) sendNext(f *fed) {
 	args.PrevLogTerm, args.PrevLogEntry, args.LeaderCommitIndex = f.sent.Term, f.sent.Index, a.committed()
 	args.Entries = slices.Clone(a.tail[next:])
 	f.begin(args.Entries[len(args.Entries)-1])
-	a.wg.Go(func() {
+	a.wg.Add(1)
+	a.crew.run(func() {
+		defer a.wg.Done()
 		var resp raft.AppendEntriesResponse
 		err := a.send(f.id, f.target, &args, &resp)
 		a.mu.Lock()

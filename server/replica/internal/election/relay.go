@@ -19,6 +19,7 @@ type relay struct {
 	from     <-chan raft.RPC
 	to       chan raft.RPC
 	stop     chan struct{} // closed when the transport is
+	crew     *crew
 	heard    func(server string)
 	voter    func() []byte // any server that has a vote, as far as this one knows
 	// lost returns this follower's leader if it is lost, nil otherwise.
@@ -37,7 +38,7 @@ func (y *relay) run(ask func(raft.RPC) raft.RPCResponse) {
 	for {
 		select {
 		case rpc := <-y.from:
-			go y.serve(rpc, ask)
+			y.crew.run(func() { y.serve(rpc, ask) })
 		case <-y.stop:
 			return
 		}

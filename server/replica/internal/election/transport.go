@@ -87,7 +87,7 @@ func NewTransport(cfg Config, s raft.StreamLayer, st *Standing, rl hclog.Logger,
 		stop:     make(chan struct{}),
 	}
 
-	t.ahead.send = t.append
+	t.ahead.send, t.ahead.crew = t.append, newCrew(t.stop)
 	t.ahead.committed = func() uint64 {
 		if r := t.raft.Load(); r != nil {
 			return r.CommitIndex()
@@ -100,7 +100,7 @@ func NewTransport(cfg Config, s raft.StreamLayer, st *Standing, rl hclog.Logger,
 	})
 	t.relay = &relay{
 		cfg: cfg, standing: st, from: t.NetworkTransport.Consumer(), to: make(chan raft.RPC), stop: t.stop, heard: t.ballots.heardFrom,
-		voter: t.anyVoter, lost: lost, promise: promise,
+		voter: t.anyVoter, lost: lost, promise: promise, crew: newCrew(t.stop),
 	}
 	return t
 }

@@ -3,6 +3,9 @@ package master
 import (
 	"context"
 	"errors"
+	"runtime"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/server/codec"
@@ -32,6 +35,9 @@ type batcher struct {
 	wake    chan struct{}
 	slots   chan struct{} // one element for each entry in flight
 	written chan writtenBatch
+	// small is set while an entry that is not full is in flight. The next such entry waits for it: the log would not write it
+	// much sooner, and the write would delay the replies to the first.
+	small atomic.Bool
 }
 
 // writtenBatch is an entry in flight.
@@ -69,6 +75,9 @@ func (b *batcher) propose(ctx context.Context) error {
 		case <-b.wake:
 		case <-late.C:
 		}
+		if len(last) > 1 {
+			runtime.Gosched() // other streams can queue requests for the same entry
+		}
 
 		for {
 			select {
@@ -87,6 +96,10 @@ func (b *batcher) propose(ctx context.Context) error {
 				<-b.slots
 				break
 			}
+			if !b.isFull(&next) && b.small.Swap(true) {
+				<-b.slots
+				break
+			}
 			began := time.Now()
 			f, err := b.write(ctx, &state.Batch{Groups: next.groups})
 			if err != nil {
@@ -98,6 +111,8 @@ func (b *batcher) propose(ctx context.Context) error {
 	}
 }
 
+func (b *batcher) isFull(entry *batch) bool { return entry.weight >= b.t.m.cfg.MaxBatch }
+
 // callBackEarly asks the holders of what is requested to give way, while the requests are being committed. So a lock that
 // goes from node to node waits for one log entry, not for two. If the requests are lost, a holder has given way for nothing.
 // It returns whether all requests have time.
@@ -107,8 +122,20 @@ func (b *batcher) callBackEarly(last, groups []state.Group) (haveTime bool) {
 		if events, haveTime = s.EarlyCallbacks(last, groups); len(events) > 0 {
 			b.t.m.cfg.Hub.CallBack(events) // in this order with what is applied
 		}
+		haveTime = haveTime || joinMovingQueue(s, last, groups)
 	})
 	return haveTime
+}
+
+// joinMovingQueue reports whether all requests only join the queue of a lock, right after an entry with an unlock. The last
+// holder of a contended lock often asks again at once. In an entry of its own, that would delay the next holder's unlock.
+func joinMovingQueue(s *state.State, last, groups []state.Group) bool {
+	has := func(groups []state.Group, match func(state.Request) bool) bool {
+		return slices.ContainsFunc(groups, func(g state.Group) bool { return slices.ContainsFunc(g.Requests, match) })
+	}
+	return has(last, func(r state.Request) bool { return r.Op == state.OpUnlock }) && !has(groups, func(r state.Request) bool {
+		return r.Op != state.OpLock || !s.Locks().WaitsInLine(r.Lockspace, r.Name, r.Mode, r.Flags)
+	})
 }
 
 // write proposes a command. It waits while the log is full. Everything that a master writes
@@ -142,6 +169,9 @@ func (b *batcher) finish(ctx context.Context) error {
 		b.t.wakeups.applied(value)
 		<-b.slots
 		b.queue.applied(w.batch)
+		if !b.isFull(&w.batch) {
+			b.small.Store(false)
+		}
 		wakeUp(b.wake)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +16,8 @@ import (
 
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/fence/agent"
+	"lock_gulmd/fence/process"
 	"lock_gulmd/fence/procstat"
 )
 
@@ -254,4 +257,25 @@ func TestDev_PersistentDirectory(t *testing.T) {
 	}
 	expectNextToken("--dir", "moved")
 	h.expectClean()
+}
+
+// TestDev_AgentAlsoServesTheDemo: the demo's machines have no run directory.
+func TestDev_AgentAlsoServesTheDemo(t *testing.T) {
+	h := newDevHost(t, "tmp")
+	sleep := exec.Command("sleep", "1000")
+	sleep.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	machine := proctest.Start(t, sleep)
+	self, err := os.Executable()
+	if err := errors.Join(err, process.WritePidfile(h.work, "n1", machine.Process.Pid)); err != nil {
+		t.Fatal(err)
+	}
+	call := func(action string, status int) {
+		t.Helper()
+		input := strings.NewReader("action=" + action + "\nnodename=n1\npidfile_dir=" + h.work + "\n")
+		proctest.Start(t, &exec.Cmd{Path: self, Args: []string{filepath.Join(h.work, "bin", localcluster.AgentBinary)}, Stdin: input}).Exits(status)
+	}
+	call("status", agent.OK)
+	call("off", agent.OK)
+	machine.Exits(-1)
+	call("status", agent.Off)
 }

@@ -48,6 +48,9 @@ func agentMain(dir string, args []string) int {
 	if err != nil {
 		return agentFailed(err)
 	}
+	if values["pidfile_dir"] != "" { // the demo, whose machines are plain processes
+		return process.Main(input, os.Stdout, os.Stderr, args)
+	}
 	var output bytes.Buffer
 	status := process.Main(input, &output, os.Stderr, args)
 	runDir := filepath.Join(dir, "run", values["nodename"])

@@ -128,6 +128,39 @@ func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*s
 	}
 }
 
+// RangeLockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
+// changed nothing, and RangeLock or TryRangeLock decides. It is for a caller that would otherwise need a goroutine for each call.
+func (ls *Lockspace) RangeLockLocal(name string, r Range) bool {
+	return ls.node.live.check() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
+		if !f.isFree(r) {
+			return false
+		}
+		f.set(r.Owner, spanOf(r))
+		f.changed()
+		return true
+	})
+}
+
+// RangeUnlockLocal is to RangeUnlock what RangeLockLocal is to RangeLock.
+func (ls *Lockspace) RangeUnlockLocal(name string, r Range) bool {
+	return ls.serveLocally(gulmv1.Op_OP_RANGE_UNLOCK, name, r, func(f *file) bool {
+		f.unlock(r)
+		return true
+	})
+}
+
+// serveLocally returns the result of serve, or false if the request is not one that this node may serve at once.
+func (ls *Lockspace) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
+	msg, err := rangeMessage(op, name, r, 0)
+	ls.node.mu.Lock()
+	defer ls.node.mu.Unlock()
+	if err != nil || ls.checkJoined() != nil {
+		return false
+	}
+	f, _, _ := ls.delegations.find(name, true)
+	return f != nil && f.hasRoomFor(msg) && serve(f)
+}
+
 // request asks for the delegation of a file. No request about its ranges is sent meanwhile.
 func (f *file) request(ctx context.Context) {
 	ls := f.space

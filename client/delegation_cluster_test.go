@@ -85,6 +85,40 @@ func TestDelegation_NoMessage(t *testing.T) {
 	})
 }
 
+// TestDelegation_Local: the calls that never block serve a delegated file like the others, and change nothing elsewhere.
+func TestDelegation_Local(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		n1, n2 := boot(t, c, "n1").withFiles(true), boot(t, c, "n2").withFiles(false)
+		first, second := at(0, 9, client.RangeWrite), at(20, 29, client.RangeWrite)
+		want := func(what string, got, want bool) {
+			t.Helper()
+			if got != want {
+				t.Errorf("%s: %v", what, got)
+			}
+		}
+		want("lock before the delegation", n1.ls.RangeLockLocal("f", first), false)
+		n1.lockRange("f", first)
+		n1.lockRange("g", first)
+		want("free range", n1.ls.RangeLockLocal("f", second), true)
+		want("range of another owner", n1.ls.RangeLockLocal("f", client.Range{Owner: 2, Start: 25, End: 35}), false)
+		want("invalid range", n1.ls.RangeLockLocal("f", at(50, 40, client.RangeWrite)), false)
+		want("unlock", n1.ls.RangeUnlockLocal("f", first), true)
+
+		n2.lockRange("f", first)
+		want("lock after the recall", n1.ls.RangeLockLocal("f", at(40, 49, client.RangeWrite)), false)
+		want("unlock after the recall", n1.ls.RangeUnlockLocal("f", second), false)
+		found, err := n2.ls.RangeTest(t.Context(), "f", at(0, 99, client.RangeWrite))
+		if n2.must(err); len(found) != 1 || found[0].Range != second {
+			t.Errorf("conflicts %v", found)
+		}
+
+		want("lock in another file", n1.ls.RangeLockLocal("g", second), true)
+		c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers)
+		time.Sleep(n1.node.Expiry())
+		want("lock after the expiry", n1.ls.RangeLockLocal("g", at(40, 49, client.RangeWrite)), false)
+	})
+}
+
 // TestDelegation_Others: when others want the file, they find all ranges that are held there, and the place of those that wait.
 func TestDelegation_Others(t *testing.T) {
 	for _, delegated := range []bool{false, true} {

@@ -1,23 +1,25 @@
 package plock
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
 // Device is where the kernel asks.
 type Device interface {
-	// Wait blocks until there may be a request.
-	Wait() error
+	// Watch calls drain whenever there may be requests, until ctx ends. Those that drain leaves cause no further call.
+	Watch(ctx context.Context, drain func()) error
 	// Read does not block. It returns how many requests it has read, one into each buffer.
 	Read(into [][]byte) (int, error)
 	// Write answers requests. All answers reach the kernel or none, also if this process is killed meanwhile.
 	Write(answers [][]byte) error
-	// Close ends a Wait.
 	Close() error
 }
 
@@ -42,49 +44,57 @@ func OpenDevice() (Device, error) {
 // of them without a look at signals in between.
 type kernelDevice struct{ *os.File }
 
-// Wait implements Device.
-func (d kernelDevice) Wait() error {
+// Watch implements Device. It stays within one conn.Read, which remembers a request that arrives during drain. A new one would
+// forget that, and have to ask the kernel.
+func (d kernelDevice) Watch(ctx context.Context, drain func()) error {
 	conn, err := d.SyscallConn()
 	if err != nil {
 		return err
 	}
-	polled := false
-	return conn.Read(func(fd uintptr) bool {
-		if polled {
-			return true
-		}
-		polled = true
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-		return n > 0 || err != nil // Read reports an error that lasts
+	defer context.AfterFunc(ctx, func() { _ = d.SetReadDeadline(time.Now()) })() // fails only where conn.Read does not wait
+	return conn.Read(func(uintptr) bool {
+		drain()
+		return ctx.Err() != nil
 	})
 }
 
 // Read implements Device.
 func (d kernelDevice) Read(into [][]byte) (int, error) {
-	conn, err := d.SyscallConn()
-	if err != nil {
-		return 0, err
+	n, err := d.transfer(unix.SYS_READV, into)
+	if errors.Is(err, unix.EAGAIN) {
+		err = nil
 	}
-	n := 0
-	var readErr error
-	err = conn.Control(func(fd uintptr) { n, readErr = unix.Readv(int(fd), into) })
-	if errors.Is(readErr, unix.EAGAIN) {
-		readErr = nil
-	}
-	return max(n, 0) / recordBytes, errors.Join(err, readErr)
+	return n / recordBytes, err
 }
 
 // Write implements Device.
 func (d kernelDevice) Write(answers [][]byte) error {
-	conn, err := d.SyscallConn()
-	if err != nil {
-		return err
-	}
-	n := 0
-	var writeErr error
-	err = conn.Control(func(fd uintptr) { n, writeErr = unix.Writev(int(fd), answers) })
-	if err == nil && writeErr == nil && n != len(answers)*recordBytes {
+	n, err := d.transfer(unix.SYS_WRITEV, answers)
+	if err == nil && n != len(answers)*recordBytes {
 		return fmt.Errorf("the kernel has taken %d of %d bytes", n, len(answers)*recordBytes)
 	}
-	return errors.Join(err, writeErr)
+	return err
+}
+
+// transfer calls readv or writev. Neither blocks, so the runtime is not told: it would wake its monitor thread, which costs
+// more than the call.
+func (d kernelDevice) transfer(call uintptr, records [][]byte) (n int, err error) {
+	conn, err := d.SyscallConn()
+	if err != nil || len(records) == 0 {
+		return 0, err
+	}
+	vector := make([]unix.Iovec, len(records))
+	for i, b := range records {
+		vector[i].Base = &b[0]
+		vector[i].SetLen(len(b))
+	}
+	var failed error
+	err = conn.Control(func(fd uintptr) {
+		if count, _, errno := unix.RawSyscall(call, fd, uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector))); errno != 0 {
+			failed = errno
+		} else {
+			n = int(count)
+		}
+	})
+	return n, errors.Join(err, failed)
 }

@@ -17,6 +17,11 @@
 //
 // A request that follows an unlock or a close waits for it: see "Order of fcntl locks" in client/kernel/DESIGN.md.
 //
+// # Cost of a request
+//
+// In a file that is delegated to this node, the goroutine that reads a request also grants and answers it. It wakes no other
+// thread, and its only system calls are those for the device. BenchmarkPairs measures that.
+//
 // # What outlives the process
 //
 // The device writes requests straight into a mapped file, with the answers beside them. A second file has what each lock

@@ -2,8 +2,11 @@ package plock
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
+	"unsafe"
 
 	"lock_gulmd/proto/spans"
 
@@ -41,8 +44,7 @@ const (
 	changeUsed
 )
 
-// changeBytes is the length of an encoded change. It divides the size of a page, so that a process that is killed has
-// written all of it or nothing.
+// changeBytes is the length of an encoded change. It begins with the kind, which is 0 until the rest is written.
 const changeBytes = 64
 
 func (c *change) encode() []byte {
@@ -65,9 +67,9 @@ func decodeChange(b []byte) change {
 type heldFile struct {
 	path   string
 	file   *os.File
-	end    int64 // of the changes
-	room   int64 // what is allocated
-	needed int   // changes in the file when this process last rewrote it
+	end    int64  // of the changes
+	room   []byte // what is allocated, mapped so that a change takes no system call
+	needed int    // changes in the file when this process last rewrote it
 	before func()
 }
 
@@ -104,22 +106,43 @@ func openHeld(path string, before func()) (*heldFile, []change, error) {
 
 // reserve makes sure that there is room for locks that are about to be taken, and to give them up.
 func (h *heldFile) reserve() error {
-	if h.end+roomStep/2 <= h.room {
+	if h.end+roomStep/2 <= int64(len(h.room)) {
 		return nil
 	}
-	if err := unix.Fallocate(int(h.file.Fd()), 0, 0, h.end+roomStep); err != nil {
+	return h.grow(roomStep)
+}
+
+// grow allocates and maps so many bytes after the changes.
+func (h *heldFile) grow(by int64) error {
+	if err := unix.Fallocate(int(h.file.Fd()), 0, 0, h.end+by); err != nil { // or a full file system would end the process later
 		return fmt.Errorf("no room in %s: %w", h.path, err)
 	}
-	h.room = h.end + roomStep
-	return nil
+	room, err := unix.Mmap(int(h.file.Fd()), 0, int(h.end+by), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err != nil {
+		return &os.PathError{Op: "map", Path: h.path, Err: err}
+	}
+	return h.setRoom(room)
+}
+
+func (h *heldFile) setRoom(room []byte) (err error) {
+	if h.room != nil {
+		err = unix.Munmap(h.room)
+	}
+	h.room = room
+	return err
 }
 
 // add records a change.
 func (h *heldFile) add(c change) error {
-	h.before()
-	if _, err := h.file.WriteAt(c.encode(), h.end); err != nil {
-		return err
+	if h.end+changeBytes > int64(len(h.room)) {
+		if err := h.grow(changeBytes); err != nil {
+			return err
+		}
 	}
+	const kindBytes = 8
+	copy(h.room[h.end+kindBytes:], c.encode()[kindBytes:])
+	h.before()
+	(*atomic.Uint64)(unsafe.Pointer(&h.room[h.end])).Store(uint64(c.kind))
 	h.end += changeBytes
 	return nil
 }
@@ -149,9 +172,9 @@ func (h *heldFile) replace(changes func(yield func(change) bool)) error {
 		_ = f.Close()
 		return err
 	}
-	_ = h.file.Close()
-	h.file, h.end, h.room, h.needed = f, int64(len(data)), 0, len(data)/changeBytes
+	_ = h.close()
+	h.file, h.end, h.needed = f, int64(len(data)), len(data)/changeBytes
 	return nil
 }
 
-func (h *heldFile) close() error { return h.file.Close() }
+func (h *heldFile) close() error { return errors.Join(h.setRoom(nil), h.file.Close()) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -28,6 +27,7 @@ type kernel struct {
 	changed  *sync.Cond
 	sent     []*call // not read yet
 	received []*call // read, not answered
+	sends    int
 	answers  int
 	locks    string // the text of /proc/locks
 }
@@ -98,18 +98,25 @@ func (l *life) isDead() bool {
 	return l.dead
 }
 
-// Wait implements Device.
-func (l *life) Wait() error {
+// Watch implements Device.
+func (l *life) Watch(ctx context.Context, drain func()) error {
 	k := l.kernel
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for len(k.sent) == 0 && !l.isDead() {
-		k.changed.Wait()
+	defer context.AfterFunc(ctx, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.changed.Broadcast()
+	})()
+	for seen := -1; ; drain() {
+		k.mu.Lock()
+		for k.sends == seen && ctx.Err() == nil {
+			k.changed.Wait()
+		}
+		seen = k.sends
+		k.mu.Unlock()
+		if ctx.Err() != nil {
+			return nil
+		}
 	}
-	if l.isDead() {
-		return os.ErrClosed
-	}
-	return nil
 }
 
 // Read implements Device.
@@ -182,6 +189,7 @@ func (k *kernel) send(r record) *call {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.sent = append(k.sent, c)
+	k.sends++
 	k.changed.Broadcast()
 	return c
 }

@@ -128,6 +128,10 @@ func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done f
 	s.requests.setOwner(r.place, h.number)
 	r.sent = true
 	parts := h.spans.Missing(r.span())
+	if len(parts) == 1 && space.RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
+		s.taken(space, h, r, true, nil, done)
+		return
+	}
 	if r.waits() && len(parts) > 0 {
 		s.await(space, h, r, parts)
 		done()
@@ -173,6 +177,10 @@ func (s *Server) taken(space *client.Lockspace, h *holding, r *request, partly b
 		s.set(h, r.span())
 		if r.waits() {
 			s.beginDowngrade(r)
+		}
+		if r.op == opUnlock && space.RangeUnlockLocal(h.name(), h.rangeOf(r.span())) {
+			s.answer(r, granted)
+			break
 		}
 		s.tell(space, h, r.span(), func(err error) {
 			if err != nil {

@@ -105,7 +105,7 @@ func listedForOpenFile(text string, held heldSpans, pid uint32) bool {
 }
 
 // ofOpenFile reports whether the owner of these locks is known to be an open file, which the kernel's records do not say.
-// Reading /proc/locks can be slow, so the goroutine of Run does not call it.
+// Reading /proc/locks can be slow, so no step calls it.
 func (s *Server) ofOpenFile(held heldSpans, pid uint32) bool {
 	text, err := s.cfg.procLocks()
 	if err != nil {
@@ -114,10 +114,10 @@ func (s *Server) ofOpenFile(held heldSpans, pid uint32) bool {
 	return listedForOpenFile(string(text), held, pid)
 }
 
-// heldBy returns what an owner holds in a file system. It is called outside the goroutine of Run.
+// heldBy returns what an owner holds in a file system. It is called outside a step.
 func (s *Server) heldBy(c claim) heldSpans {
 	result := make(chan heldSpans, 1)
-	s.later(func() {
+	s.step(func() {
 		held := heldSpans{}
 		for _, h := range s.holdings {
 			if h.fs == c.fs && h.owner == c.owner {

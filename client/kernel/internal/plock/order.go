@@ -93,7 +93,7 @@ func (s *Server) checkSharedOpenFile(h *holding, r *request, then func()) {
 	held := heldSpans{h.file: h.spans}
 	s.running.Go(func() {
 		killed := s.ofOpenFile(held, r.pid)
-		s.later(func() {
+		s.step(func() {
 			if killed && !r.answered {
 				s.abandonAll(r)
 			}

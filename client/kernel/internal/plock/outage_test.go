@@ -103,7 +103,7 @@ func TestDoubt_WaitFailsBehindKill(t *testing.T) {
 		w := a.beginWait(7, firstByte)
 		a.wantWaiting(t, w)
 		step := func(do func()) {
-			s.later(do)
+			s.step(do)
 			time.Sleep(time.Second)
 		}
 		var (

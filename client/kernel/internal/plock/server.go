@@ -50,11 +50,13 @@ const (
 	batchLimit = 128
 	// callerLimit is the number of waiting callers at which a batch takes no more requests: each delays the answers to all.
 	callerLimit = 32
+	// firstRead is for how many requests places are prepared at first. Mostly there is one.
+	firstRead = 4
 	// retryPeriod is the pause before another attempt.
 	retryPeriod = 100 * time.Millisecond
 )
 
-// Server answers the requests of the kernel. One goroutine, that of Run, changes all of it.
+// Server answers the requests of the kernel. Only the goroutine that has the token changes it: see step.
 type Server struct {
 	cfg      Config
 	requests *requestFile
@@ -62,8 +64,11 @@ type Server struct {
 	device   Device
 
 	ctx context.Context // of Run
-	// done has what is to be done when a call to the lock servers has ended, or requests were read.
-	done    chan func()
+	// token is full during a step. room tells the reader that the batch takes requests again.
+	token, room chan struct{}
+	// alarm causes a step at alarmAt, which is zero if it is not set.
+	alarm   *time.Timer
+	alarmAt time.Time
 	running sync.WaitGroup
 
 	// batch has the requests that are answered together and the unfinished closes, waits those that wait. Both are in
@@ -74,9 +79,8 @@ type Server struct {
 	// when the lock servers know what they give up.
 	behind     []*request
 	downgrades []*request
-	// watching: a goroutine waits for the device. unreadable is the error of the last read.
-	watching   bool
-	unreadable error
+	// full: the reader waits for room.
+	full bool
 	// calls are under way. silent is since when no call has ended.
 	calls  int
 	silent time.Time
@@ -138,7 +142,8 @@ func New(cfg Config) *Server {
 		cfg.procLocks = readProcLocks
 	}
 	return &Server{
-		cfg: cfg, done: make(chan func()), fileSystems: map[uint32]*fileSystem{}, holdings: map[claim]*holding{},
+		cfg: cfg, token: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		fileSystems: map[uint32]*fileSystem{}, holdings: map[claim]*holding{},
 		numbers: ownerNumbers{ofOwner: map[uint64]*ownerNumber{}, used: map[uint64]bool{}},
 	}
 }
@@ -200,26 +205,57 @@ func (s *Server) Run(ctx context.Context) error {
 		return nil
 	}
 	s.silent = time.Now()
-	s.restore()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	s.alarm = time.NewTimer(idle)
+	defer s.alarm.Stop()
+	s.step(s.restore)
+	s.running.Go(s.watch)
 	for s.ctx.Err() == nil {
-		timer.Reset(s.advance())
 		select {
-		case do := <-s.done:
-			do()
-		case <-timer.C:
+		case <-s.alarm.C:
+			s.step(func() { s.alarmAt = time.Time{} })
 		case <-s.ctx.Done():
 		}
 	}
-	err := s.device.Close()
 	s.running.Wait()
-	return errors.Join(err, s.held.close(), s.requests.close())
+	return errors.Join(s.device.Close(), s.held.close(), s.requests.close())
+}
+
+// step changes the server, and does all that follows from it. It does nothing once the context of Run has ended. Each goroutine
+// takes its own steps, since handing them to another one would wake a thread.
+func (s *Server) step(do func()) {
+	select {
+	case s.token <- struct{}{}:
+	case <-s.ctx.Done():
+		return
+	}
+	if s.ctx.Err() == nil {
+		do()
+		s.setAlarm(s.advance())
+		if s.full && s.hasRoom() {
+			s.full = false
+			s.room <- struct{}{}
+		}
+	}
+	<-s.token // not deferred: no step may follow half a step
+}
+
+// idle is what advance returns if there is nothing to wait for.
+const idle = time.Hour
+
+// setAlarm causes a step after a time at the latest. An earlier alarm stays: a needless step costs less than moving it for each request.
+func (s *Server) setAlarm(after time.Duration) {
+	if after == idle {
+		return
+	}
+	if at := time.Now().Add(after); s.alarmAt.IsZero() || at.Before(s.alarmAt) {
+		s.alarmAt = at
+		s.alarm.Reset(after)
+	}
 }
 
 // advance does all that can be done now. It returns after which time there may be more.
 func (s *Server) advance() time.Duration {
-	next := time.Hour
+	next := idle
 	for _, f := range s.fileSystems {
 		if !s.advanceQueue(f) {
 			next = retryPeriod
@@ -237,9 +273,6 @@ func (s *Server) advance() time.Duration {
 		}
 	}
 	s.answerBatch()
-	if !s.watching && s.hasRoom() {
-		s.watch()
-	}
 	return next
 }
 
@@ -288,59 +321,88 @@ func (s *Server) hasRoom() bool {
 	return len(s.batch) == 0 || len(s.batch) < batchLimit && callers < callerLimit && time.Since(s.batch[0].began) < s.cfg.Timeout/2
 }
 
-// watch reads the next requests when there are any.
+// watch reads requests until the context of Run ends.
 func (s *Server) watch() {
-	s.watching = true
-	failed := s.unreadable != nil
-	s.running.Go(func() {
-		if failed {
-			time.Sleep(retryPeriod)
-		}
-		err := s.device.Wait()
-		s.later(func() {
-			s.watching = false
-			if err == nil {
-				err = s.read()
-			}
-			s.unreadable = err
-			s.trackDevice(err)
-			if err != nil && s.ctx.Err() == nil {
-				s.cfg.Log.Error("fcntl requests cannot be read", "err", err)
-			}
-		})
-	})
+	for s.ctx.Err() == nil {
+		s.readFailed(s.device.Watch(s.ctx, s.drain))
+	}
 }
 
-// read reads requests and starts them. Only the goroutine of Run reads, so no request is handed out between the writing
-// of an answer and the removal of its request.
-func (s *Server) read() error {
+// readFailed reports an error of the device, and pauses.
+func (s *Server) readFailed(err error) {
+	if s.ctx.Err() == nil {
+		s.trackDevice(err)
+		s.cfg.Log.Error("fcntl requests cannot be read", "err", err)
+		time.Sleep(retryPeriod)
+	}
+}
+
+// drain reads requests until the device has none.
+func (s *Server) drain() {
+	for more := true; more && s.ctx.Err() == nil; {
+		var err error
+		full := false
+		s.step(func() {
+			full = !s.hasRoom()
+			if s.full = full; !full {
+				more, err = s.readBatch()
+			}
+		})
+		switch {
+		case full:
+			select {
+			case <-s.room:
+			case <-s.ctx.Done():
+			}
+		case err != nil:
+			s.readFailed(err)
+		default:
+			s.trackDevice(nil)
+		}
+	}
+}
+
+// readBatch reads as many requests as fit into the batch. It returns false if the device has no more.
+func (s *Server) readBatch() (more bool, err error) {
 	if err := s.held.replace(s.changes); err != nil {
 		s.cfg.Log.Warn("list of fcntl locks is not shortened", "err", err)
 	}
-	places := s.requests.prepare(batchLimit - len(s.batch))
+	room := batchLimit - len(s.batch)
+	more, err = s.read(min(room, firstRead))
+	if more && err == nil && room > firstRead {
+		return s.read(room - firstRead)
+	}
+	return more, err
+}
+
+// read reads up to so many requests and starts them. It is part of a step, so no request is handed out between the writing
+// of an answer and the removal of its request.
+func (s *Server) read(most int) (more bool, err error) {
+	places := s.requests.prepare(most)
 	buffers := make([][]byte, len(places))
 	for i, place := range places {
 		buffers[i] = s.requests.bytes(place, 0)
 	}
 	n, err := s.device.Read(buffers)
 	s.requests.unused(places[n:])
+	now := time.Now()
 	if s.calls == 0 && !s.unfinished() {
-		s.silent = time.Now()
+		s.silent = now
 	}
 	for _, place := range places[:n] {
-		r := s.requestAt(place)
+		r := s.requestAt(place, now)
 		s.add(r)
 		if !r.valid() || r.waits() && len(s.requests.free) < 2*batchLimit { // or there would be no room for those that unlock
 			s.answer(r, noLock)
 		}
 		s.start(r)
 	}
-	return err
+	return n == len(places) || err != nil, err
 }
 
-func (s *Server) requestAt(place int) *request {
+func (s *Server) requestAt(place int, now time.Time) *request {
 	number := s.requests.word(place, numberAt).Load()
-	return &request{record: decodeRecord(s.requests.bytes(place, 0)), place: place, number: number, began: time.Now()}
+	return &request{record: decodeRecord(s.requests.bytes(place, 0)), place: place, number: number, began: now}
 }
 
 // add adds a request to the batch, or to those that wait.
@@ -376,14 +438,6 @@ func (s *Server) deliver(w *request) {
 	s.forget(w)
 }
 
-// later passes on what is to be done by the goroutine of Run.
-func (s *Server) later(do func()) {
-	select {
-	case s.done <- do:
-	case <-s.ctx.Done():
-	}
-}
-
 // call calls the lock servers, and then does something with the error.
 func (s *Server) call(do func(context.Context) error, then func(error)) {
 	if s.calls == 0 {
@@ -392,7 +446,7 @@ func (s *Server) call(do func(context.Context) error, then func(error)) {
 	s.calls++
 	s.running.Go(func() {
 		err := do(s.ctx)
-		s.later(func() {
+		s.step(func() {
 			s.calls--
 			s.silent = time.Now()
 			s.answering()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/spans"
@@ -32,7 +33,7 @@ func (s *Server) await(space *client.Lockspace, h *holding, r *request, parts sp
 	h.waiting = append(h.waiting, r)
 	s.running.Go(func() {
 		err := s.waitFor(ctx, space, &r.record, h.rangeOf(parts[0]))
-		s.later(func() { s.awaited(space, h, r, parts[1:], err) })
+		s.step(func() { s.awaited(space, h, r, parts[1:], err) })
 	})
 }
 
@@ -180,7 +181,7 @@ func (s *Server) restore() {
 	dropped := map[uint64]bool{} // canceled, but still there
 	var open []*request
 	for _, p := range all {
-		r := s.requestAt(p.place)
+		r := s.requestAt(p.place, time.Now())
 		r.answered, r.released = p.answered, r.closes() && p.owner != 0
 		answer := decodeRecord(s.requests.bytes(p.place, answerAt))
 		if p.answered && r.op == opCancel && answer.result == granted {

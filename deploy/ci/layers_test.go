@@ -128,10 +128,10 @@ var layers = []rule{
 	{pattern: "cmd/gulm_noded", layer: 12},
 	{pattern: "cmd/gulm_tool/internal/...", layer: 12}, // command families: none imports another
 	{pattern: "cmd/gulm_tool/internal/dev", layer: 13},
-	{pattern: "cmd/gulm_tool", layer: 14},
 	{pattern: "cmd/gulm_tool/internal/cert", layer: 11}, // but changes of the configuration issue certificates
 	{pattern: "cmd/gulm_tool/internal/bundle", layer: 10},
 	{pattern: "cmd/gulm_tool/internal/corosync", layer: 0, std: true},
+	{pattern: "cmd/gulm_tool", layer: 14},
 	{pattern: "cmd/fence_node", layer: 12},
 	{pattern: "cmd/fence_process", layer: 12},
 	{pattern: "cmd/fence_watchdog", layer: 12},

@@ -93,7 +93,7 @@ func (f *caFolder) keyOf(id identity.ID, cert *x509.Certificate) ([]byte, error)
 		return nil, err
 	}
 	if _, err := tls.X509KeyPair(authority.EncodeCertificate(cert), key); err != nil {
-		return nil, nil //nolint:nilerr // it is the key of an earlier certificate
+		return nil, nil // it is the key of an earlier certificate
 	}
 	return key, nil
 }

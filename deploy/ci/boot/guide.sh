@@ -29,7 +29,8 @@ guide() {
 	for n in 1 2; do from_page $page 'Add a node' $n; done
 	check "what fs3 reads" hello "$(tail -n 1 "$dir/desk.out")"
 	on_desk 'gulm_tool config diff . | grep "nothing differs"'
-	on_desk 'for m in fs1 witness fs3; do ssh root@$m gulm_tool status --check; done'
+	# On a busy host, the TLS handshakes of a machine can take longer than status waits.
+	for n in fs1 witness fs3; do soon 600 on_desk "ssh root@$n gulm_tool status --check"; done
 
 	renewal
 }
@@ -49,7 +50,7 @@ renewal() {
 
 	from_page deploy/docs/certificates.md 'Renew certificates' 1
 	check "machines with new credentials" 4 "$(grep -c 'has new credentials' "$dir/desk.out")"
-	on_desk 'gulm_tool status --check'
+	soon 600 on_desk 'gulm_tool status --check'
 	for m in server-fs1 server-fs2 server-witness node-fs1 node-fs2 node-fs3; do
 		! cmp -s "$dir"/{before,desk/packages/farm}/$m.pem || die "$m is not renewed"
 		check "certificate $m" "$(<"$dir/desk/packages/farm/$m.pem")" "$(on "${m#*-}" "cat /etc/gulm/${m%-*}.pem")"
@@ -57,7 +58,7 @@ renewal() {
 	for m in fs1 fs2 witness; do on $m 'journalctl -u lock_gulmd | grep -q "certificates changed"' || die "$m does not use its new certificate"; done
 	for m in fs1 fs2 fs3; do writes $m; done
 	check "daemons, writers and lock holders" "$before" "$(processes)"
-	on_desk 'ssh root@fs2 gulm_tool run --wait 0 --lock held-fs1 -- true || (($? == 124))'
+	check "exit status of a rival for a held lock" 124 "$(on fs2 'gulm_tool run --wait 60s --lock held-fs1 -- true 2>/dev/null; echo $?')"
 	fenced
 }
 

@@ -123,10 +123,23 @@ func TestDiscover_developmentServersStayUnencrypted(t *testing.T) {
 	secure := clustertest.New(t, localcluster.Config{Servers: []string{"lk1"}, TLS: true})
 	plain := clustertest.New(t, localcluster.Config{Servers: []string{"lk1"}})
 	plain.StartServers()
+	byAddress := "nodelist --server " + plain.Addresses()[0]
+	t.Chdir(t.TempDir())
+	says(t, byAddress, gulmerr.ExitOK)
+
+	// Without a configuration that lists it, the server could be any local user's.
 	t.Chdir(installed(t, secure, identity.Admin, localcluster.Admin, "admin-me"))
-	says(t, "nodelist --server "+plain.Addresses()[0], gulmerr.ExitOK)
+	says(t, byAddress, gulmerr.ExitNoQuorum, "TLS")
+	plain.Must(os.Chmod("admin-me.key", 0o644))
+	says(t, byAddress, gulmerr.ExitUsage, "mode 0644")
+	plain.Must(os.Chmod("admin-me.key", 0o600))
+	plain.Must(os.Chmod(".", 0o777))
+	says(t, byAddress, gulmerr.ExitUsage, "ignored")
+	plain.Must(os.Chmod(".", 0o700))
+
 	for _, file := range []string{"admin-me.pem", "admin-me.key", "ca.pem"} {
 		plain.Must(os.Link(file, filepath.Join(plain.ConfigDir(), file)))
 	}
 	says(t, "nodelist --config "+plain.ConfigDir(), gulmerr.ExitOK)
+	says(t, byAddress+" --config "+plain.ConfigDir(), gulmerr.ExitOK)
 }

@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 )
@@ -30,6 +31,8 @@ type search struct {
 
 	// tried has a line for each place that was of no use.
 	tried []string
+	// distrusted: the current directory has an operator's certificate, which was ignored.
+	distrusted bool
 	// What was found: a credential, with the directories that may list its lock servers, or else a socket.
 	credential *identity.Credentials
 	file       string
@@ -43,7 +46,7 @@ func (e *Env) newSearch(hosts []string) *search {
 }
 
 // discover completes what the flags and variables say, which gives the cluster stated or the error why. A stated cluster that
-// works is never replaced.
+// works is replaced only if it would be reached without TLS although there is a certificate.
 func (e *Env) discover(hosts []string, stated *Cluster, why error) (*Cluster, error) {
 	s := e.newSearch(hosts)
 	if e.Cert != "" {
@@ -54,8 +57,7 @@ func (e *Env) discover(hosts []string, stated *Cluster, why error) (*Cluster, er
 	}
 
 	err := s.run()
-	found := s.credential != nil || s.socket != ""
-	if stated != nil && (!found && len(s.tried) == 0 || !stated.wantsTLS()) {
+	if stated != nil && s.allowsPlaintext(stated, err) {
 		return stated, nil
 	}
 	switch {
@@ -71,6 +73,26 @@ func (e *Env) discover(hosts []string, stated *Cluster, why error) (*Cluster, er
 		return nil, why
 	}
 	return nil, s.failed(why)
+}
+
+// allowsPlaintext reports whether a cluster that was stated without a certificate is used as it is. err is that of run. Any local
+// user can listen on a loopback port, so an answer from there is no reason to do without a certificate.
+func (s *search) allowsPlaintext(stated *Cluster, err error) bool {
+	switch {
+	case s.credential != nil || s.distrusted || err != nil:
+		return stated.isConfiguredOnLoopback() && !stated.wantsTLS()
+	case s.socket != "" || len(s.tried) > 0:
+		return !stated.wantsTLS()
+	}
+	return true
+}
+
+// isConfiguredOnLoopback reports whether the configuration lists the servers to ask, and none on another machine.
+func (c *Cluster) isConfiguredOnLoopback() bool {
+	configured := c.configured()
+	return !slices.ContainsFunc(slices.Concat(configured, c.Servers), func(s Server) bool {
+		return !endpoint.IsLoopback(s.Address) || !slices.Contains(configured, s)
+	})
 }
 
 // run finds a credential or a socket, or neither. It calls no lock server. The error is that of an operator's directory that
@@ -113,6 +135,7 @@ func (s *search) tryCurrentDir() error {
 		return nil
 	}
 	if foreign := checkCurrentDir(files.Cert, files.Key, files.CA); foreign != nil {
+		s.distrusted = true
 		s.note(place, fmt.Errorf("ignored, because %w", foreign))
 		s.env.warnOnce("ignoring the certificate in the current directory, because %v; to trust it, give --config .", Line(foreign.Error()))
 		return nil
@@ -128,7 +151,8 @@ func (s *search) tryCurrentDir() error {
 	return nil
 }
 
-// tryMachineDir takes the certificate with the most rights that this user can use.
+// tryMachineDir takes the certificate with the most rights that this user can use. A change that is meant for the cluster of an
+// ignored directory must not go to the machine's.
 func (s *search) tryMachineDir() {
 	for _, find := range []func() (identity.Files, error){
 		func() (identity.Files, error) { return operatorFiles(s.dir) },
@@ -138,6 +162,9 @@ func (s *search) tryMachineDir() {
 		files, err := find()
 		if err == nil && files.Cert != "" {
 			s.credential, err = readUsable(files)
+		}
+		if s.distrusted && s.credential != nil && s.credential.ID.Role == identity.Admin {
+			s.credential, err = nil, fmt.Errorf("%s: not used in place of the one in the current directory", files.Cert)
 		}
 		if err != nil {
 			s.note("certificate", err)

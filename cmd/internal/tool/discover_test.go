@@ -162,3 +162,37 @@ func TestSearch_brokenOperatorDirectory(t *testing.T) {
 	m.must(os.Chmod("admin-ann.key", 0o644))
 	m.finds("error: current directory: tls_key: admin-ann.key has mode 0644")
 }
+
+// TestSearch_ignoredOperatorDirectory must not send a change to the cluster of the machine.
+func TestSearch_ignoredOperatorDirectory(t *testing.T) {
+	m := newMachine(t)
+	m.install(m.etc, "admin-bob", "admin/bob")
+	m.must(os.Chmod(".", 0o777))
+	m.finds("admin/bob")
+	m.install(".", "admin-ann", "admin/ann")
+	m.finds("nothing: current directory: ignored, because it is writable by other users; certificate: " + m.etc + "/admin-bob.pem: not used")
+	m.install(m.etc, "server", "admin/bob")
+	m.finds("nothing")
+	m.install(m.etc, "server", "server/lk1")
+	m.finds("server/lk1")
+	m.env.Config = m.etc
+	m.finds("admin/bob")
+}
+
+func TestCluster_isConfiguredOnLoopback(t *testing.T) {
+	local, remote := Server{"lk1", "127.0.0.1:40040"}, Server{"lk2", "192.0.2.1:40040"}
+	for name, tc := range map[string]struct {
+		configured []Server
+		asked      Server
+		want       bool
+	}{
+		"loopback only":    {[]Server{local}, local, true},
+		"one is remote":    {[]Server{local, remote}, local, false},
+		"another port":     {[]Server{local}, Server{Address: "127.0.0.1:1"}, false},
+		"no configuration": {nil, local, false},
+	} {
+		if c := (&Cluster{listed: tc.configured, Servers: []Server{tc.asked}}); c.isConfiguredOnLoopback() != tc.want {
+			t.Errorf("%s: want %t", name, tc.want)
+		}
+	}
+}

@@ -208,6 +208,11 @@ func (e *Edge) AcknowledgeFence(ctx context.Context, req *gulmv1.AcknowledgeFenc
 // Locks streams resources with their holders and waiters, from a copy of the
 // state.
 func (e *Edge) Locks(req *gulmv1.LocksRequest, stream grpc.ServerStreamingServer[gulmv1.LocksReply]) error {
+	end, err := e.listings.admit(stream.Context(), caller(stream.Context()))
+	if err != nil {
+		return err
+	}
+	defer end()
 	w := e.newLister(req, stream.Send)
 	leasesOnly := e.leasesOnly(caller(stream.Context()))
 	if leasesOnly {
@@ -217,7 +222,7 @@ func (e *Edge) Locks(req *gulmv1.LocksRequest, stream grpc.ServerStreamingServer
 		return err
 	}
 	w.list()
-	if !leasesOnly { // a deadlock can span lockspaces
+	if !leasesOnly && w.err == nil { // a deadlock can span lockspaces
 		w.addDeadlocks()
 		w.addKernelLocks(stream.Context())
 	}

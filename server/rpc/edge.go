@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -108,6 +109,7 @@ type Edge struct {
 	// forwarder forwards calls to the master, by its name.
 	forwarder     *forward.Forwarder
 	kernelQueries kernelQueries
+	listings      listings
 	history       waitHistory
 	rejections    rejections
 
@@ -121,6 +123,7 @@ type Edge struct {
 func New(cfg Config) *Edge {
 	e := &Edge{cfg: cfg, log: cfg.Log, health: health.NewServer(), started: time.Now(), certificates: newCertificates(), forwarder: forward.New(cfg.Connect)}
 	e.closing, e.end = context.WithCancel(context.Background())
+	e.listings.all = semaphore.NewWeighted(maxListings)
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
 	}

@@ -103,6 +103,8 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 		}
 
 		a.Node = found.Node
+		// No program takes a session over, and one that did not read the list would hold a copy of the state.
+		a.ListSettled = a.GetListSettled() && found.Program.Daemon == 0
 		seen, _ := e.cfg.Master.SeenUpTo(s, a.GetSeenTerm(), a.GetSeenIndex())
 		attached.Applied = s.Applied(found.Number)
 		attached.SeenIndex = seen

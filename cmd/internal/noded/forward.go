@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
@@ -37,12 +38,14 @@ type forwarder struct {
 	// calls forwards them to the server with the daemon's own stream.
 	calls *forward.Forwarder
 	relay relay
+	pacer pacer
 
 	gulmv1.UnimplementedCoreServiceServer
 }
 
 func newForwarder(share int, log *slog.Logger) *forwarder {
 	f := &forwarder{share: share, log: log}
+	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
 	f.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
 	f.relay.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
 	return f
@@ -132,6 +135,9 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 	}
 	if len(req.GetLoginId()) != 16 {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "login_id has %d bytes, want 16", len(req.GetLoginId()))
+	}
+	if err := f.pace(ctx, 2); err != nil { // also for the logout, which must not wait
+		return nil, err
 	}
 	if f.programs.find(req.GetLoginId()) == nil && f.programs.count(c.uid) >= f.share {
 		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d programs logged in on this node, no more are allowed (sessions_per_user)", userName(c.uid), f.share)
@@ -301,9 +307,16 @@ func (f *forwarder) forward(method string, admit admission) grpc.StreamHandler {
 		if err != nil {
 			return err
 		}
-		addr, err := f.master(program.Context())
-		if err != nil {
+		// In this order, or streams would gather while there is no master, and reach the next one all at once.
+		if _, err := f.master(program.Context()); err != nil {
 			return err
+		}
+		if err := f.pace(program.Context(), 1); err != nil {
+			return err
+		}
+		addr := f.node.Master()
+		if addr == "" {
+			return errNoMaster
 		}
 		return f.calls.Stream(program.Context(), addr, method, program, first)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -20,6 +21,10 @@ const (
 	maxQueries = 56
 	// maxUserQueries leaves room for other users.
 	maxUserQueries = 24
+	// maxFollowers leaves room for queries that end.
+	maxFollowers = 32
+	// relayTimeout ends a query whose user does not read. Until then it occupies a slot here, and memory of the server.
+	relayTimeout = 30 * time.Second
 )
 
 // queries has the calls of AdminService that the daemon relays, with their requests. They only read. In development mode the
@@ -43,8 +48,15 @@ type relay struct {
 	mu sync.Mutex
 	// named are the addresses in the newest relayed LocateReply, which the daemon's own session may not have seen.
 	named []string
-	// running has the user ID of each query under way.
-	running []int
+	// running has the queries under way.
+	running []slot
+}
+
+// slot is a query under way.
+type slot struct {
+	uid int
+	// follows: it follows the events, and so has no timeout.
+	follows bool
 }
 
 // learn notes the servers that a lock server has listed.
@@ -58,52 +70,74 @@ func (r *relay) learn(servers []*gulmv1.ServerAddress) {
 }
 
 // begin admits a query of a user. The target must be a lock server: a user must not make the daemon connect elsewhere.
-func (r *relay) begin(uid int, target string, known []string) error {
+func (r *relay) begin(s slot, target string, known []string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !slices.Contains(known, target) && !slices.Contains(r.named, target) {
 		return gulmerr.New(gulmerr.ErrInvalid, "node daemon knows no lock server at %.100q", target)
 	}
-	own := 0
+	own, followers := 0, 0
 	for _, other := range r.running {
-		if other == uid {
+		if other.uid == s.uid {
 			own++
 		}
+		if other.follows {
+			followers++
+		}
+	}
+	if s.follows && followers >= maxFollowers {
+		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays events to %d followers already", followers)
 	}
 	if own >= maxUserQueries || len(r.running) >= maxQueries {
 		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays %d queries already, %d of them for this user", len(r.running), own)
 	}
-	r.running = append(r.running, uid)
+	r.running = append(r.running, s)
 	return nil
 }
 
-func (r *relay) end(uid int) {
+func (r *relay) end(s slot) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i := slices.Index(r.running, uid)
+	i := slices.Index(r.running, s)
 	r.running = slices.Delete(r.running, i, i+1)
 }
 
 // relayCall makes a call on the lock server that the caller has named.
-func (f *forwarder) relayCall(ctx context.Context, do func(context.Context, *grpc.ClientConn) error) error {
+func (f *forwarder) relayCall(ctx context.Context, follows bool, do func(context.Context, *grpc.ClientConn) error) error {
 	c, err := callerOf(ctx)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	target := forward.RelayTarget(ctx)
-	if err := f.relay.begin(c.uid, target, f.node.Servers()); err != nil {
+	target, s := forward.RelayTarget(ctx), slot{c.uid, follows}
+	if err := f.relay.begin(s, target, f.node.Servers()); err != nil {
 		return err
 	}
-	defer f.relay.end(c.uid)
-	return f.relay.calls.Call(ctx, target, do)
+	defer f.relay.end(s)
+	if err := f.pace(ctx, 1); err != nil {
+		return err
+	}
+	return f.relay.call(ctx, s, target, do)
+}
+
+// call makes an admitted call.
+func (r *relay) call(ctx context.Context, s slot, target string, do func(context.Context, *grpc.ClientConn) error) error {
+	if !s.follows {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, relayTimeout)
+		defer cancel()
+	}
+	return r.calls.Call(ctx, target, do)
 }
 
 // query makes a call that only reads: on the lock server that the caller has named, or else on the master.
 func (f *forwarder) query(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
 	if forward.RelayTarget(ctx) == "" {
+		if err := f.pace(ctx, 1); err != nil {
+			return err
+		}
 		return f.call(ctx, do)
 	}
-	return f.relayCall(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	return f.relayCall(ctx, false, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return do(ctx, gulmv1.NewCoreServiceClient(conn))
 	})
 }
@@ -146,7 +180,8 @@ func (f *forwarder) relayQuery(s *socket, method string, user grpc.ServerStream)
 		return err
 	}
 	pass := func(req proto.Message, send func(*forward.Frame) error) error {
-		return f.relayCall(user.Context(), func(ctx context.Context, conn *grpc.ClientConn) error {
+		events, _ := req.(*gulmv1.EventsRequest)
+		return f.relayCall(user.Context(), events.GetFollow(), func(ctx context.Context, conn *grpc.ClientConn) error {
 			return receiveAll(ctx, conn, method, req, send)
 		})
 	}
@@ -170,8 +205,20 @@ func receiveAll(ctx context.Context, conn *grpc.ClientConn, method string, req p
 		if err = stream.RecvMsg(reply); errors.Is(err, io.EOF) {
 			return nil
 		} else if err == nil {
-			err = send(reply)
+			err = sendUntilDone(ctx, send, reply)
 		}
 	}
 	return err
+}
+
+// sendUntilDone gives up on a user who does not read. gRPC has no timeout for sending, but ends it when the handler returns.
+func sendUntilDone(ctx context.Context, send func(*forward.Frame) error, reply *forward.Frame) error {
+	sent := make(chan error, 1)
+	go func() { sent <- send(reply) }()
+	select {
+	case err := <-sent:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

@@ -92,7 +92,7 @@ func TestRelay_onlyQueries(t *testing.T) {
 func TestRelay_limits(t *testing.T) {
 	var r relay
 	admitted := func(uid int) (n int) {
-		for r.begin(uid, "lk1", []string{"lk1"}) == nil {
+		for r.begin(slot{uid: uid}, "lk1", []string{"lk1"}) == nil {
 			n++
 		}
 		return n
@@ -100,7 +100,7 @@ func TestRelay_limits(t *testing.T) {
 	if got := []int{admitted(1), admitted(2), admitted(3), admitted(4)}; !slices.Equal(got, []int{24, 24, 8, 0}) {
 		t.Errorf("admitted: %v", got)
 	}
-	r.end(1)
+	r.end(slot{uid: 1})
 	if got := []int{admitted(2), admitted(4)}; !slices.Equal(got, []int{0, 1}) {
 		t.Errorf("admitted after one query has ended: %v", got)
 	}

@@ -1,0 +1,46 @@
+package noded
+
+import (
+	"context"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+
+	"lock_gulmd/proto/gulmerr"
+)
+
+// userCallRate and userCallBurst limit the calls that local users cause. They are below the servers' limit for one certificate
+// (package admission): the rest is for the daemon's own session, without which the node expires.
+const userCallRate, userCallBurst = 350, 3500
+
+// pacer is the token bucket for the calls of local users.
+type pacer struct {
+	bucket *rate.Limiter
+	// turns has a *semaphore.Weighted by user ID. One call of each user waits at the bucket, so that users take turns.
+	turns sync.Map
+}
+
+// wait returns when a user may cause so many calls to the servers.
+func (p *pacer) wait(ctx context.Context, uid, calls int) error {
+	entry, _ := p.turns.LoadOrStore(uid, semaphore.NewWeighted(1))
+	turn := entry.(*semaphore.Weighted)
+	err := turn.Acquire(ctx, 1)
+	if err == nil {
+		defer turn.Release(1)
+		err = p.bucket.WaitN(ctx, calls)
+	}
+	if err != nil {
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon passes on at most %d calls per second: call again in a moment", userCallRate)
+	}
+	return nil
+}
+
+// pace returns when the caller may cause so many calls to the servers.
+func (f *forwarder) pace(ctx context.Context, calls int) error {
+	c, err := callerOf(ctx)
+	if err != nil {
+		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
+	}
+	return f.pacer.wait(ctx, c.uid, calls)
+}

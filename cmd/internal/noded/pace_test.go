@@ -1,0 +1,147 @@
+package noded
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/test/bufconn"
+
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/forward"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+func TestPace_usersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newForwarder(1, nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var passed atomic.Int64
+		for range userCallBurst + 2*userCallRate {
+			go func() {
+				if f.pacer.wait(ctx, 1, 1) == nil {
+					passed.Add(1)
+				}
+			}()
+		}
+		time.Sleep(time.Second + time.Millisecond)
+		synctest.Wait()
+		if got := passed.Load(); got != userCallBurst+userCallRate {
+			t.Errorf("%d calls have passed in a second", got)
+		}
+
+		soon, stop := context.WithTimeout(t.Context(), 3*time.Second/userCallRate)
+		defer stop()
+		if err := f.pacer.wait(soon, 2, 1); err != nil {
+			t.Errorf("another user: %v", err)
+		}
+		var c caller
+		c.uid = 1
+		flooder := peer.NewContext(soon, &peer.Peer{AuthInfo: c})
+		if _, err := f.Login(flooder, &gulmv1.LoginRequest{LoginId: make([]byte, 16)}); !errors.Is(err, gulmerr.ErrUnavailable) {
+			t.Errorf("login behind the user's own calls: %v", err)
+		}
+	})
+}
+
+// TestPace_allQueriesCount: a slow machine can only make the calls take longer.
+func TestPace_allQueriesCount(t *testing.T) {
+	f := newConfinedFarm(t)
+	conn := f.dialSocket("n1", nodeSocket)
+	plain, cancel := context.WithTimeout(t.Context(), 4*proctest.Deadline)
+	defer cancel()
+	relayed := forward.RelayTo(plain, f.Addresses()[0])
+	const seconds = 3
+	began := time.Now()
+	var callers sync.WaitGroup
+	loop := func(ctx context.Context, method string) {
+		for left := (userCallBurst+seconds*userCallRate)/4 + 1; left > 0; {
+			switch err := callEmpty(ctx, conn, method); {
+			case err == nil:
+				left--
+			case ctx.Err() != nil || strings.Contains(err.Error(), "calls per second"):
+				t.Errorf("%s: %v", method, err)
+				return
+			}
+		}
+	}
+	callers.Go(func() { loop(relayed, gulmv1.CoreService_Locate_FullMethodName) })
+	callers.Go(func() { loop(relayed, gulmv1.AdminService_Lockspaces_FullMethodName) })
+	callers.Go(func() { loop(plain, gulmv1.CoreService_Locate_FullMethodName) })
+	callers.Go(func() { loop(plain, gulmv1.CoreService_Watch_FullMethodName) })
+	callers.Wait()
+	if took := time.Since(began); took < seconds*time.Second {
+		t.Errorf("the calls have passed within %v", took)
+	}
+}
+
+func TestRelay_followersLeaveRoom(t *testing.T) {
+	var r relay
+	begin := func(uid int, follows bool) error { return r.begin(slot{uid, follows}, "lk1", []string{"lk1"}) }
+	for uid := range maxFollowers {
+		if err := begin(uid, true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if follower, query := begin(0, true), begin(0, false); !errors.Is(follower, gulmerr.ErrLimit) || query != nil {
+		t.Errorf("another follower: %v; a query: %v", follower, query)
+	}
+}
+
+func TestRelay_userWhoDoesNotRead(t *testing.T) {
+	for follows, want := range map[bool]int64{false: 0, true: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			listener := bufconn.Listen(1 << 16)
+			connect := func(string) (*grpc.ClientConn, error) {
+				return grpc.NewClient("passthrough:///lk1", grpc.WithTransportCredentials(insecure.NewCredentials()),
+					grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
+			}
+			r := relay{calls: forward.New(connect)}
+			defer r.calls.Close()
+
+			// One server relays to its own endless list.
+			var handlers atomic.Int64
+			server := grpc.NewServer(grpc.ForceServerCodecV2(forward.Codec()), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) (err error) {
+				handlers.Add(1)
+				defer handlers.Add(-1)
+				if method, _ := grpc.MethodFromServerStream(s); method == "/test/Relay" {
+					return r.call(s.Context(), slot{follows: follows}, "lk1", func(ctx context.Context, conn *grpc.ClientConn) error {
+						return receiveAll(ctx, conn, "/test/List", &gulmv1.LocksRequest{}, func(reply *forward.Frame) error { return s.SendMsg(reply) })
+					})
+				}
+				for err == nil {
+					err = s.SendMsg(&gulmv1.Resource{Name: make([]byte, 1<<16)})
+				}
+				return err
+			}))
+			go func() { _ = server.Serve(listener) }()
+			defer server.Stop()
+
+			user, err := connect("")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer user.Close()
+			if _, err := user.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true}, "/test/Relay"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(relayTimeout - time.Second)
+			before := handlers.Load()
+			time.Sleep(2 * time.Second)
+			if after := handlers.Load(); before != 2 || after != want {
+				t.Errorf("follows %t: %d calls before the timeout, %d after it", follows, before, after)
+			}
+		})
+	}
+}

@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 )
 
-// DelegateInodes, with StartLock, StartConvert and Recall, is for the node daemon. It requests the resource kernelname.Delegation in PR or
+// DelegateInodes, with StartLock, StartConvert and Recall, is for the node daemon. It requests the resource inoderange.Delegation in PR or
 // EX, whose holder grants the locks of those inodes by itself. The request never waits: it fails with ErrTryFailed, and below level 2
 // with ErrInvalid. After a blocking callback the holder calls Report for its locks there, and then unlocks the delegation.
 const DelegateInodes = Flag(gulmv1.Flag_FLAG_DELEGATION)
@@ -18,7 +18,7 @@ const reported = Flag(gulmv1.Flag_FLAG_REPORT)
 // InodeTerms are the conditions of a delegation of inodes.
 type InodeTerms struct {
 	// Excluded are the inodes whose locks only the servers grant.
-	Excluded kernelname.InodeSet
+	Excluded inoderange.InodeSet
 	// Room is how many locks the session may grant by itself in the whole lockspace.
 	Room int
 }
@@ -34,8 +34,8 @@ func (l *Lock) InodeTerms() *InodeTerms {
 
 // readInodeTerms takes the reply that grants a delegation.
 func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
-	if value := reply.GetValue(); len(value) == len(kernelname.InodeSet{}) {
-		l.ownExtras().inodes = &InodeTerms{Excluded: kernelname.InodeSet(value), Room: int(reply.GetNumber())}
+	if value := reply.GetValue(); len(value) == len(inoderange.InodeSet{}) {
+		l.ownExtras().inodes = &InodeTerms{Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber())}
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // purePackages make up the replicated state. Every server applies the same
 // commands to its own copy, so nothing in them may depend on anything else: no
 // clock, no random number, no goroutine, no order of a map, no rounding.
-var purePackages = []string{"proto/spans", "server/reason", "server/slab", "server/record", "server/byterange", "server/member", "server/retained", "server/view", "server/lock", "server/journal", "server/state"}
+var purePackages = []string{"proto/spans", "proto/inoderange", "server/reason", "server/slab", "server/record", "server/byterange", "server/member", "server/retained", "server/view", "server/lock", "server/journal", "server/state"}
 
 // pureImports is all of the standard library that they may use.
 var pureImports = []string{

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"lock_gulmd/proto/inoderange"
 )
 
 // lockspacePrefix begins the names of lockspaces that stand for one of the kernel.
@@ -40,9 +42,9 @@ func Kernel(lockspace string) (name string, ok bool) {
 // StandsFor says for people what a file system locks with a resource. inode is the number of the file that it concerns, 0 for
 // none. Names that say it themselves, such as those of Cluster MD, and unknown ones have no text.
 func StandsFor(name []byte) (text string, inode uint64) {
-	if number, ok := Delegated(name); ok {
-		first := uint64(number) * RangeInodes
-		return fmt.Sprintf("delegation of inodes %d to %d", first, first+RangeInodes-1), 0
+	if number, ok := inoderange.Delegated(name); ok {
+		first := uint64(number) * inoderange.RangeInodes
+		return fmt.Sprintf("delegation of inodes %d to %d", first, first+inoderange.RangeInodes-1), 0
 	}
 	switch {
 	case len(name) == gfs2Name:

@@ -1,11 +1,10 @@
 package lock
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/slab"
 )
@@ -41,8 +40,8 @@ type inodeResource struct {
 
 // placeOf returns where a resource is in Table.inodes, if it can be delegated.
 func placeOf(lockspace, slot uint32, name []byte) (inodeRange, inodeResource, bool) {
-	inode, ok := kernelname.Delegable(name)
-	return inodeRange{lockspace, inode.Range()}, inodeResource{slot, uint32(inode % kernelname.RangeInodes)}, ok
+	inode, ok := inoderange.Delegable(name)
+	return inodeRange{lockspace, inode.Range()}, inodeResource{slot, uint32(inode % inoderange.RangeInodes)}, ok
 }
 
 // listInode adds a new resource to Table.inodes.
@@ -83,13 +82,13 @@ func (t *Table) isCovered(lockspace, slot uint32, name []byte) bool {
 }
 
 // excluded returns the inodes of a range that have ordinary resources, and whether any resource is covered.
-func (t *Table) excluded(in inodeRange) (set *kernelname.InodeSet, covers bool) {
-	set = new(kernelname.InodeSet)
+func (t *Table) excluded(in inodeRange) (set *inoderange.InodeSet, covers bool) {
+	set = new(inoderange.InodeSet)
 	for _, x := range t.inodes[in] {
 		if t.resources.Get(x.slot).role == RoleCovered {
 			covers = true
 		} else {
-			set.Add(kernelname.Inode(x.offset))
+			set.Add(inoderange.Inode(x.offset))
 		}
 	}
 	return set, covers
@@ -97,7 +96,7 @@ func (t *Table) excluded(in inodeRange) (set *kernelname.InodeSet, covers bool) 
 
 // rangeOf returns the range of a delegation's resource.
 func (t *Table) rangeOf(r *resourceRecord) inodeRange {
-	number, _ := kernelname.Delegated(t.nameOf(r))
+	number, _ := inoderange.Delegated(t.nameOf(r))
 	return inodeRange{r.lockspace, number}
 }
 
@@ -114,7 +113,7 @@ func (t *Table) delegateInodes(o *session, req *LockRequest) Reply {
 	if why := t.checkLock(o, &plain); why != reason.None {
 		return refuse(why)
 	}
-	number, ok := kernelname.Delegated(req.Name)
+	number, ok := inoderange.Delegated(req.Name)
 	if !ok || !isDelegation(req.Mode, req.Flags, req.WaitOptions) || t.space(req.Lockspace).KeepValues {
 		return refuse(reason.Invalid)
 	}
@@ -163,7 +162,7 @@ func (t *Table) convertDelegation(slot uint32, req *ConvertRequest) Reply {
 }
 
 // holdDelegation is hold with the reply for a delegation.
-func (t *Table) holdDelegation(slot uint32, first bool, excluded *kernelname.InodeSet) Reply {
+func (t *Table) holdDelegation(slot uint32, first bool, excluded *inoderange.InodeSet) Reply {
 	reply := t.hold(slot, first, 0, nil)
 	resource := t.locks.Get(slot).resource
 	if reply.Mode == EX {
@@ -285,7 +284,7 @@ func (t *Table) uncover(in inodeRange, unreported bool) {
 		}
 	}
 	slices.SortFunc(contended, func(a, b uint32) int { // the order of Table.inodes differs between servers
-		return bytes.Compare(t.nameOf(t.resources.Get(a)), t.nameOf(t.resources.Get(b)))
+		return slices.Compare(t.nameOf(t.resources.Get(a)), t.nameOf(t.resources.Get(b)))
 	})
 	for _, resource := range contended {
 		t.contentions.Mut(t.resources.Get(resource).contention).delegation = 0
@@ -348,8 +347,8 @@ func (t *Table) addDelegations(resource uint32, state *ResourceState) {
 
 // restoreRole gives a restored resource its role, if its name can have that.
 func (t *Table) restoreRole(slot uint32, state *ResourceState) error {
-	_, isInode := kernelname.Delegable(state.Name)
-	number, isRange := kernelname.Delegated(state.Name)
+	_, isInode := inoderange.Delegable(state.Name)
+	number, isRange := inoderange.Delegated(state.Name)
 	switch {
 	case state.Role == RoleDelegation && isRange && !slices.ContainsFunc(state.Locks, func(l LockState) bool { return l.Queue != QueueGranted }):
 		t.delegations[inodeRange{state.Lockspace, number}] = slot

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/spans"
 	"lock_gulmd/server/byterange"
@@ -40,8 +41,8 @@ func (w *lockLister) concernsInode(lockspace string, name []byte) bool {
 	_, isKernel := kernelname.Kernel(lockspace)
 	file := strconv.FormatUint(inode, 10)
 	_, of := kernelname.StandsFor(name)
-	number, delegates := kernelname.Delegated(name)
-	delegates = delegates && uint64(number) == inode/kernelname.RangeInodes
+	number, delegates := inoderange.Delegated(name)
+	delegates = delegates && uint64(number) == inode/inoderange.RangeInodes
 	return inode == 0 || isKernel && (of == inode || delegates || string(name) == file || string(name) == spans.Delegation(file))
 }
 

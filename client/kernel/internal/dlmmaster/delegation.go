@@ -8,17 +8,17 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 )
 
 // This file gets and returns delegations of inodes; local.go grants locks under them. DESIGN.md has the protocol.
 
 const (
 	// firstDelegation is the lock number of the delegation of the first range. The kernel never gets so far.
-	firstDelegation = 1<<32 - kernelname.Ranges
+	firstDelegation = 1<<32 - inoderange.Ranges
 	// firstReturning is where delegations are noted while they are being returned. A daemon without delegations releases all that is
 	// noted and not told, which must not happen while locks are noted whose reports may be lost.
-	firstReturning = kernelname.Ranges
+	firstReturning = inoderange.Ranges
 	// maxDelegations bounds the delegations of a lockspace, and the ranges whose contention is remembered.
 	maxDelegations = 4096
 	// After a conflict firstPause requests in the range go to the servers, and twice as many after each further one.
@@ -34,7 +34,7 @@ type delegation struct {
 	// mode is PR or EX, and NL before the first grant. It is noted before any lock relies on it.
 	mode client.Mode
 	// excluded is nil until this process has got a grant.
-	excluded *kernelname.InodeSet
+	excluded *inoderange.InodeSet
 	// busy: a request for lock is under way. unlocking: that is the unlock.
 	busy, unlocking bool
 	// wanted: it is to be returned. returning: it has no local locks, gets none, and that is noted.
@@ -101,7 +101,7 @@ func presenceOf(mode client.Mode) presence {
 func (s *Space) noteDelegation(first, number uint32, now presence) bool {
 	err := s.present.set(first+number, now)
 	if err != nil {
-		s.log.Error("delegation of inodes is not noted", "resource", kernelname.Delegation(number), "err", err)
+		s.log.Error("delegation of inodes is not noted", "resource", inoderange.Delegation(number), "err", err)
 	}
 	return err == nil
 }
@@ -119,7 +119,7 @@ func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	if mode = cover(mode, client.PR); mode != client.PR {
 		mode = client.EX
 	}
-	l, err := s.locks.StartLock(s.master.ctx, kernelname.Delegation(number), mode, client.DelegateInodes, client.WithNumber(s.ofServers(firstDelegation+number)))
+	l, err := s.locks.StartLock(s.master.ctx, inoderange.Delegation(number), mode, client.DelegateInodes, client.WithNumber(s.ofServers(firstDelegation+number)))
 	if err != nil { // the session has ended
 		return nil
 	}
@@ -141,7 +141,7 @@ func (s *Space) upgrade(d *delegation) {
 // inheritDelegations takes those of an earlier process out of s.former.
 func (s *Space) inheritDelegations() {
 	for number, noted := range s.former {
-		first := number - number%kernelname.Ranges
+		first := number - number%inoderange.Ranges
 		if first != firstDelegation && first != firstReturning {
 			continue
 		}
@@ -163,7 +163,7 @@ func (s *Space) inheritDelegations() {
 // recallDelegations gets the inherited ones from the servers, with their terms and any recall.
 func (s *Space) recallDelegations() {
 	for _, d := range s.sortedDelegations() {
-		d.lock = s.locks.Recall(s.ofServers(firstDelegation+d.number), kernelname.Delegation(d.number), d.mode, d.mode, client.DelegateInodes)
+		d.lock = s.locks.Recall(s.ofServers(firstDelegation+d.number), inoderange.Delegation(d.number), d.mode, d.mode, client.DelegateInodes)
 		s.byDelegation[d.lock] = d
 	}
 }

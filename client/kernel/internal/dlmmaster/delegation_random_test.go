@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -23,7 +23,7 @@ func TestDelegation_agrees(t *testing.T) {
 				for _, k := range []*kernel{a, b}[:1+rnd.IntN(2)] {
 					nodes = append(nodes, nil)
 					for range 1 + rnd.IntN(4)/3 {
-						nodes[len(nodes)-1] = append(nodes[len(nodes)-1], &double{kernel: k, name: nameOfInode(1, i*kernelname.RangeInodes)})
+						nodes[len(nodes)-1] = append(nodes[len(nodes)-1], &double{kernel: k, name: nameOfInode(1, i*inoderange.RangeInodes)})
 					}
 				}
 				s, before := newSequence(t, rnd, nodes...), a.local()+b.local()
@@ -51,7 +51,7 @@ func TestDelegation_restarts(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				first += rnd.Uint64N(5) / 4
-				name := nameOfInode(rnd.IntN(2), (first+rnd.Uint64N(3))*kernelname.RangeInodes+rnd.Uint64N(2))
+				name := nameOfInode(rnd.IntN(2), (first+rnd.Uint64N(3))*inoderange.RangeInodes+rnd.Uint64N(2))
 				names[name] = true
 				return name
 			})

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -167,7 +167,7 @@ func TestDelegation_TryWaits(t *testing.T) {
 func TestDelegation_Restart(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
-		reader := a.holdIn(nameOfInode(1, kernelname.RangeInodes), client.PR)
+		reader := a.holdIn(nameOfInode(1, inoderange.RangeInodes), client.PR)
 		for range 2 {
 			a.withoutDaemon(func() {})
 			a.restart(3)
@@ -207,7 +207,7 @@ func TestDelegation_Failure(t *testing.T) {
 		x.write("lost", client.EX)
 		a.kill()
 		a.kill = func() {}
-		b.holdIn(nameOfInode(1, kernelname.RangeInodes), client.EX)
+		b.holdIn(nameOfInode(1, inoderange.RangeInodes), client.EX)
 		y := b.lock(x.name, client.NL, flagValue)
 		select {
 		case <-y.results:
@@ -239,7 +239,7 @@ func TestDelegation_LostEntries(t *testing.T) {
 	for _, isLost := range []bool{false, true} {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			makeInode(a, 1)
-			inode := map[bool]uint64{false: 2, true: kernelname.RangeInodes}[isLost]
+			inode := map[bool]uint64{false: 2, true: inoderange.RangeInodes}[isLost]
 			c.LoseEntries(func() { makeInode(a, inode) })
 			if !b.isGrantedWithin("free", 10*time.Minute) {
 				t.Error("the doubt does not end")
@@ -337,7 +337,7 @@ func TestDelegation_Level(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		time.Sleep(11 * time.Minute) // until the master raises the level
-		makeInode(a, kernelname.RangeInodes)
+		makeInode(a, inoderange.RangeInodes)
 		a.wantLocal(2)
 	})
 }
@@ -358,7 +358,7 @@ func BenchmarkLocalLocks(b *testing.B) {
 			k := &kernelLock{number: i + 1, name: nameOfInode(int(i%2), uint64(i/2*5))}
 			d := s.delegationOf(k.name)
 			if d == nil {
-				d = s.addDelegation(i/2*5/kernelname.RangeInodes, client.EX)
+				d = s.addDelegation(i/2*5/inoderange.RangeInodes, client.EX)
 			}
 			s.byNumber[k.number] = k
 			s.addLocal(d, k, client.EX)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 )
 
 var (
@@ -32,7 +32,7 @@ func nodeAddresses(t *testing.T) []string {
 // deviceName returns the name of a resource, with -inodes that of an inode of OCFS2 in a range of its own.
 func deviceName(prefix string, number uint64) string {
 	if *inodes {
-		return fmt.Sprintf("M000000%016x%.5s000", (1000*uint64(len(prefix))+number)*kernelname.RangeInodes, prefix)
+		return fmt.Sprintf("M000000%016x%.5s000", (1000*uint64(len(prefix))+number)*inoderange.RangeInodes, prefix)
 	}
 	return fmt.Sprint(prefix, number)
 }

@@ -5,7 +5,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/inoderange"
 )
 
 // local is what the lock servers would know of a lock that was granted under a delegation. It is the only one on its name in this
@@ -55,7 +55,7 @@ func (k *kernelLock) value() []byte {
 
 // delegationOf returns the delegation for a name, nil if there is none.
 func (s *Space) delegationOf(name string) *delegation {
-	if inode, ok := kernelname.Delegable(name); ok {
+	if inode, ok := inoderange.Delegable(name); ok {
 		return s.delegations[inode.Range()]
 	}
 	return nil
@@ -87,7 +87,7 @@ func (s *Space) startLocally(k *kernelLock) bool {
 
 // requestLocally is startLocally for a new lock.
 func (s *Space) requestLocally(k *kernelLock, x *task) bool {
-	inode, ok := kernelname.Delegable(k.name)
+	inode, ok := inoderange.Delegable(k.name)
 	if !ok || s.former != nil || k.noted != gone {
 		return false
 	}

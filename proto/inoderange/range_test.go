@@ -1,22 +1,27 @@
-package kernelname
+package inoderange_test
 
-import "testing"
+import (
+	"testing"
+
+	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/kernelname"
+)
 
 func TestDelegable(t *testing.T) {
 	const none = 0
-	for name, want := range map[string]Inode{
+	for name, want := range map[string]inoderange.Inode{
 		"       2           1021a": 0x1021a, "       5           1021a": 0x1021a, "       6               7": 7,
 		"       3           1021a": none, "       9               1": none, "      12           1021a": none, "       2          1 021a": none,
-		"       2                ": none, "       2      7fffffffff": Ranges*RangeInodes - 1, "       2      8000000000": none,
+		"       2                ": none, "       2      7fffffffff": inoderange.Ranges*inoderange.RangeInodes - 1, "       2      8000000000": none,
 		"M000000000000000000020ecafe1234": 0x20e, "O000000000000000000020ecafe1234": 0x20e, "S000000000000000000000200000000": none,
 		"M100000000000000000020ecafe1234": none, "N0000000000000041\x00\x00\x00\x00\x00\x00\x00\x02\x0e\x00\x00\x00\x00\x00": 0x20e,
 		"Not a name of OCFS2 but as long": none, "VGLK": none, "": none,
 	} {
-		got, ok := Delegable(name)
-		if fromBytes, _ := Delegable([]byte(name)); ok != (want != none) || ok && got != want || fromBytes != got {
+		got, ok := inoderange.Delegable(name)
+		if fromBytes, _ := inoderange.Delegable([]byte(name)); ok != (want != none) || ok && got != want || fromBytes != got {
 			t.Errorf("%q: %#x, %v, want %#x", name, got, ok, want)
 		}
-		if _, inode := StandsFor([]byte(name)); ok && Inode(inode) != got {
+		if _, inode := kernelname.StandsFor([]byte(name)); ok && inoderange.Inode(inode) != got {
 			t.Errorf("%q stands for inode %#x, and is delegated as %#x", name, inode, got)
 		}
 	}
@@ -24,15 +29,15 @@ func TestDelegable(t *testing.T) {
 
 func TestDelegation(t *testing.T) {
 	const longestOfKernel = 64
-	name := Delegation(3)
-	if number, ok := Delegated([]byte(name)); !ok || number != 3 || len(name) <= longestOfKernel {
+	name := inoderange.Delegation(3)
+	if number, ok := inoderange.Delegated([]byte(name)); !ok || number != 3 || len(name) <= longestOfKernel {
 		t.Errorf("%q: %d, %v", name, number, ok)
 	}
-	if text, _ := StandsFor([]byte(name)); text != "delegation of inodes 1536 to 2047" {
+	if text, _ := kernelname.StandsFor([]byte(name)); text != "delegation of inodes 1536 to 2047" {
 		t.Error(text)
 	}
-	for _, other := range []string{"x" + name[1:], Delegation(Ranges), name + " "} {
-		if _, ok := Delegated([]byte(other)); ok {
+	for _, other := range []string{"x" + name[1:], inoderange.Delegation(inoderange.Ranges), name + " "} {
+		if _, ok := inoderange.Delegated([]byte(other)); ok {
 			t.Errorf("%q is taken for a delegation", other)
 		}
 	}

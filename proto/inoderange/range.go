@@ -1,11 +1,14 @@
-package kernelname
+// Package inoderange says which locks of GFS2 and OCFS2 are delegated together, and names their delegations. The lock servers and the
+// node daemons must agree on all of it, and the log depends on it: a change needs a new level.
+package inoderange
 
 import (
 	"fmt"
 	"strconv"
 )
 
-// The lock servers and the node daemons must agree on what follows, and the log depends on it: a change needs a new level.
+// Lengths of the names of the file systems.
+const gfs2Name, ocfs2Name = 24, 31
 
 // RangeInodes is how many inode numbers are delegated together.
 const RangeInodes = 512

@@ -182,3 +182,47 @@ func TestSetup(t *testing.T) {
 	holder.End(syscall.SIGTERM)
 	proctest.Start(t, c.job("fs4", "--lock held -- true")).Exits(0)
 }
+
+// TestSetup_OperatorsDirectory: its files record their version, and a change succeeds even if it cannot be updated.
+func TestSetup_OperatorsDirectory(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "systemctl")
+	c := &joinedCluster{t, t.TempDir(), map[string]*proctest.Command{}}
+	c.write(c.path("farm/notes"), "")
+	network := fmt.Sprintf("127.33.%d.", os.Getpid()%256)
+	ports := proctest.FreePorts(t, network+"1", 2)
+	c.tool(nil, fmt.Sprintf("init farm --dir . --set core_port=%d --set raft_port=%d --set allowed_misses=29 --device me agent=fence_manual lk1 %s1 --fence me --server-only lk1",
+		ports[0], ports[1], network), "")
+	c.install("lk1")
+	c.join("lk1", "enabled lock_gulmd")
+	c.eventually("config diff .", "nothing differs", 1)
+	first := map[string]string{}
+	for _, name := range []string{"cluster.ccs", "nodes.ccs", "fence.ccs"} {
+		first[name] = string(c.read(c.path("farm", name)))
+	}
+	edit := func(dir, misses string) {
+		for name, text := range first {
+			c.write(c.path(dir, name), strings.Replace(text, "allowed_misses = 29", "allowed_misses = "+misses, 1))
+		}
+	}
+	stamped := func(dir string) bool { return bytes.Contains(c.read(c.path(dir, "nodes.ccs")), []byte("# version ")) }
+
+	edit("farm", "30")
+	if out := c.tool(nil, "config apply ./ --yes", "version 2 is in force"); strings.Contains(out, "warning") || !stamped("farm") {
+		t.Errorf("want a version line and no warning:\n%s", out)
+	}
+	edit("other", "31")
+	if out := c.tool(nil, "config apply ../other --yes", "version 3 is in force"); strings.Contains(out, "warning") || stamped("other") {
+		t.Errorf("want neither a version line nor a warning:\n%s", out)
+	}
+	edit("farm", "32")
+	c.tool(nil, "config diff ./", "may undo changes")
+	c.tool(nil, "config apply ./ --yes", "may undo changes")
+
+	// Permissions would not stop root.
+	c.write(c.path("farm/fs2.bundle/obstacle"), "")
+	c.tool(nil, "node add fs2 "+network+"2 --fence me --yes", "warning: the change is applied, but")
+	if out := c.tool(nil, "server move lk1 "+network+"9 --yes", "at its new address"); !strings.Contains(out, "is not up to date") {
+		t.Error(out)
+	}
+}

@@ -136,7 +136,7 @@ func (o *certOptions) bundleCommand(env *tool.Env) *cobra.Command {
 		Short:   "Write the bundles of machines",
 		Long: `Writes NAME.bundle, the file that "gulm_tool join" installs, from the certificates and the
 configuration in the CA directory. A named machine gets the certificates that it lacks. Without
-arguments, covers every machine that has a certificate.
+arguments, covers every machine that has a certificate, and names those that lack one.
 
 Other commands keep the bundles current. Use this one after editing the .ccs files of a cluster that
 has not started yet, or for a cluster that was set up manually. Without the .ccs files in the

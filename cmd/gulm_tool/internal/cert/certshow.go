@@ -3,6 +3,7 @@ package cert
 import (
 	"crypto/x509"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"time"
@@ -48,13 +49,22 @@ type certResult struct {
 	none string
 	// notes are the next steps.
 	notes []string
+	// warnings go to standard error.
+	warnings []string
 	// byHand is the next step if no bundle was written.
 	byHand string
 	// bundles are to be installed.
 	bundles Bundles
 }
 
+func (r *certResult) warn(w io.Writer) {
+	for _, text := range r.warnings {
+		fmt.Fprintf(w, "warning: %s\n", tool.Line(text))
+	}
+}
+
 func (r *certResult) print(env *tool.Env) error {
+	r.warn(env.Stderr)
 	if env.JSON {
 		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...), r.bundles})
 	}

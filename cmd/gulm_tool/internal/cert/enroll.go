@@ -1,12 +1,15 @@
 package cert
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"lock_gulmd/ccs"
@@ -29,7 +32,7 @@ func Create(dir, cluster, admin string, machines []Machine) (Bundles, error) {
 	if _, err := (&caFolder{dir: dir}).issue([]string{"admin/" + admin}, certDays*day, false); err != nil {
 		return nil, certFault(err)
 	}
-	return Enroll(dir, machines)
+	return Enroll(dir, machines, io.Discard)
 }
 
 // ClusterOf returns the cluster whose CA key is in a directory, "" if it has none.
@@ -46,7 +49,7 @@ func ClusterOf(dir string) (string, error) {
 
 // Enroll issues the certificates that the machines lack, updates all bundles from the configuration in the directory,
 // and returns those of the machines. The caller has the lock of LockDirectory.
-func Enroll(dir string, machines []Machine) (Bundles, error) {
+func Enroll(dir string, machines []Machine, warnings io.Writer) (Bundles, error) {
 	f := &caFolder{dir: dir}
 	if err := f.load(); err != nil {
 		return nil, certFault(err)
@@ -59,11 +62,16 @@ func Enroll(dir string, machines []Machine) (Bundles, error) {
 	if err != nil {
 		return nil, certFault(err)
 	}
+	r.warn(warnings)
 	return r.bundles, nil
 }
 
 func (f *caFolder) enroll(config *ccs.Config, machines []Machine) (*certResult, error) {
 	certs, err := f.usable()
+	if err != nil {
+		return nil, err
+	}
+	known, err := identity.ParseAuthorities(f.ca.CAFile())
 	if err != nil {
 		return nil, err
 	}
@@ -82,20 +90,69 @@ func (f *caFolder) enroll(config *ccs.Config, machines []Machine) (*certResult, 
 	if err != nil {
 		return nil, err
 	}
-	ids = slices.DeleteFunc(ids, func(id identity.ID) bool {
-		if certs[id] == nil || time.Until(certs[id].NotAfter) < identity.WarnBefore || certs[id].CheckSignatureFrom(f.ca.Newest()) != nil {
-			return false
-		}
-		key, err := f.keyOf(id, certs[id])
-		return key != nil || err != nil // writeBundles reports the error
-	})
-	r, err := f.issueKeys(ids, certDays*day)
+	// Dropping a CA drops its revocations, so the key of one of its certificates is not trusted again.
+	lacks := func(id identity.ID) bool {
+		return certs[id] == nil || !slices.ContainsFunc(known.CAs, func(ca *x509.Certificate) bool { return certs[id].CheckSignatureFrom(ca) == nil })
+	}
+	r, err := f.issueKeys(slices.DeleteFunc(slices.Clone(ids), func(id identity.ID) bool { return !lacks(id) }), certDays*day)
 	if err != nil {
 		return nil, err
+	}
+	for _, id := range slices.DeleteFunc(ids, lacks) {
+		if err := f.keep(r, id, certs[id]); err != nil {
+			return nil, err
+		}
 	}
 	all, _, err := f.writeBundles(config)
 	r.bundles = slices.DeleteFunc(all, func(b bundleJSON) bool { return !named[b.Machine] })
 	return r, err
+}
+
+// keep renews a certificate if that is due. It never replaces the key, which its machine may be using.
+func (f *caFolder) keep(r *certResult, id identity.ID, cert *x509.Certificate) error {
+	key, err := f.keyOf(id, cert)
+	if err != nil {
+		return err
+	}
+	if key == nil {
+		r.warnings = append(r.warnings, fmt.Sprintf(`the key of %s is not in this directory, so its bundle has none: the machine needs it as %s, or run "gulm_tool cert issue --replace %[1]s"`,
+			id, filepath.Join(ccs.DefaultDir, id.Role.String()+".key")))
+	}
+	if time.Until(cert.NotAfter) < identity.WarnBefore || cert.CheckSignatureFrom(f.ca.Newest()) != nil {
+		return f.renewOne(r, cert, certDays*day)
+	}
+	return nil
+}
+
+// mismatches returns warnings about the machines for which the configuration and the certificates disagree. It is left to
+// the operator to issue the missing ones, since they may have been revoked on purpose.
+func (f *caFolder) mismatches(config *ccs.Config, all Bundles) (warnings []string, err error) {
+	certs, err := f.usable()
+	if err != nil || config == nil {
+		return nil, err
+	}
+	var lacking []string
+	for i := range config.Nodes {
+		m, err := f.rolesOf(config.Nodes[i].Name, config)
+		if err != nil {
+			return nil, err
+		}
+		lacks := func(role identity.Role) bool {
+			return certs[identity.ID{Cluster: f.ca.Cluster, Role: role, Name: m.Name}] == nil
+		}
+		if m.Server && lacks(identity.Server) || m.Node && lacks(identity.Node) {
+			lacking = append(lacking, m.Name)
+		}
+	}
+	if len(lacking) > 0 {
+		warnings = append(warnings, fmt.Sprintf(`certificates that the configuration needs are missing or revoked: issue them with "gulm_tool cert bundle %s"`, strings.Join(lacking, " ")))
+	}
+	for _, b := range all {
+		if _, listed := config.Node(b.Machine); !listed && !config.IsUnfenced(b.Machine) {
+			warnings = append(warnings, fmt.Sprintf("%s is not in %s, so its bundle only renews credentials", b.Machine, ccs.NodesFile))
+		}
+	}
+	return warnings, nil
 }
 
 // bundle writes the bundles, and issues what the named machines lack.
@@ -109,7 +166,11 @@ func (f *caFolder) bundle(names []string) (*certResult, error) {
 	}
 	if len(names) == 0 {
 		all, _, err := f.writeBundles(config)
-		return &certResult{bundles: all, none: "no machine has a certificate: name the machines"}, err
+		if err != nil {
+			return nil, err
+		}
+		warnings, err := f.mismatches(config, all)
+		return &certResult{bundles: all, warnings: warnings, none: "no machine has a certificate: name the machines"}, err
 	}
 	var machines []Machine
 	for _, name := range names {

@@ -107,6 +107,7 @@ effect. Nothing is applied.`,
 			if f.version != 0 && f.version != present {
 				fmt.Fprintf(env.Stderr, "warning: the files were made from version %d, the cluster has version %d: what was changed since seems to be undone\n", f.version, present)
 			}
+			c.warnIfStale(cmd.Context(), f, now)
 			return c.report(plan)
 		},
 	}
@@ -142,11 +143,15 @@ func (c *configurer) applyFolder(ctx context.Context, dir string) error {
 	if f.version != 0 && f.version != present {
 		return f.outdated(present)
 	}
+	c.warnIfStale(ctx, f, now)
 	version, err := c.apply(ctx, &gulmv1.ConfigureRequest{Base: present, Files: f.files})
-	if err != nil || f.version == 0 || version == present {
+	if own, _ := c.isOperators(dir); err != nil || f.version == 0 && !own || version == present {
 		return err
 	}
-	return f.write(version)
+	if err := f.write(version); err != nil {
+		c.warnNotUpdated(dir, err, `"gulm_tool config pull ./"`)
+	}
+	return nil
 }
 
 func configRollbackCommand(env *tool.Env) *cobra.Command {

@@ -33,7 +33,7 @@ var configFiles = []struct {
 type configFolder struct {
 	dir   string
 	files *gulmv1.ConfigurationFiles // without the lines that name the version
-	// version is the one that the files name, 0 if "config pull" has not written them.
+	// version is the one that the files name, 0 if they name none.
 	version uint64
 }
 

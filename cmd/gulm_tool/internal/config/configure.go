@@ -158,13 +158,13 @@ func (c *configurer) commit(ctx context.Context, request *gulmv1.ConfigureReques
 		}
 		fmt.Fprintf(c.env.Stdout, "version %d is in force%s\n", version, hint)
 	}
-	bundles, err := c.updateDirectory(ctx, dir)
+	bundles := c.updateDirectory(ctx, dir)
 	if !c.env.JSON {
-		return version, errors.Join(err, bundles.Print(c.env.Stdout))
+		return version, bundles.Print(c.env.Stdout)
 	}
 	out := changesToJSON(done, true)
 	out.Bundles = bundles
-	return version, errors.Join(err, c.env.PrintJSON(out))
+	return version, c.env.PrintJSON(out)
 }
 
 // messages returns where texts for people go.

@@ -31,11 +31,11 @@ func (c *configurer) openDirectory(ctx context.Context) (*directory, error) {
 		if _, err := os.Lstat(filepath.Join(path, ccs.ClusterFile)); path == "" || err != nil && len(c.added) == 0 {
 			continue
 		}
-		cluster, err := cert.ClusterOf(path)
+		own, err := c.isOperators(path)
 		if err != nil && len(c.added) > 0 { // it may be the site's own CA
 			fmt.Fprintf(c.env.Stderr, "warning: %s\n", tool.Line(err.Error()))
 		}
-		if cluster == "" || !c.cluster.Trusts(cluster, filepath.Join(path, "ca.pem")) {
+		if !own {
 			continue
 		}
 		now, err := c.fetch(ctx, 0)
@@ -45,6 +45,12 @@ func (c *configurer) openDirectory(ctx context.Context) (*directory, error) {
 		return &directory{path, c.hasVersion(ctx, path, now)}, nil
 	}
 	return nil, nil
+}
+
+// isOperators reports whether a directory has the CA of the cluster.
+func (c *configurer) isOperators(path string) (bool, error) {
+	cluster, err := cert.ClusterOf(path)
+	return cluster != "" && c.cluster.Trusts(cluster, filepath.Join(path, "ca.pem")), err
 }
 
 // literal matches a string of a .ccs file.
@@ -67,13 +73,13 @@ func (c *configurer) hasVersion(ctx context.Context, path string, now *gulmv1.Co
 }
 
 // updateDirectory writes the new version and the bundles to the operator's directory, and returns the bundles of the
-// added machines.
-func (c *configurer) updateDirectory(ctx context.Context, d *directory) (cert.Bundles, error) {
+// added machines. The change is applied by then, so a failure is only a warning.
+func (c *configurer) updateDirectory(ctx context.Context, d *directory) cert.Bundles {
 	if d == nil {
 		if len(c.added) > 0 && c.cluster.UsesTLS() {
 			fmt.Fprintln(c.env.Stderr, `note: no bundle was written, since the cluster's CA is not here. In its directory, run "gulm_tool config pull ./" and "gulm_tool cert bundle NAME"`)
 		}
-		return nil, nil
+		return nil
 	}
 	unlock, err := cert.LockDirectory(d.path)
 	var bundles cert.Bundles
@@ -82,15 +88,25 @@ func (c *configurer) updateDirectory(ctx context.Context, d *directory) (cert.Bu
 		err = c.writeVersion(ctx, d)
 	}
 	if err == nil {
-		bundles, err = cert.Enroll(d.path, c.added)
+		bundles, err = cert.Enroll(d.path, c.added, c.env.Stderr)
 	}
 	if err != nil {
-		return nil, &tool.Advised{
-			Err:    fmt.Errorf("the change is applied, but the directory %s is not up to date: %v", d.path, err),
-			Advice: `correct that, then run "gulm_tool config pull ./" and "gulm_tool cert bundle NAME" there`,
-		}
+		c.warnNotUpdated(d.path, err, `"gulm_tool config pull ./" and "gulm_tool cert bundle NAME"`)
 	}
-	return bundles, nil
+	return bundles
+}
+
+func (c *configurer) warnNotUpdated(dir string, err error, commands string) {
+	fmt.Fprintf(c.env.Stderr, "warning: the change is applied, but the directory %s is not up to date: %s; correct that, then run %s there\n",
+		tool.Line(dir), tool.Line(err.Error()), commands)
+}
+
+// warnIfStale warns if the operator's directory names no version, as after init, and the cluster has been changed since.
+func (c *configurer) warnIfStale(ctx context.Context, f *configFolder, now *gulmv1.ConfigurationReply) {
+	present := now.GetVersion().GetVersion()
+	if own, _ := c.isOperators(f.dir); own && f.version == 0 && present > 1 && !c.hasVersion(ctx, f.dir, now) {
+		fmt.Fprintf(c.env.Stderr, "warning: the files name no version, and the cluster has version %d: they may undo changes made elsewhere; see gulm_tool config history\n", present)
+	}
 }
 
 // writeVersion writes the current version to the directory. Files that already say the same keep their text.
@@ -102,7 +118,7 @@ func (c *configurer) writeVersion(ctx context.Context, d *directory) error {
 	version := now.GetVersion().GetVersion()
 	if c.hasVersion(ctx, d.path, now) { // as after "config apply ."
 		f, err := readFolder(d.path)
-		if err != nil || f.version == 0 {
+		if err != nil {
 			return err
 		}
 		return f.write(version)

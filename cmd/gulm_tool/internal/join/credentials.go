@@ -18,10 +18,7 @@ import (
 	"lock_gulmd/proto/identity"
 )
 
-const (
-	adviceNewest = `use the current bundle; "gulm_tool cert bundle" in the operator's directory lists them`
-	adviceLeave  = "use this machine's bundle; to give it a new identity, first stop its services and empty /etc/gulm"
-)
+const adviceNewest = `use the current bundle; "gulm_tool cert bundle" in the operator's directory lists them`
 
 // blocks returns the PEM blocks of a text whose type has a suffix.
 func blocks(text []byte, suffix string) (out []byte) {
@@ -74,10 +71,10 @@ func checkNotOlder(path string, offered, installed *x509.Certificate) error {
 
 // compareCAs rejects a CA file of another cluster, and one that would undo a rotation or a revocation. added is true if it
 // has a new CA. The newest CA comes first in a file.
-func compareCAs(path string, offered, installed *identity.Authorities) (added bool, err error) {
+func (h *host) compareCAs(path string, offered, installed *identity.Authorities) (added bool, err error) {
 	isInstalled := func(ca *x509.Certificate) bool { return slices.ContainsFunc(installed.CAs, ca.Equal) }
 	if !slices.ContainsFunc(offered.CAs, isInstalled) {
-		return false, reject(adviceLeave, "the bundle is of another cluster, or of another step of a CA rotation: it shares no CA with %s", path)
+		return false, reject(h.adviceLeave(), "the bundle is of another cluster, or of another step of a CA rotation: it shares no CA with %s", path)
 	}
 	added = !isInstalled(offered.CAs[0])
 	if !slices.ContainsFunc(offered.CAs, installed.CAs[0].Equal) || !added && slices.ContainsFunc(offered.CAs, func(ca *x509.Certificate) bool { return !isInstalled(ca) }) {

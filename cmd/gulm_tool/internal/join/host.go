@@ -131,14 +131,22 @@ func (h *host) run(program string, args ...string) error {
 	return nil
 }
 
-// startServices enables and starts units. It does not wait for them, since they wait for the other machines.
-func (h *host) startServices(t *transaction, systemctl string, units []string) error {
-	run := func(args ...string) error {
-		if h.image {
-			args = append([]string{"--root=" + h.root}, args...)
-		}
-		return h.run(systemctl, args...)
+func (h *host) warn(format string, args ...any) {
+	fmt.Fprintf(h.warnings, "warning: %s\n", tool.Line(fmt.Sprintf(format, args...)))
+}
+
+// control runs systemctl for the machine.
+func (h *host) control(systemctl string, args ...string) error {
+	if h.image {
+		args = append([]string{"--root=" + h.root}, args...)
 	}
+	return h.run(systemctl, args...)
+}
+
+// startServices enables and starts units, and returns those that were not running. It does not wait for them, since they
+// wait for the other machines.
+func (h *host) startServices(t *transaction, systemctl string, units []string) ([]string, error) {
+	run := func(args ...string) error { return h.control(systemctl, args...) }
 	for _, unit := range units {
 		if run("is-enabled", unit) != nil {
 			t.undo = append(t.undo, func() error {
@@ -149,11 +157,20 @@ func (h *host) startServices(t *transaction, systemctl string, units []string) e
 			})
 		}
 		if err := t.do(func() error { return run("enable", unit) }); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if h.image {
-		return nil
+		return []string{}, nil
 	}
-	return t.do(func() error { return run(append([]string{"start", "--no-block"}, units...)...) })
+	started := slices.DeleteFunc(slices.Clone(units), func(unit string) bool { return run("is-active", unit) == nil })
+	if err := t.do(func() error { return run(append([]string{"start", "--no-block"}, units...)...) }); err != nil {
+		return nil, err
+	}
+	for _, unit := range units {
+		if !slices.Contains(started, unit) {
+			h.warn(`%s was already running, and may still use earlier settings: run "systemctl restart %[1]s"`, unit)
+		}
+	}
+	return started, nil
 }

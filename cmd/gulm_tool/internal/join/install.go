@@ -27,6 +27,7 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 	t := &transaction{step: h.step}
 	result, err := p.apply(t)
 	if err == nil {
+		p.warnDisabled()
 		return result, nil
 	}
 	if stuck := t.rollback(); stuck != nil {
@@ -63,13 +64,11 @@ func (p *plan) apply(t *transaction) (*JSON, error) {
 		}
 	}
 	if p.systemctl != "" {
-		if err := p.startServices(t, p.systemctl, units); err != nil {
+		started, err := p.startServices(t, p.systemctl, units)
+		if err != nil {
 			return nil, err
 		}
-		result.Enabled = units
-		if !p.image {
-			result.Started = units
-		}
+		result.Enabled, result.Started = units, started
 	}
 	// The services run, so there is no way back. A marker that stays only makes the next run repeat this one.
 	for _, r := range fresh {

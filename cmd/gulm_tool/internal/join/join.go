@@ -16,8 +16,8 @@ import (
 
 // options is the command line.
 type options struct {
-	name, root string
-	noServices bool
+	name, root           string
+	noServices, keepData bool
 }
 
 // Command builds "gulm_tool join".
@@ -63,6 +63,7 @@ with --name. After an error nothing has changed. After an interruption, run the 
 	cmd.Flags().StringVar(&o.name, "name", "", "this machine's `NAME` in the cluster, if neither its host name nor its address shows it")
 	cmd.Flags().StringVar(&o.root, "root", "", "install into the system image at `DIR`, and enable its services without starting them")
 	cmd.Flags().BoolVar(&o.noServices, "no-services", false, "neither enable nor start services, as on a machine without systemd")
+	cmd.Flags().BoolVar(&o.keepData, "keep-data", false, "install a lock server although its data directory is not empty, as after the loss of /etc/gulm")
 	_ = cmd.MarkFlagDirname("root")
 	return cmd
 }

@@ -38,12 +38,14 @@ systemctl is-enabled lock_gulmd
 systemctl enable lock_gulmd
 systemctl is-enabled gulm_noded
 systemctl enable gulm_noded
+systemctl is-active lock_gulmd
+systemctl is-active gulm_noded
 systemctl start --no-block lock_gulmd gulm_noded
 `
 		if got := s.calls(); got != want {
 			t.Errorf("calls:\n%s", got)
 		}
-		if again := s.join(s.bundle("lk1")); len(again.Files) > 0 || s.calls() != "" {
+		if again := s.join(s.bundle("lk1")); len(again.Files) > 0 || s.actions() != "" {
 			t.Errorf("the same bundle again: %+v", again)
 		}
 	})
@@ -198,7 +200,7 @@ func TestRenew_EveryStateWorks(t *testing.T) {
 					}
 					s.join(b)
 					s.hasState(want)
-					if calls := s.calls(); calls != "" {
+					if calls := s.actions(); calls != "" {
 						t.Errorf("a renewal has run:\n%s", calls)
 					}
 				}
@@ -247,7 +249,7 @@ func TestJoin_AddsARole(t *testing.T) {
 		s.cert("bundle fs2")
 		s.calls()
 		s.join(s.bundle("fs2"))
-		if calls := s.calls(); !strings.HasSuffix(calls, "start --no-block lock_gulmd\n") || strings.Contains(calls, "gulm_noded") {
+		if calls := s.actions(); !strings.HasSuffix(calls, "start --no-block lock_gulmd\n") || strings.Contains(calls, "gulm_noded") {
 			t.Errorf("calls:\n%s", calls)
 		}
 	})

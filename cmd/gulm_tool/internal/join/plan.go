@@ -20,12 +20,16 @@ type role struct {
 	role identity.Role
 	// name is that of the role, and of its certificate files. unit is also the name of the daemon.
 	name, unit, pkg string
-	// needs are the files without which the role cannot be installed.
+	// needs are the configuration files without which the role cannot be installed.
 	needs []string
 
 	cert, key []byte
+	// offered: the bundle has the configuration of the role.
+	offered bool
 	// joined: the role is completely installed, so only its credentials change.
 	joined bool
+	// resumed: an interrupted join of this cluster has installed the certificate.
+	resumed bool
 	// program, uid and gid are the daemon and the owner of its key, if it is not joined.
 	program  string
 	uid, gid int
@@ -33,8 +37,8 @@ type role struct {
 
 func roles() []*role {
 	return []*role{
-		{role: identity.Server, name: "server", unit: "lock_gulmd", pkg: "lock-gulmd", needs: append([]string{"server.key"}, ccsFiles...)},
-		{role: identity.Node, name: "node", unit: "gulm_noded", pkg: "gulm-noded", needs: []string{"node.key", bundle.NodeSettings}},
+		{role: identity.Server, name: "server", unit: "lock_gulmd", pkg: "lock-gulmd", needs: ccsFiles},
+		{role: identity.Node, name: "node", unit: "gulm_noded", pkg: "gulm-noded", needs: []string{bundle.NodeSettings}},
 	}
 }
 
@@ -83,7 +87,27 @@ func (h *host) plan(b *bundle.Bundle) (*plan, error) {
 			return nil, err
 		}
 	}
+	if err := p.checkLeftovers(); err != nil {
+		return nil, err
+	}
 	return p, p.findPrograms()
+}
+
+// checkLeftovers checks what an earlier installation has left for the new roles.
+func (p *plan) checkLeftovers() (err error) {
+	for _, r := range p.roles {
+		switch {
+		case r.joined:
+		case r.role == identity.Node:
+			err = p.checkServers()
+		case !p.keepData && !r.resumed: // the interrupted run may have started the server
+			err = p.checkNoData()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkIdentity compares the bundle with the credentials that the machine has. known is true if those name the machine.
@@ -101,9 +125,9 @@ func (p *plan) checkIdentity() (known bool, err error) {
 		case err != nil:
 			return false, reject("move that file away", "%s: %v", path, err)
 		case id.Cluster != p.bundle.Cluster:
-			return false, reject(adviceLeave, "the bundle is of another cluster, %s: this machine has joined %s", p.bundle.Cluster, id.Cluster)
+			return false, reject(p.adviceLeave(), "the bundle is of another cluster, %s: this machine has joined %s", p.bundle.Cluster, id.Cluster)
 		case id.Name != p.bundle.Machine:
-			return false, reject(adviceLeave, "the bundle is for the machine %s, but this one has joined as %s", p.bundle.Machine, id.Name)
+			return false, reject(p.adviceLeave(), "the bundle is for the machine %s, but this one has joined as %s", p.bundle.Machine, id.Name)
 		}
 		known = true
 	}
@@ -116,7 +140,7 @@ func (p *plan) checkIdentity() (known bool, err error) {
 	if err != nil {
 		return false, reject("move that file away", "%s %v", path, err)
 	}
-	p.newCA, err = compareCAs(path, p.cas, installed)
+	p.newCA, err = p.compareCAs(path, p.cas, installed)
 	return known, err
 }
 
@@ -133,8 +157,10 @@ func (p *plan) addRole(r *role) error {
 		return err
 	}
 	_, unmarked := os.Lstat(p.file(r.marker()))
-	r.joined = oldCert != nil && oldKey != nil && unmarked != nil
-	if !r.joined && slices.ContainsFunc(r.needs, func(name string) bool { return files[name] == nil }) {
+	r.offered = !slices.ContainsFunc(r.needs, func(name string) bool { return files[name] == nil })
+	r.joined = oldCert != nil && oldKey != nil && unmarked != nil && (!r.offered || p.configured(r))
+	r.resumed = oldCert != nil && unmarked == nil
+	if !r.joined && (!r.offered || r.key == nil && oldKey == nil) {
 		return nil
 	}
 	if r.key == nil { // the operator has kept no copy

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"net/netip"
@@ -31,6 +30,7 @@ if [ -e "$state/fail" ]; then
 fi
 case $1 in
 is-enabled) [ -e "$ROOT/$2.enabled" ] ;;
+is-active) [ -e "$ROOT/$2.active" ] ;;
 enable) : >"$ROOT/$2.enabled" ;;
 disable) rm "$ROOT/$2.enabled" ;;
 esac
@@ -41,6 +41,7 @@ type site struct {
 	t        *testing.T
 	dir, bin string
 	host     *host
+	warnings strings.Builder
 }
 
 func must[T any](v T, err error) T {
@@ -91,19 +92,20 @@ func serverIDs() (uid, gid int) {
 }
 
 func (s *site) newMachine(hostname string, addresses ...netip.Addr) {
-	s.host = &host{options: options{root: s.t.TempDir()}, hostname: hostname, addresses: addresses, warnings: io.Discard, step: func() error { return nil }}
+	s.host = &host{options: options{root: s.t.TempDir()}, hostname: hostname, addresses: addresses, warnings: &s.warnings, step: func() error { return nil }}
 	uid, gid := serverIDs()
 	s.write(s.host.path("etc/passwd"), fmt.Sprintf("root:x:0:0:::\ngulm:x:%d:%d:::\n", uid, gid))
 	s.t.Setenv("ROOT", s.host.root)
 	s.calls()
 }
 
-func (s *site) cert(line string) {
+func (s *site) cert(line string) string {
 	s.t.Helper()
 	var out bytes.Buffer
 	if tool.Main(append(strings.Fields(line), "--dir", s.dir), nil, &out, &out, cert.Command) != 0 {
 		s.t.Fatalf("cert %s: %s", line, &out)
 	}
+	return out.String()
 }
 
 func (s *site) bundle(name string) *bundle.Bundle {
@@ -134,6 +136,29 @@ func (s *site) calls() string {
 	text, _ := os.ReadFile(s.bin + "/calls")
 	_ = os.Remove(s.bin + "/calls")
 	return strings.ReplaceAll(string(text), s.host.root, "")
+}
+
+// actions is calls without the question whether a unit is enabled.
+func (s *site) actions() string {
+	return strings.NewReplacer("systemctl is-enabled lock_gulmd\n", "", "systemctl is-enabled gulm_noded\n", "").Replace(s.calls())
+}
+
+// warned checks and forgets the warnings; for "", that there are none.
+func (s *site) warned(want string) {
+	s.t.Helper()
+	if got := strings.ReplaceAll(s.warnings.String(), s.host.root, ""); !strings.Contains(got, want) || want == "" && got != "" {
+		s.t.Errorf("warnings %q, want %q", got, want)
+	}
+	s.warnings.Reset()
+}
+
+func (s *site) remove(paths ...string) {
+	s.t.Helper()
+	for _, path := range paths {
+		if err := os.RemoveAll(path); err != nil {
+			s.t.Fatal(err)
+		}
+	}
 }
 
 // state describes every path of the machine.

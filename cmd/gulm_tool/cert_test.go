@@ -159,3 +159,25 @@ func TestCert_realServer(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestCert_revokedStaysRevoked: a revocation outlasts the CA whose list had it.
+func TestCert_revokedStaysRevoked(t *testing.T) {
+	withCA(t, func(t *testing.T, ca *testCA) {
+		for _, args := range [][]string{
+			{"init", "farm7"}, {"issue", "node/kept", "node/stolen"}, {"revoke", "node/stolen"}, {"renew", "ca"}, {"renew"}, {"revoke", "ca"}, {"renew", "--all"},
+		} {
+			if r := run(append([]string{"cert", "--dir", ca.dir}, args...)...); r.Code != 0 {
+				t.Fatalf("%v: %+v", args, r)
+			}
+		}
+		for name, want := range map[string]bool{"node-kept": true, "node-stolen": false} {
+			c, err := ca.files(name).Read()
+			if err == nil {
+				err = c.Check(x509.ExtKeyUsageClientAuth)
+			}
+			if (err == nil) != want {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}

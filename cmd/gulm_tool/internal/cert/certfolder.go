@@ -376,6 +376,15 @@ func (f *caFolder) dropCAs(force bool) (*certResult, error) {
 			}
 		}
 	}
+	// The revocations of the earlier CAs go with them. A certificate that stayed on record would be renewed.
+	known, err := identity.ParseAuthorities(f.ca.CAFile())
+	if err != nil {
+		return nil, err
+	}
+	f.issued = slices.DeleteFunc(f.issued, func(c *x509.Certificate) bool { return known.Revoked(c) && c.CheckSignatureFrom(f.ca.Newest()) != nil })
+	if err := f.record(); err != nil {
+		return nil, err
+	}
 	f.ca.DropEarlier()
 	return f.newCA("copy " + f.path(caFile) + " to every machine"), f.save()
 }

@@ -114,7 +114,7 @@ func (h *heldFile) reserve() error {
 
 // grow allocates and maps so many bytes after the changes.
 func (h *heldFile) grow(by int64) error {
-	if err := unix.Fallocate(int(h.file.Fd()), 0, 0, h.end+by); err != nil { // or a full file system would end the process later
+	if err := allocate(h.file, h.end+by); err != nil {
 		return fmt.Errorf("no room in %s: %w", h.path, err)
 	}
 	room, err := unix.Mmap(int(h.file.Fd()), 0, int(h.end+by), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -122,6 +122,15 @@ func (h *heldFile) grow(by int64) error {
 		return &os.PathError{Op: "map", Path: h.path, Err: err}
 	}
 	return h.setRoom(room)
+}
+
+// allocate makes sure that a full file system cannot end the process when it writes to the mapped file. A signal interrupts that on tmpfs.
+func allocate(f *os.File, size int64) error {
+	for {
+		if err := unix.Fallocate(int(f.Fd()), 0, 0, size); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
 }
 
 func (h *heldFile) setRoom(room []byte) (err error) {
@@ -135,7 +144,11 @@ func (h *heldFile) setRoom(room []byte) (err error) {
 // add records a change.
 func (h *heldFile) add(c change) error {
 	if h.end+changeBytes > int64(len(h.room)) {
-		if err := h.grow(changeBytes); err != nil {
+		if h.grow(changeBytes) != nil { // a write needs no mapping
+			_, err := h.file.WriteAt(c.encode(), h.end)
+			if err == nil {
+				h.end += changeBytes
+			}
 			return err
 		}
 	}

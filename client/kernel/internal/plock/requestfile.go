@@ -41,7 +41,7 @@ func openRequests(path string, before func()) (*requestFile, error) {
 	}
 	defer f.Close()
 	const size = places * placeBytes
-	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil { // or a full file system would end the process later
+	if err := allocate(f, size); err != nil {
 		return nil, &os.PathError{Op: "allocate", Path: path, Err: err}
 	}
 	q := &requestFile{before: before}

@@ -44,7 +44,7 @@ func TestBatch_RequestsDuringACommitShareAnEntry(t *testing.T) {
 				if _, err := u.Lock(t.Context(), fmt.Sprint("own/", i), client.EX); err != nil {
 					t.Error(err)
 				}
-				if took, commits := time.Since(began), time.Duration(min(i+1, 2)); took > commits*write+write/2 {
+				if took, commits := time.Since(began), min(i+1, 2); took > time.Duration(commits)*write+write/2 {
 					t.Errorf("request %d took %v, longer than %d commits", i, took, commits)
 				}
 			})

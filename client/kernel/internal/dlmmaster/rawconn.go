@@ -35,8 +35,10 @@ func (c rawConn) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c rawConn) Write(b []byte) (written int, err error) {
-	for n := 0; written < len(b) && err == nil; written += n {
+	for written < len(b) && err == nil {
+		var n int
 		n, err = transfer(c.raw.Write, unix.SYS_WRITE, b[written:])
+		written += n
 	}
 	return written, err
 }

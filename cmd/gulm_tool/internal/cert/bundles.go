@@ -76,7 +76,7 @@ func (f *caFolder) usable() (map[identity.ID]*x509.Certificate, error) {
 	}
 	certs := map[identity.ID]*x509.Certificate{}
 	for _, cert := range f.newest() {
-		if id, err := identity.Of(cert); err == nil && id.Role&(identity.Server|identity.Node) != 0 && !known.Revoked(cert) {
+		if id, err := identity.Of(cert); err == nil && id.Role&(identity.Server|identity.Node) != 0 && !known.Revoked(cert) && !slices.ContainsFunc(f.revoked, cert.Equal) {
 			certs[id] = cert
 		}
 	}

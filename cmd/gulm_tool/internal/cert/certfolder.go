@@ -22,9 +22,10 @@ import (
 
 // The files of a CA.
 const (
-	caFile     = "ca.pem"
-	caKeyFile  = "ca.key"
-	issuedFile = "issued.pem"
+	caFile      = "ca.pem"
+	caKeyFile   = "ca.key"
+	issuedFile  = "issued.pem"
+	revokedFile = "revoked.pem"
 )
 
 // caFolder is the folder of a CA. Its methods need the lock of LockDirectory.
@@ -32,6 +33,8 @@ type caFolder struct {
 	dir    string
 	ca     *authority.Authority
 	issued []*x509.Certificate // in the order in which they were issued
+	// revoked are those of them that were revoked when a CA was last dropped.
+	revoked []*x509.Certificate
 }
 
 // LockDirectory waits until no other command changes a directory. unlock ends that.
@@ -92,14 +95,24 @@ func (f *caFolder) load() error {
 		return fmt.Errorf("%s: %w", f.dir, err)
 	}
 
-	issued, err := smallfile.Read(f.path(issuedFile), smallfile.PEM)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if f.issued, err = f.readList(issuedFile); err != nil {
 		return err
 	}
-	if f.issued, err = parseCertificates(issued); err != nil {
-		return fmt.Errorf("%s: %w", f.path(issuedFile), err)
+	f.revoked, err = f.readList(revokedFile)
+	return err
+}
+
+// readList reads a file with certificates, which may be missing.
+func (f *caFolder) readList(name string) ([]*x509.Certificate, error) {
+	text, err := smallfile.Read(f.path(name), smallfile.PEM)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	return nil
+	certs, err := parseCertificates(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.path(name), err)
+	}
+	return certs, nil
 }
 
 // parseCertificates returns the certificates of a PEM file.
@@ -242,7 +255,7 @@ func (f *caFolder) newest() []*x509.Certificate {
 // isRevoked reports whether ca.pem revokes a certificate.
 func (f *caFolder) isRevoked(cert *x509.Certificate) (bool, error) {
 	a, err := identity.ParseAuthorities(f.ca.CAFile())
-	return err == nil && a.Revoked(cert), err
+	return err == nil && (a.Revoked(cert) || slices.ContainsFunc(f.revoked, cert.Equal)), err
 }
 
 // renew writes new certificates for the same keys; without names, for those that need it.
@@ -376,15 +389,27 @@ func (f *caFolder) dropCAs(force bool) (*certResult, error) {
 			}
 		}
 	}
-	// The revocations of the earlier CAs go with them. A certificate that stayed on record would be renewed.
-	known, err := identity.ParseAuthorities(f.ca.CAFile())
-	if err != nil {
-		return nil, err
-	}
-	f.issued = slices.DeleteFunc(f.issued, func(c *x509.Certificate) bool { return known.Revoked(c) && c.CheckSignatureFrom(f.ca.Newest()) != nil })
-	if err := f.record(); err != nil {
+	if err := f.keepRevocations(); err != nil {
 		return nil, err
 	}
 	f.ca.DropEarlier()
 	return f.newCA("copy " + f.path(caFile) + " to every machine"), f.save()
+}
+
+// keepRevocations records the revoked certificates before their CAs are dropped with their lists. They would be renewed otherwise.
+func (f *caFolder) keepRevocations() error {
+	var text []byte
+	for _, cert := range f.issued {
+		revoked, err := f.isRevoked(cert)
+		if err != nil {
+			return err
+		}
+		if revoked {
+			text = append(text, authority.EncodeCertificate(cert)...)
+		}
+	}
+	if text == nil {
+		return nil
+	}
+	return tool.WriteFile(f.path(revokedFile), text, tool.PublicMode)
 }

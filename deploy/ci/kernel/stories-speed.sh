@@ -16,6 +16,7 @@ set_master() {
 	cp "$dir"/conf/*.ccs "$dir/other/"
 	sed -i "s/dlm_master = \"[a-z]*\"/dlm_master = \"$1\"/" "$dir/other/cluster.ccs"
 	gulm config apply --yes "$dir/other" >>"$dir/apply.log"
+	sleep 5 # a mount fails until its node has learnt that, with a heartbeat
 }
 
 # file_phases DIRECTORY prints the seconds of each phase on node 1, and the log entries of all.
@@ -32,7 +33,7 @@ files() { # story: one of two nodes creates, writes, stats and removes FILES fil
 	local round master u index
 	file_systems_only || return 0
 	tar -C "$(go env GOROOT)/src" -chf "$dir/tree.tar" crypto
-	trap 'gulm config apply --yes "$dir/conf" >>"$dir/apply.log"' EXIT
+	trap 'set_master "$MASTER"' EXIT
 	for ((round = 1; round <= ${TURNS:-1}; round++)); do
 		for master in nodes servers; do
 			set_master $master

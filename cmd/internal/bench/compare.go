@@ -50,10 +50,11 @@ var contests = []struct {
 
 // runContests measures them, side by side with the rivals.
 func (s *suite) runContests(ctx context.Context) error {
-	if len(s.rivals) > 0 {
-		// ZooKeeper is slow until Java has compiled its code, and until each lock has its parent node.
-		warmUp := contest{Load: Load{Callers: 256, Sessions: 16}, rounds: 1, slice: time.Duration(s.rounds) * s.slice}
-		warmUp.services = s.contenders(warmUp.Load)
+	for _, rival := range s.rivals {
+		warmUp := contest{Load: Load{Callers: 256, Sessions: 16}, services: []Service{rival}, rounds: 1, slice: time.Duration(s.rounds) * s.slice}
+		if rival.Name() == "ZooKeeper" { // it is slow until Java has compiled its code, which takes most of a minute on two cores
+			warmUp.slice *= 10
+		}
 		if _, err := warmUp.run(ctx); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}

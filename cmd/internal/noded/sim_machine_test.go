@@ -274,7 +274,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 		return false
 	}
 	if m.sim.fault == daemonFirst {
-		go run.logoutFirst(alive)
+		m.killed.Go(func() { run.logoutFirst(alive) }) // a logout outlasts its context
 	}
 	served := make(chan error, 1)
 	m.killed.Go(func() { served <- d.serve(run.signals) })

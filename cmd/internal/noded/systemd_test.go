@@ -223,7 +223,7 @@ func TestSystemd(t *testing.T) {
 	stopped := pid()
 	s.freeze(stopped)
 	active := func() bool { out, _ := s.ctl("is-active", unit); return out == "active" }
-	f.eventually("another process of the daemon", func() bool { return active() && pid() != stopped })
+	f.eventually("another process of the daemon", func() bool { now := pid(); return now != stopped && now != "0" && active() })
 
 	if out, err := s.ctl("stop", unit); err == nil || !strings.Contains(out, "canceled") || !logged(daemonLog, "stop refused")() {
 		t.Errorf("stop of a daemon that is needed: %v: %s", err, out)

@@ -30,20 +30,20 @@ file_phases() {
 }
 
 files() { # story: one of two nodes creates, writes, stats and removes FILES files (2000) and unpacks a source tree, with each dlm_master in turn
-	local round master u index
+	local round mode u index
 	file_systems_only || return 0
 	tar -C "$(go env GOROOT)/src" -chf "$dir/tree.tar" crypto
 	trap 'set_master "$MASTER"' EXIT
 	for ((round = 1; round <= ${TURNS:-1}; round++)); do
-		for master in nodes servers; do
-			set_master $master
+		for mode in nodes servers; do
+			set_master $mode
 			use_idle
 			for u in "${users[@]}"; do
-				step "$u, $master: $(file_phases "/$u/$master$round")"
+				step "$u, $mode: $(file_phases "/$u/$mode$round")"
 				index=$(commit_index)
-				step "$u, $master: $(tar -tf "$dir/tree.tar" | wc -l) names unpacked in $(limit=900 on 1 "TIMEFORMAT=%R
-					time tar -C /$u/$master$round -xf /share/tree.tar") s, $(($(commit_index) - index)) log entries"
-				limit=900 on 1 "rm -r /$u/$master$round"
+				step "$u, $mode: $(tar -tf "$dir/tree.tar" | wc -l) names unpacked in $(limit=900 on 1 "TIMEFORMAT=%R
+					time tar -C /$u/$mode$round -xf /share/tree.tar") s, $(($(commit_index) - index)) log entries"
+				limit=900 on 1 "rm -r /$u/$mode$round"
 			done
 			finish 1 2
 		done

@@ -20,11 +20,14 @@ type outage struct {
 	t *testing.T
 }
 
-func inOutage(t *testing.T, servers int, test func(o *outage)) {
+func inOutage(t *testing.T, servers int, test func(o *outage)) { inOutageWith(t, "", servers, test) }
+
+// inOutageWith plants a fault before the node daemons start.
+func inOutageWith(t *testing.T, f fault, servers int, test func(o *outage)) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
-			s := newSimulation(t, seed, dir, "", false)
+			s := newSimulation(t, seed, dir, f, false)
 			s.start(gulmtest.ClusterOptions{Servers: servers, Nodes: 2, Settings: "fence_start_delay = 45.0"}, 0)
 			defer s.cluster.Close()
 			time.Sleep(5 * time.Second) // the node daemons log in

@@ -90,8 +90,7 @@ func TestGiveUp_KilledDuringLoginFencesNoOne(t *testing.T) {
 // TestGiveUp_LoginWithoutProofFencesNoOne: the application has its session, and the outage begins before Dial has seen a
 // proof of life.
 func TestGiveUp_LoginWithoutProofFencesNoOne(t *testing.T) {
-	inOutage(t, 1, func(o *outage) {
-		o.fault = timeNamespace // so that every proof looks old
+	inOutageWith(t, timeNamespace, 1, func(o *outage) { // so that every proof looks old
 		time.AfterFunc(time.Second, o.powerOff)
 		j := o.startAgent(3*time.Second, time.Hour)
 		if j.node != nil {

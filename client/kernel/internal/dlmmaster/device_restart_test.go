@@ -120,6 +120,23 @@ func TestDevice_TryBetweenDaemons(t *testing.T) {
 	}
 }
 
+// TestDevice_CancelBetweenDaemons: a program gives up on a new lock while no daemon runs, and requests it again. Linux panics then if its
+// recovery has completed the cancel of the lookup.
+func TestDevice_CancelBetweenDaemons(t *testing.T) {
+	x := openDevices(t, "canceled", 1)[0].users[1]
+	x.control(deviceKill)
+	x.lock(client.PR, 0)
+	x.cancel()
+	r := x.next()
+	if r == canceled { // else the next daemon was quicker than the cancel
+		x.lock(client.PR, 0)
+		r = x.next()
+	}
+	if r != granted {
+		t.Errorf("result %d", r)
+	}
+}
+
 // randomUser makes any request that its lock allows.
 type randomUser struct {
 	*deviceUser
@@ -128,6 +145,8 @@ type randomUser struct {
 	// rests: it has canceled in this round. A recovery may give it a second result for that. canceled: it has
 	// canceled the request that waits, which Linux allows once.
 	rests, canceled bool
+	// leads: mayLead was true for its request, which may have no reply yet.
+	leads bool
 }
 
 // collect takes the results that are there.
@@ -138,7 +157,7 @@ func (u *randomUser) collect() {
 				u.sure = u.requested
 			}
 			u.holds = r.status == granted || u.holds && r.status != unlocked
-			u.has, u.waits, u.unlocks, u.canceled = u.holds, false, false, false
+			u.has, u.waits, u.unlocks, u.canceled, u.leads = u.holds, false, false, false, false
 		}
 	}
 }
@@ -148,16 +167,22 @@ func (u *randomUser) release() {
 	u.unlock(0, nil)
 }
 
+// mayLead reports whether a new lock may be the first one of its node. Linux does not survive a recovery that completes the cancel of that
+// request, and a killed daemon may lose it; see "Restart of the process" in DESIGN.md.
+func (u *randomUser) mayLead(all []*randomUser) bool {
+	return !slices.ContainsFunc(all, func(o *randomUser) bool { return o.device == u.device && o.holds && !o.unlocks })
+}
+
 func (u *randomUser) act(rnd *rand.Rand, all []*randomUser) {
 	flags := []uint32{0, 0, flagNoQueue}[rnd.IntN(3)]
 	isReused := slices.ContainsFunc(all, func(o *randomUser) bool { return o != u && o.device == u.device && o.has && o.id == u.id })
 	switch u.collect(); {
-	case u.rests || u.canceled || u.unlocks || u.waits && isReused:
+	case u.rests || u.canceled || u.unlocks || u.waits && (isReused || u.leads):
 	case u.waits:
 		u.rests, u.canceled = true, true
 		u.send(deviceUnlock, 0, flagCancel, nil) // it fails if the lock has just ended
 	case !u.has:
-		u.has, u.waits = true, true
+		u.has, u.waits, u.leads = true, true, u.mayLead(all)
 		u.lock([]client.Mode{client.PR, client.PR, client.PR, client.CW, client.NL}[rnd.IntN(5)], flags)
 	case rnd.IntN(8) == 0:
 		u.release()
@@ -215,7 +240,7 @@ func TestDevice_Restarts(t *testing.T) {
 		compared += checkTables(t, nodes)
 		for _, u := range users {
 			u.collect()
-			u.rests = false
+			u.rests, u.leads = false, false
 		}
 		if round%2 == 1 {
 			awaitUsers(t, nodes, users, func(u *randomUser) bool {

@@ -56,7 +56,10 @@ func TestDevice_Agrees(t *testing.T) {
 		}
 		s := newSequence(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
 		s.wait = func(by *user, isAll func() bool) {
-			by.requester.(*deviceUser).device.await()
+			d := by.requester.(*deviceUser).device
+			if d.await(); by.waits && *inodes { // its request counts only once the other node has reported its lock
+				d.awaitOn(d.name)
+			}
 			for end := time.Now().Add(20 * time.Second); !isAll() && time.Now().Before(end); {
 				time.Sleep(time.Millisecond)
 			}
@@ -218,11 +221,17 @@ func (u *deviceUser) told() (all string) {
 
 // await waits until the manager of the locks has all requests of this node: it gets them in order, and answers this one.
 func (d *device) await() {
-	u, name := d.users[0], d.name
 	if *inodes { // a second lock on the name would end the delegation
-		d.name = "await"
-		defer func() { d.name = name }()
+		d.awaitOn("await")
+	} else {
+		d.awaitOn(d.name)
 	}
+}
+
+func (d *device) awaitOn(name string) {
+	u, before := d.users[0], d.name
+	d.name = name
+	defer func() { d.name = before }()
 	u.lock(client.NL, flagExpedite)
 	u.next()
 	u.unlock(0, nil)

@@ -64,6 +64,8 @@ type kernel struct {
 	// recovery. interrupted: the recovery does not go on.
 	stopped, removed, interrupted bool
 	later                         []message
+	// unmanaged has the resources whose lookup was withdrawn and ended by a recovery. Linux panics at the next request for one.
+	unmanaged []string
 }
 
 func newKernel(t *testing.T, node uint32) *kernel {
@@ -233,6 +235,7 @@ func (k *kernel) start() {
 	if string(names.extra) != "\xff\xff" {
 		k.t.Errorf("names of resources: %x", names.extra)
 	}
+	k.later = slices.DeleteFunc(k.later, func(m message) bool { return m.kind == lookupReply })
 	for _, l := range k.sorted() {
 		l.rewrite()
 	}
@@ -301,6 +304,9 @@ func (l *lkb) sendAgain() {
 	}
 	what, cancels, unlocks := l.awaited, l.cancels, l.unlocks
 	l.resend, l.awaited, l.cancels, l.unlocks = false, 0, false, false
+	if what == lookup && (cancels || unlocks) {
+		l.unmanaged = append(l.unmanaged, l.name)
+	}
 	switch {
 	case !cancels && !unlocks:
 		l.request(what)

@@ -207,12 +207,31 @@ func (k *kernel) take(m *message) {
 	switch {
 	case m.kind == cancel && l == nil:
 		k.send(aboutLock, &message{kind: cancelReply, received: m.sent, result: noSuchLock})
+	case m.kind == lookupReply:
+		k.takeManager(m)
 	case m.kind == purge:
 		k.purged <- m.pid
 	case l != nil:
 		l.take(m)
 	case m.kind != blocking:
 		k.t.Errorf("message %d about lock %d, which the kernel does not have", m.kind, m.received)
+	}
+}
+
+func (k *kernel) takeManager(m *message) {
+	l := k.locks[m.sent]
+	if l == nil || l.awaited != lookup || m.manager != Number {
+		k.t.Errorf("member %d as the manager for lock %d, which has not asked for that", m.manager, m.sent)
+		return
+	}
+	cancels, unlocks := l.cancels, l.unlocks
+	switch l.awaited, l.resend, l.cancels, l.unlocks = 0, false, false, false; {
+	case unlocks:
+		l.end(unlocked)
+	case cancels:
+		l.end(canceled)
+	default:
+		l.request(request)
 	}
 }
 

@@ -61,6 +61,8 @@ func New(cfg Config) *Master {
 // Close ends all connections. The kernel waits for the next process.
 func (m *Master) Close() {
 	m.cancel()
+	m.limitWrites()
+	m.dropLookups()
 	m.mu.Lock()
 	for _, l := range m.members {
 		if l != nil {
@@ -68,10 +70,20 @@ func (m *Master) Close() {
 		}
 	}
 	for l := range m.links {
+		l.setAnswering(false)
 		_ = l.conn.Close()
 	}
 	m.mu.Unlock()
 	m.running.Wait()
+}
+
+// limitWrites keeps a kernel that does not read from delaying Close.
+func (m *Master) limitWrites() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for l := range m.links {
+		_ = l.conn.SetWriteDeadline(time.Now().Add(drainLimit))
+	}
 }
 
 // Play answers for a member from now on. A repeated call changes nothing. If the port cannot be opened, that is tried again
@@ -219,7 +231,7 @@ func (m *Master) handle(l *link, h header, body []byte) error {
 			return err
 		}
 		if msg.node = h.node; s == nil || !s.handle(l, &msg) {
-			l.refuseTry(h.space, &msg)
+			l.settle(h.space, &msg)
 		}
 		return nil
 	}

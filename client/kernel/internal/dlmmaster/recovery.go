@@ -2,7 +2,6 @@ package dlmmaster
 
 import (
 	"encoding/binary"
-	"maps"
 	"slices"
 )
 
@@ -35,7 +34,7 @@ func (s *Space) Stop() {
 	if s.flags&noDirectory != 0 && s.locks != nil {
 		s.forgetLocks()
 	}
-	drains := s.inherited && len(s.former)+len(s.delegations) > 0
+	drains := s.dropLookups() || s.inherited // a stopped kernel discards the answers
 	s.stopped, s.inherited = true, false
 	s.mu.Unlock()
 	if drains {
@@ -98,21 +97,6 @@ func (l *link) reply(space uint32, r *recovery, result int32, extra []byte) {
 	l.send(space, aboutRecovery, &recovery{step: r.step + fromQuestion, result: result, id: r.id, answered: r.turn, extra: extra})
 }
 
-// dropLookups ends the requests for resources that the kernel did not know. If it has no answer when a recovery begins, it
-// requests them again after that.
-func (s *Space) dropLookups() {
-	for _, k := range s.sorted() {
-		if k.next != nil && k.next.kind == lookup {
-			k.next = nil
-		}
-		if k.newest.kind == lookup && len(k.tasks) == 1 && k.tasks[0].answer == requestReply {
-			k.tasks[0].answer = 0
-			k.stopWaiting()
-			s.add(k, task{kind: unlock})
-		}
-	}
-}
-
 // answer takes what the kernel says of itself, and answers its questions. All other members are always as far as it is.
 func (s *Space) answer(r *recovery) error {
 	if s.stopped || r.id < s.first {
@@ -153,9 +137,4 @@ func (s *Space) answer(r *recovery) error {
 		q.link.reply(s.id, &q.recovery, status, reply.append(nil))
 	}
 	return nil
-}
-
-// sorted returns the locks in byNumber.
-func (s *Space) sorted() []*kernelLock {
-	return slices.SortedFunc(maps.Values(s.byNumber), func(a, b *kernelLock) int { return int(a.number) - int(b.number) })
 }

@@ -43,12 +43,12 @@ func conflict(a, b client.Mode) bool {
 	return a != b || a >= client.PW
 }
 
-// handle takes a message about a lock. It returns false if that was meant for an earlier process: the kernel tells or sends again
-// what counts.
+// handle takes a message about a lock. It returns false if that was meant for an earlier process, or is a lookup just before a
+// recovery: the kernel tells or sends again what counts.
 func (s *Space) handle(l *link, m *message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.former != nil {
+	if s.former != nil || m.kind == lookup && (s.stopped || s.master.ctx.Err() != nil) {
 		return false
 	}
 	if m.kind == purge && l.member != Number && s.locks != nil {

@@ -78,16 +78,20 @@ func (s *Space) noteStarted(now presence) {
 	}
 }
 
-// refuseTry refuses a try to convert between PR and CW that the kernel has sent while no process served it. The recovery would queue it,
-// and only a grant could end it then.
-func (l *link) refuseTry(space uint32, m *message) {
-	if l.member == Number && m.kind == convert && m.flags&flagNoQueue != 0 && between(client.Mode(m.granted), client.Mode(m.requested)) {
+// settle answers those messages that handle has not taken and that the kernel's recovery would mishandle.
+func (l *link) settle(space uint32, m *message) {
+	switch {
+	case l.member != Number:
+	case m.kind == lookup:
+		l.refer(space, m.sent)
+	case m.kind == convert && m.flags&flagNoQueue != 0 && between(client.Mode(m.granted), client.Mode(m.requested)):
+		// The recovery would queue this try, and only a grant could end it then.
 		reply := m.answer(convertReply, notGranted)
 		l.send(space, aboutLock, &reply)
 	}
 }
 
-// drain waits until the kernel has sent what it has kept for the master, and has acted on the answers of refuseTry.
+// drain waits until the kernel has sent what it has kept for the master, and has acted on the answers of settle.
 func (s *Space) drain() {
 	m := s.master
 	m.mu.Lock()

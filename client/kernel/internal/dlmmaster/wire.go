@@ -70,6 +70,8 @@ const (
 	blocking
 	// lookup asks who manages a resource that the kernel does not know. The master takes it for a request: that is its answer.
 	lookup
+	// lookupReply names the manager, to which the kernel then sends a request. Its lock number is in sent.
+	lookupReply kind = 13
 	// purge asks another member to unlock the orphans of a process.
 	purge kind = 14
 )
@@ -122,6 +124,8 @@ type message struct {
 	kind kind
 	// node is the sender, from the header.
 	node uint32
+	// manager is that of the resource, in a lookupReply.
+	manager uint32
 	// sent is the sender's number of the lock, received the receiver's.
 	sent, received uint32
 	pid            uint32
@@ -138,7 +142,7 @@ type message struct {
 
 func (m *message) append(b []byte) []byte {
 	for _, v := range [messageWords]uint32{
-		uint32(m.kind), 0, m.pid, m.sent, m.received, 0, 0, m.flags, m.status, m.internal, m.valueNumber, 0, 0,
+		uint32(m.kind), m.manager, m.pid, m.sent, m.received, 0, 0, m.flags, m.status, m.internal, m.valueNumber, 0, 0,
 		uint32(m.granted), uint32(m.requested), uint32(m.wanted), m.callbacks, uint32(m.result),
 	} {
 		b = binary.LittleEndian.AppendUint32(b, v)
@@ -155,7 +159,7 @@ func parseMessage(b []byte) (m message, err error) {
 		v[i] = binary.LittleEndian.Uint32(b[4*i:])
 	}
 	m = message{
-		kind: kind(v[0]), pid: v[2], sent: v[3], received: v[4], flags: v[7], status: v[8], internal: v[9] & 0xffff, valueNumber: v[10],
+		kind: kind(v[0]), manager: v[1], pid: v[2], sent: v[3], received: v[4], flags: v[7], status: v[8], internal: v[9] & 0xffff, valueNumber: v[10],
 		granted: int32(v[13]), requested: int32(v[14]), wanted: int32(v[15]), callbacks: v[16], result: int32(v[17]),
 		extra: b[4*messageWords:],
 	}

@@ -4,15 +4,17 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"lock_gulmd/client"
 )
 
 // dlm_ls_purge asks the kernel of another node to unlock the orphans of a process. The kernels do not talk to each other, so the request
-// travels in the value block of a lock. A node whose kernel has had a lock that can become an orphan holds that lock in PR, and reads it
-// again whenever it was wanted.
+// travels in the value block of a lock. A node whose kernel has had a lock that can become an orphan holds that lock in PR, and empties it
+// whenever it was wanted.
 
 const (
 	flagPersistent = 0x80
@@ -20,6 +22,8 @@ const (
 	inboxNumber, outboxNumber = 1 << 31, 1<<31 + 1
 	// maxPurges is how many requests wait to be passed on.
 	maxPurges = 64
+	// A purge waits for at most unreadLimit until the one before it is taken, and looks again after each unreadPause.
+	unreadLimit, unreadPause = 2 * time.Second, 50 * time.Millisecond
 )
 
 // purging is what a Space knows of purges. The Space's mu guards it.
@@ -107,14 +111,24 @@ func (s *Space) sendPurges() {
 }
 
 func (s *Space) sendPurge(p purgeRequest) error {
-	o, err := s.lockOwn(outboxNumber, inboxName(p.member), client.EX)
+	o, err := s.lockOwn(outboxNumber, inboxName(p.member), client.NL)
 	if err != nil {
 		return err
 	}
 	defer s.forgetOwn(o)
-	// The random part tells it from the same request before.
-	o.SetValue(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, p.pid), rand.Uint64()|1))
-	return o.UnlockWait(s.ctx, client.Value)
+	for end := time.Now().Add(unreadLimit); err == nil; s.master.await(nil, unreadPause) {
+		if err = o.Convert(s.ctx, client.EX, client.Value); err == nil && (!o.hasPurge() || time.Now().After(end)) {
+			// The random part tells it from an empty value block, and from the same request before.
+			o.SetValue(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, p.pid), rand.Uint64()|1))
+			return o.UnlockWait(s.ctx, client.Value)
+		}
+		err = errors.Join(err, o.Weaken(client.NL, nil))
+	}
+	return errors.Join(err, o.Unlock())
+}
+
+func (o *ownLock) hasPurge() bool {
+	return o.Status()&client.ValueNotValid == 0 && len(bytes.Trim(o.Value(), "\x00")) > 0
 }
 
 // openInbox starts to take the purges of other nodes once there can be orphans. member is the number of this kernel.
@@ -141,15 +155,14 @@ func (s *Space) takePurges(member uint32) error {
 	}
 	defer s.forgetOwn(o)
 	defer func() { _ = o.Unlock() }() // it fails if the lockspace has ended
-	var last []byte
 	for {
-		if err := o.Convert(s.ctx, client.PR, client.Value); err != nil {
+		pid, ok, err := s.takePurge(o)
+		if err != nil {
 			return err
 		}
-		if value := o.Value(); o.Status()&client.ValueNotValid == 0 && len(bytes.Trim(value, "\x00")) > 0 && !bytes.Equal(value, last) {
-			last = value
+		if ok {
 			s.mu.Lock()
-			s.send(&message{kind: purge, pid: binary.LittleEndian.Uint32(value)})
+			s.send(&message{kind: purge, pid: pid})
 			s.mu.Unlock()
 		}
 		select {
@@ -161,4 +174,16 @@ func (s *Space) takePurges(member uint32) error {
 			return err
 		}
 	}
+}
+
+// takePurge empties the inbox, and keeps its lock in PR.
+func (s *Space) takePurge(o *ownLock) (pid uint32, ok bool, err error) {
+	if err := o.Convert(s.ctx, client.PW, client.Value); err != nil {
+		return 0, false, err
+	}
+	if ok = o.hasPurge(); ok {
+		pid = binary.LittleEndian.Uint32(o.Value())
+	}
+	o.SetValue(make([]byte, len(o.Value())))
+	return pid, ok, o.Weaken(client.PR, nil, client.Value)
 }

@@ -38,3 +38,25 @@ func TestPurge_ReachesTheOtherKernel(t *testing.T) {
 		check(pids, pids)
 	})
 }
+
+// TestPurge_SlowReceiver: a purge that has not been read is not overwritten by the next one.
+func TestPurge_SlowReceiver(t *testing.T) {
+	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		inbox, err := b.space.lockOwn(inboxNumber, inboxName(b.node), client.NL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pid := range []uint32{7, 8} {
+			a.space.handle(&link{member: b.node}, &message{kind: purge, pid: pid})
+		}
+		for _, want := range []uint32{7, 8} {
+			time.Sleep(unreadLimit / 4)
+			if pid, ok, err := b.space.takePurge(inbox); pid != want || !ok || err != nil {
+				t.Errorf("purge for %d, %v, %v; want %d", pid, ok, err, want)
+			}
+			if err := inbox.Weaken(client.NL, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}

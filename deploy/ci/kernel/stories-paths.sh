@@ -48,6 +48,7 @@ cutumount() { # story: the path between two nodes breaks, a third one unmounts, 
 	soon 60 started 1 $((before + 1))
 	wait $!
 	costs_node3 "$since"
+	touch "$dir/miscounted" # the unmount adds its files to the count during the replay, too early for init in machine.sh
 	finish_without_lost 1 3
 }
 
@@ -87,6 +88,7 @@ last_host() {
 	on 1 'vgchange -y --locktype none other'
 	on 1 'vgchange -y --locktype dlm other && vgchange --lock-start other && vgremove -f other'
 	has_group ""
+	on 1 'lvmlockctl --stop-lockspaces; while [[ -e /sys/kernel/dlm/lvm_global ]]; do pause 0.1; done' # vgremove has left the global one
 	rm -f "$dir"/made.lvm "$dir"/written/lvm.*
 }
 

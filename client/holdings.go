@@ -124,7 +124,8 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 			if d.GetWaits() {
 				add(gulmv1.Op_OP_CANCEL, l.number, NL)
 			}
-			if l.call == nil && Mode(d.GetMode()) != l.mode {
+			// Another node's repeated unlock may grant the conversion before the cancel arrives.
+			if l.call == nil && (Mode(d.GetMode()) != l.mode || d.GetWaits()) {
 				add(gulmv1.Op_OP_CONVERT, l.number, l.mode)
 			}
 		}

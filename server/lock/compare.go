@@ -18,7 +18,7 @@ func (t *Table) IsElsewhere(s Session, id ID, lockspace uint32, name []byte) boo
 // Compare compares the table with what a session knows of its locks; each lock is named once. It
 // returns the locks of the table that are otherwise there, in the order in which they came, as the
 // table has them. The lock of the result lost is one that the session holds, and the table does not
-// know or has in a weaker mode; 0 if there is none.
+// know, has not granted, or has in a weaker mode; 0 if there is none.
 func (t *Table) Compare(s Session, locks []Known) (differ []Known, lost ID) {
 	own := make(map[ID]Known, len(locks))
 	for _, l := range locks {
@@ -30,7 +30,7 @@ func (t *Table) Compare(s Session, locks []Known) (differ []Known, lost ID) {
 			l := t.locks.Get(slot)
 			here := Known{l.id, l.granted, l.queue != QueueGranted}
 			there, known := own[l.id]
-			if known && claimsMore(there.Mode, here.Mode) {
+			if known && (claimsMore(there.Mode, here.Mode) || !there.Waits && l.queue == QueueWaiting) {
 				return nil, l.id
 			}
 			if there != here {

@@ -43,6 +43,9 @@ func TestCompare(t *testing.T) {
 	if differ, lost := table.Compare(2, []Known{{ID: 1, Waits: true}}); len(differ) > 0 || lost != 0 {
 		t.Errorf("a request that waits: %v, lost %d", differ, lost)
 	}
+	if _, lost := table.Compare(2, []Known{{ID: 1}}); lost != 1 {
+		t.Errorf("a lock in NL whose grant is lost: lost %d", lost)
+	}
 	if _, lost := table.Compare(9, []Known{a}); lost != 1 {
 		t.Errorf("a lock of an unknown session: lost %d", lost)
 	}

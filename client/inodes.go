@@ -12,6 +12,10 @@ import (
 // with ErrInvalid. After a blocking callback the holder calls Report for its locks there, and then unlocks the delegation.
 const DelegateInodes = Flag(gulmv1.Flag_FLAG_DELEGATION)
 
+// AwaitReports is for the node daemon, too. With it a request that does not wait is decided only when the delegations of its inode have
+// ended, and may have ErrWaits before. Without it that request fails. Below level 2 the result is ErrInvalid.
+const AwaitReports = Flag(gulmv1.Flag_FLAG_AWAIT_REPORTS)
+
 // reported is the flag of Report.
 const reported = Flag(gulmv1.Flag_FLAG_REPORT)
 

@@ -36,6 +36,7 @@ func (t *Table) Convert(s Session, req ConvertRequest) Reply {
 	if slot != 0 && t.resources.Get(t.locks.Get(slot).resource).role == RoleDelegation {
 		return t.convertDelegation(slot, &req)
 	}
+	mayWait := t.waitsForReports(&req.Flags)
 	if why := t.checkConvert(slot, &req); why != reason.None {
 		return refuse(why)
 	}
@@ -51,6 +52,10 @@ func (t *Table) Convert(s Session, req ConvertRequest) Reply {
 	case noObstacle:
 		return t.convertInPlace(&c, &req, since)
 	case unreported:
+		if !mayWait {
+			t.recall(resource)
+			return refuse(reason.TryFailed)
+		}
 		return t.convertAfterReports(&c, &req)
 	}
 	if req.Flags&NoQueue != 0 && t.awaitsAnswer(resource, &c) && !t.conversionDeadlock(slot) {

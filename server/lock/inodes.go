@@ -206,7 +206,9 @@ func (t *Table) report(o *session, req *LockRequest) Reply {
 	if at := t.resources.Get(resource).contention; at != 0 { // the new holder is asked when the delegations have ended
 		t.contentions.Mut(at).notified = 0
 	}
-	return t.hold(slot, true, 0, nil)
+	reply := t.hold(slot, true, 0, nil)
+	t.grantQueued(resource, true) // a conversion that this lock blocks may have an alternative
+	return reply
 }
 
 // delegatedMode returns the mode of a session's delegation for a name, NL if it has none.
@@ -250,6 +252,25 @@ func (t *Table) recall(resource uint32) {
 		t.contentions.Mut(r.contention).delegation = delegation
 	}
 	t.askHolders(delegation, EX, 0)
+}
+
+// waitsForReports takes AwaitReports out of the flags of a request, and reports whether the request may be queued for a delegation.
+func (t *Table) waitsForReports(flags *Flags) bool {
+	if *flags&AwaitReports == 0 || t.level < inodeLevel {
+		return *flags&NoQueue == 0
+	}
+	*flags &^= AwaitReports
+	return true
+}
+
+// recallForTry asks for the reports if a name is covered, and reports whether it is.
+func (t *Table) recallForTry(lockspace uint32, name []byte) bool {
+	if len(t.delegations) == 0 || !t.isCovered(lockspace, t.findResource(lockspace, name), name) {
+		return false
+	}
+	in, _, _ := placeOf(lockspace, 0, name)
+	t.askHolders(t.delegations[in], EX, 0)
+	return true
 }
 
 // convertAfterReports queues a conversion that only a delegation keeps from being granted in place. It comes first: behind a

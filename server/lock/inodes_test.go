@@ -100,7 +100,7 @@ func TestInodes_Recall(t *testing.T) {
 	x.want(x.delegate(2, EX), Refused, reason.TryFailed)
 	x.want(x.delegate(2, PR), Granted, reason.None)
 	for inode, flags := range []Flags{0, NoQueue, NoQueue, NoQueue | NoQueueBast} {
-		x.want(x.inode(3, inode+1, EX, flags), Queued, reason.None)
+		x.want(x.inode(3, inode+1, EX, flags|AwaitReports), Queued, reason.None)
 	}
 	x.wantEvents("1/1000 blocking 0", "2/1000 blocking 0")
 	x.Clone(x.retained).WalkWaits(9, true, func(v *View) bool {
@@ -158,7 +158,7 @@ func TestInodes_TryPassed(t *testing.T) {
 	}
 	x.inode(1, 1, NL, Report)
 	x.inode(2, 1, NL, Report)
-	x.want(convert(x.Table, 1, PR, NoQueue), Queued, reason.None)
+	x.want(convert(x.Table, 1, PR, NoQueue|AwaitReports), Queued, reason.None)
 	x.want(convert(x.Table, 2, EX, 0), Queued, reason.None)
 	x.inode(3, 1, PR, Report)
 	x.TakeEvents()
@@ -239,6 +239,9 @@ func (w *inodeWorld) both(call func(x inodeTable) Reply) Reply {
 func (w *inodeWorld) step(s Session) {
 	h, inode, mode, id := w.holders[s], w.rnd.IntN(4), Mode(w.rnd.IntN(modes)), ID(1+w.rnd.IntN(2))
 	flags := []Flags{0, 0, NoQueue, NoQueue | NoQueueBast, AltPR, NoQueue | AltCW, ConvDeadlk, ValBlk}[w.rnd.IntN(8)]
+	if w.rnd.IntN(4) > 0 {
+		flags |= AwaitReports
+	}
 	switch what := w.rnd.IntN(12); {
 	case h == nil && what < 3:
 		mode = []Mode{PR, PR, EX}[what]
@@ -295,4 +298,34 @@ func (w *inodeWorld) checkExclusion() {
 			held = append(held, h.local[inode])
 		}
 	}
+}
+
+// TestInodes_PlainTry: a try that does not say that it can wait is never queued. The node daemon of release 22a83ccc would pass its
+// refusal on as a grant.
+func TestInodes_PlainTry(t *testing.T) {
+	x := newInodeTable(t)
+	x.delegate(1, PR)
+	x.want(x.inode(3, 1, EX, NoQueue), Refused, reason.TryFailed)
+	x.wantEvents("1/1000 blocking 0")
+	x.delegate(2, PR)
+	x.inode(2, 1, NL, Report)
+	x.want(convert(x.Table, 2, PR, NoQueue), Refused, reason.TryFailed)
+	x.want(convert(x.Table, 2, PR, NoQueue|AwaitReports), Queued, reason.None)
+	x.giveBack(1)
+	x.giveBack(2)
+	x.want(x.inode(3, 1, PR, NoQueue), Granted, reason.None)
+	x.SetLevel(1)
+	x.want(x.inode(3, 2, PR, NoQueue|AwaitReports), Refused, reason.Invalid)
+}
+
+// TestInodes_AlternativeAfterReport: a report can make a queued conversion take its alternative, which needs no further report.
+func TestInodes_AlternativeAfterReport(t *testing.T) {
+	x := newInodeTable(t)
+	x.delegate(1, PR)
+	x.delegate(2, PR)
+	x.inode(1, 1, PR, Report)
+	x.want(convert(x.Table, 1, EX, AltPR), Queued, reason.None)
+	x.TakeEvents()
+	x.want(x.inode(2, 1, PR, Report), Granted, reason.None)
+	x.wantEvents("1/1 granted 4")
 }

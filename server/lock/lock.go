@@ -35,6 +35,7 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 	case req.Flags&Report != 0 && t.level >= inodeLevel:
 		return t.report(o, &req)
 	}
+	mayWait := t.waitsForReports(&req.Flags)
 	if why := t.checkLock(o, &req); why != reason.None {
 		return refuse(why)
 	}
@@ -45,6 +46,9 @@ func (t *Table) Lock(s Session, req LockRequest) Reply {
 		if reply, adopted := t.succeed(o, &req); adopted {
 			return reply
 		}
+	}
+	if !mayWait && t.recallForTry(req.Lockspace, req.Name) {
+		return refuse(reason.TryFailed)
 	}
 	return t.makeLock(o, &req)
 }

@@ -69,6 +69,8 @@ const (
 	// under one; see inodes.go. Neither stays with the lock.
 	Delegation Flags = 0x8000000
 	Report     Flags = 0x10000000
+	// AwaitReports lets a request with NoQueue wait until the delegations of its inode have ended. It does not stay with the lock.
+	AwaitReports Flags = 0x20000000
 
 	commonFlags = NoQueue | ValBlk | IvValBlk | Persistent | NoDlckWt | NoQueueBast | HeadQue | NoOrder |
 		AltPR | AltCW | Timeout | Recovery

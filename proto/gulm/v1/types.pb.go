@@ -139,12 +139,15 @@ const (
 	// From level 2 on, alone, with LOCK and CONVERT to PR or EX: the resource is the delegation of a range of 512 inodes, see
 	// client/kernel/DESIGN.md. GRANTED at once, or TRY_FAILED. The reply's `value` has a bit for each excluded inode, and its `number`
 	// says how many locks the session may grant by itself in the lockspace. Requests on the other inodes are QUEUED until all
-	// delegations of the range have ended, also with NOQUEUE or RECOVERY; QUERY does not see unreported locks.
+	// delegations of the range have ended, also with RECOVERY; QUERY does not see unreported locks.
 	// INVALID for a program of a node daemon.
 	Flag_FLAG_DELEGATION Flag = 134217728
 	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
 	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive.
 	Flag_FLAG_REPORT Flag = 268435456
+	// From level 2 on, with NOQUEUE: the request is QUEUED until the delegations of its inode have ended, and then granted or
+	// denied. Without this it fails at once, and the delegations are recalled all the same.
+	Flag_FLAG_AWAIT_REPORTS Flag = 536870912
 )
 
 // Enum value maps for Flag.
@@ -172,30 +175,32 @@ var (
 		67108864:  "FLAG_CACHED",
 		134217728: "FLAG_DELEGATION",
 		268435456: "FLAG_REPORT",
+		536870912: "FLAG_AWAIT_REPORTS",
 	}
 	Flag_value = map[string]int32{
-		"FLAG_NONE":        0,
-		"FLAG_NOQUEUE":     1,
-		"FLAG_VALBLK":      8,
-		"FLAG_QUECVT":      16,
-		"FLAG_IVVALBLK":    32,
-		"FLAG_CONVDEADLK":  64,
-		"FLAG_PERSISTENT":  128,
-		"FLAG_NODLCKWT":    256,
-		"FLAG_EXPEDITE":    1024,
-		"FLAG_NOQUEUEBAST": 2048,
-		"FLAG_HEADQUE":     4096,
-		"FLAG_NOORDER":     8192,
-		"FLAG_ORPHAN":      16384,
-		"FLAG_ALTPR":       32768,
-		"FLAG_ALTCW":       65536,
-		"FLAG_FORCEUNLOCK": 131072,
-		"FLAG_TIMEOUT":     262144,
-		"FLAG_NOCALLBACKS": 16777216,
-		"FLAG_RECOVERY":    33554432,
-		"FLAG_CACHED":      67108864,
-		"FLAG_DELEGATION":  134217728,
-		"FLAG_REPORT":      268435456,
+		"FLAG_NONE":          0,
+		"FLAG_NOQUEUE":       1,
+		"FLAG_VALBLK":        8,
+		"FLAG_QUECVT":        16,
+		"FLAG_IVVALBLK":      32,
+		"FLAG_CONVDEADLK":    64,
+		"FLAG_PERSISTENT":    128,
+		"FLAG_NODLCKWT":      256,
+		"FLAG_EXPEDITE":      1024,
+		"FLAG_NOQUEUEBAST":   2048,
+		"FLAG_HEADQUE":       4096,
+		"FLAG_NOORDER":       8192,
+		"FLAG_ORPHAN":        16384,
+		"FLAG_ALTPR":         32768,
+		"FLAG_ALTCW":         65536,
+		"FLAG_FORCEUNLOCK":   131072,
+		"FLAG_TIMEOUT":       262144,
+		"FLAG_NOCALLBACKS":   16777216,
+		"FLAG_RECOVERY":      33554432,
+		"FLAG_CACHED":        67108864,
+		"FLAG_DELEGATION":    134217728,
+		"FLAG_REPORT":        268435456,
+		"FLAG_AWAIT_REPORTS": 536870912,
 	}
 )
 
@@ -2220,7 +2225,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\aMODE_CW\x10\x02\x12\v\n" +
 	"\aMODE_PR\x10\x03\x12\v\n" +
 	"\aMODE_PW\x10\x04\x12\v\n" +
-	"\aMODE_EX\x10\x05*\xbf\x03\n" +
+	"\aMODE_EX\x10\x05*\xdb\x03\n" +
 	"\x04Flag\x12\r\n" +
 	"\tFLAG_NONE\x10\x00\x12\x10\n" +
 	"\fFLAG_NOQUEUE\x10\x01\x12\x0f\n" +
@@ -2245,7 +2250,8 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\rFLAG_RECOVERY\x10\x80\x80\x80\x10\x12\x12\n" +
 	"\vFLAG_CACHED\x10\x80\x80\x80 \x12\x16\n" +
 	"\x0fFLAG_DELEGATION\x10\x80\x80\x80@\x12\x13\n" +
-	"\vFLAG_REPORT\x10\x80\x80\x80\x80\x01*\x85\x01\n" +
+	"\vFLAG_REPORT\x10\x80\x80\x80\x80\x01\x12\x1a\n" +
+	"\x12FLAG_AWAIT_REPORTS\x10\x80\x80\x80\x80\x02*\x85\x01\n" +
 	"\bJoinFlag\x12\x12\n" +
 	"\x0eJOIN_FLAG_NONE\x10\x00\x12\x17\n" +
 	"\x13JOIN_FLAG_EXCLUSIVE\x10\x01\x12\x16\n" +

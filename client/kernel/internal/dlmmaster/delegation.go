@@ -65,6 +65,8 @@ type delegating struct {
 	grants       int
 	// unknownUntil ends levelPause.
 	unknownUntil time.Time
+	// isKnown: the servers have granted or refused a delegation, so they are at level 2.
+	isKnown bool
 }
 
 // pause keeps a contended range with the servers for left more requests, of length.
@@ -131,6 +133,14 @@ func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	return d
 }
 
+// tryFlags returns the flag that keeps a try from failing for a delegation alone. Servers that do not know delegations would reject it.
+func (s *Space) tryFlags(x *task) client.Flag {
+	if s.isKnown && x.flags&flagNoQueue != 0 {
+		return client.AwaitReports
+	}
+	return 0
+}
+
 // upgrade converts a shared delegation that is not busy to EX.
 func (s *Space) upgrade(d *delegation) {
 	if d.busy = d.lock.StartConvert(s.master.ctx, client.EX, client.DelegateInodes) == nil; !d.busy {
@@ -175,6 +185,7 @@ func (s *Space) sortedDelegations() []*delegation {
 // endDelegating takes the result of the request for a delegation.
 func (s *Space) endDelegating(d *delegation, err error) {
 	d.busy = false
+	s.isKnown = s.isKnown || err == nil || errors.Is(err, client.ErrTryFailed) || errors.Is(err, client.ErrLimit)
 	isRefusal := slices.ContainsFunc([]error{client.ErrTryFailed, client.ErrLimit, client.ErrInvalid, client.ErrNotHeld}, func(x error) bool { return errors.Is(err, x) })
 	switch {
 	case err != nil && !isRefusal: // the session has ended; the next process finds out

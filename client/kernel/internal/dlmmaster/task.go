@@ -60,13 +60,14 @@ func (s *Space) start(k *kernelLock) {
 		}
 	case request:
 		if err = s.note(k, there); err == nil {
-			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k), client.WithNumber(s.ofServers(k.number)), client.TellWait())
+			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k)|s.tryFlags(x),
+				client.WithNumber(s.ofServers(k.number)), client.TellWait())
 		}
 		if err == nil {
 			s.byLock[k.lock] = k
 		}
 	case convert:
-		err = k.lock.StartConvert(s.master.ctx, x.mode, x.flags, s.waitOption(k))
+		err = k.lock.StartConvert(s.master.ctx, x.mode, x.flags|s.tryFlags(x), s.waitOption(k))
 	default:
 		err = k.lock.StartUnlock(x.flags)
 	}

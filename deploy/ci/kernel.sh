@@ -13,6 +13,7 @@
 # packages qemu-system-x86 and xz-utils. MEMORY=MB is the memory of each node.
 # DEBS=DIRECTORY keeps the packages, also unpacked. EXPIRY=SECONDS (10, with 6.12 30) is how long a node may be silent: a busy machine
 # needs more, since a killed daemon has to be back until then. MASTER=servers lets the lock servers manage the locks of the DLM.
+# PAUSE=SECONDS (0.3) lies between the items of each writer. With all four users that keeps two CPUs busy.
 #
 # The stories:
 set -euo pipefail
@@ -34,7 +35,7 @@ done
 
 # shellcheck source=deploy/ci/steps.sh
 . deploy/ci/steps.sh
-: "${KERNEL:=6.1}" "${MASTER:=nodes}"
+: "${KERNEL:=6.1}" "${MASTER:=nodes}" "${PAUSE:=0.3}"
 case $KERNEL in
 6.1) : "${EXPIRY:=10}" ;;
 6.12) : "${EXPIRY:=30}" ;;
@@ -42,6 +43,7 @@ case $KERNEL in
 esac
 [[ ${MEMORY-} =~ ^([1-9][0-9]{2,})?$ ]] || die "MEMORY=$MEMORY: want a number of MB, at least 100"
 [[ $EXPIRY =~ ^([4-9]|[1-9][0-9]+)$ ]] || die "EXPIRY=$EXPIRY: want a number of seconds, at least 4"
+[[ $PAUSE =~ ^[0-9](\.[0-9]+)?$ ]] || die "PAUSE=$PAUSE: want a number of seconds below 10"
 case $MASTER in
 nodes) # File systems then write nothing to the log of the lock servers.
 	[[ " ${stories[*]} " != *" snapshots "* ]] || die "the story snapshots needs MASTER=servers"

@@ -12,6 +12,7 @@ cluster_up() {
 	download
 	packages >"$dir/setup.log" 2>&1
 	cp deploy/ci/kernel/{users.sh,churn.pl} "$dir/"
+	echo "PAUSE=$PAUSE" >>"$dir/users.sh"
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
 	(certificates) >>"$dir/setup.log" 2>&1
 	configuration

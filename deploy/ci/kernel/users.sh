@@ -159,7 +159,7 @@ keep_writing() {
 	until [[ -e /run/stop ]]; do
 		"$1_write" $((i += 1)) || { echo "$1: write failed" | tee /run/failed && break; }
 		echo "$i" >>"$noted"
-		pause 0.3
+		pause "${PAUSE:?}"
 	done
 	rm "/run/writing.$1"
 }

@@ -367,3 +367,18 @@ func BenchmarkLocalLocks(b *testing.B) {
 		runtime.KeepAlive(s)
 	}
 }
+
+// TestDelegation_NoGrantAfterRecall: while the reports are on their way, the holder still has the delegation, and must not use it.
+func TestDelegation_NoGrantAfterRecall(t *testing.T) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		makeInode(a, 1)
+		c.Net.SetDelay("n1", c.Master(), 200*time.Millisecond, 0)
+		y := b.lock(nameOfInode(1, 2), client.EX, 0)
+		time.Sleep(100 * time.Millisecond)
+		x := a.lock(y.name, client.EX, 0)
+		y.want(granted, client.EX)
+		x.wantNoResult()
+		y.release()
+		x.want(granted, client.EX)
+	})
+}

@@ -116,13 +116,14 @@ func (s *Space) sendPurge(p purgeRequest) error {
 		return err
 	}
 	defer s.forgetOwn(o)
-	for end := time.Now().Add(unreadLimit); err == nil; s.master.await(nil, unreadPause) {
-		if err = o.Convert(s.ctx, client.EX, client.Value); err == nil && (!o.hasPurge() || time.Now().After(end)) {
+	for waited := time.Duration(0); err == nil; waited += unreadPause {
+		if err = o.Convert(s.ctx, client.EX, client.Value); err == nil && (!o.hasPurge() || waited >= unreadLimit) {
 			// The random part tells it from an empty value block, and from the same request before.
 			o.SetValue(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, p.pid), rand.Uint64()|1))
 			return o.UnlockWait(s.ctx, client.Value)
 		}
 		err = errors.Join(err, o.Weaken(client.NL, nil))
+		s.master.await(nil, unreadPause)
 	}
 	return errors.Join(err, o.Unlock())
 }

@@ -40,7 +40,8 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 	n.pipe.settled.spaces = nil // these are not reported, so nothing would notice that one is lost
 	var locks []*gulmv1.HeldLock
 	for _, l := range n.locks {
-		waits := l.call != nil && l.call.queued
+		// A conversion is left out, so that the servers list theirs as differing: it may be an earlier one.
+		waits := l.call != nil && l.call.queued && l.call.isLock()
 		if waits || l.phase == lockHeld && !l.unreported || l.phase == lockUnused {
 			locks = append(locks, &gulmv1.HeldLock{
 				Lock: l.number, Mode: gulmv1.Mode(l.mode), Waits: waits, Lockspace: l.space.number, Name: []byte(l.name),
@@ -115,6 +116,13 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 		switch {
 		case r != nil && r.isForNewLock(a.GetApplied()), l != nil && l.call != nil && l.call.isLock() && l.call.isLost(a.GetApplied()):
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL) // the servers have an earlier lock with this number
+		case r != nil && r.isNewConversion(a.GetApplied()):
+			if d.GetWaits() { // the servers have an earlier one, and would answer BUSY
+				add(gulmv1.Op_OP_CANCEL, d.GetLock(), NL)
+			}
+			if l != nil && l.readsWith(r) { // from the servers' mode it may write
+				add(gulmv1.Op_OP_CONVERT, l.number, l.mode)
+			}
 		case r != nil, l == nil && n.mayBeEarlier(d):
 		case l == nil:
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL)
@@ -125,7 +133,7 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 				add(gulmv1.Op_OP_CANCEL, l.number, NL)
 			}
 			// Another node's repeated unlock may grant the conversion before the cancel arrives.
-			if l.call == nil && (Mode(d.GetMode()) != l.mode || d.GetWaits()) {
+			if d.GetWaits() || l.call == nil && Mode(d.GetMode()) != l.mode {
 				add(gulmv1.Op_OP_CONVERT, l.number, l.mode)
 			}
 		}
@@ -145,6 +153,16 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 // request that they know.
 func (r *request) isForNewLock(applied uint64) bool {
 	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && !r.mayRepeat && (!r.sent || r.msg.GetSeq() > applied)
+}
+
+// isNewConversion reports whether the request is a conversion of which the servers have not heard.
+func (r *request) isNewConversion(applied uint64) bool {
+	return r.msg.GetOp() == gulmv1.Op_OP_CONVERT && (!r.sent || r.msg.GetSeq() > applied)
+}
+
+// readsWith reports whether a request is the lock's present conversion, and has Value only to read the value block.
+func (l *claim) readsWith(r *request) bool {
+	return l.call != nil && l.call.req == r && l.mode < PW && l.call.flags&(Value|SpoilValue) == Value
 }
 
 // mayBeEarlier reports whether a lock that this process does not know may be one of an earlier process, and still in use.

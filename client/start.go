@@ -69,6 +69,9 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 	if err != nil {
 		return err
 	}
+	if l.mode < PW { // as for Unlock
+		flags, value = 0, nil
+	}
 	if len(value) == 0 || l.space.valueLen != 0 {
 		c.req = l.pushWeaken(mode, flags, value, done)
 	} else {

@@ -95,8 +95,8 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	if l.in != nil && l.space.cache.unlock(l.claim, flags, value, done) {
 		return endContext, nil
 	}
-	if l.callerMode() < PW && l.hasSurplus() {
-		flags, value = 0, nil // the servers would take it for a writer
+	if l.callerMode() < PW {
+		flags, value = 0, nil // the servers may have a writer's mode: from the cache, or after a loss of entries
 	}
 	if awaited && l.mode == NL {
 		flags |= forceUnlock

@@ -1443,7 +1443,8 @@ type HeldLock struct {
 	Lock  uint64                 `protobuf:"varint,1,opt,name=lock,proto3" json:"lock,omitempty"`
 	// What is held, NL for nothing.
 	Mode Mode `protobuf:"varint,2,opt,name=mode,proto3,enum=gulm.v1.Mode" json:"mode,omitempty"`
-	// A request for the lock, or for another mode, waits.
+	// A request for the lock, or for another mode, waits. A client that leaves this out for a conversion gets the lock
+	// back as differing, and so can tell an earlier conversion from its own.
 	Waits bool `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
 	// The resource, since the number of a lock may be used again. Older clients send neither, and the servers send
 	// only the lockspace.

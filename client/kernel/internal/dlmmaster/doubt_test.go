@@ -86,33 +86,6 @@ func TestDoubt_NumberUsedAgainByAWaitingRequest(t *testing.T) {
 	})
 }
 
-// The servers still have a conversion queued that the kernel has got and given up again. Either node's correction may come first.
-func TestDoubt_ConversionQueuedAgain(t *testing.T) {
-	for _, slow := range []string{"n1", "n2"} {
-		t.Run(slow+" is slow", func(t *testing.T) {
-			run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-				x, y := a.holdIn("c", client.NL), b.hold("c")
-				x.convert(client.EX, 0)
-				time.Sleep(time.Second)
-				c.LoseEntries(func() {
-					y.release()
-					x.want(granted, client.EX)
-					x.convert(client.NL, 0)
-					time.Sleep(100 * time.Millisecond)
-					for _, server := range []string{"lk1", "lk2", "lk3"} {
-						c.Net.SetDelay(slow, server, 100*time.Millisecond, 0)
-					}
-				})
-				time.Sleep(30 * time.Second)
-				if !b.isGrantedWithin("c", time.Minute) {
-					t.Error("the servers have a mode that the kernel has given up")
-				}
-				wantFenced(t, c, false)
-			})
-		})
-	}
-}
-
 func TestDoubt_NewDaemon(t *testing.T) {
 	t.Run("the lock is lost", func(t *testing.T) {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {

@@ -26,10 +26,12 @@ sub nap { select undef, undef, undef, shift }
 sub slurp { open my $file, "<", shift or die $!; local $/; <$file> }
 sub ask { my $result = syswrite $_[0], $_[1]; defined $result ? $result : -$! }
 sub lockspace { ask($_[0], pack "a184", pack "L3 C2 x2 L2 a*", 6, 0, 0, $_[1], 1, $_[3] // 0, $_[2], "agree") }
-sub daemon { my $pid; nap 0.05 until $pid = eval { 0 + slurp "/run/gulm/pid" } and kill 0, $pid; $pid }
+sub starts { scalar(() = slurp("/share/noded$ENV{NODE}.log") =~ /can be mounted/g) }
+my $killed = 0; # the number of the newest daemon that was killed. If none ever logs in, the node expires.
+sub daemon { nap 0.05 until starts() > $killed; 0 + slurp "/run/gulm/pid" }
 my %own = (
   200 => sub { kill "STOP", daemon },
-  201 => sub { my $pid = daemon; kill "KILL", $pid; nap 0.01 while kill 0, $pid; nap 0.05 },
+  201 => sub { my $pid = daemon; $killed = starts; kill "KILL", $pid; nap 0.01 while kill 0, $pid; nap 0.05 },
   202 => sub { open my $table, ">", "/share/table$ENV{NODE}" or die $!; print $table eval { slurp "/sys/kernel/debug/dlm/agree_locks" }; close $table or die $! },
 );
 sysopen my $control, "/dev/misc/dlm-control", O_RDWR or die $!;
@@ -67,11 +69,12 @@ granted() { # story: between two node daemons, a try from PR to CW is refused wh
 }
 
 # mixed_io prints a program that reads and writes one file with and without O_DIRECT, until /run/stop exists. Each node counts in a block
-# of its own: it reads there what it has written, and never an older number than before in that of the other one.
+# of its own: it reads there what it has written, and never an older number than before in that of the other one. OCFS2 makes other
+# nodes drop their caches before a direct write, not after it, so there a cached read is compared only with the cached reads before it.
 mixed_io() {
 	cat <<'PERL'
 use Fcntl qw(:DEFAULT O_DIRECT);
-my ($user, $own, @seen) = (shift, $ENV{NODE} - 1, 0, 0);
+my ($user, $own, $in_cache, @seen) = (shift, $ENV{NODE} - 1, 0, 0, 0);
 sysopen my $cached, "/$user/image", O_RDWR or die $!;
 sysopen my $direct, "/$user/image", O_RDWR | O_DIRECT or die $!;
 open my $noted, ">", "/share/mixed.$user.$ENV{NODE}" or die $!;
@@ -88,8 +91,10 @@ for (my $i = 1; !-e "/run/stop"; $i++) {
     sysseek $file, 0, 0;
     sysread($file, $buffer, 8192, $at) == 8192 or die "read: $!";
     my @now = unpack "x$at N x4092 N", $buffer;
-    $now[$own] == $seen[$own] && $now[1 - $own] >= $seen[1 - $own] or die "read @now after @seen";
-    @seen = @now;
+    my ($other, $may_lag) = ($now[1 - $own], $user eq "ocfs2" && $file == $cached);
+    $now[$own] == $seen[$own] && $other >= ($may_lag ? $in_cache : $seen[1 - $own]) or die "$user: read @now after @seen";
+    $in_cache = $other if $may_lag;
+    $seen[1 - $own] = $other if $other > $seen[1 - $own];
   }
   syswrite $noted, ".";
   select undef, undef, undef, 0.01;

@@ -53,6 +53,8 @@ prepare_boot() {
 		mount -t overlay -o lowerdir=/pkg:/host,upperdir=/rw/up,workdir=/rw/work root /new
 		mkdir /new/share
 		mount -t 9p -o msize=262144 share /new/share
+		# From the cached mount: otherwise each start of the daemon reads it again, and QEMU translates it again.
+		mount --bind "/host$DIR/bin/gulm_noded" /new/share/bin/gulm_noded
 		# The stories know the disks by the names that User-Mode Linux gives them. All mounts of devtmpfs show the same files.
 		mount -t devtmpfs dev /dev
 		for disk in a b c d e; do cp -a "/dev/vd$disk" "/dev/ubd$disk"; done

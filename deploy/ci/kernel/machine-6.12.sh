@@ -65,7 +65,9 @@ prepare_boot() {
 }
 
 run_machine() { # N MEGABYTES
-	local devices=() i
+	local devices=() i khz
+	# A node reads the host's time stamp counter. On a busy host it would misjudge its frequency, and its clock would race.
+	khz=$(awk '/^bogomips/ { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
 	for i in a b c d e; do devices+=(-drive "file=$dir/disk/$i,format=raw,if=virtio,cache=unsafe,file.locking=off"); done
 	for i in 0 1; do
 		devices+=(-netdev "tap,id=net$i,ifname=tap$i$1,script=no,downscript=no" -device "virtio-net-pci,netdev=net$i,romfile=,mac=$(mac "$i" "$1")")
@@ -76,7 +78,7 @@ run_machine() { # N MEGABYTES
 	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
 		-chardev "file,id=console,path=$dir/kernel$1.log,append=on" -serial chardev:console -monitor "unix:$dir/control/node$1,server,nowait" \
 		-kernel "$dir"/pkg/boot/vmlinuz-* -initrd "$dir/initrd" -append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \
-			mitigations=off tsc=reliable no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
+			mitigations=off tsc=reliable tsc_early_khz=$khz no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
 }
 
 log_blocked_tasks() { # N

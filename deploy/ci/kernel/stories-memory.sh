@@ -57,6 +57,9 @@ full() { # story: a node keeps files open up to max_locks: status says so, and i
 	# A writer of node 1 that waits for a lock would keep the root directory from node 2.
 	on 1 "stop; $(make_files "/$u/open" $few_locks); sync; echo 3 >/proc/sys/vm/drop_caches"
 	limit_locks
+	before=$(starts 1)
+	on 1 kill_daemon # its delegations still have room for all these files, by the former limit
+	soon 60 started 1 $((before + 1))
 	on 1 "perl -e 'for (1 .. $few_locks) { open \$f[\$_], q(<), qq(/$u/open/\$_) or last } sleep' >/dev/null 2>&1 &
 		echo \$! >/run/holder"
 	soon 60 status_shows node_limit

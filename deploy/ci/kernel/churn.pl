@@ -4,7 +4,7 @@
 #   churn.pl verify    afterwards: reads all files, and prints the rounds of both nodes
 #
 # In a round a node writes a file that stays and one that it removes, counts the round in a shared file under flock, and reads
-# the new files of the other node. Sizes vary, and so do the distances between inode numbers.
+# the next files of the other node. Sizes vary, and so do the distances between inode numbers.
 use strict;
 use warnings;
 use Fcntl qw(:DEFAULT :flock);
@@ -61,7 +61,8 @@ sub write_files {
     syswrite $shared, "@rounds[1, 2]\n" or die "rounds: $!";
     flock $shared, LOCK_UN or die "rounds: $!";
 
-    compare($other, ++$compared) while $compared < $rounds[$other];
+    # Only a few: the other node writes its delegated files faster than this one reads them, so a round might never end.
+    for (1 .. 3) { compare($other, ++$compared) if $compared < $rounds[$other] }
     print $noted "$round\n";
     $longest = time - $last if time - $last > $longest;
     $last = time;

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -97,15 +99,18 @@ func (n *Node) resume(a *gulmv1.Attached) {
 	signal(n.pipe.wake)
 }
 
-// corrections returns the requests after which the servers have all locks as this node has them.
+// corrections returns the requests after which the servers have all locks as this node has them, or had them before its
+// unanswered requests.
 func (n *Node) corrections(a *gulmv1.Attached) []*request {
+	applied := a.GetApplied()
 	asked := map[uint64]*request{} // for each lock the first request that the servers get again
 	for _, r := range slices.Backward(slices.Concat(n.pipe.window, n.pipe.queue)) {
 		if aboutLock(r.msg.GetOp()) {
 			asked[r.msg.GetLock()] = r
 		}
-		r.grantLost = r.grantLost || r.lockedBy > a.GetApplied()
+		r.grantLost = r.grantLost || r.lockedBy > applied
 	}
+	lowered := n.limitWeakenings(a)
 	var requests []*request
 	add := func(op gulmv1.Op, lock uint64, mode Mode) {
 		requests = append(requests, &request{msg: &gulmv1.Request{Op: op, Lock: lock, Mode: gulmv1.Mode(mode)}})
@@ -113,34 +118,39 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 
 	for _, d := range a.GetDiffering() {
 		l, r := n.locks[d.GetLock()], asked[d.GetLock()]
+		var c *call
+		if l != nil {
+			c = l.call
+		}
 		switch {
-		case r != nil && r.isForNewLock(a.GetApplied()), l != nil && l.call != nil && l.call.isLock() && l.call.isLost(a.GetApplied()):
+		case r != nil && r.isForNewLock(applied), c != nil && c.isLock() && c.isLost(applied):
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL) // the servers have an earlier lock with this number
-		case r != nil && r.isNewConversion(a.GetApplied()):
-			if d.GetWaits() { // the servers have an earlier one, and would answer BUSY
-				add(gulmv1.Op_OP_CANCEL, d.GetLock(), NL)
-			}
-			if l != nil && l.readsWith(r) { // from the servers' mode it may write
-				add(gulmv1.Op_OP_CONVERT, l.number, l.mode)
-			}
-		case r != nil, l == nil && n.mayBeEarlier(d):
-		case l == nil:
-			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL)
-		case l.call != nil && !l.call.isLost(a.GetApplied()):
+		case r != nil && (!r.isNew(applied) || r.mayRepeat):
+		case r != nil && r.msg.GetOp() == gulmv1.Op_OP_UNLOCK:
+			r.barrier = d.GetWaits() // it is the correction
+		case c != nil && c.queued && !c.isLost(applied):
 			// An event follows.
+		case l == nil && r == nil:
+			if !n.mayBeEarlier(d) {
+				add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL)
+			}
 		default:
 			if d.GetWaits() {
-				add(gulmv1.Op_OP_CANCEL, l.number, NL)
+				add(gulmv1.Op_OP_CANCEL, d.GetLock(), NL)
 			}
-			// Another node's repeated unlock may grant the conversion before the cancel arrives.
-			if d.GetWaits() || l.call == nil && Mode(d.GetMode()) != l.mode {
-				add(gulmv1.Op_OP_CONVERT, l.number, l.mode)
+			// Also if the modes are equal: another node's repeated unlock may grant the conversion before the cancel arrives.
+			if l != nil && !lowered[l.number] && (d.GetWaits() || Mode(d.GetMode()) != l.mode) {
+				add(gulmv1.Op_OP_CONVERT, l.number, meet(l.mode, Mode(d.GetMode())))
 			}
 		}
 	}
+	// Replies overtake events. The grant or denial of a request that is corrected must not be taken for that of the next one.
+	if len(requests) > 0 {
+		requests[len(requests)-1].barrier = true
+	}
 
 	for _, l := range n.locks {
-		if c := l.call; c != nil && c.isLost(a.GetApplied()) {
+		if c := l.call; c != nil && c.isLost(applied) {
 			c.queued = false
 			c.req = &request{msg: c.req.msg, done: c.req.done}
 			requests = append(requests, c.req)
@@ -149,20 +159,46 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 	return requests
 }
 
-// isForNewLock reports whether the request is about a lock of which the servers have not heard; applied is the newest
-// request that they know.
+// limitWeakenings keeps the weakenings that the servers have not heard of within the mode that the servers have: if they have lost
+// the grant, such a request would wait. It returns the locks that have one, or an unlock.
+func (n *Node) limitWeakenings(a *gulmv1.Attached) (lowered map[uint64]bool) {
+	modes := map[uint64]Mode{} // what the servers will have when a request arrives, if that is not the lock's present mode
+	for _, d := range a.GetDiffering() {
+		modes[d.GetLock()] = Mode(d.GetMode())
+	}
+	lowered = map[uint64]bool{}
+	for _, r := range slices.Concat(n.pipe.window, n.pipe.queue) {
+		op, number := r.msg.GetOp(), r.msg.GetLock()
+		l := n.locks[number]
+		theirs, listed := modes[number]
+		if !listed && l != nil {
+			theirs = l.mode
+		}
+		switch {
+		case !r.isNew(a.GetApplied()), l != nil && l.call != nil && l.call.req == r:
+		case op == gulmv1.Op_OP_LOCK && (!r.mayRepeat || !listed):
+			modes[number] = Mode(r.msg.GetMode())
+		case op == gulmv1.Op_OP_UNLOCK:
+			lowered[number] = true
+			delete(modes, number)
+		case op == gulmv1.Op_OP_CONVERT:
+			lowered[number] = true
+			r.msg = proto.CloneOf(r.msg) // the previous stream may still read it
+			r.msg.Mode = gulmv1.Mode(meet(Mode(r.msg.GetMode()), theirs))
+			if theirs < PW && Flag(r.msg.GetFlags())&Value != 0 {
+				r.msg.Flags |= uint32(SpoilValue) // of several writes, only an early one might count
+			}
+		}
+	}
+	return lowered
+}
+
+// isNew reports whether the servers have not heard of the request; applied is the newest request that they know.
+func (r *request) isNew(applied uint64) bool { return !r.sent || r.msg.GetSeq() > applied }
+
+// isForNewLock reports whether the request is about a lock of which the servers have not heard.
 func (r *request) isForNewLock(applied uint64) bool {
-	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && !r.mayRepeat && (!r.sent || r.msg.GetSeq() > applied)
-}
-
-// isNewConversion reports whether the request is a conversion of which the servers have not heard.
-func (r *request) isNewConversion(applied uint64) bool {
-	return r.msg.GetOp() == gulmv1.Op_OP_CONVERT && (!r.sent || r.msg.GetSeq() > applied)
-}
-
-// readsWith reports whether a request is the lock's present conversion, and has Value only to read the value block.
-func (l *claim) readsWith(r *request) bool {
-	return l.call != nil && l.call.req == r && l.mode < PW && l.call.flags&(Value|SpoilValue) == Value
+	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && !r.mayRepeat && r.isNew(applied)
 }
 
 // mayBeEarlier reports whether a lock that this process does not know may be one of an earlier process, and still in use.

@@ -26,6 +26,8 @@ type request struct {
 	// servers have lost that request, so that nothing is left to unlock.
 	lockedBy  uint64
 	grantLost bool
+	// barrier: later requests are not sent until it is answered.
+	barrier bool
 	// done, unless nil, is called once with the reply, or with the error that ended the
 	// session. The node's lock is held.
 	done func(*gulmv1.Reply, error)
@@ -105,17 +107,14 @@ func (p *pipeline) releaseSlot(r *request) {
 func (p *pipeline) restart() { p.next = p.confirmed + 1 }
 
 // goBack is for servers that have lost requests: applied is the last one that they know. They get
-// the given requests first, and then those that are not answered.
+// the given requests next, and then the unanswered ones that they do not know.
 func (p *pipeline) goBack(applied uint64, first []*request) {
-	if applied < p.confirmed {
-		for _, r := range p.window {
-			r.sent = false
-		}
-		first = append(first, p.window...)
-		p.window = nil
-		p.confirmed = applied
+	p.confirmed = min(p.confirmed, applied)
+	known := min(applied-p.confirmed, uint64(len(p.window)))
+	for _, r := range p.window[known:] {
+		r.sent = false
 	}
-	p.queue = append(first, p.queue...)
+	p.window, p.queue = p.window[:known], slices.Concat(first, p.window[known:], p.queue)
 }
 
 // nextBatch moves queued requests into the window, as many as fit, and returns the messages to
@@ -124,14 +123,13 @@ func (p *pipeline) nextBatch() []*gulmv1.Request {
 	if p.paused {
 		return nil
 	}
-	taken := min(len(p.queue), p.windowSize-len(p.window))
-	for i, r := range p.queue[:taken] {
+	for len(p.queue) > 0 && len(p.window) < p.windowSize && (len(p.window) == 0 || !p.window[len(p.window)-1].barrier) {
+		r := p.queue[0]
 		r.sent = true
 		r.msg.Seq = p.confirmed + uint64(len(p.window)) + 1
 		p.window = append(p.window, r)
-		p.queue[i] = nil
+		p.queue[0], p.queue = nil, p.queue[1:]
 	}
-	p.queue = p.queue[taken:]
 
 	from := int(p.next - p.confirmed - 1)
 	to := min(len(p.window), from+p.batchSize)

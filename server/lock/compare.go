@@ -18,7 +18,7 @@ func (t *Table) IsElsewhere(s Session, id ID, lockspace uint32, name []byte) boo
 // Compare compares the table with what a session knows of its locks; each lock is named once. It
 // returns the locks of the table that are otherwise there, in the order in which they came, as the
 // table has them. The lock of the result lost is one that the session holds, and the table does not
-// know, has not granted, or has in a weaker mode; 0 if there is none.
+// know, has not granted, has in a weaker mode, or may convert to one without the session's knowledge; 0 if there is none.
 func (t *Table) Compare(s Session, locks []Known) (differ []Known, lost ID) {
 	own := make(map[ID]Known, len(locks))
 	for _, l := range locks {
@@ -30,7 +30,7 @@ func (t *Table) Compare(s Session, locks []Known) (differ []Known, lost ID) {
 			l := t.locks.Get(slot)
 			here := Known{l.id, l.granted, l.queue != QueueGranted}
 			there, known := own[l.id]
-			if known && (claimsMore(there.Mode, here.Mode) || !there.Waits && l.queue == QueueWaiting) {
+			if known && (claimsMore(there.Mode, here.Mode) || !there.Waits && l.mayLose(there.Mode)) {
 				return nil, l.id
 			}
 			if there != here {
@@ -46,4 +46,17 @@ func (t *Table) Compare(s Session, locks []Known) (differ []Known, lost ID) {
 		}
 	}
 	return differ, 0
+}
+
+// mayLose reports whether a lock has a queued request that can leave it without this mode, such as a conversion from PR to CW.
+func (l *lockRecord) mayLose(mode Mode) bool {
+	if l.queue != QueueConverting {
+		return l.queue == QueueWaiting
+	}
+	for _, alt := range alternatives {
+		if l.flags&alt.flag != 0 && claimsMore(mode, alt.mode) {
+			return true
+		}
+	}
+	return claimsMore(mode, l.requested)
 }

@@ -50,3 +50,32 @@ func TestCompare(t *testing.T) {
 		t.Errorf("a lock of an unknown session: lost %d", lost)
 	}
 }
+
+// TestCompare_QueuedConversion: a conversion that the session does not wait for is granted before it can be canceled.
+func TestCompare_QueuedConversion(t *testing.T) {
+	for name, x := range map[string]struct {
+		mode  Mode
+		flags Flags
+		known Known
+		lost  ID
+	}{
+		"to a stronger mode":       {EX, 0, Known{ID: 1, Mode: PR}, 0},
+		"to another mode":          {CW, 0, Known{ID: 1, Mode: PR}, 1},
+		"with another alternative": {EX, AltCW, Known{ID: 1, Mode: PR}, 1},
+		"with a safe alternative":  {EX, AltCW, Known{ID: 1, Mode: CR}, 0},
+		"that the session knows":   {CW, 0, Known{ID: 1, Mode: PR, Waits: true}, 0},
+	} {
+		table := newTable()
+		for s := Session(1); s <= 2; s++ {
+			table.Open(s, member.NodeID{Node: fmt.Sprint(s), Incarnation: 1})
+			table.Join(s, JoinRequest{Name: []byte("gfs")})
+			table.Lock(s, LockRequest{ID: 1, Lockspace: 1, Name: []byte("a"), Mode: PR})
+		}
+		if reply := table.Convert(1, ConvertRequest{ID: 1, Mode: x.mode, Flags: x.flags}); reply.Outcome != Queued {
+			t.Fatalf("%s: %+v", name, reply)
+		}
+		if _, lost := table.Compare(1, []Known{x.known}); lost != x.lost {
+			t.Errorf("%s: lost %d, want %d", name, lost, x.lost)
+		}
+	}
+}

@@ -19,7 +19,7 @@ const (
 	// defaultBreakerNodes is the default of breaker_nodes in cluster.ccs.
 	defaultBreakerNodes = 10
 	// locksPerReport is how many locks the client library reports in one message.
-	locksPerReport = 16384
+	locksPerReport = 2048
 )
 
 // TestThresholds_Failures crosses the thresholds that only a large failure reaches.
@@ -79,7 +79,7 @@ func crossHoldings(t *testing.T) {
 	c := startDefaultCluster(t, localcluster.Config{Nodes: []string{"n1", "n2"}})
 	c.join("n2", client.JoinOptions{})
 	ls := c.join("n1", client.JoinOptions{})
-	held := c.lockMany(ls, "held", locksPerReport+1000)
+	held := c.lockMany(ls, "held", 8*locksPerReport+1000)
 	c.agree()
 	for _, name := range c.Servers {
 		c.must(c.Machine(name).PowerCut())

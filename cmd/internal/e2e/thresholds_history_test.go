@@ -59,6 +59,7 @@ func TestThresholds_Histories(t *testing.T) {
 	}
 	c.changeConfigurations()
 	c.appendEntries(digestsKept, 0)
+	awaitCalls(recordsMade)
 	admin := c.admin()
 	for i := range recordsMade {
 		record := &gulmv1.ManualFence{By: fmt.Sprint("record ", i+1), Fenced: true}

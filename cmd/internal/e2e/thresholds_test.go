@@ -238,7 +238,14 @@ func (c *defaultCluster) appendEntries(n, kib int) {
 			return err
 		})
 	})
+	awaitCalls(100) // the entries may have used up the operator's calls
 }
+
+// callRate is how many calls per second a server admits of one certificate after its burst.
+const callRate = 500
+
+// awaitCalls waits until a server admits n calls of the operator at any speed.
+func awaitCalls(n int) { time.Sleep(time.Duration(n) * time.Second / callRate) }
 
 // largeRequest becomes a log entry of about kib KiB that changes little in the state.
 func largeRequest(kib int) *gulmv1.RecordFenceRequest {

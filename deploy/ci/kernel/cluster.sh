@@ -4,7 +4,7 @@
 net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
-[[ ! " ${stories[*]}" =~ ^(\ (replay|snapshots|closed|errors))+$ ]] || nodes=(1 2) # these need no third node
+[[ ! " ${stories[*]}" =~ ^(\ (replay|snapshots|closed|errors|names|purge|udev))+$ ]] || nodes=(1 2) # these need no third node
 
 cluster_up() {
 	mkdir -p "$dir"/{bin,conf,data,disk,written,node1,node2,node3,tls,control} "$DEBS"

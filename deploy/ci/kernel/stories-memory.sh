@@ -87,7 +87,41 @@ has_replayed() {
 	on 1 "recoveries $1" | awk -v "since=$(stat -c %Y "$dir/limited/cluster.ccs")" '$2 > since { found = 1 } END { exit !found }'
 }
 
-pressure() { # story: a process takes all memory of a node five times, and no node is fenced
+direct_reclaims() { on 1 "awk '/^allocstall/ { n += \$2 } END { print n }' /proc/vmstat"; }
+
+# under_pressure WHAT COMMAND runs a command on node 1 that must make it short of memory. Afterwards both nodes still write.
+under_pressure() {
+	local before after
+	before=$(direct_reclaims)
+	limit=600 on 1 "$2" >>"$dir/pressure.log"
+	after=$(direct_reclaims)
+	step "$1: $((after - before)) direct reclaims"
+	((after > before)) || die "the node was not short of memory"
+	goes_on 1 2
+}
+
+# crowd prints a program in which eight processes create files in the given directories, while one uses the available memory for a minute.
+crowd() {
+	cat <<'PERL'
+my @writers = map {
+  my ($prefix, $pid) = ("$ARGV[$_ % @ARGV]/crowd$_", fork // die $!);
+  if (!$pid) { mkdir $prefix or die $!; for (my $i = 1; ; $i++) { open my $file, ">", "$prefix/$i" or die $!; print $file $i; close $file or die $! } }
+  $pid
+} 1 .. 8;
+sleep 20;
+if (!(my $hog = fork // die $!)) {
+  open my $score, ">", "/proc/self/oom_score_adj" or die $!; syswrite $score, 1000;
+  open my $memory, "<", "/proc/meminfo" or die $!;
+  my ($available) = map /^MemAvailable: *(\d+)/, <$memory>;
+  my @all; push @all, "x" x (1 << 20) for 1 .. $available >> 10;
+  sleep 60; exit;
+} else { waitpid $hog, 0 }
+kill "TERM", @writers;
+for (@writers) { waitpid $_, 0; $? == 15 or die "a writer has ended with $?" }
+PERL
+}
+
+pressure() { # story: a process takes all memory of a node five times, then nearly all beside eight writers, and no node is fenced
 	local index round u
 	file_systems_only || return 0
 	index=$(commit_index)
@@ -97,12 +131,12 @@ pressure() { # story: a process takes all memory of a node five times, and no no
 		grep -q "^VmLck:[[:space:]]*[1-9]" /proc/$pid/status || { echo "no memory is locked"; exit 1; }
 		for stat in /proc/$pid/task/*/stat; do read -ra fields <$stat; ((fields[8] & 0x80000)) || { echo "$stat: no I/O flusher"; exit 1; }; done'
 	for round in 1 2 3 4 5; do
-		for u in "${users[@]}"; do limit=300 on 1 "$(make_files "/$u/round$round" 600); sync"; done
-		limit=300 on 1 "(echo 1000 >/proc/self/oom_score_adj; exec perl -e 'push @all, q(x) x (1 << 20) while 1') || echo \$? >/run/killed
-			[[ \$(</run/killed) == 137 ]]" >>"$dir/pressure.log"
-		step "round $round: $(on 1 "awk '/^allocstall/ { n += \$2 } END { print n }' /proc/vmstat") direct reclaims so far"
-		goes_on 1 2
+		for u in "${users[@]}"; do limit=900 on 1 "$(make_files "/$u/round$round" $((round == 1 ? 3000 : 600))); sync"; done
+		under_pressure "round $round" "(echo 1000 >/proc/self/oom_score_adj; exec perl -e 'push @all, q(x) x (1 << 20) while 1') || echo \$? >/run/killed
+			[[ \$(</run/killed) == 137 ]]"
 	done
+	crowd >"$dir/crowd.pl"
+	under_pressure "eight writers" "perl /share/crowd.pl ${users[*]/#//}"
 	check "failed nodes" "" "$(failures "$index")"
 	finish 1 2
 }

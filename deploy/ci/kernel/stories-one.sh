@@ -127,6 +127,7 @@ networks() { # story: each machine gets a second address, and each of the two ne
 
 	gulm config apply --yes "$two" >"$dir/apply.log"
 	for s in "${servers[@]}"; do soon 60 eval "((\$(grep -c 'listening on a further address' $dir/$s.log) == 2))"; done
+	sleep 6 # three heartbeats, whose replies tell the nodes the new addresses
 	if [[ $MASTER == nodes ]]; then
 		for n in 1 2 3; do soon 60 grep -q 'protocol=SCTP' "$dir/noded$n.log"; done
 		use 1 2 3

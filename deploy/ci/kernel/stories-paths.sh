@@ -92,15 +92,17 @@ last_host() {
 	rm -f "$dir"/made.lvm "$dir"/written/lvm.*
 }
 
-# lockspace_tool writes space.pl, which creates a lockspace, removes it, or tries to take a lock in it that outlasts the process.
+# lockspace_tool writes space.pl, which creates a lockspace, removes it, tries to take a lock in it that outlasts the process (by default
+# with the name x), or purges such locks of the node with a given number.
 lockspace_tool() {
 	cat >"$dir/space.pl" <<'PERL'
 use Fcntl;
-my ($how, $name) = @ARGV;
-my %command = (lock => 1, create => 4, remove => 5);
-sysopen my $device, $how eq "lock" ? "/dev/dlm_$name" : "/dev/dlm-control", O_RDWR or die "$name: $!";
+my ($how, $name, $what) = (@ARGV, "x");
+my %command = (lock => 1, create => 4, remove => 5, purge => 6);
+sysopen my $device, $how =~ /lock|purge/ ? "/dev/dlm_$name" : "/dev/dlm-control", O_RDWR or die "$name: $!";
 my ($exclusive, $noqueue_persistent, $force) = (5, 0x81, 2);
-my $parameters = $how eq "lock" ? pack "C2 x2 L3 Q7 x32 a*", $exclusive, 1, $noqueue_persistent, 0, 0, 0, 0, 1, 1, 0, 0, 1, "x"
+my $parameters = $how eq "lock" ? pack "C2 x2 L3 Q7 x32 a*", $exclusive, length $what, $noqueue_persistent, 0, 0, 0, 0, 1, 1, 0, 0, 1, $what
+  : $how eq "purge" ? pack "L2", $what, 0
   : $how eq "create" ? pack "L2 Z*", 0, 0, $name
   : pack "L2", $force, do { my $number = (stat "/dev/dlm_$name")[6]; $number & 0xff | $number >> 12 & 0xfff00 };
 defined syswrite $device, pack "a184", pack("L3 C2 x2", 6, 0, 0, $command{$how}, 1) . $parameters or die "$how $name: $!";
@@ -122,6 +124,20 @@ names() { # story: two lockspaces with names of 64 bytes differ in the last one
 	each "1 2" "perl /share/space.pl remove ${long}a; perl /share/space.pl remove ${long}b"
 }
 
+purge() { # story: a node purges the orphans of another one, among them a lock with an empty name
+	local number name
+	lockspace_tool
+	each "1 2" "perl /share/space.pl create orphans"
+	number=$(on 1 'cat "$(dirname "$(grep -lx 1 /sys/kernel/config/dlm/cluster/comms/*/local)")/nodeid"')
+	for name in x "''"; do
+		check "lock $name of node1" 0 "$(on 1 "perl /share/space.pl lock orphans $name")"
+		check "lock $name of node2" -11 "$(on 2 "perl /share/space.pl lock orphans $name")"
+	done
+	on 2 "perl /share/space.pl purge orphans $number"
+	for name in x "''"; do on 2 "until [[ \$(perl /share/space.pl lock orphans $name) == 0 ]]; do pause 0.5; done"; done
+	each "1 2" "perl /share/space.pl remove orphans"
+}
+
 udev() { # story: udev has the rules of dlm_controld, and is late for a lockspace that is removed and created again
 	local p debs=(udev dlm-controld libkmod2)
 	rm -rf "$dir/download"
@@ -137,9 +153,9 @@ udev() { # story: udev has the rules of dlm_controld, and is late for a lockspac
 		trap "udevadm control --exit; rm -r /dev/misc /run/udev; mv /dev/misc.before /dev/misc" EXIT
 		udevadm trigger --action=add --sysname-match="dlm*"
 		perl /share/space.pl create late && udevadm settle
-		udevadm control --stop-exec-queue
+		pkill -STOP -f ^systemd-udevd
 		perl /share/space.pl remove late && perl /share/space.pl create late
-		udevadm control --start-exec-queue && udevadm settle
+		pkill -CONT -f ^systemd-udevd && udevadm settle
 		stat -c "%F %a" /dev/misc/dlm_late /dev/misc/dlm-monitor >/share/udev/devices
 		perl /share/space.pl remove late'
 	check "devices" "character special file 660 character special file 600" "$(xargs <"$dir/udev/devices")"

@@ -58,7 +58,7 @@ while (my $peer = $listener->accept) {
 PERL
 }
 
-agree() { # story: random requests of two nodes have the results of the lock engine; with daemons killed, the kernels' tables never conflict
+agree() { # story: random requests of two nodes have the results of the lock engine; with daemons killed, no grants conflict (6.12: in the kernels' tables)
 	test_devices 'Device_(Agrees|Restarts)'
 	[[ $MASTER != servers ]] || test_devices 'Device_(Agrees|Restarts)' -inodes
 	not_fenced
@@ -105,6 +105,19 @@ PERL
 mixed_count() { stat -c %s "$dir/mixed.$1.$2" 2>/dev/null || echo 0; } # USER N
 has_mixed() { (($(mixed_count "$1" "$2") >= $3)); }
 
+# convert_between_daemons FILE: both nodes have read a file through the cache, and then read it with O_DIRECT. On GFS2 these conversions
+# wait for each other, and that of node 1 has no reply when its daemon is killed.
+convert_between_daemons() {
+	local read="dd if=$1 of=/dev/null bs=4k iflag=direct status=none" before n
+	before=$(starts 1)
+	for n in 1 2 1 2; do on "$n" "cat $1 >/dev/null"; done
+	on 1 "kill -STOP \$(</run/gulm/pid); rm -f /run/read; ($read; echo \$? >/run/read) & pause 1"
+	on 2 "rm -f /run/read; ($read; echo \$? >/run/read) & pause 1"
+	on 1 kill_daemon
+	soon 60 started 1 $((before + 1))
+	each "1 2" 'until [[ -s /run/read ]]; do pause 0.1; done; exit $(</run/read)'
+}
+
 direct() { # story: two nodes use one file with and without O_DIRECT, while their daemons are killed 20 times
 	local index kill victims before n u
 	file_systems_only || return 0
@@ -114,6 +127,7 @@ direct() { # story: two nodes use one file with and without O_DIRECT, while thei
 	use 1 2
 	for u in "${users[@]}"; do
 		on 1 "head -c 8192 /dev/zero >/$u/image && sync /$u/image"
+		convert_between_daemons "/$u/image"
 		each "1 2" "touch /run/writing.mixed$u
 			(perl /share/mixed.pl $u >>/share/mixed\$NODE.log 2>&1 || touch /run/failed; rm /run/writing.mixed$u) &"
 	done

@@ -58,20 +58,23 @@ type Filter struct {
 	// tried is closed after the first attempt to load the rules.
 	tried chan struct{}
 	// Tests replace these. cookies is the file of net.ipv4.tcp_syncookies.
-	nft     func(ctx context.Context, script string) (string, error)
-	probe   func(context.Context, netip.AddrPort) error
-	cookies string
+	nft        func(ctx context.Context, script string) (string, error)
+	probe      func(context.Context, netip.AddrPort) error
+	generation func() (uint32, error)
+	cookies    string
 
 	// The rest belongs to Run. listed is the table as nft has shown it after it was loaded, "" if it was not.
 	listed        string
 	alwaysCookies bool
+	// checked is the generation of the ruleset before the table was last found as listed.
+	checked uint32
 }
 
 // NewFilter returns a filter that does nothing until Run is called. dir is a directory that a boot empties.
 func NewFilter(port uint16, dir string, log *slog.Logger) *Filter {
 	return &Filter{
 		port: port, log: log, marker: filepath.Join(dir, "dlm-filter"), tried: make(chan struct{}),
-		nft: nft, probe: probe, cookies: "/proc/sys/net/ipv4/tcp_syncookies",
+		nft: nft, probe: probe, generation: rulesetGeneration, cookies: "/proc/sys/net/ipv4/tcp_syncookies",
 	}
 }
 
@@ -104,12 +107,21 @@ func (f *Filter) Wait() {
 	}
 }
 
-// keep loads the rules unless they are in place.
+// keep loads the rules unless they are in place. It runs nft only if that can change something: until a child has executed its binary it holds up
+// the Go scheduler, and with it the heartbeats. Under memory pressure that takes many seconds.
 func (f *Filter) keep(ctx context.Context) error {
+	generation, err := f.generation()
+	if err != nil {
+		return fmt.Errorf("nftables of the kernel: %w", err)
+	}
 	setting, _ := os.ReadFile(f.cookies) // missing in a kernel without SYN cookies
 	alwaysCookies := strings.TrimSpace(string(setting)) == "2"
 	if f.listed != "" && alwaysCookies == f.alwaysCookies {
+		if generation == f.checked {
+			return nil
+		}
 		if now, _ := f.nft(ctx, "list table "+filterTable); now == f.listed || ctx.Err() != nil {
+			f.checked = generation
 			return nil
 		}
 		f.log.Warn("packet filter of the dlm master was changed or removed, loading it again")
@@ -140,15 +152,16 @@ func (f *Filter) load(ctx context.Context, rules string) (err error) {
 }
 
 func nft(ctx context.Context, script string) (string, error) {
+	const path = "/usr/sbin/nft" // PATH may have directories of a cluster file system
+	if _, err := os.Stat(path); err != nil {
+		return "", fmt.Errorf("install nftables: %w", err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, filterLimit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "/usr/sbin/nft", "-f", "-") // PATH may have directories of a cluster file system
+	cmd := exec.CommandContext(ctx, path, "-f", "-")
 	cmd.Stdin, cmd.Dir = strings.NewReader(script+"\n"), "/"
 	out, err := cmd.CombinedOutput()
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return "", fmt.Errorf("install nftables: %w", err)
-	case err != nil:
+	if err != nil {
 		return "", fmt.Errorf("nft: %w: %s", err, strings.TrimSpace(string(out)))
 	}
 	return string(out), nil

@@ -79,12 +79,18 @@ func TestFilter_WithNftables(t *testing.T) {
 			t.Fatal(err)
 		}
 		check("before the "+round, true)
-		if err := f.keep(t.Context()); err != nil {
-			t.Fatal(err)
+		for range 2 { // the second call finds the table in place
+			if err := f.keep(t.Context()); err != nil {
+				t.Fatal(err)
+			}
 		}
 		check("after the "+round, false)
 	}
+	before, _ := rulesetGeneration()
 	if now, err := nft(t.Context(), "list table "+filterTable); err != nil || now != f.listed {
 		t.Errorf("an unchanged table is listed as %q (%v), at first as %q: it would be loaded at each check", now, err, f.listed)
+	}
+	if after, err := rulesetGeneration(); err != nil || after != before {
+		t.Errorf("an unchanged ruleset has generation %d (%v), before %d: nft would run at each check", after, err, before)
 	}
 }

@@ -21,6 +21,8 @@ type firewall struct {
 	// table is the script that is in force, and loaded has all that were.
 	table  string
 	loaded []string
+	// runs counts those of nft, and others counts the changes that another program has made.
+	runs, others uint32
 	// blocks is the result of the probe.
 	blocks error
 }
@@ -34,6 +36,7 @@ func (w *firewall) nft(_ context.Context, script string) (string, error) {
 	time.Sleep(time.Second)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.runs++
 	switch {
 	case !strings.HasPrefix(script, "list "):
 		w.table, w.loaded = script, append(w.loaded, script)
@@ -42,6 +45,20 @@ func (w *firewall) nft(_ context.Context, script string) (string, error) {
 		return "", errors.New("no such table")
 	}
 	return w.table, nil
+}
+
+func (w *firewall) generation() (uint32, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return 1 + uint32(len(w.loaded)) + w.others, nil
+}
+
+// change calls f as another program that changes the ruleset.
+func (w *firewall) change(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.others++
+	f()
 }
 
 func (w *firewall) setCookies(t *testing.T, value string) {
@@ -53,7 +70,7 @@ func (w *firewall) setCookies(t *testing.T, value string) {
 // start runs a filter as a new process does, and returns after Wait.
 func (w *firewall) start(t *testing.T) (stop func()) {
 	f := NewFilter(21064, w.dir, slog.New(slog.DiscardHandler))
-	f.nft, f.cookies = w.nft, filepath.Join(w.dir, "cookies")
+	f.nft, f.generation, f.cookies = w.nft, w.generation, filepath.Join(w.dir, "cookies")
 	f.probe = func(context.Context, netip.AddrPort) error { return w.blocks }
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -86,9 +103,7 @@ func TestFilter_IsLoadedFirstAndKept(t *testing.T) {
 		w.want(t, "before the first port", 1, true)
 		time.Sleep(5 * filterPeriod)
 		w.want(t, "without a change", 1, true)
-		w.mu.Lock()
-		w.table = ""
-		w.mu.Unlock()
+		w.change(func() { w.table = "" })
 		time.Sleep(2 * filterPeriod)
 		w.want(t, "after a flush", 2, true)
 		stop()
@@ -98,6 +113,22 @@ func TestFilter_IsLoadedFirstAndKept(t *testing.T) {
 		if took := time.Since(began); took != filterWait {
 			t.Errorf("the next process waits for %v", took)
 		}
+	})
+}
+
+// TestFilter_StartsNoProcessWithoutAChange: under memory pressure that would delay the heartbeats.
+func TestFilter_StartsNoProcessWithoutAChange(t *testing.T) {
+	withFirewall(t, func(t *testing.T, w *firewall) {
+		defer w.start(t)()
+		time.Sleep(2 * filterPeriod)
+		w.change(func() { w.runs = 0 })
+		time.Sleep(10 * filterPeriod)
+		w.change(func() {
+			if w.runs != 1 {
+				t.Errorf("nft has run %d times after one change to another table", w.runs)
+			}
+		})
+		w.want(t, "after that change", 1, true)
 	})
 }
 

@@ -113,8 +113,9 @@ if (!(my $hog = fork // die $!)) {
   open my $score, ">", "/proc/self/oom_score_adj" or die $!; syswrite $score, 1000;
   open my $memory, "<", "/proc/meminfo" or die $!;
   my ($available) = map /^MemAvailable: *(\d+)/, <$memory>;
+  alarm 60;
   my @all; push @all, "x" x (1 << 20) for 1 .. $available >> 10;
-  sleep 60; exit;
+  sleep;
 } else { waitpid $hog, 0 }
 kill "TERM", @writers;
 for (@writers) { waitpid $_, 0; $? == 15 or die "a writer has ended with $?" }

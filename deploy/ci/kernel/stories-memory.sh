@@ -131,6 +131,7 @@ pressure() { # story: a process takes all memory of a node five times, then near
 	on 1 'pid=$(</run/gulm/pid); echo -1000 >/proc/$pid/oom_score_adj
 		grep -q "^VmLck:[[:space:]]*[1-9]" /proc/$pid/status || { echo "no memory is locked"; exit 1; }
 		for stat in /proc/$pid/task/*/stat; do read -ra fields <$stat; ((fields[8] & 0x80000)) || { echo "$stat: no I/O flusher"; exit 1; }; done'
+	[[ $MASTER != servers ]] || on 1 '(($(</proc/sys/vm/min_free_kbytes) >= 16384))' || die "the kernel has no reserve of free memory"
 	for round in 1 2 3 4 5; do
 		for u in "${users[@]}"; do limit=900 on 1 "$(make_files "/$u/round$round" $((round == 1 ? 3000 : 600))); sync"; done
 		under_pressure "round $round" "(echo 1000 >/proc/self/oom_score_adj; exec perl -e 'push @all, q(x) x (1 << 20) while 1') || echo \$? >/run/killed

@@ -4,7 +4,9 @@
 net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
-[[ ! " ${stories[*]}" =~ ^(\ (replay|snapshots|closed|errors|names|purge|udev))+$ ]] || nodes=(1 2) # these need no third node
+# These stories need no third node.
+for_two='replay|snapshots|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld'
+[[ ! " ${stories[*]}" =~ ^(\ ($for_two))+$ ]] || nodes=(1 2)
 
 cluster_up() {
 	mkdir -p "$dir"/{bin,conf,data,disk,written,node1,node2,node3,tls,control} "$DEBS"

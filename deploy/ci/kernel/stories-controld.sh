@@ -1,8 +1,6 @@
 # fcntl locks beside corosync and dlm_controld, on the same nodes. It prints figures and asserts none; deploy/docs/performance.md has the results.
 # shellcheck shell=bash disable=SC2034,SC2154,SC2016 # kernel.sh and its other parts set and read them; the nodes expand commands
 
-[[ ! " ${stories[*]}" =~ ^(\ (files|relearn|contend|controld))+$ ]] || nodes=(1 2) # these need no third node
-
 # unpack_controld puts the packages beside the nodes' files, where libcmap is that of gulm_noded.
 unpack_controld() {
 	local n debs=(corosync dlm-controld lib{cfg7,cmap4,corosync-common4,cpg4,dlmcontrol3,knet1,nl-3-200,nl-route-3-200,nozzle1,qb100,quorum5}

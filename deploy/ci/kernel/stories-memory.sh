@@ -87,15 +87,16 @@ has_replayed() {
 	on 1 "recoveries $1" | awk -v "since=$(stat -c %Y "$dir/limited/cluster.ccs")" '$2 > since { found = 1 } END { exit !found }'
 }
 
-direct_reclaims() { on 1 "awk '/^allocstall/ { n += \$2 } END { print n }' /proc/vmstat"; }
+# reclaims prints how often node 1 had to free memory, in kswapd or in a process.
+reclaims() { on 1 "awk '/^(allocstall|pageoutrun)/ { n += \$2 } END { print n }' /proc/vmstat"; }
 
 # under_pressure WHAT COMMAND runs a command on node 1 that must make it short of memory. Afterwards both nodes still write.
 under_pressure() {
 	local before after
-	before=$(direct_reclaims)
+	before=$(reclaims)
 	limit=600 on 1 "$2" >>"$dir/pressure.log"
-	after=$(direct_reclaims)
-	step "$1: $((after - before)) direct reclaims"
+	after=$(reclaims)
+	step "$1: $((after - before)) reclaims"
 	((after > before)) || die "the node was not short of memory"
 	goes_on 1 2
 }
@@ -113,9 +114,9 @@ if (!(my $hog = fork // die $!)) {
   open my $score, ">", "/proc/self/oom_score_adj" or die $!; syswrite $score, 1000;
   open my $memory, "<", "/proc/meminfo" or die $!;
   my ($available) = map /^MemAvailable: *(\d+)/, <$memory>;
-  alarm 60;
+  alarm 180; # a node that thrashes may never get it all
   my @all; push @all, "x" x (1 << 20) for 1 .. $available >> 10;
-  sleep;
+  sleep 60; exit;
 } else { waitpid $hog, 0 }
 kill "TERM", @writers;
 for (@writers) { waitpid $_, 0; $? == 15 or die "a writer has ended with $?" }

@@ -3,7 +3,6 @@
 
 debs+=(nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libgmp10 libedit2)
 modules+=(net/netfilter/{nf_tables,nfnetlink}.ko.xz)
-[[ ! " ${stories[*]}" =~ ^(\ (agree|granted|direct|turns|anyuser))+$ ]] || nodes=(1 2) # these need no third node
 
 # test_devices TESTS [FLAG] runs tests of the package dlmmaster against the DLM of nodes 1 and 2.
 test_devices() {

@@ -3,6 +3,7 @@
 
 replay() { # story: one of two nodes crashes while it writes to GFS2 and is fenced; the other replays its journal
 	local users=(gfs2) start replays files records
+	new_gfs2
 	use 1 2 # both have mounted when this returns: Linux 6.1 hangs if a node fails during the mount of another
 	verify_master
 	start=$(commit_index)
@@ -38,6 +39,7 @@ replay() { # story: one of two nodes crashes while it writes to GFS2 and is fenc
 
 snapshots() { # story: under load on GFS2 each lock server in turn is down until it needs a snapshot (MASTER=servers only)
 	local users=(gfs2) start n s
+	new_gfs2
 	use 1 2
 	verify_master
 	start=$(commit_index)
@@ -124,6 +126,9 @@ verify_master() {
 	done
 	step "dlm_master = $MASTER is in effect"
 }
+
+# new_gfs2 makes the next `use` format the disk: the crashes of earlier stories may have leaked a block.
+new_gfs2() { rm -f "$dir"/made.gfs2 "$dir"/written/gfs2.*; }
 
 clean_fsck() {
 	on 1 'fsck.gfs2 -n /dev/mapper/disk' >"$dir/check.log" || die "fsck.gfs2 finds faults, see check.log"

@@ -118,11 +118,19 @@ func (r *Replica) Add(ctx context.Context, name string) error {
 	if err := r.awaitCaughtUp(ctx, name); err != nil {
 		return fmt.Errorf("server %s added, but without a vote: %w", name, err)
 	}
-	if err := r.changeServers(ctx, func() raft.Future { return r.raft.AddVoter(id, raft.ServerAddress(name), 0, 0) }); err != nil {
+	if err := r.changeServers(ctx, func() raft.Future { return r.promote(id) }); err != nil {
 		return fmt.Errorf("server %s added, but without a vote: %w", name, err)
 	}
 	r.log.Info("server added to the cluster", slog.String("peer", name))
 	return nil
+}
+
+// promote gives a server its vote. raft sends the entry before it counts the new voter, and ignores an acknowledgement that arrives
+// in between. Only a later entry makes up for that, and an idle cluster writes none.
+func (r *Replica) promote(id raft.ServerID) raft.Future {
+	change := r.raft.AddVoter(id, raft.ServerAddress(id), 0, 0)
+	r.raft.Barrier(0)
+	return change
 }
 
 func (r *Replica) changeServers(ctx context.Context, call func() raft.Future) error {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -31,7 +32,9 @@ func (c *cluster) join(name string) *member {
 	disk, err := leader.r.ShowDisk(name)
 	must(c.t, err)
 	c.admit(name, disk.Generation)
-	must(c.t, leader.r.Add(c.t.Context(), name))
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	must(c.t, leader.r.Add(ctx, name))
 	return m
 }
 

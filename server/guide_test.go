@@ -24,7 +24,9 @@ var seeds = flag.Uint64("seeds", 1, "runs of TestS4_EveryRequestIsAppliedOnce, e
 // other servers acknowledges no heartbeat that arrives later.
 func TestS5_BeatsAreAcknowledgedByAMajorityOnly(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		const cut, every = 3 * time.Second, 10 * time.Millisecond
+		// Between two beats: at the same instant either could be first.
+		const every = 10 * time.Millisecond
+		const cut = 3*time.Second - every/2
 		old := w.Master()
 		r := w.login("n1", old)
 		r.attach(0)
@@ -37,7 +39,7 @@ func TestS5_BeatsAreAcknowledgedByAMajorityOnly(t *testing.T) {
 		})
 		r.beats(ctx, every, func(n uint64) { newest.Store(max(newest.Load(), n)) })
 		// A confirmation that was under way may acknowledge those that had arrived.
-		if sent := uint64(cut / every); atCut.Load() < 200 || newest.Load() > sent {
+		if sent := uint64(cut/every) + 1; atCut.Load() < 200 || newest.Load() > sent {
 			t.Errorf("beat %d was acknowledged, %d were at the cut, and %d sent", newest.Load(), atCut.Load(), sent)
 		}
 	})

@@ -126,8 +126,9 @@ func TestJob_RunWarnsOnATerminal(t *testing.T) {
 			f.Must(err)
 			t.Cleanup(func() { _ = output.Close() })
 		}
-		const script = `echo $$ >"$0/cgroup.procs" && exec gulm_tool run $1 -- echo held 2>"$2"`
-		f.start(name, []string{f.socket("n1")}, "sh", "-c", script, c.home, c.flag, path).reads(t, "held")
+		// Each has its own lock: the previous one may not be released yet, and a terminal would show the wait.
+		const script = `echo $$ >"$0/cgroup.procs" && exec gulm_tool run --lock "$3" $1 -- echo held 2>"$2"`
+		f.start(name, []string{f.socket("n1")}, "sh", "-c", script, c.home, c.flag, path, name).reads(t, "held")
 		text, _ := io.ReadAll(output) // a terminal ends with EIO
 		if got := string(text); c.want != strings.Contains(got, "job has no cgroup") || !c.want && got != "" {
 			t.Errorf("%s: standard error has %q", name, got)

@@ -44,6 +44,8 @@ type command struct {
 	// immortal: the caller wants nothing to happen when the context ends.
 	immortal bool
 	root     jobtree.Process
+	// rootUnknown: Start could not tell the node daemon about root.
+	rootUnknown bool
 	// spare keeps the end of the context from killing the job. It returns false if that is too late.
 	spare func() bool
 
@@ -162,20 +164,32 @@ func (c *command) started() {
 	if c.cgroup != nil {
 		_ = c.cgroup.Close()
 	}
-	pid := c.cmd.Process.Pid
-	c.tree.Started(pid)
+	c.tree.Started(c.cmd.Process.Pid)
 	c.root = c.tree.Root
 	if c.id != "" {
 		ctx, cancel := context.WithTimeout(c.Context, logoutMinimum)
 		defer cancel()
-		// Without this the daemon takes every process of the job for the command, which is safe.
-		_ = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
-			_, err := daemon.JobStarted(ctx, &gulmv1.JobStartedRequest{Job: c.id, Pid: uint32(pid)})
-			return err
-		})
+		c.rootUnknown = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error { return c.tellRoot(ctx, daemon) }) != nil
 	}
 	grace := c.cmd.WaitDelay
 	c.jobs.remember(c, func() { c.reap(grace) })
+}
+
+// tellRoot tells the node daemon which process is the command. Until then every process of the job keeps the lock and is killed
+// with it, daemons included.
+func (c *command) tellRoot(ctx context.Context, daemon gulmv1.LocalServiceClient) error {
+	_, err := daemon.JobStarted(ctx, &gulmv1.JobStartedRequest{Job: c.id, Pid: uint32(c.cmd.Process.Pid)})
+	return err
+}
+
+// askToEnd is jobs.ask for a call that ends the job, and so must tell its processes from daemons.
+func (c *command) askToEnd(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
+	return c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+		if c.rootUnknown && c.root.Alive() {
+			_ = c.tellRoot(ctx, daemon) // the job must end in any case
+		}
+		return call(daemon)
+	})
 }
 
 // cancel is the default of exec.Cmd.Cancel.
@@ -196,7 +210,7 @@ func (c *command) doom() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), killAnswer)
 		defer cancel()
 		// If the node daemon does not answer, this process still kills what it can.
-		_ = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+		_ = c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
 			_, err := daemon.DoomJob(ctx, &gulmv1.DoomJobRequest{Job: c.id})
 			return err
 		})
@@ -250,7 +264,7 @@ func (c *command) askKill(patience time.Duration) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), patience)
 	defer cancel()
-	err := c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+	err := c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
 		_, err := daemon.KillJob(ctx, &gulmv1.KillJobRequest{Job: c.id})
 		return err
 	})

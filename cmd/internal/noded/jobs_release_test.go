@@ -1,12 +1,64 @@
 package noded
 
 import (
+	"context"
+	"net"
+	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
 )
+
+// detachAndSleep starts a daemon. That can write while setsid, its parent, still ties it to the job.
+const detachAndSleep = daemonWriter + "; " + untilWritten + "; : >detached; exec sleep 1000"
+
+func (x *trial) isDetached() bool {
+	_, err := os.Stat(x.path("detached"))
+	return err == nil
+}
+
+// TestJob_CancelDuringStartSparesADaemon: the context ends before the node daemon has learned which process is the command.
+func TestJob_CancelDuringStartSparesADaemon(t *testing.T) {
+	proctest.Long(t)
+	f := newJobFarm(t)
+	x := f.newTrial("job", "")
+	defer x.stopWriter()
+
+	// Start connects twice: to add the job, and to name its process. The second connection hangs.
+	var untilHang atomic.Int32
+	cfg := client.Config{Socket: f.socketPath("n1")}
+	cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) {
+		if untilHang.Add(-1) == 0 {
+			<-ctx.Done()
+		}
+		return new(net.Dialer).DialContext(ctx, "unix", cfg.Socket)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- client.RunLocked(ctx, x.name, func(ctx context.Context) error {
+			cmd := client.Command(ctx, "sh", "-c", detachAndSleep)
+			cmd.Dir = x.dir
+			untilHang.Store(2)
+			return cmd.Run()
+		}, client.WithConfig(cfg))
+	}()
+
+	f.eventually("the writer to detach", x.isDetached)
+	f.eventually("the second connection", func() bool { return untilHang.Load() <= 0 })
+	cancel()
+	if err := <-ended; err == nil {
+		t.Error("the command was not killed")
+	}
+	x.queue()
+	x.wantNotKept()
+}
 
 // TestJob_OwnCancelLeavesNoDaemon: only its parent ties the writer to the job, and the caller's Cancel ends that parent.
 // What was a daemon before stays one.
@@ -17,8 +69,10 @@ func TestJob_OwnCancelLeavesNoDaemon(t *testing.T) {
 	x.launch("Command", child)
 	x.wantCancelled()
 
-	x = f.newTrial("daemon", "graceful")
-	x.launch("Command", daemonWriter+"; exec sleep 1000")
+	x = f.newTrial("daemon", "bystander graceful")
+	x.launch("Command", detachAndSleep)
+	x.launcher.reads(t, "bystander") // Start has returned
+	f.eventually("the writer to detach", x.isDetached)
 	x.queue()
 	x.launcher.Signal(syscall.SIGINT)
 	x.launcher.reads(t, "ended")

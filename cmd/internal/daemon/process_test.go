@@ -86,9 +86,7 @@ func TestFence(t *testing.T) {
 	f := newFarm(t, localcluster.Config{})
 	master := f.StartServers()
 	f.FailNode(master, "fs01")
-	if !strings.Contains(f.Procs[master].Log.String(), "agent=fence_record") {
-		t.Error("the log does not say that the agent ran")
-	}
+	f.WaitLog(f.Procs[master], "agent=fence_record action=off")
 	f.WaitLog(f.Procs[master], `fence_record of fence device \"switch\" does not describe itself`) // checked at the start
 }
 

@@ -66,6 +66,9 @@ func TestSealedFiles(t *testing.T) {
 		return ""
 	})
 
+	for _, name := range f.Servers { // a running server may rename a file that the walk has listed
+		f.Kill(name)
+	}
 	err := filepath.WalkDir(f.Dir, func(path string, entry os.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -35,14 +36,24 @@ func TestRead_limit(t *testing.T) {
 	}
 }
 
-func TestRead_pipe(t *testing.T) {
+// newFIFO forgets the pipes of earlier tests: within one clock tick a new FIFO can get both the inode and the time of a removed one.
+func newFIFO(t *testing.T) string {
+	t.Helper()
+	drained = pipes{}
 	path := filepath.Join(t.TempDir(), "fifo")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := read(path, Line, 50*time.Millisecond); err == nil || !strings.Contains(err.Error(), "nothing writes") {
-		t.Errorf("without a writer: %v", err)
-	}
+	return path
+}
+
+func TestRead_pipe(t *testing.T) {
+	path := newFIFO(t)
+	synctest.Test(t, func(t *testing.T) { // a short real deadline could pass before the read begins
+		if _, err := Read(path, Line); err == nil || !strings.Contains(err.Error(), "nothing writes") {
+			t.Errorf("without a writer: %v", err)
+		}
+	})
 
 	writer, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -89,10 +100,7 @@ func TestRead_pipeAgain(t *testing.T) {
 }
 
 func TestRead_lateWriter(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "fifo")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := newFIFO(t)
 	expect := func(want string) {
 		t.Helper()
 		if data, err := Read(path, Line); err != nil || string(data) != want {

@@ -20,21 +20,27 @@ import (
 
 // fakeSystemd is what the node daemon sees of it: a command and a socket for notifications.
 type fakeSystemd struct {
-	t    *testing.T
-	dir  string
-	conn *net.UnixConn
+	t      *testing.T
+	dir    string
+	states chan string
 }
 
 func newSystemd(t *testing.T) *fakeSystemd {
 	t.Helper()
-	s := &fakeSystemd{t: t, dir: t.TempDir()}
+	s := &fakeSystemd{t: t, dir: t.TempDir(), states: make(chan string, 4096)}
 	s.write("systemctl", "#!/bin/sh\necho \"$*\" >> "+s.dir+"/calls\ncat "+s.dir+"/$1 2> /dev/null\n")
 	s.write("is-system-running", "degraded\n")
-	var err error
-	if s.conn, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(s.dir, "notify"), Net: "unixgram"}); err != nil {
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(s.dir, "notify"), Net: "unixgram"})
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = s.conn.Close() })
+	t.Cleanup(func() { _ = conn.Close() })
+	go func() { // the kernel may queue only five seconds of notifications, and then blocks the daemon
+		b := make([]byte, 4096)
+		for n, err := conn.Read(b); err == nil; n, err = conn.Read(b) {
+			s.states <- string(b[:n])
+		}
+	}()
 	return s
 }
 
@@ -60,16 +66,14 @@ func (s *fakeSystemd) calls() string {
 // awaits returns when the daemon has sent a notification that begins with state.
 func (s *fakeSystemd) awaits(state string) {
 	s.t.Helper()
-	if err := s.conn.SetReadDeadline(time.Now().Add(proctest.Deadline)); err != nil {
-		s.t.Fatal(err)
-	}
-	for b := make([]byte, 4096); ; {
-		n, err := s.conn.Read(b)
-		if err != nil {
-			s.t.Fatalf("no notification %s: %v", state, err)
-		}
-		if strings.HasPrefix(string(b[:n]), state) {
-			return
+	for timeout := time.After(proctest.Deadline); ; {
+		select {
+		case got := <-s.states:
+			if strings.HasPrefix(got, state) {
+				return
+			}
+		case <-timeout:
+			s.t.Fatalf("no notification %s within %v", state, proctest.Deadline)
 		}
 	}
 }
@@ -122,6 +126,10 @@ func TestStop_refusedWhileNeeded(t *testing.T) {
 	noded = f.startUnit(s, "n1")
 	a.End(syscall.SIGKILL)
 	f.eventually("end of the program", func() bool { return strings.Contains(noded.Log.String(), "program has ended") })
+	f.eventually("the daemon to forget the program", func() bool { // it logs the end first
+		records, err := os.ReadDir(filepath.Join(f.runDir("n1"), recordDir))
+		return err == nil && len(records) == 0
+	})
 	noded.Signal(syscall.SIGTERM)
 	<-noded.Exited
 	if !strings.Contains(noded.Log.String(), "node logged out") {
@@ -206,8 +214,10 @@ func TestKillPrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &record{LoginID: "01", PID: found.pid, UID: found.uid, Started: found.started, Name: "sleep"}
+	p.mu.Lock() // guardLeases is running
 	p.byID[r.LoginID] = r
 	p.watch(r)
+	p.mu.Unlock()
 	d := &nodeDaemon{programs: p, log: p.log, stop: stopForShutdown}
 	if err := d.killPrograms(); err != nil {
 		t.Error(err)

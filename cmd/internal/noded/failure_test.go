@@ -33,6 +33,7 @@ func TestDaemon_KilledIsReplacedUnnoticed(t *testing.T) {
 		f.procs["n1"].End(syscall.SIGKILL)
 		time.Sleep(200 * time.Millisecond)
 		f.startNode("n1")
+		f.awaitNode("n1")
 		b.silent(t, time.Second)
 		a.say(t, "valid")
 		if line, _ := a.reads(t, "valid"); line != "valid <nil> safe" {

@@ -16,6 +16,7 @@ func TestNoDaemon_NextProcessLogsOutTheFormer(t *testing.T) {
 		a.reads(t, "held")
 		b := f.loner("b", "n1")
 		b.reads(t, "in")
+		f.eventually("b to queue before c", func() bool { s, _ := f.Status("lk1"); return s.GetWaiters() == 1 })
 		b.silent(t, 500*time.Millisecond) // a runs
 		a.End(syscall.SIGKILL)
 		c := f.loner("c", "n1")

@@ -53,10 +53,18 @@ func TestRun_shortWait(t *testing.T) {
 	}
 }
 
+// writeExecutable keeps parallel tests from forking meanwhile. Their child would have the file open for writing until its own exec,
+// and executing the file would fail with ETXTBSY.
+func writeExecutable(path, content string) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, []byte(content), 0o700)
+}
+
 func TestRun_edges(t *testing.T) {
 	f := newFarm(t, 1, "n1")
 	script := filepath.Join(t.TempDir(), "script")
-	f.Must(os.WriteFile(script, []byte(`[ "$1" = "a b" ] && exit 7`), 0o700))
+	f.Must(writeExecutable(script, `[ "$1" = "a b" ] && exit 7`))
 	for _, c := range []struct {
 		args   []string
 		status int

@@ -100,7 +100,7 @@ func TestMinHold_notForACommandThatDidNotStart(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
 	for content, want := range map[string]int{"#!/no/such/interpreter\n": runcmd.ExitNotFound, "\x7fELF\x00\x00": runcmd.ExitCannotRun} {
 		path := filepath.Join(t.TempDir(), "broken")
-		f.Must(os.WriteFile(path, []byte(content), 0o700))
+		f.Must(writeExecutable(path, content))
 		p := f.start("run", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "job", "--min-hold", "1h", path)
 		if status := p.ends(t); status != want {
 			t.Errorf("%q: exit status %d, want %d:\n%s", content, status, want, p.Log)

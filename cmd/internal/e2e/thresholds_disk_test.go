@@ -101,9 +101,12 @@ func crossLogSize(t *testing.T) {
 			}
 		}
 	}
-	if kept := snapshotIndexes(master); len(kept) != snapshotsKept {
-		t.Errorf("snapshots at %v, want %d", kept, snapshotsKept)
-	}
+	c.wait("the removal of older snapshots", func(context.Context) error { // a new one is finished before the oldest goes
+		if kept := snapshotIndexes(master); len(kept) != snapshotsKept {
+			return fmt.Errorf("snapshots at %v, want %d", kept, snapshotsKept)
+		}
+		return nil
+	})
 
 	held = append(held, c.lockMany(ls, "meanwhile", 100)...)
 	c.appendEntries(replica.DefaultMaxLog/(kib<<10)+1-written, kib)

@@ -10,11 +10,9 @@
 package jobtree
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -112,8 +110,8 @@ func (j *Job) isAlone() bool { return j.Only && j.Root != Process{} }
 // members are the living processes of a job, by PID.
 type members map[int]stat
 
-// survey returns the members. With scan it also searches /proc for those of a job without a cgroup. complete is false if the
-// cgroup has a process that could not be examined: that one may have left a child.
+// survey returns the members. With scan it also searches /proc for those of a job without a cgroup. complete is false if a
+// process could not be examined: it may be a member, or have left a child.
 func (j *Job) survey(scan bool) (m members, complete bool) {
 	m, complete = members{}, true
 	seeds := []Process{j.Root}
@@ -141,7 +139,7 @@ func (j *Job) survey(scan bool) (m members, complete bool) {
 		complete = complete && len(inside) > 0
 		maps.Copy(m, inside)
 	} else if c == "" && scan {
-		j.addMarked(m)
+		complete = j.addMarked(m)
 	}
 	j.addDescendants(m)
 
@@ -154,11 +152,11 @@ func (j *Job) survey(scan bool) (m members, complete bool) {
 	return m, complete
 }
 
-// addMarked adds the processes that have the job's ID in their environment.
-func (j *Job) addMarked(m members) {
+// addMarked adds the processes that have the job's ID in their environment. It returns false if it could not tell for some.
+func (j *Job) addMarked(m members) (complete bool) {
 	seen, since := map[int]bool{}, max(j.Owner.Started, j.Root.Started)
 	for round, again := 0, true; again && round < rounds; round++ { // a process may fork and exit during a round
-		again = false
+		again, complete = false, true
 		all, _ := listNumbers("/proc")
 		for _, pid := range all {
 			if seen[pid] {
@@ -169,13 +167,16 @@ func (j *Job) addMarked(m members) {
 			if !ok || s.exited || s.Started < since {
 				continue
 			}
-			env, err := os.ReadFile(procPath(pid, "environ"))
-			seen[pid] = err != nil || len(env) > 0 // it is empty for a moment during exec
-			if bytes.Contains(env, []byte(j.ID)) && mayKill(j.UID, pid) {
+			switch marked, known := s.hasInEnvironment(j.ID); {
+			case known && !marked, !mayKill(j.UID, pid):
+			case marked:
 				m[pid] = s
+			default:
+				seen[pid], complete = false, false
 			}
 		}
 	}
+	return complete
 }
 
 // addDescendants finds members that have no mark, or have left the cgroup, while their parent lives.

@@ -273,3 +273,22 @@ func TestBecome_EarlierChildrenAreNoMembers(t *testing.T) {
 		t.Errorf("keepers: %v, want the shell and %v", got, after)
 	}
 }
+
+// TestKeepers_OrphanDuringExec: only its environment identifies it, and that cannot be read while a binary is loaded.
+func TestKeepers_OrphanDuringExec(t *testing.T) {
+	self, err := Self()
+	must(t, err)
+	j := New(self, os.Geteuid())
+	const again = `exec sh -c "$0" "$0"`
+	cmd := exec.Command("sh", "-c", again, again)
+	cmd.Env = j.Mark(cmd.Environ())
+	orphan := proctest.Start(t, cmd)
+	for i := range 200 {
+		unaware := *j
+		if _, done := unaware.Keepers(); done {
+			t.Fatalf("look %d finds the job done", i)
+		}
+	}
+	orphan.End(syscall.SIGKILL)
+	must(t, j.Kill()) // returns when it is done
+}

@@ -32,6 +32,10 @@ type stat struct {
 	parent, session int
 	// exited: all its threads have exited, and it only waits to be reaped.
 	exited bool
+	// loading: exec has replaced its memory, and has not filled it yet.
+	loading bool
+	// stack is the address of its stack, which each exec draws at random.
+	stack string
 }
 
 func procPath(pid int, file string) string { return "/proc/" + strconv.Itoa(pid) + "/" + file }
@@ -45,8 +49,9 @@ func readStat(pid int) (stat, bool) {
 	}
 	const first = 3 // the number in proc(5) of the field after the name
 	const state, parent, session, threads, started = 0, 4 - first, 6 - first, 20 - first, 22 - first
+	const size, code, stack = 23 - first, 26 - first, 28 - first
 	f := strings.Fields(string(text[end+1:]))
-	if len(f) <= started {
+	if len(f) <= stack {
 		return stat{}, false
 	}
 	s := stat{Named: Named{Process{PID: pid}, string(text[begin+1 : end])}}
@@ -54,7 +59,19 @@ func readStat(pid int) (stat, bool) {
 	s.session, _ = strconv.Atoi(f[session])
 	s.Started, _ = strconv.ParseUint(f[started], 10, 64)
 	s.exited = f[state] == "X" || f[state] == "Z" && (f[threads] == "1" || f[threads] == "0")
+	s.loading, s.stack = f[size] != "0" && f[code] == "0", f[stack]
 	return s, true
+}
+
+// hasInEnvironment reports whether the environment of a process contains a text. known is false if an exec may have hidden that:
+// the environment then reads as empty or cut short.
+func (s stat) hasInEnvironment(text string) (has, known bool) {
+	env, err := os.ReadFile(procPath(s.PID, "environ"))
+	if has = bytes.Contains(env, []byte(text)); has || errors.Is(err, fs.ErrPermission) {
+		return has, true
+	}
+	after, alive := s.stat()
+	return false, !alive || !s.loading && after.stack == s.stack
 }
 
 // Self returns the calling process. It fails without a /proc of the caller's PID namespace.

@@ -42,8 +42,10 @@ type socket struct {
 // listen creates the socket. The folder is locked, so an old one belongs to no living process.
 func (s *socket) listen(dir string, log *slog.Logger) (net.Listener, error) {
 	path := filepath.Join(dir, s.name)
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	for _, old := range []string{path, path + newSuffix} {
+		if err := os.Remove(old); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
 	}
 	// Under another name first, so that no program connects before the rights are set.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path + newSuffix, Net: "unix"})

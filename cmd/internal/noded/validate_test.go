@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -169,6 +170,22 @@ func TestSocket_modes(t *testing.T) {
 			}
 			_ = l.Close()
 		}
+	}
+}
+
+// TestSocket_leftByAKilledDaemon, before or after it was renamed.
+func TestSocket_leftByAKilledDaemon(t *testing.T) {
+	dir := t.TempDir()
+	s := socket{name: nodeSocket, mode: 0o600}
+	for _, left := range []string{nodeSocket, nodeSocket + newSuffix} {
+		if err := syscall.Mknod(filepath.Join(dir, left), syscall.S_IFSOCK|0o600, 0); err != nil {
+			t.Fatal(err)
+		}
+		l, err := s.listen(dir, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatalf("beside %s: %v", left, err)
+		}
+		_ = l.Close()
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
@@ -153,6 +154,7 @@ gulm_tool status --check`)
 }
 
 func TestDev_Signals(t *testing.T) {
+	const lateCtrlC = "Ctrl-C that gulm_tool notices late"
 	const counts = `n=0; trap 'n=$((n+1))' INT TERM; echo waiting; while [ $n = 0 ]; do sleep 0.05 || :; done; sleep 1 || sleep 1; exit $((40+n))`
 	for name, c := range map[string]struct {
 		signal syscall.Signal
@@ -160,6 +162,7 @@ func TestDev_Signals(t *testing.T) {
 		status int
 	}{
 		"Ctrl-C":        {syscall.SIGINT, true, 41},
+		lateCtrlC:       {syscall.SIGINT, true, 41},
 		"SIGINT":        {syscall.SIGINT, false, 41},
 		"SIGTERM":       {syscall.SIGTERM, false, 41},
 		"SIGKILL":       {syscall.SIGKILL, false, -1},
@@ -176,6 +179,11 @@ func TestDev_Signals(t *testing.T) {
 			pid := p.Process.Pid
 			if c.group {
 				pid = -pid
+			}
+			if name == lateCtrlC {
+				p.Signal(syscall.SIGSTOP)
+				time.Sleep(100 * time.Millisecond) // a pending SIGINT would be delivered first
+				time.AfterFunc(400*time.Millisecond, func() { _ = p.Process.Signal(syscall.SIGCONT) })
 			}
 			if err := syscall.Kill(pid, c.signal); err != nil {
 				t.Fatal(err)

@@ -30,7 +30,7 @@ const (
 	killedBy = 128
 	// termGrace is how long the command may take to exit after SIGTERM or SIGHUP. After SIGINT it may continue, as a REPL does.
 	termGrace = 10 * time.Second
-	// echoWindow is how far apart gulm_tool and the guard may notice one signal to their process group.
+	// echoWindow is how much later than gulm_tool the guard may notice a signal to their process group.
 	echoWindow = 200 * time.Millisecond
 	sweepPause = 5 * time.Millisecond
 	// sweepLimit ends the wait for processes that cannot be killed, such as those of sudo.
@@ -137,7 +137,7 @@ func follow(pid int, passed <-chan syscall.Signal, direct, children <-chan os.Si
 	// The terminal sends SIGINT and SIGQUIT to the whole group, and many commands take a second one as "abort".
 	// So such a signal is held back, and dropped if the guard gets it too.
 	var held syscall.Signal
-	var heldAt, directAt time.Time
+	echoes := 0 // signals to the group that gulm_tool has yet to pass
 	var release, deadline <-chan time.Time
 	for {
 		select {
@@ -145,19 +145,25 @@ func follow(pid int, passed <-chan syscall.Signal, direct, children <-chan os.Si
 			switch {
 			case !alive:
 				return killedBy + int(syscall.SIGKILL)
-			case s == syscall.SIGINT, s == syscall.SIGQUIT:
-				held, heldAt, release = s, time.Now(), time.After(echoWindow)
+			case isFromKeyboard(s) && echoes > 0:
+				echoes--
+				continue
+			case isFromKeyboard(s):
+				held, release = s, time.After(echoWindow)
 				continue
 			case deadline == nil:
 				deadline = time.After(termGrace)
 			}
 			_ = syscall.Kill(pid, s) // it is not reaped yet
-		case <-direct:
-			directAt = time.Now()
-		case <-release:
-			if heldAt.Sub(directAt) > echoWindow {
-				_ = syscall.Kill(pid, held)
+		case s := <-direct:
+			if release != nil && s == held {
+				release = nil
+			} else if isFromKeyboard(s) {
+				echoes++
 			}
+		case <-release:
+			release = nil
+			_ = syscall.Kill(pid, held)
 		case <-deadline:
 			return killedBy + int(syscall.SIGKILL)
 		case <-children:
@@ -167,6 +173,8 @@ func follow(pid int, passed <-chan syscall.Signal, direct, children <-chan os.Si
 		}
 	}
 }
+
+func isFromKeyboard(s os.Signal) bool { return s == syscall.SIGINT || s == syscall.SIGQUIT }
 
 // reap collects all children that have exited, and returns the status of pid if it is among them.
 func reap(pid int) (status syscall.WaitStatus, ok bool) {

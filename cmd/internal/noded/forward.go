@@ -246,7 +246,7 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 		return &gulmv1.LogoutReply{}, nil
 	}
 	first := f.programs.beginLogout(r) // the program may give up, and exit, before the servers answer
-	if err := f.logout(context.WithoutCancel(ctx), r, false); err != nil {
+	if err := f.logout(f.programs.ctx, r, false); err != nil {
 		if first {
 			f.programs.finishLogout(r)
 		}

@@ -53,3 +53,19 @@ func TestLogout_WithoutServersReleasesKeptLocks(t *testing.T) {
 		})
 	}
 }
+
+// TestLogout_EndsWithTheDaemon: synctest fails if the daemon leaves a call behind that waits for a master.
+func TestLogout_EndsWithTheDaemon(t *testing.T) {
+	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+		j := g.hold(client.ReleaseLocks)
+		defer j.exit()
+		g.cluster.KillServer("lk1")
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(g.t.Context(), time.Second)
+		defer cancel()
+		if j.node.Logout(ctx) == nil {
+			g.t.Error("logged out without a lock server")
+		}
+		time.Sleep(masterPeriod / 2) // between two looks for the master
+	})
+}

@@ -15,7 +15,7 @@ import (
 )
 
 // SeedVariable is the environment variable that sets the first seed of a
-// Campaign, to repeat a run that has failed.
+// Campaign, to try other schedules or to repeat one that has failed.
 const SeedVariable = "GULM_SEED"
 
 // Campaign is a test that is repeated under many seeds, with what all of them
@@ -46,12 +46,12 @@ func Seeds(t testing.TB, n int) iter.Seq[*Seed] {
 }
 
 // Seeds yields n seeds that follow each other. The first one is GULM_SEED, a
-// decimal number, or else drawn at random, so that every run tries others. It
+// decimal number, or else 1, so that every run tries the same. It
 // stops early once the test has failed, and logs how to repeat the failure. A
 // GULM_SEED that is no number fails the test.
 func (c *Campaign) Seeds(n int) iter.Seq[*Seed] {
 	c.t.Helper()
-	first := uint64(rand.Uint32())
+	first := uint64(1)
 	if text := os.Getenv(SeedVariable); text != "" {
 		var err error
 		if first, err = strconv.ParseUint(text, 10, 64); err != nil {

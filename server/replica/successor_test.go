@@ -53,11 +53,9 @@ func TestTransfer_awaitsReplay(t *testing.T) {
 			entries = 2000
 			slow    = 2 * time.Millisecond
 		)
-		var c *cluster
-		c = newCluster(t, 3, func(cfg *Config) {
-			name := cfg.Server
-			cfg.Digest = func() (uint64, uint64) { return c.members[name].tape.digest() }
-		})
+		c := &cluster{t: t, wire: newWire(), members: map[string]*member{}}
+		c.tune = func(cfg *Config) { cfg.Digest = c.members[cfg.Server].tape.digest }
+		c.found(3)
 		defer c.close()
 		first := c.leader()
 		for range entries {

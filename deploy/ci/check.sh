@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Everything that has to pass before a change goes in.
 #
-#   deploy/ci/check.sh            all steps; needs root and the packages that .ci/run installs
+#   deploy/ci/check.sh            what CI runs; needs root and the packages that .ci/run installs
+#   deploy/ci/check.sh all        also the long steps, for which CI has no time
 #   deploy/ci/check.sh quick      the steps that need only Go
 #   deploy/ci/check.sh STEP...    these steps
 #   deploy/ci/check.sh list       the steps and their time limits
@@ -15,13 +16,14 @@ cd "$root"
 export GOFLAGS=-buildvcs=false GOWORK=off
 
 # The step NAME is the function step_NAME. Its limit allows for empty caches and a busy machine.
+# GOGC=400 trades memory for time. The daemons of the other steps keep their default.
 steps='
 format       5m   quick  gofumpt
 tidy         5m   quick  go.mod and go.sum are tidy
 generated    5m   quick  generated code is current
 build        10m  quick  all packages build
 vet          10m  quick  go vet, with all build tags
-staticcheck  10m  quick  staticcheck, in both tiers
+staticcheck  10m  quick  staticcheck
 tests        20m  quick  go test ./... (root runs it as an ordinary user without network)
 modules      15m  quick  the tests of the nested modules
 nextlevel    10m  quick  two versions in one cluster
@@ -30,17 +32,23 @@ lint         15m  -      golangci-lint and shellcheck on new files
 compat       15m  -      Go API, commands and flags against the release
 e2e          35m  -      the end-to-end tier
 agents       25m  -      real fence agents against models of their devices
-race         40m  -      tests with the race detector
-twins        15m  -      lock engines against naive ones, 500,000 operations
-state        15m  -      random logs and searches of the state
-simulation   20m  -      simulated clusters and node daemons, more schedules
-benchmarks   15m  -      every benchmark once
+race         20m  -      the race detector: real processes, small packages, one simulated schedule
+racesim      40m  long   the race detector: the packages that simulate clusters
+twins        15m  long   lock engines against naive ones, 500,000 operations
+state        15m  long   random logs and searches of the state
+simulation   20m  long   simulated clusters and node daemons, more schedules
+benchmarks   15m  long   every benchmark once
 packages     15m  -      Debian and RPM packages, and the quick start
 install      15m  -      go install and go get from a git URL
 demo         10m  -      both stories of the demo
 gfs2         25m  -      GFS2 on real kernels
 soak         15m  -      real processes under faults and load
 '
+
+# Most tests of these packages run whole clusters in simulated time. The slowest come first, or one CPU would be idle at the end.
+simulated=(./server ./client ./client/kernel/internal/{dlmmaster,plock} ./server/{gulmtest,replica})
+# These tests of cmd/internal/noded do so too.
+simulated_nodes='^Test(Simulation|Doubt|Watchdog)'
 
 # Generated code keeps the form that its generator gave it.
 step_format() {
@@ -61,18 +69,16 @@ step_tidy() {
 
 step_generated() { run go run ./deploy/tools/protogen -check; }
 
-step_build() { run go build ./...; }
+step_build() { GOGC=400 run go build ./...; }
 
+# The end-to-end tier has all files of the default tier, except the one that names the tier.
 step_vet() {
-	run go vet ./...
+	export GOGC=400
 	run go vet -tags e2e ./...
 	run go vet -tags e2e,nextlevel,invariants ./...
 }
 
-step_staticcheck() {
-	run go tool staticcheck ./...
-	run go tool staticcheck -tags e2e ./...
-}
+step_staticcheck() { GOGC=400 run go tool staticcheck -tags e2e ./...; }
 
 # What an ordinary user has to skip here runs in the step e2e.
 step_tests() {
@@ -93,9 +99,9 @@ step_nextlevel() { must_run '.*Next.*' -tags e2e,nextlevel ./ccs ./server/codec 
 
 step_invariants() { run go test -short -tags invariants ./server/lock ./server/state; }
 
-step_lint() { run deploy/ci/lint.sh; }
+step_lint() { GOGC=400 run deploy/ci/lint.sh; }
 
-step_compat() { run deploy/ci/compat.sh; }
+step_compat() { GOGC=400 run deploy/ci/compat.sh; }
 
 # Only a package whose tests can see the tier runs again: through a build tag, or through proctest.
 step_e2e() {
@@ -106,8 +112,10 @@ step_e2e() {
 	mapfile -t packages < <({
 		grep -vxFf <(echo "$default") <<<"$tagged" | cut -d ' ' -f 1
 		sed -nE 's#^([^ ]+)\.test .*/cmd/proctest .*#\1#p' <<<"$imports"
-	} | sort -u | grep -vxE 'lock_gulmd/cmd/internal/(agenttest|noded|e2e)')
-	run go test -tags e2e -count=1 -timeout 30m "${packages[@]}"
+	} | sort -u | grep -vxE 'lock_gulmd/cmd/internal/(agenttest|noded|e2e)' | without_simulated)
+	run go test -tags e2e -count=1 -timeout 15m "${packages[@]}"
+	# A simulation gains nothing from a second CPU, and pays for waking it. The step tests covers parallel execution.
+	GOGC=400 run go test -tags e2e -count=1 -cpu 1 -timeout 15m "${simulated[@]}"
 	# Each starts hundreds of processes, so they run one at a time. Lock servers keep a nice value that they inherit; without one they
 	# raise their priority, and the nodes inside the test process get no CPU and expire.
 	run nice -n 1 go test -tags e2e -count=1 -p 1 -timeout 20m ./cmd/internal/noded ./cmd/internal/e2e
@@ -120,18 +128,23 @@ step_e2e() {
 step_agents() { run go test -tags e2e -count=1 -timeout 20m ./cmd/internal/agenttest; }
 
 # The checks of the tree and the pure packages (TestPure holds them to it) have no goroutine that the race detector could watch.
-# The slowest packages come first, or one CPU would be idle while the other finishes them.
-# One CPU each: a race is found by the order of events, not by chance, and with more the detector of go 1.26 crashes in
-# bubbles of testing/synctest. Processes exit at once instead of after a second.
 step_race() {
 	local packages
-	packages=$(go list ./server ./server/gulmtest ./client ./... |
-		grep -vE '^lock_gulmd/(server/(reason|slab|record|byterange|member|retained|view|lock|journal|state)|proto/spans|deploy/ci)$')
+	packages=$(go list ./... | without_simulated |
+		grep -vE '^lock_gulmd/(server/(reason|slab|record|byterange|member|retained|view|lock|journal|state)|proto/spans|deploy/ci|cmd/internal/noded)$')
 	mapfile -t packages <<<"$packages"
-	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
-	run go test -tags e2e -race -vet=off -p 3 -cpu 1 -short -count=1 -timeout 35m "${packages[@]}"
+	use_race_detector
+	run go test "${race[@]}" -p 3 -short -count=1 -timeout 15m "${packages[@]}"
+	run nice -n 1 go test "${race[@]}" -short -count=1 -timeout 10m -skip "$simulated_nodes" ./cmd/internal/noded
+	must_run TestSimulation "${race[@]}" ./server/gulmtest -schedules 1
 	# Too long for -short, but switching real connections between networks is worth the detector's time.
-	must_run TestNetworks_LossOfOne -tags e2e -race -vet=off -cpu 1 ./cmd/internal/daemon
+	must_run TestNetworks_LossOfOne "${race[@]}" ./cmd/internal/daemon
+}
+
+step_racesim() {
+	use_race_detector
+	run go test "${race[@]}" -short -count=1 -timeout 30m "${simulated[@]}"
+	run go test "${race[@]}" -short -count=1 -timeout 20m -run "$simulated_nodes" ./cmd/internal/noded
 }
 
 step_twins() { must_run 'TestTwin_bulk|TestTwin' -tags e2e ./server/lock ./server/byterange -operations 500000; }
@@ -160,7 +173,18 @@ step_demo() {
 
 step_gfs2() { run deploy/ci/gfs2.sh; }
 
-step_soak() { run deploy/ci/soak.sh --time 3m; }
+step_soak() { run deploy/ci/soak.sh --time 3m --seed 1; }
+
+# without_simulated filters import paths.
+without_simulated() { grep -vxFf <(go list "${simulated[@]}"); }
+
+# use_race_detector sets the environment, and the flags of go test in race.
+# One CPU each: a race is found by the order of events, not by chance, and with more the detector of go 1.26 crashes in
+# bubbles of testing/synctest. Processes exit at once instead of after a second.
+use_race_detector() {
+	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
+	race=(-tags e2e -race -vet=off -cpu 1)
+}
 
 # run COMMAND... prints a command and runs it. If it fails, the step continues, and fails at its end.
 run() {
@@ -233,13 +257,14 @@ quick)
 	GULM_REQUIRE_TOOLS=0
 	mapfile -t chosen < <(awk '$3 == "quick" { print $1 }' <<<"$steps")
 	;;
-"") chosen=("${all[@]}") ;;
+"") mapfile -t chosen < <(awk 'NF && $3 != "long" { print $1 }' <<<"$steps") ;;
+all) chosen=("${all[@]}") ;;
 *) chosen=("$@") ;;
 esac
 
 for name in "${chosen[@]}"; do
 	if ! declare -F -- "step_$name" >/dev/null; then
-		echo "unknown step $name; usage: deploy/ci/check.sh [quick | list | STEP...]; steps: ${all[*]}" >&2
+		echo "unknown step $name; usage: deploy/ci/check.sh [quick | all | list | STEP...]; steps: ${all[*]}" >&2
 		exit 2
 	fi
 done

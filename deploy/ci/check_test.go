@@ -33,7 +33,7 @@ func TestCheck_Steps(t *testing.T) {
 		{"a named test is skipped", twin + bulk + "echo '--- SKIP: TestTwin (0s)'", "twins", false, "a test was skipped"},
 		{"a package has none", twin + bulk + "echo 'ok a [no tests to run]'", "twins", false, "none of these tests"},
 		{"go test fails afterwards", twin + bulk + "exit 1", "twins", false, "FAILED: twins"},
-		{"the first command of a step fails", `test "$*" != "vet ./..."`, "vet", false, "FAILED: vet"},
+		{"the first command of a step fails", `test "$*" != "vet -tags e2e ./..."`, "vet", false, "FAILED: vet"},
 		{"a step after a failure", `test "$1" != build`, "build vet", false, "--- ok: vet"},
 		{"a step leaves a file", "touch left", "build", false, "the step changed the tree"},
 		{"tools are required", "echo required=$GULM_REQUIRE_TOOLS", "build", true, "required=1"},
@@ -47,6 +47,16 @@ func TestCheck_Steps(t *testing.T) {
 				t.Errorf("want success = %v and %q, got %v:\n%s", test.pass, test.want, err, out)
 			}
 		})
+	}
+}
+
+func TestCheck_LongStepsRunOnRequest(t *testing.T) {
+	_, check := newCheck(t)
+	for args, wantLong := range map[string]bool{"": false, "all": true} {
+		out, _ := check("", strings.Fields(args)...) // it fails, since the repository lacks the other scripts
+		if !strings.Contains(out, "=== soak:") || strings.Contains(out, "=== twins:") != wantLong {
+			t.Errorf("check.sh %s:\n%s", args, out)
+		}
 	}
 }
 

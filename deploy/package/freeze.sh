@@ -4,7 +4,7 @@
 #   deploy/package/freeze.sh COMMIT        such as v0.2.0
 #
 # From then on no command, field or setting of COMMIT may change, and each change is tested with an upgrade from it.
-# COMMIT has to be one that stays: on main, and passed by deploy/ci/check.sh. A released level is final: a commit that changes
+# COMMIT has to be one that stays: on main, and passed by deploy/ci/check.sh all. A released level is final: a commit that changes
 # one, removes part of the protocol, or does not descend from the recorded release is rejected.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

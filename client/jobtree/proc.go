@@ -67,12 +67,21 @@ func readStat(pid int) (stat, bool) {
 // the environment then reads as empty or cut short.
 func (s stat) hasInEnvironment(text string) (has, known bool) {
 	env, err := os.ReadFile(procPath(s.PID, "environ"))
+	if len(env) == 0 { // without address space randomisation, nothing else shows an exec between open and read
+		env, err = os.ReadFile(procPath(s.PID, "environ"))
+	}
 	if has = bytes.Contains(env, []byte(text)); has || errors.Is(err, fs.ErrPermission) {
 		return has, true
 	}
 	after, alive := s.stat()
-	return false, !alive || !s.loading && after.stack == s.stack
+	return false, !alive || !showsAddresses() || !s.loading && after.stack == s.stack
 }
+
+// showsAddresses is false under gVisor, where every process seems to be loading.
+var showsAddresses = sync.OnceValue(func() bool {
+	self, _ := readStat(os.Getpid())
+	return !self.loading
+})
 
 // Self returns the calling process. It fails without a /proc of the caller's PID namespace.
 func Self() (Process, error) {

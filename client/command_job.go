@@ -185,7 +185,8 @@ func (c *command) tellRoot(ctx context.Context, daemon gulmv1.LocalServiceClient
 // askToEnd is jobs.ask for a call that ends the job, and so must tell its processes from daemons.
 func (c *command) askToEnd(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
 	return c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
-		if c.rootUnknown && c.root.Alive() {
+		// The node daemon takes the command's present session for the job's, and would spare workers in an earlier one.
+		if c.rootUnknown && c.tree.RootInSession() {
 			_ = c.tellRoot(ctx, daemon) // the job must end in any case
 		}
 		return call(daemon)

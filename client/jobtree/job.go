@@ -105,6 +105,12 @@ func (j *Job) setRoot(s stat) {
 	}
 }
 
+// RootInSession reports whether the command is alive, and still in the session in which it has started.
+func (j *Job) RootInSession() bool {
+	s, alive := j.Root.stat()
+	return alive && s.session == j.Session
+}
+
 func (j *Job) isAlone() bool { return j.Only && j.Root != Process{} }
 
 // members are the living processes of a job, by PID.

@@ -137,7 +137,7 @@ func follow(pid int, passed <-chan syscall.Signal, direct, children <-chan os.Si
 	// The terminal sends SIGINT and SIGQUIT to the whole group, and many commands take a second one as "abort".
 	// So such a signal is held back, and dropped if the guard gets it too.
 	var held syscall.Signal
-	echoes := 0 // signals to the group that gulm_tool has yet to pass
+	var echo os.Signal // to the group, and not yet passed; no count, since the kernel merges pending signals
 	var release, deadline <-chan time.Time
 	for {
 		select {
@@ -145,8 +145,8 @@ func follow(pid int, passed <-chan syscall.Signal, direct, children <-chan os.Si
 			switch {
 			case !alive:
 				return killedBy + int(syscall.SIGKILL)
-			case isFromKeyboard(s) && echoes > 0:
-				echoes--
+			case s == echo:
+				echo = nil
 				continue
 			case isFromKeyboard(s):
 				held, release = s, time.After(echoWindow)
@@ -159,7 +159,7 @@ func follow(pid int, passed <-chan syscall.Signal, direct, children <-chan os.Si
 			if release != nil && s == held {
 				release = nil
 			} else if isFromKeyboard(s) {
-				echoes++
+				echo = s
 			}
 		case <-release:
 			release = nil

@@ -149,12 +149,8 @@ func (s *Server) take(space *client.Lockspace, h *holding, parts spans.List, the
 		return
 	}
 	h.disturb()
-	s.call(func(ctx context.Context) (err error) {
-		confirmRefusal(func() bool {
-			_, err = space.TryRangeLock(ctx, h.name(), h.rangeOf(parts[0]))
-			return errors.Is(err, client.ErrTryFailed)
-		})
-		return err
+	s.call(func(ctx context.Context) error {
+		return s.refusals.try(ctx, space, h.name(), h.rangeOf(parts[0]))
 	}, func(err error) {
 		if err != nil {
 			then(len(parts), err)
@@ -208,10 +204,7 @@ func (s *Server) test(f *fileSystem, r *request) {
 	var found []client.RangeConflict
 	space := f.space
 	s.call(func(ctx context.Context) (err error) {
-		confirmRefusal(func() bool {
-			found, err = space.RangeTest(ctx, c.name(), h.rangeOf(r.span()))
-			return len(found) > 0 && found[0].Session != space.Node().Session()
-		})
+		found, err = s.refusals.test(ctx, space, c.name(), h.rangeOf(r.span()))
 		return err
 	}, func(err error) {
 		reply := r.record

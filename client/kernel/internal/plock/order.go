@@ -2,7 +2,6 @@ package plock
 
 import (
 	"slices"
-	"time"
 
 	"lock_gulmd/client"
 )
@@ -37,28 +36,6 @@ func (s *Server) advanceOrder() bool {
 		}
 	}
 	return started
-}
-
-const (
-	// slowRefusal is the time after which a refusal is not confirmed: it has waited for a node that does not answer.
-	slowRefusal = 3 * time.Second
-	// A refusal is confirmed after confirmFactor times as long as it took, but after confirmPause at the latest.
-	confirmFactor = 5
-	confirmPause  = 500 * time.Millisecond
-)
-
-// confirmRefusal calls ask, and once more if that reports a refusal. A close on another node returns before the lock
-// servers know of it, and the pause lets it get there. How long that takes depends on the network and the load, so the first
-// request is the measure. A refusal in a delegated file takes microseconds, and causes no pause.
-func confirmRefusal(ask func() (refused bool)) {
-	began := time.Now()
-	if !ask() {
-		return
-	}
-	if took := time.Since(began); took < slowRefusal {
-		time.Sleep(min(confirmFactor*took, confirmPause).Truncate(time.Millisecond))
-		ask()
-	}
 }
 
 // closeFile carries out a close, in the owner's turn.

@@ -62,6 +62,7 @@ type Server struct {
 	requests *requestFile
 	held     *heldFile
 	device   Device
+	refusals refusals
 
 	ctx context.Context // of Run
 	// token is full during a step. room tells the reader that the batch takes requests again.

@@ -61,6 +61,15 @@ count_pairs() {
 	done
 }
 
+# count_refusals DAEMON prints how often one node is refused a lock that the other has released. fcntl.c exits with 1 if ever.
+count_refusals() {
+	local counts
+	on 2 '/share/bin/fcntl serve /gfs2/released 4001 >/share/fcntl.log 2>&1 &'
+	counts=$(limit=600 on 1 "/share/bin/fcntl ask /gfs2/released 4001 10.9.0.2 ${ROUNDS:-30}") || [[ $counts == *", each of "* ]] || die "$1: $counts"
+	step "$1: $counts"
+	soon 30 on 2 '! pgrep -f /gfs2/released'
+}
+
 median_of() { sort -n "$1" | awk '{ v[NR] = $1 } END { print (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'; } # FILE
 
 compare_pairs() { # alone|both TITLE
@@ -68,17 +77,20 @@ compare_pairs() { # alone|both TITLE
 		'BEGIN { printf "gulm_noded %d, dlm_controld %d pairs per second (medians), ratio %.2f", a, b, a / b }')"
 }
 
-controld() { # story: fcntl pairs on GFS2 with gulm_noded, and with corosync and dlm_controld, TURNS times (1) in turn
+controld() { # story: fcntl pairs and false conflicts on GFS2 with gulm_noded, and with corosync and dlm_controld, TURNS times (1) in turn
 	local users=(gfs2) round
 	rm -rf "$dir/controld"
 	unpack_controld
+	build_fcntl
 	for ((round = 1; round <= ${TURNS:-1}; round++)); do
 		use_idle
 		count_pairs gulm_noded
+		count_refusals gulm_noded
 		each "1 2" gfs2_close
 		to_controld
 		each "1 2" gfs2_open
 		count_pairs dlm_controld
+		count_refusals dlm_controld
 		each "1 2" gfs2_close
 		to_noded
 	done

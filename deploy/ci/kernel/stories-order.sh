@@ -1,10 +1,12 @@
 # Stories of the order and the errors of fcntl locks. The nodes run fcntl.c.
 # shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
 
+build_fcntl() { cc -O1 -Wall -pthread -o "$dir/bin/fcntl" deploy/ci/kernel/fcntl.c; }
+
 # use_file_systems builds the program, and lets two nodes mount GFS2 and OCFS2, or the one that the command line names.
 use_file_systems() {
 	mapfile -t users < <(printf '%s\n' "${users[@]}" | grep -x 'gfs2\|ocfs2' || printf '%s\n' gfs2 ocfs2)
-	cc -O1 -Wall -pthread -o "$dir/bin/fcntl" deploy/ci/kernel/fcntl.c
+	build_fcntl
 	use 1 2
 	each "1 2" stop
 }

@@ -3,8 +3,10 @@ package plock
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"slices"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"lock_gulmd/client"
 )
@@ -15,23 +17,27 @@ const (
 	// A refusal is confirmed after confirmFactor times as long as it took, but after confirmPause at the latest.
 	confirmFactor = 5
 	confirmPause  = 500 * time.Millisecond
-	// slowClose is how long a close is awaited on a node that has had no conflict for quietTime. The whole batch
-	// waits meanwhile, so their ratio bounds what other callers lose.
-	slowClose = 200 * time.Millisecond
-	quietTime = 10 * time.Second
+	// slowClose is how much longer a close is awaited. The whole batch waits meanwhile, so a node spends at most
+	// slowBudget on that in a row, and one part in slowShare of its time in the long run.
+	slowClose  = 200 * time.Millisecond
+	slowBudget = time.Second
+	slowShare  = 50
 )
 
 // refusals confirms conflicts before they are reported: a close on another node returns before the lock servers know of it.
 // Its methods block, and run outside of steps.
 type refusals struct {
-	// last is when a conflict was last confirmed, nil if never. A certain one does not end a quiet time.
-	last atomic.Pointer[time.Time]
+	// patience is slowClose, or less so that it stays well below Config.Timeout.
+	patience time.Duration
+	// budget has a token for each millisecond that may be spent on slow closes.
+	budget *rate.Limiter
 }
 
-// quiet reports whether a conflict is rare enough to wait for a slow close.
-func (c *refusals) quiet() bool {
-	last := c.last.Load()
-	return last == nil || time.Since(*last) >= quietTime
+func newRefusals(timeout time.Duration) refusals {
+	return refusals{
+		patience: min(slowClose, timeout/4),
+		budget:   rate.NewLimiter(rate.Every(slowShare*time.Millisecond), int(slowBudget.Milliseconds())),
+	}
 }
 
 // try is TryRangeLock, and returns ErrTryFailed only for a confirmed conflict.
@@ -50,38 +56,35 @@ func (c *refusals) try(ctx context.Context, space *client.Lockspace, name string
 func (c *refusals) test(ctx context.Context, space *client.Lockspace, name string, r client.Range) (found []client.RangeConflict, err error) {
 	c.confirm(func() bool {
 		found, err = space.RangeTest(ctx, name, r)
-		return len(found) > 0 && !isCertain(space, found)
+		return len(found) > 0 && !isCertain(space, found[:1]) // the kernel is told the first
 	}, func() bool { return false })
 	return found, err
 }
 
 // isCertain reports whether there is a conflict that no close under way can end: the holder is on this node, or has failed.
 func isCertain(space *client.Lockspace, found []client.RangeConflict) bool {
-	return len(found) > 0 && (found[0].Session == space.Node().Session() || found[0].Retained)
+	return slices.ContainsFunc(found, func(c client.RangeConflict) bool { return c.Session == space.Node().Session() || c.Retained })
 }
 
 // confirm calls refused until it reports false, or a close has had time to arrive.
 //
 // The first call measures the network and the lock servers; in a delegated file it takes microseconds, and causes no pause.
-// It cannot measure the closing node, for which slowClose allows unless the conflict is certain.
+// It cannot measure the closing node, which gets more time unless the conflict is certain.
 func (c *refusals) confirm(refused, certain func() bool) {
 	began := time.Now()
 	if !refused() || time.Since(began) >= slowRefusal {
 		return
 	}
 	time.Sleep(min(confirmFactor*time.Since(began), confirmPause).Truncate(time.Millisecond))
-	if !refused() {
+	if !refused() || c.budget.Tokens() < float64(c.patience.Milliseconds()) || certain() {
 		return
 	}
-	for pause := slowClose / 8; c.quiet() && time.Since(began) < slowClose; pause *= 2 {
-		if certain() {
-			return
-		}
-		time.Sleep(min(pause, slowClose-time.Since(began)))
-		if !refused() {
-			return
-		}
+	began = time.Now()
+	for pause, waits := c.patience/8, true; waits; pause *= 2 {
+		left := c.patience - time.Since(began)
+		time.Sleep(min(pause, left))
+		waits = refused() && pause < left
 	}
-	now := time.Now()
-	c.last.Store(&now)
+	// Never into debt: requests that wait together delay the batch only once.
+	c.budget.ReserveN(time.Now(), min(int(time.Since(began).Milliseconds()), max(int(c.budget.Tokens()), 0)))
 }

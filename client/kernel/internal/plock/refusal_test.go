@@ -2,6 +2,7 @@ package plock
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lock_gulmd/proto/spans"
@@ -17,9 +18,9 @@ func TestRefusal_SlowClose(t *testing.T) {
 		m[1].setDelay(1500 * time.Microsecond)
 		for round := range 6 {
 			a.want(t, 7, firstByte, granted)
-			if round == 3 {
-				b.want(t, 7, firstByte, tryAgain)
-				time.Sleep(11 * time.Second)
+			b.want(t, 7, firstByte, tryAgain)
+			if round%2 == 0 { // the budget refills
+				time.Sleep(time.Minute)
 			}
 			a.close(7)
 			if round%2 == 0 {
@@ -31,27 +32,29 @@ func TestRefusal_SlowClose(t *testing.T) {
 	})
 }
 
-// refusedWithin fails unless F_SETLK fails with EAGAIN within so much simulated time.
-func (p *process) refusedWithin(t *testing.T, limit time.Duration) {
+// refusal returns after how much simulated time F_SETLK fails with EAGAIN.
+func (p *process) refusal(t *testing.T) time.Duration {
 	t.Helper()
 	began := time.Now()
 	p.want(t, 7, firstByte, tryAgain)
-	if took := time.Since(began); took > limit {
-		t.Fatalf("refused after %v, want %v at most", took, limit)
-	}
+	return time.Since(began)
 }
 
-// A program that polls for a lock waits for a slow close only the first time.
+// A program that polls for a minute waits for a slow close five times at first, and then every ten seconds.
 func TestRefusal_Polling(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
 		share(t, m, 7)
 		m[1].setDelay(time.Millisecond)
 		a.want(t, 7, firstByte, granted)
-		b.refusedWithin(t, 300*time.Millisecond)
-		for range 30 {
-			time.Sleep(500 * time.Millisecond)
-			b.refusedWithin(t, 100*time.Millisecond)
+		slow := 0
+		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(time.Second) {
+			if b.refusal(t) >= slowClose {
+				slow++
+			}
+		}
+		if slow < 8 || slow > 11 {
+			t.Errorf("%d refusals have waited for a slow close, want 8 to 11", slow)
 		}
 	})
 }
@@ -61,6 +64,19 @@ func TestRefusal_SameNode(t *testing.T) {
 	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		m[0].setDelay(time.Millisecond)
 		m[0].process(100).want(t, 7, firstByte, granted)
-		m[0].process(101).refusedWithin(t, 100*time.Millisecond)
+		if took := m[0].process(101).refusal(t); took >= slowClose {
+			t.Errorf("refused after %v", took)
+		}
+	})
+}
+
+// Otherwise the conflict would be reported as an outage.
+func TestRefusal_EndsBeforeTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := New(Config{Timeout: 100 * time.Millisecond}), time.Now()
+		s.refusals.confirm(func() bool { return true }, func() bool { return false })
+		if took := time.Since(began); took == 0 || took > s.cfg.Timeout/2 {
+			t.Errorf("confirmed after %v", took)
+		}
 	})
 }

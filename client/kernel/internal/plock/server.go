@@ -145,7 +145,8 @@ func New(cfg Config) *Server {
 	return &Server{
 		cfg: cfg, token: make(chan struct{}, 1), room: make(chan struct{}, 1),
 		fileSystems: map[uint32]*fileSystem{}, holdings: map[claim]*holding{},
-		numbers: ownerNumbers{ofOwner: map[uint64]*ownerNumber{}, used: map[uint64]bool{}},
+		refusals: newRefusals(cfg.Timeout),
+		numbers:  ownerNumbers{ofOwner: map[uint64]*ownerNumber{}, used: map[uint64]bool{}},
 	}
 }
 

@@ -25,6 +25,9 @@ func (w *world) install(server string, level uint32) {
 	}
 	w.InstallLevel(server, level)
 	w.StartServer(server)
+	w.awaitServers()
+	var loggedIn uint64 // a server logs in before it has caught up, and until then no other one may stop
+	w.view(w.Master(), func(s *state.State) { loggedIn = s.Index() })
 	w.Await(time.Minute, server+" to take part", func() bool {
 		master := w.Server(w.Master())
 		if master == nil || !w.Server(server).Status().Quorate {
@@ -32,7 +35,7 @@ func (w *world) install(server string, level uint32) {
 		}
 		for _, p := range master.Status().Peers {
 			if p.Name == server {
-				return p.Self || p.LastContact >= 0 && p.LastContact < time.Second && !p.Doubtful && p.Level == level
+				return p.Self || p.LastContact >= 0 && p.LastContact < time.Second && !p.Doubtful && p.Level == level && p.Applied >= loggedIn
 			}
 		}
 		return false

@@ -48,6 +48,8 @@ cutumount() { # story: the path between two nodes breaks, a third one unmounts, 
 	soon 60 started 1 $((before + 1))
 	wait $!
 	costs_node3 "$since"
+	lockspace_tool
+	limit=30 on 2 'perl /share/space.pl create next; perl /share/space.pl remove next' # its kernel no longer waits for node 3
 	touch "$dir/miscounted" # the unmount adds its files to the count during the replay, too early for init in machine.sh
 	finish_without_lost 1 3
 }

@@ -95,6 +95,8 @@ type Controller struct {
 	failed error
 	// foreign are lockspaces that the kernel had before any node daemon controlled it.
 	foreign []string
+	// lastLeft is when a lockspace was last left, or else when this process started.
+	lastLeft time.Time
 }
 
 // New reads what the process before has left. The kernel is controlled after Start.
@@ -103,7 +105,7 @@ func New(cfg Config) (*Controller, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read what the process before has noted of the kernel's DLM: %w", err)
 	}
-	c := &Controller{Config: cfg, notes: notes, spaces: map[string]*space{}, probes: map[node]*probe{}}
+	c := &Controller{Config: cfg, notes: notes, spaces: map[string]*space{}, probes: map[node]*probe{}, lastLeft: time.Now()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.listen()
 	return c, nil
@@ -122,9 +124,19 @@ func (c *Controller) Start(servers Servers) {
 	c.takeOver()
 	c.tasks.Go(c.watchPeers)
 	c.tasks.Go(c.watchUses)
+	states := make(chan []client.NodeInfo)
+	c.tasks.Go(func() { c.watchShutdown(states) })
 	c.tasks.Go(func() {
-		for e := range events {
-			c.handle(e)
+		for {
+			select {
+			case nodes := <-states:
+				c.removeFormerPeers(nodes)
+			case e, open := <-events:
+				if !open {
+					return
+				}
+				c.handle(e)
+			}
 		}
 	})
 }

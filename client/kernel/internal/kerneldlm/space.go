@@ -436,6 +436,7 @@ func (s *space) removeConfig() error {
 func (s *space) forget() error {
 	delete(s.notes.Lockspaces, s.name)
 	delete(s.spaces, s.name)
+	s.lastLeft = time.Now()
 	return s.save()
 }
 

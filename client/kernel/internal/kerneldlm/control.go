@@ -95,8 +95,10 @@ type Controller struct {
 	failed error
 	// foreign are lockspaces that the kernel had before any node daemon controlled it.
 	foreign []string
-	// lastLeft is when a lockspace was last left, or else when this process started.
+	// lastLeft is when a lockspace was last left or refused, or else when this process started.
 	lastLeft time.Time
+	// removing: an entry in comms is being removed without mu, so none may be added.
+	removing bool
 }
 
 // New reads what the process before has left. The kernel is controlled after Start.

@@ -36,6 +36,9 @@ func (c *Controller) followCluster() {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.removing {
+		return
+	}
 	err = c.Kernel.WriteFile(cluster+"/protocol", protocolOf(own.DLM))
 	if errors.Is(err, unix.EBUSY) {
 		return // a mount has just begun with the old one, and will be refused

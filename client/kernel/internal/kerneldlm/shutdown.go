@@ -16,59 +16,100 @@ const (
 	shutdownPoll = 2 * time.Second
 )
 
+// nodeStates returns the states of all nodes, or none if the kernel has no connections to them. An error yields none too: the
+// kernel's wait also ends by itself.
+func (c *Controller) nodeStates() []client.NodeInfo {
+	if c.dlm() == client.DLMOfServers {
+		return nil
+	}
+	nodes, err := c.servers.Nodes(c.ctx)
+	if err != nil {
+		return nil
+	}
+	return nodes
+}
+
+// markEnded marks the peers whose incarnation has ended as failed, and returns their numbers. The caller holds mu, and no lockspace
+// will be started with its present members.
+func (c *Controller) markEnded(nodes []client.NodeInfo) (ended []int) {
+	if c.notes.Own.DLM == client.DLMOfServers || len(c.foreign) > 0 {
+		return nil
+	}
+	for _, n := range nodes {
+		p := c.notes.Peers[n.Number]
+		if p == nil || n.Number == c.notes.Own.Number {
+			continue
+		}
+		if n.Incarnation > p.Incarnation || n.Incarnation == p.Incarnation && n.State == client.NodeFenced {
+			p.Failed = true
+			ended = append(ended, n.Number)
+		}
+	}
+	return ended
+}
+
+// prepareShutdown removes the peers that have ended before the last lockspace is released. The caller holds mu.
+func (c *Controller) prepareShutdown(nodes []client.NodeInfo) error {
+	if len(c.notes.Lockspaces) > 1 || len(c.markEnded(nodes)) == 0 {
+		return nil
+	}
+	if err := c.save(); err != nil {
+		return err
+	}
+	return c.removePeers()
+}
+
 // watchShutdown sends the states of all nodes while the kernel may wait for one of them, until Close.
 func (c *Controller) watchShutdown(states chan<- []client.NodeInfo) {
 	for pause(c.ctx, shutdownPoll) {
-		if !c.mayAwaitPeers() {
-			continue
-		}
-		nodes, err := c.servers.Nodes(c.ctx)
-		if err != nil {
-			continue // the kernel's wait also ends by itself
-		}
-		select {
-		case states <- nodes:
-		case <-c.ctx.Done():
+		c.mu.Lock()
+		waits := c.mayAwaitPeers()
+		c.mu.Unlock()
+		if waits {
+			select {
+			case states <- c.nodeStates():
+			case <-c.ctx.Done():
+			}
 		}
 	}
 }
 
+// mayAwaitPeers reports whether the kernel may be releasing its last lockspace. The caller holds mu.
 func (c *Controller) mayAwaitPeers() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.hasOnlyFormerPeers() && len(c.notes.Peers) > 1 && time.Since(c.lastLeft) < shutdownTime
+	return c.ready.Load() && c.failed == nil && len(c.notes.Lockspaces) == 0 && len(c.notes.Peers) > 1 && time.Since(c.lastLeft) < shutdownTime
 }
 
-// hasOnlyFormerPeers reports whether the entries in comms are nodes that no lockspace needs. The caller holds mu.
-func (c *Controller) hasOnlyFormerPeers() bool {
-	return c.ready.Load() && c.failed == nil && c.notes.Own.DLM != client.DLMOfServers && len(c.notes.Lockspaces)+len(c.foreign) == 0
-}
-
-// removeFormerPeers removes the entries of incarnations that have ended. That blocks while the kernel waits for a further node, so
-// it does not hold mu. The caller is the goroutine that handles uevents, so no lockspace adds an entry meanwhile.
+// removeFormerPeers removes the peers that have ended since. That blocks while the kernel waits for a further node, so mu is
+// released. The caller is the goroutine that handles uevents, so no lockspace adds an entry meanwhile.
 func (c *Controller) removeFormerPeers(nodes []client.NodeInfo) {
-	for _, n := range nodes {
-		ended, err := c.forgetEnded(n)
-		if ended && err == nil {
-			err = c.rmdir(peerDir(n.Number))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mayAwaitPeers() {
+		return
+	}
+	for _, number := range c.markEnded(nodes) {
+		if c.ctx.Err() != nil {
+			return
 		}
-		if err != nil {
-			c.Log.Warn("an unmount may wait for a node that has failed", "node", n.Name, "err", err)
+		if err := c.removeFormerPeer(number); err != nil {
+			c.Log.Warn("an unmount may wait for a node that has failed", "err", err)
 		}
 	}
 }
 
-// forgetEnded drops a former member from the notes if its incarnation has ended. addPeer replaces an entry that has no note.
-func (c *Controller) forgetEnded(n client.NodeInfo) (ended bool, err error) {
+// removeFormerPeer removes a peer that is marked as failed. The caller holds mu, which is released in between.
+func (c *Controller) removeFormerPeer(number int) error {
+	if err := c.save(); err != nil {
+		return err
+	}
+	c.removing = true
+	c.mu.Unlock()
+	err := c.rmdir(peerDir(number))
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := c.notes.Peers[n.Number]
-	if p == nil || n.Number == c.notes.Own.Number || !c.hasOnlyFormerPeers() {
-		return false, nil
+	c.removing = false
+	if err != nil {
+		return err
 	}
-	if n.Incarnation < p.Incarnation || n.Incarnation == p.Incarnation && n.State != client.NodeFenced {
-		return false, nil
-	}
-	delete(c.notes.Peers, n.Number)
-	return true, c.save()
+	delete(c.notes.Peers, number)
+	return c.save()
 }

@@ -39,3 +39,20 @@ func TestShutdown_FailedPeerIsRemoved(t *testing.T) {
 		})
 	}
 }
+
+// Node 3 fails while it shares no lockspace with node 1. Its entry must be gone before the kernel begins to wait, since a removal
+// blocks from then on.
+func TestShutdown_EarlierFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := mounted(t, 1, 2, 3)
+		m := w.machines[1]
+		m.umount("a")
+		w.machines[3].umount("b")
+		w.machines[3].crash()
+		time.Sleep(10 * time.Second)
+		m.umount("b")
+		if knows2, knows3 := m.daemon.exists(peerDir(2)), m.daemon.exists(peerDir(3)); !knows2 || knows3 {
+			t.Errorf("the kernel knows node 2: %v, node 3: %v", knows2, knows3)
+		}
+	})
+}

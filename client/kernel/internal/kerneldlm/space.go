@@ -409,8 +409,12 @@ func (s *space) leaveKernel(ctx context.Context) (time.Duration, error) {
 		}
 		s.over = true
 	}
+	nodes := s.nodeStates()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.prepareShutdown(nodes); err != nil {
+		return 0, err
+	}
 	if err := s.removeConfig(); err != nil {
 		return 0, err
 	}

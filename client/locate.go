@@ -151,14 +151,20 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 }
 
 // better returns a better way than the present one: one to another master, or one that leads to the master directly.
-// With lost the present one leaves messages without an answer.
+// With lost the present one leaves messages without an answer: if its standby does not answer either, another standby is better too.
 func (l *locator) better(ctx context.Context, present way, lost bool, limit time.Duration) (better way, found bool) {
 	avoid := present.addr
 	if present.forwards {
 		avoid = ""
 	}
 	probe, cancel := context.WithTimeout(ctx, limit)
+	var asking sync.WaitGroup
+	defer asking.Wait()
 	defer cancel()
+	standbyFailed := false // else the master is slow, through any standby
+	if lost && present.forwards {
+		asking.Go(func() { standbyFailed = l.ask(probe, present.addr, false).err != nil })
+	}
 	w, err := l.find(probe, avoid, lost, limit)
 	if err != nil || w.addr == present.addr {
 		return way{}, false
@@ -166,9 +172,13 @@ func (l *locator) better(ctx context.Context, present way, lost bool, limit time
 	if !present.forwards {
 		return w, true
 	}
-	probe, cancel = context.WithTimeout(ctx, limit)
+	if w.forwards {
+		asking.Wait()
+		return w, standbyFailed
+	}
+	direct, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return w, !w.forwards && l.ask(probe, w.addr, false).isMaster()
+	return w, l.ask(direct, w.addr, false).isMaster()
 }
 
 // isMaster reports whether the server has answered that it is the master.

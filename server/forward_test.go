@@ -141,6 +141,24 @@ func TestForward_StandbyFails(t *testing.T) {
 	}
 }
 
+// TestForward_LeavesSilentStandby: a node whose standby falls silent goes to the other one as soon as it has found that,
+// before its locks are in jeopardy.
+func TestForward_LeavesSilentStandby(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1 := w.boot("n1")
+		w.Net.Partition([]string{"n1"}, []string{w.Master()})
+		n1.take("first", client.EX)
+		time.Sleep(look) // a grant may overtake the acknowledgement of the stream's first heartbeat
+		w.Net.Partition([]string{"n1"}, []string{w.forwardedBy("n1")})
+		n1.take("second", client.EX)
+		time.Sleep(expiry)
+		if events := n1.received(client.EventJeopardy); len(events) > 0 {
+			t.Errorf("the locks were in jeopardy: %v", events)
+		}
+		w.checkNoneExpired()
+	})
+}
+
 // TestForward_MasterChanges: the only server that a node reaches forwards to the next master, also if it becomes that itself.
 func TestForward_MasterChanges(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {

@@ -193,6 +193,9 @@ func replicaPeers(c *ccs.Config) (peers []replica.Peer) {
 
 // checkLevel returns an error if a server whose program knows a level cannot take part.
 func (s *Server) checkLevel(level uint32) error {
+	if level >= s.machine.ClusterLevel() {
+		return nil // without waiting for the state: heartbeats may depend on this connection
+	}
 	var upgrade state.Upgrade
 	s.machine.View(func(st *state.State) { upgrade = st.Upgrade() })
 	return codec.CheckLevel(level, upgrade)

@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/state"
 )
 
 // space joins another lockspace.
@@ -170,24 +171,63 @@ func TestDoubt_ValuesStayValidIfNothingIsLost(t *testing.T) {
 	})
 }
 
+// forgetEverywhere loses what f commits on all disks. All servers answer again, so no doubt is opened.
+func (w *world) forgetEverywhere(f func()) {
+	w.t.Helper()
+	w.agree()
+	disks := map[string]*replica.Memory{}
+	for _, name := range w.servers() {
+		disks[name] = w.CopyDisk(name)
+	}
+	f()
+	for _, name := range w.servers() {
+		w.PowerOffServer(name)
+		w.SetDisk(name, disks[name])
+	}
+	w.StartAll()
+	w.AwaitMaster(time.Minute)
+}
+
 // TestForgottenByAll_ValuesAreInvalid: no doubt is opened, and a node that has seen more of the log reveals the loss.
 func TestForgottenByAll_ValuesAreInvalid(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Nodes: 1}, func(t *testing.T, w *world) {
 		kept := w.boot("n1").space("kept", client.JoinOptions{KeepValues: true})
 		w.writeValue(kept, "r", "v1")
-		w.agree()
-		disks := map[string]*replica.Memory{}
-		for _, name := range w.servers() {
-			disks[name] = w.CopyDisk(name)
-		}
-		w.writeValue(kept, "r", "v2")
-		for _, name := range w.servers() {
-			w.PowerOffServer(name)
-			w.SetDisk(name, disks[name])
-		}
-		w.StartAll()
-		w.AwaitMaster(time.Minute)
+		w.forgetEverywhere(func() { w.writeValue(kept, "r", "v2") })
 		w.wantValue(kept, "r", notValid)
+	})
+}
+
+// TestForgottenByAll_ResentWriteIsNotValid: the node that reveals the loss sends a write again that was overwritten in
+// the lost entries. It must learn of the invalidation first, however long that takes to commit.
+func TestForgottenByAll_ResentWriteIsNotValid(t *testing.T) {
+	opt := gulmtest.ClusterOptions{Nodes: 2, OnStore: func(_ string, stored bool, c state.Command) {
+		if _, invalidates := c.(state.InvalidateValues); invalidates && !stored {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}}
+	bubble(t, opt, func(t *testing.T, w *world) {
+		a, b := w.boot("n1"), w.boot("n2")
+		b.take("r", client.NL)
+		l := w.lockValue(a.Lockspace, "r", client.EX)
+		w.forgetEverywhere(func() {
+			w.writeValue(a.Lockspace, "seen", "v1")
+			for _, server := range w.servers() {
+				w.Net.CutOneWay(server, "n1")
+			}
+			l.SetValue([]byte("v1"))
+			if err := l.Unlock(client.Value); err != nil {
+				t.Fatal(err)
+			}
+			w.writeValue(b.Lockspace, "r", "v2")
+			w.disconnect("n2") // or it might reveal the loss first
+			for _, server := range w.servers() {
+				w.Net.Break(server, "n1") // the reply must not arrive later
+			}
+		})
+		w.reconnect("n1")
+		w.wantValue(a.Lockspace, "r", notValid)
+		w.checkNoneExpired()
 	})
 }
 

@@ -62,6 +62,9 @@ type term struct {
 	firstBack atomic.Pointer[time.Time]
 	// lossSeen wakes invalidateAfterLosses.
 	lossSeen chan struct{}
+	// lossNoted is set before that, and lossHandled is closed when the value blocks are invalidated.
+	lossNoted   atomic.Bool
+	lossHandled chan struct{}
 	// staleValues logs that value blocks cannot be invalidated.
 	staleValues sync.Once
 }
@@ -78,7 +81,7 @@ func (m *Master) beginTerm(parent context.Context, number uint64) *term {
 	t.breaker.gone = map[member.NodeID]time.Time{}
 	t.wakeups = newWakeups()
 	t.doubt = newDoubt()
-	t.lossSeen = make(chan struct{}, 1)
+	t.lossSeen, t.lossHandled = make(chan struct{}, 1), make(chan struct{})
 	t.sessionReports.bySession = map[uint64]SessionReport{}
 	t.returns = returns{since: map[member.NodeID]time.Time{}, away: map[member.NodeID]bool{}}
 	t.claims.byNode, t.claims.sameBoot = map[string]Claim{}, map[string]time.Time{}

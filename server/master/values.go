@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
 )
@@ -23,6 +24,7 @@ func (t *term) closeDoubt(ctx context.Context, d *state.Doubt, why string) (stat
 // loss: no doubt is opened if all disks have forgotten the entries. While one is open, closeDoubt decides.
 func (m *Master) noteLoss(s *state.State, term uint64) {
 	if t := m.serving.Load(); t != nil && !s.Doubt().Open() && s.Locks().Counters().ValuesLost <= term {
+		t.lossNoted.Store(true)
 		wakeUp(t.lossSeen)
 	}
 }
@@ -33,7 +35,29 @@ func (t *term) invalidateAfterLosses(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-t.lossSeen:
-		return t.invalidateValues(ctx) // once is enough for a term
+	}
+	if err := t.invalidateValues(ctx); err != nil {
+		return err
+	}
+	close(t.lossHandled) // once is enough for a term
+	return nil
+}
+
+// AwaitInvalidation waits until the value blocks are invalidated, if a session has revealed a loss. A session that
+// attached earlier could read a stale block, or make one valid with a write that it sends again.
+// Errors: ErrNotMaster, ctx's error.
+func (m *Master) AwaitInvalidation(ctx context.Context) error {
+	t, err := m.master()
+	if err != nil || !t.lossNoted.Load() {
+		return err
+	}
+	select {
+	case <-t.lossHandled:
+		return nil
+	case <-t.done:
+		return gulmerr.NotMaster("", "")
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

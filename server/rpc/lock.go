@@ -37,6 +37,9 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err != nil {
 		return err
 	}
+	if err := e.cfg.Master.AwaitInvalidation(stream.Context()); err != nil {
+		return err
+	}
 	box, attached, err := e.attach(stream.Context(), first, held)
 	if err != nil {
 		e.endEarlierRelease(stream.Context(), attach, err)

@@ -1,7 +1,7 @@
 package server_test
 
 import (
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,11 +17,14 @@ import (
 // runs, until the first master reaches it and says that it never did.
 func TestReport_attemptThatNeverStartedBlocksNoLogin(t *testing.T) {
 	var w *world
-	var cut atomic.Bool
+	var cut sync.Once
 	opt := gulmtest.ClusterOptions{OnStore: func(server string, stored bool, c state.Command) {
-		if _, starts := c.(state.FenceStarted); starts && stored && w != nil && server != w.Master() && cut.CompareAndSwap(false, true) {
-			master := w.Master()
-			w.Net.Partition([]string{master}, w.others(master))
+		if _, starts := c.(state.FenceStarted); starts && stored && w != nil && server != w.Master() {
+			// Both standbys wait for the cut: the answers of either would let the master start the agent.
+			cut.Do(func() {
+				master := w.Master()
+				w.Net.Partition([]string{master}, w.others(master))
+			})
 		}
 	}}
 	bubble(t, opt, func(t *testing.T, x *world) {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lock_gulmd/client"
@@ -98,7 +99,10 @@ func (w *lossWorld) run() {
 			}
 		}
 		w.play(5)
-		for again := true; again; time.Sleep(20 * time.Millisecond) {
+		// No time passes between the last check and the outage: a node that is cut off finds a standby, and gets grants through it.
+		for again := true; again; {
+			time.Sleep(20 * time.Millisecond)
+			synctest.Wait()
 			again = false
 			w.each(func(x *converter) { again = w.returnToSafe(x) || again })
 		}

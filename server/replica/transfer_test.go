@@ -91,6 +91,7 @@ func TestTransfer_NeedsServerInContact(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		defer c.close()
 		m := c.leader()
+		synctest.Wait() // the slower standby's answer would count as contact
 		for _, o := range c.others(m) {
 			m.r.transport.Forget(o.name)
 		}

@@ -12,7 +12,6 @@ import (
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -49,22 +48,21 @@ func TestReboot_ReleasesLocksWithoutFence(t *testing.T) {
 			if again.node.Incarnation() != 2 {
 				t.Errorf("incarnation %d", again.node.Incarnation())
 			}
-			x.granted(time.Minute)
+			granted := x.granted(time.Minute)
+			if took := granted.Sub(began); !expired && took > expiry {
+				t.Errorf("the reboot took %v to be believed", took)
+			}
+			// The first heartbeat is acknowledged when the master has seen that the old session is gone.
+			if took := time.Since(granted); took > look {
+				t.Errorf("the login took another %v", took)
+			}
 			n := w.member("n1")
 			if n.Fence.State != member.FenceSucceeded || n.Fence.Incarnation != 1 ||
 				!strings.Contains(n.Fence.By, "reboot (boot id boot-n1-1 -> boot-n1-2)") {
 				t.Errorf("ledger: %+v", n.Fence)
 			}
-			believed := w.logs.find("node rebooted, its earlier incarnation has ended", "node=n1")
-			if len(believed) != 1 {
-				t.Fatal("not in the log")
-			}
-			if took := believed[0].At.Sub(began); !expired && took > expiry {
-				t.Errorf("the reboot took %v to be believed", took)
-			}
-			// The first heartbeat is acknowledged when the master has seen that the old session is gone.
-			if took := time.Since(believed[0].At); took > timing.LookPeriod(w.Config.Lock.HeartbeatRate)+look {
-				t.Errorf("the login and the grant took another %v", took)
+			if len(w.logs.find("node rebooted, its earlier incarnation has ended", "node=n1")) != 1 {
+				t.Error("not in the log")
 			}
 		})
 	}

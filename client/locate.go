@@ -108,6 +108,8 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 	var results []string // for the error
 	answered := map[string]bool{}
 	knowing := map[string][]string{} // servers by the master that they know
+	// However many servers name a master, that does not show that the node reaches it.
+	unheard := func(addr string) bool { return slices.Contains(servers, addr) && !answered[addr] }
 	for range servers {
 		a := <-answers
 		if a.err != nil {
@@ -131,15 +133,15 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 		if master := l.masterOf(a); master != "" {
 			votes[master]++
 			knowing[master] = append(knowing[master], a.addr)
-			if votes[master] > len(servers)/2 && (master != avoid || answered[master]) {
-				return way{addr: master}, nil // the other servers may not answer
-			}
+		}
+		if master := mostVotes(votes, ""); votes[master] > len(servers)/2 && !unheard(master) {
+			return way{addr: master}, nil // the other servers may not answer
 		}
 	}
 
 	if addr := mostVotes(votes, avoid); addr != "" {
-		if asked := slices.Contains(servers, addr); asked && !answered[addr] {
-			return way{knowing[addr][rand.IntN(len(knowing[addr]))], true}, nil
+		if unheard(addr) {
+			return way{anyBut(knowing[addr], avoid), true}, nil
 		}
 		return way{addr: addr}, nil
 	}
@@ -152,11 +154,8 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 
 // better returns a better way than the present one: one to another master, or one that leads to the master directly.
 // With lost the present one leaves messages without an answer: if its standby does not answer either, another standby is better too.
-func (l *locator) better(ctx context.Context, present way, lost bool, limit time.Duration) (better way, found bool) {
-	avoid := present.addr
-	if present.forwards {
-		avoid = ""
-	}
+// Otherwise that standby is returned without isBetter, for the case that the present way fails.
+func (l *locator) better(ctx context.Context, present way, lost bool, limit time.Duration) (other way, isBetter bool) {
 	probe, cancel := context.WithTimeout(ctx, limit)
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -165,7 +164,7 @@ func (l *locator) better(ctx context.Context, present way, lost bool, limit time
 	if lost && present.forwards {
 		asking.Go(func() { standbyFailed = l.ask(probe, present.addr, false).err != nil })
 	}
-	w, err := l.find(probe, avoid, lost, limit)
+	w, err := l.find(probe, present.addr, lost, limit)
 	if err != nil || w.addr == present.addr {
 		return way{}, false
 	}
@@ -178,7 +177,10 @@ func (l *locator) better(ctx context.Context, present way, lost bool, limit time
 	}
 	direct, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return w, l.ask(direct, w.addr, false).isMaster()
+	if !l.ask(direct, w.addr, false).isMaster() {
+		return way{}, false
+	}
+	return w, true
 }
 
 // isMaster reports whether the server has answered that it is the master.
@@ -204,6 +206,15 @@ func mostVotes(votes map[string]int, avoid string) string {
 		}
 	}
 	return best
+}
+
+// anyBut returns one of the distinct addresses at random, which spreads the nodes; avoid only if there is no other.
+func anyBut(addrs []string, avoid string) string {
+	i := rand.IntN(len(addrs))
+	if addrs[i] == avoid {
+		i = (i + 1) % len(addrs)
+	}
+	return addrs[i]
 }
 
 // ask asks one server for the master.
@@ -379,7 +390,7 @@ func (l *locator) afterFailure(r *route, failed way, err error) {
 	if !failed.forwards { // else the node still does not reach the master itself
 		r.avoid = failed.addr
 	}
-	if err == errSilent && len(endpoint.Split(failed.addr)) > 1 {
+	if errors.Is(err, errSilent) && len(endpoint.Split(failed.addr)) > 1 {
 		r.avoid = "" // it may answer in another network
 	}
 

@@ -40,7 +40,7 @@ func (n *Node) keepStream(ctx context.Context, master way) {
 				pause.reset()
 				route.redirects = 0
 			}
-			if err == errSilent && time.Since(began) < detourMax {
+			if errors.Is(err, errSilent) && time.Since(began) < detourMax {
 				route.timeouts++
 			} else if useful {
 				route.timeouts = 0
@@ -104,8 +104,9 @@ func (n *Node) runStream(ctx context.Context, w way, r *route) (useful bool, err
 	s.answers = newSilenceTimer(r.stretch(s.retry.Answer), func() { signal(s.late) })
 	defer s.answers.stop()
 	var seeking sync.WaitGroup
+	var found way
 	if !n.cfg.local {
-		seeking.Go(func() { s.seekMaster(ctx, cancel) })
+		seeking.Go(func() { found = s.seekMaster(ctx, cancel) })
 	}
 	if w.forwards {
 		seeking.Go(func() { s.seekDirectWay(ctx, cancel) })
@@ -122,6 +123,9 @@ func (n *Node) runStream(ctx context.Context, w way, r *route) (useful bool, err
 	seeking.Wait()
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
+	}
+	if errors.Is(err, errSilent) && found.addr != "" { // another search would end only after the jeopardy has begun
+		err = &betterWay{err, found}
 	}
 	if s.attached {
 		n.master.Store(nil)
@@ -188,17 +192,27 @@ func (s *stream) run(ctx context.Context, cancel context.CancelCauseFunc) error 
 }
 
 // seekMaster ends the stream when its server leaves messages without an answer and the others have another
-// master. While they have none it asks less and less often, once the locks are in jeopardy anyway.
-func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc) {
+// master. While they have none it asks less and less often, once the locks are in jeopardy anyway. It returns the other way that
+// it has found lately, if any, also when the stream has ended for another reason.
+func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc) way {
+	var found way
+	var foundAt time.Time
 	for limit := s.retry.Answer; ; {
 		select {
 		case <-s.late:
 		case <-ctx.Done():
-			return
+			if time.Since(foundAt) > s.node.live.Unanswered { // from an earlier delay
+				return way{}
+			}
+			return found
 		}
-		if w, found := s.node.servers.better(ctx, s.way, true, s.retry.Locate); found {
+		w, isBetter := s.node.servers.better(ctx, s.way, true, s.retry.Locate)
+		if w.addr != "" {
+			found, foundAt = w, time.Now()
+		}
+		if isBetter {
 			cancel(&betterWay{gulmerr.New(gulmerr.ErrNotMaster, "server has left messages without an answer, %s leads to the master", w.addr), w})
-			return
+			return found
 		}
 		if limit = min(2*limit, s.node.live.Unanswered); s.node.live.safeFor() > 0 {
 			limit = s.retry.Answer

@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -37,10 +38,20 @@ func (w *world) onlyReaches(node, server string) {
 	w.Net.Partition([]string{node}, w.others(server))
 }
 
+// inEachSize runs a test with each number of servers that has standbys. Only with five do the others remain a majority
+// when a node reaches neither the master nor one standby.
+func inEachSize(t *testing.T, test func(*testing.T, *world)) {
+	for _, servers := range []int{3, 4, 5} {
+		t.Run(fmt.Sprintf("%d servers", servers), func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{Servers: servers}, test)
+		})
+	}
+}
+
 // TestForward_PartialPartition: a node that reaches one standby only keeps its locks and gets new ones. When the network
 // has healed its stream goes to the master again.
 func TestForward_PartialPartition(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+	inEachSize(t, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		held := n1.take("held", client.EX)
 		standby := w.others(w.Master())[0]
@@ -110,7 +121,7 @@ func TestForward_Login(t *testing.T) {
 }
 
 // TestForward_StandbyFails: the standby that forwards the stream of a node is killed or stops, and the node comes through
-// the other one. Nothing is lost.
+// another one. Nothing is lost.
 func TestForward_StandbyFails(t *testing.T) {
 	for name, fail := range map[string]func(w *world, standby string){
 		"killed": func(w *world, standby string) { w.KillServer(standby) },
@@ -120,7 +131,7 @@ func TestForward_StandbyFails(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+			inEachSize(t, func(t *testing.T, w *world) {
 				n1 := w.boot("n1")
 				held := n1.take("held", client.EX)
 				w.Net.Partition([]string{"n1"}, []string{w.Master()})
@@ -141,10 +152,10 @@ func TestForward_StandbyFails(t *testing.T) {
 	}
 }
 
-// TestForward_LeavesSilentStandby: a node whose standby falls silent goes to the other one as soon as it has found that,
+// TestForward_LeavesSilentStandby: a node whose standby falls silent goes to another one as soon as it has found that,
 // before its locks are in jeopardy.
 func TestForward_LeavesSilentStandby(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+	inEachSize(t, func(t *testing.T, w *world) {
 		n1 := w.boot("n1")
 		w.Net.Partition([]string{"n1"}, []string{w.Master()})
 		n1.take("first", client.EX)

@@ -12,18 +12,25 @@ gfs2_close() { umount /gfs2; }
 gfs2_write() { file_write /gfs2 "$1"; }
 gfs2_read() { file_read /gfs2 "$1" "$2"; }
 gfs2_check() {
-	local half miscounted=''
+	local miscounted=''
 	! rm /share/miscounted 2>/dev/null || miscounted=yes
 	fsck.gfs2 -n /dev/mapper/disk >/run/fsck 2>&1 && return
 	cat /run/fsck
-	# Linux creates a file in steps: it reserves a block, asks the other nodes for the lock, and writes the block. A node that fails between
-	# them leaves a block that belongs to no file, one too many in each count. Nothing else may be wrong.
-	mapfile -t half < <(sed -n 's/^Found invalid inode at block \([0-9]*\) .*/\1/p' /run/fsck)
-	[[ -n $miscounted ]] || awk -v "half=${#half[@]}" '/^dinodes:/ { wrong = $2 - wrong } END { exit half == 0 || wrong != -half }' /run/fsck || return
-	! tr '\r' '\n' </run/fsck | sed '/^The statfs file is wrong/,/was not fixed/d' |
-		grep -vE "^$|complete|^(Initializing|Validating|Level 1|\(level|Starting|Reconciling|Found invalid inode) |\
-^(Block|Bitmap at block) ($(IFS='|' && echo "${half[*]}")) |^The bitmap inconsistency was ignored|^RG #.* count inconsistent|^Resource group counts left" || return
+	only_leaks /run/fsck "$miscounted" || return
 	[[ -z $miscounted ]] || fsck.gfs2 -y /dev/mapper/disk >/run/fsck 2>&1 || (($? == 1)) # 1: repaired, so that the next check is exact
+}
+
+# only_leaks REPORT MISCOUNTED: fsck.gfs2 has found only leaked blocks. Unless MISCOUNTED is empty, the counts for df may be wrong too.
+# Linux creates a file in steps: it reserves a block, asks the other nodes for the lock, and writes the block. A node that fails between
+# them leaves a block that belongs to no file, one too many in each count. Nothing else may be wrong.
+only_leaks() {
+	local half report
+	report=$(tr '\r' '\n' <"$1") # progress messages end without a newline
+	mapfile -t half < <(sed -n 's/^Found invalid inode at block \([0-9]*\) .*/\1/p' <<<"$report")
+	[[ -n $2 ]] || awk -v "half=${#half[@]}" '/^dinodes:/ { wrong = $2 - wrong } END { exit half == 0 || wrong != -half }' <<<"$report" || return
+	! sed '/^The statfs file is wrong/,/was not fixed/d' <<<"$report" |
+		grep -vE "^$|complete|^(Initializing|Validating|Level 1|\(level|Starting|Reconciling|Found invalid inode) |\
+^(Block|Bitmap at block) ($(IFS='|' && echo "${half[*]}")) |^The bitmap inconsistency was ignored|^RG #.* count inconsistent|^Resource group counts left"
 }
 
 # append_records appends the numbers 1, 2, 3 ... to one file of GFS2 without a pause, and notes on the host which are synced.

@@ -4,6 +4,7 @@
  *   fcntl local FILE ROUNDS           a lock is released in one of several ways, and another owner asks for it at once
  *   fcntl serve FILE PORT             locks and releases as the other node says
  *   fcntl ask FILE PORT HOST ROUNDS   asks for the lock as soon as the other node has released it
+ *   fcntl ask-nokill ...              the same without the case that kills a waiter
  *   fcntl errors FILE                 EDEADLK and EINTR
  *   fcntl signal FILE                 prints whether a signal with a handler ends F_SETLKW
  */
@@ -111,11 +112,11 @@ static int refused(int fd, enum release how, int round)
 	return 0;
 }
 
-/* count runs all rounds. The other owner is on this node if peer is -1. */
-static int count(int peer, int rounds)
+/* count runs all rounds for the releases before limit. The other owner is on this node if peer is -1. */
+static int count(int peer, int rounds, enum release limit)
 {
 	int fd = open_file(), all = 0;
-	for (enum release how = 0; how < RELEASES; how++) {
+	for (enum release how = 0; how < limit; how++) {
 		int n = 0;
 		for (int round = 0; round < rounds; round++) {
 			char order[2] = {how, round % 30};
@@ -264,11 +265,13 @@ int main(int argc, char **argv)
 {
 	path = argc > 2 ? argv[2] : NULL;
 	if (argc == 4 && !strcmp(argv[1], "local"))
-		return count(-1, atoi(argv[3]));
+		return count(-1, atoi(argv[3]), RELEASES);
 	if (argc == 4 && !strcmp(argv[1], "serve"))
 		return serve(connection(argv[3], NULL));
 	if (argc == 6 && !strcmp(argv[1], "ask"))
-		return count(connection(argv[3], argv[4]), atoi(argv[5]));
+		return count(connection(argv[3], argv[4]), atoi(argv[5]), RELEASES);
+	if (argc == 6 && !strcmp(argv[1], "ask-nokill"))
+		return count(connection(argv[3], argv[4]), atoi(argv[5]), KILLED_WAITER);
 	if (argc == 3 && !strcmp(argv[1], "signal"))
 		return interrupt();
 	if (argc != 3 || strcmp(argv[1], "errors"))

@@ -65,7 +65,7 @@ count_pairs() {
 count_refusals() {
 	local counts ask=ask
 	# Debian 12's dlm_controld never answers the cancel request that Linux 6.6 and later send for a killed waiter.
-	[[ $1 != dlm_controld || $KERNEL == 6.1 ]] || ask=ask-nokill
+	[[ $1 != dlm_controld || $KERNEL == 6.1 ]] || ask='ask-nokill'
 	on 2 '/share/bin/fcntl serve /gfs2/released 4001 >/share/fcntl.log 2>&1 &'
 	counts=$(limit=600 on 1 "/share/bin/fcntl $ask /gfs2/released 4001 10.9.0.2 ${ROUNDS:-30}") || [[ $counts == *", each of "* ]] || die "$1: $counts"
 	step "$1: $counts"

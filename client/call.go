@@ -46,9 +46,16 @@ func (c *call) isKnown(applied uint64) bool {
 // isLock reports whether the call is for a new lock, and not for a conversion.
 func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
 
-// accepts reports whether a grant of this mode can belong to the call.
-func (c *call) accepts(mode Mode) bool {
-	return mode == Mode(c.req.msg.GetMode()) || mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
+// accepts reports whether a grant can belong to the call of a lock in mode held.
+func (c *call) accepts(grant *gulmv1.Event, held Mode) bool {
+	mode := Mode(grant.GetMode())
+	switch {
+	case mode == Mode(c.req.msg.GetMode()):
+		return true
+	case mode == held && Status(grant.GetStatus())&OtherMode == 0:
+		return false // a repetition, whose token is new to this process after Recall or Weaken
+	}
+	return mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
 }
 
 // weakestResult returns the mode that a lock in mode held has at least, however the conversion
@@ -296,21 +303,17 @@ func (l *claim) handleReply(c *call, reply *gulmv1.Reply, err error) {
 	}
 }
 
-// handleCancelReply takes the reply to the CANCEL of a call: the request was withdrawn, or
-// granted before. After any other reply, the one to the request or an event ends the call.
+// handleCancelReply ends a call whose request the servers have withdrawn. After any other reply, the one to the request or an event
+// ends it. That includes GRANTED, which only says that nothing waits: it is also the reply after a denied conversion, and it has neither
+// the status nor the value block of a grant.
 func (l *claim) handleCancelReply(c *call, reply *gulmv1.Reply) {
-	if l.call != c {
+	if l.call != c || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_CANCELLED {
 		return
 	}
-	switch reply.GetOutcome() {
-	case gulmv1.Outcome_OUTCOME_CANCELLED:
-		if !c.isLock() {
-			l.setRemainingMode(Mode(reply.GetMode()))
-		}
-		l.failCall(c, gulmerr.ErrCanceled)
-	case gulmv1.Outcome_OUTCOME_GRANTED:
-		l.grantCall(c, Mode(reply.GetMode()), reply.GetToken())
+	if !c.isLock() {
+		l.setRemainingMode(Mode(reply.GetMode()))
 	}
+	l.failCall(c, gulmerr.ErrCanceled)
 }
 
 // handleEvent takes an event of the lock. A grant that does not match the present call, is older than the newest one, or
@@ -324,7 +327,7 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 	mode := Mode(e.GetMode())
 	switch e.GetKind() {
 	case gulmv1.EventKind_EVENT_KIND_GRANTED:
-		if known && c.accepts(mode) && e.GetToken() > l.newestToken() {
+		if known && c.accepts(e, l.mode) && e.GetToken() > l.newestToken() {
 			l.grantCall(c, mode, e.GetToken())
 		}
 		if l.phase == lockHeld && e.GetToken() == l.token {
@@ -370,11 +373,8 @@ func (l *claim) setRemainingMode(mode Mode) {
 
 // grantCall ends a call with success. A new lock whose call was abandoned is unlocked again.
 func (l *claim) grantCall(c *call, mode Mode, token uint64) {
-	if token > l.newestToken() { // else CANCEL found the earlier grant, since the conversion was denied
-		l.storeWritten(c, mode)
-		l.status = 0
-	}
-	l.mode, l.token, l.phase = mode, token, lockHeld
+	l.storeWritten(c, mode)
+	l.mode, l.token, l.phase, l.status = mode, token, lockHeld, 0
 	if c.isLock() {
 		l.lockedBy = c.req.msg.GetSeq()
 	}

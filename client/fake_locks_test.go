@@ -227,7 +227,9 @@ func (l *fakeLock) event(kind gulmv1.EventKind, mode Mode) *gulmv1.Event {
 }
 
 func (c *fakeCluster) send(s *fakeSession, e *gulmv1.Event) {
-	if s.stream != nil {
+	if c.divert != nil {
+		c.divert(s, e)
+	} else if s.stream != nil {
 		s.stream.out.Events = append(s.stream.out.Events, e)
 		s.stream.full = true
 		s.stream.signal()

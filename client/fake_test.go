@@ -40,6 +40,8 @@ type fakeCluster struct {
 	applied            map[string]int
 	last               map[gulmv1.Op]*gulmv1.Request
 	logouts            int
+	// divert, unless nil, gets the events instead of the streams.
+	divert func(*fakeSession, *gulmv1.Event)
 }
 
 // faults are errors to inject. The cluster's mutex protects them.

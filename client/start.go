@@ -139,7 +139,7 @@ func (l *Lock) StartUnlock(flags ...Flag) error {
 }
 
 // Cancel withdraws the request that StartLock or StartConvert has started. Its result is
-// gulmerr.ErrCanceled, unless it was granted before. ErrNotHeld if no such request waits.
+// gulmerr.ErrCanceled, unless it was granted or refused before. ErrNotHeld if no such request waits.
 func (l *Lock) Cancel() error {
 	n := l.space.node
 	n.mu.Lock()

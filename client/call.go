@@ -26,6 +26,12 @@ type call struct {
 	valueStatus Status
 	// abandoned: its caller has returned, and the request is being withdrawn.
 	abandoned bool
+	// canceledLate: its CANCEL has found nothing to withdraw, so the event with the result is on its way.
+	canceledLate bool
+	// recalled: the servers may have the request from an earlier process, even before it is sent.
+	recalled bool
+	// unmatched is the newest grant that the call has not accepted, nil for none. Recall may accept it after its reply.
+	unmatched *gulmv1.Event
 	// hopeless gets an error if the request could only wait for a lock that this process has forgotten.
 	hopeless chan error
 	// ended is closed at the end; err is set before.
@@ -262,14 +268,18 @@ func (l *claim) abandonCall(c *call) bool {
 // withdraw cancels a call: it fails with gulmerr.ErrCanceled unless it is granted before.
 func (l *claim) withdraw(c *call) {
 	n := l.space.node
-	if n.pipe.removeUnsent(c.req) {
+	if !c.recalled && n.pipe.removeUnsent(c.req) {
 		l.failCall(c, gulmerr.ErrCanceled)
 		return
 	}
-	n.pipe.push(&request{
+	n.pipe.push(l.cancelRequest(c))
+}
+
+func (l *claim) cancelRequest(c *call) *request {
+	return &request{
 		msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
 		done: func(reply *gulmv1.Reply, _ error) { l.handleCancelReply(c, reply) },
-	})
+	}
 }
 
 // handleReply takes the reply to the call's request.
@@ -307,7 +317,11 @@ func (l *claim) handleReply(c *call, reply *gulmv1.Reply, err error) {
 // ends it. That includes GRANTED, which only says that nothing waits: it is also the reply after a denied conversion, and it has neither
 // the status nor the value block of a grant.
 func (l *claim) handleCancelReply(c *call, reply *gulmv1.Reply) {
-	if l.call != c || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_CANCELLED {
+	if l.call != c {
+		return
+	}
+	if reply.GetOutcome() != gulmv1.Outcome_OUTCOME_CANCELLED {
+		c.canceledLate = true
 		return
 	}
 	if !c.isLock() {
@@ -329,6 +343,8 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 	case gulmv1.EventKind_EVENT_KIND_GRANTED:
 		if known && c.accepts(e, l.mode) && e.GetToken() > l.newestToken() {
 			l.grantCall(c, mode, e.GetToken())
+		} else if known {
+			c.unmatched = e
 		}
 		if l.phase == lockHeld && e.GetToken() == l.token {
 			l.readGrant(e.GetStatus(), e.GetValue())

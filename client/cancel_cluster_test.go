@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -53,27 +54,42 @@ func TestCancel_AtTheTimeout(t *testing.T) {
 	})
 }
 
-// TestCancel_RecalledConversion loses the reply to a cancel. On the next stream the servers repeat the grant of the old mode, whose token
+// convertAndRestart leaves a conversion from PR to the next process, and returns the lock of n2 that blocks it.
+func (d *restartable) convertAndRestart(mode client.Mode) *client.Lock {
+	d.t.Helper()
+	rival := boot(d.t, d.c, "n2").take("r", client.PR, client.PR, 0)
+	d.must(d.take("r", client.PR, client.PR, 0, client.WithNumber(firstOwn)).StartConvert(d.t.Context(), mode))
+	wait(d.t, time.Second)
+	d.restart()
+	return rival
+}
+
+// TestCancel_RecalledConversion loses the reply to a cancel. On the next stream the servers repeat the newest grant, whose token
 // the new process has never seen.
 func TestCancel_RecalledConversion(t *testing.T) {
 	for name, test := range map[string]struct {
 		requested, want client.Mode
 		result          error
+		// answered: the reply to the recall is not lost.
+		answered bool
 	}{
-		"canceled":                    {client.PW, client.PR, gulmerr.ErrCanceled},
-		"granted":                     {client.PW, client.PW, nil},
-		"granted to an older release": {client.CW, client.CW, nil},
+		"canceled":                    {client.PW, client.PR, gulmerr.ErrCanceled, true},
+		"canceled, unanswered":        {client.PW, client.PR, gulmerr.ErrCanceled, false},
+		"granted":                     {client.PW, client.PW, nil, true},
+		"granted, unanswered":         {client.PW, client.PW, nil, false},
+		"granted to an older release": {client.CW, client.CW, nil, true},
+		"granted to an older release, unanswered": {client.CW, client.CW, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRestartable(t, func(t *testing.T, d *restartable) {
-				rival := boot(t, d.c, "n2").take("r", client.PR, client.PR, 0)
-				d.must(d.take("r", client.PR, client.PR, 0, client.WithNumber(firstOwn)).StartConvert(t.Context(), test.requested))
-				wait(t, time.Second)
-				d.restart()
-				l := d.ls.Recall(firstOwn, "r", client.PR, client.PW, 0)
-				wait(t, time.Second)
-
+				rival := d.convertAndRestart(test.requested)
 				master := d.c.Master()
+				if !test.answered {
+					d.c.Net.CutOneWay(master, "n1")
+				}
+				l := d.ls.Recall(firstOwn, "r", client.PR, client.PW, 0)
+				wait(t, 100*time.Millisecond)
+
 				d.c.Net.CutOneWay(master, "n1")
 				if test.result == nil {
 					d.must(rival.UnlockWait(t.Context()))
@@ -82,7 +98,7 @@ func TestCancel_RecalledConversion(t *testing.T) {
 				wait(t, 100*time.Millisecond)
 				d.c.Net.Break(master, "n1")
 				d.c.Net.HealAll()
-				for _, server := range d.c.Config.Lock.Servers { // the repeated cancel comes after the events
+				for _, server := range d.c.Config.Lock.Servers { // the repeated requests come after the events
 					d.c.Net.SetDelay("n1", server, 20*time.Millisecond, 0)
 				}
 
@@ -92,4 +108,46 @@ func TestCancel_RecalledConversion(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCancel_BeforeRecallIsSent: the servers have the conversion all the same, from the earlier process.
+func TestCancel_BeforeRecallIsSent(t *testing.T) {
+	withRestartable(t, func(t *testing.T, d *restartable) {
+		rival := d.convertAndRestart(client.EX)
+		d.must(d.ls.Recall(firstOwn, "r", client.PR, client.EX, 0).Cancel())
+		wantIs(t, receive(t, d.results), gulmerr.ErrCanceled)
+
+		d.must(rival.Convert(t.Context(), client.NL))
+		d.must(rival.TryConvert(t.Context(), client.PR))
+		wantIs(t, rival.TryConvert(t.Context(), client.EX), client.ErrTryFailed)
+	})
+}
+
+// TestCancel_NumberUsedAgain: the grant of an abandoned conversion is not for the next lock with its number.
+func TestCancel_NumberUsedAgain(t *testing.T) {
+	withRestartable(t, func(t *testing.T, d *restartable) {
+		holder := boot(t, d.c, "n2").take("other", client.EX, client.EX, 0)
+		rival := d.take("r", client.PR, client.PR, 0)
+		l := d.take("r", client.PR, client.PR, 0, client.WithNumber(firstOwn))
+		d.c.Net.SetDelay(d.c.Master(), "n1", time.Millisecond, 0) // the caller gives up before the grant arrives
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, func() {
+			if err := rival.Unlock(); err != nil {
+				t.Error(err)
+			}
+			cancel()
+		})
+		wantIs(t, l.Convert(ctx, client.EX), context.Canceled)
+		d.must(l.StartUnlock())
+		_, err := d.ls.StartLock(t.Context(), "other", client.EX, client.WithNumber(firstOwn))
+		d.must(err)
+		d.must(receive(t, d.results))
+
+		wait(t, time.Second)
+		if len(d.results) > 0 {
+			t.Fatalf("result %v while n2 holds the lock", <-d.results)
+		}
+		d.must(holder.Unlock())
+		d.must(receive(t, d.results))
+	})
 }

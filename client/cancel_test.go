@@ -82,3 +82,29 @@ func TestCancel_ReplyOvertakesResult(t *testing.T) {
 		})
 	}
 }
+
+// TestCancel_LostWithTheResult: a cancel came too late, and the servers lose it together with a result that the node has not received.
+func TestCancel_LostWithTheResult(t *testing.T) {
+	for _, test := range []struct {
+		cancels bool
+		// applied is 1 if the servers still have the conversion.
+		applied uint64
+		want    string
+	}{{false, 1, "[]"}, {true, 1, "[OP_CANCEL]"}, {false, 0, "[OP_CONVERT]"}, {true, 0, "[OP_CONVERT OP_CANCEL]"}} {
+		n := &Node{pipe: newPipeline(16, 16)}
+		l, c := (&Lockspace{node: n}).newClaim("r"), newCall(gulmv1.Op_OP_CONVERT, EX)
+		c.queued, c.req = true, &request{sent: true, msg: &gulmv1.Request{Op: c.op, Lock: 5, Seq: 1}}
+		l.number, l.call, n.locks = 5, c, map[uint64]*claim{5: l.claim}
+		if test.cancels {
+			l.handleCancelReply(c, &gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED})
+		}
+
+		var sent []gulmv1.Op
+		for _, r := range n.corrections(&gulmv1.Attached{Applied: test.applied}) {
+			sent = append(sent, r.msg.GetOp())
+		}
+		if fmt.Sprint(sent) != test.want {
+			t.Errorf("%+v: sent %v", test, sent)
+		}
+	}
+}

@@ -150,10 +150,19 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 	}
 
 	for _, l := range n.locks {
-		if c := l.call; c != nil && c.isLost(applied) {
+		c := l.call
+		if c == nil {
+			continue
+		}
+		c.unmatched = nil // the grant may be lost
+		if c.isLost(applied) {
 			c.queued = false
 			c.req = &request{msg: c.req.msg, done: c.req.done}
 			requests = append(requests, c.req)
+		}
+		if c.canceledLate { // the result may be lost, and the request wait again
+			c.canceledLate = false
+			requests = append(requests, l.cancelRequest(c))
 		}
 	}
 	return requests

@@ -27,7 +27,7 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	ls.locks++
 
 	c := newCall(gulmv1.Op_OP_CONVERT, wanted)
-	c.flags, c.passesOn = flags, true
+	c.flags, c.passesOn, c.recalled = flags, true, true
 	l.call = c
 	if token, ok := n.pipe.settled.take(ls.number, number, name, held); ok && wanted == held && flags == 0 && n.err == nil {
 		l.grantCall(c, held, token)
@@ -41,6 +41,9 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 			// An older release has requested PR or CW itself.
 			if wanted == PW {
 				c.flags |= OrShared | OrDeferred
+			}
+			if l.call == c && c.unmatched != nil { // on a new stream, events come before repeated replies
+				l.handleEvent(c.unmatched)
 			}
 		}
 		l.handleReply(c, reply, err)

@@ -84,7 +84,8 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		return nil, err
 	}
 
-	if l.call != nil { // the servers get its CANCEL before the UNLOCK
+	converted := l.call != nil
+	if converted { // the servers get its CANCEL before the UNLOCK
 		l.endCall(l.call, gulmerr.ErrCanceled)
 		if l.in != nil {
 			l.final = true
@@ -102,6 +103,10 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		flags |= forceUnlock
 	}
 	l.release(flags, value, done)
+	if converted && l.number >= FirstOwnNumber {
+		// The reply for the next lock with this number must not overtake the event of the conversion.
+		n.pipe.queue[len(n.pipe.queue)-1].barrier = true
+	}
 	return endContext, nil
 }
 

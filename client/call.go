@@ -30,6 +30,8 @@ type call struct {
 	canceledLate bool
 	// recalled: the servers may have the request from an earlier process, even before it is sent.
 	recalled bool
+	// formerMode is what that process may have requested instead of mode, NL for nothing else.
+	formerMode Mode
 	// unmatched is the newest grant that the call has not accepted, nil for none. Recall may accept it after its reply.
 	unmatched *gulmv1.Event
 	// hopeless gets an error if the request could only wait for a lock that this process has forgotten.
@@ -52,13 +54,13 @@ func (c *call) isKnown(applied uint64) bool {
 // isLock reports whether the call is for a new lock, and not for a conversion.
 func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
 
-// accepts reports whether a grant can belong to the call of a lock in mode held.
-func (c *call) accepts(grant *gulmv1.Event, held Mode) bool {
+// accepts reports whether a grant can belong to the call.
+func (c *call) accepts(grant *gulmv1.Event) bool {
 	mode := Mode(grant.GetMode())
 	switch {
-	case mode == Mode(c.req.msg.GetMode()):
+	case mode == Mode(c.req.msg.GetMode()), mode == c.formerMode && mode != NL:
 		return true
-	case mode == held && Status(grant.GetStatus())&OtherMode == 0:
+	case Status(grant.GetStatus())&OtherMode == 0:
 		return false // a repetition, whose token is new to this process after Recall or Weaken
 	}
 	return mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
@@ -71,10 +73,10 @@ func (c *call) weakestResult(held Mode) Mode {
 		return NL
 	}
 	weakest := meet(held, c.mode)
-	if c.flags&OrShared != 0 {
+	if c.flags&OrShared != 0 || c.formerMode == PR {
 		weakest = meet(weakest, PR)
 	}
-	if c.flags&OrDeferred != 0 {
+	if c.flags&OrDeferred != 0 || c.formerMode == CW {
 		weakest = meet(weakest, CW)
 	}
 	return weakest
@@ -341,7 +343,7 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 	mode := Mode(e.GetMode())
 	switch e.GetKind() {
 	case gulmv1.EventKind_EVENT_KIND_GRANTED:
-		if known && c.accepts(e, l.mode) && e.GetToken() > l.newestToken() {
+		if known && c.accepts(e) && e.GetToken() > l.newestToken() {
 			l.grantCall(c, mode, e.GetToken())
 		} else if known {
 			c.unmatched = e

@@ -68,17 +68,22 @@ func (d *restartable) convertAndRestart(mode client.Mode) *client.Lock {
 // the new process has never seen.
 func TestCancel_RecalledConversion(t *testing.T) {
 	for name, test := range map[string]struct {
-		requested, want client.Mode
-		result          error
+		// held is what the new process knows of the servers' PR.
+		held, requested, want client.Mode
+		flags                 client.Flag
+		result                error
 		// answered: the reply to the recall is not lost.
 		answered bool
 	}{
-		"canceled":                    {client.PW, client.PR, gulmerr.ErrCanceled, true},
-		"canceled, unanswered":        {client.PW, client.PR, gulmerr.ErrCanceled, false},
-		"granted":                     {client.PW, client.PW, nil, true},
-		"granted, unanswered":         {client.PW, client.PW, nil, false},
-		"granted to an older release": {client.CW, client.CW, nil, true},
-		"granted to an older release, unanswered": {client.CW, client.CW, nil, false},
+		"canceled":                     {client.PR, client.PW, client.PR, 0, gulmerr.ErrCanceled, true},
+		"canceled, unanswered":         {client.PR, client.PW, client.PR, 0, gulmerr.ErrCanceled, false},
+		"demoted":                      {client.NL, client.PW, client.PR, 0, gulmerr.ErrCanceled, true},
+		"demoted, unanswered":          {client.NL, client.PW, client.PR, 0, gulmerr.ErrCanceled, false},
+		"demoted, with an alternative": {client.NL, client.PW, client.PR, client.OrShared, gulmerr.ErrCanceled, true},
+		"granted":                      {client.PR, client.PW, client.PW, 0, nil, true},
+		"granted, unanswered":          {client.PR, client.PW, client.PW, 0, nil, false},
+		"older release":                {client.PR, client.CW, client.CW, 0, nil, true},
+		"older release, unanswered":    {client.PR, client.CW, client.CW, 0, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRestartable(t, func(t *testing.T, d *restartable) {
@@ -87,7 +92,7 @@ func TestCancel_RecalledConversion(t *testing.T) {
 				if !test.answered {
 					d.c.Net.CutOneWay(master, "n1")
 				}
-				l := d.ls.Recall(firstOwn, "r", client.PR, client.PW, 0)
+				l := d.ls.Recall(firstOwn, "r", test.held, client.PW, test.flags)
 				wait(t, 100*time.Millisecond)
 
 				d.c.Net.CutOneWay(master, "n1")

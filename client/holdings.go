@@ -127,7 +127,7 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL) // the servers have an earlier lock with this number
 		case r != nil && (!r.isNew(applied) || r.mayRepeat):
 		case r != nil && r.msg.GetOp() == gulmv1.Op_OP_UNLOCK:
-			r.barrier = d.GetWaits() // it is the correction
+			r.barrier = r.barrier || d.GetWaits() // it is the correction
 		case c != nil && c.queued && !c.isLost(applied):
 			// An event follows.
 		case l == nil && r == nil:

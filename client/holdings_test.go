@@ -14,6 +14,7 @@ func TestCorrections_NumberUsedAgain(t *testing.T) {
 		return &request{msg: &gulmv1.Request{Op: op, Lock: 5, Mode: gulmv1.Mode(mode)}}
 	}
 	repeated := func(r *request) *request { r.mayRepeat = true; return r }
+	barrier := func(r *request) *request { r.barrier = true; return r }
 	const lock, convert, unlock = gulmv1.Op_OP_LOCK, gulmv1.Op_OP_CONVERT, gulmv1.Op_OP_UNLOCK
 	for name, x := range map[string]struct {
 		// earlierWaits: the servers' lock, which is in NL, has a queued conversion.
@@ -26,6 +27,7 @@ func TestCorrections_NumberUsedAgain(t *testing.T) {
 		"a new lock is weakened":     {false, []*request{ask(lock, EX), ask(convert, PR)}, "[UNLOCK NL][LOCK EX, CONVERT PR]"},
 		"a repeated report":          {false, []*request{repeated(ask(lock, EX)), ask(convert, PR), ask(convert, NL)}, "[LOCK EX, CONVERT NL, CONVERT NL]"},
 		"a report after an unlock":   {false, []*request{ask(unlock, NL), repeated(ask(lock, EX)), ask(convert, PR)}, "[UNLOCK NL, LOCK EX, CONVERT PR]"},
+		"an unlock stays a barrier":  {false, []*request{barrier(ask(unlock, NL)), ask(lock, EX)}, "[UNLOCK NL][LOCK EX]"},
 		"a grant may precede unlock": {true, []*request{ask(unlock, NL), ask(lock, EX)}, "[UNLOCK NL][LOCK EX]"},
 	} {
 		n := &Node{pipe: newPipeline(16, 16)}

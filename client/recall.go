@@ -39,8 +39,11 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 		if errors.Is(checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED), ErrBusy) {
 			reply = &gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED} // the former request waits still
 			// An older release has requested PR or CW itself.
-			if wanted == PW {
-				c.flags |= OrShared | OrDeferred
+			switch {
+			case wanted == PW && held == PR:
+				c.formerMode = CW
+			case wanted == PW && held == CW:
+				c.formerMode = PR
 			}
 			if l.call == c && c.unmatched != nil { // on a new stream, events come before repeated replies
 				l.handleEvent(c.unmatched)

@@ -84,8 +84,9 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		return nil, err
 	}
 
-	converted := l.call != nil
-	if converted { // the servers get its CANCEL before the UNLOCK
+	// The reply for the next lock with this number must not overtake the event of an abandoned conversion.
+	barrier := l.call != nil && l.number >= FirstOwnNumber
+	if l.call != nil { // the servers get its CANCEL before the UNLOCK
 		l.endCall(l.call, gulmerr.ErrCanceled)
 		if l.in != nil {
 			l.final = true
@@ -99,12 +100,11 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	if l.callerMode() < PW {
 		flags, value = 0, nil // the servers may have a writer's mode: from the cache, or after a loss of entries
 	}
-	if awaited && l.mode == NL {
+	if (awaited || barrier) && l.mode == NL {
 		flags |= forceUnlock
 	}
 	l.release(flags, value, done)
-	if converted && l.number >= FirstOwnNumber {
-		// The reply for the next lock with this number must not overtake the event of the conversion.
+	if barrier {
 		n.pipe.queue[len(n.pipe.queue)-1].barrier = true
 	}
 	return endContext, nil

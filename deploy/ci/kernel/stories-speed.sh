@@ -55,12 +55,12 @@ relearn() { # story: the daemon of a node with FILES cached inodes (2000) of GFS
 	local users=(gfs2) count=${FILES:-2000} before index
 	use_idle
 	before=$(daemon_kb)
-	limit=3000 on 1 "/share/bin/files make /gfs2/cached $count; sync" >/dev/null
+	limit=3000 on 1 "/share/bin/files make /gfs2/relearn $count; sync" >/dev/null
 	step "$(on 1 'awk "/^gfs2_inode / { print \$2 }" /proc/slabinfo 2>/dev/null || true') cached inodes; the daemon has grown by $(($(daemon_kb) - before)) kB"
 	index=$(commit_index)
 	step "a new file $(limit=3000 on 1 'TIMEFORMAT=%R; kill_daemon; time : >/gfs2/after') s after the kill, $(($(commit_index) - index)) log entries"
 	step "CPU time of the new daemon: $(on 1 'awk "{ print \$14 / 100, \"s user,\", \$15 / 100, \"s system\" }" /proc/$(</run/gulm/pid)/stat')"
-	limit=3000 on 2 "[[ -e /gfs2/cached/0/0 ]]"
+	limit=3000 on 2 "[[ -e /gfs2/relearn/0/0 ]]"
 	not_fenced
 	finish 1 2
 }

@@ -68,7 +68,7 @@ run_machine() { # N MEGABYTES
 	local devices=() i khz
 	# A node reads the host's time stamp counter. On a busy host it would misjudge its frequency, and its clock would race.
 	khz=$(awk '/^bogomips/ { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
-	for i in a b c d e; do devices+=(-drive "file=$dir/disk/$i,format=raw,if=virtio,cache=unsafe,file.locking=off"); done
+	for i in a b c d e; do devices+=(-drive "file=$dir/disk/$i,format=raw,if=virtio,cache=unsafe,discard=unmap,file.locking=off"); done
 	for i in 0 1; do
 		devices+=(-netdev "tap,id=net$i,ifname=tap$i$1,script=no,downscript=no" -device "virtio-net-pci,netdev=net$i,romfile=,mac=$(mac "$i" "$1")")
 	done

@@ -15,7 +15,7 @@ replay() { # story: one of two nodes crashes while it writes to GFS2 and is fenc
 	soon 120 has_written records 1 20
 	goes_on 2
 
-	# A crash in the middle of a file's creation leaks a block (see gfs2_check), so the node only appends at that moment.
+	# A crash in the middle of a file's creation leaks a block (see only_leaks), so the node only appends at that moment.
 	on 1 'touch /run/stop; while [[ -e /run/writing.gfs2 ]]; do pause 0.02; done; [[ ! -e /run/failed ]]'
 	soon 60 has_written records 1 $(($(synced records 1) + 1))
 	signal STOP 1

@@ -11,7 +11,8 @@ gfs2_open() { # Nodes add their files to the common count when they unmount, not
 gfs2_close() { umount /gfs2; }
 gfs2_write() { file_write /gfs2 "$1"; }
 gfs2_read() { file_read /gfs2 "$1" "$2"; }
-gfs2_check() {
+gfs2_check() { gfs2_fsck && gfs2_trim; }
+gfs2_fsck() {
 	local miscounted=''
 	! rm /share/miscounted 2>/dev/null || miscounted=yes
 	fsck.gfs2 -n /dev/mapper/disk >/run/fsck 2>&1 && return
@@ -19,6 +20,9 @@ gfs2_check() {
 	only_leaks /run/fsck "$miscounted" || return
 	[[ -z $miscounted ]] || fsck.gfs2 -y /dev/mapper/disk >/run/fsck 2>&1 || (($? == 1)) # 1: repaired, so that the next check is exact
 }
+
+# gfs2_trim erases the free blocks. If one with the inode of a deleted file leaked, fsck.gfs2 could not tell that from a lost directory entry.
+gfs2_trim() { mount -t gfs2 -o lockproto=lock_nolock /dev/mapper/disk /gfs2 && fstrim /gfs2 && umount /gfs2; }
 
 # only_leaks REPORT MISCOUNTED: fsck.gfs2 has found only leaked blocks. Unless MISCOUNTED is empty, the counts for df may be wrong too.
 # Linux creates a file in steps: it reserves a block, asks the other nodes for the lock, and writes the block. A node that fails between

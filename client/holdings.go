@@ -148,7 +148,11 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 	if len(requests) > 0 {
 		requests[len(requests)-1].barrier = true
 	}
+	return append(requests, n.repeatCalls(applied)...)
+}
 
+// repeatCalls returns the answered requests of unfinished calls that the servers need again.
+func (n *Node) repeatCalls(applied uint64) (requests []*request) {
 	for _, l := range n.locks {
 		c := l.call
 		if c == nil {

@@ -41,6 +41,9 @@ func (l *Ledger) TakeEvents() []Event {
 	return events
 }
 
+// PendingEvents returns how many events TakeEvents would return.
+func (l *Ledger) PendingEvents() int { return len(l.events) }
+
 func (l *Ledger) find(lockspace uint32) (int, bool) {
 	return slices.BinarySearchFunc(l.spaces, lockspace, func(p Space, n uint32) int { return cmp.Compare(p.Lockspace, n) })
 }

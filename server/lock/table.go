@@ -91,6 +91,9 @@ func (t *Table) TakeEvents() []Event {
 	return events
 }
 
+// PendingEvents returns how many events TakeEvents would return.
+func (t *Table) PendingEvents() int { return len(t.events) }
+
 // WaitEnd is the end of the wait of a queued request.
 type WaitEnd struct {
 	// Time is for how long it waited, milliseconds by the masters' clocks.

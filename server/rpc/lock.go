@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 	"errors"
 	"io"
+	"iter"
 	"time"
 
 	"lock_gulmd/ccs"
@@ -87,7 +88,7 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 	}
 	var (
 		box      *session.Outbox
-		attached = &gulmv1.Attached{Term: term, Lost: held != nil}
+		attached = &gulmv1.Attached{Term: term, Lost: held != nil, Ordered: true}
 		lost     string
 		err      error
 	)
@@ -249,16 +250,12 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 		if err != nil {
 			return err
 		}
-		for {
-			reply, more := nextReply(&m, e.nodeNames)
+		for reply := range messageToWire(&m, e.nodeNames) {
 			if present := e.cfg.Cluster(); present != told {
 				reply.Servers, reply.KernelDlm, told = e.servers(), gulmv1.KernelDLM(present.KernelDLM()), present
 			}
 			if err := stream.Send(reply); err != nil {
 				return err
-			}
-			if !more {
-				break
 			}
 		}
 	}
@@ -270,6 +267,20 @@ func streamEnd(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// messageToWire returns the messages that tell what an outbox held, in log order.
+func messageToWire(m *session.Message, nodes func() map[uint64]string) iter.Seq[*gulmv1.SessionReply] {
+	return func(yield func(*gulmv1.SessionReply) bool) {
+		for part := range m.Parts {
+			for more := true; more; {
+				var reply *gulmv1.SessionReply
+				if reply, more = nextReply(&part, nodes); !yield(reply) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // nextReply takes up to itemsPerMessage replies or events out of m; only the

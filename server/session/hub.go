@@ -11,12 +11,9 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/journal"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
-	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
-	"lock_gulmd/server/view"
 )
 
 // DefaultMaxQueued is how many undelivered replies and events an outbox holds
@@ -177,33 +174,12 @@ func (h *Hub) Deliver(a *machine.Applied) {
 }
 
 func (h *Hub) deliverToSessions(a *machine.Applied) {
-	r := &a.Result
-	for i := 0; i < len(r.Replies); {
-		session, from := r.Replies[i].Session, i
-		for i < len(r.Replies) && r.Replies[i].Session == session {
-			i++
-		}
-		if o := h.boxes[session]; o != nil {
-			h.touch(o).add(r.Replies[from:i], nil)
-		}
+	r, from := &a.Result, state.Mark{}
+	for _, to := range r.Marks {
+		h.deliverBetween(r, from, to)
+		from = to
 	}
-
-	for i := range r.Events {
-		if o := h.boxes[uint64(r.Events[i].Session)]; o != nil && !o.wasEarly(&r.Events[i]) {
-			h.touch(o).add(nil, r.Events[i:i+1])
-		}
-	}
-
-	for i := range r.Journals {
-		if o := h.boxes[r.Journals[i].Session]; o != nil {
-			h.touch(o).addJournal(r.Journals[i])
-		}
-	}
-	for i := range r.Views {
-		if o := h.boxes[r.Views[i].Session]; o != nil {
-			h.touch(o).addView(r.Views[i])
-		}
-	}
+	h.deliverBetween(r, from, state.Mark{Replies: len(r.Replies), Events: len(r.Events), Journals: len(r.Journals), Views: len(r.Views)})
 
 	// The index promises that everything up to it has been added, so it comes last.
 	for _, o := range h.touched {
@@ -219,6 +195,34 @@ func (h *Hub) deliverToSessions(a *machine.Applied) {
 		if o := h.boxes[session]; o != nil {
 			o.Close(endReason(a.Command))
 			delete(h.boxes, session)
+		}
+	}
+}
+
+// deliverBetween adds the results between two marks to the outboxes of their sessions.
+func (h *Hub) deliverBetween(r *state.Result, from, to state.Mark) {
+	for i := from.Replies; i < to.Replies; {
+		session, first := r.Replies[i].Session, i
+		for i < to.Replies && r.Replies[i].Session == session {
+			i++
+		}
+		if o := h.boxes[session]; o != nil {
+			h.touch(o).add(r.Replies[first:i], nil)
+		}
+	}
+	for i := from.Events; i < to.Events; i++ {
+		if o := h.boxes[uint64(r.Events[i].Session)]; o != nil && !o.wasEarly(&r.Events[i]) {
+			h.touch(o).add(nil, r.Events[i:i+1])
+		}
+	}
+	for i := from.Journals; i < to.Journals; i++ {
+		if o := h.boxes[r.Journals[i].Session]; o != nil {
+			h.touch(o).addJournal(r.Journals[i])
+		}
+	}
+	for i := from.Views; i < to.Views; i++ {
+		if o := h.boxes[r.Views[i].Session]; o != nil {
+			h.touch(o).addView(r.Views[i])
 		}
 	}
 }
@@ -252,175 +256,4 @@ func (s signal) send() {
 	case s <- struct{}{}:
 	default:
 	}
-}
-
-// Outbox holds what one session has not been sent yet.
-type Outbox struct {
-	session uint64
-	max     int
-	wake    signal
-	// early are the newest callbacks of CallBack. The hub's mutex guards them.
-	early     [maxEarly]earlyCallback
-	earlyNext int
-	// touched: the outbox is in the hub's list of that name, and the hub holds filling. The hub's mutex guards it.
-	touched bool
-	filling sync.Mutex
-
-	mu      sync.Mutex
-	waiting Message
-	err     error
-}
-
-// Message is what an outbox held.
-type Message struct {
-	Replies  []state.Reply
-	Events   []lock.Event
-	Journals []journal.Event
-	Views    []view.Event
-	// Index is the log index up to which everything has been told.
-	Index uint64
-	// Beyond: it may also have a part of the results of a later entry.
-	Beyond bool
-	// Beat is the highest beat acknowledged, 0 for none.
-	Beat uint64
-	// Shed asks the session to give back locks that it only caches.
-	Shed bool
-	// ShedAbove, with Shed, is the number of locks from which on a kernel should drop its caches.
-	ShedAbove uint64
-	// KernelLocks asks a node daemon for locks of its kernel; nil for none.
-	KernelLocks *gulmv1.KernelLocksQuery
-}
-
-// Wake returns a channel that holds a value when there is something to take.
-func (o *Outbox) Wake() <-chan struct{} { return o.wake }
-
-// Take empties the outbox. Once it is closed and empty it returns the reason.
-func (o *Outbox) Take() (Message, error) {
-	o.filling.Lock()
-	defer o.filling.Unlock()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	m := o.waiting
-	o.waiting = Message{Index: m.Index}
-	if len(m.Replies)+len(m.Events)+len(m.Journals)+len(m.Views) == 0 && o.err != nil {
-		return m, o.err
-	}
-	if o.err != nil {
-		o.wake.send()
-	}
-	return m, nil
-}
-
-// Close ends the outbox with err; what it holds can still be taken, what comes
-// later is dropped. The first reason stays.
-func (o *Outbox) Close(err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.closeLocked(err)
-}
-
-func (o *Outbox) closeLocked(err error) {
-	if o.err == nil {
-		o.err = err
-	}
-	o.wake.send()
-}
-
-func (o *Outbox) acknowledge(beat uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.waiting.Beat = max(o.waiting.Beat, beat)
-	o.wake.send()
-}
-
-func (o *Outbox) askKernelLocks(q *gulmv1.KernelLocksQuery) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.waiting.KernelLocks = q
-	o.wake.send()
-}
-
-func (o *Outbox) askToShed(above uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.waiting.Shed, o.waiting.ShedAbove = true, above
-	o.wake.send()
-}
-
-// advance sets the log index up to which everything has been added. A closed
-// outbox has dropped later results and keeps its index: the session resumes after
-// the last index that it has received.
-func (o *Outbox) advance(index uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err != nil {
-		o.waiting.Beyond = true
-		return
-	}
-	o.waiting.Index = index
-}
-
-func (o *Outbox) add(replies []state.Reply, events []lock.Event) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err != nil {
-		return
-	}
-	for i := range replies {
-		if why := notApplied(&replies[i]); why != nil {
-			// Replies before this one are valid. No request from here on was applied; the
-			// session sends them again.
-			o.waiting.Replies = append(o.waiting.Replies, replies[:i]...)
-			o.closeLocked(why)
-			return
-		}
-	}
-
-	o.waiting.Replies = append(o.waiting.Replies, replies...)
-	o.waiting.Events = append(o.waiting.Events, events...)
-
-	if len(o.waiting.Replies)+len(o.waiting.Events) > o.max {
-		// Drop everything: with a part of it the session would receive an index and
-		// resume after that, without the rest.
-		o.waiting = Message{Index: o.waiting.Index, Beat: o.waiting.Beat, Shed: o.waiting.Shed, ShedAbove: o.waiting.ShedAbove}
-		o.closeLocked(gulmerr.New(gulmerr.ErrLimit, "session %d does not take its replies: more than %d are waiting", o.session, o.max))
-	}
-}
-
-// notApplied returns why the servers have not applied a request, so that the stream ends; nil if the
-// reply is the request's answer.
-func notApplied(r *state.Reply) error {
-	switch r.Reason {
-	case reason.OutOfOrder:
-		return gulmerr.New(gulmerr.ErrOutOfOrder, "request %d is not the next one of session %d", r.Seq, r.Session)
-	case reason.Unconfirmed:
-		return gulmerr.New(gulmerr.ErrUnconfirmed, "request %d of session %d needs room for its reply: attach again, and set "+
-			"confirmed to the last reply before which none is missing", r.Seq, r.Session)
-	}
-	return nil
-}
-
-// addJournal adds an event about a mount. It needs no limit: a mount has at most
-// one for each journal.
-func (o *Outbox) addJournal(e journal.Event) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err == nil {
-		o.waiting.Journals = append(o.waiting.Journals, e)
-	}
-}
-
-// addView adds an event about a view. It replaces an earlier one for the same lockspace, so there is
-// at most one for each.
-func (o *Outbox) addView(e view.Event) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err != nil {
-		return
-	}
-	if i := slices.IndexFunc(o.waiting.Views, func(v view.Event) bool { return v.Lockspace == e.Lockspace }); i >= 0 {
-		o.waiting.Views[i] = e
-		return
-	}
-	o.waiting.Views = append(o.waiting.Views, e)
 }

@@ -102,6 +102,7 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 	if _, enters := c.(state.ServerEntered); enters && theirs.Result.Node == "" {
 		theirs.Result.Node = result.Node // named after the digest is computed; see Apply
 	}
+	theirs.Result.Marks = result.Marks // they only order the delivery
 	if !reflect.DeepEqual(theirs.Result, result) || theirs.Digest != s.Digest() {
 		return result, fmt.Errorf("digest %#x, the release has %#x; results (-release +now): %s", s.Digest(), theirs.Digest, cmp.Diff(theirs.Result, result))
 	}

@@ -127,6 +127,7 @@ func (s *State) applyGroup(index uint64, g *Group, r *Result) {
 	n.seen = index
 	n.confirm(g.Confirmed)
 	for i := range g.Requests {
+		s.mark(r)
 		s.applyRequest(n, &g.Requests[i], r)
 	}
 }

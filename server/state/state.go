@@ -188,6 +188,8 @@ type Result struct {
 	// Releasing is true while there are locks to be released that were too many for one command. ContinueRelease
 	// releases the next ones. It is no part of the answer.
 	Releasing bool
+	// Marks say how the replies of a Batch and the three kinds of events interleave. They are no part of the answer.
+	Marks []Mark
 }
 
 // Reply answers one request of one session.

@@ -181,6 +181,9 @@ func (t *Table) TakeEvents() []Event {
 	return events
 }
 
+// PendingEvents returns how many events TakeEvents would return.
+func (t *Table) PendingEvents() int { return len(t.events) }
+
 // TakeFormer returns the members without which all others have stopped since it was last called.
 func (t *Table) TakeFormer() []Former {
 	former := t.former

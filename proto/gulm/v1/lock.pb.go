@@ -1532,7 +1532,7 @@ type Request struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Op    Op                     `protobuf:"varint,2,opt,name=op,proto3,enum=gulm.v1.Op" json:"op,omitempty"`
-	// Number of the lock, chosen by the session, never used twice by it.
+	// Number of the lock, chosen by the session. It may be used again after an UNLOCK.
 	Lock uint64 `protobuf:"varint,3,opt,name=lock,proto3" json:"lock,omitempty"`
 	// Number of the lockspace, from the reply to JOIN. LOCK and LEAVE only.
 	Lockspace uint32 `protobuf:"varint,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
@@ -2089,7 +2089,8 @@ func (x *Event) GetDetail() string {
 	return ""
 }
 
-// SessionReply: the client handles replies before events.
+// SessionReply: the client handles replies, events, journals and views, in this order. That is log order, except for the
+// repeated replies at the beginning of a stream; see Attached.applied.
 type SessionReply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Replies []*Reply               `protobuf:"bytes,1,rep,name=replies,proto3" json:"replies,omitempty"`
@@ -2422,12 +2423,13 @@ func (x *ViewEvent) GetGone() []*ViewMember {
 	return nil
 }
 
-// Attached opens the stream; events of locks that changed since
-// Attach.seen_index come with it.
+// Attached opens the stream. Events follow that describe the present state of the locks that changed since
+// Attach.seen_index. GRANTED and DENIED count only for a request that is queued.
 type Attached struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The highest request seq that the servers have applied. The session sends all
-	// unconfirmed requests again, in order; applied ones get their kept replies.
+	// unconfirmed requests again, in order; applied ones get their kept replies. It handles
+	// those before all other results of this stream, and before its indexes.
 	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
 	Term    uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// Up to here the session has seen this log; it is less than Attach.seen_index if the
@@ -2447,7 +2449,10 @@ type Attached struct {
 	ForwardedBy string `protobuf:"bytes,8,opt,name=forwarded_by,json=forwardedBy,proto3" json:"forwarded_by,omitempty"`
 	// The newest term in which all value blocks were invalidated because entries may be lost, 0 for none. A write
 	// that was first sent in an earlier term is sent again with FLAG_IVVALBLK: later writes may be lost with it.
-	ValuesLost    uint64 `protobuf:"varint,9,opt,name=values_lost,json=valuesLost,proto3" json:"values_lost,omitempty"`
+	ValuesLost uint64 `protobuf:"varint,9,opt,name=values_lost,json=valuesLost,proto3" json:"values_lost,omitempty"`
+	// No reply overtakes an event on this stream. Servers up to release 0.2.0 send all replies up to an index before
+	// all its events.
+	Ordered       bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2543,6 +2548,13 @@ func (x *Attached) GetValuesLost() uint64 {
 		return x.ValuesLost
 	}
 	return 0
+}
+
+func (x *Attached) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
 }
 
 var File_gulm_v1_lock_proto protoreflect.FileDescriptor
@@ -2722,7 +2734,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x03 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12-\n" +
 	"\amembers\x18\x04 \x03(\v2\x13.gulm.v1.ViewMemberR\amembers\x12'\n" +
-	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xa9\x02\n" +
+	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xc3\x02\n" +
 	"\bAttached\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2734,7 +2746,9 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\fnewest_doubt\x18\a \x01(\v2\x0e.gulm.v1.DoubtR\vnewestDoubt\x12!\n" +
 	"\fforwarded_by\x18\b \x01(\tR\vforwardedBy\x12\x1f\n" +
 	"\vvalues_lost\x18\t \x01(\x04R\n" +
-	"valuesLost*h\n" +
+	"valuesLost\x12\x18\n" +
+	"\aordered\x18\n" +
+	" \x01(\bR\aordered*h\n" +
 	"\tKernelDLM\x12\x1a\n" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +

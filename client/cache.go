@@ -119,8 +119,6 @@ type cachedLock struct {
 	later        *Lock       // of the newest caller, nil if only the first one had it
 	// until is how long the lock stays with the node although others want it, in the cache's time; 0 for no longer.
 	until time.Duration
-	// weakened is the token of the last time when the node has weakened it by itself.
-	weakened uint64
 	// round of the cache in which it became unused.
 	round uint32
 	// valueStatus adds to the status of the newest grant; see askValueStatus.

@@ -165,12 +165,7 @@ func (c *cache) finishGiveBack(l *claim, left Mode) {
 // still wait.
 func (l *claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.mode, l.wanted = left, NL
-	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left)}, flags, value, func(reply *gulmv1.Reply, err error) {
-		l.weakened = max(l.weakened, reply.GetToken())
-		if done != nil {
-			done(reply, err)
-		}
-	})
+	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left)}, flags, value, done)
 }
 
 // prepareConversion makes a conversion mean to the servers what it means to its caller, and returns the mode to request. While OnGiveBack

@@ -28,12 +28,8 @@ type call struct {
 	abandoned bool
 	// canceledLate: its CANCEL has found nothing to withdraw, so the event with the result is on its way.
 	canceledLate bool
-	// recalled: the servers may have the request from an earlier process, even before it is sent.
-	recalled bool
-	// formerMode is what that process may have requested instead of mode, NL for nothing else.
+	// formerMode is what an earlier process may have requested instead of mode, NL for nothing else; see Recall.
 	formerMode Mode
-	// unmatched is the newest grant that the call has not accepted, nil for none. Recall may accept it after its reply.
-	unmatched *gulmv1.Event
 	// hopeless gets an error if the request could only wait for a lock that this process has forgotten.
 	hopeless chan error
 	// ended is closed at the end; err is set before.
@@ -45,26 +41,8 @@ func newCall(op gulmv1.Op, mode Mode) *call {
 	return &call{op: op, mode: mode, ended: make(chan struct{}), hopeless: make(chan error, 1)}
 }
 
-// isKnown reports whether the servers have the request, as far as this node knows. applied is the newest that they had when the
-// stream began.
-func (c *call) isKnown(applied uint64) bool {
-	return c.queued || c.req.sent && c.req.msg.GetSeq() <= applied
-}
-
 // isLock reports whether the call is for a new lock, and not for a conversion.
 func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
-
-// accepts reports whether a grant can belong to the call.
-func (c *call) accepts(grant *gulmv1.Event) bool {
-	mode := Mode(grant.GetMode())
-	switch {
-	case mode == Mode(c.req.msg.GetMode()), mode == c.formerMode && mode != NL:
-		return true
-	case Status(grant.GetStatus())&OtherMode == 0:
-		return false // a repetition, whose token is new to this process after Recall or Weaken
-	}
-	return mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
-}
 
 // weakestResult returns the mode that a lock in mode held has at least, however the conversion
 // ends.
@@ -270,7 +248,7 @@ func (l *claim) abandonCall(c *call) bool {
 // withdraw cancels a call: it fails with gulmerr.ErrCanceled unless it is granted before.
 func (l *claim) withdraw(c *call) {
 	n := l.space.node
-	if !c.recalled && n.pipe.removeUnsent(c.req) {
+	if !c.req.recalls && n.pipe.removeUnsent(c.req) {
 		l.failCall(c, gulmerr.ErrCanceled)
 		return
 	}
@@ -287,9 +265,9 @@ func (l *claim) cancelRequest(c *call) *request {
 // handleReply takes the reply to the call's request.
 func (l *claim) handleReply(c *call, reply *gulmv1.Reply, err error) {
 	if l.call != c {
-		return // an event came first, or the lock is gone
+		return // the lock is gone
 	}
-	if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED {
+	if c.req.waitsAfter(reply) {
 		c.queued = true
 		l.enterQueue()
 		if c.tellsWait {
@@ -332,48 +310,43 @@ func (l *claim) handleCancelReply(c *call, reply *gulmv1.Reply) {
 	l.failCall(c, gulmerr.ErrCanceled)
 }
 
-// handleEvent takes an event of the lock. A grant that does not match the present call, is older than the newest one, or
-// comes before the servers have the call, is a repetition.
+// handleEvent takes an event of the lock. A grant or denial ends the present call if, and only if, that is queued. Otherwise it
+// is about an earlier request, or describes the lock to a new stream, and changes nothing.
 func (l *claim) handleEvent(e *gulmv1.Event) {
-	c := l.call
-	known := c != nil && c.isKnown(l.space.node.applied)
-	if c != nil && c.isLock() && !known {
-		return // it is about an earlier lock with this number; see WithNumber
-	}
-	mode := Mode(e.GetMode())
-	switch e.GetKind() {
-	case gulmv1.EventKind_EVENT_KIND_GRANTED:
-		if known && c.accepts(e) && e.GetToken() > l.newestToken() {
-			l.grantCall(c, mode, e.GetToken())
-		} else if known {
-			c.unmatched = e
-		}
-		if l.phase == lockHeld && e.GetToken() == l.token {
-			l.readGrant(e.GetStatus(), e.GetValue())
-		}
-	case gulmv1.EventKind_EVENT_KIND_DENIED:
-		l.handleDenial(e)
-	case gulmv1.EventKind_EVENT_KIND_BLOCKING:
+	c, mode := l.call, Mode(e.GetMode())
+	switch kind := e.GetKind(); {
+	case c != nil && c.isLock() && !c.queued: // it is about an earlier lock with this number; see WithNumber
+	case kind == gulmv1.EventKind_EVENT_KIND_BLOCKING:
 		l.addBlocked(mode)
-	}
-}
-
-// newestToken returns the token of the newest grant that the servers have told of.
-func (l *claim) newestToken() uint64 { return max(l.token, l.weakened) }
-
-// handleDenial ends the call that the servers have denied. After a resume the denial of an
-// earlier conversion may be repeated: it counts only if the servers have the present one.
-func (l *claim) handleDenial(e *gulmv1.Event) {
-	c := l.call
-	switch {
-	case c == nil:
+	case c == nil || !c.queued:
+	case kind == gulmv1.EventKind_EVENT_KIND_GRANTED:
+		l.handleGrant(c, e)
+	case kind != gulmv1.EventKind_EVENT_KIND_DENIED:
 	case c.isLock():
 		l.failCall(c, denialError(e))
 		l.space.node.acknowledgeEnd(l.number)
-	case c.isKnown(l.space.node.applied):
-		l.setRemainingMode(Mode(e.GetMode()))
+	default:
+		l.setRemainingMode(mode)
 		l.failCall(c, denialError(e))
 	}
+}
+
+// handleGrant ends a queued call.
+func (l *claim) handleGrant(c *call, e *gulmv1.Event) {
+	mode, value := Mode(e.GetMode()), e.GetValue()
+	switch {
+	case e.GetToken() <= l.token: // no server that keeps the protocol sends this
+		l.space.node.log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
+		return
+	case c.req.recalls && !c.wants(mode):
+		l.mode, l.token = mode, e.GetToken()
+		l.failCall(c, gulmerr.New(ErrBusy, "an earlier process has requested %v", mode))
+		return
+	case mode < l.mode && Status(e.GetStatus())&Demoted == 0:
+		value = nil // such a grant reads no block, but its repetition has one
+	}
+	l.grantCall(c, mode, e.GetToken())
+	l.readGrant(e.GetStatus(), value)
 }
 
 // acknowledgeEnd lets the servers forget how a queued request ended.

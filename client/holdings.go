@@ -72,7 +72,6 @@ func (n *Node) resume(a *gulmv1.Attached) {
 	n.pipe.spoilLostWrites(n.seen.term, a.GetValuesLost())
 	n.seenMore = n.seenMore && n.seen.term == a.GetTerm()
 	n.seen = position{a.GetTerm(), a.GetSeenIndex()}
-	n.applied = a.GetApplied()
 	n.kernelLocks = nil // another stream has the question
 	newest := a.GetNewestDoubt()
 	earlier := slices.DeleteFunc(slices.Clone(n.doubts), func(d *gulmv1.Doubt) bool { return d.GetIndex() >= newest.GetIndex() })
@@ -92,6 +91,7 @@ func (n *Node) resume(a *gulmv1.Attached) {
 		}
 	}
 	n.pipe.restart()
+	n.order = resultOrder{repeated: min(a.GetApplied(), n.pipe.confirmed+uint64(len(n.pipe.window))), overtakes: !a.GetOrdered()}
 	if n.pipe.paused {
 		n.pipe.resumed = time.Now()
 	}
@@ -144,7 +144,7 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 			}
 		}
 	}
-	// Replies overtake events. The grant or denial of a request that is corrected must not be taken for that of the next one.
+	// The grant or denial of a request that is corrected must not be taken for that of the next one.
 	if len(requests) > 0 {
 		requests[len(requests)-1].barrier = true
 	}
@@ -158,10 +158,9 @@ func (n *Node) repeatCalls(applied uint64) (requests []*request) {
 		if c == nil {
 			continue
 		}
-		c.unmatched = nil // the grant may be lost
 		if c.isLost(applied) {
 			c.queued = false
-			c.req = &request{msg: c.req.msg, done: c.req.done}
+			c.req = &request{msg: c.req.msg, done: c.req.done, recalls: c.req.recalls}
 			requests = append(requests, c.req)
 		}
 		if c.canceledLate { // the result may be lost, and the request wait again

@@ -27,8 +27,7 @@ type InodeTerms struct {
 	Room int
 }
 
-// InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil if a stream has ended
-// before the reply that had them.
+// InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil before the first one.
 func (l *Lock) InodeTerms() *InodeTerms {
 	n := l.space.node
 	n.mu.Lock()

@@ -141,7 +141,7 @@ func (ls *Lockspace) startMount(ctx context.Context, opts MountOptions) (*Mount,
 	return m, nil
 }
 
-// handleReply takes the reply to MOUNT. After QUEUED an event follows, unless it came first.
+// handleReply takes the reply to MOUNT. After QUEUED an event follows.
 func (m *Mount) handleReply(reply *gulmv1.Reply, err error) {
 	switch {
 	case m.phase != mountRequested:
@@ -194,17 +194,15 @@ func (m *Mount) abandon() bool {
 	return true
 }
 
-// handleJournalEvent takes an event of a mount. At the beginning of a stream it may belong to an
-// earlier mount, if the servers have not received the request for the present one.
+// handleJournalEvent takes an event of a mount. Unless the mount is queued, MOUNTED is a repetition, or about an earlier mount.
 func (n *Node) handleJournalEvent(e *gulmv1.JournalEvent) {
 	for _, ls := range n.spaces {
 		m := ls.mount
 		if m == nil || ls.number != e.GetLockspace() {
 			continue
 		}
-		received := m.queued || m.req.sent && m.req.msg.GetSeq() <= n.applied
 		switch {
-		case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_MOUNTED && m.phase == mountRequested && received:
+		case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_MOUNTED && m.phase == mountRequested && m.queued:
 			m.grant(int(e.GetJid()), e.GetFirst())
 		case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_RECOVER && m.phase == mountHeld:
 			m.startReplay(Recovery{JID: int(e.GetJid()), Node: e.GetNode(), Incarnation: e.GetIncarnation()})

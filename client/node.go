@@ -87,7 +87,7 @@ type Node struct {
 	seen          position        // the greatest log index that a server has sent
 	seenMore      bool            // see gulmv1.Attach
 	doubts        []*gulmv1.Doubt // of which the servers have told, see gulmv1.Holdings
-	applied       uint64          // when the stream began, the servers had applied the requests up to this
+	order         resultOrder
 	lastLock      uint64
 	// firstLock is above the numbers of an earlier process of this session, 0 if there was none.
 	firstLock uint64

@@ -137,7 +137,7 @@ func (c *rangeCall) withdraw() {
 	}
 }
 
-// handleReply takes the reply to the request. After QUEUED an event follows, unless it came first.
+// handleReply takes the reply to the request. After QUEUED an event follows.
 func (c *rangeCall) handleReply(reply *gulmv1.Reply, err error) {
 	if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED {
 		return

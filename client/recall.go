@@ -1,8 +1,6 @@
 package client
 
 import (
-	"errors"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -27,7 +25,7 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	ls.locks++
 
 	c := newCall(gulmv1.Op_OP_CONVERT, wanted)
-	c.flags, c.passesOn, c.recalled = flags, true, true
+	c.flags, c.passesOn = flags, true
 	l.call = c
 	if token, ok := n.pipe.settled.take(ls.number, number, name, held); ok && wanted == held && flags == 0 && n.err == nil {
 		l.grantCall(c, held, token)
@@ -35,18 +33,14 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	}
 
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
-	c.req = &request{msg: msg, done: func(reply *gulmv1.Reply, err error) {
-		if errors.Is(checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED), ErrBusy) {
-			reply = &gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED} // the former request waits still
+	c.req = &request{msg: msg, recalls: true, done: func(reply *gulmv1.Reply, err error) {
+		if reply.GetReason() == reasonBusy { // the former request waits still
 			// An older release has requested PR or CW itself.
 			switch {
 			case wanted == PW && held == PR:
 				c.formerMode = CW
 			case wanted == PW && held == CW:
 				c.formerMode = PR
-			}
-			if l.call == c && c.unmatched != nil { // on a new stream, events come before repeated replies
-				l.handleEvent(c.unmatched)
 			}
 		}
 		l.handleReply(c, reply, err)
@@ -56,6 +50,11 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	}
 	n.pipe.push(c.req)
 	return l
+}
+
+// wants reports whether a recalled conversion succeeds if the request of the earlier process is granted in a mode.
+func (c *call) wants(mode Mode) bool {
+	return mode == c.mode || mode == c.formerMode && mode != NL || mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
 }
 
 // forget ends the Lock that this process has with a number, if any, and leaves the servers' lock as it is. So Recall and Release also work

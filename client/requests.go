@@ -26,11 +26,21 @@ type request struct {
 	// servers have lost that request, so that nothing is left to unlock.
 	lockedBy  uint64
 	grantLost bool
-	// barrier: later requests are not sent until it is answered.
+	// recalls: it is a conversion that the servers may have from an earlier process, even before it is sent.
+	recalls bool
+	// barrier: later requests are not sent until it is answered. Their replies could overtake an event on a server of release 0.2.0 or older.
 	barrier bool
 	// done, unless nil, is called once with the reply, or with the error that ended the
 	// session. The node's lock is held.
 	done func(*gulmv1.Reply, error)
+}
+
+// reasonBusy refuses a conversion while another one of the lock waits.
+const reasonBusy = "BUSY"
+
+// waitsAfter reports whether a reply says that an event will end the request.
+func (r *request) waitsAfter(reply *gulmv1.Reply) bool {
+	return reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED || r.recalls && reply.GetReason() == reasonBusy
 }
 
 // pipeline numbers requests, keeps them until they are answered, and sends them again on a
@@ -144,14 +154,19 @@ func (p *pipeline) nextBatch() []*gulmv1.Request {
 	return batch
 }
 
+// unanswered returns the request with a number, nil unless it waits for its reply.
+func (p *pipeline) unanswered(seq uint64) *request {
+	if seq <= p.confirmed || seq > p.confirmed+uint64(len(p.window)) || p.window[seq-p.confirmed-1].answered {
+		return nil
+	}
+	return p.window[seq-p.confirmed-1]
+}
+
 // handleReply passes a reply to its request. A repeated reply changes nothing.
 func (p *pipeline) handleReply(reply *gulmv1.Reply) {
 	seq := reply.GetSeq()
-	if seq <= p.confirmed || seq > p.confirmed+uint64(len(p.window)) {
-		return
-	}
-	r := p.window[seq-p.confirmed-1]
-	if r.answered {
+	r := p.unanswered(seq)
+	if r == nil {
 		return
 	}
 

@@ -100,7 +100,7 @@ func (l *Lock) pushWeaken(mode Mode, flags Flag, value []byte, done func()) *req
 			}
 			return
 		}
-		l.token = max(l.token, reply.GetToken()) // a later grant may have come as an event, before this reply
+		l.token = reply.GetToken()
 		if done != nil {
 			n.callbacks.push(callback{lock: l, done: done})
 		}

@@ -346,7 +346,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 	return nil
 }
 
-// handleReplies handles the replies of a message, and then its events.
+// handleReplies checks and records a message, and passes its results on.
 func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 	n := s.node
 	if index := message.GetIndex(); index != 0 && index < n.seen.index {
@@ -360,51 +360,13 @@ func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 			return err
 		}
 	}
-	n.seenMore = n.seenMore || tells(message)
-	n.pipe.settled.note(message)
-
 	for _, r := range message.GetReplies() {
 		if r.GetReason() == reasonOutOfOrder {
 			return gulmerr.New(gulmerr.ErrOutOfOrder, "server %s misses a request before number %d", s.addr, r.GetSeq())
 		}
-		n.pipe.handleReply(r)
 	}
-	for _, e := range message.GetEvents() {
-		n.handleEvent(e)
-	}
-	for _, e := range message.GetJournals() {
-		n.pipe.others.fresh = true
-		n.handleJournalEvent(e)
-	}
-	for _, e := range message.GetViews() {
-		n.pipe.others.fresh = true
-		n.handleViewEvent(e)
-	}
-	if index := message.GetIndex(); index != 0 {
-		n.seen.index, n.seenMore = index, false
-		if n.pipe.others.fresh {
-			n.pipe.others.newest, n.pipe.others.fresh = n.seen, false
-		}
-	}
-	return nil
-}
-
-// handleEvent passes an event to its lock or range. A denied lock that was left with its lockspace
-// is not known any more: the denial is acknowledged here. One with a token is that of a conversion: the lock may be
-// one of an earlier process and still in use, and the acknowledgement would unlock it.
-func (n *Node) handleEvent(e *gulmv1.Event) {
-	if l := n.locks[e.GetLock()]; l != nil {
-		l.handleEvent(e)
-		return
-	}
-	if c := n.ranges[e.GetLock()]; c != nil {
-		n.pipe.others.fresh = true
-		c.handleEvent(e)
-		return
-	}
-	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && e.GetToken() == 0 {
-		n.acknowledgeEnd(e.GetLock())
-	}
+	n.pipe.settled.note(message)
+	return n.handleInOrder(message)
 }
 
 // reasonOutOfOrder is the only reason that does not answer a request.

@@ -31,6 +31,8 @@ type callbackQueue struct {
 	inOther bool
 	// giveBacks, if not nil, has all calls of OnGiveBack; see bypassCallback.
 	giveBacks *callbackQueue
+	// giveBacksDue counts the calls of OnGiveBack that are queued or running, those of giveBacks too.
+	giveBacksDue int
 }
 
 func newCallbackQueue() callbackQueue { return callbackQueue{wake: make(chan struct{}, 1)} }

@@ -95,6 +95,7 @@ func (c *cache) giveBack(l *claim, left Mode) {
 	}
 	held := l.owed
 	l.owed, l.returning = meet(held, left), true
+	c.space.node.callbacks.giveBacksDue++
 	c.space.node.callbacks.push(callback{lock: l.user(), held: held, left: l.owed})
 }
 
@@ -104,6 +105,8 @@ func (c *cache) callGiveBack(l *claim, held, left Mode) {
 	n := c.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.callbacks.giveBacksDue--
+	n.noteProgress()
 	if l.awaitsWrite = l.writing; !l.awaitsWrite {
 		c.endReturning(l, left)
 	}
@@ -228,26 +231,22 @@ func (c *cache) giveAllBack() {
 }
 
 // giveCacheBack is for the end of the session. It gives back what needs OnGiveBack, and surplus modes whose end would invalidate a value
-// block, and reports whether there is any.
-func (n *Node) giveCacheBack() (some bool) {
+// block.
+func (n *Node) giveCacheBack() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err != nil {
-		return false
+		return
 	}
 	for _, l := range n.locks {
 		if l.in == nil || !l.returning && l.owed == NL && (l.mode < PW || l.callerMode() >= PW) {
 			continue
 		}
-		some, l.final = true, true
+		l.final = true
 		if !l.returning {
 			l.space.cache.giveBack(l, NL)
 		}
 	}
-	if some {
-		n.bypassCallback()
-	}
-	return some
 }
 
 // shedCaches gives back all locks and files that are not used, since the servers hold too many, and reports whether the node has a cache.

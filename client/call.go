@@ -134,7 +134,8 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	}
 	msg.Lock = l.number
 
-	c.req = &request{msg: msg, hasSlot: slot.use(), done: func(reply *gulmv1.Reply, err error) { l.handleReply(c, reply, err) }}
+	c.req = &request{msg: msg, of: l.claim, awaited: !c.passesOn, hasSlot: slot.use()}
+	c.req.done = func(reply *gulmv1.Reply, err error) { l.handleReply(c, reply, err) }
 	l.call = c
 	n.pipe.push(c.req)
 	return c, nil, nil
@@ -187,6 +188,8 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 	select {
 	case <-c.ended:
 	case givenUp = <-c.hopeless:
+	case <-l.space.node.leaving:
+		givenUp = ErrClosed
 	case <-ctx.Done():
 		givenUp = context.Cause(ctx)
 	}
@@ -258,6 +261,7 @@ func (l *claim) withdraw(c *call) {
 func (l *claim) cancelRequest(c *call) *request {
 	return &request{
 		msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
+		of:   l,
 		done: func(reply *gulmv1.Reply, _ error) { l.handleCancelReply(c, reply) },
 	}
 }

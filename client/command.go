@@ -43,6 +43,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 	}
 	env := os.Environ()
 	if j := jobsFrom(ctx); j != nil {
+		j.lock.space.node.drainForExec(ctx)
 		var undo func()
 		if env, undo, err = j.become(ctx, withToken(env, j.lock.Token())); err != nil {
 			return err
@@ -53,6 +54,17 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		}
 	}
 	return &fs.PathError{Op: "execute", Path: path, Err: execFile(path, append([]string{name}, args...), env)}
+}
+
+// drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
+func (n *Node) drainForExec(ctx context.Context) {
+	n.drain(ctx, func() {})
+	n.mu.Lock()
+	unconfirmed := n.pipe.describeUnconfirmed()
+	n.mu.Unlock()
+	if unconfirmed != "" {
+		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", unconfirmed)
+	}
 }
 
 // run calls job while the lock is held, and logs out.
@@ -92,8 +104,12 @@ func (n *Node) logoutOfRun(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, logoutMinimum)
 	defer cancel()
-	if err := n.Logout(ctx); err != nil {
+	unconfirmed, err := n.logout(ctx)
+	if err != nil {
 		n.log.Warn("node daemon has not confirmed the logout yet", "err", err)
+	}
+	if unconfirmed != "" {
+		return fmt.Errorf("%w: %s", ErrNotConfirmed, unconfirmed)
 	}
 	return nil
 }

@@ -202,6 +202,18 @@ func (l *liveness) safeFor() time.Duration {
 	return now.Sub(l.safeSince)
 }
 
+// untilJeopardy returns for how long the state stays safe without another acknowledgement, 0 if it is not safe.
+func (l *liveness) untilJeopardy() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.now()
+	l.update(now)
+	if l.state != StateSafe {
+		return 0
+	}
+	return l.Jeopardy - now.Sub(l.provenAt)
+}
+
 // nextBeat returns the number of a heartbeat that is sent right after, 0 if none may be sent.
 func (l *liveness) nextBeat() uint64 {
 	l.mu.Lock()

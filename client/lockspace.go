@@ -316,21 +316,14 @@ func (ls *Lockspace) startLeave() (answered, noneAbandoned <-chan struct{}, err 
 // removeAbandoned counts a lock whose request has been withdrawn.
 func (ls *Lockspace) removeAbandoned() {
 	ls.abandoned--
+	ls.node.noteProgress()
 	if ls.abandoned == 0 && ls.noneAbandoned != nil {
 		close(ls.noneAbandoned)
 		ls.noneAbandoned = nil
 	}
 }
 
-// awaitAbandoned returns when no request for a lock is being withdrawn any more, or when ctx has ended and
-// the minimum of a logout has passed.
-func (n *Node) awaitAbandoned(ctx context.Context) {
-	ctx, cancel := withMinimum(ctx, logoutMinimum)
-	defer cancel()
-	n.awaitNoneAbandoned(ctx)
-}
-
-// awaitNoneAbandoned is awaitAbandoned without the minimum.
+// awaitNoneAbandoned returns when no request for a lock is being withdrawn any more, or when ctx has ended.
 func (n *Node) awaitNoneAbandoned(ctx context.Context) {
 	for {
 		none := n.firstAbandoned()

@@ -23,12 +23,8 @@ import (
 // loginIDBytes is the length of a login ID.
 const loginIDBytes = 16
 
-const (
-	// abandonTimeout bounds the attempt to log out of a session that Dial cannot use.
-	abandonTimeout = 2 * time.Second
-	// logoutMinimum is how long Logout tries at least, even if its context has ended.
-	logoutMinimum = 2 * time.Second
-)
+// abandonTimeout bounds the attempt to log out of a session that Dial cannot use.
+const abandonTimeout = 2 * time.Second
 
 // Node is one logged-in process of a node. It ends with Logout or Close.
 type Node struct {
@@ -70,6 +66,9 @@ type Node struct {
 	replays sync.WaitGroup
 	// ended is closed when err is set.
 	ended chan struct{}
+	// leaving is closed by beginLeaving, when Logout waits for replies. From then on no lock is requested.
+	leaving      chan struct{}
+	beginLeaving func()
 
 	mu      sync.Mutex
 	err     error    // what ended the session
@@ -104,6 +103,7 @@ type Node struct {
 	forgotten   []*claim
 	forgottenAt uint64
 	roundTrip   chan struct{} // closed with the answer to the round trip probe, nil if none waits
+	progress    chan struct{} // closed by noteProgress, nil unless drain waits
 }
 
 // Dial logs in and returns when a master has acknowledged the first heartbeat. Until ctx ends it
@@ -171,6 +171,8 @@ func newNode(cfg *Config) (*Node, error) {
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
 		callbacks: newCallbackQueue(), health: newHealth(), detour: pauses{min: detourMin, max: detourMax},
 	}
+	n.leaving = make(chan struct{})
+	n.beginLeaving = sync.OnceFunc(func() { close(n.leaving) })
 	_, _ = rand.Read(n.loginID) // never fails
 	if cfg.RunDir != "" {
 		err := n.keepLogin()
@@ -373,71 +375,11 @@ func (n *Node) Lost() <-chan struct{} {
 // It keeps 64 events; then the oldest ones are dropped.
 func (n *Node) Events() <-chan Event { return n.events.ch }
 
-// Logout ends the session. The servers release all that it holds, and do not fence the node. The
-// caller has stopped using its locks. Before the servers are asked, all calls that wait return
-// ErrClosed, and the contexts of all locks end. A file system that is still mounted is withdrawn as
-// by Mount.Withdraw.
-//
-// Callbacks except OnGiveBack may call Logout, those for Mount with their context. Logout waits for the end of all other
-// recoveries, since they write to the file system. Others may still run when it returns.
-//
-// Logout waits for the servers' answer until ctx ends, and at least for two seconds: a program that is
-// told to end may pass the context that has ended for it. After an error the node has ended as by Close,
-// but a node daemon goes on to log its program out. After Logout or Close, Logout returns ErrClosed.
-func (n *Node) Logout(ctx context.Context) error {
-	// A lock that it was about to take over must stay with the node.
-	if n.giveCacheBack() || n.cfg.OnEnd == KeepLocks {
-		n.awaitAbandoned(ctx)
-	}
-	n.jobs.loggedOut.Store(true)
-	if err := n.end(StateClosed, ErrClosed); err != nil {
-		n.stop()
-		return err
-	}
-	leaveReplay(ctx)
-	n.replays.Wait() // they write to the file system
-	ctx, cancel := withMinimum(ctx, logoutMinimum)
-	defer cancel()
-	_, err := n.servers.withMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{
-			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "", AfterJobs: n.jobs.awaited.Load(),
-		})
-		return err
-	})
-	if n.feeder != nil {
-		n.feeder.end(err == nil)
-	}
-	n.stop()
-	if err == nil {
-		n.forgetLogin(true)
-		n.log.Info("node logged out")
-	}
-	return err
-}
-
-// withMinimum returns a context that ends with ctx, but not before d has passed.
-func withMinimum(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	minimum := time.NewTimer(d)
-	stop := context.AfterFunc(ctx, func() {
-		select {
-		case <-minimum.C:
-		case <-longer.Done():
-		}
-		cancel(context.Cause(ctx))
-	})
-	return longer, func() {
-		stop()
-		minimum.Stop()
-		cancel(nil)
-	}
-}
-
 // Close ends the node without telling the servers, like a crash: they expire the node with all its
-// processes after its expiry time, retain its locks, and fence it. Use Logout to avoid that. Callbacks
+// processes after its expiry time, retain its locks, and fence it. An Unlock without a reply may be lost. Use Logout to avoid that. Callbacks
 // may call Close, and may still run when it returns. It always returns nil and may be repeated.
 func (n *Node) Close() error {
-	_ = n.end(StateClosed, ErrClosed)
+	n.end(StateClosed, ErrClosed)
 	n.stop()
 	return nil
 }
@@ -467,17 +409,21 @@ func (n *Node) closeFiles() {
 
 // expire ends the node when the servers have ended its session.
 func (n *Node) expire(why error) {
-	_ = n.end(StateExpired, why)
+	n.end(StateExpired, why)
 	n.forgetLogin(false)
 	n.cancel()
 }
 
-// end sets the final state and ends all requests, locks and lockspaces with the error why. It returns
-// the earlier error if the session had ended before.
-func (n *Node) end(state State, why error) error {
+// end sets the final state and ends all requests, locks and lockspaces with the error why.
+func (n *Node) end(state State, why error) {
 	n.live.end(state, why)
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	_ = n.endLocked(why) // the first end counts
+}
+
+// endLocked is the part of end that needs the node's lock. It returns the earlier error if the session had ended before.
+func (n *Node) endLocked(why error) error {
 	if n.err != nil {
 		return n.err
 	}

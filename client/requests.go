@@ -14,6 +14,10 @@ type request struct {
 	// mayRepeat: it is a report that an earlier process may have made.
 	mayRepeat bool
 	msg       *gulmv1.Request
+	// of names the request's lock in errors; it may be nil.
+	of *claim
+	// awaited: its caller blocks until the result, or else a request follows that withdraws it.
+	awaited bool
 	// hasSlot: the request occupies one of the pipeline's slots. Requests that clean up
 	// have none, so that they never wait for others; a lock has at most two of them.
 	hasSlot bool
@@ -224,6 +228,9 @@ type slot struct {
 func (n *Node) takeSlot(ctx context.Context) (*slot, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
+	}
+	if n.isLeaving() {
+		return nil, ErrClosed
 	}
 	select {
 	case n.pipe.slots <- struct{}{}:

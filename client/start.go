@@ -92,7 +92,7 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 // pushWeaken queues a conversion that is granted at once, unless its value is too long.
 func (l *Lock) pushWeaken(mode Mode, flags Flag, value []byte, done func()) *request {
 	n := l.space.node
-	r := &request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(mode), Flags: uint32(flags), Value: value}}
+	r := &request{of: l.claim, msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(mode), Flags: uint32(flags), Value: value}}
 	r.done = func(reply *gulmv1.Reply, err error) {
 		if err := checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
 			if reply.GetReason() == reasonInvalid {

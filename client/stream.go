@@ -311,6 +311,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 	n := s.node
 	n.mu.Lock()
 	err := s.handleReplies(message)
+	n.noteProgress()
 	n.mu.Unlock()
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ const unlockFlags = Value | SpoilValue
 const forceUnlock = Flag(gulmv1.Flag_FLAG_FORCEUNLOCK)
 
 // Unlock unlocks the lock. It does not wait for the servers; all later requests reach them
-// after it. With Value, a lock in PW or EX writes the value block (see SetValue), with
+// after it, and so does Logout. A process that exits without Logout needs UnlockWait. With Value, a lock in PW or EX writes the value block (see SetValue), with
 // SpoilValue it marks the block as not valid. Other flags are ErrInvalid.
 //
 // Other errors: ErrNotHeld if it was unlocked before; ErrBusy while another call converts it;
@@ -121,7 +121,7 @@ func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error
 // value, which is marked as not valid.
 func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
-	r := &request{msg: msg, done: done}
+	r := &request{msg: msg, of: l, done: done}
 	if msg.GetOp() == gulmv1.Op_OP_UNLOCK {
 		r.lockedBy = l.lockedBy
 	}

@@ -2,6 +2,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -194,5 +195,8 @@ func (d *nodeDaemon) end() error {
 	ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 	defer cancel()
 	d.releaseHolds(ctx)
-	return node.Logout(ctx)
+	if err := node.Logout(ctx); !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
+		return err
+	}
+	return nil
 }

@@ -1,0 +1,149 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// Some calls return before their reply. This file waits for those replies before the process gives up its stream.
+
+const (
+	// drainLimit bounds the wait. It covers a failover, or a restart of the node daemon.
+	drainLimit = 10 * time.Second
+	// namedRequests is how many unconfirmed requests an error names.
+	namedRequests = 5
+)
+
+// needsReply reports whether dropping the request could lose something without its caller knowing.
+func (r *request) needsReply() bool {
+	switch op := r.msg.GetOp(); {
+	case r.answered, reads(op), op == gulmv1.Op_OP_JOIN, op == gulmv1.Op_OP_IN_USE, op == gulmv1.Op_OP_RANGE_LOCK:
+		return false
+	case op == gulmv1.Op_OP_CANCEL:
+		return r.msg.GetLock() != 0 // not the round trip probe
+	}
+	return !r.awaited
+}
+
+// unconfirmed yields the requests that need a reply, oldest first.
+func (p *pipeline) unconfirmed(yield func(*request) bool) {
+	for _, list := range [...][]*request{p.window, p.queue} {
+		for _, r := range list {
+			if r.needsReply() && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+func (p *pipeline) hasUnconfirmed() bool {
+	for range p.unconfirmed {
+		return true
+	}
+	return false
+}
+
+// describeUnconfirmed names the requests that need a reply, "" for none.
+func (p *pipeline) describeUnconfirmed() string {
+	var names []string
+	count := 0
+	for r := range p.unconfirmed {
+		if count++; count > namedRequests {
+			continue
+		}
+		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(r.msg.GetOp().String(), "OP_"), "_", " "))
+		if r.of != nil {
+			name = fmt.Sprintf("%s %q in lockspace %q", name, r.of.name, r.of.space.name)
+		}
+		names = append(names, name)
+	}
+	if count > namedRequests {
+		names = append(names, fmt.Sprintf("and %d more", count-namedRequests))
+	}
+	return strings.Join(names, ", ")
+}
+
+// drain waits until no request needs a reply, for as long as Logout documents. It calls beforeReplies before each wait for replies.
+func (n *Node) drain(ctx context.Context, beforeReplies func()) {
+	patience, cancel := withMinimum(ctx, logoutMinimum)
+	defer cancel()
+	var limit time.Time
+	for patience.Err() == nil {
+		progress, bounded := n.drainState()
+		if progress == nil {
+			return
+		}
+		var timeout <-chan time.Time
+		if bounded {
+			if limit.IsZero() {
+				limit = time.Now().Add(drainTime(ctx))
+			}
+			left := time.Until(limit)
+			if !n.cfg.local { // the rest of the expiry time is for the logout, which may work although the stream does not
+				left = min(left, n.live.untilJeopardy())
+			}
+			if left <= 0 {
+				return
+			}
+			beforeReplies()
+			timeout = time.After(left)
+		}
+		select {
+		case <-progress:
+		case <-timeout:
+		case <-patience.Done():
+		case <-n.ended:
+		}
+	}
+}
+
+// drainTime leaves half of the caller's time for the logout.
+func drainTime(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(drainLimit, max(logoutMinimum, time.Until(deadline)/2))
+	}
+	return drainLimit
+}
+
+// drainState returns what is closed when it is worth asking again, nil if there is nothing to wait for. The wait is not bounded while a logout
+// would release a lock that still protects something: data that OnGiveBack writes, or the work of an earlier process with KeepLocks.
+func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	protects, abandoned := n.callbacks.giveBacksDue > 0, false
+	if protects {
+		n.bypassCallback()
+	}
+	for _, ls := range n.spaces {
+		abandoned = abandoned || ls.abandoned > 0
+	}
+	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks
+	if n.err != nil || !protects && !abandoned && !n.pipe.hasUnconfirmed() {
+		return nil, false
+	}
+	if n.progress == nil {
+		n.progress = make(chan struct{})
+	}
+	return n.progress, !protects
+}
+
+// noteProgress wakes the callers of drain. The node's lock is held.
+func (n *Node) noteProgress() {
+	if n.progress != nil {
+		close(n.progress)
+		n.progress = nil
+	}
+}
+
+func (n *Node) isLeaving() bool {
+	select {
+	case <-n.leaving:
+		return true
+	default:
+		return false
+	}
+}

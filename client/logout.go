@@ -30,7 +30,7 @@ var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls"
 // Callbacks except OnGiveBack may call Logout, those for Mount with their context. Logout waits for the end of all other
 // recoveries, since they write to the file system. Others may still run when it returns.
 //
-// Logout waits for the servers' answer until ctx ends. Each of the two waits gets two seconds whatever ctx says: a program that is
+// Logout waits for the servers' answer until ctx ends. Each of the two waits gets two seconds even after that: a program that is
 // told to end may pass the context that has ended for it. After an error other than ErrNotConfirmed the node has ended as by Close,
 // but a node daemon goes on to log its program out. After Logout or Close, Logout returns ErrClosed.
 func (n *Node) Logout(ctx context.Context) error {

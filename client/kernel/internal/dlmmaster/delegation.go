@@ -311,7 +311,7 @@ func (s *Space) reportAll(d *delegation) bool {
 	d.returning = true
 	s.served -= 1 + len(locks)
 	for _, k := range locks {
-		s.report(d, k)
+		s.report(d, k, d.values[k])
 		s.byLock[k.lock] = k
 	}
 	d.locks, d.values = nil, nil
@@ -319,12 +319,10 @@ func (s *Space) reportAll(d *delegation) bool {
 }
 
 // report makes a local lock one of the servers.
-func (s *Space) report(d *delegation, k *kernelLock) {
-	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: d.values[k], ValueInvalid: k.invalid, MayRepeat: k.noted != gone}
-	if k.in = nil; k.noted == gone && k.held >= client.PW {
-		s.noteOrLog(k, writes)
-	} else if k.noted == gone {
-		s.noteOrLog(k, there)
+func (s *Space) report(d *delegation, k *kernelLock, value []byte) {
+	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: value, ValueInvalid: k.invalid, MayRepeat: k.noted != gone}
+	if k.in = nil; k.noted == gone {
+		s.noteWriter(k)
 	}
 	if d.unreported++; k.noted == gone || !d.returning { // the next process needs the delegation to find this lock
 		d.unreported++

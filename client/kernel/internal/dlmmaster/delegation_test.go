@@ -49,7 +49,7 @@ func (k *kernel) wantLocal(want int) {
 
 // write writes the value block of a lock in EX.
 func (l *lkb) write(text string, then client.Mode) {
-	l.value = fmt.Appendf(nil, "%-*s", valueLen, text)
+	l.fill(text)
 	l.convert(then, flagValue)
 	l.want(granted, then)
 }
@@ -144,7 +144,7 @@ func TestDelegation_Shared(t *testing.T) {
 func TestDelegation_TryWaits(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		held := makeInode(a, 1)[1]
-		held.write("lost", client.PR)
+		held.write("kept", client.PR)
 		var free, taken *lkb
 		a.withoutDaemon(func() {
 			free, taken = b.lock(nameOfInode(1, 2), client.EX, flagNoQueue), b.lock(held.name, client.EX, flagNoQueue)
@@ -159,7 +159,7 @@ func TestDelegation_TryWaits(t *testing.T) {
 		taken.want(notGranted, none)
 		reader := b.lock(held.name, client.PR, flagValue)
 		reader.want(granted, client.PR)
-		reader.wantValue("?")
+		reader.wantValue("kept")
 	})
 }
 

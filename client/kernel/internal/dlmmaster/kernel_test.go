@@ -345,12 +345,16 @@ func (k *kernel) tellAll() bool {
 // told returns the record by which a recovery tells the lock.
 func (l *lkb) told() []byte {
 	b := make([]byte, toldBytes, toldBytes+valueLen)
-	for at, v := range map[int]uint32{0: l.pid, 4: l.id, 20: l.flags, 24: l.internal} {
+	for at, v := range map[int]uint32{0: l.pid, 4: l.id, 20: l.flags, 24: l.internal, 28: l.valueNumber} {
 		binary.LittleEndian.PutUint32(b[at:], v)
 	}
 	b[36], b[37], b[38], b[39] = byte(l.requested), byte(l.granted), byte(l.queue), byte(l.callbacks())
 	binary.LittleEndian.PutUint16(b[42:], uint16(len(l.name)))
 	copy(b[44:], l.name)
+	if l.hasValue { // whatever the mode and the newest flags are, and whether or not its user has written it
+		b = b[:toldBytes+valueLen]
+		copy(b[toldBytes:], l.value)
+	}
 	return b
 }
 

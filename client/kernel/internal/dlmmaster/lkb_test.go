@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -22,6 +23,9 @@ type lkb struct {
 	read   bool // the newest grant has read the value block
 	status uint32
 	deaf   bool // its user takes no blocking callbacks
+	// hasValue: a request has had flagValue, so the kernel has a buffer. valueNumber is from the newest grant that has read into it.
+	hasValue    bool
+	valueNumber uint32
 	// awaited is the message for whose reply the kernel waits. cancels and unlocks: it waits for that to another one, or has not sent that
 	// yet. resend: a recovery sends the request again.
 	awaited                  kind
@@ -55,6 +59,13 @@ func (l *lkb) mode() client.Mode {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.held
+}
+
+// fill changes the buffer of the value block. A recovery may read it at any time.
+func (l *lkb) fill(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.value = fmt.Appendf(nil, "%-*s", valueLen, text)
 }
 
 // enter locks mu when no recovery is under way.
@@ -160,8 +171,9 @@ func (l *lkb) request(what kind) {
 	default:
 		l.unlocks = true
 	}
+	l.hasValue = l.hasValue || l.flags&flagValue != 0
 	m := &message{
-		kind: what, sent: l.id, received: l.remote, pid: l.pid, flags: l.flags, internal: l.internal,
+		kind: what, sent: l.id, received: l.remote, pid: l.pid, flags: l.flags, internal: l.internal, valueNumber: l.valueNumber,
 		granted: int32(int8(l.granted)), requested: int32(int8(l.requested)), callbacks: l.callbacks(),
 	}
 	switch {
@@ -335,6 +347,7 @@ func (l *lkb) grant(m *message) {
 	}
 	if l.read = reads(l.granted, l.requested, l.flags); l.read {
 		l.value = append(slices.Clone(m.extra), l.value[min(len(m.extra), len(l.value)):]...)
+		l.valueNumber = m.valueNumber
 	}
 	l.remote, l.queue, l.granted, l.requested, l.status = m.sent, isGranted, l.requested, none, m.status
 	l.complete(granted)

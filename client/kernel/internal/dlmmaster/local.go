@@ -16,7 +16,7 @@ type local struct {
 	held client.Mode
 	// invalid: the value block is not valid. toldInvalid: the newest grant says so.
 	invalid, toldInvalid bool
-	// parked: the first task waits for a delegation, or for the unlock of an earlier lock with the number.
+	// parked: the first task waits for a delegation, for the unlock of an earlier lock with the number, or for the end of a write.
 	parked bool
 }
 
@@ -153,15 +153,21 @@ func (k *kernelLock) convertLocally(x *task) {
 	case isWrite && x.flags&client.SpoilValue != 0:
 		k.invalid = true
 	case isWrite && x.flags&client.Value != 0:
-		if d.values == nil {
-			d.values = map[*kernelLock][]byte{}
-		}
-		if x.value != nil {
-			d.values[k] = x.value
-		}
+		d.setValue(k, x.value)
 		k.invalid = false
 	}
 	k.held, k.toldInvalid = x.mode, k.invalid && !isWrite && x.flags&client.Value != 0
+}
+
+// setValue keeps the value block of a local lock, unless it is nil.
+func (d *delegation) setValue(k *kernelLock, value []byte) {
+	if value == nil {
+		return
+	}
+	if d.values == nil {
+		d.values = map[*kernelLock][]byte{}
+	}
+	d.values[k] = value
 }
 
 func (d *delegation) park(k *kernelLock) {
@@ -192,18 +198,20 @@ func (s *Space) recallLocal(k *kernelLock, t *told) bool {
 	if d == nil || k.noted != gone && !d.returning {
 		return false
 	}
-	k.held, k.invalid = k.mode, d.mode == client.EX
+	value := t.localValue()
+	k.held, k.invalid = k.mode, d.mode == client.EX && value == nil
 	if !d.allows(k.held) { // the kernel has forgotten the mode, or the servers have the lock
 		k.held = d.mode
 	}
 	if !d.returning && t.queue == isGranted && t.granted != noMode && d.locks[k.name] == nil {
 		k.unused = false
 		s.addLocal(d, k, k.held)
+		d.setValue(k, value)
 		return true
 	}
 	d.wanted = true
 	s.reportAll(d)
-	s.report(d, k)
+	s.report(d, k, value)
 	return false
 }
 

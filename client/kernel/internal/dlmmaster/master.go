@@ -44,6 +44,8 @@ type Master struct {
 	spaces  map[uint32]*Space
 	members map[int]net.Listener // nil for one whose port is not open yet
 	links   map[*link]bool
+	// missed has messages by lockspace and lock; see keepMissed.
+	missed map[uint32]map[uint32]*message
 	// kernel is the newest connection to the master. connected is closed with the first one.
 	kernel    *link
 	connected chan struct{}
@@ -54,6 +56,7 @@ type Master struct {
 // New returns a master that answers until Close.
 func New(cfg Config) *Master {
 	m := &Master{cfg: cfg, spaces: map[uint32]*Space{}, members: map[int]net.Listener{}, links: map[*link]bool{}, connected: make(chan struct{})}
+	m.missed = map[uint32]map[uint32]*message{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -231,6 +234,7 @@ func (m *Master) handle(l *link, h header, body []byte) error {
 			return err
 		}
 		if msg.node = h.node; s == nil || !s.handle(l, &msg) {
+			m.keepMissed(h.space, msg)
 			l.settle(h.space, &msg)
 		}
 		return nil

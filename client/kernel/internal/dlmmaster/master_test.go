@@ -344,7 +344,7 @@ func TestMaster_Killed(t *testing.T) {
 		a.kill = a.daemon()
 		a.restart(4)
 
-		if l := b.lock("weakened", client.PR, flagValue); l.result() != granted || l.status != uint32(client.ValueNotValid) {
+		if l := b.lock("weakened", client.PR, flagValue); l.result() != granted || l.status != 0 || string(l.value[:6]) != "newest" {
 			t.Errorf("value %q, status %d", l.value, l.status)
 		}
 		if l := b.lock("ended", client.EX, flagNoQueue); l.result() != granted {

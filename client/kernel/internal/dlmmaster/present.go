@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -9,11 +10,17 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
 )
 
 // present says which locks of the kernel the lock servers may have, in a file that the next process reads. It has a byte for each
 // number that the kernel may give a lock, and most of it takes no room.
-type present struct{ file *os.File }
+type present struct {
+	file *os.File
+	// grants has a writeGrant for each number. It counts only while file says writes and numbered.
+	grants *os.File
+}
 
 // presence says what the lock servers may have of a lock.
 type presence uint8
@@ -28,6 +35,8 @@ const (
 	wasCW presence = 8
 	// lowered: the servers may have no more than CR for such a conversion.
 	lowered presence = 16
+	// numbered: each grant of PW or EX is noted as writes, with its writeGrant. Release 0.2.0 clears this bit when it takes a lock over.
+	numbered presence = 32
 )
 
 // noLock is a number that the kernel gives to no lock.
@@ -36,18 +45,19 @@ const noLock = 0
 // openPresent opens the file of a lockspace, and returns the locks that the process before has left, nil if there was none.
 func openPresent(dir string, space uint32) (p present, former map[uint32]presence, err error) {
 	path := filepath.Join(dir, fmt.Sprintf("dlm-%08x", space))
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		f, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-		return present{f}, nil, err
-	}
-	if err != nil {
+	if p.grants, err = os.OpenFile(path+".grants", os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 		return p, nil, err
 	}
-	if former, err = (present{f}).read(); err != nil {
-		return p, nil, errors.Join(err, f.Close())
+	switch p.file, err = os.OpenFile(path, os.O_RDWR, 0); {
+	case errors.Is(err, fs.ErrNotExist):
+		p.file, err = os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	case err == nil:
+		former, err = p.read()
 	}
-	return present{f}, former, nil
+	if err != nil {
+		_, _ = p.file.Close(), p.grants.Close()
+	}
+	return p, former, err
 }
 
 // read returns all locks that are not gone.
@@ -80,5 +90,34 @@ func (p present) set(lock uint32, now presence) error {
 	return err
 }
 
-// remove removes the file: the kernel has left the lockspace.
-func (p present) remove() error { return errors.Join(os.Remove(p.file.Name()), p.file.Close()) }
+// grantBytes divides the page size, so a killed process has written all of a record or none.
+const grantBytes = 16
+
+func (p present) setGrant(lock uint32, g writeGrant) error {
+	var b [grantBytes]byte
+	binary.LittleEndian.PutUint64(b[:], g.sum)
+	binary.LittleEndian.PutUint32(b[8:], g.number)
+	if b[12] = byte(g.mode); g.current {
+		b[13] = 1
+	}
+	_, err := p.grants.WriteAt(b[:], int64(lock)*grantBytes)
+	return err
+}
+
+var errNoGrant = errors.New("no record")
+
+func (p present) grant(lock uint32) (writeGrant, error) {
+	var b [grantBytes]byte
+	_, err := p.grants.ReadAt(b[:], int64(lock)*grantBytes)
+	if err == nil && client.Mode(b[12]) < client.PW {
+		err = errNoGrant
+	}
+	return writeGrant{
+		sum: binary.LittleEndian.Uint64(b[:]), number: binary.LittleEndian.Uint32(b[8:]), mode: client.Mode(b[12]), current: b[13] != 0,
+	}, err
+}
+
+// remove removes the files: the kernel has left the lockspace.
+func (p present) remove() error {
+	return errors.Join(os.Remove(p.file.Name()), p.file.Close(), os.Remove(p.grants.Name()), p.grants.Close())
+}

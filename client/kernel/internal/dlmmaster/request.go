@@ -121,9 +121,11 @@ func (s *Space) convert(k *kernelLock, m *message) {
 		s.wait(k, convert, convertReply, m.extra)
 		return
 	}
-	isWanted := k.wanted != client.NL
+	isWanted, flags := k.wanted != client.NL, client.Flag(m.flags)&writeFlags
+	k.beginWrite(flags, m.extra)
 	k.mode, k.wanted = after, client.NL
-	s.add(k, task{kind: weaken, mode: after, flags: client.Flag(m.flags) & (client.Value | client.SpoilValue), value: m.extra})
+	s.add(k, task{kind: weaken, mode: after, flags: flags, value: m.extra})
+	s.endWrite(k)
 	if isWanted && after == client.NL {
 		s.giveFollower(k)
 	}
@@ -160,16 +162,16 @@ func unrefusable(kind kind, flags client.Flag) client.Flag {
 }
 
 // unlock gives a lock up. No other node can notice how long the servers still have one in NL, so the kernel need not wait for them.
-// It may use the number again at once.
+// It may use the number again at once, unless the note of a write is still needed.
 func (s *Space) unlock(k *kernelLock, m *message) {
 	s.unlocks++
 	s.withdraw(k)
 	k.remember(m)
 	x := task{kind: unlock, answer: unlockReply}
 	if k.mode >= client.PW { // the servers may have granted more than the kernel knows
-		x.flags, x.value = client.Flag(m.flags)&(client.Value|client.SpoilValue), m.extra
+		x.flags, x.value = client.Flag(m.flags)&writeFlags, m.extra
 	}
-	if k.mode != client.NL || len(k.tasks) > 0 {
+	if k.mode != client.NL || len(k.tasks) > 0 || k.writing {
 		s.add(k, x)
 		return
 	}

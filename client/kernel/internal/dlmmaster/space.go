@@ -42,7 +42,10 @@ type kernelLock struct {
 	name   string
 	lock   *client.Lock // nil until it is requested from the servers, or reported
 	// tasks are requests to the lock servers, of which the first is under way.
-	tasks []task
+	tasks  []task
+	writer writeGrant
+	// writing: a down-conversion has changed the value block, and the servers have not answered it.
+	writing bool
 	// mode is the one that the kernel was told or has taken. The servers have a mode that covers it, and keep doing so until the kernel
 	// has confirmed another one: a recovery may end a conversion without asking. The one exception is marked as lowered.
 	mode client.Mode
@@ -89,6 +92,9 @@ func (m *Master) Open(name string, id uint32) (*Space, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.spaces[id] = s
+	if s.former == nil { // they are from an earlier lockspace of this name
+		delete(m.missed, id)
+	}
 	return s, nil
 }
 
@@ -105,6 +111,7 @@ type Locks interface {
 	StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error)
 	Recall(number uint64, name string, held, wanted client.Mode, flags client.Flag) *client.Lock
 	Recalled()
+	WriteBack(number uint64, mode client.Mode, flags client.Flag, value []byte)
 	Report(x client.InodeLock, done func(error)) *client.Lock
 	Release(number uint64) <-chan struct{}
 }

@@ -148,6 +148,8 @@ func (s *Space) compare(l *link, r *recovery) error {
 		}
 		s.forced = append(s.forced, t.message().answer(unlockReply, unlocked))
 	case k != nil:
+	case s.former == nil:
+		return nil // the kernel has said that it has told all
 	case s.former[t.sent] == gone && t.queue != isWaiting && s.delegationOf(resourceName(t.name)) == nil: // the process may have ended before it has noted a request
 		s.log.Error("kernel has a lock that the master does not know", "resource", string(t.name), "lock", t.sent)
 		return nil // it waits, and so does all that it could damage
@@ -207,6 +209,7 @@ func (s *Space) recall(t *told) *kernelLock {
 	s.byNumber[t.sent] = k
 	s.mayOrphan = s.mayOrphan || t.flags&flagPersistent != 0
 	if t.queue == isWaiting {
+		s.former[t.sent] = there | numbered // whatever the servers have granted, it has written nothing
 		if !s.release(t.sent) {
 			return nil
 		}
@@ -214,7 +217,9 @@ func (s *Space) recall(t *told) *kernelLock {
 		return k
 	}
 	k.noted = s.former[t.sent]
-	if k.mode = t.heldMode(k.noted); s.recallLocal(k, t) {
+	k.mode = t.heldMode(k.noted)
+	lost := s.recoverWrite(k, t)
+	if s.recallLocal(k, t) {
 		return k
 	}
 	marks := presence(0)
@@ -230,8 +235,10 @@ func (s *Space) recall(t *told) *kernelLock {
 	s.mark(k, marks)
 	k.tasks = s.recallTasks(k, t)
 	x := &k.tasks[0]
-	if k.noted&writes != 0 && k.mode < client.PW && (x.answer == 0 || k.isBetween()) { // what it has written to the value block may be lost
-		x.flags |= client.Value | client.SpoilValue
+	if lost.flags != 0 {
+		s.locks.WriteBack(s.ofServers(t.sent), k.mode, lost.flags, lost.value)
+	} else {
+		s.noteWriter(k)
 	}
 	held := k.mode
 	if marks&lowered != 0 && x.answer != 0 {
@@ -297,6 +304,7 @@ func (s *Space) dropFormer() (ok bool) {
 		}
 	}
 	s.former = nil
+	s.master.dropMissed(s.id)
 	for _, d := range s.sortedDelegations() {
 		s.advance(d)
 	}
@@ -308,6 +316,9 @@ func (s *Space) dropFormer() (ok bool) {
 func (s *Space) release(locks ...uint32) bool {
 	var released []<-chan struct{}
 	for _, lock := range locks {
+		if s.former[lock]&(writes|numbered) == numbered { // a grant that the kernel never got must not invalidate the value block
+			s.locks.WriteBack(s.ofServers(lock), client.NL, 0, nil)
+		}
 		released = append(released, s.locks.Release(s.ofServers(lock)))
 	}
 	round := s.round

@@ -59,7 +59,7 @@ func (s *Space) start(k *kernelLock) {
 			s.next(k)
 		}
 	case request:
-		if err = s.note(k, there); err == nil {
+		if err = s.note(k, there|numbered); err == nil {
 			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k)|s.tryFlags(x),
 				client.WithNumber(s.ofServers(k.number)), client.TellWait())
 		}
@@ -67,6 +67,11 @@ func (s *Space) start(k *kernelLock) {
 			s.byLock[k.lock] = k
 		}
 	case convert:
+		if s.endWrite(k); k.writing && x.mode >= client.PW {
+			// The next master would take this grant for the one before, and repeat the write over those of other nodes.
+			k.parked = true
+			return
+		}
 		err = k.lock.StartConvert(s.master.ctx, x.mode, x.flags|s.tryFlags(x), s.waitOption(k))
 	default:
 		err = k.lock.StartUnlock(x.flags)
@@ -130,20 +135,19 @@ func (s *Space) weakened(k *kernelLock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k.weakening--
-	if !s.isOver() {
-		s.noteAnswered(k, false)
+	if !s.isOver() && s.byNumber[k.number] == k {
+		s.endWrite(k)
+		s.unpark(k)
 	}
 }
 
-// noteAnswered notes what the servers have of a lock after an answer, unless they may have another one with its number. As long
-// as it may write the value block, or they do not have what it wrote, that stays noted.
+// noteAnswered notes what the servers have of a lock after an answer, unless they may have another one with its number.
 func (s *Space) noteAnswered(k *kernelLock, isOver bool) {
 	switch present := s.byNumber[k.number]; {
 	case isOver && (present == nil || present.noted == gone):
 		s.noteOrLog(k, gone)
-	case present != k || k.mode >= client.PW || k.weakening > 0 || slices.ContainsFunc(k.tasks, func(x task) bool { return x.kind == weaken }):
-	default:
-		s.noteOrLog(k, there)
+	case present == k:
+		s.endWrite(k)
 	}
 }
 
@@ -177,9 +181,7 @@ func (s *Space) end(k *kernelLock, err error) {
 		}
 		delete(s.byLock, k.lock)
 	}
-	if isOver || x.answer == 0 {
-		s.noteAnswered(k, isOver)
-	}
+	s.noteAnswered(k, isOver)
 	s.answerKernel(k, &x, err)
 	if x.kind == convert && x.answer != 0 && k.grantedMode() != k.mode {
 		k.tasks = []task{{kind: confirm}, {kind: weaken, mode: k.mode}}

@@ -69,17 +69,14 @@ func (s *Space) fillGrant(k *kernelLock, m *message) {
 		k.mode = k.lock.Mode()
 	}
 	m.status = uint32(status)
-	if m.flags&flagValue == 0 {
-		return
+	if m.flags&flagValue != 0 {
+		m.extra = k.value()
+		m.extra = m.extra[:min(len(m.extra), int(s.valueLen))]
+		if before == client.CW && k.mode == client.PR && len(m.extra) == 0 { // an earlier process has got it
+			m.status |= uint32(client.ValueNotValid)
+		}
 	}
-	if k.mode >= client.PW {
-		s.noteOrLog(k, writes)
-	}
-	m.extra = k.value()
-	m.extra = m.extra[:min(len(m.extra), int(s.valueLen))]
-	if before == client.CW && k.mode == client.PR && len(m.extra) == 0 { // an earlier process has got it
-		m.status |= uint32(client.ValueNotValid)
-	}
+	s.numberGrant(k, before, m)
 }
 
 // send sends a message, or keeps it until the kernel has taken this process for its master.
@@ -119,5 +116,5 @@ func (s *Space) noteOrLog(k *kernelLock, now presence) {
 // mark replaces the marks of a lock.
 func (s *Space) mark(k *kernelLock, marks presence) {
 	k.marks = marks
-	s.noteOrLog(k, k.noted&(there|writes))
+	s.noteOrLog(k, k.noted&(there|writes|numbered))
 }

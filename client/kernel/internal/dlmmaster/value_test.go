@@ -33,15 +33,14 @@ func TestMaster_Writes(t *testing.T) {
 							} else if r != granted {
 								t.Errorf("result %d", r)
 							}
-							// The first one may be lost: there is none then which could be marked as not valid.
 							got := strings.TrimRight(string(l.value), "\x00 ")
-							if l.status&uint32(client.ValueNotValid) == 0 && newest > 1 && got != fmt.Sprint(newest) {
+							if l.status&uint32(client.ValueNotValid) == 0 && newest > 0 && got != fmt.Sprint(newest) {
 								t.Errorf("%v: the value is %q, want %d", mode, got, newest)
 							}
 							time.Sleep(time.Duration(rnd.IntN(3000)) * time.Microsecond)
 							if mode == client.EX {
 								newest++
-								l.value = fmt.Appendf(nil, "%-*d", valueLen, newest)
+								l.fill(fmt.Sprint(newest))
 							} else if rnd.IntN(5) == 0 {
 								break // it only reads
 							}

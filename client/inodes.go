@@ -68,6 +68,7 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 		return l
 	}
+	ls.forget(x.Number)
 	l.number, l.phase, l.mode, l.unreported = x.Number, lockHeld, x.Mode, true
 	l.held.Store(true)
 	l.add()

@@ -327,11 +327,12 @@ func (s *Space) report(d *delegation, k *kernelLock, value []byte) {
 	if d.unreported++; k.noted == gone || !d.returning { // the next process needs the delegation to find this lock
 		d.unreported++
 	}
+	round := s.round
 	k.lock = s.locks.Report(x, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
-		case s.isOver():
+		case s.isOver() || s.round != round:
 		case err != nil:
 			s.log.Error("lock of the kernel is not reported, keeping the delegation of its inode", "resource", k.name, "err", err)
 		default:

@@ -91,8 +91,11 @@ func FuzzMaster(f *testing.F) {
 				a.space.Stop()
 				a.space.Prepare(2, nil)
 			}
-			a.disconnect()
 			l := &link{conn: discardConn{}, member: Number}
+			a.space.mu.Lock()
+			a.space.link = l // or the end of the kernel's own connection would begin a takeover
+			a.space.mu.Unlock()
+			a.disconnect()
 			for in, buffer := bytes.NewReader(stream), make([]byte, maxPacket); ; time.Sleep(time.Duration(pause%8) * time.Millisecond) {
 				h, body, err := readPacket(in, buffer)
 				if err != nil || a.space.master.handle(l, h, body) != nil {

@@ -41,6 +41,8 @@ type kernel struct {
 	// daemon starts a process of the node daemon, and returns what kills it.
 	daemon func() (kill func())
 	kill   func()
+	// dial opens a connection to the master.
+	dial func() net.Conn
 	// fenced: the newest daemon was never served, since the servers had lost entries.
 	fenced bool
 	// purged gets the processes whose orphans another member wants unlocked.
@@ -74,8 +76,28 @@ func newKernel(t *testing.T, node uint32) *kernel {
 	return k
 }
 
-// connect is for a new process of the node daemon.
+// connect is for a new connection. If the process is the same, it does as the controller does when the master asks for a recovery.
 func (k *kernel) connect(conn net.Conn, s *Space) {
+	isSame := k.space == s
+	if k.attach(conn, s); !isSame {
+		return
+	}
+	select {
+	case <-s.Lost():
+		k.restart(2)
+	case <-time.After(time.Minute):
+		k.t.Errorf("member %d: the master does not ask for a recovery", k.node)
+	}
+}
+
+func (k *kernel) dropBacklog() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.backlog = nil
+}
+
+// attach takes a connection to what is a new master for the next recovery.
+func (k *kernel) attach(conn net.Conn, s *Space) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.conn, k.space, k.removed = conn, s, true

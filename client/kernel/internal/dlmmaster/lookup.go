@@ -2,7 +2,6 @@ package dlmmaster
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
 
@@ -18,13 +17,7 @@ func (l *link) refer(space, lock uint32) {
 // dropLookups ends the lookups that have no reply, and reports whether there were any. The kernel requests them again, at the latest
 // after its recovery.
 func (s *Space) dropLookups() bool {
-	var open []*kernelLock
-	for _, k := range s.byNumber {
-		if k.looksUp() || k.next != nil && k.next.kind == lookup {
-			open = append(open, k)
-		}
-	}
-	slices.SortFunc(open, func(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) })
+	open := s.openLookups()
 	for _, k := range open {
 		s.link.refer(s.id, k.number)
 		if k.next = nil; k.looksUp() {
@@ -36,6 +29,17 @@ func (s *Space) dropLookups() bool {
 	return len(open) > 0
 }
 
+// openLookups returns the locks for whose numbers the kernel awaits the reply to a lookup.
+func (s *Space) openLookups() (open []*kernelLock) {
+	for _, k := range s.byNumber {
+		if k.looksUp() || k.next != nil && k.next.kind == lookup {
+			open = append(open, k)
+		}
+	}
+	slices.SortFunc(open, func(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) })
+	return open
+}
+
 // looksUp reports whether the kernel waits for the reply to a lookup.
 func (k *kernelLock) looksUp() bool {
 	return k.newest.kind == lookup && len(k.tasks) == 1 && k.tasks[0].answer == requestReply
@@ -43,10 +47,7 @@ func (k *kernelLock) looksUp() bool {
 
 // dropLookups is for the end of the process.
 func (m *Master) dropLookups() {
-	m.mu.Lock()
-	spaces := slices.Collect(maps.Values(m.spaces))
-	m.mu.Unlock()
-	for _, s := range spaces {
+	for _, s := range m.allSpaces() {
 		s.mu.Lock()
 		s.dropLookups()
 		s.mu.Unlock()

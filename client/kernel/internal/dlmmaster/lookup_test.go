@@ -24,6 +24,10 @@ var recoveriesWithoutReply = map[string]func(c *gulmtest.Cluster, k *kernel, f f
 		k.space.Prepare(2, nil)
 		k.start()
 	},
+	"connection is reset": func(c *gulmtest.Cluster, k *kernel, f func()) {
+		withSlowServers(c, f)
+		k.withoutConnection(func() {})
+	},
 	"new view": func(c *gulmtest.Cluster, k *kernel, f func()) {
 		withSlowServers(c, f)
 		k.restart(2)

@@ -46,10 +46,10 @@ type Master struct {
 	links   map[*link]bool
 	// missed has messages by lockspace and lock; see keepMissed.
 	missed map[uint32]map[uint32]*message
-	// kernel is the newest connection to the master. connected is closed with the first one.
+	// kernel is the connection to the master, nil if there is none. connected is closed while there is one.
 	kernel    *link
 	connected chan struct{}
-	// listening is when the master's port was opened.
+	// listening is when the master's port was opened, or its last connection ended.
 	listening time.Time
 }
 
@@ -124,7 +124,12 @@ func (m *Master) accept(l net.Listener, number int) {
 		conn, err := l.Accept()
 		switch {
 		case err == nil:
-			m.running.Go(func() { m.serve(&link{conn: conn, member: uint32(number)}) })
+			accepted := &link{conn: conn, member: uint32(number), ended: make(chan struct{})}
+			if !m.addLink(accepted) {
+				_ = conn.Close()
+				return
+			}
+			m.running.Go(func() { m.serve(accepted) })
 		case m.ctx.Err() != nil:
 			return
 		default:
@@ -138,6 +143,8 @@ func (m *Master) accept(l net.Listener, number int) {
 type link struct {
 	conn   net.Conn
 	member uint32
+	// ended is closed when all lockspaces know that the connection has ended.
+	ended chan struct{}
 
 	mu  sync.Mutex
 	out []byte
@@ -148,7 +155,7 @@ type link struct {
 // maxOut is how much waits until it is sent.
 const maxOut = 1 << 16
 
-// send sends a message. Without a connection the kernel will tell its locks again.
+// send sends a message. If it is lost, the connection ends; see endLink.
 func (l *link) send(space uint32, about uint8, body interface{ append([]byte) []byte }) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,33 +180,16 @@ func (l *link) setAnswering(more bool) {
 // flush sends what waits. The caller holds mu.
 func (l *link) flush() {
 	if len(l.out) > 0 {
-		_, _ = l.conn.Write(l.out)
+		if _, err := l.conn.Write(l.out); err != nil {
+			_ = l.conn.Close()
+		}
 		l.out = l.out[:0]
 	}
 }
 
 // serve answers what the kernel sends over a connection.
 func (m *Master) serve(l *link) {
-	defer l.conn.Close()
-	m.mu.Lock()
-	if m.ctx.Err() != nil { // Close has not seen it
-		m.mu.Unlock()
-		return
-	}
-	m.links[l] = true
-	if l.member == Number {
-		if m.kernel == nil {
-			close(m.connected)
-		}
-		m.kernel = l
-	}
-	m.mu.Unlock()
-	defer func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		delete(m.links, l)
-	}()
-
+	defer m.endLink(l)
 	in, buffer := bufio.NewReaderSize(l.conn, 16*maxPacket), make([]byte, maxPacket)
 	for {
 		h, body, err := readPacket(in, buffer)

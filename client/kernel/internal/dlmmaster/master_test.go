@@ -87,11 +87,14 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 		}
 		s.Use(locks)
 		s.Prepare(1, map[int]int{1: 191, 2: 1, 3: 2})
-		conn, err := host.Dial(ctx, host.Name()+":"+fmt.Sprint(Number))
-		if err != nil {
-			t.Error(err)
+		k.dial = func() net.Conn {
+			conn, err := host.Dial(ctx, host.Name()+":"+fmt.Sprint(Number))
+			if err != nil {
+				t.Error(err)
+			}
+			return conn
 		}
-		k.connect(conn, s)
+		k.connect(k.dial(), s)
 		return func() {
 			k.disconnect()
 			m.Close()

@@ -28,7 +28,7 @@ type question struct {
 	recovery
 }
 
-// Stop is called before the kernel is stopped. The first call after a restart of the process may take two seconds.
+// Stop is called before the kernel is stopped. The first call after a restart of the process or a lost connection may take two seconds.
 func (s *Space) Stop() {
 	s.mu.Lock()
 	if s.flags&noDirectory != 0 && s.locks != nil {
@@ -63,6 +63,9 @@ func (s *Space) Prepare(generation uint32, slots map[int]int) {
 func (s *Space) recover(l *link, r *recovery) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if l.member == Number {
+		s.link = l
+	}
 	switch r.step {
 	case askStatus:
 		if l.member == Number && r.turn != s.turn {
@@ -117,9 +120,6 @@ func (s *Space) answer(r *recovery) error {
 		if !s.dropFormer() {
 			return nil
 		}
-	}
-	if i := slices.IndexFunc(questions, func(q question) bool { return q.link.member == Number }); i >= 0 {
-		s.link = questions[i].link
 	}
 	if r.result&finished != 0 && !s.running && s.link != nil {
 		s.finishTakeover()

@@ -78,13 +78,7 @@ type Usage struct {
 
 // Usage describes all lockspaces, in no order. It may wait for the lock servers during a recovery.
 func (m *Master) Usage() []Usage {
-	m.mu.Lock()
-	spaces := make([]*Space, 0, len(m.spaces))
-	for _, s := range m.spaces {
-		spaces = append(spaces, s)
-	}
-	m.mu.Unlock()
-
+	spaces := m.allSpaces()
 	usage := make([]Usage, len(spaces))
 	for i, s := range spaces {
 		s.mu.Lock()

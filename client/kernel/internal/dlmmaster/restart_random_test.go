@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/server/gulmtest"
 )
 
-// TestRestart_random: daemons are killed and recoveries interrupted at any message, while users convert between all modes, try, cancel and
+// TestRestart_random: daemons are killed, connections reset and recoveries interrupted at any message, while users convert between all modes, try, cancel and
 // exit. No two hold modes that conflict, every request ends, and in the end no lock is left.
 func TestRestart_random(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(6, 60)) {
@@ -52,7 +52,7 @@ func failWhileUsed(t *testing.T, seed *gulmtest.Seed, a, b *kernel, name func(*r
 	faults.Wait()
 }
 
-// keepFailing kills the daemon or stops the kernel at random messages, until over is closed and a recovery is complete.
+// keepFailing kills the daemon, resets its connection or stops the kernel at random messages, until over is closed and a recovery is complete.
 func (k *kernel) keepFailing(over <-chan struct{}, rnd *rand.Rand) {
 	failed := make(chan struct{}, 1)
 	arm := func() {
@@ -79,16 +79,19 @@ func (k *kernel) keepFailing(over <-chan struct{}, rnd *rand.Rand) {
 			isOver = true
 		}
 		k.mu.Lock()
-		isKilled := k.conn == nil
+		isCut := k.conn == nil
 		k.onPacket = nil
 		k.mu.Unlock()
-		if isKilled {
-			k.kill()
+		if isCut {
+			isKilled := rnd.IntN(2) == 0
+			if isKilled {
+				k.kill()
+			}
 			time.Sleep(time.Duration(rnd.IntN(30)) * time.Millisecond)
 			k.mu.Lock()
 			k.backlog = k.backlog[rnd.IntN(len(k.backlog)+1):]
 			k.mu.Unlock()
-			k.kill = k.daemon()
+			k.reconnect(isKilled)
 		}
 		if !isOver {
 			arm()
@@ -96,6 +99,19 @@ func (k *kernel) keepFailing(over <-chan struct{}, rnd *rand.Rand) {
 		if k.restart(turn); isOver {
 			return
 		}
+	}
+}
+
+// reconnect ends an outage, and leaves the recovery to its caller.
+func (k *kernel) reconnect(isKilled bool) {
+	if isKilled {
+		k.kill = k.daemon()
+		return
+	}
+	k.attach(k.dial(), k.space)
+	select {
+	case <-k.space.Lost():
+	case <-time.After(time.Second): // the master got no message over the connection before
 	}
 }
 

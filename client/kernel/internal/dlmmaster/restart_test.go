@@ -31,12 +31,7 @@ func (k *kernel) withoutDaemon(f func()) {
 
 // losing is withoutDaemon, but what f sends is lost with the first process.
 func (k *kernel) losing(f func()) {
-	k.withoutDaemon(func() {
-		f()
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.backlog = nil
-	})
+	k.withoutDaemon(func() { f(); k.dropBacklog() })
 }
 
 func (l *lkb) want(result int32, mode client.Mode) {

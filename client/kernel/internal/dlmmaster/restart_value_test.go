@@ -86,6 +86,8 @@ func withValue(a, b *kernel, name string) (x, y *lkb) {
 var outages = map[string]func(k *kernel, f func()){
 	"restart":           (*kernel).withoutDaemon,
 	"lost in a restart": (*kernel).losing,
+	"reset":             (*kernel).withoutConnection,
+	"lost in a reset":   func(k *kernel, f func()) { k.withoutConnection(func() { f(); k.dropBacklog() }) },
 	"lost in the second restart": func(k *kernel, f func()) {
 		k.losing(func() {})
 		k.losing(f)

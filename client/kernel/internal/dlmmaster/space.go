@@ -18,10 +18,11 @@ type Space struct {
 	// ctx ends with Close, and with the master.
 	ctx    context.Context
 	endCtx context.CancelFunc
+	lost   chan struct{}
 
 	mu    sync.Mutex
 	locks Locks // nil after Close
-	link  *link // the kernel's connection to the master
+	link  *link // the connection to the master over which the kernel has spoken last
 	// byNumber has the locks that own a number of the kernel. byLock has those of the servers, also if they are being
 	// unlocked and have given their number up.
 	byNumber map[uint32]*kernelLock
@@ -81,7 +82,7 @@ type asked struct {
 // Open returns the space for a lockspace of the kernel.
 func (m *Master) Open(name string, id uint32) (*Space, error) {
 	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*client.Lock]*kernelLock{}}
-	s.name, s.delegating = name, newDelegating()
+	s.name, s.delegating, s.lost = name, newDelegating(), make(chan struct{}, 1)
 	var err error
 	if s.present, s.former, err = openPresent(m.cfg.Dir, id); err != nil {
 		return nil, fmt.Errorf("list of the kernel's locks: %w", err)
@@ -98,8 +99,8 @@ func (m *Master) Open(name string, id uint32) (*Space, error) {
 	return s, nil
 }
 
-// HasFormer reports whether an earlier process has managed the locks: the kernel must be stopped and started with this one as a
-// new master, so that it tells what it has.
+// HasFormer reports whether the kernel has yet to tell its locks, after a restart of the process or a lost connection. If that is so
+// after Stop, it must be started with the master as a new member.
 func (s *Space) HasFormer() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

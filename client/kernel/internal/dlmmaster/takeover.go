@@ -9,8 +9,8 @@ import (
 	"lock_gulmd/client"
 )
 
-// takeover is what a Space knows while it takes the kernel's locks over from an earlier process. DESIGN.md lists what the kernel does
-// to requests that are under way then. The Space's mu guards it.
+// takeover is what a Space knows while it takes the kernel's locks over from an earlier process, or from itself after a lost connection.
+// DESIGN.md lists what the kernel does to requests that are under way then. The Space's mu guards it.
 type takeover struct {
 	// former are the locks that an earlier process has left, until the kernel has told its locks. nil if there was none.
 	former map[uint32]presence
@@ -28,6 +28,8 @@ type takeover struct {
 	// they waited for another reply, and were told in this turn. The kernel sends neither message again.
 	canceled map[*kernelLock]bool
 	forced   []message
+	// unanswered are the lookups that were open when the connection was lost, until the kernel is stopped.
+	unanswered []uint32
 	// drained, unless nil, is closed when the kernel has answered the question with the number drainedBy.
 	drained   chan struct{}
 	drainedBy uint64
@@ -57,11 +59,15 @@ func (s *Space) forgetLocks() {
 		s.log.Error("list of the kernel's locks is not read, restart gulm_noded", "err", err)
 		former = map[uint32]presence{} // the recovery then waits
 	}
-	delete(former, inboxNumber)
-	delete(former, outboxNumber)
+	for _, own := range []uint32{inboxNumber, outboxNumber} {
+		if s.former[own] == gone { // it is of this process
+			delete(former, own)
+		}
+	}
 	s.byNumber, s.byLock, s.delegating, s.followed = map[uint32]*kernelLock{}, map[*client.Lock]*kernelLock{}, newDelegating(), followed{}
 	s.takeover = takeover{former: former, round: s.round + 1}
 	s.beginTakeover()
+	s.recallDelegations()
 }
 
 // noteStart records a start of the kernel, also for the next process.
@@ -93,17 +99,23 @@ func (l *link) settle(space uint32, m *message) {
 
 // drain waits until the kernel has sent what it has kept for the master, and has acted on the answers of settle.
 func (s *Space) drain() {
+	s.mu.Lock()
+	lookups := s.unanswered
+	s.unanswered = nil
+	s.mu.Unlock()
 	m := s.master
 	m.mu.Lock()
-	limit, l := time.Until(m.listening.Add(reconnectLimit)), m.kernel
+	limit, connected := time.Until(m.listening.Add(reconnectLimit)), m.connected
 	m.mu.Unlock()
-	if l == nil && !m.await(m.connected, limit) {
+	m.await(connected, limit)
+	l := m.kernelLink()
+	if l == nil {
 		return
 	}
+	for _, lock := range lookups {
+		l.refer(s.id, lock)
+	}
 	for range 2 {
-		m.mu.Lock()
-		l = m.kernel
-		m.mu.Unlock()
 		drained := make(chan struct{})
 		s.mu.Lock()
 		s.askKernel(l)

@@ -88,9 +88,7 @@ type centralViews struct {
 	space      *dlmmaster.Space
 	controller *Controller
 	own        int
-	// since is when this process became the master: for the kernel each process is a new member.
-	since  uint64
-	onView func(client.View)
+	onView     func(client.View)
 
 	// told has an element since the first view has come.
 	told chan struct{}
@@ -98,8 +96,10 @@ type centralViews struct {
 	// mu guards the rest, and the order in which phases begin.
 	mu     sync.Mutex
 	newest client.View
-	slots  map[int]int // of the newest view
-	// alone: this kernel stops and starts because it has a new master. The others need not, and the servers do not know.
+	// since is the Joined of the master. With each new value the kernel takes it for a new member, and tells its locks.
+	since uint64
+	slots map[int]int // of the newest view
+	// alone: this kernel stops and starts for RenewViews. The others need not, and the servers do not know.
 	alone bool
 }
 
@@ -120,7 +120,7 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 			}
 		}
 		slots := assignSlots(&v)
-		v.Members = slices.Insert(v.Members, 0, client.ViewMember{Number: dlmmaster.Number, Incarnation: 1, Joined: c.since, Journal: client.NoJournal})
+		v.Members = slices.Insert(v.Members, 0, client.ViewMember{Number: dlmmaster.Number, Incarnation: 1, Journal: client.NoJournal})
 		for number := range slots {
 			if number != c.own {
 				c.controller.play(number)
@@ -128,6 +128,10 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		if c.alone && v.Number == c.newest.Number && v.Phase == client.ViewReady { // the servers repeat it after a reconnect
+			c.newest = v
+			return
+		}
 		c.newest, c.slots, c.alone = v, slots, false
 		c.enterPhase(v, uint32(v.Number*startsPerView))
 		select {
@@ -143,24 +147,28 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return c.replaceMaster(ctx)
+	return c.RenewViews(ctx)
 }
 
 // enterPhase lets the controller do what a phase asks for. generation is the number of the start. The caller holds mu.
 func (c *centralViews) enterPhase(v client.View, generation uint32) {
 	switch v.Phase {
 	case client.ViewStopping:
-		c.space.Stop()
+		if c.space.Stop(); c.space.HasFormer() {
+			c.since++
+		}
 	case client.ViewStarting:
 		c.controller.noteGeneration(c.name, generation)
 		c.space.Prepare(generation, c.slots)
 	}
+	v.Members = slices.Clone(v.Members)
+	v.Members[0].Joined = c.since
 	c.onView(v)
 }
 
-// replaceMaster lets the kernel stop and start, since another process was its master. Only while a view begins, or a file system is
+// RenewViews implements Views: it lets this kernel stop and start. Only while a view begins, or a file system is
 // being mounted somewhere, all others have to do so, too.
-func (c *centralViews) replaceMaster(ctx context.Context) error {
+func (c *centralViews) RenewViews(ctx context.Context) error {
 	if c.restartAlone() {
 		return nil
 	}
@@ -172,7 +180,7 @@ func (c *centralViews) restartAlone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.newest
-	isMounting := slices.ContainsFunc(v.Members[1:], func(m client.ViewMember) bool { return !m.Confirmed })
+	isMounting := slices.ContainsFunc(v.Members, func(m client.ViewMember) bool { return m.Number != dlmmaster.Number && !m.Confirmed })
 	if v.Phase != client.ViewReady || isMounting || (c.controller.generation(c.name)+1)%startsPerView == 0 {
 		return false
 	}
@@ -196,6 +204,7 @@ func (c *centralViews) ConfirmView(ctx context.Context, v client.View, told int)
 	defer c.mu.Unlock()
 	switch v.Phase {
 	case client.ViewStopping:
+		v = c.newest
 		v.Phase = client.ViewStarting
 		c.enterPhase(v, c.controller.generation(c.name)+1)
 	default:

@@ -48,9 +48,11 @@ type settledViews struct {
 	Views
 	view               client.View
 	confirmed, renewed int
+	onView             func(client.View)
 }
 
 func (s *settledViews) EnterViews(_ context.Context, onView func(client.View)) error {
+	s.onView = onView
 	time.AfterFunc(10*time.Millisecond, func() { onView(s.view) }) // it does not wait for the call
 	return nil
 }

@@ -130,6 +130,10 @@ func (m *machine) recover(name string, d *dlm, start int) {
 		for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
 			m.w.mu.Lock()
 			over := d.starts != start || m.dead
+			if !over && len(m.abandons) > 0 && m.abandons[0] == s {
+				m.abandons, over = m.abandons[1:], true
+				m.say(name, fmt.Sprint("do_ls_recovery ", start, " error -105"))
+			}
 			passed := !over && m.pass(name, d, s)
 			m.w.mu.Unlock()
 			if over {
@@ -170,6 +174,8 @@ func (m *machine) pass(name string, d *dlm, s stage) bool {
 			member.slot = true
 		}
 		m.say(name, "generation 7 slots 2 1:1 2:2")
+	case s.gives == 0x80:
+		m.say(name, fmt.Sprint("dlm_recover ", d.starts, " generation 7 done: 9 ms"))
 	}
 	d.used = d.used || s.gives == 0x40
 	return true

@@ -47,6 +47,7 @@ type space struct {
 	began      time.Time
 	// listing is the time for which a join has waited for the others to confirm the list.
 	listing outage
+	retrying
 
 	viewMu sync.Mutex
 	newest client.View
@@ -103,6 +104,8 @@ func (s *space) run() {
 		}
 		select {
 		case <-s.news:
+		case <-s.lost:
+			s.mustRetry = true
 		case <-timer:
 		case <-s.ctx.Done():
 			return
@@ -124,7 +127,10 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 			return s.refuse(err)
 		}
 		s.answered()
-		s.views = views
+		s.views, s.checkAt = views, time.Now().Add(retryPause) // the process before may have started a recovery
+		if c, ok := views.(*centralViews); ok {
+			s.lost = c.space.Lost()
+		}
 	}
 	if note.Left {
 		return s.leaveKernel(ctx)
@@ -153,7 +159,11 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		return 0, nil // the others go on without this node, which must not start any more
 	}
 
-	return s.doPhase(ctx, s.view(), note.Joining)
+	if err := s.retryRecovery(ctx); err != nil {
+		return 0, err
+	}
+	next, err := s.doPhase(ctx, s.view(), note.Joining)
+	return s.untilCheck(next), err
 }
 
 // doPhase does what the phase of a view asks for.
@@ -347,7 +357,7 @@ func (s *space) start(v client.View) error {
 }
 
 func (s *space) started() error {
-	s.note.Run = running
+	s.note.Run, s.checkAt, s.recovering = running, time.Now().Add(retryPause), 0
 	for i := range s.note.Members {
 		s.note.Members[i].Known = true
 	}

@@ -82,6 +82,8 @@ type machine struct {
 	serves  bool // byte ranges of files
 	// refused is the error with which the next mount fails.
 	refused string
+	// abandons are the stages at which its next recoveries fail.
+	abandons []stage
 	// minor is the second number of the version of Linux 6.
 	minor int
 	// oldDaemon: its daemon acts like one of release 22a83ccc, which checks no path and knows slots by the status only.

@@ -45,9 +45,9 @@ esac
 [[ $EXPIRY =~ ^([4-9]|[1-9][0-9]+)$ ]] || die "EXPIRY=$EXPIRY: want a number of seconds, at least 4"
 [[ $PAUSE =~ ^[0-9](\.[0-9]+)?$ ]] || die "PAUSE=$PAUSE: want a number of seconds below 10"
 case $MASTER in
-nodes) # File systems then write nothing to the log of the lock servers.
-	[[ " ${stories[*]} " != *" snapshots "* ]] || die "the story snapshots needs MASTER=servers"
-	all=$(grep -v '^snapshots ' <<<"$all")
+nodes) # The kernels then send no locks to the node daemons and the lock servers.
+	all=$(grep -vF '(MASTER=servers only)' <<<"$all")
+	for word in "${stories[@]}"; do grep -q "^$word " <<<"$all" || die "the story $word needs MASTER=servers"; done
 	;;
 servers) ;;
 *) die "MASTER=$MASTER: want nodes or servers" ;;

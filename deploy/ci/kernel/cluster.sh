@@ -5,7 +5,7 @@ net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
 # These stories need no third node.
-for_two='replay|snapshots|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld'
+for_two='replay|snapshots|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld|values|control|message|resets'
 [[ ! " ${stories[*]}" =~ ^(\ ($for_two))+$ ]] || nodes=(1 2)
 
 cluster_up() {
@@ -13,7 +13,7 @@ cluster_up() {
 	step "packages, programs, certificates"
 	download
 	packages >"$dir/setup.log" 2>&1
-	cp deploy/ci/kernel/{users.sh,churn.pl} "$dir/"
+	cp deploy/ci/kernel/{users.sh,churn.pl,reset.pl} "$dir/"
 	echo "PAUSE=$PAUSE" >>"$dir/users.sh"
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
 	(certificates) >>"$dir/setup.log" 2>&1
@@ -169,10 +169,11 @@ boot() {
 	for n in "$@"; do daemon "$n"; done
 }
 
-# daemon N: starts the node daemon, and again whenever it ends, as systemd does. It returns when file systems can be mounted.
+# daemon N: starts the node daemon, and again whenever it ends, as systemd does, unless /run/hold exists.
+# It returns when file systems can be mounted.
 daemon() {
 	[[ ! -e $dir/noded$1.log ]] || mv "$dir/noded$1.log" "$dir/noded$1.$SECONDS.log"
-	on "$1" "(while :; do nice -n -10 /share/bin/gulm_noded --servers 10.9.0.101,10.9.0.102,10.9.0.103 --group '' --tls-cert /share/tls/node$1.pem \
+	on "$1" "(while :; do [[ -e /run/hold ]] || nice -n -10 /share/bin/gulm_noded --servers 10.9.0.101,10.9.0.102,10.9.0.103 --group '' --tls-cert /share/tls/node$1.pem \
 		--tls-key /share/tls/node$1.key --tls-ca /share/tls/ca.pem || true; sleep 0.1; done) >>/share/noded$1.log 2>&1 &"
 	soon 60 started "$1" 1
 }

@@ -32,6 +32,9 @@ my %own = (
   200 => sub { kill "STOP", daemon },
   201 => sub { my $pid = daemon; $killed = starts; kill "KILL", $pid; nap 0.01 while kill 0, $pid; nap 0.05 },
   202 => sub { open my $table, ">", "/share/table$ENV{NODE}" or die $!; print $table eval { slurp "/sys/kernel/debug/dlm/agree_locks" }; close $table or die $! },
+  203 => sub { system("perl", "/share/reset.pl", "kernel") == 0 or die "no reset"; kill "CONT", daemon },
+  204 => sub { open my $hold, ">", "/run/hold" or die $! },
+  205 => sub { unlink "/run/hold" or die $! },
 );
 sysopen my $control, "/dev/misc/dlm-control", O_RDWR or die $!;
 my $number = lockspace($control, 4, 0);

@@ -203,3 +203,6 @@ recoveries() {
 }
 
 kill_daemon() { kill -9 "$(</run/gulm/pid)"; }
+
+# reset_connections kernel|servers waits until the node daemon has such a connection, and resets it.
+reset_connections() { until perl /share/reset.pl "$1" 2>/dev/null; do pause 0.05; done; }

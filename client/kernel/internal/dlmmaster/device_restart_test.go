@@ -17,9 +17,12 @@ var tables = flag.String("tables", "", "directory to which the nodes of -devices
 
 // Requests for the program that passes the others on; see serve_device in deploy/ci/kernel/stories-restart.sh.
 const (
-	deviceFreeze = 200 + iota // stops the node daemon
-	deviceKill                // kills it, and returns when it is gone
-	deviceTable               // writes the kernel's lock table
+	deviceFreeze  = 200 + iota // stops the node daemon
+	deviceKill                 // kills it, and returns when it is gone
+	deviceTable                // writes the kernel's lock table
+	deviceReset                // resets the daemon's connections with the kernel, and ends deviceFreeze
+	deviceHold                 // keeps the next daemon from starting
+	deviceRelease              // ends that
 )
 
 // openDevices returns the nodes, with a number of users beside the first one.

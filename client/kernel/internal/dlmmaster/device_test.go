@@ -115,8 +115,9 @@ type deviceUser struct {
 }
 
 type deviceResult struct {
-	status int32
-	value  []byte
+	status  int32
+	value   []byte
+	invalid bool
 }
 
 func openDevice(t *testing.T, address, name string, users int) *device {
@@ -147,7 +148,7 @@ func (d *device) read() {
 			d.accepts <- int32(binary.LittleEndian.Uint32(b))
 			continue
 		}
-		r := deviceResult{status: int32(binary.LittleEndian.Uint32(b[40:]))}
+		r := deviceResult{status: int32(binary.LittleEndian.Uint32(b[40:])), invalid: client.Status(b[48])&client.ValueNotValid != 0}
 		if binary.LittleEndian.Uint32(b[68:]) != 0 {
 			r.value = append(r.value, b[72:]...)
 		}

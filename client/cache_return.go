@@ -239,11 +239,11 @@ func (n *Node) giveCacheBack() {
 		return
 	}
 	for _, l := range n.locks {
-		if l.in == nil || !l.returning && l.owed == NL && (l.mode < PW || l.callerMode() >= PW) {
+		if l.in == nil {
 			continue
 		}
-		l.final = true
-		if !l.returning {
+		l.final = true // its caller may unlock it while Logout waits
+		if !l.returning && (l.owed != NL || l.mode >= PW && l.callerMode() < PW) {
 			l.space.cache.giveBack(l, NL)
 		}
 	}

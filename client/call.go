@@ -134,7 +134,7 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	}
 	msg.Lock = l.number
 
-	c.req = &request{msg: msg, of: l.claim, awaited: !c.passesOn, hasSlot: slot.use()}
+	c.req = &request{msg: msg, of: l.claim, droppable: !c.passesOn, hasSlot: slot.use()}
 	c.req.done = func(reply *gulmv1.Reply, err error) { l.handleReply(c, reply, err) }
 	l.call = c
 	n.pipe.push(c.req)
@@ -355,7 +355,7 @@ func (l *claim) handleGrant(c *call, e *gulmv1.Event) {
 
 // acknowledgeEnd lets the servers forget how a queued request ended.
 func (n *Node) acknowledgeEnd(number uint64) {
-	n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
+	n.pipe.push(&request{droppable: true, msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
 }
 
 // setRemainingMode sets the mode that a failed conversion has left.

@@ -58,12 +58,13 @@ func Exec(ctx context.Context, name string, args ...string) error {
 
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
 func (n *Node) drainForExec(ctx context.Context) {
+	n.shedCaches()
 	n.drain(ctx, func() {})
 	n.mu.Lock()
-	unconfirmed := n.pipe.describeUnconfirmed()
+	names := n.unconfirmed().names
 	n.mu.Unlock()
-	if unconfirmed != "" {
-		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", unconfirmed)
+	if names != "" {
+		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", names)
 	}
 }
 
@@ -97,19 +98,28 @@ func (l *Lock) run(ctx context.Context, r *run, job func(context.Context) error)
 	}
 }
 
-// logoutOfRun logs out. The node daemon ends the session also if the servers do not answer now.
+// logoutOfRun logs out. The node daemon ends the session also if the servers do not answer now. Unconfirmed calls are an error only if a write
+// may be lost, since the caller may repeat a job that has failed.
 func (n *Node) logoutOfRun(ctx context.Context) error {
-	if !n.cfg.local {
-		return n.Logout(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, logoutMinimum)
-	defer cancel()
-	unconfirmed, err := n.logout(ctx)
-	if err != nil {
+	lost, err := n.logout(ctx, func(ctx context.Context) error {
+		ctx, cancel := n.briefIfLocal(ctx)
+		defer cancel()
+		return n.sendLogout(ctx)
+	})
+	if err != nil && n.cfg.local {
 		n.log.Warn("node daemon has not confirmed the logout yet", "err", err)
+		err = nil
 	}
-	if unconfirmed != "" {
-		return fmt.Errorf("%w: %s", ErrNotConfirmed, unconfirmed)
+	if !lost.writes {
+		return err
 	}
-	return nil
+	return lost.addTo(err)
+}
+
+// briefIfLocal limits a logout that the node daemon would complete anyway.
+func (n *Node) briefIfLocal(ctx context.Context) (context.Context, context.CancelFunc) {
+	if n.cfg.local {
+		return context.WithTimeout(ctx, logoutMinimum)
+	}
+	return context.WithCancel(ctx)
 }

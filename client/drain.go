@@ -26,11 +26,11 @@ func (r *request) needsReply() bool {
 	case op == gulmv1.Op_OP_CANCEL:
 		return r.msg.GetLock() != 0 // not the round trip probe
 	}
-	return !r.awaited
+	return !r.droppable
 }
 
-// unconfirmed yields the requests that need a reply, oldest first.
-func (p *pipeline) unconfirmed(yield func(*request) bool) {
+// needingReply yields the requests that need a reply, oldest first.
+func (p *pipeline) needingReply(yield func(*request) bool) {
 	for _, list := range [...][]*request{p.window, p.queue} {
 		for _, r := range list {
 			if r.needsReply() && !yield(r) {
@@ -41,17 +41,40 @@ func (p *pipeline) unconfirmed(yield func(*request) bool) {
 }
 
 func (p *pipeline) hasUnconfirmed() bool {
-	for range p.unconfirmed {
+	for range p.needingReply {
 		return true
 	}
 	return false
 }
 
-// describeUnconfirmed names the requests that need a reply, "" for none.
-func (p *pipeline) describeUnconfirmed() string {
+// unconfirmed describes calls that have returned and may have had no effect.
+type unconfirmed struct {
+	// names is "" if there is none.
+	names string
+	// writes: one of them writes a value block, or data in OnGiveBack.
+	writes bool
+}
+
+// addTo returns the result of a logout whose own result is err.
+func (u unconfirmed) addTo(err error) error {
+	switch {
+	case u.names == "":
+		return err
+	case err != nil:
+		return fmt.Errorf("%w; also not confirmed: %s", err, u.names)
+	}
+	return fmt.Errorf("session has ended, but the %w: %s", ErrNotConfirmed, u.names)
+}
+
+// unconfirmed returns what the end of the stream would lose. The node's lock is held.
+func (n *Node) unconfirmed() unconfirmed {
 	var names []string
-	count := 0
-	for r := range p.unconfirmed {
+	count, writes := 0, n.callbacks.giveBacksDue > 0
+	if writes {
+		names = append(names, "unlocks that wait for OnGiveBack")
+	}
+	for r := range n.pipe.needingReply {
+		writes = writes || aboutLock(r.msg.GetOp()) && Flag(r.msg.GetFlags())&Value != 0
 		if count++; count > namedRequests {
 			continue
 		}
@@ -64,7 +87,7 @@ func (p *pipeline) describeUnconfirmed() string {
 	if count > namedRequests {
 		names = append(names, fmt.Sprintf("and %d more", count-namedRequests))
 	}
-	return strings.Join(names, ", ")
+	return unconfirmed{strings.Join(names, ", "), writes}
 }
 
 // drain waits until no request needs a reply, for as long as Logout documents. It calls beforeReplies before each wait for replies.
@@ -121,7 +144,7 @@ func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
 	for _, ls := range n.spaces {
 		abandoned = abandoned || ls.abandoned > 0
 	}
-	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks
+	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.isLeaving()
 	if n.err != nil || !protects && !abandoned && !n.pipe.hasUnconfirmed() {
 		return nil, false
 	}
@@ -136,14 +159,5 @@ func (n *Node) noteProgress() {
 	if n.progress != nil {
 		close(n.progress)
 		n.progress = nil
-	}
-}
-
-func (n *Node) isLeaving() bool {
-	select {
-	case <-n.leaving:
-		return true
-	default:
-		return false
 	}
 }

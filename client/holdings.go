@@ -160,7 +160,7 @@ func (n *Node) repeatCalls(applied uint64) (requests []*request) {
 		}
 		if c.isLost(applied) {
 			c.queued = false
-			c.req = &request{msg: c.req.msg, done: c.req.done, of: l, awaited: c.req.awaited, recalls: c.req.recalls}
+			c.req = &request{msg: c.req.msg, done: c.req.done, of: l, droppable: c.req.droppable, recalls: c.req.recalls}
 			requests = append(requests, c.req)
 		}
 		if c.canceledLate { // the result may be lost, and the request wait again

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,13 +19,13 @@ const logoutMinimum = 2 * time.Second
 var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls")
 
 // Logout ends the session. The servers release all that it holds, and do not fence the node. The
-// caller has stopped using its locks. Before the servers are asked, all calls that wait return
+// caller has stopped using its locks. Before the servers are asked, all calls that still wait return
 // ErrClosed, and the contexts of all locks end. A file system that is still mounted is withdrawn as
 // by Mount.Withdraw.
 //
 // Calls that have returned before their reply, such as Unlock and Weaken, take effect first. Logout waits for them up to ten
 // seconds or half of the time that ctx has left, and without a node daemon only until the locks are in jeopardy. Then it logs out in any case,
-// and returns ErrNotConfirmed if a reply is missing.
+// and returns ErrNotConfirmed if a reply is missing. Only ctx bounds the wait for OnGiveBack, and with KeepLocks for a request that was given up.
 //
 // Callbacks except OnGiveBack may call Logout, those for Mount with their context. Logout waits for the end of all other
 // recoveries, since they write to the file system. Others may still run when it returns.
@@ -34,35 +34,72 @@ var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls"
 // told to end may pass the context that has ended for it. After an error other than ErrNotConfirmed the node has ended as by Close,
 // but a node daemon goes on to log its program out. After Logout or Close, Logout returns ErrClosed.
 func (n *Node) Logout(ctx context.Context) error {
-	unconfirmed, err := n.logout(ctx)
-	switch {
-	case unconfirmed == "":
-		return err
-	case err != nil:
-		return fmt.Errorf("%w; also not confirmed: %s", err, unconfirmed)
-	}
-	return fmt.Errorf("logged out, but the %w: %s", ErrNotConfirmed, unconfirmed)
+	lost, err := n.logout(ctx, n.sendLogout)
+	return lost.addTo(err)
 }
 
-// logout is Logout. unconfirmed names the calls that may have had no effect, and err is about the logout itself.
-func (n *Node) logout(ctx context.Context) (unconfirmed string, err error) {
+// logout is Logout, with send to tell the servers. The error is only about the logout itself.
+func (n *Node) logout(ctx context.Context, send func(context.Context) error) (unconfirmed, error) {
+	leaveReplay(ctx)
+	done := make(chan struct{})
+	defer close(done)
+	if !n.firstLogout.CompareAndSwap(nil, &done) {
+		return unconfirmed{}, n.awaitFirstLogout(ctx)
+	}
+	if err := n.Err(); err != nil {
+		n.stop()
+		return unconfirmed{}, err
+	}
+
 	n.giveCacheBack()
-	n.drain(ctx, n.beginLeaving)
+	n.drain(ctx, sync.OnceFunc(n.beginLeaving))
 	n.jobs.loggedOut.Store(true)
-	n.live.end(StateClosed, ErrClosed)
-	n.mu.Lock()
-	unconfirmed, err = n.pipe.describeUnconfirmed(), n.endLocked(ErrClosed) // in one step, so that no call is dropped unnamed
-	n.mu.Unlock()
+	err := n.end(StateClosed, ErrClosed)
+	if n.dropped.names != "" { // the result of a deferred Logout is seldom read
+		n.log.Warn("session ends although earlier calls are not confirmed", "reason", n.dropped.names)
+	}
 	if err != nil {
 		n.stop()
-		return "", err
+		return n.dropped, err
 	}
-	if unconfirmed != "" { // the result of a deferred Logout is seldom read
-		n.log.Warn("logging out although earlier calls are not confirmed", "reason", unconfirmed)
-	}
-	leaveReplay(ctx)
 	n.replays.Wait() // they write to the file system
-	return unconfirmed, n.sendLogout(ctx)
+	return n.dropped, send(ctx)
+}
+
+// awaitFirstLogout is a further Logout. It must not stop the node under the first one, and its caller may exit when it returns.
+func (n *Node) awaitFirstLogout(ctx context.Context) error {
+	n.mu.Lock()
+	n.noteProgress() // the caller may be a callback, behind which OnGiveBack waits
+	n.mu.Unlock()
+	ctx, cancel := withMinimum(ctx, logoutMinimum)
+	defer cancel()
+	select {
+	case <-*n.firstLogout.Load():
+		return n.Err()
+	case <-ctx.Done():
+		return ErrClosed
+	}
+}
+
+// beginLeaving ends the calls that wait for locks, and the recoveries, which may take a while to stop.
+func (n *Node) beginLeaving() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	close(n.leaving)
+	for _, ls := range n.spaces {
+		if ls.mount != nil {
+			ls.mount.cancel(ErrClosed)
+		}
+	}
+}
+
+func (n *Node) isLeaving() bool {
+	select {
+	case <-n.leaving:
+		return true
+	default:
+		return false
+	}
 }
 
 // sendLogout tells the servers that the session has ended, and stops the node.

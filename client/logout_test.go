@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -105,6 +106,9 @@ func TestExec_AfterUnlock(t *testing.T) {
 	wantErr(t, os.WriteFile(path, []byte{0}, 0o700), nil)
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
+			cached, err := LockFrom(ctx).space.node.Join(ctx, "cached", JoinOptions{Cache: &Cache{}})
+			wantErr(t, err, nil)
+			wantErr(t, mustLock(t, cached, "unused", EX).Unlock(), nil)
 			other := mustLock(t, LockFrom(ctx).space, "other", EX)
 			c.cut(ErrUnavailable)
 			wantErr(t, other.Unlock(), nil)
@@ -113,5 +117,100 @@ func TestExec_AfterUnlock(t *testing.T) {
 			}
 			return nil
 		}), nil)
+	})
+}
+
+// withUnansweredUnlock runs a test on a node with a watchdog, whose servers ignore requests, beside a caller that waits for a lock.
+func withUnansweredUnlock(t *testing.T, afterLock func(*Node), prepare func(*fakeCluster, *Lockspace)) {
+	t.Helper()
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		n, device := dialGuarded(t, c)
+		ls := joinSpace(t, n)
+		l := mustLock(t, ls, "r", EX)
+		c.with(func(f *faults) { f.deaf = true })
+		locked := later(func() error {
+			defer afterLock(n)
+			_, err := ls.Lock(t.Context(), "other", EX)
+			return err
+		})
+		prepare(c, ls)
+		wantErr(t, l.Unlock(), nil)
+		began := time.Now()
+		wantErr(t, n.Logout(shortly(t, time.Minute)), ErrNotConfirmed)
+		wantErr(t, <-locked, ErrClosed)
+		if took := time.Since(began); took > drainLimit || c.left() != 0 || device.disarmed.IsZero() {
+			t.Errorf("after %v: %d locks are left, watchdog disarmed at %v", took, c.left(), device.disarmed)
+		}
+	})
+}
+
+// Logout wakes the callers that wait, and they run their deferred calls.
+func TestLogout_SurvivesOtherEnds(t *testing.T) {
+	for _, end := range []func(*Node){func(n *Node) { _ = n.Close() }, func(n *Node) { _ = n.Logout(context.Background()) }} {
+		withUnansweredUnlock(t, end, func(*fakeCluster, *Lockspace) {})
+	}
+}
+
+func TestLogout_IsBoundedWithKeepLocks(t *testing.T) {
+	withUnansweredUnlock(t, func(*Node) {}, func(_ *fakeCluster, ls *Lockspace) { ls.node.cfg.OnEnd = KeepLocks })
+}
+
+// One after the other, the two waits would outlast the locks.
+func TestLogout_StopsReplaysWhileItWaits(t *testing.T) {
+	withUnansweredUnlock(t, func(*Node) {}, func(c *fakeCluster, ls *Lockspace) {
+		c.with(func(f *faults) { f.mute = true })
+		m, err := ls.startMount(context.Background(), MountOptions{Journals: 2, OnRecover: func(ctx context.Context, _ Recovery) error {
+			<-ctx.Done()
+			time.Sleep(2500 * time.Millisecond)
+			return ctx.Err()
+		}})
+		wantErr(c.tb, err, nil)
+		ls.node.mu.Lock()
+		m.grant(0, false)
+		m.startReplay(Recovery{JID: 1})
+		ls.node.mu.Unlock()
+		synctest.Wait()
+	})
+}
+
+func TestLogout_GivesBackWhatIsUnlockedMeanwhile(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		n, given := dialNode(t, c, "n1"), make(chan string, 2)
+		ls, err := n.Join(t.Context(), "gfs01", JoinOptions{Cache: &Cache{OnGiveBack: func(name string, _, _ Mode) { given <- name }}})
+		wantErr(t, err, nil)
+		first, second := mustLock(t, ls, "a", EX), mustLock(t, ls, "b", EX)
+		c.with(func(f *faults) { f.holdReplies = true })
+		wantErr(t, first.Unlock(), nil)
+		loggedOut := later(func() error { return n.Logout(t.Context()) })
+		wantErr(t, second.Unlock(), nil)
+		c.with(func(f *faults) { f.holdReplies = false })
+		if wantErr(t, <-loggedOut, nil); len(given) != 2 {
+			t.Errorf("%d calls of OnGiveBack", len(given))
+		}
+	})
+}
+
+// A caller may repeat a job that has failed, so only a lost write makes it fail.
+func TestRunLocked_UnconfirmedUnlock(t *testing.T) {
+	for flags, want := range map[Flag]error{0: nil, Value: ErrNotConfirmed} {
+		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+			wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
+				c.with(func(f *faults) { f.deaf = true })
+				return LockFrom(ctx).Unlock(flags)
+			}), want)
+		})
+	}
+}
+
+func TestLogout_SessionEndsMeanwhile(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		n := dialNode(t, c, "n1")
+		l := mustLock(t, joinSpace(t, n), "r", EX)
+		c.with(func(f *faults) { f.deaf = true })
+		wantErr(t, l.Unlock(Value), nil)
+		time.AfterFunc(time.Second, func() { c.expireNode("n1") })
+		if err := n.Logout(t.Context()); !errors.Is(err, ErrNodeExpired) || !strings.Contains(err.Error(), `unlock "r"`) {
+			t.Error(err)
+		}
 	})
 }

@@ -133,7 +133,7 @@ func (ls *Lockspace) startMount(ctx context.Context, opts MountOptions) (*Mount,
 	if opts.Spectator {
 		flags = gulmv1.MountFlag_MOUNT_FLAG_SPECTATOR
 	}
-	m.req = &request{awaited: true, hasSlot: slot.use(), done: m.handleReply, msg: &gulmv1.Request{
+	m.req = &request{droppable: true, hasSlot: slot.use(), done: m.handleReply, msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_MOUNT, Lockspace: ls.number, Flags: uint32(flags), Journals: uint32(opts.Journals),
 	}}
 	ls.mount = m

@@ -67,8 +67,11 @@ type Node struct {
 	// ended is closed when err is set.
 	ended chan struct{}
 	// leaving is closed by beginLeaving, when Logout waits for replies. From then on no lock is requested.
-	leaving      chan struct{}
-	beginLeaving func()
+	leaving chan struct{}
+	// firstLogout is nil until Logout is called, and is closed when that call returns.
+	firstLogout atomic.Pointer[chan struct{}]
+	// dropped is set once, before ended is closed.
+	dropped unconfirmed
 
 	mu      sync.Mutex
 	err     error    // what ended the session
@@ -167,12 +170,10 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 func newNode(cfg *Config) (*Node, error) {
 	n := &Node{
 		cfg: *cfg, log: cfg.Log.With("node", cfg.Node), servers: &locator{cfg: cfg, servers: cfg.Servers},
-		loginID: make([]byte, loginIDBytes), events: newEventQueue(), ended: make(chan struct{}),
+		loginID: make([]byte, loginIDBytes), events: newEventQueue(), ended: make(chan struct{}), leaving: make(chan struct{}),
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
 		callbacks: newCallbackQueue(), health: newHealth(), detour: pauses{min: detourMin, max: detourMax},
 	}
-	n.leaving = make(chan struct{})
-	n.beginLeaving = sync.OnceFunc(func() { close(n.leaving) })
 	_, _ = rand.Read(n.loginID) // never fails
 	if cfg.RunDir != "" {
 		err := n.keepLogin()
@@ -378,8 +379,12 @@ func (n *Node) Events() <-chan Event { return n.events.ch }
 // Close ends the node without telling the servers, like a crash: they expire the node with all its
 // processes after its expiry time, retain its locks, and fence it. An Unlock without a reply may be lost. Use Logout to avoid that. Callbacks
 // may call Close, and may still run when it returns. It always returns nil and may be repeated.
+// While a Logout waits for earlier calls, Close leaves the end of the node to that.
 func (n *Node) Close() error {
-	n.end(StateClosed, ErrClosed)
+	if n.isLeaving() && n.Err() == nil {
+		return nil
+	}
+	_ = n.end(StateClosed, ErrClosed)
 	n.stop()
 	return nil
 }
@@ -409,25 +414,21 @@ func (n *Node) closeFiles() {
 
 // expire ends the node when the servers have ended its session.
 func (n *Node) expire(why error) {
-	n.end(StateExpired, why)
+	_ = n.end(StateExpired, why)
 	n.forgetLogin(false)
 	n.cancel()
 }
 
-// end sets the final state and ends all requests, locks and lockspaces with the error why.
-func (n *Node) end(state State, why error) {
+// end sets the final state and ends all requests, locks and lockspaces with the error why. It returns
+// the earlier error if the session had ended before.
+func (n *Node) end(state State, why error) error {
 	n.live.end(state, why)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_ = n.endLocked(why) // the first end counts
-}
-
-// endLocked is the part of end that needs the node's lock. It returns the earlier error if the session had ended before.
-func (n *Node) endLocked(why error) error {
 	if n.err != nil {
 		return n.err
 	}
-	n.err = why
+	n.err, n.dropped = why, n.unconfirmed()
 	close(n.ended)
 
 	n.pipe.failAll(why)

@@ -16,8 +16,8 @@ type request struct {
 	msg       *gulmv1.Request
 	// of names the request's lock in errors; it may be nil.
 	of *claim
-	// awaited: its caller blocks until the result, or else a request follows that withdraws it.
-	awaited bool
+	// droppable: Logout need not wait for it. It only acknowledges a result, or its caller gets ErrClosed or has queued its withdrawal.
+	droppable bool
 	// hasSlot: the request occupies one of the pipeline's slots. Requests that clean up
 	// have none, so that they never wait for others; a lock has at most two of them.
 	hasSlot bool

@@ -69,7 +69,8 @@ func WithOnWait(f func(why string)) RunOption { return func(r *run) { r.onWait =
 // returns the lock. Commands that job starts with Command keep the lock should this program be killed.
 //
 // RunLocked calls job at most once; only what comes before is tried again. It returns nil if job did, and
-// the lock was held until then. Other errors are those of job, Dial, Join, Lock and Logout. ErrDeadlock: job, or one of its
+// the lock was held until then. Other errors are those of job, Dial, Join and Lock. ErrNotConfirmed: job has run, but its write of a
+// value block may be lost. ErrDeadlock: job, or one of its
 // processes, wants the lock that it runs under.
 func RunLocked(ctx context.Context, name string, job func(ctx context.Context) error, options ...RunOption) error {
 	r := run{lockspace: DefaultLockspace, mode: EX, wait: -1}
@@ -126,7 +127,9 @@ func (r *run) lock(ctx context.Context, name string) (*Lock, error) {
 			return l, nil
 		}
 		ended := endsSession(n.Err())
-		_ = n.logoutOfRun(leave) // err says more
+		brief, cancel := n.briefIfLocal(leave)
+		_ = n.logoutOfRun(brief) // err says more
+		cancel()
 		if !ended || login.Err() != nil {
 			return nil, err
 		}

@@ -16,7 +16,7 @@ func (p *pipeline) spoilLostWrites(term, valuesLost uint64) {
 	for _, r := range p.window {
 		r.firstTerm = cmp.Or(r.firstTerm, term)
 	}
-	if valuesLost == 0 {
+	if p.valuesLost = valuesLost; valuesLost == 0 {
 		return
 	}
 	for _, r := range slices.Concat(p.window, p.queue) { // goBack moves sent requests to the queue

@@ -65,6 +65,8 @@ type pipeline struct {
 	resumed time.Time
 	others  othersSeen
 	settled settledLocks
+	// valuesLost is Attached.values_lost of the newest stream.
+	valuesLost uint64
 	// slots bounds the requests of callers.
 	slots chan struct{}
 	// wake tells the writer that there is something to send.

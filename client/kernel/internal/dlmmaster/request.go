@@ -49,6 +49,9 @@ func (s *Space) handle(l *link, m *message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.former != nil || m.kind == lookup && (s.stopped || s.master.ctx.Err() != nil) {
+		if m.kind == purge { // the one message that no recovery repeats
+			s.log.Warn("purge for another node dropped during a recovery", "peer", l.member)
+		}
 		return false
 	}
 	if m.kind == purge && l.member != Number && s.locks != nil {

@@ -195,6 +195,34 @@ func TestRestart_ValueOverwritten(t *testing.T) {
 	})
 }
 
+// TestRestart_ValueAfterLogLoss: the daemon's last write and a later one of another node are lost with log entries, so the servers have EX
+// again. The first must not become valid. Writes after the loss are recovered as usual.
+func TestRestart_ValueAfterLogLoss(t *testing.T) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		x, y := withValue(a, b, "v")
+		x.change(client.EX, flagValue)
+		master := c.Master()
+		c.LoseEntries(func() {
+			c.Net.SetDelay(master, "n1", time.Second, 0)
+			x.write("stale", client.NL)
+			y.change(client.EX, flagValue)
+			y.write("new", client.NL)
+			time.Sleep(100 * time.Millisecond)
+			a.kill()
+		})
+		c.Net.SetDelay(master, "n1", 0, 0)
+		a.kill = a.daemon()
+		a.restart(2)
+		x.change(client.EX, flagValue)
+		x.wantValue("?")
+		for _, how := range []string{"lost in a reset", "lost in a restart"} {
+			outages[how](a, func() { x.write(how, client.NL) })
+			x.change(client.EX, flagValue)
+			x.wantValue(how)
+		}
+	})
+}
+
 // TestRestart_ValueOfUnlock: the kernel does not tell a lock that it has unlocked, so its write is lost.
 func TestRestart_ValueOfUnlock(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

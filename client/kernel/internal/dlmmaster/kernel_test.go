@@ -373,7 +373,7 @@ func (l *lkb) told() []byte {
 	b[36], b[37], b[38], b[39] = byte(l.requested), byte(l.granted), byte(l.queue), byte(l.callbacks())
 	binary.LittleEndian.PutUint16(b[42:], uint16(len(l.name)))
 	copy(b[44:], l.name)
-	if l.hasValue { // whatever the mode and the newest flags are, and whether or not its user has written it
+	if l.hasValue { // in any mode and with any flags, whether or not its user has written it
 		b = b[:toldBytes+valueLen]
 		copy(b[toldBytes:], l.value)
 	}

@@ -221,7 +221,7 @@ func (s *Space) recall(t *told) *kernelLock {
 	s.byNumber[t.sent] = k
 	s.mayOrphan = s.mayOrphan || t.flags&flagPersistent != 0
 	if t.queue == isWaiting {
-		s.former[t.sent] = there | numbered // whatever the servers have granted, it has written nothing
+		s.former[t.sent] = there | numbered // it has written nothing, even if the servers have granted it
 		if !s.release(t.sent) {
 			return nil
 		}

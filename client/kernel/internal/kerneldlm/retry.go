@@ -61,7 +61,7 @@ func (s *space) checkRecovery() {
 	}
 }
 
-// untilCheck shortens a pause of run, where 0 is for ever, so that it ends at checkAt.
+// untilCheck shortens a pause of run, where 0 means no limit, so that it ends at checkAt.
 func (s *space) untilCheck(pause time.Duration) time.Duration {
 	if left := max(time.Until(s.checkAt), pollPeriod); !s.checkAt.IsZero() && (pause == 0 || left < pause) {
 		return left

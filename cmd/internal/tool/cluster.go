@@ -158,6 +158,9 @@ func (e *Env) loadConfig(byHand bool) (*ccs.Config, error) {
 			"name a folder as said above, or a lock server with --server HOST",
 		}
 	}
+	if byHand && isPrivateConfig(dir) {
+		return nil, nil
+	}
 	return e.readConfig(dir, byHand && source != "--config")
 }
 
@@ -168,6 +171,8 @@ func (e *Env) readConfig(dir string, optional bool) (*ccs.Config, error) {
 	switch {
 	case err == nil:
 		return config, nil
+	case isPrivateConfig(dir):
+		return nil, privateConfigError(dir)
 	case optional:
 		// An operator must be able to ask a server in spite of a faulty file.
 		e.warnOnce("going on without the configuration in %s: %v", dir, err)

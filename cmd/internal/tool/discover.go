@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
 	"lock_gulmd/proto/endpoint"
@@ -50,7 +52,8 @@ func (e *Env) newSearch(hosts []string) *search {
 func (e *Env) discover(hosts []string, stated *Cluster, why error) (*Cluster, error) {
 	s := e.newSearch(hosts)
 	if e.Cert != "" {
-		if !errors.Is(why, ccs.ErrNotFound) {
+		// The node daemon's settings stand in for a private configuration, also to resolve the names of servers.
+		if !errors.Is(why, ccs.ErrNotFound) && (!isPrivateConfig(s.dir) || !listsServers(s.dir)) {
 			return stated, why
 		}
 		return s.serversForStated(why)
@@ -231,9 +234,22 @@ func (s *search) serversForStated(why error) (c *Cluster, err error) {
 
 func hasConfig(dir string) bool { return exists(filepath.Join(dir, ccs.ClusterFile)) }
 
+// isPrivateConfig reports whether this user may not read the configuration in dir. That is normal on a lock server's
+// machine, where the user then finds the servers as on any other.
+func isPrivateConfig(dir string) bool {
+	return slices.ContainsFunc([]string{ccs.NodesFile, ccs.FenceFile}, func(name string) bool {
+		return errors.Is(unix.Access(filepath.Join(dir, name), unix.R_OK), os.ErrPermission)
+	})
+}
+
+func privateConfigError(dir string) error {
+	denied := gulmerr.New(gulmerr.ErrBadConfig, "cannot read the configuration in %s: permission denied", dir)
+	return &Advised{marked{denied, ccs.ErrNotFound}, "name a lock server with --server HOST"}
+}
+
 func listsServers(dir string) bool {
 	servers, _ := nodeDaemon(dir)
-	return hasConfig(dir) || len(servers) > 0
+	return hasConfig(dir) && !isPrivateConfig(dir) || len(servers) > 0
 }
 
 // direct returns the cluster of the credential. Its servers come from the first directory that lists any.
@@ -242,13 +258,15 @@ func (s *search) direct() (c *Cluster, err error) {
 	first := slices.IndexFunc(s.dirs, listsServers)
 	switch {
 	case first < 0 && c.learns:
+	case first < 0 && isPrivateConfig(s.dir):
+		return nil, privateConfigError(s.dir)
 	case first < 0:
 		return nil, &Advised{
 			gulmerr.New(gulmerr.ErrBadConfig, "found the certificate %s, but no %s or %s with lock servers in %s",
 				s.file, ccs.ClusterFile, nodeSettings, strings.Join(s.dirs, " or ")),
 			"name a lock server with --server HOST",
 		}
-	case hasConfig(s.dirs[first]):
+	case hasConfig(s.dirs[first]) && !isPrivateConfig(s.dirs[first]):
 		c.config, err = s.env.readConfig(s.dirs[first], c.learns && s.env.Config == "")
 	default:
 		err = c.listAsNode(s.dirs[first])

@@ -41,7 +41,7 @@ func (s *search) relayed() (*Cluster, error) {
 	}
 	c.Name, c.lockspace = reply.GetCluster(), reply.GetLockspace()
 
-	if s.named && hasConfig(s.dir) {
+	if s.named && hasConfig(s.dir) && !isPrivateConfig(s.dir) {
 		config, err := s.env.readConfig(s.dir, false)
 		if err != nil {
 			return nil, err

@@ -39,7 +39,7 @@ func (l *loader) crossCheck() {
 	for _, file := range l.readable {
 		if line, ok := l.plainSecrets[file]; ok {
 			l.warn(file, line, "all users of this machine can read the passwords in this file",
-				"run: chmod 640 "+escape.Operands(file)+", or keep them in files of their own and write passwd_file = ...")
+				"make the lock server's user its owner and run: chmod 600 "+escape.Operands(file)+", or keep them in files of their own and write passwd_file = ...")
 		}
 	}
 }

@@ -182,7 +182,7 @@ func TestOpenFileWithPasswordWarns(t *testing.T) {
 		if err := os.Chmod(filepath.Join(dir, file), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got := warned(); !strings.Contains(got, "run: chmod 640 "+file) {
+		if got := warned(); !strings.Contains(got, "run: chmod 600 "+file) {
 			t.Errorf("an open %s earns %s", file, got)
 		}
 	}

@@ -120,6 +120,9 @@ func TestConfig_refused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Chmod(filepath.Join(dir, "cluster.ccs"), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	replaceIn(t, dir, "nodes.ccs", "127.0.0.21", "127.0.0.23")
 	if r := on(c, "config", "apply", dir, "--yes"); r.Code != 0 {
 		t.Errorf("%+v", r)
@@ -129,6 +132,9 @@ func TestConfig_refused(t *testing.T) {
 	}
 	if info, err := os.Stat(filepath.Join(dir, "nodes.ccs")); err != nil || info.Mode().Perm() != 0o640 {
 		t.Errorf("%v, %v", info, err) // the group may read it as before
+	}
+	if info, err := os.Stat(filepath.Join(dir, "cluster.ccs")); err != nil || info.Mode().Perm() != 0o644 {
+		t.Errorf("the lock server could no longer read root's cluster.ccs: %v, %v", info, err)
 	}
 }
 

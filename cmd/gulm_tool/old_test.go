@@ -100,8 +100,10 @@ func TestConvert(t *testing.T) {
 	if config.Name != "alpha" || len(config.Nodes) != 2 || config.Expiry().Seconds() != 22.5 || config.Nodes[1].Address() != "127.12.0.2" {
 		t.Errorf("%+v", config)
 	}
-	if info, err := os.Stat(filepath.Join(fresh, ccs.FenceFile)); err != nil || info.Mode().Perm()&0o007 != 0 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
+	for _, name := range []string{ccs.NodesFile, ccs.FenceFile} {
+		if info, err := os.Stat(filepath.Join(fresh, name)); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
 	}
 
 	if r := run("convert", old, fresh); r.Code != gulmerr.ExitUsage || !strings.Contains(r.Stderr, "exists") {

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -91,15 +92,18 @@ func (f *configFolder) write(version uint64) error {
 			return err
 		}
 	}
-	return nil
+	return secrets.Locate("/", f.dir).Adopt()
 }
 
 // replaceConfigFile writes a file for its user only. One that exists keeps its group and what the group
-// may do, since a lock server may read it that way.
+// may do, since a lock server may read it that way. For the same reason cluster.ccs stays public.
 func replaceConfigFile(path, text string) error {
 	mode, owner := tool.SecretMode, (*syscall.Stat_t)(nil)
 	if old, err := os.Stat(path); err == nil {
 		mode = old.Mode().Perm() &^ 0o007
+		if filepath.Base(path) == ccs.ClusterFile && !ccs.HasSecrets([]byte(text)) {
+			mode |= old.Mode() & 0o004
+		}
 		owner, _ = old.Sys().(*syscall.Stat_t)
 	}
 	if err := tool.WriteFile(path, []byte(text), mode); err != nil || owner == nil {

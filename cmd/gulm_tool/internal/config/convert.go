@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
@@ -81,8 +82,8 @@ func printConverted(env *tool.Env, file, dir string, notes []string, complete bo
 	return err
 }
 
-// writeConfig writes files into a folder unless one of them exists. fence.ccs has passwords, so other
-// users may not read it.
+// writeConfig writes files into a folder unless one of them exists. fence.ccs and nodes.ccs can have
+// passwords, so other users may not read them.
 func writeConfig(dir string, files map[string][]byte) error {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
@@ -94,15 +95,15 @@ func writeConfig(dir string, files map[string][]byte) error {
 		return err
 	}
 	for name, text := range files {
-		mode := fs.FileMode(0o644)
-		if name == ccs.FenceFile {
-			mode = 0o640
+		mode := tool.SecretMode
+		if name == ccs.ClusterFile {
+			mode = tool.PublicMode
 		}
 		if err := os.WriteFile(filepath.Join(dir, name), text, mode); err != nil {
 			return err
 		}
 	}
-	return nil
+	return secrets.Locate("/", dir).Adopt()
 }
 
 // ConvertedJSON is the object of "gulm_tool convert --json". Notes say what is left to do.

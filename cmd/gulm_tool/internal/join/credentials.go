@@ -118,6 +118,7 @@ func (p *plan) installPair(t *transaction, r *role) error {
 	if info, err := os.Stat(keyPath); err == nil && r.joined { // the site may have chosen others
 		stat := info.Sys().(*syscall.Stat_t)
 		key.mode, key.uid, key.gid = info.Mode().Perm(), int(stat.Uid), int(stat.Gid)
+		p.restrictKey(keyPath, &key)
 	}
 	with := func(cert, secret []byte) *file {
 		both := key

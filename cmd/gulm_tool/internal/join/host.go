@@ -30,6 +30,8 @@ type host struct {
 	// image: root is not the running system, so nothing is started.
 	image    bool
 	warnings io.Writer
+	// exposed are the warnings about secrets that were printed. The daemons' --check repeats them.
+	exposed []string
 	// step is called before each change, and its error counts as that of the change. Tests interrupt join with it.
 	step func() error
 }
@@ -124,7 +126,8 @@ func (h *host) run(program string, args ...string) error {
 		return fmt.Errorf("%s %s: %w\n%s", filepath.Base(program), strings.Join(args, " "), err, strings.TrimSpace(messages.String()))
 	}
 	for line := range strings.Lines(messages.String()) {
-		if strings.Contains(line, "warning") {
+		repeated := slices.ContainsFunc(h.exposed, func(warning string) bool { return strings.Contains(line, warning) })
+		if strings.Contains(line, "warning") && !repeated {
 			fmt.Fprintln(h.warnings, tool.Line(strings.TrimSpace(line)))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
@@ -58,6 +59,10 @@ func (p *plan) apply(t *transaction) (*JSON, error) {
 	if err := p.installCredentials(t); err != nil {
 		return nil, err
 	}
+	var err error
+	if result.restricted, err = p.restrictSecrets(t); err != nil {
+		return nil, err
+	}
 	for _, r := range fresh {
 		if err := p.check(r); err != nil {
 			return nil, err
@@ -76,7 +81,12 @@ func (p *plan) apply(t *transaction) (*JSON, error) {
 			fmt.Fprintf(p.warnings, "warning: %v\n", err)
 		}
 	}
-	result.Files = append([]string{}, t.written...)
+	result.written, result.Files = t.written, append([]string{}, t.written...)
+	for _, path := range result.restricted {
+		if !slices.Contains(result.Files, path) {
+			result.Files = append(result.Files, path)
+		}
+	}
 	return result, nil
 }
 

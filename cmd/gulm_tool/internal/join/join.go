@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
@@ -37,6 +38,7 @@ services without waiting for other machines. Settings in an existing gulm_noded.
 
 On a machine that has already joined, it replaces only certificates, keys and ca.pem, never with older
 ones, and restarts nothing. If the bundle has a further role, it installs and starts that one.
+It also restricts existing passwords and keys to root and the lock server's user.
 
 The bundle must be for this machine's host name or one of its addresses; otherwise confirm its name
 with --name. After an error nothing has changed. After an interruption, run the command again.`,
@@ -57,6 +59,7 @@ with --name. After an error nothing has changed. After an interruption, run the 
 			if err != nil {
 				return err
 			}
+			h.warnOfBundle(args[0])
 			return result.print(env)
 		},
 	}
@@ -99,11 +102,14 @@ type JSON struct {
 	Machine string `json:"machine"`
 	// Installed are the roles that are new on this machine: server, node.
 	Installed []string `json:"installed"`
-	// Files were written.
+	// Files were written, or had their permissions corrected.
 	Files []string `json:"files"`
 	// Enabled and Started are systemd units.
 	Enabled []string `json:"enabled"`
 	Started []string `json:"started"`
+
+	// Files is the union of written and restricted.
+	written, restricted []string
 }
 
 func (r *JSON) print(env *tool.Env) error {
@@ -118,11 +124,14 @@ func (r *JSON) print(env *tool.Env) error {
 		text = fmt.Sprintf("joined cluster %s; enabled %s", r.Cluster, strings.Join(r.Enabled, " and "))
 	case len(r.Installed) > 0:
 		text = fmt.Sprintf("has the files of a %s of cluster %s; no service was started", strings.Join(r.Installed, " and "), r.Cluster)
-	case len(r.Files) > 0:
-		text = fmt.Sprintf("has new credentials in %s; no restart is needed", strings.Join(r.Files, ", "))
+	case len(r.written) > 0:
+		text = fmt.Sprintf("has new credentials in %s; no restart is needed", strings.Join(r.written, ", "))
 	default:
 		text = "already has the credentials of this bundle"
 	}
 	_, err := fmt.Fprintln(env.Stdout, tool.Line(r.Machine+" "+text))
+	if err == nil && len(r.restricted) > 0 {
+		_, err = fmt.Fprintf(env.Stdout, "corrected the permissions of %s\n%s\n", tool.Line(strings.Join(r.restricted, ", ")), secrets.AdviceReplace)
+	}
 	return err
 }

@@ -18,7 +18,7 @@ func TestJoin_InstallsChecksAndStarts(t *testing.T) {
 		s.join(s.bundle("lk1"))
 		uid, gid := serverIDs()
 		own := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
-		secret := fmt.Sprintf("640 %d:%d", os.Getuid(), gid)
+		secret := fmt.Sprintf("600 %d:%d", uid, gid)
 		files := map[string]string{
 			"ca.pem": "644 " + own, "cluster.ccs": "644 " + own, "nodes.ccs": secret, "fence.ccs": secret, "gulm_noded.toml": "644 " + own,
 			"server.pem": "644 " + own, "server.key": fmt.Sprintf("600 %d:%d", uid, gid), "node.pem": "644 " + own, "node.key": "600 " + own,

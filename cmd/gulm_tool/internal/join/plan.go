@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 
@@ -228,8 +229,8 @@ func (p *plan) checkNoOtherConfiguration() error {
 func (p *plan) installServer(t *transaction, r *role) error {
 	for _, name := range ccsFiles {
 		f := public(p.bundle.Files[name])
-		if name != ccs.ClusterFile { // both can have passwords
-			f.mode, f.gid = 0o640, r.gid
+		if name != ccs.ClusterFile || ccs.HasSecrets(f.data) {
+			f.mode, f.uid, f.gid = 0o600, r.uid, r.gid
 		}
 		if err := t.write(p.file(name), f); err != nil {
 			return err
@@ -266,7 +267,8 @@ func addSettings(t *transaction, path string, lines []byte) error {
 		return nil
 	}
 	f := public(append(added, old...))
-	if before, err := load(path); err == nil && before != nil && before.link == "" {
+	target, _ := filepath.EvalSymlinks(path) // the copy of a private file must be private too
+	if before, err := load(target); err == nil && before != nil {
 		f.mode, f.uid, f.gid = before.mode, before.uid, before.gid
 	}
 	return t.write(path, f)

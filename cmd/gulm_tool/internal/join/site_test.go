@@ -95,6 +95,7 @@ func (s *site) newMachine(hostname string, addresses ...netip.Addr) {
 	s.host = &host{options: options{root: s.t.TempDir()}, hostname: hostname, addresses: addresses, warnings: &s.warnings, step: func() error { return nil }}
 	uid, gid := serverIDs()
 	s.write(s.host.path("etc/passwd"), fmt.Sprintf("root:x:0:0:::\ngulm:x:%d:%d:::\n", uid, gid))
+	s.write(s.host.path("etc/group"), fmt.Sprintf("gulm:x:%d:app\n", gid))
 	s.t.Setenv("ROOT", s.host.root)
 	s.calls()
 }

@@ -47,6 +47,7 @@ inside() {
 	rm -rf /etc/init.d/*gulm* /usr/sbin/*gulm* /usr/bin/gulm*
 	rpm --nodeps -i /packages/*.rpm
 	check "version" "lock_gulmd v$VERSION" "$(lock_gulmd --version)"
+	deploy/ci/secrets.sh rpm
 	rpm --nodeps -e lock-gulmd gulm-noded gulm-tools
 	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* 2>/dev/null || true)"
 }

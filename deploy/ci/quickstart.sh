@@ -115,6 +115,10 @@ check "number of steps" 6 "$(($(grep -c '^```$' deploy/docs/quickstart.md) / 2))
 on_desk 'declare -x PS4="+ "; set -x; . /commands; set +x; echo "cd $PWD" >/environment' >"$dir/commands.log" 2>&1 || die "$(tail -n 50 "$dir/commands.log")"
 check "the job that waited for the fence" "lk1 has the lock" "$(tail -n 2 "$dir/commands.log" | head -n 1)"
 
+step "permission to lock is not permission to fence"
+soon 120 on_desk '. /environment; gulm_tool status --check'
+on_desk '. /environment; scp lk1.bundle admin-admin.* root@lk1:/root/; ssh root@lk1 /source/deploy/ci/secrets.sh cluster'
+
 step "paste the advice for a fence that fails"
 soon 120 on_desk '. /environment; ssh root@lk3 gulm_tool run --wait 2s --lock trial -- true && gulm_tool status --check'
 on_desk 'ssh -f root@lk3 gulm_tool run --lock emergency -- sleep 3600' >/dev/null 2>&1

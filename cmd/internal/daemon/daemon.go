@@ -13,12 +13,14 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
@@ -64,6 +66,10 @@ func MainSimulated(args []string, stdout, stderr io.Writer) int {
 }
 
 func start(protect func(*slog.Logger), simulated bool, args []string, stdout, stderr io.Writer) int {
+	if slices.Equal(args, []string{secrets.PackageHook}) {
+		locateSecrets("").Restrict(stderr, "lock_gulmd")
+		return ExitOK
+	}
 	cmd, err := parse(args)
 	switch {
 	case err != nil:
@@ -85,20 +91,8 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	if problems.Has(fails) {
 		return ExitConfig
 	}
-	if cmd.check && c.late != nil {
-		fmt.Fprintf(stderr, "lock_gulmd: it would wait: %v\n", c.late)
-		return ExitConfig
-	}
 	if cmd.check {
-		if err := c.print(stdout); err != nil {
-			fmt.Fprintf(stderr, "lock_gulmd: %v\n", err)
-			return ExitFailed
-		}
-		agents := c.cluster.CheckAgents(context.Background(), c.settings.runner(nil))
-		for _, w := range append(c.cluster.Warnings(), agents...) {
-			fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
-		}
-		return ExitOK
+		return c.check(stdout, stderr)
 	}
 
 	log := c.logger(stderr)

@@ -21,6 +21,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
@@ -60,6 +61,10 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 }
 
 func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdout, stderr io.Writer) int {
+	if len(args) == 1 && args[0] == secrets.PackageHook {
+		secrets.Locate("/", "").Restrict(stderr, "gulm_noded")
+		return ExitOK
+	}
 	flags := pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	addFlags(flags)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/identity"
@@ -30,6 +31,9 @@ func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, st
 	if !l.Has(settings.Fatal) {
 		s.print(stdout, l)
 		s.checkWatchdog(stderr)
+		m := secrets.Locate("/", filepath.Dir(l.Path))
+		m.NodeKey = cmp.Or(s.TLSKey, m.NodeKey)
+		m.Warn(stderr, "gulm_noded")
 	}
 	l.Write(stderr, "gulm_noded", fails)
 	if l.Has(fails) {

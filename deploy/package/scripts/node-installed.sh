@@ -1,6 +1,8 @@
 #!/bin/sh
 # After the installation. A new process of the node daemon takes over what the old one had, so no program notices.
 set -e
+# Releases up to 0.2.0 let the group gulm read passwords and keys.
+gulm_noded --post-install || echo "the permissions of secrets were not corrected: run gulm_noded --check" >&2
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	systemctl try-restart --no-block gulm_noded

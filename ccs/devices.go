@@ -248,7 +248,7 @@ func secretFromFile(path string) (secret, cure string, err error) {
 		return "", "put the secret alone on the first line", fmt.Errorf("%s has more than %d bytes", path, maxSecretFile)
 	}
 	if err != nil {
-		return "", "let the user that runs this program read it", err
+		return "", "run this as root, or as the lock server's user, which must own the file", err
 	}
 	if err := checkSecret(data); err != nil {
 		return "", "put the secret alone on the first line", fmt.Errorf("%s %w", path, err)

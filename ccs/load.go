@@ -83,7 +83,7 @@ func fileCure(err error) string {
 	case errors.Is(err, fs.ErrNotExist):
 		return "create it, or choose another folder"
 	case errors.Is(err, fs.ErrPermission):
-		return "let the user that runs this program read it"
+		return "run this as root, or as the lock server's user, which must own the file"
 	case errors.Is(err, smallfile.ErrTooLarge):
 		return "check that it is a configuration file"
 	}

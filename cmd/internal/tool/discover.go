@@ -106,7 +106,8 @@ func (s *search) run() error {
 		s.trySocket(socket) // it may be that of another cluster than the files
 		return nil
 	}
-	if !s.named {
+	// The machine's directory is trusted from anywhere, although the lock server's user owns files in it.
+	if !s.named && !isCurrentDir(s.dir) {
 		if err := s.tryCurrentDir(); err != nil || s.credential != nil {
 			return err
 		}

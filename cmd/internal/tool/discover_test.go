@@ -196,3 +196,13 @@ func TestCluster_isConfiguredOnLoopback(t *testing.T) {
 		}
 	}
 }
+
+// TestSearch_insideTheMachinesDirectory: its fence.ccs is writable by another user, the lock server's.
+func TestSearch_insideTheMachinesDirectory(t *testing.T) {
+	m := newMachine(t)
+	m.install(m.etc, "admin-bob", "admin/bob")
+	m.write(m.etc, ccs.FenceFile, "")
+	t.Chdir(m.etc)
+	m.must(os.Chmod(ccs.FenceFile, 0o602)) // only root could give it away
+	m.finds("admin/bob")
+}

@@ -127,6 +127,12 @@ func checkCurrentDir(more ...string) error {
 	return nil
 }
 
+func isCurrentDir(dir string) bool {
+	here, hereErr := os.Stat(".")
+	there, thereErr := os.Stat(dir)
+	return hereErr == nil && thereErr == nil && os.SameFile(here, there)
+}
+
 func checkOwner(path string, info fs.FileInfo) error {
 	if path == "." {
 		path = "it"

@@ -24,7 +24,7 @@
 # It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, Go, current package lists (apt-get update), 5 GB of disk and
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
-# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of the last release,
+# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of release 0.1.0,
 # PACKAGES=FOLDER those of this tree for the story guide.
 # EXPIRY=SECONDS (20) is how long a node may be silent. MASTER=servers lets the lock servers manage the locks of the DLM.
 set -euo pipefail

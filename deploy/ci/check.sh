@@ -29,7 +29,7 @@ modules      15m  quick  the tests of the nested modules
 nextlevel    10m  quick  two versions in one cluster
 invariants   10m  quick  invariants after every operation
 lint         15m  -      golangci-lint and shellcheck on new files
-compat       15m  -      Go API, commands and flags against the release
+compat       15m  -      Go API, commands and flags against the releases
 e2e          35m  -      the end-to-end tier
 agents       25m  -      real fence agents against models of their devices
 race         20m  -      the race detector: real processes, small packages, one simulated schedule

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares the work tree with the release in deploy/released/commit: the exported Go API, and the commands and flags of
+# Compares the work tree with each release in deploy/released/releases: the exported Go API, and the commands and flags of
 # all binaries. Additions pass; removals and incompatible changes fail. The packages client and ccs are also compared with
 # the earlier release 2a4989d.
 #
@@ -30,5 +30,8 @@ compare() {
 	go run -C deploy/ci/internal ./compat "$released" "$PWD" "${@:2}"
 }
 
-compare "$(<deploy/released/commit)"
+while read -r -u 3 version _ commit; do
+	echo "release $version"
+	compare "$commit"
+done 3<deploy/released/releases
 compare 2a4989dada15981a95b20138a8bd492fd7c74712 client ccs

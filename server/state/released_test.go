@@ -20,7 +20,7 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// release is the state of the latest release, in a process of its own.
+// release is the state of a release, in a process of its own.
 type release struct {
 	level uint32
 	in    *json.Encoder
@@ -28,32 +28,15 @@ type release struct {
 }
 
 // startRelease builds testdata/replay with the source of the release, and starts it.
-func startRelease(t *testing.T) *release {
+func startRelease(t *testing.T, of proctest.Release) *release {
 	t.Helper()
-	r, commit := &release{}, ""
-	for file, value := range map[string]any{"commit": &commit, "level": &r.level} {
-		text, err := os.ReadFile(filepath.Join("../../deploy/released", file))
-		if err == nil {
-			_, err = fmt.Sscan(string(text), value)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	git, tar, source := proctest.Need(t, "git"), proctest.Need(t, "tar"), t.TempDir()
-	archive := filepath.Join(source, "source.tar")
-	if out, err := exec.CommandContext(t.Context(), git, "-c", "safe.directory=*", "-C", "../..", "archive", "-o", archive, commit).CombinedOutput(); err != nil {
-		proctest.Missing(t, "the released commit %s; get it with git fetch --unshallow: %v: %s", commit, err, out)
-	}
+	r, source := &release{level: of.Level}, of.Source(t, t.TempDir())
 	if err := os.CopyFS(filepath.Join(source, "replay"), os.DirFS("testdata/replay")); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{tar, "-xf", archive}, {"go", "build", "-trimpath", "-buildvcs=false", "-o", "replay/replay", "./replay"}} {
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir = source
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
-		}
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-o", "replay/replay", "./replay")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v\n%s", build.Args, err, out)
 	}
 
 	cmd := exec.CommandContext(t.Context(), filepath.Join(source, "replay/replay"))
@@ -116,13 +99,17 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 	return result, same(restored, s)
 }
 
-// next returns a random command that the release knows. It adds doubts, and more uses of value blocks.
+// next returns a random command that the release knows. It adds doubts, upgrades, and more uses of value blocks.
 func (r *release) next(choose *chooser, s *state.State) state.Command {
 	switch d := s.Doubt(); {
 	case d.Term > s.Term():
 		return state.BeginTerm{Term: d.Term, Server: "s2", Await: int64(choose.pick(50))}
 	case d.Open() && choose.pick(10) == 0:
 		return state.CloseDoubt{Term: choose.term(s), Reason: "accounted for"}
+	case s.Level() < r.level && choose.pick(100) == 0:
+		return state.RaiseLevel{Term: s.Term(), Level: s.Level() + 1}
+	case s.Level() >= 2 && choose.pick(500) == 0:
+		return state.InvalidateValues{Term: s.Term()}
 	case choose.pick(200) == 0:
 		return state.OpenDoubt{Term: s.Term() + 1000, Absent: []string{"s1"}}
 	}
@@ -139,10 +126,16 @@ func (r *release) next(choose *chooser, s *state.State) state.Command {
 	}
 }
 
-// TestRelease_SameResults: at a released level, random logs of all commands give the results, digests and snapshots that the
+// TestRelease_SameResults: at a released level, random logs of all commands give the results, digests and snapshots that each
 // release gives. Otherwise a rolling upgrade would stop servers as diverged.
 func TestRelease_SameResults(t *testing.T) {
-	r, reached := startRelease(t), map[string]int{}
+	for _, of := range proctest.Releases(t, "../..") {
+		t.Run(of.Version, func(t *testing.T) { sameResults(t, of) })
+	}
+}
+
+func sameResults(t *testing.T, of proctest.Release) {
+	r, reached := startRelease(t, of), map[string]int{}
 	for seed := range 2 * *logs {
 		s, choose := state.New(), newChooser(seeded(11000+seed))
 		var c state.Command = state.BeginTerm{Term: 1, Server: "s1"}
@@ -158,7 +151,9 @@ func TestRelease_SameResults(t *testing.T) {
 	if reached["state.CloseDoubt"] == 0 {
 		t.Error("no doubt ended")
 	}
-	reached["state.RaiseLevel"]++ // there is none up to level 1
+	if r.level == 1 {
+		reached["state.RaiseLevel"]++ // there is none
+	}
 	everyCommand(t, reached)
 	everyRequest(t, reached)
 }

@@ -8,12 +8,15 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica"
 )
 
-// TestUpgrade_switchStore: the present server converts a log of the release, and the release opens the result.
-func TestUpgrade_switchStore(t *testing.T) {
-	f := newUpgraded(t, "fs01")
+// TestUpgrade_switchStore: the present server converts a log of each release, and the release opens the result.
+func TestUpgrade_switchStore(t *testing.T) { eachRelease(t, switchStoreOf) }
+
+func switchStoreOf(t *testing.T, from proctest.Release) {
+	f := newUpgraded(t, from, "fs01")
 	const wal, bolt = replica.LogStoreWAL, replica.LogStoreBolt
 	start := func(name, binary, store string) {
 		t.Helper()

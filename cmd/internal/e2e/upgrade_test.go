@@ -5,8 +5,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -22,7 +20,7 @@ import (
 	"lock_gulmd/server/codec"
 )
 
-// upgraded is a farm whose servers run the program of the latest release, or a newer one.
+// upgraded is a farm whose servers run the program of a release, or a newer one.
 type upgraded struct {
 	*clustertest.Cluster
 	// released and next are the two versions' lock_gulmd, older and newer their levels.
@@ -30,40 +28,19 @@ type upgraded struct {
 	older, newer   uint32
 }
 
+// eachRelease runs a subtest for each release, since an upgrade may skip releases.
+func eachRelease(t *testing.T, test func(*testing.T, proctest.Release)) {
+	for _, r := range proctest.Releases(t, root) {
+		t.Run(r.Version, func(t *testing.T) { test(t, r) })
+	}
+}
+
 // newUpgraded builds the release. The newer version is the present one, or, while that has no level of its own, the one
 // with the next level. Node daemons and gulm_tool are those of the release.
-func newUpgraded(t *testing.T, nodes ...string) *upgraded {
+func newUpgraded(t *testing.T, from proctest.Release, nodes ...string) *upgraded {
 	t.Helper()
-	f := &upgraded{newer: codec.Newest, next: binary(t, localcluster.ServerBinary)}
-	var commit string
-	for file, value := range map[string]any{"commit": &commit, "level": &f.older} {
-		text, err := os.ReadFile(filepath.Join(root, "deploy/released", file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := fmt.Sscan(string(text), value); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	git, tar := proctest.Need(t, "git"), proctest.Need(t, "tar")
-	// The build cache depends on the path of the source. Tests that call this do not run in parallel.
-	source, bin := filepath.Join(binDir, "released"), t.TempDir()
-	if err := os.MkdirAll(source, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	archive := filepath.Join(source, "source.tar")
-	if out, err := exec.Command(git, "-c", "safe.directory=*", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		proctest.Missing(t, "the released commit %s; get it with git fetch --unshallow: %v: %s", commit, err, out)
-	}
-	for _, cmd := range []*exec.Cmd{
-		exec.Command(git, "-c", "safe.directory=*", "-C", root, "archive", "-o", archive, commit),
-		exec.Command(tar, "-xf", archive, "-C", source),
-	} {
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
-		}
-	}
+	f := &upgraded{older: from.Level, newer: codec.Newest, next: binary(t, localcluster.ServerBinary)}
+	source, bin := from.Source(t, binDir), t.TempDir() // tests that call this do not run in parallel
 	f.Cluster = newCluster(t, localcluster.Config{Nodes: nodes})
 	f.Must(goBuild(source, bin, "./cmd/lock_gulmd", "./cmd/gulm_noded", "./cmd/gulm_tool"))
 	for _, name := range []string{"gulm_noded", "gulm_tool"} {
@@ -174,10 +151,12 @@ func (f *upgraded) startNode(node string) (check func()) {
 	}
 }
 
-// TestUpgrade takes a cluster of real processes from the latest release to a version with a higher level: with masters
+// TestUpgrade takes a cluster of real processes from each release to a version with a higher level: with masters
 // of both versions, a node failure in between, and a rollback of all servers. In the end the old program is refused. A node stays with the release.
-func TestUpgrade(t *testing.T) {
-	f := newUpgraded(t, "fs01", "fs02", "fs03", "fs04")
+func TestUpgrade(t *testing.T) { eachRelease(t, upgradeFrom) }
+
+func upgradeFrom(t *testing.T, from proctest.Release) {
+	f := newUpgraded(t, from, "fs01", "fs02", "fs03", "fs04")
 	names := []string{"lk1", "lk2", "lk3"}
 	levels := map[string]uint32{}
 	for _, name := range names {

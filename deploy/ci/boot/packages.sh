@@ -2,11 +2,11 @@
 # shellcheck shell=bash disable=SC2154,SC2016 # machines.sh sets them; commands are expanded in the machines
 
 packages() {
-	step "packages: build those of this tree and of the last release"
+	step "packages: build those of this tree and of release 0.1.0"
 	deploy/package/build.sh 99.0.0 "$dir/share/new" >>"$dir/packages.log"
 	if [[ ! -e $RELEASE ]]; then
 		mkdir "$dir/source"
-		git -c safe.directory="$PWD" archive "$(<deploy/released/commit)" | tar -x -C "$dir/source"
+		git -c safe.directory="$PWD" archive "$(awk '$1 == "0.1.0" { print $3 }' deploy/released/releases)" | tar -x -C "$dir/source"
 		"$dir/source/deploy/package/build.sh" 0.1.0 "$RELEASE.new" >>"$dir/packages.log"
 		mv "$RELEASE.new" "$RELEASE"
 	fi
@@ -22,7 +22,7 @@ packages() {
 		dpkg --purge lock-gulmd
 		intact' >>"$dir/packages.log"
 
-	# The release has a file of Pacemaker's, so its sites have none.
+	# Only that release has a file of Pacemaker's, so its sites have none.
 	step "packages: upgrade those of the release under a running lock server, then install pacemaker"
 	on fs2 'set -ex; . /share/intact
 		printf "#!/bin/sh\nexit 101\n" | install /dev/stdin /usr/sbin/policy-rc.d

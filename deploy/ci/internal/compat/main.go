@@ -1,5 +1,5 @@
 // Command compat compares two source trees and lists what the newer one breaks: the exported Go API of the importable
-// packages, and the commands and flags of the binaries. deploy/ci/compat.sh runs it for the latest release.
+// packages, and the commands and flags of the binaries. deploy/ci/compat.sh runs it for each release.
 //
 //	compat OLD NEW [PACKAGE...]
 //

@@ -1,4 +1,4 @@
-// Replay is built in the source tree of the latest release by TestRelease_SameResults. For each step on its
+// Replay is built in the source tree of each release by TestRelease_SameResults. For each step on its
 // standard input it applies the command and prints what came of it.
 package main
 

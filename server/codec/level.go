@@ -9,7 +9,7 @@ import (
 )
 
 // newest is the level of the newest command, field or setting.
-const newest = 2
+const newest = 3
 
 // ErrLevel: something that some servers may not know yet.
 var ErrLevel = errors.New("not before all lock servers are upgraded")

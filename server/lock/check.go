@@ -114,6 +114,9 @@ func (t *Table) checkSpaceState(s *SpaceState) error {
 	if s.Policy >= retained.Policies || s.Lease > MaxLease || (s.Lease != 0) != (s.Policy == retained.PolicyLease) {
 		return fmt.Errorf("lockspace %q has policy %d and a lease of %d ms", s.Name, s.Policy, s.Lease)
 	}
+	if n := len(s.LostNames); n != 0 && (n != lostNamesLen || !s.KeepValues) {
+		return fmt.Errorf("lockspace %q cannot have %d bytes of lost names", s.Name, n)
+	}
 	for i, m := range s.Members {
 		if i > 0 && m <= s.Members[i-1] || t.session(m) == nil {
 			return fmt.Errorf("lockspace %q has members %v, of which %d is no session or out of order", s.Name, s.Members, m)

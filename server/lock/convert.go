@@ -144,6 +144,9 @@ func (t *Table) queueConversion(c *candidate, req *ConvertRequest, since uint64,
 func (t *Table) demote(slot uint32) {
 	t.releaseMode(slot)
 	l := t.locks.Mut(slot)
+	if l.granted >= PW && t.level >= lostWriteLevel {
+		t.invalidateValue(l.resource)
+	}
 	l.granted = NL
 	l.requested = NL
 	l.status = Demoted

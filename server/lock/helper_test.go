@@ -53,6 +53,7 @@ func sameEvents(a, b []Event) bool {
 
 // snapshot is everything that a snapshot has, for tests to change.
 type snapshot struct {
+	level     uint32
 	counters  Counters
 	spaces    []SpaceState
 	sessions  map[Session]member.NodeID
@@ -65,11 +66,12 @@ type snapshot struct {
 func snapshotOf(t *Table) snapshot {
 	s := snapshot{
 		counters: t.Counters(), ended: t.Ended(), resources: resourcesOf(t), retained: t.retained.Clone(),
-		sessions: map[Session]member.NodeID{},
+		sessions: map[Session]member.NodeID{}, level: t.level,
 	}
 	for sp := range t.Spaces(0) {
 		copied := *sp
 		copied.Members = append([]Session(nil), sp.Members...)
+		copied.LostNames = slices.Clone(sp.LostNames)
 		s.spaces = append(s.spaces, copied)
 	}
 	for i := range t.sessions {
@@ -102,6 +104,7 @@ func filesOf(t *byterange.Table) []byterange.FileState {
 func (s *snapshot) restore(limits Limits) (*Table, error) {
 	entries := s.retained.Clone()
 	r := NewRestore(limits, &entries, s.counters)
+	r.Table().SetLevel(s.level)
 	for number, id := range s.sessions {
 		r.Table().Open(number, id)
 	}

@@ -152,7 +152,7 @@ func (t *Table) adoptOrphan(o *session, req *LockRequest) Reply {
 			continue
 		}
 		t.adopt(o, slot, req)
-		return Reply{Outcome: Granted, Mode: l.granted, Token: l.token}
+		return t.readAdopted(slot, req.Flags, Reply{Outcome: Granted, Mode: l.granted, Token: l.token})
 	}
 	return refuse(why)
 }
@@ -167,14 +167,16 @@ func (t *Table) succeed(o *session, req *LockRequest) (Reply, bool) {
 			continue
 		}
 		t.adopt(o, slot, req)
-		reply := t.Convert(o.number, ConvertRequest{
-			ID: req.ID, Mode: req.Mode, Flags: req.Flags & convertFlags &^ Persistent, WaitOptions: req.WaitOptions,
-		})
+		flags := req.Flags & convertFlags &^ Persistent
+		if t.level >= lostWriteLevel {
+			flags &^= ValBlk | IvValBlk // a conversion from PW or EX would write
+		}
+		reply := t.Convert(o.number, ConvertRequest{ID: req.ID, Mode: req.Mode, Flags: flags, WaitOptions: req.WaitOptions})
 		t.locks.Mut(slot).flags |= Orphan
 		if reply.Outcome == Refused {
 			t.leaveToNode(slot)
 		}
-		return reply, true
+		return t.readAdopted(slot, req.Flags, reply), true
 	}
 	return Reply{}, false
 }

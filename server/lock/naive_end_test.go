@@ -14,7 +14,7 @@ import (
 // end removes locks from their sessions or entries without their doing.
 func (n *naive) end(locks []*naiveLock) (touched []*naiveResource) {
 	for _, l := range locks {
-		l.revoke()
+		n.revoke(l)
 		n.remove(l)
 		touched = append(touched, l.resource)
 	}
@@ -47,8 +47,8 @@ func (n *naive) retain(s Session, entryFor func(*SpaceState) retained.Entry, loc
 		held++
 		l.Entry = entryIn(l.resource.space)
 		l.Blocking, l.Status, l.Denied, l.WaitOptions = 0, 0, 0, WaitOptions{}
-		if n.entryOf(l).Until != retained.Adoption {
-			l.revoke()
+		if n.entryOf(l).Until != retained.Adoption || n.level >= 3 {
+			n.revoke(l)
 		}
 	}
 	for _, sp := range n.spaces {
@@ -63,7 +63,7 @@ func (n *naive) retain(s Session, entryFor func(*SpaceState) retained.Entry, loc
 func (n *naive) Fail(id member.NodeID, journalOf func(uint32) int) {
 	for _, l := range n.locks {
 		if e := n.entryOf(l); e != nil && e.Node == id.Node && e.Until == retained.Adoption {
-			l.revoke()
+			n.revoke(l)
 		}
 	}
 	n.entries.Fail(id.Node, journalOf)
@@ -187,7 +187,7 @@ func (n *naive) release(which func(*retained.Entry) bool, mask []byte) int {
 	var touched []*naiveResource
 	for _, l := range locks {
 		if n.entryOf(l).Until == retained.Adoption {
-			l.revoke() // others were when they were retained
+			n.revoke(l) // others were when they were retained
 		}
 		n.remove(l)
 		touched = append(touched, l.resource)
@@ -264,6 +264,15 @@ func (n *naive) EndRecovery(s Session, lockspace uint32, why reason.Reason) {
 	for _, l := range denied {
 		if l.Queue == QueueGranted {
 			n.askForQueued(l)
+		}
+	}
+}
+
+func (n *naive) RaiseLevel(level uint32) {
+	n.level = level
+	for _, l := range n.locks {
+		if level == 3 && l.Entry != 0 && (l.resource.Value == nil || n.entryOf(l).Until == retained.Adoption) {
+			n.revoke(l)
 		}
 	}
 }

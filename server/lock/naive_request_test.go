@@ -163,7 +163,12 @@ func (n *naive) adopt(s Session, resource int, req LockRequest) Reply {
 		n.forgetEntries()
 		n.endTurns(l)
 		n.askForQueued(l)
-		return Reply{Outcome: Granted, Mode: l.Granted, Token: l.Token}
+		reply := Reply{Outcome: Granted, Mode: l.Granted, Token: l.Token}
+		if n.level >= 3 && req.Flags&ValBlk != 0 {
+			l.Flags |= ValBlk
+			reply.Value, reply.Status = l.resource.read()
+		}
+		return reply
 	}
 	return refuse(why)
 }
@@ -205,6 +210,9 @@ func (n *naive) Convert(s Session, req ConvertRequest) Reply {
 
 	l.Status = 0
 	if deadlock && req.Flags&ConvDeadlk != 0 {
+		if n.level >= 3 {
+			n.revoke(l)
+		}
 		l.Granted, l.Status, l.Changed = NL, Demoted, n.index
 		n.grantQueued(r, true)
 		if n.convertNow(l, &req, Demoted, since) {
@@ -274,7 +282,7 @@ func (n *naive) Unlock(s Session, req UnlockRequest) Reply {
 		return refuse(reason.Invalid)
 	}
 	if l.Granted >= PW {
-		l.resource.write(req.Flags, req.Value)
+		n.write(l.resource, req.Flags, req.Value)
 	}
 	n.remove(l)
 	n.grantAll(l.resource)

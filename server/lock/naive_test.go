@@ -22,8 +22,9 @@ func fits(a, b Mode) bool { return compatible[a][b] == '+' }
 
 // naive is an engine with the contract of Table: slices and loops, nothing remembered that can
 // be found by looking. Retained entries and byte ranges are those of their packages, which have
-// tests of their own.
+// tests of their own. Of the rules above level 1 it has only those for value blocks.
 type naive struct {
+	level     uint32
 	limits    Limits
 	entries   *retained.Table
 	ranges    *byterange.Table
@@ -233,7 +234,11 @@ func (n *naive) hold(l *naiveLock, mode Mode, status Status, value []byte) Reply
 	l.Blocking, l.Status, l.Denied = 0, status, 0
 	reply := Reply{Outcome: Granted, Mode: mode, Status: status, Token: l.Token}
 	if valueRow[held][mode] == 'w' && !isFirst {
-		l.resource.write(l.Flags, value)
+		if n.level >= 3 && l.Queue == QueueConverting && l.Flags&ValBlk != 0 {
+			n.write(l.resource, IvValBlk, nil)
+		} else {
+			n.write(l.resource, l.Flags, value)
+		}
 	} else if l.Flags&ValBlk != 0 {
 		read, valid := l.resource.read()
 		reply.Status |= valid
@@ -251,15 +256,18 @@ func (n *naive) hold(l *naiveLock, mode Mode, status Status, value []byte) Reply
 func (r *naiveResource) read() ([]byte, Status) {
 	value := make([]byte, r.space.valueBytes())
 	copy(value, r.Value)
-	if r.ValueInvalid {
+	if r.ValueInvalid || r.Value == nil && r.space.hasLost(resourceHash(r.Lockspace, r.Name)) {
 		return value, ValNotValid
 	}
 	return value, 0
 }
 
-func (r *naiveResource) write(flags Flags, value []byte) {
+func (n *naive) write(r *naiveResource, flags Flags, value []byte) {
 	switch {
 	case flags&IvValBlk != 0:
+		if n.level >= 2 {
+			r.Value, _ = r.read()
+		}
 		r.ValueInvalid = r.Value != nil
 	case flags&ValBlk != 0:
 		r.Value = make([]byte, r.space.valueBytes())
@@ -270,8 +278,8 @@ func (r *naiveResource) write(flags Flags, value []byte) {
 }
 
 // revoke marks the value block that a lock could write.
-func (l *naiveLock) revoke() {
-	if l.Granted >= PW && l.resource.Value != nil {
+func (n *naive) revoke(l *naiveLock) {
+	if l.Granted >= PW && (l.resource.Value != nil || n.level >= 3) {
 		l.resource.ValueInvalid = true
 	}
 }
@@ -288,11 +296,15 @@ func (n *naive) grantAll(resources ...*naiveResource) {
 
 func (n *naive) sweep() {
 	n.resources = slices.DeleteFunc(n.resources, func(r *naiveResource) bool {
-		return len(r.holders())+len(r.queued()) == 0 && (r.Value == nil || !r.space.KeepValues)
+		gone := len(r.holders())+len(r.queued()) == 0 && (r.Value == nil || !r.space.KeepValues)
+		if gone && r.ValueInvalid && r.space.KeepValues {
+			r.space.addLost(resourceHash(r.Lockspace, r.Name))
+		}
+		return gone
 	})
 	n.spaces = slices.DeleteFunc(n.spaces, func(sp *SpaceState) bool {
 		used := slices.ContainsFunc(n.resources, func(r *naiveResource) bool { return r.space == sp })
-		return len(sp.Members) == 0 && !used && !n.entries.In(sp.Number)
+		return len(sp.Members) == 0 && !used && sp.LostNames == nil && !n.entries.In(sp.Number)
 	})
 }
 
@@ -390,11 +402,12 @@ func (n *naive) ask(h *naiveLock, mode Mode) {
 
 // snapshot is what can be seen of the engine, as snapshotOf shows it of a table.
 func (n *naive) snapshot() snapshot {
-	s := snapshot{counters: n.counters, retained: n.entries.Clone(), sessions: maps.Clone(n.sessions), ended: append([]EndedState(nil), n.ended...)}
+	s := snapshot{level: n.level, counters: n.counters, retained: n.entries.Clone(), sessions: maps.Clone(n.sessions), ended: append([]EndedState(nil), n.ended...)}
 	slices.SortStableFunc(s.ended, func(a, b EndedState) int { return cmp.Compare(a.Session, b.Session) })
 	for _, sp := range n.spaces {
 		copied := *sp
 		copied.Members = append([]Session(nil), sp.Members...)
+		copied.LostNames = slices.Clone(sp.LostNames)
 		s.spaces = append(s.spaces, copied)
 	}
 	for _, r := range n.resources {

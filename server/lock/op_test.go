@@ -15,6 +15,7 @@ import (
 type engine interface {
 	Begin(index uint64, stamp int64)
 	SetLimits(Limits)
+	RaiseLevel(uint32)
 	Open(Session, member.NodeID)
 	Join(Session, JoinRequest) Reply
 	Leave(Session, uint32, bool) Reply
@@ -65,6 +66,7 @@ type world struct {
 	unruly               bool // most requests ask to bypass others
 	calm                 bool // sessions rarely end, so that the table fills
 	owners               bool // all requests have an owner
+	values               bool // the first lockspace keeps values, and nothing is chosen that the naive engine knows for level 1 only
 }
 
 var (
@@ -215,7 +217,7 @@ var choices = []struct {
 	}},
 	{"limits", 6, func(c *chooser) (any, func(engine) Reply) {
 		limits := Limits{Bypass: uint64(c.pick(4))}
-		if c.pick(8) == 0 {
+		if c.pick(8) == 0 && !c.values {
 			limits = Limits{Locks: uint64(c.pick(20)), Resources: uint64(c.pick(8)), Lockspaces: uint64(c.pick(3))}
 		}
 		return limits, func(e engine) Reply { e.SetLimits(limits); return Reply{} }
@@ -350,6 +352,9 @@ func (c *chooser) flags(useful ...Flags) (f Flags, options WaitOptions) {
 	}
 	if c.pick(40) == 0 {
 		f |= 1 << c.pick(32)
+	}
+	if c.values {
+		f = f&^(Cached|Delegation|Report|AwaitReports) | one(c, 0, ValBlk)
 	}
 	if c.unruly && c.pick(3) != 0 {
 		f = one(c, NoOrder, NoOrder, NoOrder|AltPR, NoOrder|AltCW, NoOrder|HeadQue, HeadQue)

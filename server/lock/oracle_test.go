@@ -46,6 +46,11 @@ var late = map[string]bool{"12": true}
 // what a call returns at once, and the completions with their status, bits and
 // value and the blocking callbacks that come of it.
 func TestOracle(t *testing.T) {
+	t.Run("level 1", func(t *testing.T) { replayOracle(t, 1) })
+	t.Run("level 3", func(t *testing.T) { replayOracle(t, 3) })
+}
+
+func replayOracle(t *testing.T, level uint32) {
 	all := readOracle(t)
 	var played []string
 	o := &oracle{}
@@ -55,6 +60,7 @@ func TestOracle(t *testing.T) {
 		// new in it.
 		if o.table == nil || !sc.continues() {
 			o = newOracle()
+			o.table.SetLevel(level)
 		}
 		t.Run(sc.number+" "+sc.title, func(t *testing.T) { o.replay(t, sc) })
 	}

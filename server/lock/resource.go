@@ -48,6 +48,7 @@ func (t *Table) sweepResource(slot uint32) {
 	if r.hasValue() && t.space(r.lockspace).KeepValues {
 		return
 	}
+	t.rememberLost(r)
 	if r.role == RoleDelegation {
 		t.uncover(t.rangeOf(r), r.hasValue() && t.values.Get(r.value).invalid)
 	}

@@ -29,7 +29,7 @@ func NewRestore(limits Limits, entries *retained.Table, counters Counters) *Rest
 	return &Restore{table: t, ranges: byterange.Restore{Frozen: entries.Frozen}}
 }
 
-// Table returns the table as far as it is restored, to open the sessions.
+// Table returns the table as far as it is restored, to set the level and open the sessions.
 func (r *Restore) Table() *Table { return r.table }
 
 // Space adds a lockspace, whose members must be open.
@@ -40,6 +40,7 @@ func (r *Restore) Space(s SpaceState) error {
 		return fmt.Errorf("lockspace %q has number %d, which is taken or above the last one, %d", s.Name, s.Number, t.lastSpace)
 	}
 	s.Members = slices.Clone(s.Members)
+	s.LostNames = slices.Clone(s.LostNames)
 	t.spaces = slices.Insert(t.spaces, at, space{SpaceState: s})
 	return t.checkSpaceState(&s)
 }
@@ -114,7 +115,7 @@ func (r *Restore) Resource(state *ResourceState) error {
 		copy(v.bytes[:], state.Value)
 		v.version = state.ValueVersion
 		v.invalid = state.ValueInvalid
-	} else if state.ValueVersion != 0 || state.ValueInvalid && t.valuesLost == 0 {
+	} else if state.ValueVersion != 0 || state.ValueInvalid && t.valuesLost == 0 && t.level < lostWriteLevel {
 		return fmt.Errorf("resource %q has version %d of no value block", state.Name, state.ValueVersion)
 	} else if state.ValueInvalid {
 		t.resources.Mut(resource).value = lostValue

@@ -105,7 +105,7 @@ func (t *Table) retainerFor(o *session, entry uint32) retainer {
 
 // retainLock hands a held lock from its session to a retained entry. The value block that
 // it could write is invalidated now, and not when it is released: a recovery may write it
-// again meanwhile. That of an orphan stays valid, since its process may come back.
+// again meanwhile.
 func (t *Table) retainLock(slot uint32, by *retainer) {
 	if t.locks.Get(slot).queue == QueueConverting {
 		t.stopConverting(slot)
@@ -117,7 +117,7 @@ func (t *Table) retainLock(slot uint32, by *retainer) {
 	}
 
 	l := t.locks.Mut(slot)
-	if l.granted >= PW && !by.adoptable {
+	if l.granted >= PW && (!by.adoptable || t.level >= lostWriteLevel) {
 		t.invalidateValue(l.resource)
 	}
 	l.entry = by.entry

@@ -13,8 +13,8 @@ import (
 // What has to wait longer than that needs a fence.
 const MaxLease = 24 * 60 * 60 * 1000
 
-// SpaceState is one lockspace. It exists while it has members, locks, byte ranges or
-// retained entries.
+// SpaceState is one lockspace. It exists while it has members, locks, byte ranges,
+// retained entries, kept value blocks or LostNames.
 type SpaceState struct {
 	Number uint32
 	Name   string
@@ -31,6 +31,9 @@ type SpaceState struct {
 	Generation uint64
 	// Members are the sessions that have joined, ascending.
 	Members []Session
+	// LostNames is a Bloom filter of the forgotten resources whose first write may be lost. It is empty until there is one, which
+	// needs KeepValues, and then has a fixed length. No bit is ever cleared: a written block takes precedence, and stays.
+	LostNames []byte
 }
 
 // Fields lists the fields for snapshots.
@@ -46,6 +49,8 @@ func (s *SpaceState) Fields(c *record.Coder) {
 	record.Bool(c, 7, &s.FairRanges)
 	record.Uint(c, 8, &s.Generation)
 	record.Uints(c, 9, &s.Members)
+	c.Since(lostWriteLevel)
+	record.Bytes(c, 10, &s.LostNames)
 }
 
 // Joined reports whether a session is a member.
@@ -286,7 +291,7 @@ func (t *Table) SpaceOf(s Session, id ID) uint32 {
 // isEmpty reports whether a lockspace is not needed any more. Its byte ranges belong to
 // members or to retained entries.
 func (t *Table) isEmpty(sp *space) bool {
-	return len(sp.Members) == 0 && sp.resources == 0 && !t.retained.In(sp.Number)
+	return len(sp.Members) == 0 && sp.resources == 0 && len(sp.LostNames) == 0 && !t.retained.In(sp.Number)
 }
 
 // sweepSpace forgets a lockspace that is empty. It may be called twice.

@@ -70,7 +70,7 @@ type ResourceState struct {
 	// Value is the value block, empty if there is none.
 	Value        []byte
 	ValueVersion uint64
-	// ValueInvalid is set without a Value only if Counters.ValuesLost is.
+	// ValueInvalid is set without a Value only if Counters.ValuesLost is, or from level 3.
 	ValueInvalid bool
 	// Bypasses is how many requests were granted before earlier ones, because their flags
 	// ask for it, since one of those was granted.

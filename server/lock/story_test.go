@@ -34,6 +34,7 @@ import (
 //	freeze                        thaw
 //
 //	limits [locks=N] [resources=N] [lockspaces=N] [bypass=N]
+//	level N                       raises the level, which is 1 at first
 //	at INDEX                      of the log, for what follows
 //	changed S SEEN                what session S is told that has seen SEEN
 //	show RESOURCE                 spaces     counts     retained
@@ -198,7 +199,8 @@ var changes = map[string]func(*Table, *command) string{
 		t.SetLimits(Limits{c.options["locks"], c.options["resources"], c.options["lockspaces"], c.options["bypass"]})
 		return ""
 	},
-	"at": func(t *Table, c *command) string { t.Begin(c.number(0), int64(c.number(0))*10); return "" },
+	"level": func(t *Table, c *command) string { t.RaiseLevel(uint32(c.number(0))); return "" },
+	"at":    func(t *Table, c *command) string { t.Begin(c.number(0), int64(c.number(0))*10); return "" },
 }
 
 // rangeRequest takes FILE, FIRST-LAST and the kind, as far as they are there.

@@ -156,6 +156,7 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 		lastOrder: t.lastOrder,
 
 		valuesLost: t.valuesLost,
+		level:      t.level,
 
 		releasing:      t.releasing,
 		converting:     t.converting,
@@ -172,6 +173,7 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 	}
 	for i := range c.spaces {
 		c.spaces[i].Members = slices.Clone(c.spaces[i].Members)
+		c.spaces[i].LostNames = slices.Clone(c.spaces[i].LostNames)
 	}
 	return c
 }

@@ -36,7 +36,7 @@ func newTwins(size world, pick func(int) int) (*twins, error) {
 	for s := range Session(size.sessions) {
 		if err := w.do(op{"open", s + 1, func(e engine) Reply {
 			e.Open(s+1, nodeIDOf(s+1, 1))
-			return e.Join(s+1, JoinRequest{Name: []byte("gfs")})
+			return e.Join(s+1, JoinRequest{Name: []byte("gfs"), KeepValues: size.values})
 		}}); err != nil {
 			return nil, err
 		}
@@ -154,6 +154,31 @@ func TestTwin_bulk(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestTwin_levels raises the level on the way. The runs are short, since kept blocks are soon all written.
+func TestTwin_levels(t *testing.T) {
+	lost := 0
+	for seed := range uint64(*operations / 1000) {
+		size := world{sessions: 5, ids: 10, names: 2 + int(seed%4)*8, values: true}
+		w, err := newTwins(size, rand.New(rand.NewPCG(8, seed)).IntN)
+		for i := 0; i < 400 && err == nil; i++ {
+			o := w.choose()
+			if level := map[int]uint32{40: 2, 120: 3}[i]; level != 0 {
+				o = op{"level", level, func(e engine) Reply { e.RaiseLevel(level); return Reply{} }}
+			}
+			if err = w.do(o); err == nil && i%20 == 0 {
+				err = w.compare()
+			}
+		}
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		lost += len(w.plain.Space(1).LostNames)
+	}
+	if lost == 0 {
+		t.Error("no first write was lost")
 	}
 }
 

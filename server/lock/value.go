@@ -18,9 +18,9 @@ import (
 //
 // and an Unlock of PW or EX writes. IvValBlk, where a write would be, marks the
 // block as not valid instead, and so does the end of a session or node that held
-// PW or EX. Until the next write every grant that looks at the block is told so
-// (ValNotValid), and still gets the old bytes. When log entries may be lost, all
-// blocks are marked; see InvalidateValues.
+// PW or EX (see lostWriteLevel). Until the next write every grant that looks at the
+// block is told so (ValNotValid), and still gets the old bytes. When log entries may
+// be lost, all blocks are marked; see InvalidateValues.
 
 // Lengths of value blocks, in bytes.
 const (
@@ -72,9 +72,13 @@ func (t *Table) useValue(l *lockRecord, first bool, held Mode, value []byte) ([]
 	if l.flags&(ValBlk|IvValBlk) == 0 {
 		return nil, 0
 	}
-	use := valueUseOf(first, held, l.granted)
+	use := valueUseOf(first || l.isTakenOver() && t.level >= lostWriteLevel, held, l.granted)
 	if use == valueWrite {
-		t.writeValue(l.resource, l.flags, value)
+		flags := l.flags
+		if l.queue == QueueConverting && t.level >= lostWriteLevel {
+			flags |= IvValBlk // PW has waited for EX and gets an alternative mode, but the queue keeps no value
+		}
+		t.writeValue(l.resource, flags, value)
 		return nil, 0
 	}
 	if l.flags&ValBlk == 0 {
@@ -87,12 +91,25 @@ func (t *Table) useValue(l *lockRecord, first bool, held Mode, value []byte) ([]
 	return read, status
 }
 
+// readAdopted completes the reply for a lock that was taken over with these flags: like a new lock, it reads the value block.
+func (t *Table) readAdopted(slot uint32, flags Flags, reply Reply) Reply {
+	if flags&ValBlk == 0 || t.level < lostWriteLevel {
+		return reply
+	}
+	l := t.locks.Mut(slot)
+	l.flags |= ValBlk
+	if reply.Outcome == Granted {
+		value, status := t.readValue(l.resource)
+		reply.Value, reply.Status = value, reply.Status|status
+	}
+	return reply
+}
+
 // readValue returns a copy of the value block and whether it is not valid.
 func (t *Table) readValue(resource uint32) ([]byte, Status) {
 	r, status := t.resources.Get(resource), Status(0)
 	if !r.hasValue() {
-		// Where blocks outlive their locks, a lost entry may have written one of any name.
-		if r.value == lostValue || t.valuesLost != 0 && t.space(r.lockspace).KeepValues {
+		if t.firstWriteLost(r) {
 			status = ValNotValid
 		}
 		return make([]byte, t.valueLen(resource)), status
@@ -119,11 +136,13 @@ func (t *Table) writeValue(resource uint32, flags Flags, value []byte) {
 	}
 }
 
-// invalidateValue marks the value block as not valid, if there is one: a lock in PW or EX
+// invalidateValue marks the value block as not valid: a lock in PW or EX
 // was revoked, whose holder may have changed what the block describes.
 func (t *Table) invalidateValue(resource uint32) {
 	if r := t.resources.Get(resource); r.hasValue() {
 		t.values.Mut(r.value).invalid = true
+	} else if t.level >= lostWriteLevel {
+		t.resources.Mut(resource).value = lostValue
 	}
 }
 

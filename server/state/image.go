@@ -174,6 +174,7 @@ func (img *Image) restoreLocks(entries *retained.Table, resources iter.Seq[*lock
 	restore := lock.NewRestore(lock.Limits{
 		Locks: img.Limits.Locks, Resources: img.Limits.Resources, Lockspaces: img.Limits.Lockspaces,
 	}, entries, img.Counters)
+	restore.Table().SetLevel(img.Upgrade.Level)
 	for _, si := range img.Sessions {
 		openLocks(restore.Table(), &si.Session)
 	}

@@ -71,6 +71,7 @@ func (s *State) applyLevel(c Command) Result {
 			return Result{Reason: reason.WrongState}
 		}
 		s.upgrade = Upgrade{Level: c.Level, Release: c.Release}
+		s.locks.RaiseLevel(c.Level)
 		return Result{}
 	case HoldLevel:
 		switch {

@@ -64,3 +64,19 @@ func TestLaw_InvalidateValues(t *testing.T) {
 		}
 	}
 }
+
+func TestRaiseLevel_InvalidatesUnwrittenBlockOfFailedWriter(t *testing.T) {
+	for level, want := range map[uint32]lock.Status{2: 0, 3: lock.ValNotValid} {
+		c := newCluster(t, state.Limits{})
+		a, b := c.enter("a"), c.enter("b")
+		c.ask(a, lockOn("r", lock.EX))
+		c.ask(b, lockOn("r", lock.NL))
+		c.expire("a")
+		c.must(state.RaiseLevel{Term: 1, Level: level})
+		c.survives()
+		c.fence("a")
+		if r := c.ask(b, state.Request{Op: state.OpConvert, Lock: 1, Mode: lock.PR, Flags: lock.ValBlk}); r.Outcome != lock.Granted || r.Status != want {
+			t.Errorf("level %d: %+v", level, r)
+		}
+	}
+}

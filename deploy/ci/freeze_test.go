@@ -77,3 +77,20 @@ func TestFreeze_RejectsChangesToRelease(t *testing.T) {
 	r.write("deploy/released/commit", start)
 	r.fails("does not descend from", freezeScript, start+"~1")
 }
+
+func TestFreeze_KeepsEarlierReleases(t *testing.T) {
+	r := newRelease(t)
+	r.write(versionFile, "1.0.0\n")
+	first := r.commit()
+	r.must(freezeScript, first)
+	r.must(freezeScript, first) // adds no line
+
+	r.write(goldenFile, "command 1 A 01\nlevel 2 command 2 B 02\n")
+	r.fails("version of the earlier release 1.0.0", freezeScript, r.commit())
+	r.write(versionFile, "1.1.0\n")
+	second := r.commit()
+	r.must(freezeScript, second)
+	if got, want := r.must("cat", "deploy/released/releases"), "1.0.0 1 "+first+"\n1.1.0 2 "+second; got != want {
+		t.Errorf("recorded\n%s\nwant\n%s", got, want)
+	}
+}

@@ -52,7 +52,7 @@ inside() {
 	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* 2>/dev/null || true)"
 }
 
-export VERSION=${VERSION:-0.1.0}
+export VERSION=${VERSION:-$(<cmd/internal/version/VERSION)}
 if [[ ${1-} == inside ]]; then
 	inside
 	exit

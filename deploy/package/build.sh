@@ -1,17 +1,23 @@
 #!/usr/bin/env bash
 # Builds the Debian and RPM packages:
 #
-#   deploy/package/build.sh VERSION FOLDER        such as 0.1.0 dist
+#   deploy/package/build.sh [VERSION] FOLDER        the default VERSION is in cmd/internal/version/VERSION
 #
 # The same sources and VERSION give the same packages. MAINTAINER="NAME <ADDRESS>" is who answers for them,
 # ARCH another architecture of Go than this machine's.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+if (($# == 1)) && [[ ! $1 =~ ^(-|[0-9]+\.[0-9]+\.) ]]; then
+	set -- "$(<cmd/internal/version/VERSION)" "$1"
+fi
 if (($# != 2)); then
 	sed -n '2,/^set/s/^# \?//p' "${BASH_SOURCE[0]}" >&2
 	exit 2
 fi
 export VERSION=$1
+if grep -qs "^$VERSION " deploy/released/releases; then
+	echo "warning: $VERSION is an earlier release; omit it to build this tree as $(<cmd/internal/version/VERSION)" >&2
+fi
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
 FILES=$(mktemp -d)

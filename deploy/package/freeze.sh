@@ -5,7 +5,8 @@
 #
 # From then on no command, field or setting of COMMIT may change, and each change is tested with an upgrade from it.
 # COMMIT has to be one that stays: on main, and passed by deploy/ci/check.sh all. A released level is final: a commit that changes
-# one, removes part of the protocol, or does not descend from the recorded release is rejected.
+# one, removes part of the protocol, reuses a version, or does not descend from the recorded release is rejected.
+# The file "releases" lists the version, level and commit of each release. The other files describe the latest, which includes the earlier ones.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 if (($# != 1)); then
@@ -47,5 +48,13 @@ if grep -vxFf "$new/protocol.txt" protocol.txt >&2; then
 	reject "$1 lacks these released lines of protocol.txt: restore them"
 fi
 
+if ! grep -qs " $commit\$" releases; then
+	# A commit without the file is known by its hash.
+	version=$(git show "$commit:cmd/internal/version/VERSION" 2>/dev/null) || version=${commit:0:8}
+	if grep -qs "^$version " releases; then
+		reject "$1 has the version of the earlier release $version: change cmd/internal/version/VERSION"
+	fi
+	echo "$version $(<"$new/level") $commit" >>releases
+fi
 cp "$new"/* .
 git --no-pager log -1 --format='%h %s' "$commit"

@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
 # Builds everything that a release consists of, from a clean clone of the last commit:
 #
-#   deploy/package/release.sh VERSION FOLDER        such as 0.1.0 dist
+#   deploy/package/release.sh [VERSION] FOLDER        the default VERSION is in cmd/internal/version/VERSION
 #
 # The folder gets the sources, static programs, Debian and RPM packages, the release notes and SHA256SUMS. The same commit
 # gives the same files. ARCHS="amd64 arm64" are the architectures, MAINTAINER="NAME <ADDRESS>" is who answers for them.
 # It sets no tag and sends nothing anywhere.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+if (($# == 1)) && [[ ! $1 =~ ^(-|[0-9]+\.[0-9]+\.) ]]; then
+	set -- "$(git show HEAD:cmd/internal/version/VERSION)" "$1"
+fi
 if (($# != 2)) || [[ ! $1 =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]]; then
 	sed -n '2,/^set/{/^set/d;s/^# \?//p}' "${BASH_SOURCE[0]}" >&2
 	exit 2

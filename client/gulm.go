@@ -210,8 +210,8 @@ func (l *Lock) Sub() uint64 {
 // the block again.
 //
 // Lock.Value of a holder returns the block as it was when the holder got its state, whichever
-// node holds it. It is nil if this node does not hold the block and the block is all zeros and
-// valid, as one that does not exist; and from Unhold until the holder's next state. What
+// node holds it. It is nil if this node does not hold the block and the block is all zeros, as one that
+// does not exist (Lock.Status then has no ValueNotValid); and from Unhold until the holder's next state. What
 // Lock.SetValue was given is written when a holder leaves Exclusive while its node holds the block.
 //
 // The block exists as long as any lock on the key, of any node: it may outlive the last
@@ -291,7 +291,7 @@ func (l *claim) gulmHasValue() bool {
 	case l.hold != nil:
 		return false // Unhold has ended it
 	}
-	return l.status&ValueNotValid != 0 || slices.ContainsFunc(l.value, func(b byte) bool { return b != 0 })
+	return l.status&ValueNotValid != 0 && !l.blank || slices.ContainsFunc(l.value, func(b byte) bool { return b != 0 })
 }
 
 // holdsBlock reports whether the node holds the value block of a key.

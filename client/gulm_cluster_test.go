@@ -216,3 +216,21 @@ func TestGulm_ValueOfFailedWriter(t *testing.T) {
 		wantValue(t, n2.state("k", 0, client.PR, client.ValueNotValid), "")
 	})
 }
+
+// TestGulm_FirstWriterFails: a holder has no block, and none that is not valid, until its node holds it.
+func TestGulm_FirstWriterFails(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		n1, n2 := boot(t, c, "n1"), boot(t, c, "n2")
+		n1.state("k", 0, client.EX, 0)
+		c.Node("n1").Kill()
+		l := n2.state("k", 0, client.PR, 0)
+		if value := l.Value(); value != nil {
+			t.Errorf("value block %q without a hold", value)
+		}
+		_, err := n2.ls.Gulm().Hold(t.Context(), "k")
+		n2.must(err)
+		if wantValue(t, l, ""); l.Status() != client.ValueNotValid {
+			t.Errorf("status with a hold: %v", l.Status())
+		}
+	})
+}

@@ -70,6 +70,8 @@ type lockExtras struct {
 	blocking       chan Mode
 	ctx            context.Context
 	cancel         context.CancelCauseFunc
+	// blank: the block that a holder read last was all zeros at the servers.
+	blank bool
 }
 
 // noExtras are those of all locks that have none.

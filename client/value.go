@@ -18,7 +18,7 @@ const (
 	// Demoted: the lock lost its mode while it waited to be converted, as DemoteOnDeadlock
 	// allows. What it protects may have changed.
 	Demoted = Status(gulmv1.Status_STATUS_DEMOTED)
-	// ValueNotValid: a holder failed that could have written the value block, or it used
+	// ValueNotValid: a holder lost PW or EX before it could write the value block, or it used
 	// SpoilValue, or the lock servers may have lost a write. Value is what they have from before.
 	ValueNotValid = Status(gulmv1.Status_STATUS_VALNOTVALID)
 	// OtherMode: the mode is not the requested one, as OrShared or OrDeferred allows. Mode
@@ -51,6 +51,9 @@ func (l *Lock) Status() Status {
 	defer n.mu.Unlock()
 	if l.user() != l {
 		return 0
+	}
+	if l.blank && !l.gulmHasValue() {
+		return l.status &^ ValueNotValid // a Gulm reads blocks unasked, also for programs that use none
 	}
 	return l.status | l.valueStatus
 }
@@ -117,6 +120,7 @@ func (l *claim) readGrant(status uint32, value []byte) {
 	}
 	l.ownExtras().value = slices.Clone(value)
 	l.space.valueLen = len(value)
+	l.blank = l.holder != nil && !slices.ContainsFunc(value, func(b byte) bool { return b != 0 })
 	if l.holder != nil && l.status&ValueNotValid != 0 {
 		clear(l.value) // as in GULM
 	}

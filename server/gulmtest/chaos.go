@@ -132,6 +132,9 @@ func (x *Chaos) injectFault() {
 	if x.BadDisks {
 		kinds = slices.Concat(faults, diskFaults)
 	}
+	if x.Workload.KernelPace > 0 {
+		kinds = slices.Concat(kinds, resumeFaults)
+	}
 	if x.Upgrade {
 		kinds = slices.Concat(kinds, upgradeFaults)
 	}
@@ -377,6 +380,7 @@ func (x *Chaos) checkRecovery() {
 	x.checkPower()
 	c.Await(mendLimit, "the end of all recoveries", x.allReplayed)
 	c.Await(mendLimit, "the end of all changes of members", x.viewsReady)
+	x.checkCallsEnd()
 	x.Seed.Campaign.Sometimes.Add("recoverer died", c.Disk.RecoverersDied())
 
 	for _, name := range c.NodeNames() {

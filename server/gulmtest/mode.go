@@ -35,6 +35,9 @@ func (m Mode) Compatible(other Mode) bool {
 	return int(m) < len(compatible) && compatible[m][other]
 }
 
+// covers says whether m keeps out every mode that other does. CW and PR are the only pair without an order.
+func (m Mode) covers(other Mode) bool { return m >= other && (m != PR || other != CW) }
+
 // Writes says whether a holder in this mode may write: CW, PW and EX.
 func (m Mode) Writes() bool { return m == CW || m.Exclusive() }
 

@@ -44,7 +44,7 @@ func TestSimulation(t *testing.T) {
 	}
 	campaign.Sometimes.Require(t, "master killed", "node killed", "quorum lost", "host paused", "fence succeeded", "fencer faulty",
 		"node told lost", "node told expired", "locks regained after lost", "server fenced", "converted", "try failed", "request withdrawn",
-		"holder stopped in time", "stream forwarded", "member started after a failure", "member left", snapshotInstalled)
+		"holder stopped in time", "stream forwarded", "member started after a failure", "member left", "resume broken", snapshotInstalled)
 	if runs >= 2*enough { // half of them have journals, and half changes
 		campaign.Sometimes.Require(t, withJournals...)
 		campaign.Sometimes.Require(t, withChanges...)
@@ -92,6 +92,9 @@ func simulate(t *testing.T, seed *Seed, journals, changes bool) {
 		w.Journals = []int{opt.Nodes, 2 * opt.Nodes}[rnd.IntN(2)]
 	}
 	w.Views = !lies && seed.Rand("views").IntN(2) == 0
+	if seed.N%2 == 0 {
+		w.KernelPace = 300 * time.Millisecond
+	}
 	c.StartAll()
 	c.AwaitMaster(time.Minute)
 	for _, name := range c.NodeNames() {

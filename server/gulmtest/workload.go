@@ -37,6 +37,11 @@ type Workload struct {
 	Views bool
 	// Values lets nodes also write value blocks, and check that none is stale and valid.
 	Values bool
+	// KernelPace, if not 0, lets nodes also make the calls of the kernel side, and hold each of those locks for up to that long.
+	// Their checks do not allow for lost log entries.
+	KernelPace time.Duration
+
+	kernel kernelLedger
 
 	mu         sync.Mutex
 	done       map[string]int         // completed rounds by node
@@ -91,6 +96,9 @@ func (w *Workload) run(ctx context.Context, boot *Boot) {
 	}
 	if w.Values {
 		all.Go(func() { w.useValues(ctx, boot, n) })
+	}
+	if w.KernelPace > 0 {
+		all.Go(func() { w.useKernelCalls(ctx, boot, n) })
 	}
 	if w.Journals > 0 {
 		w.runMounted(ctx, boot, n)

@@ -80,17 +80,29 @@ func newLockModel() lockModel {
 
 type lockCaller struct {
 	lock *client.Lock
-	// cacheable: the lock was requested without flags, and not in NL.
+	// cacheable: the lock was requested by a blocking call without flags, and not in NL.
 	cacheable bool
 	// holds is the lock's period, asks that of the call that runs; nil for none.
 	holds, asks *period
 	// sure is the mode that the caller can rely on.
 	sure client.Mode
+	// shown is the value and status of the lock at its newest grant.
+	shown string
+}
+
+func valueAndStatus(l *client.Lock) string { return fmt.Sprintf("%q (%v)", l.Value(), l.Status()) }
+
+// checkUnchanged demands that only a grant changes the value and status of a lock.
+func (c *caller) checkUnchanged() {
+	if c.lock != nil && valueAndStatus(c.lock) != c.shown {
+		c.fail("value: %s was granted %s, and has %s now", c.name, c.shown, valueAndStatus(c.lock))
+	}
 }
 
 func (c *caller) lockStep(ctx context.Context, rnd *rand.Rand, name string) {
 	mode := pick(rnd, client.NL, client.CR, client.CW, client.PW, client.PR, client.PR, client.PR, client.PR, client.EX, client.EX, client.EX, client.EX)
 	try := rnd.IntN(4) == 0
+	c.checkUnchanged()
 	switch {
 	case c.lock == nil:
 		flags := pick(rnd, 0, 0, 0, 0, 0, 0, 0, client.Value, client.Value, client.OrShared)
@@ -114,25 +126,21 @@ func (c *caller) take(ctx context.Context, name string, mode client.Mode, flags 
 	if c.silent {
 		flags |= client.NoBlocking
 	}
-	call := c.ls.Lock
-	if try {
-		call = c.ls.TryLock
-	}
 	c.note("%s lock %s %v, flags %#x, try %v", c.name, name, mode, flags, try)
 	c.asks = c.open(name, mode, true, !try)
 	began, over := c.now(), ctx.Err() != nil
 	var l *client.Lock
 	var err error
-	c.outside(func() { l, err = call(ctx, name, mode, flags) })
+	c.outside(func() { l, err = c.callLock(ctx, name, mode, flags, try) })
 	if !c.ended(err, began, over, try) {
 		return
 	}
 
-	c.lock, c.cacheable = l, flags == 0 && mode != client.NL
+	c.lock, c.cacheable = l, flags == 0 && mode != client.NL && c.number == 0
 	status := client.Status(0)
 	if flags&client.OrShared != 0 && l.Mode() == client.PR {
 		mode, status = client.PR, client.OtherMode
-		c.asks.requested = c.others(began-lag, func(o *period) bool { return o.requested || conflict(o.mode, mode) }) || c.mayKeepWriter()
+		c.asks.requested = c.others(began-c.lag, func(o *period) bool { return o.requested || conflict(o.mode, mode) }) || c.mayKeepWriter()
 	}
 	if flags&client.Value == 0 && l.Value() != nil || l.Status()&^client.ValueNotValid != status || flags == 0 && l.Status() != 0 {
 		c.fail("status: %s has the value %q and the status %v", c.name, l.Value(), l.Status())
@@ -149,7 +157,7 @@ func (c *caller) ended(err error, began time.Duration, over, try bool) bool {
 		c.fail("context: %s got a lock after its context had ended", c.name)
 	case err == nil:
 	case isCancelled(err):
-		c.asks.until += lag
+		c.asks.until += c.lag
 	case try && errors.Is(err, client.ErrTryFailed):
 		if !c.wasBlocked(began) {
 			c.fail("try: nothing was in the way of %s", c.name)
@@ -190,6 +198,7 @@ func (c *caller) granted(mode client.Mode, reads bool, began time.Duration) {
 		c.holds.until = c.now()
 	}
 	c.holds, c.asks, c.sure = c.open(name, mode, false, false), nil, mode
+	c.shown = valueAndStatus(c.lock)
 	if c.lock.Mode() != mode || c.lock.Valid() != nil {
 		c.fail("mode: %s has %v, want %v; %v", c.name, c.lock.Mode(), mode, c.lock.Valid())
 	}
@@ -242,17 +251,17 @@ func (c *caller) convert(ctx context.Context, mode client.Mode, flags client.Fla
 	if writes { // it never waits, and the referee has to know that it was applied
 		ctx, replaced = c.t.Context(), c.write(flags)
 	}
-	call := l.Convert
-	if try {
-		call = l.TryConvert
-	}
+	written := fmt.Sprint("v", c.writes)
 	c.asks, c.sure = c.open(l.Name(), mode, true, !try && !atMost(mode, from)), weaker(from, mode)
 	began, over := c.now(), ctx.Err() != nil
 	var err error
-	c.outside(func() { err = call(ctx, mode, flags) })
+	c.outside(func() { err = c.callConvert(ctx, l, mode, flags, try) })
 	replaced.until = c.now()
 	if atMost(mode, from) && err != nil && !isCancelled(err) {
 		c.fail("error: %s cannot weaken its lock: %v", c.name, err)
+	}
+	if writes && flags == client.Value && strings.TrimRight(string(l.Value()), "\x00") != written {
+		c.fail("value: %s has written %q, and has %q now", c.name, written, l.Value())
 	}
 	asked := c.asks
 	switch {
@@ -263,7 +272,7 @@ func (c *caller) convert(ctx context.Context, mode client.Mode, flags client.Fla
 	case mode%2 == 0: // before the outcome is known
 		c.unlock(0, false)
 	default:
-		c.sleep(lag)
+		c.sleep(c.lag)
 		if c.asks = asked; l.Mode() != mode {
 			mode = from
 		}
@@ -287,7 +296,7 @@ func (c *caller) unlock(flags client.Flag, wait bool) {
 		c.outside(func() { err = l.UnlockWait(c.t.Context(), flags) })
 		holds.until = c.now()
 	} else {
-		err, holds.until = l.Unlock(flags), c.now()+lag
+		err, holds.until = c.callUnlock(l, flags), c.now()+c.lag
 	}
 	replaced.until = holds.until
 	if err != nil || l.Mode() != client.NL || l.Valid() == nil {
@@ -329,7 +338,7 @@ func (p *program) onBlocking(l *client.Lock, wanted client.Mode) {
 func (p *program) checkCallbacks() {
 	for _, b := range p.callbacks {
 		if !slices.ContainsFunc(p.periods, func(o *period) bool {
-			return o.requested && o.resource == b.resource && atMost(o.mode, b.mode) && o.since <= b.since && o.until > b.since-2*lag
+			return o.requested && o.resource == b.resource && atMost(o.mode, b.mode) && o.since <= b.since && o.until > b.since-2*p.lag
 		}) {
 			p.fail("callback: at %v on %s for %v, for which no request waits", b.since, b.resource, b.mode)
 		}

@@ -20,7 +20,8 @@ import (
 
 // TestInvisible runs random programs, and a referee (invisible_locks_test.go, invisible_ranges_test.go) accepts only what the rules of the
 // lock engine permit. The referee knows nothing of caches, hand-off, delegation and early callbacks. Each seed also runs with none of
-// them, which shows that the referee asks no more than the plain engine gives.
+// them, which shows that the referee asks no more than the plain engine gives. The last rounds of a program use the calls of the kernel
+// side, and break connections (invisible_resume_test.go).
 
 var programs = flag.Int("programs", 0, "seeds of TestInvisible; 0 for the default")
 
@@ -69,11 +70,12 @@ func TestInvisible(t *testing.T) {
 		count = *programs
 	}
 	options := gulmtest.ClusterOptions{Servers: 1, Settings: fmt.Sprint("max_locks = ", programLimit)}
+	met := make([]gulmtest.Sometimes, len(variants))
 	for i := range uint64(count) {
 		seed := &gulmtest.Seed{N: first + i}
-		for _, v := range variants {
+		for j, v := range variants {
 			t.Run(fmt.Sprint(seed.N, " ", v.name), func(t *testing.T) {
-				inClusterWith(t, options, func(t *testing.T, c *gulmtest.Cluster) { newProgram(t, c, seed, v).run() })
+				inClusterWith(t, options, func(t *testing.T, c *gulmtest.Cluster) { newProgram(t, c, seed, v, &met[j]).run() })
 			})
 		}
 	}
@@ -87,11 +89,16 @@ type program struct {
 	began   time.Time
 	spaces  []*client.Lockspace // by node; the last one has no cache
 	running sync.WaitGroup
+	cluster *gulmtest.Cluster
+	met     *gulmtest.Sometimes // shared by the programs of a variant
+	results sync.Map            // see resultsOf
 
 	mu      sync.Mutex
 	callers []*caller
 	history []string
 	failed  bool
+	// lag is the constant of that name, except in rounds with broken connections.
+	lag time.Duration
 	lockModel
 	rangeModel
 }
@@ -106,15 +113,17 @@ type caller struct {
 	cancel context.CancelFunc
 	lockCaller
 	rangeCaller
+	kernelCaller
 }
 
-func newProgram(t *testing.T, c *gulmtest.Cluster, seed *gulmtest.Seed, v variant) *program {
-	p := &program{t: t, variant: v, seed: seed, lockModel: newLockModel()}
+func newProgram(t *testing.T, c *gulmtest.Cluster, seed *gulmtest.Seed, v variant, met *gulmtest.Sometimes) *program {
+	p := &program{t: t, variant: v, seed: seed, cluster: c, met: met, lag: lag, lockModel: newLockModel()}
 	p.bytes = map[fileByte]map[*caller]*heldByte{}
 	for node, name := range []string{"n1", "n2", "n3"} {
 		c.Net.SetDelay(name, c.Master(), time.Millisecond/2, time.Millisecond)
 		c.Net.SetDelay(c.Master(), name, time.Millisecond/2, time.Millisecond)
 		options := client.JoinOptions{KeepValues: true, ValueLen: 8, OnBlocking: p.onBlocking}
+		options.OnResult = func(l *client.Lock, err error) { p.resultsOf(l) <- err }
 		if v.cache != nil && node < 2 {
 			cache := *v.cache
 			if options.Cache = &cache; v.writesBack {
@@ -176,6 +185,7 @@ func (p *program) run() {
 		p.checkQuiet()
 		p.releaseAll()
 	}
+	p.runResumes()
 	if !p.failed {
 		p.checkLimit(rnd)
 		p.leave(rnd)
@@ -285,12 +295,12 @@ func (p *program) releaseAll() {
 	}
 	p.outside(p.running.Wait)
 	for _, c := range p.callers {
-		if c.lock != nil {
+		if c.checkUnchanged(); c.lock != nil {
 			c.unlock(0, false)
 		}
 		c.closeRanges()
 	}
-	p.sleep(lag)
+	p.sleep(p.lag)
 }
 
 // checkLimit lets one node take ranges and locks until max_locks refuses them. What it only keeps must cost it nothing, and what it serves

@@ -32,8 +32,11 @@ type kind struct {
 	what   string
 }
 
-// snapshotKind is the kind that every run includes if it is selected, however short the run is.
-const snapshotKind = "lagging-standby"
+// Every run includes these kinds if they are selected, however short it is.
+const (
+	resumeKind   = "break-resume"
+	snapshotKind = "lagging-standby"
+)
 
 // kinds is the table of all faults. DESIGN.md says what those that are not in the default set find.
 var kinds = []kind{
@@ -47,6 +50,7 @@ var kinds = []kind{
 	{"partition-node", true, onNode, onAnyNode((*fault).isolate), "a node is cut off, briefly or until it is fenced"},
 	{"reboot-node", true, onNode, onAnyNode((*fault).reboot), "a node loses power, and boots or waits for its fence"},
 	{"partition-link", true, onNode, (*fault).partitionLink, "a node is cut off from the master only"},
+	{resumeKind, true, onNode, (*fault).breakResume, "clients and applications lose replies and connections, also while they resume"},
 	{"full-tmp", true, onNode, (*fault).fullTmp, "the temporary directory of a node daemon is full"},
 
 	{snapshotKind, true, onServers, (*fault).laggingStandby, "a standby stays away until it needs a snapshot"},
@@ -134,11 +138,14 @@ func (s *soak) disturbApps(ctx context.Context, r *rand.Rand, end time.Time) err
 	return nil
 }
 
-// disturbCluster injects one fault after the other until end. The lagging standby comes first, since it takes
-// longest. Nodes get their faults during it; the rest of the time is mostly for those of the servers.
+// disturbCluster injects one fault after the other until end. After the broken resumes comes the lagging standby, since it
+// takes longest. Nodes get their faults during it; the rest of the time is mostly for those of the servers.
 func (s *soak) disturbCluster(ctx context.Context, r *rand.Rand, end time.Time) error {
-	if i := slices.IndexFunc(s.kinds, func(k kind) bool { return k.name == snapshotKind }); i >= 0 {
-		if err := s.inject(ctx, r, s.kinds[i]); err != nil {
+	for _, k := range s.kinds {
+		if k.name != resumeKind && k.name != snapshotKind {
+			continue
+		}
+		if err := s.inject(ctx, r, k); err != nil {
 			return err
 		}
 		// On a slow host the standby takes all the time, and no other fault would hit a lock server.

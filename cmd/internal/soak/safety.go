@@ -125,7 +125,7 @@ func (s *soak) writeHistory(path string) (count int, err error) {
 	return count, os.WriteFile(path, history.Bytes(), 0o600)
 }
 
-// checkSafety judges the shared disk and the history after all workers have been killed.
+// checkSafety judges the shared disk, the workers' events and the history after all workers have been killed.
 func (s *soak) checkSafety() error {
 	disk, err := os.ReadFile(s.Path(sharedFile))
 	if err != nil {
@@ -136,6 +136,11 @@ func (s *soak) checkSafety() error {
 		return err
 	}
 	s.logf("%d writes: none overlaps, tokens grow", writes)
+
+	events, err := os.ReadFile(s.Path(eventsFile))
+	if err = errors.Join(err, checkViolations(string(events))); err != nil {
+		return err
+	}
 
 	path := s.Path("history.jsonl")
 	calls, err := s.writeHistory(path)

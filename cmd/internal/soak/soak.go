@@ -90,7 +90,7 @@ func newSoak(dir, bin string, o options) (*soak, error) {
 	s.power.s = s
 	s.power.listener, err = net.Listen("unix", socket)
 	return s, errors.Join(err, c.WriteConfig(), os.Mkdir(s.Path(callsDir), 0o700),
-		os.WriteFile(s.Path(sharedFile), nil, 0o600), os.WriteFile(s.Path(lostFile), nil, 0o600))
+		os.WriteFile(s.Path(sharedFile), nil, 0o600), os.WriteFile(s.Path(lostFile), nil, 0o600), os.WriteFile(s.Path(eventsFile), nil, 0o600))
 }
 
 // addMachine moves a machine of the launcher from its loopback address to the sandbox's network.
@@ -121,7 +121,11 @@ func (s *soak) addServices() {
 	}
 	servers := strings.Join(addresses, ",")
 	addWriter := func(m *machine, role string, cmd *exec.Cmd) {
-		s.writers = append(s.writers, m.addService(role, cmd).name())
+		name := m.addService(role, cmd).name()
+		s.writers = append(s.writers, name)
+		if role == roleClient || role == roleApp {
+			s.writers = append(s.writers, kernelPrefix+name)
+		}
 	}
 	addDirect := func(m *machine, role, flag string) {
 		files := s.Cert(identity.Node, m.Name)

@@ -48,9 +48,20 @@ func now() int64 {
 
 // worker is an application that takes locks until it is killed.
 type worker struct {
-	name                string
-	space               *client.Lockspace
-	shared, calls, lost *os.File
+	name                        string
+	space                       *client.Lockspace
+	shared, calls, lost, events *os.File
+}
+
+func newWorker(dir string) (w *worker, err error) {
+	w = &worker{name: os.Getenv(writerVariable)}
+	files := map[string]**os.File{sharedFile: &w.shared, lostFile: &w.lost, eventsFile: &w.events, filepath.Join(callsDir, w.name): &w.calls}
+	for name, file := range files {
+		if *file, err = os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
+			return nil, err
+		}
+	}
+	return w, nil
 }
 
 // workerMain returns only after an error.
@@ -71,14 +82,15 @@ func workerMain(args []string) error {
 	if err != nil {
 		return err
 	}
-	w := &worker{name: os.Getenv(writerVariable)}
-	for name, file := range map[string]**os.File{sharedFile: &w.shared, lostFile: &w.lost, filepath.Join(callsDir, w.name): &w.calls} {
-		if *file, err = os.OpenFile(filepath.Join(*dir, name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
-			return err
-		}
+	w, err := newWorker(*dir)
+	if err != nil {
+		return err
 	}
 
+	wire := &wire{network: "tcp"}
+	cfg.Dialer = wire.dial
 	if cfg.Node == "" {
+		wire.network = "unix"
 		awaitFile(os.Getenv("GULM_SOCKET")) // After=gulm_noded.service
 	}
 	ctx := context.Background()
@@ -93,11 +105,12 @@ func workerMain(args []string) error {
 	if w.space, err = node.Join(ctx, "soak", join); err != nil {
 		return err
 	}
-	work := w.recordCalls
-	if *load {
-		work = w.makeLoad
+	work, failed := w.makeLoad, make(chan error)
+	if !*load {
+		work = w.recordCalls
+		go func() { failed <- w.useKernelCalls(ctx, node) }()
+		go func() { failed <- w.breakResumes(node, wire, filepath.Join(*dir, breakFile)) }()
 	}
-	failed := make(chan error)
 	go func() { failed <- w.reportLosses(node) }()
 	for caller := range callers {
 		go func() { failed <- work(ctx, caller) }()

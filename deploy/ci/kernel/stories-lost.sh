@@ -44,19 +44,23 @@ control() { # story: a daemon is killed as GFS2 records that a crashed node's jo
 	clean_fsck
 }
 
-message() { # story: a daemon is killed as Cluster MD tells the other node that a leg has failed (MASTER=servers only)
+message() { # story: a daemon is killed as Cluster MD tells the other node that a leg has failed, or is removed (MASTER=servers only)
 	local users=(md)
 	use 1 2
 	goes_on 1 2
 	each "1 2" stop
-	# The message before must be of another type: on any message about the metadata, the other node reads it from the disks.
-	on 1 'echo check >/sys/block/md0/md/sync_action; pause 2; mdadm --wait /dev/md0 || true; pause 2'
 	drop_conversion 1 5 2
 	on 1 'mdadm -q /dev/md0 --fail /dev/ubdc &'
 	lose_conversion 1
 	on 1 'block_write /dev/md0 1 new'
 	soon 30 on 2 'grep -F "[_U]" /proc/mdstat'
 	check "what node2 reads" new "$(on 2 'block_read /dev/md0 0 1')"
+	# Any later message about the metadata also makes a failure known. A removal is sent only once.
+	on 2 'grep -q ubdc /proc/mdstat; pause 2'
+	drop_conversion 1 5 2
+	on 1 'mdadm -q /dev/md0 --remove /dev/ubdc &'
+	lose_conversion 1
+	soon 30 on 2 '! grep ubdc /proc/mdstat'
 	each "1 2" 'close md' >>"$dir/use.log"
 	on 1 'mdadm --zero-superblock /dev/ubdc /dev/ubdd; dd if=/dev/ubdd of=/dev/ubdc bs=1M count=130 conv=fsync status=none'
 	rm "$dir/made.md" "$dir"/written/md.?

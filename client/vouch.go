@@ -22,8 +22,6 @@ const seenDir = "seen"
 type witnesses struct {
 	dir     string
 	bounded sync.Once
-	// formerTerm is the newest term that earlier processes are known to have seen.
-	formerTerm uint64
 
 	mu sync.Mutex
 	// own is what this process has seen of the daemon's session. It reports that by itself, and its successor takes it
@@ -62,7 +60,7 @@ func openWitnesses(runDir string, takesOver bool) (*witnesses, error) {
 	if err := w.leave(w.own); err != nil {
 		return nil, err
 	}
-	w.own.at, w.own.known, w.formerTerm = position{}, true, w.left.at.term
+	w.own.at, w.own.known = position{}, true
 	return w, w.own.store()
 }
 

@@ -91,7 +91,7 @@ func (p present) set(lock uint32, now presence) error {
 }
 
 // grantBytes divides the page size, so a killed process has written all of a record or none.
-const grantBytes = 16
+const grantBytes = 32
 
 func (p present) setGrant(lock uint32, g writeGrant) error {
 	var b [grantBytes]byte
@@ -100,6 +100,10 @@ func (p present) setGrant(lock uint32, g writeGrant) error {
 	if b[12] = byte(g.mode); g.current {
 		b[13] = 1
 	}
+	if g.invalid {
+		b[14] = 1
+	}
+	binary.LittleEndian.PutUint64(b[16:], g.term)
 	_, err := p.grants.WriteAt(b[:], int64(lock)*grantBytes)
 	return err
 }
@@ -114,6 +118,7 @@ func (p present) grant(lock uint32) (writeGrant, error) {
 	}
 	return writeGrant{
 		sum: binary.LittleEndian.Uint64(b[:]), number: binary.LittleEndian.Uint32(b[8:]), mode: client.Mode(b[12]), current: b[13] != 0,
+		invalid: b[14] != 0, term: binary.LittleEndian.Uint64(b[16:]),
 	}, err
 }
 

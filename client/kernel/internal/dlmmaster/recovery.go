@@ -51,6 +51,9 @@ func (s *Space) Prepare(generation uint32, slots map[int]int) {
 		s.stopped, s.first, s.questions = false, s.asked+1, nil
 		s.noteStart()
 	}
+	if s.inherited && s.round > 0 { // the connection was lost after Stop, when no new view could begin
+		s.signalLost()
+	}
 	s.exemptRecovery(slots)
 	s.generation, s.slots = generation, nil
 	for node, at := range slots {

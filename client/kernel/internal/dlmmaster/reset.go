@@ -46,10 +46,14 @@ func (m *Master) endLink(l *link) {
 	}
 	m.mu.Unlock()
 	for _, s := range lost {
-		select {
-		case s.lost <- struct{}{}:
-		default:
-		}
+		s.signalLost()
+	}
+}
+
+func (s *Space) signalLost() {
+	select {
+	case s.lost <- struct{}{}:
+	default:
 	}
 }
 

@@ -71,3 +71,21 @@ func TestReset_AfterUnmount(t *testing.T) {
 		}
 	})
 }
+
+// TestReset_WhileStopped: the view may go on without another Stop, so the start asks for a recovery again.
+func TestReset_WhileStopped(t *testing.T) {
+	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for _, k := range []*kernel{a, b} {
+			k.holdIn("r", client.PR)
+			k.space.Stop()
+			k.stop()
+		}
+		a.disconnect()
+		<-a.space.Lost()
+		a.space.Prepare(2, nil)
+		b.space.Prepare(2, nil)
+		if len(a.space.Lost()) != 1 || len(b.space.Lost()) != 0 {
+			t.Errorf("%d requests for a recovery after a reset, %d without one", len(a.space.Lost()), len(b.space.Lost()))
+		}
+	})
+}

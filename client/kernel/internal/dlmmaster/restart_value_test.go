@@ -198,6 +198,17 @@ func TestRestart_ValueOverwritten(t *testing.T) {
 // TestRestart_ValueAfterLogLoss: the daemon's last write and a later one of another node are lost with log entries, so the servers have EX
 // again. The first must not become valid. Writes after the loss are recovered as usual.
 func TestRestart_ValueAfterLogLoss(t *testing.T) {
+	t.Run("one restart", func(t *testing.T) { valueAfterLogLoss(t, func(a *kernel) { a.restart(2) }) })
+	t.Run("killed before the takeover", func(t *testing.T) {
+		valueAfterLogLoss(t, func(a *kernel) {
+			time.Sleep(time.Second)
+			a.losing(func() {})
+		})
+	})
+}
+
+func valueAfterLogLoss(t *testing.T, takeOver func(*kernel)) {
+	t.Helper()
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x, y := withValue(a, b, "v")
 		x.change(client.EX, flagValue)
@@ -212,7 +223,7 @@ func TestRestart_ValueAfterLogLoss(t *testing.T) {
 		})
 		c.Net.SetDelay(master, "n1", 0, 0)
 		a.kill = a.daemon()
-		a.restart(2)
+		takeOver(a)
 		x.change(client.EX, flagValue)
 		x.wantValue("?")
 		for _, how := range []string{"lost in a reset", "lost in a restart"} {
@@ -331,4 +342,23 @@ func TestRestart_valuesRandom(t *testing.T) {
 
 func weakerOrSame(mode client.Mode, rnd *rand.Rand) client.Mode {
 	return client.Mode(rnd.IntN(int(mode) + 1))
+}
+
+// TestRestart_InvalidValueStaysInvalid: the buffer of a pending conversion is no write if it has what the grant has read.
+func TestRestart_InvalidValueStaysInvalid(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for want, down := range map[string]valueStep{"?": {"", client.NL, 0}, "new": writeNL} {
+			x, y := withValue(a, b, want)
+			y.change(client.EX, flagValue)
+			y.change(client.NL, flagSpoil)
+			x.change(client.EX, flagValue)
+			a.losing(func() {
+				x.perform(down)
+				x.want(granted, client.NL)
+				x.convert(client.EX, flagValue)
+			})
+			x.want(granted, client.EX)
+			x.wantValue(want)
+		}
+	})
 }

@@ -112,7 +112,8 @@ type Locks interface {
 	StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error)
 	Recall(number uint64, name string, held, wanted client.Mode, flags client.Flag) *client.Lock
 	Recalled()
-	WriteBack(number uint64, mode client.Mode, flags client.Flag, value []byte)
+	WriteBack(number uint64, mode client.Mode, flags client.Flag, value []byte, term uint64)
+	Term() uint64
 	Report(x client.InodeLock, done func(error)) *client.Lock
 	Release(number uint64) <-chan struct{}
 }

@@ -248,7 +248,7 @@ func (s *Space) recall(t *told) *kernelLock {
 	k.tasks = s.recallTasks(k, t)
 	x := &k.tasks[0]
 	if lost.flags != 0 {
-		s.locks.WriteBack(s.ofServers(t.sent), k.mode, lost.flags, lost.value)
+		s.locks.WriteBack(s.ofServers(t.sent), k.mode, lost.flags, lost.value, lost.term)
 	} else {
 		s.noteWriter(k)
 	}
@@ -329,7 +329,7 @@ func (s *Space) release(locks ...uint32) bool {
 	var released []<-chan struct{}
 	for _, lock := range locks {
 		if s.former[lock]&(writes|numbered) == numbered { // a grant that the kernel never got must not invalidate the value block
-			s.locks.WriteBack(s.ofServers(lock), client.NL, 0, nil)
+			s.locks.WriteBack(s.ofServers(lock), client.NL, 0, nil, 0)
 		}
 		released = append(released, s.locks.Release(s.ofServers(lock)))
 	}

@@ -15,14 +15,18 @@ const writeFlags = client.Value | client.SpoilValue
 
 // writeGrant describes the newest grant of PW or EX to a lock.
 type writeGrant struct {
-	// sum is the checksum of the valid block that the servers have, 0 if that is not known.
+	// sum is the checksum of the block that the kernel has read or written last, 0 if that is not known.
 	sum uint64
+	// term is that of the servers when the grant was noted. No write that the servers may lack is older.
+	term uint64
 	// number is what the kernel reports once the grant has reached it. It takes a new one only from a grant that reads the block.
 	number uint32
 	// mode is PW or EX while a write may follow or be under way, and NL otherwise.
 	mode client.Mode
 	// current: the kernel's buffer has had the servers' block since the lock became a writer.
 	current bool
+	// invalid: the servers' block is not valid, so even a write of the same bytes changes it.
+	invalid bool
 }
 
 func checksum(value []byte) uint64 {
@@ -51,10 +55,10 @@ func (s *Space) numberGrant(k *kernelLock, before client.Mode, m *message) {
 	g := &k.writer
 	g.mode, g.number = k.mode, m.valueNumber
 	if flags&client.Value != 0 {
-		g.sum, g.current = checksum(m.extra), true
+		g.sum, g.current, g.invalid = checksum(m.extra), true, false
 	}
 	if flags&client.SpoilValue != 0 || client.Status(m.status)&client.ValueNotValid != 0 {
-		g.sum = 0
+		g.invalid = true
 	}
 	s.noteWriter(k)
 }
@@ -66,7 +70,9 @@ func (s *Space) noteWriter(k *kernelLock) {
 	}
 	now := there | numbered
 	if k.writer.mode != client.NL {
-		now = writes | numbered
+		if now = writes | numbered; s.locks != nil {
+			k.writer.term = s.locks.Term()
+		}
 		if err := s.present.setGrant(k.number, k.writer); err != nil {
 			s.log.Error("grant to the kernel is not noted, a restart invalidates its value block", "resource", k.name, "err", err)
 			now = writes
@@ -80,9 +86,9 @@ func (k *kernelLock) beginWrite(flags client.Flag, value []byte) {
 	switch g := &k.writer; {
 	case k.mode < client.PW || flags == 0:
 	case flags != client.Value:
-		k.writing, g.sum = true, 0
-	case checksum(value) != g.sum:
-		k.writing, g.sum, g.current = true, checksum(value), true
+		k.writing, g.invalid = true, true
+	case checksum(value) != g.sum || g.invalid:
+		k.writing, g.sum, g.current, g.invalid = true, checksum(value), true, false
 	}
 }
 
@@ -102,6 +108,8 @@ func (s *Space) endWrite(k *kernelLock) {
 type lostWrite struct {
 	flags client.Flag
 	value []byte
+	// term is that of the writeGrant.
+	term uint64
 }
 
 // recoverWrite sets k.writer for a told lock, and returns what the servers may lack.
@@ -116,6 +124,7 @@ func (s *Space) recoverWrite(k *kernelLock, t *told) (w lostWrite) {
 		}
 	case g.mode > k.mode && g.number == t.valueNumber:
 		w = g.writeOf(t, s.master.missedWrite(s.id, k.number))
+		w.term = g.term
 	}
 	k.writer = writeGrant{}
 	if k.mode >= client.PW {
@@ -125,7 +134,7 @@ func (s *Space) recoverWrite(k *kernelLock, t *told) (w lostWrite) {
 	case w.flags != 0: // the note stays until endWrite
 		k.writer.mode = client.EX
 	case g.mode == k.mode:
-		k.writer.sum = g.sum
+		k.writer.sum, k.writer.invalid = g.sum, g.invalid
 	}
 	return w
 }
@@ -147,13 +156,13 @@ func (s *Space) formerGrant(lock uint32) (g writeGrant, isNoted bool) {
 func (g writeGrant) writeOf(t *told, missed *message) lostWrite {
 	if missed != nil && (missed.requested < int32(client.PW) || missed.requested == int32(t.granted)) {
 		if flags := client.Flag(missed.flags) & writeFlags; flags != 0 || client.Mode(missed.granted) == g.mode {
-			return lostWrite{flags, missed.extra}
+			return lostWrite{flags: flags, value: missed.extra}
 		}
 	}
 	flags, isSame := client.Flag(t.flags)&writeFlags, checksum(t.value) == g.sum
 	switch {
 	case flags == client.Value && len(t.value) > 0 && (t.isIdle() || g.current && !isSame):
-		return lostWrite{client.Value, t.value}
+		return lostWrite{flags: client.Value, value: t.value}
 	case flags == 0 && len(t.value) == 0: // it has never used the block
 		return lostWrite{}
 	case flags == 0 && isSame && t.isIdle() && t.internal&isUserLock == 0: // each conversion replaces the buffer of a program

@@ -73,7 +73,7 @@ func (s *space) untilCheck(pause time.Duration) time.Duration {
 func outcomeInLog(lines []string, name string) outcome {
 	const interrupted = "-4"
 	for _, line := range slices.Backward(lines) {
-		what, ok := strings.CutPrefix(line, "dlm: "+name+": ")
+		what, ok := strings.CutPrefix(strings.ReplaceAll(line, "/", "!"), "dlm: "+name+": ") // the name is that in sysfs
 		switch words := strings.Fields(what); {
 		case !ok || len(words) < 2 || words[0] != "dlm_recover" && words[0] != "do_ls_recovery":
 		case len(words) == 2:

@@ -59,6 +59,9 @@ func TestOutcomeInLog(t *testing.T) {
 			t.Errorf("%q: outcome %d, want %d", line, got, want)
 		}
 	}
+	if got := outcomeInLog([]string{"dlm: a/b: do_ls_recovery 1 error -12"}, "a!b"); got != abandoned {
+		t.Errorf("name with a slash: outcome %d", got)
+	}
 }
 
 // TestCentral_RestartIsInterrupted: while a kernel restarts alone, the servers repeat their view after a reconnect, and the kernel's

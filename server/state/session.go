@@ -117,6 +117,7 @@ func (s *State) applyGroup(index uint64, g *Group, r *Result) {
 			why = reason.NodeExpired
 		}
 		for i := range g.Requests {
+			s.mark(r)
 			r.add(g.Session, g.Requests[i].Seq, lock.Reply{Reason: why})
 		}
 		return

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -25,6 +26,8 @@ type answers struct {
 	Views        []view.Event
 	Notes        []state.Note
 	Watched      bool
+	// Order has a letter for each reply and event, by kind.
+	Order string
 }
 
 func (a *answers) add(r state.Result) {
@@ -38,6 +41,13 @@ func (a *answers) add(r state.Result) {
 	a.Views = append(a.Views, r.Views...)
 	a.Notes = append(a.Notes, r.Notes...)
 	a.Watched = r.Watched
+	var from state.Mark
+	for _, to := range append(r.Marks, state.Mark{Replies: len(r.Replies), Events: len(r.Events), Journals: len(r.Journals), Views: len(r.Views)}) {
+		a.Order += strings.Repeat("r", to.Replies-from.Replies) + strings.Repeat("e", to.Events-from.Events) +
+			strings.Repeat("j", to.Journals-from.Journals) + strings.Repeat("v", to.Views-from.Views)
+		from = to
+	}
+	r.Marks = nil
 	r.Replies, r.Events, r.Waits, r.Journals, r.Views, r.Notes, r.Watched = nil, nil, nil, nil, nil, nil, false
 	a.Result = r
 }

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"strings"
@@ -30,6 +31,9 @@ func startCertified(t *testing.T) (f *farm, master string, issued map[string]*x5
 	t.Helper()
 	f = newFarm(t, localcluster.Config{TLS: true})
 	issued = map[string]*x509.Certificate{"fs01": f.renew(identity.Node, "fs01", f.ca, f.ca)}
+	// A login's parallel handshakes would show the old certificate while one of them reads the new files.
+	_, err := f.Machine("fs01").ClientConfig().TLS.GetClientCertificate(&tls.CertificateRequestInfo{Version: tls.VersionTLS13})
+	f.Must(err)
 	for _, name := range f.Servers {
 		f.ca.Lifetime += time.Hour
 		issued[name] = f.renew(identity.Server, name, f.ca, f.ca)

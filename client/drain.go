@@ -23,8 +23,6 @@ func (r *request) needsReply() bool {
 	switch op := r.msg.GetOp(); {
 	case r.answered, reads(op), op == gulmv1.Op_OP_JOIN, op == gulmv1.Op_OP_IN_USE, op == gulmv1.Op_OP_RANGE_LOCK:
 		return false
-	case op == gulmv1.Op_OP_CANCEL:
-		return r.msg.GetLock() != 0 // not the round trip probe
 	}
 	return !r.droppable
 }

@@ -146,7 +146,7 @@ func (n *Node) startRoundTrip() <-chan struct{} {
 
 	n.roundTrip = answered
 	n.pipe.push(&request{
-		msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL},
+		msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}, droppable: true,
 		done: func(*gulmv1.Reply, error) {
 			n.roundTrip = nil
 			close(answered)

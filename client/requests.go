@@ -16,7 +16,7 @@ type request struct {
 	msg       *gulmv1.Request
 	// of names the request's lock in errors; it may be nil.
 	of *claim
-	// droppable: Logout need not wait for it. It only acknowledges a result, or its caller gets ErrClosed or has queued its withdrawal.
+	// droppable: Logout need not wait for it. It is a probe or an acknowledgement, or its caller gets ErrClosed or has queued its withdrawal.
 	droppable bool
 	// hasSlot: the request occupies one of the pipeline's slots. Requests that clean up
 	// have none, so that they never wait for others; a lock has at most two of them.

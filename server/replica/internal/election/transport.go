@@ -160,8 +160,13 @@ func withoutOldConnections(request func() error) (err error) {
 	return err
 }
 
-// ConnectionEnded reports whether the other end of a connection had closed it before it answered.
+// ConnectionEnded reports whether a connection was closed, at either end, before the answer came.
 func ConnectionEnded(err error) bool {
+	// The errors of raft's msgpack codec have no Unwrap.
+	var codec interface{ Cause() error }
+	if errors.As(err, &codec) {
+		err = codec.Cause()
+	}
 	for _, e := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, e) {
 			return true

@@ -42,12 +42,16 @@ type layer struct {
 	severed error
 	// broken has the broken paths by address.
 	broken map[string]brokenPath
+	// failed has when a connection on a path was last given up, until a check of that path succeeds.
+	failed map[string]time.Time
 }
 
 // connectedDisk is the disk at the other end of a connection, without names until the hello.
 type connectedDisk struct {
 	server, generation string
 	accepted           bool // the other end has opened the connection, so raft notices when it ends
+	// path is the address that was dialed. It is empty if the connection was accepted, or the server has only one.
+	path string
 }
 
 var _ raft.StreamLayer = (*layer)(nil)
@@ -72,6 +76,7 @@ func newLayer(cfg Config, r *registry, l *handshake.Ledger, fail func(error), en
 		slots:    handshake.NewSlots(cfg.MaxHandshakes, cfg.servers.isHost),
 		closed:   make(chan struct{}),
 		conns:    map[net.Conn]connectedDisk{},
+		failed:   map[string]time.Time{},
 	}
 }
 
@@ -147,14 +152,14 @@ func untracked(conn net.Conn) net.Conn {
 
 // track adds conn to the tracked connections, or closes it once the layer is
 // severed.
-func (s *layer) track(conn net.Conn, accepted bool) (net.Conn, error) {
+func (s *layer) track(conn net.Conn, disk connectedDisk) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.severed != nil {
 		_ = conn.Close()
 		return nil, s.severed
 	}
-	s.conns[conn] = connectedDisk{accepted: accepted}
+	s.conns[conn] = disk
 	return &trackedConn{conn, s}, nil
 }
 
@@ -239,7 +244,7 @@ func (s *layer) listen() {
 			continue
 		}
 
-		tracked, err := s.track(conn, true)
+		tracked, err := s.track(conn, connectedDisk{accepted: true})
 		if err != nil {
 			s.slots.Leave(conn)
 			continue
@@ -336,17 +341,17 @@ func (s *layer) Dial(name raft.ServerAddress, timeout time.Duration) (net.Conn, 
 // dial connects to the server called want at an address.
 func (s *layer) dial(want, address string, timeout time.Duration) (net.Conn, error) {
 	timeout = min(timeout, s.cfg.HelloTimeout)
-	conn, err := s.connect(address, timeout)
+	conn, path, err := s.connect(address, timeout)
 	if err != nil {
 		s.registry.note(want, sight{err: err})
 		return nil, err
 	}
-	return s.greet(conn, want, timeout)
+	return s.greet(conn, path, want, timeout)
 }
 
 // greet exchanges the hello with the server called want on a new connection, and closes that if it fails.
-func (s *layer) greet(conn net.Conn, want string, timeout time.Duration) (net.Conn, error) {
-	tracked, err := s.track(conn, false)
+func (s *layer) greet(conn net.Conn, path, want string, timeout time.Duration) (net.Conn, error) {
+	tracked, err := s.track(conn, connectedDisk{path: path})
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,8 +8,6 @@ import (
 	"net"
 	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"lock_gulmd/proto/endpoint"
 )
@@ -25,19 +22,19 @@ const (
 	pathPeriod = 10 * time.Second
 	// pathTimeout is how long a path may take to connect and to exchange the hello then.
 	pathTimeout = 2 * time.Second
-	// checksPerSilence is how often connections are looked at within HeartbeatTimeout.
-	checksPerSilence = 20
 )
 
-// connect connects to a server over the first path that works.
-func (s *layer) connect(list string, timeout time.Duration) (net.Conn, error) {
-	paths := endpoint.Split(list)
+// connect connects to a server over the first path that works, and returns that path if there are several.
+func (s *layer) connect(list string, timeout time.Duration) (net.Conn, string, error) {
+	paths := s.inDialOrder(endpoint.Split(list))
 	if len(paths) == 1 {
-		return s.cfg.Stream.Dial(list, timeout)
+		conn, err := s.cfg.Stream.Dial(list, timeout)
+		return conn, "", err
 	}
 
 	type attempt struct {
 		conn net.Conn
+		path string
 		err  error
 	}
 	ended := make(chan attempt, len(paths))
@@ -49,7 +46,7 @@ func (s *layer) connect(list string, timeout time.Duration) (net.Conn, error) {
 			begun++
 			go func() { // ends after the timeout
 				conn, err := s.cfg.Stream.Dial(path, timeout)
-				ended <- attempt{conn, err}
+				ended <- attempt{conn, path, err}
 			}()
 			next = time.After(headStart)
 		}
@@ -67,62 +64,10 @@ func (s *layer) connect(list string, timeout time.Duration) (net.Conn, error) {
 					}
 				}
 			}()
-			return a.conn, nil
+			return a.conn, a.path, nil
 		}
 	}
-	return nil, errors.Join(errs...)
-}
-
-// replaceDead closes connections whose path is dead, so that raft makes new ones.
-func (s *layer) replaceDead() {
-	suspects := map[net.Conn]bool{}
-	for {
-		if !s.cfg.servers.severalNetworks() {
-			if !s.pause(pathPeriod) {
-				return
-			}
-			continue
-		}
-		if !s.pause(s.cfg.HeartbeatTimeout / checksPerSilence) {
-			return
-		}
-		s.mu.Lock()
-		conns := slices.Collect(maps.Keys(s.conns))
-		s.mu.Unlock()
-		before := suspects
-		suspects = map[net.Conn]bool{}
-		for _, conn := range conns {
-			switch {
-			case !isUnanswered(conn):
-			case before[conn]:
-				_ = conn.Close() // its user removes it from the list
-			default:
-				suspects[conn] = true // an answer may be on its way
-			}
-		}
-	}
-}
-
-// isUnanswered reports whether the kernel has sent something twice, and waits for an answer. It gets one also from a
-// machine whose process does not read.
-func isUnanswered(conn net.Conn) bool {
-	if t, ok := conn.(*tls.Conn); ok {
-		conn = t.NetConn()
-	}
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		return false
-	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return false
-	}
-	unanswered := false
-	_ = raw.Control(func(fd uintptr) { // fails for a closed connection
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		unanswered = err == nil && (info.Retransmits > 0 || info.Probes > 0)
-	})
-	return unanswered
+	return nil, "", errors.Join(errs...)
 }
 
 // brokenPath is an address on which a server does not answer, although it does on another one.
@@ -166,10 +111,13 @@ func (s *layer) checkPaths(p Peer, broken map[string]brokenPath) {
 	for _, path := range paths {
 		conn, err := s.cfg.Stream.Dial(path, pathTimeout)
 		if err == nil {
-			conn, err = s.greet(conn, p.Name, pathTimeout)
+			conn, err = s.greet(conn, path, p.Name, pathTimeout)
 		}
 		if err == nil {
 			_ = conn.Close()
+			s.mu.Lock()
+			delete(s.failed, path)
+			s.mu.Unlock()
 		} else if !errors.Is(err, ErrRefused) {
 			silent[path] = brokenPath{p.Name, err}
 		}

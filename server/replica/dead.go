@@ -1,0 +1,145 @@
+package replica
+
+import (
+	"crypto/tls"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// checksPerSilence is how often connections are looked at within HeartbeatTimeout.
+	checksPerSilence = 20
+	// recentAck is for how long an acknowledgement shows that a path works. It is TCP's shortest retransmission timeout.
+	recentAck = 200 * time.Millisecond
+	// maxWindowProbes is how many probes of a full window may be unanswered on a path that works. Linux answers one per
+	// tcp_invalid_ratelimit, and the answer to the next may be on its way.
+	maxWindowProbes = 2
+)
+
+// socket is the kernel's state of one connection.
+type socket struct {
+	conn *net.TCPConn
+	path string // as in connectedDisk
+	info unix.TCPInfo
+	read time.Time // when info was read
+	// waited is for how long, at least, data has been on its way without any acknowledgement.
+	waited time.Duration
+}
+
+// replaceDead closes connections whose path is dead, so that raft makes new ones.
+func (s *layer) replaceDead() {
+	before := map[*net.TCPConn]socket{}
+	for {
+		if !s.cfg.servers.severalNetworks() {
+			if !s.pause(pathPeriod) {
+				return
+			}
+			continue
+		}
+		if !s.pause(s.cfg.HeartbeatTimeout / checksPerSilence) {
+			return
+		}
+		all := s.sockets(before)
+		for _, one := range all {
+			if one.isUnanswered() && before[one.conn].isUnanswered() { // at the first check an answer may be on its way
+				s.abandon(one, all)
+			}
+		}
+		clear(before)
+		for _, one := range all {
+			before[one.conn] = one
+		}
+	}
+}
+
+// sockets returns the open TCP connections. before has the result of the previous call.
+func (s *layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
+	s.mu.Lock()
+	conns := maps.Clone(s.conns)
+	s.mu.Unlock()
+	for conn, disk := range conns {
+		if t, ok := conn.(*tls.Conn); ok {
+			conn = t.NetConn()
+		}
+		tcp, ok := conn.(*net.TCPConn)
+		if !ok {
+			continue
+		}
+		raw, err := tcp.SyscallConn()
+		if err != nil {
+			continue
+		}
+		_ = raw.Control(func(fd uintptr) { // fails for a closed connection
+			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				all = append(all, socket{conn: tcp, path: disk.path, info: *info, read: time.Now()}.after(before[tcp]))
+			}
+		})
+	}
+	return all
+}
+
+// abandon closes an unanswered connection and those that share its fault. Their users remove them from the list.
+func (s *layer) abandon(lost socket, all []socket) {
+	if lost.path != "" {
+		s.mu.Lock()
+		s.failed[lost.path] = time.Now()
+		s.mu.Unlock()
+	}
+	for _, other := range lost.deadSiblings(all) {
+		_ = other.conn.Close()
+	}
+	_ = lost.conn.Close() // last, since its user takes the next connection at once
+}
+
+// inDialOrder sorts paths so that the one that failed last comes last.
+func (s *layer) inDialOrder(paths []string) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedStableFunc(slices.Values(paths), func(a, b string) int { return s.failed[a].Compare(s.failed[b]) })
+}
+
+// deadSiblings returns the other connections on the path of an unanswered one, unless one of them shows that the path works.
+// They cannot notice the fault while they are idle or wait for a reply.
+func (c socket) deadSiblings(all []socket) (dead []socket) {
+	for _, other := range all {
+		if c.path == "" || other.path != c.path || other.conn == c.conn {
+			continue
+		}
+		if other.sinceAck() < recentAck {
+			return nil
+		}
+		dead = append(dead, other)
+	}
+	return dead
+}
+
+// after returns c with the wait that has continued since an earlier state.
+func (c socket) after(earlier socket) socket {
+	if earlier.info.Unacked > 0 && c.info.Unacked > 0 && c.info.Bytes_acked == earlier.info.Bytes_acked {
+		c.waited = min(earlier.waited+c.read.Sub(earlier.read), c.sinceAck())
+	}
+	return c
+}
+
+func (c socket) sinceAck() time.Duration {
+	return time.Duration(c.info.Last_ack_recv) * time.Millisecond
+}
+
+// isUnanswered reports whether the kernel has sent something twice, and waits for an answer. It gets one also from a
+// machine whose process does not read.
+func (c socket) isUnanswered() bool {
+	switch {
+	case c.info.Retransmits > 0:
+		return true
+	case c.waited > time.Duration(c.info.Rto+c.info.Rtt)*time.Microsecond:
+		// The first repetition is a tail loss probe. Retransmits counts only the second, which comes too late for followers.
+		return true
+	case c.info.Snd_wnd == 0:
+		return c.info.Probes > maxWindowProbes
+	}
+	return c.info.Probes > 0
+}

@@ -14,10 +14,12 @@ import (
 // unreadable is a stream layer whose connections take a request, and fail when the reply is read.
 type unreadable struct {
 	net.Listener
-	err error
+	dials int
+	err   error
 }
 
-func (u unreadable) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+func (u *unreadable) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	u.dials++
 	return unreadableConn{err: u.err}, nil
 }
 
@@ -30,17 +32,23 @@ func (unreadableConn) Write(p []byte) (int, error) { return len(p), nil }
 func (unreadableConn) Close() error                { return nil }
 func (c unreadableConn) Read([]byte) (int, error)  { return 0, &net.OpError{Op: "read", Err: c.err} }
 
-func TestConnectionEnded_ThroughRaftsDecoder(t *testing.T) {
+func TestTransport_RepeatsAfterLostReply(t *testing.T) {
 	for cause, want := range map[error]bool{net.ErrClosed: true, syscall.ECONNRESET: true, os.ErrDeadlineExceeded: false} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
-		transport := raft.NewNetworkTransportWithLogger(unreadable{l, cause}, 1, 0, hclog.NewNullLogger())
-		err = transport.AppendEntries("lk2", "lk2", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
-		if err == nil || ConnectionEnded(err) != want {
-			t.Errorf("ConnectionEnded(%v) is not %v", err, want)
+		stream := &unreadable{Listener: l, err: cause}
+		transport := &Transport{NetworkTransport: raft.NewNetworkTransportWithLogger(stream, 1, 0, hclog.NewNullLogger())}
+		err = transport.TimeoutNow("lk2", "lk2", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
+		if err == nil || stream.dials != 1 {
+			t.Errorf("TimeoutNow was sent %d times: %v", stream.dials, err)
 		}
-		_ = transport.Close()
+		stream.dials = 0
+		err = transport.append("lk2", "lk2", &raft.AppendEntriesRequest{Term: 1}, &raft.AppendEntriesResponse{})
+		if err == nil || stream.dials > 1 != want {
+			t.Errorf("a heartbeat was sent %d times: %v", stream.dials, err)
+		}
+		_ = transport.NetworkTransport.Close()
 	}
 }

@@ -160,13 +160,22 @@ func withoutOldConnections(request func() error) (err error) {
 	return err
 }
 
-// ConnectionEnded reports whether a connection was closed, at either end, before the answer came.
+// idempotent is withoutOldConnections for a request that may arrive twice. It is also repeated if its connection is reset or
+// given up while it waits for the reply. That is not for TimeoutNow: a second one would depose the server that the first has elected.
+func idempotent(request func() error) error {
+	return withoutOldConnections(func() error {
+		err := request()
+		// raft's msgpack codec wraps the errors of reads, except EOF, in a type without Unwrap.
+		var codec interface{ Cause() error }
+		if errors.As(err, &codec) && ConnectionEnded(codec.Cause()) {
+			return codec.Cause()
+		}
+		return err
+	})
+}
+
+// ConnectionEnded reports whether the other end of a connection had closed it before it answered.
 func ConnectionEnded(err error) bool {
-	// The errors of raft's msgpack codec have no Unwrap.
-	var codec interface{ Cause() error }
-	if errors.As(err, &codec) {
-		err = codec.Cause()
-	}
 	for _, e := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, e) {
 			return true
@@ -286,7 +295,7 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	if len(args.Entries) > 0 {
 		end = t.latencies.begin(id)
 	}
-	err := withoutOldConnections(func() error { return t.NetworkTransport.AppendEntries(id, target, &noted, resp) })
+	err := idempotent(func() error { return t.NetworkTransport.AppendEntries(id, target, &noted, resp) })
 	end(err == nil && resp.Success)
 	if err != nil {
 		return err
@@ -427,7 +436,7 @@ func (t *Transport) askPreVote(id raft.ServerID, target raft.ServerAddress, args
 	}
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Kind: kind}.encode())
-	return withoutOldConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, &noted, resp) })
+	return idempotent(func() error { return t.NetworkTransport.RequestPreVote(id, target, &noted, resp) })
 }
 
 // RequestVote implements raft.Transport.
@@ -439,7 +448,7 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 		noted := *args
 		noted.RPCHeader = withNote(args.RPCHeader, requestNote{Kind: b.plan.kind}.encode())
 		end := t.latencies.begin(id)
-		err = withoutOldConnections(func() error { return t.NetworkTransport.RequestVote(id, target, &noted, resp) })
+		err = idempotent(func() error { return t.NetworkTransport.RequestVote(id, target, &noted, resp) })
 		end(err == nil && resp.Granted)
 	}
 	resp.Granted, err = t.collect(b, id, &resp.RPCHeader, resp.Granted, err)

@@ -15,6 +15,8 @@ const (
 	checksPerSilence = 20
 	// recentAck is for how long an acknowledgement shows that a path works. It is TCP's shortest retransmission timeout.
 	recentAck = 200 * time.Millisecond
+	// delayedAck is how long Linux holds an acknowledgement back, to send it with the reply.
+	delayedAck = 40 * time.Millisecond
 	// maxWindowProbes is how many probes of a full window may be unanswered on a path that works. Linux answers one per
 	// tcp_invalid_ratelimit, and the answer to the next may be on its way.
 	maxWindowProbes = 2
@@ -135,8 +137,9 @@ func (c socket) isUnanswered() bool {
 	switch {
 	case c.info.Retransmits > 0:
 		return true
-	case c.waited > time.Duration(c.info.Rto+c.info.Rtt)*time.Microsecond:
+	case c.path != "" && c.waited > time.Duration(c.info.Rto+c.info.Rtt)*time.Microsecond+delayedAck:
 		// The first repetition is a tail loss probe. Retransmits counts only the second, which comes too late for followers.
+		// Without another path the second is the better chance: a lost SYN is repeated only after a second.
 		return true
 	case c.info.Snd_wnd == 0:
 		return c.info.Probes > maxWindowProbes

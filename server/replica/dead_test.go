@@ -16,20 +16,24 @@ func TestSocket_Unanswered(t *testing.T) {
 	}{
 		"idle":                        {unix.TCPInfo{Snd_wnd: 1, Last_ack_recv: 9000}, 0, false},
 		"sent once":                   {unix.TCPInfo{Rto: 204_000, Rtt: 500}, 180 * time.Millisecond, false},
-		"tail loss probe":             {unix.TCPInfo{Rto: 204_000, Rtt: 500}, 210 * time.Millisecond, true},
+		"tail loss probe":             {unix.TCPInfo{Rto: 204_000, Rtt: 500}, 270 * time.Millisecond, true},
+		"its answer may be delayed":   {unix.TCPInfo{Rto: 204_000, Rtt: 500}, 240 * time.Millisecond, false},
 		"the same on a slow link":     {unix.TCPInfo{Rto: 280_000, Rtt: 80_000}, 330 * time.Millisecond, false},
 		"timed out":                   {unix.TCPInfo{Retransmits: 1}, 0, true},
 		"no route":                    {unix.TCPInfo{Snd_wnd: 1, Probes: 1}, 0, true},
 		"full window":                 {unix.TCPInfo{Probes: 2}, 0, false},
 		"full window and a dead path": {unix.TCPInfo{Probes: 3}, 0, true},
 	} {
-		if got := (socket{info: c.info, waited: c.waited}).isUnanswered(); got != c.want {
+		if got := (socket{path: "a", info: c.info, waited: c.waited}).isUnanswered(); got != c.want {
 			t.Errorf("%s: unanswered = %v", name, got)
 		}
 	}
+	if (socket{info: unix.TCPInfo{Rto: 204_000}, waited: 390 * time.Millisecond}).isUnanswered() {
+		t.Error("a connection without another path is given up before TCP's retransmission")
+	}
 }
 
-// The lost packets of a heartbeat must not end the transfer of a snapshot beside it.
+// The lost packets of a heartbeat must not end a snapshot transfer that makes progress.
 func TestSocket_DeadSiblings(t *testing.T) {
 	on := func(path string, sinceAck uint32) socket {
 		return socket{conn: new(net.TCPConn), path: path, info: unix.TCPInfo{Last_ack_recv: sinceAck}}

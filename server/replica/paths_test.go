@@ -37,7 +37,7 @@ func (n *twoNetworks) listen() (StreamLayer, string) {
 	l := &twoListeners{of: n, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	open := func(host string) net.Listener {
 		var plain net.ListenConfig
-		plain.SetMultipathTCP(false) // which takes no socket filter
+		plain.SetMultipathTCP(false) // which lacks the option of dropAll
 		one, err := plain.Listen(n.tb.Context(), "tcp", host+":0")
 		if err != nil {
 			n.tb.Fatal(err)
@@ -105,15 +105,14 @@ func (n *twoNetworks) cut() {
 	}
 }
 
-// dropAll makes the kernel discard all packets for a socket, before TCP sees them. That needs no privilege.
+// dropAll makes the kernel discard all packets for a socket: none has the TTL that it demands. Unlike a filter, that needs no privilege.
 func dropAll(tb testing.TB, socket syscall.Conn) {
 	raw, err := socket.SyscallConn()
 	if err != nil {
 		tb.Fatal(err)
 	}
 	_ = raw.Control(func(fd uintptr) { // fails for a closed socket
-		program := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-		if err := unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &program); err != nil {
+		if err := unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, 255); err != nil {
 			tb.Error(err)
 		}
 	})

@@ -16,7 +16,7 @@ import (
 
 // TestDocuments shows that what the documents refer to is there: files and
 // headings that they link to, and tests that they name, in the package that
-// the test map gives. Each document is at most two clicks from the README, and the
+// they give. Each document is at most two clicks from the README, and the
 // pages for users say a sentence once.
 func TestDocuments(t *testing.T) {
 	m := theModule(t)

@@ -1,8 +1,6 @@
 // Package ci holds the rules of this repository as tests: which package may
-// import which, what the replicated state may not do, how long files and
-// functions may grow, what has to be documented, and that generated code is
-// current. It has no code of its own, only tests; check.sh runs them together
-// with the other steps of the gate.
+// import which, what the replicated state may not do, and that documents, log keys
+// and units are right. It has no code of its own, only tests, also of the scripts here.
 //
 // A checker here is a function from sources or import lists to a list of
 // faults, so that planted_test.go can hand each of them a fault on purpose and
@@ -21,6 +19,7 @@ import (
 	"io/fs"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -71,11 +70,9 @@ type sourceFile struct {
 	// name is the path below the module root, with slashes.
 	name string
 	// pkg is the directory part of name: the package's path in the module.
-	pkg       string
-	test      bool
-	generated bool
-	lines     int
-	syntax    *ast.File
+	pkg    string
+	test   bool
+	syntax *ast.File
 }
 
 // module is everything that the tests look at.
@@ -144,12 +141,10 @@ func parseSource(fset *token.FileSet, name, path string, src any) (sourceFile, e
 		return sourceFile{}, err
 	}
 	return sourceFile{
-		name:      name,
-		pkg:       strings.TrimSuffix(name[:strings.LastIndexByte(name, '/')+1], "/"),
-		test:      strings.HasSuffix(name, "_test.go"),
-		generated: ast.IsGenerated(syntax),
-		lines:     fset.File(syntax.FileStart).LineCount(),
-		syntax:    syntax,
+		name:   name,
+		pkg:    strings.TrimSuffix(name[:strings.LastIndexByte(name, '/')+1], "/"),
+		test:   strings.HasSuffix(name, "_test.go"),
+		syntax: syntax,
 	}, nil
 }
 
@@ -170,4 +165,15 @@ func report(t *testing.T, faults []string) {
 	for _, fault := range faults {
 		t.Error(fault)
 	}
+}
+
+func sorted(names []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// isStandard says whether an import path is of the standard library: those
+// have no dot in the first element.
+func isStandard(imported string) bool {
+	first, _, _ := strings.Cut(imported, "/")
+	return !strings.Contains(first, ".") && first != modulePath
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -50,7 +51,9 @@ func TestS5_BeatsAreAcknowledgedByAMajorityOnly(t *testing.T) {
 // agree in number.
 func TestS4_EveryRequestIsAppliedOnce(t *testing.T) {
 	const rounds, workers = 150, 3
-	for seed := uint64(1); seed <= *seeds; seed++ {
+	first := proctest.FirstSeed(t, 1)
+	for seed := first; seed < first+*seeds; seed++ {
+		t.Logf("seed %d", seed)
 		seeded(t, seed, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 			users := []*user{w.boot("n1"), w.boot("n2"), w.boot("n3")}
 			before := w.tokens()

@@ -1,0 +1,24 @@
+package proctest
+
+import (
+	"flag"
+	"os"
+	"runtime"
+	"runtime/debug"
+)
+
+// TuneForSimulation is for the TestMain of a package that simulates clusters. Their goroutines wake each other for microseconds, so
+// a second CPU costs more than it gains, and their heaps are small. The end-to-end tier keeps all CPUs, to test parallel execution.
+// GOMAXPROCS, -cpu and GOGC take precedence, and benchmarks are left alone.
+func TuneForSimulation() {
+	flag.Parse()
+	if bench := flag.Lookup("test.bench"); bench == nil || bench.Value.String() != "" {
+		return
+	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+	if !EndToEnd && os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(1)
+	}
+}

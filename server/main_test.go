@@ -1,0 +1,12 @@
+package server_test
+
+import (
+	"testing"
+
+	"lock_gulmd/cmd/proctest"
+)
+
+func TestMain(m *testing.M) {
+	proctest.TuneForSimulation()
+	m.Run()
+}

@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# The search: runs all seeded tests with new seeds, and all fuzz targets, and prints a command for each failure. It needs only Go.
+#
+#   deploy/ci/search.sh 30m                                           everything; compiling comes on top
+#   deploy/ci/search.sh -exact -run Simulation 10m ./server/gulmtest  these tests, with a runtime that repeats their schedules
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+export GOFLAGS="-buildvcs=false -trimpath" CGO_ENABLED=0 GOWORK=off
+
+# A seed means the same only on the same commit.
+echo "commit $(git describe --always --dirty --abbrev=12 2>/dev/null || echo unknown)"
+# Not go run, which passes on no signal.
+go build -o bin/ci/ ./deploy/internal/search
+exec bin/ci/search "$@"

@@ -1,0 +1,124 @@
+// Command search looks for new failures: for a given time it runs all seeded tests with new seeds, and all fuzz targets.
+// It prints a command for each failure. deploy/ci/search.sh starts it.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	usage      = "usage: deploy/ci/search.sh [-exact] [-run REGEXP] DURATION [PACKAGE...]"
+	seededTool = "./deploy/internal/seeded"
+)
+
+func main() {
+	exact := flag.Bool("exact", false, "use the seeded runtime, with which a seed also fixes the order of goroutines in simulations")
+	only := flag.String("run", "", "only the tests and fuzz targets that match this `regexp`")
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, usage)
+		flag.PrintDefaults()
+	}
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	err := run(ctx, os.Stdout, *exact, *only, flag.Args())
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "search:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, out io.Writer, exact bool, only string, args []string) error {
+	if len(args) == 0 || slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		return errors.New(usage)
+	}
+	limit, err := time.ParseDuration(args[0])
+	if err != nil || limit <= 0 {
+		return fmt.Errorf("%q is not a positive duration, such as 30m", args[0])
+	}
+	pattern, err := regexp.Compile(only)
+	if err != nil {
+		return fmt.Errorf("-run: %w", err)
+	}
+	packages := args[1:]
+	if len(packages) == 0 {
+		packages = []string{"./..."}
+	}
+	targets, err := discover(ctx, packages, pattern)
+	if err != nil {
+		return err
+	}
+	if len(targets) == 0 {
+		return errors.New("no seeded test or fuzz target matches")
+	}
+	cache, err := goCommand(ctx, "env", "GOCACHE")
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "gulm-search")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	fmt.Fprintf(out, "compiling %d targets\n", len(targets))
+	if err := compile(ctx, dir, targets, exact); err != nil {
+		return err
+	}
+	// Short searches would otherwise always miss the same targets.
+	rand.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
+	fmt.Fprintf(out, "searching for %v\n", limit)
+	s := &search{targets: targets, exact: exact, corpus: filepath.Join(cache, "fuzz", "lock_gulmd"), out: out}
+	s.run(ctx, limit)
+	slices.SortFunc(targets, func(a, b *target) int { return strings.Compare(a.String(), b.String()) })
+	return errors.Join(s.report(), context.Cause(ctx))
+}
+
+// compile builds the binary of each target in dir.
+func compile(ctx context.Context, dir string, targets []*target, exact bool) (err error) {
+	overlay := ""
+	if exact {
+		if overlay, err = goCommand(ctx, "run", seededTool); err != nil {
+			return err
+		}
+	}
+	built := map[[2]string]string{}
+	for _, t := range targets {
+		mode := "-overlay=" + overlay
+		if t.isFuzz() {
+			mode = "-fuzz=."
+		}
+		key := [2]string{t.dir, mode}
+		if built[key] == "" {
+			built[key] = filepath.Join(dir, fmt.Sprint(len(built), ".test"))
+			if _, err := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", tags, mode, "-o", built[key], t.dir); err != nil {
+				return err
+			}
+		}
+		t.binary = built[key]
+	}
+	return nil
+}
+
+func goCommand(ctx context.Context, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%v: %w", cmd, err)
+	}
+	return strings.TrimSpace(string(out)), nil
+}

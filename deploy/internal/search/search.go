@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
+)
+
+// search shares a time equally among its targets.
+type search struct {
+	targets []*target
+	exact   bool
+	corpus  string
+
+	mu       sync.Mutex
+	out      io.Writer
+	failures []string
+}
+
+// run starts no test after the time has passed, but lets those finish that have started: one of them may be hanging.
+func (s *search) run(ctx context.Context, limit time.Duration) {
+	workers := min(runtime.GOMAXPROCS(0), len(s.targets))
+	// Half a share, so that every target gets a turn although some tests take longer than theirs.
+	turn := min(max(limit*time.Duration(workers)/time.Duration(2*len(s.targets)), time.Second), time.Minute).Round(time.Second)
+	deadline := time.Now().Add(limit)
+	var group sync.WaitGroup
+	for range workers {
+		group.Go(func() {
+			for t := s.next(deadline); t != nil; t = s.next(deadline) {
+				began := time.Now()
+				var result outcome
+				if t.isFuzz() {
+					result = t.fuzz(ctx, turn, s.corpus)
+				} else {
+					result = t.tryNewSeed(ctx, s.exact)
+				}
+				if ctx.Err() != nil {
+					return
+				}
+				s.record(t, result, time.Since(began))
+			}
+		})
+	}
+	group.Wait()
+}
+
+// next reserves the target that has had the least time, if there is time left.
+func (s *search) next(deadline time.Time) *target {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var least *target
+	for _, t := range s.targets {
+		if !t.running && !t.failed && !t.skipped && (least == nil || t.spent < least.spent) {
+			least = t
+		}
+	}
+	if least == nil || time.Now().After(deadline) {
+		return nil
+	}
+	least.running = true
+	return least
+}
+
+func (s *search) record(t *target, result outcome, took time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.running, t.spent, t.skipped, t.failed = false, t.spent+took, result.skipped, result.replay != ""
+	switch {
+	case t.failed:
+		text := fmt.Sprintf("FAILED %v, %s\n    %s\n", t, keep(t, result.output), result.replay)
+		s.failures = append(s.failures, text)
+		fmt.Fprint(s.out, text)
+	case !t.skipped:
+		t.passed++
+	}
+}
+
+// keep saves the output of a failure and says where, or returns the output itself: the failure may not recur.
+func keep(t *target, output string) string {
+	file, err := os.CreateTemp("", "gulm-search-"+t.name+"-*.log")
+	if err == nil {
+		defer file.Close()
+		_, err = file.WriteString(output)
+	}
+	if err != nil {
+		return fmt.Sprintf("output (%v):\n%s", err, output)
+	}
+	return "output in " + file.Name()
+}
+
+// report prints what each target did, and returns an error if one has failed.
+func (s *search) report() error {
+	tried := 0
+	for _, t := range s.targets {
+		state := "ok"
+		switch {
+		case t.failed:
+			state = "FAILED"
+		case t.skipped:
+			state = "skipped"
+		case t.passed == 0:
+			state = "not run"
+		}
+		if t.failed || t.passed > 0 {
+			tried++
+		}
+		fmt.Fprintf(s.out, "%-8s %5d runs passed %5.0f s  %v\n", state, t.passed, t.spent.Seconds(), t)
+	}
+	fmt.Fprintf(s.out, "\n%d of %d targets ran\n%s", tried, len(s.targets), strings.Join(s.failures, ""))
+	if len(s.failures) > 0 {
+		return fmt.Errorf("%d failed; the command below each repeats it", len(s.failures))
+	}
+	return nil
+}

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"lock_gulmd/cmd/proctest"
+)
+
+const sample = `package sample
+
+import ("os"; "testing")
+
+func FirstSeed() string { return os.Getenv("GULM_SEED") }
+func indirect() string { return FirstSeed() }
+
+func TestPlain(t *testing.T) {}
+func TestSound(t *testing.T) { FirstSeed() }
+func TestSkipped(t *testing.T) { t.Skip(FirstSeed()) }
+func TestRare(t *testing.T) {
+	if seed := indirect(); seed != "" && seed[len(seed)-1] == '7' { t.Fatal("planted") }
+}
+func FuzzSound(f *testing.F) { f.Fuzz(func(*testing.T, []byte) {}) }
+func FuzzLong(f *testing.F) {
+	f.Fuzz(func(t *testing.T, b []byte) { if len(b) > 2 { t.Fatal("planted") } })
+}
+`
+
+func enterSample(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{"go.mod": "module sample\ngo 1.26\n", "sample_test.go": sample} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestDiscover(t *testing.T) {
+	enterSample(t)
+	targets, err := discover(t.Context(), []string{"./..."}, regexp.MustCompile(""))
+	if got := strings.ReplaceAll(fmt.Sprint(targets), "./. ", ""); err != nil || got != "[FuzzLong FuzzSound TestRare TestSkipped TestSound]" {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+func TestSearch_RejectsBadArguments(t *testing.T) {
+	enterSample(t)
+	for _, test := range []struct{ only, args, want string }{
+		{"", "", "usage"},
+		{"", "1m -exact", "usage"},
+		{"", "30", "such as 30m"},
+		{"(", "1m", "-run"},
+		{"Plain", "1m", "no seeded test"},
+	} {
+		if err := run(t.Context(), io.Discard, false, test.only, strings.Fields(test.args)); err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%+v: got %v", test, err)
+		}
+	}
+}
+
+func TestSearch_PrintsCommandsThatRepeatFailures(t *testing.T) {
+	proctest.Long(t)
+	enterSample(t)
+	var out strings.Builder
+	// It ends as soon as no target is left.
+	if err := run(t.Context(), &out, false, "Rare|Long|Skipped", []string{"1h"}); err == nil {
+		t.Errorf("the search passed:\n%s", &out)
+	}
+	_, summary, _ := strings.Cut(out.String(), "2 of 3 targets ran")
+	commands := regexp.MustCompile(`(?m)^ +.*go test .*`).FindAllString(summary, -1)
+	if len(commands) != 2 {
+		t.Fatalf("want two commands:\n%s", &out)
+	}
+	for _, command := range commands {
+		if text, err := exec.CommandContext(t.Context(), "sh", "-c", command).CombinedOutput(); err == nil || !strings.Contains(string(text), "planted") {
+			t.Errorf("%s: %v\n%s", command, err, text)
+		}
+	}
+
+	out.Reset()
+	if err := run(t.Context(), &out, false, "Sound", []string{"8s"}); err != nil || !strings.Contains(out.String(), "2 of 2 targets ran") {
+		t.Errorf("%v:\n%s", err, &out)
+	}
+}

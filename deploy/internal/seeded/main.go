@@ -1,0 +1,105 @@
+// Command seeded prints the path of a build overlay with which GULM_SEED also fixes the schedule inside a testing/synctest
+// bubble: the order of goroutines, select cases, simultaneous timers and maps, and the global random sources.
+//
+//	GULM_SEED=7 go test -overlay "$(go run ./deploy/internal/seeded)" -vet=off -cpu 1 -parallel 1 -run '^TestSimulation$' ./server/gulmtest
+//
+// It is optional, and only for tests: crypto/rand becomes predictable. It edits a copy of Go 1.26's runtime, and fails if the
+// installed one differs at those places. The toolchain must be outside the module cache. Goroutines switch only where they block,
+// and a large map with pointers as keys is still ordered by their addresses.
+package main
+
+import (
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+//go:embed runtime.go.txt
+var added string
+
+// edits change files of the standard library. In with, @ stands for text.
+var edits = []struct{ file, text, with string }{
+	{"runtime/rand.go", "linkname rand\nfunc rand()", "linkname threadRand\nfunc threadRand()"},
+	{"os/tempfile.go", "runtime_rand runtime.rand", "runtime_rand runtime.threadRand"},
+	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededUser"},
+	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededUser"},
+	{"crypto/rand/rand.go", "\t\"io\"\n", "@\t\"internal/synctest\"\n\tseeded \"math/rand/v2\"\n"},
+	{"crypto/rand/rand.go", "func Read(b []byte) (n int, err error) {", "@ if synctest.IsInBubble() { for i := range b { b[i] = byte(seeded.Uint64()) }; return len(b), nil }"},
+	{"runtime/alg.go", "\tkey[i] = bootstrapRand()", "\ts := uint64(i); key[i] = seededNext(&s)"},
+	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededOrder(getg().bubble) % uint32(norder+1)"},
+	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = seededOrder(getg().bubble)"},
+	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "@ if b := getg().bubble; b != nil { return b.now }"},
+	{"runtime/mgc.go", "func (t gcTrigger) test() bool {", "@ if t.kind != gcTriggerCycle && seededBubbles.Load() > 0 && gcController.heapLive.Load() < 2<<30 { return false }"},
+	{"runtime/proc.go", "pp.schedtick%61 == 0", "seededBubbles.Load() == 0 && @"},
+	{"runtime/proc.go", "} else if pd.schedwhen+forcePreemptNS", "}; if seededBubbles.Load() > 0 && now-pd.schedwhen < 30e9 { continue @"},
+	{"runtime/proc.go", "if randomizeScheduler && next", "if seededBubbles.Load() > 0 { next = next && gp.bubble != nil && seededOrder(gp.bubble)&1 == 0 } else @"},
+	{"runtime/synctest.go", "type synctestBubble struct {", "@ seeded seededStreams"},
+	{"runtime/synctest.go", "bubble.now = synctestBaseTime", "@; seededBegin(bubble); defer seededBubbles.Add(-1)"},
+	{"runtime/synctest.go", "waitReasonSynctestRun, traceBlockSynctest, 0)", "@; seededCollect(gp)"},
+}
+
+func main() {
+	path, err := writeOverlay()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "seeded:", err)
+		os.Exit(1)
+	}
+	fmt.Println(path)
+}
+
+func writeOverlay() (string, error) {
+	goroot, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return "", fmt.Errorf("go env GOROOT: %w", err)
+	}
+	library := filepath.Join(strings.TrimSpace(string(goroot)), "src")
+	files, err := edited(library)
+	if err != nil {
+		return "", err
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(cache, "gulm-seeded")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	replace := map[string]string{}
+	for name, source := range files {
+		path := filepath.Join(dir, strings.ReplaceAll(name, "/", "+"))
+		replace[filepath.Join(library, name)] = path
+		if err := os.WriteFile(path, []byte(source), 0o600); err != nil {
+			return "", err
+		}
+	}
+	data, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, "overlay.json")
+	return path, os.WriteFile(path, data, 0o600)
+}
+
+// edited returns the changed sources, by their paths below library.
+func edited(library string) (map[string]string, error) {
+	files := map[string]string{"runtime/seeded.go": added}
+	for _, e := range edits {
+		if files[e.file] == "" {
+			source, err := os.ReadFile(filepath.Join(library, e.file))
+			if err != nil {
+				return nil, err
+			}
+			files[e.file] = string(source)
+		}
+		if n := strings.Count(files[e.file], e.text); n != 1 {
+			return nil, fmt.Errorf("this version of Go is not supported: %s has %q %d times, want once", e.file, e.text, n)
+		}
+		files[e.file] = strings.Replace(files[e.file], e.text, strings.ReplaceAll(e.with, "@", e.text), 1)
+	}
+	return files, nil
+}

@@ -6,7 +6,7 @@
 #   deploy/ci/compat.sh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-export GOFLAGS=-buildvcs=false GOWORK=off
+export GOFLAGS="-buildvcs=false -trimpath" CGO_ENABLED=0 GOWORK=off
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -7,7 +7,7 @@
 # binaries then run a job, and so does the README's program. It uses no network once the modules are downloaded.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-export GOFLAGS=-buildvcs=false GOWORK=off
+export GOFLAGS="-buildvcs=false -trimpath" CGO_ENABLED=0 GOWORK=off
 # shellcheck source=deploy/ci/steps.sh
 . deploy/ci/steps.sh
 

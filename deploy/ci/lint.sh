@@ -8,7 +8,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here/../.."
-export GOFLAGS=-buildvcs=false GOWORK=off
+export GOFLAGS="-buildvcs=false -trimpath" CGO_ENABLED=0 GOWORK=off
 
 # Files that this commit already had are exempt. The default does not move with releases.
 base=${1:-22a83ccc9e5f127e8336d5f39cf06738d758aece}

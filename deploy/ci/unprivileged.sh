@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# Runs a command as a new user of the project would: as an ordinary user, in a copy of the work tree without its history, with
-# an empty build cache, without cgo, and with no network except loopback. The modules are already downloaded.
+# Runs a command as a new user of the project would: as an ordinary user, in a copy of the work tree without its history,
+# without cgo, and with no network except loopback. The modules are already downloaded.
 #
-#   deploy/ci/unprivileged.sh go test ./...
+#   deploy/ci/unprivileged.sh go test ./...            keeps that user's build cache in /var/cache/gulm-ci; no test result is reused
+#   deploy/ci/unprivileged.sh --fresh go test ./...    with an empty cache and Go's default flags
 #
 # It needs root and iproute2.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 if (($# == 0 || EUID != 0)); then
-	echo "usage, as root: deploy/ci/unprivileged.sh COMMAND..." >&2
+	echo "usage, as root: deploy/ci/unprivileged.sh [--fresh] COMMAND..." >&2
 	exit 2
 fi
 id=65534
@@ -22,6 +23,15 @@ if [[ $1 == --inside ]]; then
 	cd "$home/source"
 	exec setpriv --reuid $id --regid $id --clear-groups env -i HOME="$home" PATH="$home/goroot/bin:/usr/bin:/bin" \
 		GOMODCACHE="$home/modules" GOPROXY=off CGO_ENABLED=0 "${@:3}"
+fi
+
+if [[ $1 == --fresh ]]; then
+	shift
+else
+	cache=/var/cache/gulm-ci
+	install -d -o $id -g $id -m 700 $cache
+	# Each copy has another path, which must not be part of the cache's keys.
+	set -- GOCACHE=$cache GOFLAGS="-trimpath -count=1" "$@"
 fi
 
 go mod download

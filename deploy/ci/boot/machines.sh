@@ -20,13 +20,31 @@ clean() {
 
 # --- the disk with which all machines begin ---
 
+# host_mirror prints the URL from which this machine gets Debian 12.
+host_mirror() {
+	local url
+	# shellcheck disable=SC2016 # a field of apt
+	url=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' 'Codename: bookworm' 'Component: main' | sed -n 1p)
+	url=${url%/}
+	# Debian's cloud images name a file with a list of mirrors, which debootstrap cannot read.
+	[[ $url != mirror+file:* ]] || url=$(awk '/^[a-z]/ { print $1; exit }' "${url#mirror+file:}")
+	[[ -n $url ]] || die "apt has no source for Debian 12 (bookworm main): add one to /etc/apt/sources.list, and run apt-get update"
+	echo "$url"
+}
+
 # debian makes the root folder of a Debian, unless it is there.
 debian() {
+	local mirror proxy=''
 	[[ ! -e $DEBIAN ]] || return 0
+	mirror=$(host_mirror)
+	eval "$(apt-config shell proxy Acquire::http::Proxy)"
+	[[ $proxy != http* ]] || local -x http_proxy=$proxy
+	rm -rf --one-file-system "$DEBIAN.new" # of an interrupted run
 	(cd "$dir" && apt-get -q -o APT::Sandbox::User=root download debootstrap)
 	dpkg -x "$dir"/debootstrap_*.deb "$dir/tool"
 	DEBOOTSTRAP_DIR=$dir/tool/usr/share/debootstrap sh "$dir/tool/usr/sbin/debootstrap" --variant=minbase \
-		--include=systemd-sysv,udev,dbus,kmod,iproute2,procps,gfs2-utils,lvm2-lockd bookworm "$DEBIAN.new" http://deb.debian.org/debian
+		--include=systemd-sysv,udev,dbus,kmod,iproute2,procps,gfs2-utils,lvm2-lockd bookworm "$DEBIAN.new" "$mirror"
+	apt-config dump Acquire::http Acquire::https >"$DEBIAN.new/etc/apt/apt.conf.d/90host" # such as a proxy
 	printf '#!/bin/sh\nexit 101\n' >"$DEBIAN.new/usr/sbin/policy-rc.d" # starts nothing
 	chmod +x "$DEBIAN.new/usr/sbin/policy-rc.d"
 	DEBIAN_FRONTEND=noninteractive chroot "$DEBIAN.new" apt-get install -qy --no-install-recommends \

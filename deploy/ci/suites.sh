@@ -1,0 +1,107 @@
+# The suites of release-check.sh.
+# shellcheck shell=bash disable=SC2154 # use_race_detector sets race
+
+# story_rows prints a row for each story of kernel.sh and boot.sh, so that a new story cannot be forgotten.
+story_rows() {
+	local story about master
+	while read -r story about; do
+		for master in nodes servers; do
+			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
+			echo "kernel/6.1/$master/$story 60m $about"
+			# 6.12 runs under emulation, so it gets only the stories about the DLM's protocol and its recovery.
+			[[ ! $story =~ ^(replay|crash|restart|agree|locks|resets)$ ]] || echo "kernel/6.12/$master/$story 90m $about"
+		done
+	done < <(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/stories*.sh) | sort
+	sed -n 's/^stories=(\(.*\))$/\1/p' deploy/ci/boot.sh | xargs printf 'boot/nodes/%s 60m machines with systemd\n'
+	printf 'boot/servers/%s 60m machines with systemd\n' restart home reboot shutdown outage
+}
+
+# shellcheck disable=SC2034 # for runner.sh
+steps="
+mutants      60m  each safety check has a test that fails without it
+fresh        30m  the README's two commands, with an empty build cache
+e2e          60m  the end-to-end tier: all tests, at full size
+e2ebolt      20m  its scenarios on raft-boltdb
+agents       25m  real fence agents against models of their devices
+modules      20m  the comparison with other systems, and the compatibility checker
+racesim      90m  all packages under the race detector
+twins        15m  lock engines against naive ones, 500,000 operations
+state        15m  random logs and searches of the state
+simulation   30m  simulated clusters and node daemons, more schedules
+benchmarks   20m  every benchmark once
+install      15m  go install and go get from a git URL
+demo         10m  both stories of the demo
+soak         60m  real processes under load and every kind of fault
+$(story_rows)"
+
+# As in the gate's step tests, so a test that is skipped there notices nothing here.
+step_mutants() { as_user go run ./deploy/internal/mutants; }
+
+step_fresh() { run deploy/ci/unprivileged.sh --fresh sh -c 'go build -o bin/ ./cmd/gulm_tool && bin/gulm_tool demo && go test ./...'; }
+
+# test_all FLAG... runs the tests of all packages but agenttest. Two of them start hundreds of processes, and run alone.
+test_all() {
+	local packages
+	packages=$(go list -tags e2e ./... | grep -vE '/cmd/internal/(agenttest|noded|e2e)$')
+	mapfile -t packages <<<"$packages"
+	run go test -tags e2e -vet=off -timeout 40m "$@" "${packages[@]}"
+	run go test -tags e2e -vet=off -timeout 30m "$@" ./cmd/internal/noded
+}
+
+step_e2e() {
+	test_all
+	run go test -tags e2e -timeout 30m ./cmd/internal/e2e
+}
+
+# The tests left out choose their stores themselves, or do not depend on them.
+step_e2ebolt() {
+	run env GULM_LOG_STORE=bolt go test -tags e2e -timeout 15m \
+		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestFaults|TestReadme|TestWeek' ./cmd/internal/daemon ./cmd/internal/e2e
+}
+
+step_agents() { run go test -tags e2e -timeout 20m ./cmd/internal/agenttest; }
+
+step_modules() {
+	run go test -C cmd/gulm_bench/full -tags e2e ./...
+	run go test -C deploy/ci/internal ./...
+}
+
+step_racesim() {
+	use_race_detector
+	test_all "${race[@]}"
+	# Too long for -short, but switching real connections between networks is worth the detector's time.
+	must_run TestNetworks_LossOfOne -tags e2e "${race[@]}" -short=false ./cmd/internal/daemon
+}
+
+step_twins() { must_run 'TestTwin_bulk|TestTwin' -tags e2e ./server/lock ./server/byterange -operations 500000; }
+
+step_state() {
+	must_run 'TestLaw_everything|TestSearch|TestSearch_leases|TestSearch_journals' -tags e2e ./server/state -logs 150 -states 15000
+}
+
+step_simulation() {
+	must_run 'TestSimulation|TestSimulation_badDisks' -tags e2e ./server/gulmtest -schedules 90
+	must_run TestSimulation_nextLevel -tags e2e,nextlevel ./server/gulmtest -schedules 30
+	must_run TestSimulation -tags e2e ./cmd/internal/noded -schedules 25
+	must_run TestS4_EveryRequestIsAppliedOnce -tags e2e ./server -seeds 20
+}
+
+step_benchmarks() { run go test -tags e2e -short -run '^$' -bench . -benchtime 1x ./...; }
+
+step_install() { run deploy/ci/install.sh; }
+
+step_demo() {
+	run go run ./cmd/gulm_tool demo --show-lease
+	run go run ./cmd/gulm_tool demo --story recovery
+}
+
+step_soak() { run deploy/ci/soak.sh --seed 1; }
+
+# The times are those for a machine with two CPUs.
+step_kernel() {
+	local expiry=30
+	[[ $1 == 6.1 ]] || expiry=60
+	run env KERNEL="$1" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "$3"
+}
+
+step_boot() { run env MASTER="$1" deploy/ci/boot.sh "$2"; }

@@ -84,11 +84,24 @@ type Sighting struct {
 // started at any time.
 type Permit struct {
 	until time.Duration // since the machine was started
+	// deadline is the same moment by the clock of package time.
+	deadline time.Time
 }
 
 // PermitFor returns a permit that is good for d from now on. If it depends on a
 // verification, it must be taken before the verification begins.
-func PermitFor(d time.Duration) Permit { return Permit{until: sinceBoot() + d} }
+func PermitFor(d time.Duration) Permit {
+	return Permit{until: sinceBoot() + d, deadline: time.Now().Add(d)}
+}
+
+// CheckAt returns an error if the permit has expired at now. It is for a Fencer that runs in simulated time. One
+// that switches real machines must not rely on it: the clock of package time stops while the machine sleeps.
+func (p Permit) CheckAt(now time.Time) error {
+	if p.deadline.IsZero() || !now.After(p.deadline) {
+		return nil
+	}
+	return errPermitExpired(now.Sub(p.deadline))
+}
 
 // overdue returns how long ago the permit expired, 0 if it is good.
 func (p Permit) overdue() time.Duration {

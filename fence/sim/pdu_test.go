@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
@@ -47,7 +48,7 @@ func rack(t *testing.T) (sim.Rack, []fence.Step, *fence.Runner) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return r, steps, &fence.Runner{Path: bin, Supervisor: fence.SelfSupervisor}
+	return r, steps, &fence.Runner{Path: bin, Supervisor: fence.SelfSupervisor, WaitDelay: time.Minute}
 }
 
 // TestDoubleFeed: both agents are content with a reboot of one feed after the

@@ -16,12 +16,10 @@ func (s *Switch) PowerOn(ctx context.Context, plan fence.Plan, feed fence.Feed, 
 		return nil
 	}
 	a := onAttempt(plan, feed)
-	if hooks.Begin != nil {
-		if _, err := hooks.Begin(ctx, a); err != nil {
-			a.Outcome, a.Reason = fence.OutcomeNotStarted, err.Error()
-			reportEnd(hooks, a)
-			return err
-		}
+	if err := begin(ctx, hooks, a); err != nil {
+		a.Outcome, a.Reason = fence.OutcomeNotStarted, err.Error()
+		reportEnd(hooks, a)
+		return err
 	}
 	return s.switchOn(ctx, a, hooks)
 }

@@ -199,10 +199,8 @@ func (s *Switch) mayBegin(ctx context.Context, call *Call, hooks fence.Hooks) (f
 			return attempt(call, 0, fence.OutcomeNotBelieved, "it may be another machine's", false), false
 		}
 	}
-	if hooks.Begin != nil {
-		if _, err := hooks.Begin(ctx, attempt(call, 0, "", "", false)); err != nil {
-			return attempt(call, 0, fence.OutcomeNotStarted, err.Error(), false), false
-		}
+	if err := begin(ctx, hooks, attempt(call, 0, "", "", false)); err != nil {
+		return attempt(call, 0, fence.OutcomeNotStarted, err.Error(), false), false
 	}
 	return fence.Attempt{}, true
 }
@@ -237,6 +235,11 @@ func (s *Switch) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.
 				x.Reason = "told not to answer"
 			}
 			x.Answered = power == fence.PowerOn && plan.LoggedIn && plan.NeedsAnswer(x.Outlet)
+			if x.Answered {
+				if err := permitted(ctx, plan.MayPing); err != nil {
+					x.Power, x.Answered, x.Reason = fence.PowerNone, false, err.Error()
+				}
+			}
 			if step.Kind() == fence.KindWatchdog && plan.LoggedIn && plan.Watchdog == 0 {
 				x.Power, x.Reason = fence.PowerNone, "no armed watchdog"
 			}
@@ -247,7 +250,10 @@ func (s *Switch) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.
 }
 
 // Reopen implements fence.Rehearser.
-func (s *Switch) Reopen(_ context.Context, plan fence.Plan, _ fence.Outlet) error {
+func (s *Switch) Reopen(ctx context.Context, plan fence.Plan, _ fence.Outlet) error {
+	if err := permitted(ctx, plan.MayReopen); err != nil {
+		return err
+	}
 	s.setPower(plan.Node, fence.PowerOn)
 	return nil
 }

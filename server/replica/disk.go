@@ -64,7 +64,7 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 	if err := checkRelease(cfg.Dir); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+	if err := storage.MakeFolder(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("data folder: %w", err)
 	}
 
@@ -85,7 +85,7 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 	d := &disk{
 		name:   cfg.Dir,
 		remedy: cfg.remedy(),
-		files:  copiedFiles{inner: storage.Folder(cfg.Dir)},
+		files:  copiedFiles{inner: storage.NewFolder(cfg.Dir)},
 		free:   func() (Space, error) { return storage.FreeSpace(cfg.Dir) },
 		probe:  func(size uint64) error { return probeSpace(cfg.Dir, size) },
 		member: member,
@@ -125,6 +125,10 @@ func (d *disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 	d.names = func() ([]string, error) { return snapshotNames(filepath.Join(cfg.Dir, snapFolder)) }
 	d.drop = func(name string) error { return dropSnapshot(filepath.Join(cfg.Dir, snapFolder), name) }
 	d.tidy = func() error { return removeUnfinished(filepath.Join(cfg.Dir, snapFolder)) }
+	// A killed process may have left the name of a snapshot unsynced, for which this one removes entries of the log.
+	if err := storage.SyncFolder(filepath.Join(cfg.Dir, snapFolder)); err != nil {
+		return err
+	}
 	return storage.SyncFolder(cfg.Dir)
 }
 

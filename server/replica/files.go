@@ -15,7 +15,7 @@ func NewFiles(dir string, memory *Memory) Files {
 	if memory != nil {
 		return Files{memstore.Files{Stores: &memory.data, Kept: memory.files}}
 	}
-	return Files{storage.Folder(dir)}
+	return Files{storage.NewFolder(dir)}
 }
 
 // Load returns the content of a file, nil if there is none.

@@ -217,11 +217,6 @@ func copyEntries(from storage.Log, to storage.FileLog) error {
 // adoptLog gives the complete copy at path its name, and uses it from now on.
 func (d *disk) adoptLog(cfg Config, path string) error {
 	final := logPath(cfg.Dir, cfg.LogStore)
-	if cfg.LogStore == LogStoreWAL {
-		if err := storage.SyncFolder(path); err != nil { // for the file of its keys
-			return err
-		}
-	}
 	if err := renameDurably(path, final); err != nil {
 		return err
 	}

@@ -20,11 +20,17 @@ type SmallFiles interface {
 }
 
 // Folder keeps small files in a directory.
-type Folder string
+type Folder struct {
+	files fileSystem
+	dir   string
+}
+
+// NewFolder returns the small files in dir.
+func NewFolder(dir string) Folder { return Folder{osFiles{}, dir} }
 
 // Load implements SmallFiles.
 func (f Folder) Load(name string) ([]byte, error) {
-	b, err := smallfile.Read(filepath.Join(string(f), name), smallfile.Text)
+	b, err := f.files.ReadFile(filepath.Join(f.dir, name), smallfile.Text)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -33,30 +39,58 @@ func (f Folder) Load(name string) ([]byte, error) {
 
 // Save implements SmallFiles.
 func (f Folder) Save(name string, data []byte) error {
-	path := filepath.Join(string(f), name)
-	tmp, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	path := filepath.Join(f.dir, name)
+	tmp, err := f.files.Open(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err
 	}
-	_, err = tmp.Write(data)
+	_, err = tmp.WriteAt(data, 0)
 	if err == nil {
 		err = tmp.Sync()
 	}
 	if err = errors.Join(err, tmp.Close()); err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
+		return errors.Join(err, f.files.Remove(tmp.Name()))
 	}
-	if err := os.Rename(path+".tmp", path); err != nil {
+	if err := f.files.Rename(path+".tmp", path); err != nil {
 		return err
 	}
-	return SyncFolder(string(f))
+	return f.files.SyncDir(f.dir)
 }
 
 // Remove implements removableFiles.
 func (f Folder) Remove(name string) error {
-	if err := os.Remove(filepath.Join(string(f), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := removeIfExists(f.files, filepath.Join(f.dir, name)); err != nil {
 		return err
 	}
-	return SyncFolder(string(f))
+	return f.files.SyncDir(f.dir)
+}
+
+func removeIfExists(files fileSystem, path string) error {
+	if err := files.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// MakeFolder creates a directory and its missing parents, durably.
+func MakeFolder(dir string) error {
+	var missing []string
+	for path := filepath.Clean(dir); path != filepath.Dir(path); path = filepath.Dir(path) {
+		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		missing = append(missing, path)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	for _, path := range missing {
+		// A parent that is writable but not readable cannot be synced.
+		if err := SyncFolder(filepath.Dir(path)); err != nil && !errors.Is(err, fs.ErrPermission) {
+			return err
+		}
+	}
+	return nil
 }
 
 // SyncFolder makes the entries of a directory durable.

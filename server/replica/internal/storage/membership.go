@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 )
 
@@ -41,7 +40,7 @@ func OpenMembership(memberDir, cluster, server, dataDir string) (*Membership, er
 	if memberDir == "" {
 		return &Membership{}, nil
 	}
-	if err := os.MkdirAll(memberDir, 0o700); err != nil {
+	if err := MakeFolder(memberDir); err != nil {
 		return nil, fmt.Errorf("folder of the membership record: %w", err)
 	}
 
@@ -50,7 +49,7 @@ func OpenMembership(memberDir, cluster, server, dataDir string) (*Membership, er
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(cluster + "\x00" + server + "\x00" + dir))
-	return &Membership{Files: Folder(memberDir), Name: hex.EncodeToString(sum[:8]), cluster: cluster}, nil
+	return &Membership{Files: NewFolder(memberDir), Name: hex.EncodeToString(sum[:8]), cluster: cluster}, nil
 }
 
 // Load returns the record, nil if there is none. One that cannot be read still says, by its

@@ -32,7 +32,7 @@ var ErrNotFound = errors.New("not found")
 // recordStore keeps a few keys in a record file.
 type recordStore struct {
 	mu     sync.Mutex
-	file   *os.File
+	file   file
 	number uint64 // of the newest write
 	keys   map[string][]byte
 	Doubt  string // what the file may have lost, or ""
@@ -42,8 +42,10 @@ var _ raft.StableStore = (*recordStore)(nil)
 
 // OpenRecord opens the record file at path, or makes an empty one. What cannot be read
 // is no error but a doubt: the caller must not trust the newest values then.
-func OpenRecord(path string) (*recordStore, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+func OpenRecord(path string) (*recordStore, error) { return openRecord(osFiles{}, path) }
+
+func openRecord(files fileSystem, path string) (*recordStore, error) {
+	f, err := files.Open(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +60,8 @@ func OpenRecord(path string) (*recordStore, error) {
 // read takes the newest readable write, and fills in the missing part of the file.
 func (s *recordStore) read() error {
 	raw := make([]byte, RecordSlot*RecordSlots)
-	n, err := io.ReadFull(s.file, raw)
-	if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+	n, err := s.file.ReadAt(raw, 0)
+	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 
@@ -86,12 +88,12 @@ func (s *recordStore) read() error {
 		s.Doubt = "the newest term and vote may be lost"
 	}
 
-	if n == len(raw) {
-		return nil
+	if n < len(raw) {
+		if _, err := s.file.WriteAt(raw[n:], int64(n)); err != nil {
+			return err
+		}
 	}
-	if _, err := s.file.WriteAt(raw[n:], int64(n)); err != nil {
-		return err
-	}
+	// A killed process may have left a vote unsynced, and raft repeats one that it finds.
 	return s.file.Sync()
 }
 

@@ -30,7 +30,7 @@ const (
 // segment is one file of the log. Its entries follow each other without gaps.
 type segment struct {
 	path   string
-	file   *os.File
+	file   file
 	size   int64   // of the file
 	first  uint64  // index of the first entry, or of the one to come
 	places []place // of the entries, in order
@@ -139,26 +139,26 @@ func SegmentPath(dir string, first uint64) string {
 
 // createSegment makes a file of the given size for the entries from first on. An error
 // leaves nothing behind and may be followed by another attempt.
-func createSegment(dir string, first uint64, size int64) (*segment, error) {
+func createSegment(files fileSystem, dir string, first uint64, size int64) (*segment, error) {
 	s := &segment{path: SegmentPath(dir, first), first: first, size: size}
 	tmp := filepath.Join(dir, "next.tmp")
-	f, err := os.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := files.Open(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return nil, err
 	}
 
-	err = Allocate(f, s.size)
+	err = f.Allocate(s.size)
 	if err == nil {
 		err = syncFile(f)
 	}
 	if err == nil {
-		err = os.Rename(tmp, s.path)
+		err = files.Rename(tmp, s.path)
 	}
 	if err == nil {
-		err = SyncFolder(dir)
+		err = files.SyncDir(dir)
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.Close(), os.RemoveAll(tmp))
+		return nil, errors.Join(err, f.Close(), removeIfExists(files, tmp))
 	}
 	s.file = f
 	return s, nil
@@ -179,8 +179,8 @@ func Allocate(f *os.File, size int64) error {
 
 // syncFile makes what was written to f durable. After an error it is unknown what has
 // reached the disk, so a full disk must not look like one here: it would be tried again.
-func syncFile(f *os.File) error {
-	if err := syscall.Fdatasync(int(f.Fd())); err != nil {
+func syncFile(f file) error {
+	if err := f.SyncData(); err != nil {
 		return fmt.Errorf("syncing %s: %v", f.Name(), err)
 	}
 	return nil
@@ -188,12 +188,15 @@ func syncFile(f *os.File) error {
 
 // openSegment reads the file at path, whose name says that it begins with the entry
 // first. Entries from cut on are ignored, unless it is 0.
-func openSegment(path string, first, cut uint64) (*segment, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+func openSegment(files fileSystem, path string, first, cut uint64) (*segment, error) {
+	f, err := files.Open(path, os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
-	b, err := smallfile.Read(path, smallfile.State)
+	b, err := files.ReadFile(path, smallfile.State)
+	if err == nil {
+		err = syncFile(f) // a killed process may have left entries unsynced, and raft acknowledges those that it finds
+	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

@@ -77,7 +77,13 @@ func (s *flushingSink) Write(p []byte) (int, error) {
 }
 
 // Close implements raft.SnapshotSink.
-func (s *flushingSink) Close() error { return s.finish(s.SnapshotSink.Close()) }
+func (s *flushingSink) Close() error {
+	// raft syncs both files of the snapshot and its name, but not the names of these files.
+	if err := SyncFolder(filepath.Dir(s.file.Name())); err != nil {
+		return s.finish(errors.Join(err, s.SnapshotSink.Cancel()))
+	}
+	return s.finish(s.SnapshotSink.Close())
+}
 
 // Cancel implements raft.SnapshotSink.
 func (s *flushingSink) Cancel() error { return s.finish(s.SnapshotSink.Cancel()) }

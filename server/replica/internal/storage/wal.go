@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -25,6 +24,7 @@ const cutKey = "gulm/cut"
 type WAL struct {
 	raft.StableStore // the log's own keys
 	keys             *recordStore
+	files            fileSystem
 	dir              string
 	size             int64 // of a segment
 
@@ -45,13 +45,15 @@ var _ FileLog = (*WAL)(nil)
 
 // OpenWAL opens the log in dir, which must exist, or begins an empty one, in segments of
 // the given size. Damaged entries are no error: see lost and doubt.
-func OpenWAL(dir string, size int64) (*WAL, error) {
-	keys, err := OpenRecord(filepath.Join(dir, WalKeysFile))
+func OpenWAL(dir string, size int64) (*WAL, error) { return openWAL(osFiles{}, dir, size) }
+
+func openWAL(files fileSystem, dir string, size int64) (*WAL, error) {
+	keys, err := openRecord(files, filepath.Join(dir, WalKeysFile))
 	if err != nil {
 		return nil, err
 	}
 
-	w := &WAL{StableStore: keys, keys: keys, dir: dir, size: size}
+	w := &WAL{StableStore: keys, keys: keys, files: files, dir: dir, size: size}
 	if err := w.openSegments(w.unfinishedCut()); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
@@ -93,20 +95,20 @@ func (w *WAL) unfinishedCut() uint64 {
 // entries from cut on. Where entries are missing in between, the log consists of those
 // behind the gap.
 func (w *WAL) openSegments(cut uint64) error {
-	entries, err := os.ReadDir(w.dir)
+	names, err := w.files.List(w.dir)
 	if err != nil {
 		return err
 	}
 
-	for _, e := range entries { // in the order of their names, which is that of the log
+	for _, name := range names { // in the order of their names, which is that of the log
 		var first uint64
-		_, _ = fmt.Sscanf(e.Name(), "%d.wal", &first)
-		path := filepath.Join(w.dir, e.Name())
+		_, _ = fmt.Sscanf(name, "%d.wal", &first)
+		path := filepath.Join(w.dir, name)
 		if first == 0 || path != SegmentPath(w.dir, first) {
 			continue
 		}
 		if cut > 0 && first >= cut {
-			if err := os.Remove(path); err != nil {
+			if err := w.files.Remove(path); err != nil {
 				return err
 			}
 			continue
@@ -116,10 +118,14 @@ func (w *WAL) openSegments(cut uint64) error {
 		}
 	}
 
-	if cut == 0 || len(w.segments) == 0 {
-		return nil
+	// For a new file of keys, the removals above, and whatever a killed process has renamed or removed.
+	if err := w.files.SyncDir(w.dir); err != nil || cut == 0 || len(w.segments) == 0 {
+		return err
 	}
-	return errors.Join(w.segments[len(w.segments)-1].clearRest(), SyncFolder(w.dir), w.SetCut(0))
+	if err := w.segments[len(w.segments)-1].clearRest(); err != nil {
+		return err
+	}
+	return w.SetCut(0)
 }
 
 // SetCut records the index at which the log is being cut.
@@ -127,7 +133,7 @@ func (w *WAL) SetCut(index uint64) error { return w.keys.SetUint64([]byte(cutKey
 
 // openSegment adds the file at path, whose name says that it begins with the entry first.
 func (w *WAL) openSegment(path string, first, cut uint64) error {
-	s, err := openSegment(path, first, cut)
+	s, err := openSegment(w.files, path, first, cut)
 	if err != nil {
 		return err
 	}
@@ -284,6 +290,12 @@ func (w *WAL) segmentFor(l *raft.Log) (*segment, error) {
 		if s := w.segments[n-1]; s.next() == l.Index && s.end+need <= s.size {
 			return s, nil
 		}
+		// A crash has left this one empty. The new segment takes its name, and would later be removed with it.
+		if len(w.segments[n-1].places) == 0 {
+			if err := w.drop(n-1, n); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if _, last := w.bounds(); last == 0 {
 		if err := errors.Join(w.drop(0, len(w.segments)), w.SetCut(0)); err != nil {
@@ -291,7 +303,7 @@ func (w *WAL) segmentFor(l *raft.Log) (*segment, error) {
 		}
 	}
 
-	s, err := createSegment(w.dir, l.Index, max(w.size, need))
+	s, err := createSegment(w.files, w.dir, l.Index, max(w.size, need))
 	if err != nil {
 		return nil, err
 	}
@@ -317,15 +329,15 @@ func (w *WAL) drop(i, k int) error {
 
 	errs := []error{closeSegments(gone)}
 	for _, s := range gone {
-		errs = append(errs, os.Remove(s.path))
+		errs = append(errs, w.files.Remove(s.path))
 	}
 	if i == 0 {
 		for _, path := range w.unused {
-			errs = append(errs, os.Remove(path))
+			errs = append(errs, w.files.Remove(path))
 		}
 		w.unused = nil
 	}
-	return errors.Join(append(errs, SyncFolder(w.dir))...)
+	return errors.Join(append(errs, w.files.SyncDir(w.dir))...)
 }
 
 // DeleteRange implements raft.LogStore: it removes the beginning of the log, its end or

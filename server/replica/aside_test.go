@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,8 +14,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // asideLimit is by when a stalled leader has a successor.
@@ -269,7 +270,7 @@ func TestAside_AllDisksSlow(t *testing.T) {
 				m := c.settledLeader()
 				before := m.r.leadershipNow()
 				for i, p := range c.peers {
-					rnd := rand.New(rand.NewPCG(1, uint64(i)))
+					rnd := storetest.Rand(t, proctest.FirstSeed(t, 1), uint64(i))
 					disks[p.Name].delay.Store(new(func() time.Duration {
 						return time.Duration(x[0]+rnd.IntN(x[1]-x[0]+1)) * time.Millisecond
 					}))
@@ -297,7 +298,7 @@ func TestAside_SlowServerStaysStandby(t *testing.T) {
 		disks[sick.name].slowBy(600 * time.Millisecond)
 		_, err := sick.r.Propose([]byte("slow"))
 		must(t, err)
-		for round := range 12 {
+		for round := range proctest.Size(4, 12) {
 			time.Sleep(10 * time.Second) // the slow one has all entries again
 			m := c.leader()
 			if m == sick {

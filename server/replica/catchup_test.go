@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -187,14 +188,17 @@ func (c *lagging) isolate(m *member) { c.wire.isolate(m.name, "lk1", "lk2", "lk3
 
 func TestStandby_CatchesUpFromSnapshot(t *testing.T) {
 	start := func(c *lagging) { c.start(c.lag.name) }
-	for how, away := range map[string]struct{ leave, back func(*lagging) }{
-		"stopped":      {func(c *lagging) { c.stop(c.lag.name) }, start},
-		"killed":       {func(c *lagging) { c.crash(c.lag.name) }, start},
-		"power-cycled": {func(c *lagging) { c.cutPower(c.lag.name) }, start},
-		"partitioned":  {func(c *lagging) { c.isolate(c.lag) }, func(c *lagging) { c.wire.heal() }},
+	for i, away := range []struct {
+		how         string
+		leave, back func(*lagging)
+	}{
+		{"stopped", func(c *lagging) { c.stop(c.lag.name) }, start},
+		{"killed", func(c *lagging) { c.crash(c.lag.name) }, start},
+		{"power-cycled", func(c *lagging) { c.cutPower(c.lag.name) }, start},
+		{"partitioned", func(c *lagging) { c.isolate(c.lag) }, func(c *lagging) { c.wire.heal() }},
 	} {
-		t.Run(how, func(t *testing.T) {
-			onEachStore(t, func(t *testing.T, store string) {
+		t.Run(away.how, func(t *testing.T) {
+			onStoresInTurn(t, i, func(t *testing.T, store string) {
 				c := newLagging(t, store)
 				defer c.close()
 				// The second time its own log begins behind a snapshot.
@@ -213,9 +217,9 @@ func TestStandby_CatchesUpFromSnapshot(t *testing.T) {
 // The leader does not learn how far the standby came. In the last case it repeats the entries behind the snapshot,
 // whose predecessor is in no log.
 func TestStandby_KilledWhileItCatchesUp(t *testing.T) {
-	for _, at := range []step{receiving, opening, resetting, appendingOne} {
+	for i, at := range []step{receiving, opening, resetting, appendingOne} {
 		t.Run(string(at), func(t *testing.T) {
-			onEachStore(t, func(t *testing.T, store string) {
+			onStoresInTurn(t, i, func(t *testing.T, store string) {
 				c := newLagging(t, store)
 				defer c.close()
 				c.crash(c.lag.name)
@@ -232,7 +236,7 @@ func TestStandby_KilledWhileItCatchesUp(t *testing.T) {
 				}
 				c.start(c.lag.name)
 				c.agree(c.want)
-				time.Sleep(time.Minute)
+				time.Sleep(proctest.Size(15*time.Second, time.Minute))
 				if n := c.lag.tape.restored(); n != 1 {
 					t.Errorf("restored %d times, want 1", n)
 				}
@@ -289,9 +293,9 @@ func TestStandby_VotesAfterTheLeaderHangsDuringATransfer(t *testing.T) {
 
 // A request that is still being handled must not find the stores closed, which would end the process as after a fault.
 func TestStandby_StopsCleanlyDuringATransfer(t *testing.T) {
-	for _, at := range []step{receiving, opening, resetting, appendingOne} {
+	for i, at := range []step{receiving, opening, resetting, appendingOne} {
 		t.Run(string(at), func(t *testing.T) {
-			onEachStore(t, func(t *testing.T, store string) {
+			onStoresInTurn(t, i+1, func(t *testing.T, store string) {
 				c := newLagging(t, store)
 				defer c.close()
 				c.crash(c.lag.name)

@@ -99,6 +99,7 @@ type wire struct {
 	mu     sync.Mutex
 	cut    map[[2]string]chan struct{} // closed when healed
 	most   time.Duration               // longest delay of a message
+	rnd    *rand.Rand                  // draws the delays; set if most is
 	layers map[string]*wireLayer
 }
 
@@ -153,10 +154,10 @@ func (w *wire) gate(from, to string) chan struct{} {
 }
 
 // setDelay makes each message take up to most.
-func (w *wire) setDelay(most time.Duration) {
+func (w *wire) setDelay(most time.Duration, rnd *rand.Rand) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.most = most
+	w.most, w.rnd = most, rnd
 }
 
 func (w *wire) delay() time.Duration {
@@ -165,7 +166,7 @@ func (w *wire) delay() time.Duration {
 	if w.most == 0 {
 		return 0
 	}
-	return rand.N(w.most)
+	return time.Duration(w.rnd.Int64N(int64(w.most)))
 }
 
 type wireLayer struct {

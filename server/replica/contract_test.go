@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/raftlog"
@@ -155,10 +155,10 @@ func TestContract_LogSharesNoMemory(t *testing.T) {
 // All stores give the results of a slice, for the calls that raft makes.
 func TestContract_LogRandom(t *testing.T) {
 	onEachStore(t, func(t *testing.T, store string) {
-		d, rnd := newContractDisk(t, store), rand.New(rand.NewPCG(1, 1))
+		d, rnd := newContractDisk(t, store), storetest.Rand(t, proctest.FirstSeed(t, 1), 1)
 		var all []*raft.Log // with those that compaction has removed
 		compacted := 0
-		for term := uint64(1); term <= 300; term++ {
+		for term := uint64(1); term <= proctest.Size[uint64](80, 300); term++ {
 			live := all[compacted:]
 			switch op := rnd.IntN(8); {
 			case len(live) == 0:

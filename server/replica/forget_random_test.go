@@ -199,19 +199,15 @@ func randomFaults(t *testing.T, seed uint64, servers int) {
 
 // TestForgetfulDisks_NothingIsLostInSilence: as long as one disk at a time forgets entries,
 // an acknowledged command is either kept or covered by a doubt, in any order of kills, power
-// cuts and cut connections. GULM_SEEDS=N tries more of them, GULM_SEED=N one.
+// cuts and cut connections. GULM_SEEDS=N tries more of them, GULM_SEED=N begins with another.
 func TestForgetfulDisks_NothingIsLostInSilence(t *testing.T) {
-	first, seeds := 0, 10
-	if !proctest.Full() {
-		first = 6 // three and five servers, with and without snapshots
-	}
+	// Any four seeds in a row have three and five servers, with and without snapshots. So have 6 and 7.
+	first, seeds := proctest.FirstSeed(t, proctest.Size[uint64](6, 0)), proctest.Size(2, 10)
 	if n, err := strconv.Atoi(os.Getenv("GULM_SEEDS")); err == nil {
 		seeds = n
 	}
-	if n, err := strconv.Atoi(os.Getenv("GULM_SEED")); err == nil {
-		first, seeds = n, n+1
-	}
-	for seed := first; seed < seeds; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomFaults(t, uint64(seed), 3+seed%4/3*2) })
+	for i := range uint64(seeds) {
+		seed := first + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomFaults(t, seed, int(3+seed%4/3*2)) })
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -30,7 +31,7 @@ func peerOf(m, other *member) (peer PeerStatus) {
 // staysHeard fails unless a leader hears a server for a minute, with pauses far below the expiry time.
 func (c *cluster) staysHeard(leader, other *member) {
 	c.t.Helper()
-	for i := range 120 {
+	for i := range proctest.Size(40, 120) {
 		c.propose(leader, fmt.Sprint(i))
 		time.Sleep(500 * time.Millisecond)
 		if age := peerOf(leader, other).LastContact; age < 0 || age > time.Second {

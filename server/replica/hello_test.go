@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -13,9 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // knock opens a connection to a server as a stranger would.
@@ -32,7 +33,7 @@ func TestGarbageOnTheRaftPort(t *testing.T) {
 		})
 		defer c.close()
 		m := c.leader()
-		rng := rand.New(rand.NewPCG(1, 2))
+		rng := storetest.Rand(t, proctest.FirstSeed(t, 1), 2)
 		inputs := [][]byte{
 			[]byte("GET / HTTP/1.1\r\n\r\n"),
 			append([]byte(handshake.HelloMagic), 1, 1, 0xff, 0xff),
@@ -123,7 +124,7 @@ func TestFloodOfStrangersKeepsNoServerOut(t *testing.T) {
 						_, _ = conn.Read(make([]byte, 1))
 						_ = conn.Close()
 					}
-					time.Sleep(10 * time.Millisecond)
+					time.Sleep(proctest.Size(50*time.Millisecond, 10*time.Millisecond))
 				}
 			})
 		}

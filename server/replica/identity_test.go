@@ -23,6 +23,7 @@ import (
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // countingHandler keeps the messages that are logged.
@@ -316,28 +317,32 @@ func write(t *testing.T, cfg Config, commands ...string) *tape {
 func TestRealFiles(t *testing.T) {
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
 		t.Run(store, func(t *testing.T) {
-			dir := t.TempDir()
-			write(t, realConfig(t, dir, store), "a", "b")
-			m := write(t, realConfig(t, dir, store), "c")
-			if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) {
-				t.Errorf("after a restart the machine holds %q", got)
-			}
-			if got := write(t, realConfig(t, dir, otherStore(store))).got(); !slices.Equal(got, []string{"a", "b", "c"}) {
-				t.Errorf("with the other log store the machine holds %q", got)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				dir := t.TempDir()
+				write(t, realConfig(t, dir, store), "a", "b")
+				m := write(t, realConfig(t, dir, store), "c")
+				if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) {
+					t.Errorf("after a restart the machine holds %q", got)
+				}
+				if got := write(t, realConfig(t, dir, otherStore(store))).got(); !slices.Equal(got, []string{"a", "b", "c"}) {
+					t.Errorf("with the other log store the machine holds %q", got)
+				}
+			})
 		})
 	}
 }
 
 func TestFolderIsLocked(t *testing.T) {
-	dir := t.TempDir()
-	r, err := Open(realConfig(t, dir, LogStoreBolt), &tape{})
-	must(t, err)
-	if _, err := Open(realConfig(t, dir, LogStoreBolt), &tape{}); !errors.Is(err, ErrLocked) {
-		t.Errorf("a second daemon in one folder: %v", err)
-	}
-	must(t, r.Close(context.Background()))
-	write(t, realConfig(t, dir, LogStoreBolt), "a")
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		r, err := Open(realConfig(t, dir, LogStoreBolt), &tape{})
+		must(t, err)
+		if _, err := Open(realConfig(t, dir, LogStoreBolt), &tape{}); !errors.Is(err, ErrLocked) {
+			t.Errorf("a second daemon in one folder: %v", err)
+		}
+		must(t, r.Close(context.Background()))
+		write(t, realConfig(t, dir, LogStoreBolt), "a")
+	})
 }
 
 func TestSpaceIsChecked(t *testing.T) {
@@ -350,7 +355,7 @@ func TestSpaceIsChecked(t *testing.T) {
 
 // snapshotFolder writes a folder with a snapshot and returns it.
 func snapshotFolder(t *testing.T) (dir, snap string) {
-	dir = t.TempDir()
+	dir = storetest.MemoryDir(t)
 	m := &tape{}
 	r, err := Open(realConfig(t, dir, LogStoreBolt), m)
 	must(t, err)
@@ -376,40 +381,42 @@ func snapshotFolder(t *testing.T) (dir, snap string) {
 }
 
 func TestGuardDamagedSnapshotIsRefused(t *testing.T) {
-	dir, snap := snapshotFolder(t)
-	for _, file := range []string{"state.bin", "meta.json"} {
-		path := filepath.Join(snap, file)
-		good, err := os.ReadFile(path)
-		must(t, err)
-		harmless := 0
-		for i := range good {
-			bad := bytes.Clone(good)
-			bad[i] ^= 2
-			must(t, os.WriteFile(path, bad, 0o600))
-			if err := verifyFolder(t, dir); err == nil {
-				harmless++
-				if file == "state.bin" {
-					t.Errorf("flipped bit in byte %d of %s went unnoticed", i, file)
-				} else if !sameMeta(t, good, bad) {
-					t.Errorf("flipped bit in byte %d of %s went unnoticed: %s", i, file, bad)
+	synctest.Test(t, func(t *testing.T) {
+		dir, snap := snapshotFolder(t)
+		for _, file := range []string{"state.bin", "meta.json"} {
+			path := filepath.Join(snap, file)
+			good, err := os.ReadFile(path)
+			must(t, err)
+			harmless := 0
+			for i := range good {
+				bad := bytes.Clone(good)
+				bad[i] ^= 2
+				must(t, os.WriteFile(path, bad, 0o600))
+				if err := verifyFolder(t, dir); err == nil {
+					harmless++
+					if file == "state.bin" {
+						t.Errorf("flipped bit in byte %d of %s went unnoticed", i, file)
+					} else if !sameMeta(t, good, bad) {
+						t.Errorf("flipped bit in byte %d of %s went unnoticed: %s", i, file, bad)
+					}
 				}
 			}
+			t.Logf("%s: %d of %d flips do not change its meaning", file, harmless, len(good))
+			must(t, os.WriteFile(path, bytes.Clone(good[:len(good)/2]), 0o600))
+			_, err = Open(realConfig(t, dir, LogStoreBolt), &tape{})
+			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+				t.Errorf("half of %s gave %v", file, err)
+			}
+			if _, err := os.Stat(path); err != nil {
+				t.Errorf("refusing has deleted something: %v", err)
+			}
+			must(t, os.WriteFile(path, good, 0o600))
 		}
-		t.Logf("%s: %d of %d flips do not change its meaning", file, harmless, len(good))
-		must(t, os.WriteFile(path, bytes.Clone(good[:len(good)/2]), 0o600))
-		_, err = Open(realConfig(t, dir, LogStoreBolt), &tape{})
-		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
-			t.Errorf("half of %s gave %v", file, err)
+		m := write(t, realConfig(t, dir, LogStoreBolt), "c")
+		if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) || m.restores != 1 {
+			t.Errorf("the mended folder gives %q after %d restores", got, m.restores)
 		}
-		if _, err := os.Stat(path); err != nil {
-			t.Errorf("refusing has deleted something: %v", err)
-		}
-		must(t, os.WriteFile(path, good, 0o600))
-	}
-	m := write(t, realConfig(t, dir, LogStoreBolt), "c")
-	if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) || m.restores != 1 {
-		t.Errorf("the mended folder gives %q after %d restores", got, m.restores)
-	}
+	})
 }
 
 // verifyFolder checks a folder's snapshots as Open does, without the rest.
@@ -424,18 +431,20 @@ func verifyFolder(t *testing.T, dir string) error {
 
 // The fault without the guard: raft takes an older snapshot in silence.
 func TestGuardRemovedRaftSkipsDamagedSnapshot(t *testing.T) {
-	dir, snap := snapshotFolder(t)
-	path := filepath.Join(snap, "state.bin")
-	b, err := os.ReadFile(path)
-	must(t, err)
-	b[len(b)/2] ^= 1
-	must(t, os.WriteFile(path, b, 0o600))
-	must(t, os.Remove(filepath.Join(snap, "meta.json")))
-	cfg := realConfig(t, dir, LogStoreBolt)
-	cfg.hooks.noVerify = true
-	r, err := Open(cfg, &tape{})
-	must(t, err) // it starts, as if there had never been a snapshot
-	must(t, r.Close(context.Background()))
+	synctest.Test(t, func(t *testing.T) {
+		dir, snap := snapshotFolder(t)
+		path := filepath.Join(snap, "state.bin")
+		b, err := os.ReadFile(path)
+		must(t, err)
+		b[len(b)/2] ^= 1
+		must(t, os.WriteFile(path, b, 0o600))
+		must(t, os.Remove(filepath.Join(snap, "meta.json")))
+		cfg := realConfig(t, dir, LogStoreBolt)
+		cfg.hooks.noVerify = true
+		r, err := Open(cfg, &tape{})
+		must(t, err) // it starts, as if there had never been a snapshot
+		must(t, r.Close(context.Background()))
+	})
 }
 
 func TestRestoreOfADamagedImageIsFatal(t *testing.T) {

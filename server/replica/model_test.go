@@ -890,7 +890,7 @@ func number(name string, usual int) int {
 	return usual
 }
 
-// TestModel_OneHolder tries all orders of events in a small cluster. GULM_SERVERS, GULM_TERMS,
+// TestModel_OneHolder tries all orders of events in a small cluster, in the default tier only the shortest. GULM_SERVERS, GULM_TERMS,
 // GULM_ENTRIES, GULM_LOSSES and GULM_STATES make it larger: with 3 terms it takes a minute.
 func TestModel_OneHolder(t *testing.T) {
 	if testing.Short() {
@@ -898,7 +898,7 @@ func TestModel_OneHolder(t *testing.T) {
 	}
 	m := search{
 		servers: number("GULM_SERVERS", 3), terms: uint8(number("GULM_TERMS", 2)), entries: uint8(number("GULM_ENTRIES", 6)),
-		losses: uint8(number("GULM_LOSSES", 1)), limit: number("GULM_STATES", 10_000_000), held: true, replace: true, every: 100,
+		losses: uint8(number("GULM_LOSSES", 1)), limit: number("GULM_STATES", proctest.Size(30_000, 10_000_000)), held: true, replace: true, every: 100,
 	}
 	states, depth, fault := m.run()
 	t.Logf("%d states, up to %d steps, complete: %v", states, depth, len(m.from) < m.limit)

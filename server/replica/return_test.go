@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // raft waits longer after each failed request, up to 10 s.
 func TestStandby_GetsEntriesAsSoonAsItIsBack(t *testing.T) {
-	for away := 30 * time.Second; away < 40*time.Second; away += 3 * time.Second {
+	for away := 30 * time.Second; away < 40*time.Second; away += proctest.Size(6*time.Second, 3*time.Second) {
 		for _, needsSnapshot := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				c := newLagging(t, inMemory)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
 )
@@ -81,7 +82,7 @@ func TestFullDisk_ServerGoesOnWhenThereIsRoom(t *testing.T) {
 						t.Errorf("the command ended in %v", err)
 					}
 				}
-				time.Sleep(2 * time.Minute)
+				time.Sleep(proctest.Size(40*time.Second, 2*time.Minute))
 				if len(hit) < servers {
 					n := c.leader()
 					if slices.Contains(hit, n) {
@@ -93,7 +94,7 @@ func TestFullDisk_ServerGoesOnWhenThereIsRoom(t *testing.T) {
 				for _, o := range hit {
 					full[o.name].Store(false)
 				}
-				time.Sleep(time.Minute)
+				time.Sleep(proctest.Size(15*time.Second, time.Minute))
 				c.propose(c.leader(), "d")
 				want := c.leader().tape.got()
 				c.agree(want)
@@ -132,7 +133,9 @@ func TestFullDisk_ServerCanBeStopped(t *testing.T) {
 
 // Large commands fill the log long before there are enough of them for a snapshot.
 func TestLargeCommandsDoNotFillTheDisk(t *testing.T) {
-	onEachFileStore(t, testLargeCommandsDoNotFillTheDisk)
+	onEachFileStore(t, func(t *testing.T, store string) {
+		synctest.Test(t, func(t *testing.T) { testLargeCommandsDoNotFillTheDisk(t, store) })
+	})
 }
 
 func testLargeCommandsDoNotFillTheDisk(t *testing.T, store string) {
@@ -175,7 +178,9 @@ func testLargeCommandsDoNotFillTheDisk(t *testing.T, store string) {
 // Large commands make a start slow long before there are enough of them for a snapshot. One is due when their bytes since the
 // last are more than SnapshotBytes, and more than that one has.
 func TestLargeCommandsMakeASnapshotDue(t *testing.T) {
-	onEachFileStore(t, testLargeCommandsMakeASnapshotDue)
+	onEachFileStore(t, func(t *testing.T, store string) {
+		synctest.Test(t, func(t *testing.T) { testLargeCommandsMakeASnapshotDue(t, store) })
+	})
 }
 
 func testLargeCommandsMakeASnapshotDue(t *testing.T, store string) {

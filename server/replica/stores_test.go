@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/storetest"
 )
 
@@ -21,6 +22,19 @@ func onEachStore(t *testing.T, test func(t *testing.T, store string)) {
 			synctest.Test(t, func(t *testing.T) { test(t, store) })
 		})
 	}
+}
+
+// onStoresInTurn is onEachStore for case number n of a table. The default tier gives each case only one of the stores.
+func onStoresInTurn(t *testing.T, n int, test func(t *testing.T, store string)) {
+	t.Helper()
+	if proctest.Full() {
+		onEachStore(t, test)
+		return
+	}
+	store := []string{LogStoreWAL, inMemory, LogStoreWAL, LogStoreBolt}[n%4]
+	t.Run(store, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, store) })
+	})
 }
 
 // storedCluster is a doubtCluster on any kind of store.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // breakConnections ends all connections of a server, which goes on. New ones are accepted at once.
@@ -30,7 +32,7 @@ func TestSucceed_KilledLeaderIsReplacedAtOnce(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, n, nil)
 			defer c.close()
-			for range 3 {
+			for range proctest.Size(2, 3) {
 				m := c.leader()
 				time.Sleep(10 * time.Second)
 				c.propose(m, "before")
@@ -55,9 +57,9 @@ func TestSucceed_BrokenConnectionsElectNoOtherLeader(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		defer c.close()
 		m := c.leader()
-		time.Sleep(time.Minute)
+		time.Sleep(proctest.Size(20*time.Second, time.Minute))
 		term := m.r.Status().Term
-		for range 50 {
+		for range proctest.Size(10, 50) {
 			c.breakConnections(m)
 			time.Sleep(time.Second)
 		}
@@ -74,7 +76,7 @@ func TestSucceed_BrokenConnectionsElectNoOtherLeader(t *testing.T) {
 func TestSucceed_LateCandidateForgetsItsLeader(t *testing.T) {
 	for _, forgets := range []bool{false, true} {
 		tried := 0
-		for range 20 {
+		for round := 0; round < 20 && tried < proctest.Size(2, 20); round++ {
 			synctest.Test(t, func(t *testing.T) {
 				c := doubtCluster(t, 3, nil)
 				defer c.close()

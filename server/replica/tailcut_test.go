@@ -8,7 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/storetest"
 )
 
 // A master that was killed comes back with entries that no other server has. They
@@ -16,7 +18,7 @@ import (
 func TestLogStore_CutTailSurvivesRestarts(t *testing.T) {
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
 		t.Run(store, func(t *testing.T) {
-			cfg := Config{Dir: t.TempDir(), LogStore: store}.withDefaults()
+			cfg := Config{Dir: storetest.MemoryDir(t), LogStore: store, MinFree: 1, hooks: hooks{segmentSize: proctest.Size[int64](64<<10, 0)}}.withDefaults()
 			want := map[uint64]string{}
 			last := uint64(0)
 			// Each round opens the log, checks all of it, cuts it after an entry and

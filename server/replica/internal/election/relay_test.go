@@ -75,3 +75,30 @@ func TestRelay_DoubtfulServer(t *testing.T) {
 		}
 	})
 }
+
+func TestRelay_Acknowledgement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		id, heard := storage.StartID{7}, ""
+		s := NewStanding(NoMark{}, Mark{Term: 6, StartID: id}, "power", false, time.Now())
+		y, _ := relayTo(s)
+		y.heard = func(server string) { heard = server }
+		answer := func(term uint64, accepted bool) answerNote {
+			request := &raft.AppendEntriesRequest{RPCHeader: withNote(raft.RPCHeader{ID: []byte("a")}, requestNote{Trusted: id}.encode()), Term: term}
+			reply := &raft.AppendEntriesResponse{Term: term, Success: accepted}
+			y.answer(raft.RPC{Command: request}, func(raft.RPC) raft.RPCResponse { return raft.RPCResponse{Response: reply} })
+			n, err := takeAnswerNote(&reply.RPCHeader)
+			must(t, err)
+			return n
+		}
+		time.Sleep(time.Minute)
+		if n := answer(6, false); n.Trusted || heard != "a" {
+			t.Errorf("a rejected request from %q: %+v", heard, n)
+		}
+		if n := answer(6, true); !n.Counts || s.answer(6, nil).Silent != 0 {
+			t.Errorf("an accepted request: %+v, then %+v", n, s.answer(6, nil))
+		}
+		if answer(7, true).Counts {
+			t.Error("it counts in a term that it has not stored")
+		}
+	})
+}

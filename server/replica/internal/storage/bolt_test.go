@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/storetest"
 )
 
@@ -39,11 +39,11 @@ func TestBolt_FlippedBitIsFound(t *testing.T) {
 	good, err := os.ReadFile(path)
 	must(t, err)
 
-	rnd := rand.New(rand.NewPCG(1, 1))
+	rnd := storetest.Rand(t, proctest.FirstSeed(t, 1), 1)
 	outcomes := map[string]int{}
 	for at := range good {
 		// Heads of pages and their first elements decide how the rest is read.
-		if head := at%os.Getpagesize() < 80; !head && (good[at] == 0 || rnd.IntN(20) > 0) || testing.Short() && rnd.IntN(8) > 0 {
+		if head := at%os.Getpagesize() < 80; !head && (good[at] == 0 || rnd.IntN(20) > 0) || rnd.IntN(proctest.Size(4, 1)) > 0 {
 			continue
 		}
 		bad := bytes.Clone(good)
@@ -66,7 +66,7 @@ func TestBolt_FlippedBitIsFound(t *testing.T) {
 		outcomes[fmt.Sprint("lost ", found.Lost > 0, ", doubt ", found.Doubt != "")]++
 		must(t, b.Close())
 	}
-	if len(outcomes) < 4 {
+	if len(outcomes) < 4 && proctest.FixedSeeds() {
 		t.Errorf("want refusals, lost entries, doubts and harmless flips: %v", outcomes)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/storetest"
 )
 
@@ -31,8 +32,15 @@ type walModel struct {
 	term uint64
 }
 
+func seeds(first uint64, n int) (all []uint64) {
+	for i := range uint64(n) {
+		all = append(all, first+i)
+	}
+	return all
+}
+
 func newWALModel(t *testing.T, seed uint64) *walModel {
-	m := &walModel{t: t, dir: storetest.MemoryDir(t), rnd: rand.New(rand.NewPCG(seed, 1)), want: map[uint64]raft.Log{}}
+	m := &walModel{t: t, dir: storetest.MemoryDir(t), rnd: storetest.Rand(t, seed, 1), want: map[uint64]raft.Log{}}
 	m.open()
 	return m
 }
@@ -115,7 +123,7 @@ func checkWAL(t *testing.T, w *WAL, want map[uint64]raft.Log) {
 }
 
 func TestWAL_HoldsWhatWasStored(t *testing.T) {
-	for seed := range uint64(20) {
+	for _, seed := range seeds(proctest.FirstSeed(t, 0), proctest.Size(5, 20)) {
 		m := newWALModel(t, seed)
 		for range 100 {
 			switch m.rnd.IntN(6) {
@@ -174,11 +182,7 @@ func reopen(t *testing.T, contents map[string][]byte) *WAL {
 // A power cut while entries are written loses no older entry, and is not taken for damage
 // to them.
 func TestWAL_PowerCutWhileWriting(t *testing.T) {
-	seeds := uint64(30)
-	if testing.Short() {
-		seeds = 3
-	}
-	for seed := range seeds {
+	for _, seed := range seeds(proctest.FirstSeed(t, 0), proctest.Size(3, 30)) {
 		m := newWALModel(t, seed)
 		for range 30 {
 			before, held := files(t, m.dir), maps.Clone(m.want)
@@ -241,7 +245,7 @@ func TestWAL_PowerCutWhileWriting(t *testing.T) {
 
 // A power cut while the end of the log is removed leaves the log without that end.
 func TestWAL_PowerCutWhileCutting(t *testing.T) {
-	for seed := range uint64(50) {
+	for _, seed := range seeds(proctest.FirstSeed(t, 0), proctest.Size(8, 50)) {
 		m := newWALModel(t, seed)
 		for range 12 {
 			m.store(m.batch())
@@ -281,14 +285,14 @@ func TestWAL_PowerCutWhileCutting(t *testing.T) {
 // Damage to an entry that was confirmed is found, wherever it is. Only at the very end it
 // looks like an interrupted write, which is a doubt.
 func TestWAL_DamageIsFound(t *testing.T) {
-	m := newWALModel(t, 1)
+	m := newWALModel(t, proctest.FirstSeed(t, 1))
 	for range 20 {
 		m.store(m.batch())
 	}
 	must(t, m.w.Close())
 	good := files(t, m.dir)
 
-	for range 300 {
+	for range proctest.Size(100, 300) {
 		index := 1 + m.rnd.Uint64N(m.last)
 		l, ok := m.want[index]
 		if !ok {

@@ -4,6 +4,7 @@ package storetest
 import (
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -22,6 +23,16 @@ func MemoryDir(t *testing.T) string {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	return dir
+}
+
+// Rand returns a seeded generator, and logs the seed if the test fails.
+func Rand(t *testing.T, seed, stream uint64) *rand.Rand {
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("seed %d", seed)
+		}
+	})
+	return rand.New(rand.NewPCG(seed, stream))
 }
 
 // Entries returns the log entries from to to of a term.

@@ -1,0 +1,111 @@
+package election
+
+import (
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/storage"
+)
+
+// candidate is one of three servers. It has heard nothing for a minute.
+func candidate(trusted bool) *ballots {
+	cfg := testConfig()
+	cfg.DoubtCommand = func(uint64, []string) []byte { return []byte("doubt") }
+	s := newBallots(cfg, NewStanding(NoMark{}, Mark{Trusted: trusted, Term: 6}, "", false, time.Now()), func() int { return 3 })
+	time.Sleep(time.Minute)
+	return s
+}
+
+var otherTwo = []Peer{{"b"}, {"c"}}
+
+// cast lets the first servers answer, and returns those whose grant raft gets.
+func cast(b *ballot, votes ...vote) (granted string) {
+	var wg sync.WaitGroup
+	got := make([]string, len(votes))
+	for i, v := range votes {
+		wg.Go(func() {
+			if name := otherTwo[i].Name; b.answer(name, v.note, v.granted, nil) {
+				got[i] = name
+			}
+		})
+		synctest.Wait()
+	}
+	wg.Wait()
+	return strings.Join(got, "")
+}
+
+func TestBallot_Vote(t *testing.T) {
+	trusted, doubtful, refusal := vote{true, answerNote{Trusted: true}}, vote{granted: true}, vote{note: answerNote{Trusted: true}}
+	inDoubt := plan{term: 7, kind: electDoubt, granters: map[string]storage.StartID{"b": {}}}
+	earlier := inDoubt
+	earlier.term--
+	for what, test := range map[string]struct {
+		plan               plan
+		handOver, starting bool
+		votes              []vote
+		granted            string
+		opensDoubt         bool
+	}{
+		"a doubtful and a trusted voter": {votes: []vote{doubtful, trusted}, granted: "c"},
+		"a refusal and a grant":          {votes: []vote{refusal, trusted}, granted: "c"},
+		"a refusal and a doubtful voter": {votes: []vote{refusal, doubtful}},
+		"the voters are not known yet":   {starting: true, votes: []vote{trusted}},
+		"as planned":                     {plan: inDoubt, votes: []vote{doubtful}, granted: "b", opensDoubt: true},
+		"planned for another term":       {plan: earlier, votes: []vote{doubtful}},
+		"a hand-over":                    {plan: inDoubt, handOver: true, votes: []vote{doubtful}},
+		"the planned voter refuses":      {plan: inDoubt, votes: []vote{refusal, doubtful}},
+		"the planned voter restarted":    {plan: inDoubt, votes: []vote{{true, answerNote{StartID: storage.StartID{1}}}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, voters := candidate(true), 3
+			if s.plan = test.plan; test.starting {
+				voters = 0
+			}
+			granted := cast(s.vote(&raft.RequestVoteRequest{Term: 7, LeadershipTransfer: test.handOver}, otherTwo, voters), test.votes...)
+			first := &raft.Log{Term: 7, Type: raft.LogNoop}
+			if s.begin(first); granted != test.granted || (first.Type == raft.LogCommand) != test.opensDoubt {
+				t.Errorf("%s: raft counts %q, and the term begins with %v", what, granted, first.Type)
+			}
+		})
+	}
+}
+
+func TestBallot_ElectionInDoubt(t *testing.T) {
+	const votersTerm = 1 << 50
+	for what, change := range map[string]func(*ballots, *vote, *raft.RequestPreVoteRequest){
+		"":                                 func(*ballots, *vote, *raft.RequestPreVoteRequest) {},
+		"the candidate is unproven":        func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.standing.unproven = true },
+		"it has just confirmed a master":   func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.standing.confirm() },
+		"the absent server was just heard": func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.heardFrom("c") },
+		"the voter has restarted":          func(_ *ballots, v *vote, _ *raft.RequestPreVoteRequest) { v.note.StartID[0]++ },
+		"the term has not jumped":          func(_ *ballots, _ *vote, r *raft.RequestPreVoteRequest) { r.Term = 8 },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, v := candidate(false), vote{true, answerNote{Silent: time.Hour, Term: votersTerm}}
+			first := s.preVote(&raft.RequestPreVoteRequest{Term: 7}, otherTwo, 3)
+			granted := cast(first, v)
+			next := &raft.RequestPreVoteRequest{Term: first.takeJump() + 1}
+			if granted != "" || next.Term <= votersTerm+DoubtJump {
+				t.Fatalf("raft counts %q, and continues in term %d", granted, next.Term)
+			}
+			change(s, &v, next)
+			if granted := cast(s.preVote(next, otherTwo, 3), v); (granted == "b") != (what == "") {
+				t.Errorf("%q: raft counts %q", what, granted)
+			}
+		})
+	}
+}
+
+func TestDoubtTerm_IsNotRepeatedWhenForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		forgotten := DoubtTerm(6)
+		if time.Sleep(time.Minute); DoubtTerm(6) < forgotten+DoubtJump {
+			t.Errorf("term %d follows %d", DoubtTerm(6), forgotten)
+		}
+	})
+}

@@ -1,0 +1,166 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// withLeader runs a test in a bubble with the leader of n servers.
+func withLeader(t *testing.T, n int, tune func(*Config), test func(t *testing.T, c *cluster, m *member)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, n, tune)
+		defer c.close()
+		test(t, c, c.settledLeader())
+	})
+}
+
+func within(t *testing.T, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func TestLeader_CutOffProvesNothing(t *testing.T) {
+	for what, proves := range map[string]func(context.Context, *Replica) bool{
+		"verification": func(ctx context.Context, r *Replica) bool { return r.VerifyLeader(ctx) == nil },
+		"barrier":      func(ctx context.Context, r *Replica) bool { return r.Barrier(ctx) == nil },
+		"settled term": func(_ context.Context, r *Replica) bool { return r.settleTerm(r.Status().Term) },
+	} {
+		for _, cut := range []bool{false, true} {
+			withLeader(t, 3, nil, func(t *testing.T, c *cluster, m *member) {
+				if cut {
+					c.wire.isolate(m.name, "lk1", "lk2", "lk3")
+					time.Sleep(time.Millisecond)
+				}
+				if proves(within(t, time.Second), m.r) == cut {
+					t.Errorf("%s, cut off: %v", what, cut)
+				}
+			})
+		}
+	}
+}
+
+// raft takes the answers of servers with full disks for a confirmation, although they cannot store a newer term.
+func TestLeader_IsNotConfirmedByAnswersThatDoNotCount(t *testing.T) {
+	withLeader(t, 3, nil, func(t *testing.T, c *cluster, m *member) {
+		must(t, m.r.VerifyLeader(t.Context()))
+		time.Sleep(roomPoll - time.Duration(time.Now().UnixNano())%roomPoll + time.Millisecond) // so that the disks stay full
+		for _, o := range c.others(m) {
+			o.r.guard.Room.SetNeeded(1)
+		}
+		if time.Sleep(time.Millisecond); m.r.VerifyLeader(within(t, 100*time.Millisecond)) == nil {
+			t.Error("confirmed")
+		}
+		if m.r.Status().Quorate {
+			t.Error("quorate")
+		}
+	})
+}
+
+func TestLeader_EndsBeforeRaftNotices(t *testing.T) {
+	for want, end := range map[error]func(*Replica){
+		ErrStopped:   func(r *Replica) { r.Fail(errors.New("fault")) },
+		ErrNotLeader: func(r *Replica) { r.transport.Resign(r.Status().Term, "lk2") },
+	} {
+		withLeader(t, 1, nil, func(t *testing.T, _ *cluster, m *member) {
+			must(t, m.r.VerifyLeader(t.Context()))
+			end(m.r)
+			_, proposed := m.r.Propose(nil)
+			for i, err := range []error{proposed, m.r.Barrier(t.Context()), m.r.VerifyLeader(t.Context())} {
+				if !errors.Is(err, want) {
+					t.Errorf("call %d: %v, want %v", i, err, want)
+				}
+			}
+			if m.r.Status().Leading {
+				t.Errorf("%v, but it leads", want)
+			}
+		})
+	}
+}
+
+func TestLeader_SettlesOnlyItsOwnTerm(t *testing.T) {
+	withLeader(t, 1, nil, func(t *testing.T, _ *cluster, m *member) {
+		if term := m.r.Status().Term; m.r.settleTerm(term-1) || !m.r.settleTerm(term) {
+			t.Errorf("only term %d can be settled", term)
+		}
+	})
+}
+
+func TestLeadership_ReportsANewTermWithoutTheLossBetween(t *testing.T) {
+	withLeader(t, 1, nil, func(t *testing.T, c *cluster, m *member) {
+		// This watcher is woken only when the server leads again.
+		late := &Replica{raft: m.r.raft, transport: m.r.transport, stop: m.r.stop, leadership: make(chan Leadership, 1), notify: make(chan bool)}
+		go late.watchLeadership()
+		first := <-late.Leadership()
+		m.r.StepDown(first.Term)
+		c.leader()
+		late.notify <- true
+		if synctest.Wait(); len(late.leadership) == 0 || <-late.leadership != m.r.leadershipNow() {
+			t.Errorf("%+v is not reported after %+v", m.r.leadershipNow(), first)
+		}
+	})
+}
+
+func TestShownLog_WithAnUnknownEntryIsNotOurs(t *testing.T) {
+	withLeader(t, 3, nil, func(t *testing.T, c *cluster, old *member) {
+		c.wire.isolate(old.name, "lk1", "lk2", "lk3")
+		f, err := old.r.Propose([]byte("only here"))
+		must(t, err)
+		if _, _, err := f.Wait(t.Context()); !errors.Is(err, ErrUnknownOutcome) {
+			t.Errorf("the command ends with %v", err)
+		}
+		m := c.leaderBut(old)
+		c.wire.heal()
+		time.Sleep(3 * time.Second)
+		for _, o := range c.others(m) {
+			if end, ok := m.r.ShownLog(o.name); !ok || end.Ours == (o == old) {
+				t.Errorf("%s has shown %+v (%v); the old leader is %s", o.name, end, ok, old.name)
+			}
+		}
+	})
+}
+
+func TestAdd_NoVoteWithoutTheCommittedEntries(t *testing.T) {
+	var starved atomic.Pointer[member]
+	tune := func(cfg *Config) {
+		cfg.hooks.send = func(to string, rpc any) error {
+			if m := starved.Load(); m != nil && m.name == to && !isHeartbeat(rpc) {
+				return errNoRoute
+			}
+			return nil
+		}
+	}
+	withLeader(t, 3, tune, func(t *testing.T, c *cluster, m *member) {
+		other := c.others(m)[0]
+		if _, err := m.r.ShowDisk(other.name); err == nil {
+			t.Error("a disk in use is shown as empty")
+		}
+		if m.r.Add(within(t, time.Second), other.name) == nil {
+			t.Error("a voter is added without its removal")
+		}
+		starved.Store(other)
+		must(t, m.r.Remove(t.Context(), other.name))
+		if err := m.r.Add(within(t, time.Second), other.name); err == nil || peerOf(m, other).Voter {
+			t.Fatalf("it has a vote: %v", err)
+		}
+		starved.Store(nil)
+		must(t, m.r.Add(within(t, time.Minute), other.name))
+	})
+}
+
+func TestHasMajority_OfConfiguredAndOfFormerServers(t *testing.T) {
+	withLeader(t, 2, nil, func(t *testing.T, _ *cluster, m *member) {
+		m.r.SetServers(peersAt("lk1", "lk2", "lk3"))
+		if !m.r.HasMajority([]string{"lk1", "lk2", "lk3"}) || m.r.HasMajority([]string{"lk1", "lk3"}) {
+			t.Error("two of three former servers are a majority, and one of two is none")
+		}
+		if m.r.SetServers(peersAt("lk1", "lk2", "lk3", "lk4")); m.r.HasMajority(nil) {
+			t.Error("two of four configured servers are a majority")
+		}
+	})
+}

@@ -1,0 +1,264 @@
+package replica
+
+import (
+	"crypto/sha256"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/memstore"
+	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/storetest"
+)
+
+// usedDisk is the open disk of a trusted server in term 2, with ten entries of that term. No raft runs on it.
+type usedDisk struct {
+	*disk
+	*markedDisk
+	t        *testing.T
+	standing *election.Standing
+}
+
+func newUsedDisk(t *testing.T) *usedDisk {
+	cfg := Config{Cluster: "alpha", Server: "lk1", Dir: "data", MarkDir: storetest.MemoryDir(t), BootID: "boot", Servers: peersAt("lk1", "lk2", "lk3")}
+	u := &usedDisk{t: t, markedDisk: &markedDisk{mem: NewMemory(), cfg: cfg.withDefaults()}}
+	u.standing, u.disk = u.start(t)
+	t.Cleanup(func() { must(t, u.standing.Close()) })
+	_, err := openLedger(u.disk)
+	must(t, errors.Join(err, u.stable.SetUint64([]byte(storage.TermKey), 2)))
+	for i := range uint64(10) {
+		must(t, u.log.StoreLog(&raft.Log{Index: i + 1, Term: 2, Data: storage.Seal(nil)}))
+	}
+	return u
+}
+
+func (u *usedDisk) restart() {
+	must(u.t, errors.Join(u.standing.Close(), u.close()))
+	u.standing, u.disk = u.start(u.t)
+}
+
+// snapshot stores one in a store, which is u.snaps itself for a snapshot that is not intact.
+func (u *usedDisk) snapshot(store raft.SnapshotStore, term, index uint64) {
+	sink, err := store.Create(raft.SnapshotVersionMax, index, term, raft.Configuration{}, 1, nil)
+	must(u.t, err)
+	must(u.t, errors.Join(WriteImage(sink, tapeImage{}), sink.Close()))
+}
+
+func (u *usedDisk) sealed() raft.SnapshotStore { return &storage.SnapStore{Inner: u.snaps} }
+
+func (u *usedDisk) loseFile(name string) {
+	delete(u.mem.files, name)
+	delete(u.mem.stable, string(copyKey(name)))
+}
+
+// verdict makes the checks of a start that need no mark.
+func (u *usedDisk) verdict() string {
+	id, err := bindIdentity(u.cfg, u.disk)
+	if err == nil {
+		_, err = openLedger(u.disk)
+	}
+	switch {
+	case err != nil || u.repairVote(u.cfg.Log, id) != nil || u.verifyData() != nil:
+		return refused
+	case len(u.doubts) > 0:
+		return doubtful
+	}
+	return harmless
+}
+
+// Each case has a single sign of damage, whereas most of TestDamagedFolder have several.
+func TestStart_EachSignOfDamageSuffices(t *testing.T) {
+	for what, test := range map[string]struct {
+		want  string
+		spoil func(u *usedDisk)
+	}{
+		"nothing":                   {harmless, func(*usedDisk) {}},
+		"compacted":                 {harmless, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 5); must(t, u.log.DeleteRange(1, 5)) }},
+		"compacted too far":         {refused, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 5); must(t, u.log.DeleteRange(1, 6)) }},
+		"no entries":                {refused, func(u *usedDisk) { must(t, u.log.DeleteRange(1, 10)) }},
+		"no identity":               {refused, func(u *usedDisk) { u.loseFile(identityFile) }},
+		"another cluster":           {refused, func(u *usedDisk) { u.cfg.Cluster = "beta" }},
+		"another server":            {refused, func(u *usedDisk) { u.id.Server = "lk2"; must(t, u.id.save(u.files)) }},
+		"identity of an empty disk": {refused, func(u *usedDisk) { u.id.Roster = Roster{}; must(t, u.id.save(u.files)) }},
+		"a term decreases":          {refused, func(u *usedDisk) { u.mem.data.Logs[5] = raft.Log{Index: 5, Term: 1, Type: raft.LogNoop} }},
+		"a damaged command":         {refused, func(u *usedDisk) { u.mem.data.Logs[5].Data[2]++ }},
+		"snapshot of another log":   {refused, func(u *usedDisk) { u.snapshot(u.sealed(), 1, 5) }},
+		"a damaged ledger":          {refused, func(u *usedDisk) { must(t, u.files.Save(handshake.PeersFile, []byte("{"))) }},
+		"no ledger":                 {doubtful, func(u *usedDisk) { u.loseFile(handshake.PeersFile) }},
+		"snapshot beyond the log":   {doubtful, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 15) }},
+		"vote of another disk":      {doubtful, func(u *usedDisk) { must(t, u.stable.Set(generationKey, []byte("other"))) }},
+		"term older than the log":   {doubtful, func(u *usedDisk) { must(t, u.stable.SetUint64([]byte(storage.TermKey), 1)) }},
+		"term older than the vote":  {doubtful, func(u *usedDisk) { must(t, storage.StoreVote(u.stable, 3, []byte("lk2"))) }},
+		"vote of an earlier start": {doubtful, func(u *usedDisk) {
+			old := maps.Clone(u.mem.stable)
+			u.restart()
+			maps.Copy(u.mem.stable, old)
+		}},
+	} {
+		u := newUsedDisk(t)
+		test.spoil(u)
+		if got := u.verdict(); got != test.want {
+			t.Errorf("%s is %s, want %s", what, got, test.want)
+		}
+	}
+}
+
+func TestStart_LostWriteOfTheVoteIsADoubt(t *testing.T) {
+	d := newContractDisk(t, LogStoreWAL)
+	must(t, errors.Join(storage.StoreVote(d.stable, 1, []byte("lk2")), storage.StoreVote(d.stable, 2, []byte("lk3"))))
+	if d.reopen(); len(d.doubts) > 0 {
+		t.Fatal(d.doubts)
+	}
+	b := readFolder(t, d.cfg.Dir)[voteFile]
+	clear(b[:2*storage.RecordSlot])
+	must(t, os.WriteFile(filepath.Join(d.cfg.Dir, voteFile), b, 0o600))
+	if d.reopen(); len(d.doubts) == 0 {
+		t.Error("no doubt")
+	}
+}
+
+func TestStart_MarkNeedsTheSameBootID(t *testing.T) {
+	for boot, want := range map[string]bool{"boot": true, "next": false, "": false} {
+		u := newUsedDisk(t)
+		if u.cfg.BootID = boot; boot == "" { // nor was it known at the last start
+			sum := sha256.Sum256(nil)
+			changeMark(t, u.markedDisk, func(m *election.Mark) { copy(m.Boot[:], sum[:]) })
+		}
+		if u.restart(); u.standing.Trusted() != want {
+			t.Errorf("boot ID %q: trusted is %v", boot, !want)
+		}
+	}
+}
+
+func TestStart_PledgeIsKeptOnlyForItsVote(t *testing.T) {
+	for _, voted := range []uint64{1, 2} {
+		u := newUsedDisk(t)
+		must(t, storage.StoreVote(u.stable, voted, []byte("lk2")))
+		changeMark(t, u.markedDisk, func(m *election.Mark) {
+			m.Trusted, m.Pledged, m.VoteTerm, m.Vote = false, true, 1, election.HashName([]byte("lk2"))
+		})
+		u.restart()
+		changeMark(t, u.markedDisk, func(m *election.Mark) {
+			if m.Pledged != (voted == 1) {
+				t.Errorf("last vote in term %d: %+v", voted, m)
+			}
+		})
+	}
+}
+
+func TestMembershipRecord_ProvesOnlyItsDisk(t *testing.T) {
+	for what, change := range map[string]func(*storage.MemberRecord){
+		"":                func(*storage.MemberRecord) {},
+		"another disk":    func(r *storage.MemberRecord) { r.Generation = "other" },
+		"another cluster": func(r *storage.MemberRecord) { r.ClusterID = "other" },
+		"a later list":    func(r *storage.MemberRecord) { r.Servers.Index++ },
+	} {
+		u := newUsedDisk(t)
+		record := storage.MemberRecord{ClusterID: "alpha", Generation: u.id.Generation, Servers: storage.Position{Term: 2, Index: 10}}
+		change(&record)
+		u.id.Roster.Version, u.cfg.BootID = 1, "next"
+		must(t, errors.Join(u.member.Save(record), u.id.save(u.files)))
+		// An unproven disk must not write its own proof for the next start.
+		for start := range 2 {
+			if u.restart(); u.standing.KnowsServers() != (what == "") {
+				t.Errorf("%q, start %d: proven is %v", what, start, what != "")
+			}
+			u.id.Roster.Version = 1
+			r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+			must(t, err)
+			must(t, errors.Join(r.remember(), u.id.save(u.files)))
+		}
+	}
+}
+
+// unwritable files can still be removed.
+type unwritable struct{ memstore.Files }
+
+func (unwritable) Save(string, []byte) error { return syscall.ENOSPC }
+
+func TestMembershipRecord_IsRemovedIfItCannotBeUpdated(t *testing.T) {
+	u := newUsedDisk(t)
+	u.id.Roster.Version = 1
+	r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	must(t, err)
+	files := u.member.Files.(memstore.Files)
+	for _, writable := range []bool{true, false} {
+		r.noteServers(storage.Position{Term: 2, Index: 10})
+		if record, err := u.member.Load(); err != nil || (record != nil) != writable {
+			t.Errorf("writable: %v; the record is %+v, %v", writable, record, err)
+		}
+		u.member.Files = unwritable{files}
+	}
+}
+
+func TestLostEntries_SnapshotIsKeptIfTheRestIsDamaged(t *testing.T) {
+	for what, prepare := range map[string]func(u *usedDisk){
+		"":         func(u *usedDisk) { u.snapshot(u.sealed(), 2, 3) },
+		"snapshot": func(u *usedDisk) { u.snapshot(u.snaps, 2, 3) },
+		"log":      func(u *usedDisk) { u.mem.data.Logs[5].Data[2]++ },
+	} {
+		u := newUsedDisk(t)
+		prepare(u)
+		u.snapshot(u.sealed(), 2, 9)
+		dropErr := u.dropSnapshots(8)
+		_, newest, err := u.newestSnapshot()
+		if must(t, err); errors.Is(dropErr, ErrDamaged) != (what != "") || (newest.Index == 9) != (what != "") {
+			t.Errorf("damaged %q: %v; the newest snapshot is %+v", what, dropErr, newest)
+		}
+	}
+}
+
+// changingLog gives another entry each time it is read.
+type changingLog struct {
+	storage.Log
+	reads uint64
+}
+
+func (c *changingLog) GetLog(index uint64, l *raft.Log) error {
+	c.reads++
+	*l = raft.Log{Index: index, Term: c.reads}
+	return nil
+}
+
+func TestSwitchStore_ComparesTheCopy(t *testing.T) {
+	d := newContractDisk(t, LogStoreWAL)
+	must(t, d.log.StoreLogs(storetest.Entries(1, 3, 1)))
+	d.free = func() (Space, error) { return Space{Free: 1 << 40}, nil }
+	path := filepath.Join(d.cfg.Dir, switchFile)
+	must(t, d.copyLog(d.cfg, path))
+	must(t, d.log.Set(generationKey, []byte("other")))
+	if d.compareWith(d.cfg, d.log, LogStoreWAL, path) == nil {
+		t.Error("logs of different disks are equal")
+	}
+	must(t, os.RemoveAll(path))
+	if d.log = (&changingLog{Log: d.log}); d.copyLog(d.cfg, path) == nil {
+		t.Error("a copy with other entries is accepted")
+	}
+}
+
+func TestTrimLog_KeepsWhatNoSnapshotCovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		asLeader(t, machineConfig(t, storetest.MemoryDir(t), LogStoreWAL), func(r *Replica, _ *tape) {
+			var covered uint64
+			for i := range 10 {
+				if (&cluster{t: t}).propose(&member{r: r}, strings.Repeat("x", 3000)); i == 3 {
+					covered = r.raft.LastIndex()
+					must(t, r.raft.Snapshot().Error())
+				}
+			}
+			r.trimLog(1)
+			if first, err := r.disk.log.FirstIndex(); err != nil || first != covered+1 {
+				t.Errorf("the log begins at %d (%v), the snapshot ends at %d", first, err, covered)
+			}
+		})
+	})
+}

@@ -3,6 +3,7 @@
 #
 #   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--log-store wal|bolt] [--server BINARY]
 #
+# Each selected kind of fault occurs at least once, even if that takes longer than --time.
 # It needs root. --help lists the faults; cmd/internal/soak/DESIGN.md says what is checked.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

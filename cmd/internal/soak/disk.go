@@ -61,6 +61,9 @@ func fill(path string) error {
 	return errors.Join(os.NewSyscallError("fallocate", err), file.Close())
 }
 
+// syncTrace returns the file that lists the syncs which the last delaySyncs has delayed.
+func (m *machine) syncTrace() string { return m.s.Path(m.Name + "-syncs") }
+
 // delaySyncs delays every sync of the machine's lock server, and returns what ends that. Freezing the file system
 // would need no tool, but would leave a process that cannot be killed if this one died.
 func (m *machine) delaySyncs(delay time.Duration) (heal func() error, err error) {
@@ -68,7 +71,7 @@ func (m *machine) delaySyncs(delay time.Duration) (heal func() error, err error)
 	if err != nil {
 		return nil, err
 	}
-	tracer, err := m.s.Start(m.Name+"-strace", exec.Command("strace", "-f", "-qq", "-p", strconv.Itoa(server.Pid()), "-e", "signal=none",
+	tracer, err := m.s.Start(m.Name+"-strace", exec.Command("strace", "-f", "-qq", "-o", m.syncTrace(), "-p", strconv.Itoa(server.Pid()), "-e", "signal=none",
 		"-e", "trace=fsync,fdatasync", "-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds())))
 	if err != nil {
 		return nil, err

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"lock_gulmd/cmd/internal/localcluster"
 )
 
 const (
@@ -23,6 +25,8 @@ type fault struct {
 	ctx  context.Context
 	rand *rand.Rand
 	kind string
+	// during are the faults to inject while this one lasts.
+	during []step
 }
 
 func (f *fault) say(format string, args ...any) {
@@ -133,10 +137,32 @@ func (f *fault) partitionLink() error {
 	return errors.Join(err, sleep(f.ctx, beyondExpiry), heal())
 }
 
+// whenRunning calls hit until it has met a process of the service. A job has none between two runs, and a fault of the
+// machine may take it away for a whole recovery.
+func (f *fault) whenRunning(v *service, hit func() bool) error {
+	return f.await(f.ctx, 2*recoveryLimit+lostAgentTime, "a process of "+v.name(), func(context.Context) error {
+		if !hit() {
+			return errors.New("it does not run")
+		}
+		return nil
+	})
+}
+
+// signal returns the process of the service that has got the signal.
+func (f *fault) signal(v *service, sig syscall.Signal) (proc *localcluster.Process, err error) {
+	err = f.whenRunning(v, func() bool {
+		proc, _ = v.process() // nil if there is none
+		return proc != nil && proc.Signal(sig) == nil
+	})
+	return proc, err
+}
+
 // killAndStart is a crash of a service that systemd starts again.
 func (f *fault) killAndStart(v *service) error {
 	f.say("%s", v.name())
-	v.kill()
+	if err := f.whenRunning(v, v.kill); err != nil {
+		return err
+	}
 	return errors.Join(sleep(f.ctx, restartDelay), v.start())
 }
 
@@ -150,17 +176,15 @@ func (f *fault) killJob() error {
 		return f.killAndStart(job)
 	}
 	f.say("%s, but not its child", job.name())
-	if proc, err := job.process(); err == nil { // else it is between two jobs
-		_ = proc.Signal(syscall.SIGKILL) // it may have exited
-	}
-	return nil
+	_, err := f.signal(job, syscall.SIGKILL)
+	return err
 }
 
 func (f *fault) pauseApp() error {
 	app := f.pick(nodedNames).service(roleApp)
-	proc, err := app.process()
-	if err != nil || proc.Signal(syscall.SIGSTOP) != nil {
-		return nil // its machine is down
+	proc, err := f.signal(app, syscall.SIGSTOP)
+	if err != nil {
+		return err
 	}
 	f.say("%s for %v", app.name(), brief)
 	err = sleep(f.ctx, brief)

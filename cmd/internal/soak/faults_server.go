@@ -73,14 +73,18 @@ func (f *fault) laggingStandby() error {
 	return nil
 }
 
-// outrun injects faults into nodes until all voters have compacted their logs beyond the present commit index.
+// outrun injects the planned faults into nodes, and waits until all voters have compacted their logs beyond the present commit index.
 func (f *fault) outrun() error {
 	status, err := f.MasterStatus(f.ctx)
 	if err != nil {
 		return err
 	}
 	wanted := status.GetCommitIndex() + maxInFlight + trailingLogs
-	nodes := newDeck(f.rand, f.kinds, func(k kind) bool { return k.scope == onNode })
+	for _, p := range f.during {
+		if err := f.inject(f.ctx, p); err != nil {
+			return err
+		}
+	}
 	for began := time.Now(); time.Since(began) < lagLimit; {
 		var newest []uint64
 		for _, name := range f.voters() {
@@ -94,12 +98,7 @@ func (f *fault) outrun() error {
 			f.say("%s left before index %d; the others have snapshots at %v", f.away.Name, status.GetCommitIndex(), newest)
 			return nil
 		}
-		if len(nodes.all) > 0 {
-			err = f.inject(f.ctx, f.rand, nodes.next())
-		} else {
-			err = sleep(f.ctx, time.Second)
-		}
-		if err != nil {
+		if err := sleep(f.ctx, time.Second); err != nil {
 			return err
 		}
 	}
@@ -117,7 +116,14 @@ func (f *fault) withSlowSyncs(m *machine, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(sleep(f.ctx, beyondExpiry), heal())
+	if err := errors.Join(sleep(f.ctx, beyondExpiry), heal()); err != nil {
+		return err
+	}
+	trace, err := os.ReadFile(m.syncTrace())
+	if err == nil && !strings.Contains(string(trace), "sync(") {
+		return fmt.Errorf("%w: %s did not sync", errMissed, m.Name)
+	}
+	return err
 }
 
 // stalledDisk requires that a healthy standby takes over before any node loses its locks.
@@ -127,7 +133,10 @@ func (f *fault) stalledDisk() error {
 		return err
 	}
 	f.say("%s for %v", master.Name, beyondExpiry)
-	if err := errors.Join(os.Truncate(f.Path(lostFile), 0), f.withSlowSyncs(master, beyondExpiry)); err != nil {
+	if err := os.Truncate(f.Path(lostFile), 0); err != nil {
+		return err
+	}
+	if err := f.withSlowSyncs(master, beyondExpiry); err != nil {
 		return err
 	}
 	lost, err := os.ReadFile(f.Path(lostFile))

@@ -1,12 +1,10 @@
 package soak
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 )
 
 // scope says when a kind of fault may be injected.
@@ -24,7 +22,7 @@ const (
 // kind is a kind of fault.
 type kind struct {
 	name string
-	// byDefault is set for the kinds that the product survives reliably. CI runs those.
+	// byDefault is set for the kinds that the product survives reliably.
 	byDefault bool
 	scope     scope
 	// inject causes the fault and ends it. It does not wait for the cluster to recover.
@@ -32,11 +30,8 @@ type kind struct {
 	what   string
 }
 
-// Every run includes these kinds if they are selected, however short it is.
-const (
-	resumeKind   = "break-resume"
-	snapshotKind = "lagging-standby"
-)
+// snapshotKind is the one kind during which nodes get faults too.
+const snapshotKind = "lagging-standby"
 
 // kinds is the table of all faults. DESIGN.md says what those that are not in the default set find.
 var kinds = []kind{
@@ -50,7 +45,7 @@ var kinds = []kind{
 	{"partition-node", true, onNode, onAnyNode((*fault).isolate), "a node is cut off, briefly or until it is fenced"},
 	{"reboot-node", true, onNode, onAnyNode((*fault).reboot), "a node loses power, and boots or waits for its fence"},
 	{"partition-link", true, onNode, (*fault).partitionLink, "a node is cut off from the master only"},
-	{resumeKind, true, onNode, (*fault).breakResume, "clients and applications lose replies and connections, also while they resume"},
+	{"break-resume", true, onNode, (*fault).breakResume, "clients and applications lose replies and connections, also while they resume"},
 	{"full-tmp", true, onNode, (*fault).fullTmp, "the temporary directory of a node daemon is full"},
 
 	{snapshotKind, true, onServers, (*fault).laggingStandby, "a standby stays away until it needs a snapshot"},
@@ -122,60 +117,4 @@ func (d *deck) next() kind {
 	k := d.left[0]
 	d.left = d.left[1:]
 	return k
-}
-
-// disturbApps injects faults into applications until end.
-func (s *soak) disturbApps(ctx context.Context, r *rand.Rand, end time.Time) error {
-	apps := newDeck(r, s.kinds, func(k kind) bool { return k.scope == onApp })
-	for len(apps.all) > 0 && time.Now().Before(end) {
-		if err := sleep(ctx, 4*time.Second+time.Duration(r.Int64N(int64(4*time.Second)))); err != nil {
-			return err
-		}
-		if err := s.inject(ctx, r, apps.next()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// disturbCluster injects one fault after the other until end. After the broken resumes comes the lagging standby, since it
-// takes longest. Nodes get their faults during it; the rest of the time is mostly for those of the servers.
-func (s *soak) disturbCluster(ctx context.Context, r *rand.Rand, end time.Time) error {
-	for _, k := range s.kinds {
-		if k.name != resumeKind && k.name != snapshotKind {
-			continue
-		}
-		if err := s.inject(ctx, r, k); err != nil {
-			return err
-		}
-		// On a slow host the standby takes all the time, and no other fault would hit a lock server.
-		end = time.Now().Add(max(time.Until(end), s.length/3))
-	}
-	servers := newDeck(r, s.kinds, func(k kind) bool { return k.scope == onServers && k.name != snapshotKind })
-	all := newDeck(r, s.kinds, func(k kind) bool { return k.scope != onApp })
-	for i := 0; len(all.all) > 0 && time.Now().Before(end); i++ {
-		from := all
-		if i < len(servers.all) {
-			from = servers
-		}
-		if err := s.inject(ctx, r, from.next()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// inject injects one fault, and unless it hit an application waits for the cluster to recover. The fault has a
-// generator of its own, so that later faults do not depend on how many numbers it draws.
-func (s *soak) inject(ctx context.Context, r *rand.Rand, k kind) error {
-	err := k.inject(&fault{soak: s, ctx: ctx, rand: rand.New(rand.NewPCG(r.Uint64(), 0)), kind: k.name})
-	if ended := time.Now(); err == nil && k.scope != onApp {
-		if err = s.awaitRecovery(ctx); err == nil {
-			s.logf("  recovered after %.1fs", time.Since(ended).Seconds())
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", k.name, err)
-	}
-	return nil
 }

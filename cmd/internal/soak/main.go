@@ -66,8 +66,8 @@ func Main(args []string) int {
 
 func parseOptions(args []string, help io.Writer) (o options, err error) {
 	flags := pflag.NewFlagSet("soak.sh", pflag.ContinueOnError)
-	flags.DurationVar(&o.length, "time", 3*time.Minute, "how long new faults are started")
-	flags.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the faults")
+	flags.DurationVar(&o.length, "time", 3*time.Minute, "how long new faults are started; a run lasts at least until each kind has occurred once")
+	flags.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the faults and the workload")
 	flags.Lookup("seed").DefValue = "random"
 	flags.StringVar(&o.faults, "faults", "default", "comma-separated kinds of faults, \"default\" or \"all\"")
 	flags.StringVar(&o.logStore, "log-store", "wal", "log store of the lock servers: wal or bolt")

@@ -129,11 +129,13 @@ func (v *service) disable() {
 	v.disabled = true
 }
 
-// kill kills the process. The service starts again at the next boot, or with start.
-func (v *service) kill() {
+// kill kills the process, and reports whether there was one. The service starts again at the next boot, or with start.
+func (v *service) kill() bool {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
-	v.disown().Kill()
+	proc := v.disown()
+	proc.Kill()
+	return proc != nil
 }
 
 // remove disables the service and kills its process.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -55,6 +54,8 @@ type soak struct {
 	logLoss atomic.Bool
 	// killed has, by writer, a time just before the test killed the process.
 	killed sync.Map
+	// occurred has as keys the kinds of which a fault was completed.
+	occurred sync.Map
 
 	// done is closed by cancel, whose first cause is the result of the run.
 	done       <-chan struct{}
@@ -129,7 +130,7 @@ func (s *soak) addServices() {
 	}
 	addDirect := func(m *machine, role, flag string) {
 		files := s.Cert(identity.Node, m.Name)
-		addWriter(m, role, m.Command(asWorker, "--dir", s.Dir, flag, "--node", m.Name, "--servers", servers, "--tls", files.Cert+","+files.Key+","+files.CA))
+		addWriter(m, role, m.Command(asWorker, "--dir", s.Dir, "--seed", fmt.Sprint(s.seed), flag, "--node", m.Name, "--servers", servers, "--tls", files.Cert+","+files.Key+","+files.CA))
 	}
 	for i, name := range directNames {
 		addDirect(s.machines[name], roleClient, fmt.Sprint("--cache=", i == 1))
@@ -138,7 +139,7 @@ func (s *soak) addServices() {
 	for i, name := range nodedNames {
 		m := s.machines[name]
 		m.addService(roleNoded, m.nodeCommand(servers))
-		addWriter(m, roleApp, m.Command(asWorker, "--dir", s.Dir, fmt.Sprint("--cache=", i == 1)))
+		addWriter(m, roleApp, m.Command(asWorker, "--dir", s.Dir, "--seed", fmt.Sprint(s.seed), fmt.Sprint("--cache=", i == 1)))
 		addWriter(m, roleJob, m.Command("gulm_tool", "run", "--lock", "job", "--", "sh", "-c", jobScript, s.Path(sharedFile)))
 		m.addService(roleFlood, m.Command("gulm_bench", "pairs", "--callers", "256", "--time", "1h")).disabled = true
 		m.addService(roleBackup, m.Command("gulm_tool", "run", "--lock", name, "--", "sleep", "infinity")).disabled = true
@@ -170,13 +171,13 @@ func (s *soak) run(ctx context.Context) error {
 	}
 	s.Close()
 	s.background.Wait()
-	if err = errors.Join(err, s.checkSafety()); err != nil {
+	if err = errors.Join(err, s.checkSafety(), s.checkOccurred()); err != nil {
 		return errors.Join(err, run("cp", "-r", "--sparse=always", s.Path("images"), s.Path("disks")))
 	}
 	return nil
 }
 
-// exercise injects faults until the time is over. Those of applications run beside all others.
+// exercise injects each kind of fault once, and more until the time is over. Those of applications run beside all others.
 func (s *soak) exercise(ctx context.Context) error {
 	for _, m := range s.machines {
 		m.mu.Lock()
@@ -198,8 +199,11 @@ func (s *soak) exercise(ctx context.Context) error {
 	end := time.Now().Add(s.length)
 
 	var apps sync.WaitGroup
-	apps.Go(func() { s.fail(s.disturbApps(ctx, rand.New(rand.NewPCG(s.seed, 1)), end)) })
-	s.fail(s.disturbCluster(ctx, rand.New(rand.NewPCG(s.seed, 2)), end))
+	var clusterDone atomic.Bool
+	timeOver := func() bool { return !time.Now().Before(end) }
+	apps.Go(func() { s.fail(s.disturbApps(ctx, func() bool { return clusterDone.Load() && timeOver() })) })
+	s.fail(s.disturbCluster(ctx, timeOver))
+	clusterDone.Store(true)
 	apps.Wait()
 	// A fence that the last fault has caused comes after an expiry time.
 	if err := sleep(ctx, max(time.Until(end), 0)+beyondExpiry); err != nil {

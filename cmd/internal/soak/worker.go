@@ -2,6 +2,7 @@ package soak
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,7 @@ func now() int64 {
 
 // worker is an application that takes locks until it is killed.
 type worker struct {
+	seed                        uint64
 	name                        string
 	space                       *client.Lockspace
 	shared, calls, lost, events *os.File
@@ -64,10 +66,21 @@ func newWorker(dir string) (w *worker, err error) {
 	return w, nil
 }
 
+// source returns a generator for one goroutine. It depends only on the seed and on the names of worker and actor.
+func (w *worker) source(actor string) *rand.Rand {
+	return rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Appendln(nil, w.seed, w.name, actor))))
+}
+
+// below draws a time below limit.
+func below(r *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(r.Int64N(int64(limit)))
+}
+
 // workerMain returns only after an error.
 func workerMain(args []string) error {
 	flags := pflag.NewFlagSet(asWorker, pflag.ContinueOnError)
 	dir := flags.String("dir", "", "directory of the shared files")
+	seed := flags.Uint64("seed", 0, "seed of the operations")
 	cache := flags.Bool("cache", false, "use the lock cache")
 	load := flags.Bool("load", false, "make log entries instead of a history")
 	cfg := client.Config{Log: slog.Default()}
@@ -86,6 +99,7 @@ func workerMain(args []string) error {
 	if err != nil {
 		return err
 	}
+	w.seed = *seed
 
 	wire := &wire{network: "tcp"}
 	cfg.Dialer = wire.dial
@@ -150,8 +164,9 @@ func (w *worker) write(lock string, token uint64, length time.Duration) error {
 // each, so that a kill loses nothing.
 func (w *worker) recordCalls(ctx context.Context, caller int) error {
 	note := func(o bench.Operation) error { return json.NewEncoder(w.calls).Encode(o) }
+	draws := w.source(fmt.Sprint("caller ", caller))
+	var length time.Duration
 	r := bench.Recorder{Now: now, Begin: note, End: note, Hold: func(o bench.Operation) error {
-		length := rand.N(10 * time.Millisecond)
 		if o.Shared {
 			time.Sleep(length)
 			return nil
@@ -159,10 +174,11 @@ func (w *worker) recordCalls(ctx context.Context, caller int) error {
 		return w.write(o.Lock, o.Token, length)
 	}}
 	for {
+		length = below(draws, 10*time.Millisecond)
 		if err := r.Turn(ctx, w.space, caller, fmt.Sprint("/", now()/int64(lockLifetime))); err != nil {
 			return err
 		}
-		time.Sleep(rand.N(40 * time.Millisecond))
+		time.Sleep(below(draws, 40*time.Millisecond))
 	}
 }
 

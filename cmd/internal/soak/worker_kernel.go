@@ -24,6 +24,8 @@ const (
 type kernelCaller struct {
 	worker
 	results chan result
+	// draws is new for each turn, since the number of its requests depends on other workers.
+	draws *rand.Rand
 }
 
 type result struct {
@@ -36,7 +38,8 @@ func (w *worker) useKernelCalls(ctx context.Context, node *client.Node) (err err
 	k := &kernelCaller{worker: *w, results: make(chan result, 16)}
 	k.name = kernelPrefix + w.name
 	k.space, err = node.Join(ctx, "kernel", client.JoinOptions{ValueLen: 8, OnResult: func(l *client.Lock, err error) { k.results <- result{l, err} }})
-	for err == nil {
+	for turn := 0; err == nil; turn++ {
+		k.draws = k.source(fmt.Sprint("turn ", turn))
 		err = k.turn(ctx)
 	}
 	return err
@@ -44,7 +47,8 @@ func (w *worker) useKernelCalls(ctx context.Context, node *client.Node) (err err
 
 // turn takes the lock with the number of the previous one, whose unlock is still under way.
 func (k *kernelCaller) turn(ctx context.Context) error {
-	mode := []client.Mode{client.NL, client.NL, client.EX}[rand.N(3)]
+	mode := []client.Mode{client.NL, client.NL, client.EX}[k.draws.IntN(3)]
+	hold, weakens, idle := below(k.draws, kernelPace), k.draws.IntN(3) != 0, below(k.draws, 10*kernelPace)
 	l, granted, err := k.request(func(timeout client.Option) (*client.Lock, error) {
 		return k.space.StartLock(ctx, "kernel", mode, client.Value, timeout, client.WithNumber(client.FirstOwnNumber))
 	})
@@ -59,23 +63,23 @@ func (k *kernelCaller) turn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := k.write(l.Name(), l.Token(), rand.N(kernelPace)); err != nil {
+	if err := k.write(l.Name(), l.Token(), hold); err != nil {
 		return err
 	}
-	if rand.N(3) != 0 {
-		err = k.weaken(l)
+	if weakens {
+		err = k.weaken(l, idle)
 	}
 	return errors.Join(err, l.StartUnlock())
 }
 
 // weaken writes the value block. The lock must still show that value after others have replaced it.
-func (k *kernelCaller) weaken(l *client.Lock) error {
+func (k *kernelCaller) weaken(l *client.Lock, idle time.Duration) error {
 	value, status := binary.BigEndian.AppendUint64(nil, l.Token()), l.Status()
 	l.SetValue(value)
 	if err := l.Weaken(client.NL, nil, client.Value); err != nil {
 		return err
 	}
-	time.Sleep(rand.N(10 * kernelPace))
+	time.Sleep(idle)
 	if !bytes.Equal(l.Value(), value) || l.Status() != status {
 		return k.violated("value %x (%v) became %x (%v) without a read", value, status, l.Value(), l.Status())
 	}
@@ -84,10 +88,10 @@ func (k *kernelCaller) weaken(l *client.Lock) error {
 
 // request starts a request that either times out or is canceled, unless it is granted before. It accepts no other denial.
 func (k *kernelCaller) request(start func(timeout client.Option) (*client.Lock, error)) (l *client.Lock, granted bool, err error) {
-	patience := time.Millisecond + rand.N(kernelPace)
+	patience := time.Millisecond + below(k.draws, kernelPace)
 	timeout, denial, event := client.WithTimeout(patience), client.ErrTimedOut, eventTimedOut
 	var giveUp <-chan time.Time
-	if rand.N(2) == 0 {
+	if k.draws.IntN(2) == 0 {
 		timeout, denial, giveUp = client.Flag(0), nil, time.After(patience)
 	}
 	if l, err = start(timeout); err != nil {

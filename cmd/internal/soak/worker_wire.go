@@ -2,7 +2,6 @@ package soak
 
 import (
 	"context"
-	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -21,6 +20,8 @@ type wire struct {
 	conns   sync.Map // the keys are the open *wireConn
 	// resuming is the node from its first reset until its second, else nil.
 	resuming atomic.Pointer[client.Node]
+	// secondLoss is for how many nanoseconds the second reset loses replies.
+	secondLoss atomic.Int64
 }
 
 type wireConn struct {
@@ -68,19 +69,21 @@ func (c *wireConn) Read(b []byte) (int, error) {
 func (c *wireConn) Write(b []byte) (int, error) {
 	if node := c.wire.resuming.Load(); node != nil && !c.deaf.Load() && node.Master() != "" && c.wire.resuming.CompareAndSwap(node, nil) {
 		c.deaf.Store(true)
-		defer c.wire.reset(rand.N(5 * time.Millisecond))
+		defer c.wire.reset(time.Duration(c.wire.secondLoss.Load()))
 	}
 	return c.Conn.Write(b)
 }
 
 // breakResumes breaks one resume after the other while the file trigger exists. It returns only after an error.
 func (w *worker) breakResumes(node *client.Node, wire *wire, trigger string) error {
+	pauses, losses := w.source("pauses"), w.source("losses")
 	for {
-		time.Sleep(breakPeriod + rand.N(breakPeriod))
+		time.Sleep(breakPeriod + below(pauses, breakPeriod))
 		if _, err := os.Stat(trigger); err != nil || node.Master() == "" || node.State() != client.StateSafe {
 			continue
 		}
-		wire.reset(rand.N(2 * kernelPace))
+		wire.secondLoss.Store(int64(below(losses, 5*time.Millisecond)))
+		wire.reset(below(losses, 2*kernelPace))
 		for wire.resuming.Store(node); wire.resuming.Load() != nil; {
 			time.Sleep(kernelPace)
 		}

@@ -2,7 +2,7 @@ package gulmtest
 
 import (
 	"context"
-	"math/rand/v2"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -34,8 +34,10 @@ type Chaos struct {
 	Reconfigure bool
 	// Fault is planted, to be found.
 	Fault plantedFault
+	// Beside, if not nil, runs during the faults. The recovery is checked after it has returned.
+	Beside func()
 
-	rnd      *rand.Rand
+	choices  uint64 // of the present step
 	disks    badDisks
 	operator operator
 	initial  *ccs.Config // the configuration at the begin
@@ -50,10 +52,12 @@ const (
 	bootLimit = 15 * time.Second
 )
 
-// Run injects faults for d of simulated time and checks the recovery.
-func (x *Chaos) Run(d time.Duration) {
+// Run injects faults for about d of simulated time and checks the recovery. The faults depend only on the seed, on d and on
+// the options.
+func (x *Chaos) Run(d time.Duration) { x.run(x.plan(d)) }
+
+func (x *Chaos) run(plan []step) {
 	c := x.Cluster
-	x.rnd = x.Seed.Rand("chaos")
 	began := time.Now()
 	x.initial = c.Config
 	x.operator.installed, x.operator.oldDisks = c.Config.Lock.Servers, map[string]*replica.Memory{}
@@ -65,26 +69,50 @@ func (x *Chaos) Run(d time.Duration) {
 	defer operator.Wait()
 	defer cancel()
 
-	for time.Since(began) < d && !c.t.Failed() {
-		x.injectFault()
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	if x.Beside != nil {
+		beside.Go(x.Beside)
+	}
+
+	for _, s := range plan {
+		if c.t.Failed() {
+			break
+		}
+		x.inject(s)
 		if x.BadDisks || x.Reconfigure {
 			x.copyDisks()
-			x.superviseServers()
 		}
-		if x.Reconfigure {
-			x.followChanges(false)
-		}
-		time.Sleep(time.Duration(500+x.rnd.IntN(6000)) * time.Millisecond)
-		if x.rnd.IntN(3) == 0 {
+		x.supervise()
+		time.Sleep(s.pause)
+		if s.heals {
 			c.Net.HealAll()
 		}
 	}
 	if c.t.Failed() {
 		return
 	}
+	x.Workload.KeepMounts()
 	x.removeFaults()
+	beside.Wait()
 	x.checkRecovery()
 	x.Seed.Campaign.Hours.Add(time.Since(began))
+}
+
+// supervise does the routine work of service managers and operators.
+func (x *Chaos) supervise() {
+	if x.BadDisks || x.Reconfigure {
+		x.superviseServers()
+	}
+	if x.Reconfigure {
+		x.followChanges(false)
+	}
+}
+
+// repair undoes what may stand in the way of a fault.
+func (x *Chaos) repair() {
+	x.removeFaults()
+	x.supervise()
 }
 
 // bootNodes boots nodes that are off, as an operator does.
@@ -92,7 +120,7 @@ func (x *Chaos) bootNodes(ctx context.Context) {
 	rnd := x.Seed.Rand("operator")
 	for ctx.Err() == nil {
 		for _, name := range x.Cluster.NodeNames() {
-			if !x.Cluster.Node(name).Up() && x.operator.mayBoot(name) && rnd.IntN(3) == 0 {
+			if rnd.IntN(3) == 0 && !x.Cluster.Node(name).Up() && x.operator.mayBoot(name) {
 				x.Workload.Boot(name)
 			}
 		}
@@ -100,7 +128,7 @@ func (x *Chaos) bootNodes(ctx context.Context) {
 	}
 }
 
-// fault is a kind of fault. do reports whether it was possible.
+// fault is a kind of fault. do reports whether it has occurred. If not it is called again, so it may prepare for that.
 type fault struct {
 	weight int // how often it is chosen, among the others
 	what   string
@@ -109,75 +137,29 @@ type fault struct {
 
 // faults are the kinds of fault that are always chosen from.
 var faults = []fault{
-	{3, "master killed", (*Chaos).killMaster},
-	{2, "server killed", (*Chaos).killServer},
-	{5, "server restarted", (*Chaos).restartServer},
+	{3, "server restarted", (*Chaos).restartAnyServer},
 	{3, "node killed", (*Chaos).killNode},
 	{3, "host paused", (*Chaos).pauseHost},
-	{3, "servers partitioned", (*Chaos).partitionServers},
 	{3, "node cut off", (*Chaos).cutNode},
-	{3, "node behind a standby", (*Chaos).cutBehindStandby},
 	{2, "one-way cut", (*Chaos).cutOneWay},
 	{2, "slow link", (*Chaos).slowLink},
-	{2, "connections broken", (*Chaos).breakConnections},
 	{2, "fencer faulty", (*Chaos).breakFencer},
-	{1, "quorum lost", (*Chaos).loseQuorum},
-	{1, "server shut down", (*Chaos).shutdownServer},
 	{2, "times changed", (*Chaos).changeTimes},
 }
 
-// injectFault injects one fault, chosen at random by weight.
-func (x *Chaos) injectFault() {
-	kinds := faults
-	if x.BadDisks {
-		kinds = slices.Concat(faults, diskFaults)
-	}
-	if x.Workload.KernelPace > 0 {
-		kinds = slices.Concat(kinds, resumeFaults)
-	}
-	if x.Upgrade {
-		kinds = slices.Concat(kinds, upgradeFaults)
-	}
-	if x.Reconfigure {
-		kinds = slices.Concat(kinds, x.changes())
-	}
-	total := 0
-	for _, f := range kinds {
-		total += f.weight
-	}
-
-	pick := x.rnd.IntN(total)
-	for _, f := range kinds {
-		if pick -= f.weight; pick < 0 {
-			replaying := x.Cluster.Disk.Replaying()
-			if f.do(x) {
-				x.Seed.Campaign.Sometimes.Hit(f.what)
-				if replaying {
-					x.Seed.Campaign.Sometimes.Hit(f.what + " during a replay")
-				}
-				x.Cluster.opt.Log.Info("fault", "what", f.what)
-			}
-			return
-		}
-	}
+// standbyFaults are added for a cluster that can do without one of its servers.
+var standbyFaults = []fault{
+	{3, "master killed", (*Chaos).killMaster},
+	{2, "server killed", (*Chaos).killServer},
+	{3, "servers partitioned", (*Chaos).partitionServers},
+	{3, "node behind a standby", (*Chaos).cutBehindStandby},
+	{2, "connections broken", (*Chaos).breakConnections},
+	{1, "quorum lost", (*Chaos).loseQuorum},
+	{1, "server shut down", (*Chaos).shutdownServer},
 }
 
 // servers returns the machines on which lock servers are to run.
 func (x *Chaos) servers() []string { return x.operator.installed }
-
-func (x *Chaos) anyServer() string { return x.servers()[x.rnd.IntN(len(x.servers()))] }
-
-func (x *Chaos) anyNode() string {
-	names := x.Cluster.NodeNames()
-	return names[x.rnd.IntN(len(names))]
-}
-
-func (x *Chaos) anyHost() string {
-	if x.rnd.IntN(2) == 0 {
-		return x.anyServer()
-	}
-	return x.anyNode()
-}
 
 // down reports whether a server does not run: killed, shut down, or fenced.
 func (x *Chaos) down(name string) bool { return x.Cluster.Server(name) == nil }
@@ -201,7 +183,9 @@ func (x *Chaos) kill(name string) bool {
 	return true
 }
 
-func (x *Chaos) killMaster() bool { return x.mayKill() && x.kill(x.Cluster.Master()) }
+func (x *Chaos) killMaster() bool {
+	return x.mayKill() && x.kill(x.target("master", x.Cluster.Master()))
+}
 func (x *Chaos) killServer() bool { return x.mayKill() && x.kill(x.anyServer()) }
 
 func (x *Chaos) restartServer() bool {
@@ -213,12 +197,17 @@ func (x *Chaos) restartServer() bool {
 	return false
 }
 
+// restartAnyServer starts a server that is down. If there is none it kills one first.
+func (x *Chaos) restartAnyServer() bool {
+	return x.restartServer() || x.kill(x.anyServer()) && x.restartServer()
+}
+
 // loseQuorum kills all servers but one for a while.
 func (x *Chaos) loseQuorum() bool {
-	for _, name := range x.servers()[1:] {
+	for _, name := range without(x.servers(), x.anyServer()) {
 		x.kill(name)
 	}
-	time.Sleep(time.Duration(5+x.rnd.IntN(20)) * time.Second)
+	time.Sleep(time.Duration(5+x.roll("length", 20)) * time.Second)
 	x.restartServer()
 	return true
 }
@@ -235,9 +224,24 @@ func (x *Chaos) shutdown(name string) bool {
 	return x.Cluster.ShutdownServer(ctx, name, false) == nil
 }
 
+// needUp reports whether a host runs. A node that does not is booted for the next attempt, even if it was to be removed.
+func (x *Chaos) needUp(name string) bool {
+	if !slices.Contains(x.Cluster.NodeNames(), name) {
+		return !x.down(name)
+	}
+	if x.Cluster.Node(name).Up() {
+		return true
+	}
+	if name == x.operator.node {
+		x.followNode(true)
+	}
+	x.Workload.Boot(name)
+	return false
+}
+
 func (x *Chaos) killNode() bool {
 	n := x.Cluster.Node(x.anyNode())
-	if !n.Up() {
+	if !x.needUp(n.Name) {
 		return false
 	}
 	n.Kill()
@@ -246,72 +250,81 @@ func (x *Chaos) killNode() bool {
 
 // pauseHost stops a host for a time around the expiry time.
 func (x *Chaos) pauseHost() bool {
-	name := x.anyHost()
-	if x.Lies {
-		name = x.anyServer()
+	pick := x.anyNode
+	if x.Lies || x.roll("a server", 2) == 0 {
+		pick = x.anyServer
+	}
+	name := pick()
+	if !x.needUp(name) {
+		return false
 	}
 	h := x.Cluster.Net.Host(name)
 	h.Pause()
-	time.Sleep(time.Duration(x.rnd.IntN(10_000)) * time.Millisecond)
+	time.Sleep(x.rollTime("length", 10_000))
 	h.Resume()
 	return true
 }
 
-// partitionServers splits the hosts into two groups at random.
+// partitionServers splits the hosts into two groups, each with a server.
 func (x *Chaos) partitionServers() bool {
-	var a, b []string
-	for _, name := range append(append([]string(nil), x.servers()...), x.Cluster.NodeNames()...) {
-		if x.rnd.IntN(2) == 0 {
+	servers := x.shuffled("servers", x.byRole())
+	a, b := []string{servers[0]}, []string{servers[1]}
+	for i, name := range slices.Concat(x.Cluster.NodeNames(), servers[2:]) {
+		if x.roll(fmt.Sprint("side ", i), 2) == 0 {
 			a = append(a, name)
 		} else {
 			b = append(b, name)
 		}
 	}
+	x.target("one side", fmt.Sprint(a))
 	x.Cluster.Net.Partition(a, b)
 	return true
 }
 
 // cutNode separates one node from some servers, or all.
 func (x *Chaos) cutNode() bool {
-	servers := x.servers()
-	if x.rnd.IntN(2) == 0 {
-		servers = servers[:1+x.rnd.IntN(len(servers))]
+	node, servers := x.anyNode(), x.shuffled("servers", x.byRole())
+	if !x.needUp(node) {
+		return false
 	}
-	x.Cluster.Net.Partition([]string{x.anyNode()}, servers)
+	if x.roll("some", 2) == 0 {
+		servers = servers[:1+x.roll("count", len(servers))]
+	}
+	x.Cluster.Net.Partition([]string{node}, servers)
 	return true
 }
 
 // cutBehindStandby leaves a node a single standby, which forwards its stream. That one is paused, killed, cut off from the
 // other servers, or left alone.
 func (x *Chaos) cutBehindStandby() bool {
-	net, standby, node := x.Cluster.Net, x.anyServer(), x.anyNode()
-	others := slices.DeleteFunc(slices.Clone(x.servers()), func(name string) bool { return name == standby })
-	if x.down(standby) || standby == x.Cluster.Master() || len(others) == 0 {
+	net, standby, node := x.Cluster.Net, x.anyStandby(), x.anyNode()
+	others := without(x.servers(), standby)
+	if x.down(standby) || !x.needUp(node) {
 		return false
 	}
 	net.Partition([]string{node}, others)
 	net.Heal(node, standby)
-	time.Sleep(time.Duration(x.rnd.IntN(10_000)) * time.Millisecond)
+	time.Sleep(x.rollTime("length", 10_000))
 	if x.Cluster.forwards(standby) {
 		x.Seed.Campaign.Sometimes.Hit("stream forwarded")
 	}
-	switch x.rnd.IntN(4) {
+	switch x.roll("then", 4) {
 	case 0:
 		net.Host(standby).Pause()
-		time.Sleep(time.Duration(x.rnd.IntN(10_000)) * time.Millisecond)
+		time.Sleep(x.rollTime("pause", 10_000))
 		net.Host(standby).Resume()
 	case 1:
 		return !x.mayKill() || x.kill(standby)
 	case 2:
 		net.Partition([]string{standby}, others)
-		time.Sleep(time.Duration(x.rnd.IntN(15_000)) * time.Millisecond)
+		time.Sleep(x.rollTime("cut", 15_000))
 	}
 	return true
 }
 
 func (x *Chaos) cutOneWay() bool {
-	from, to := x.anyHost(), x.anyHost()
-	if from == to {
+	from, to := x.anyLink()
+	if !x.needUp(from) || !x.needUp(to) {
 		return false
 	}
 	x.Cluster.Net.CutOneWay(from, to)
@@ -319,17 +332,20 @@ func (x *Chaos) cutOneWay() bool {
 }
 
 func (x *Chaos) slowLink() bool {
-	from, to := x.anyHost(), x.anyHost()
-	if from == to {
+	from, to := x.anyLink()
+	if !x.needUp(from) || !x.needUp(to) {
 		return false
 	}
-	x.Cluster.Net.SetDelay(from, to, time.Duration(x.rnd.IntN(300))*time.Millisecond, 50*time.Millisecond)
+	x.Cluster.Net.SetDelay(from, to, x.rollTime("delay", 300), 50*time.Millisecond)
 	return true
 }
 
 // breakConnections ends those between a server and the others.
 func (x *Chaos) breakConnections() bool {
 	server := x.anyServer()
+	if x.down(server) {
+		return false
+	}
 	for _, other := range x.servers() {
 		x.Cluster.Net.Break(server, other)
 	}
@@ -338,7 +354,6 @@ func (x *Chaos) breakConnections() bool {
 
 // removeFaults undoes all faults.
 func (x *Chaos) removeFaults() {
-	x.Workload.KeepMounts()
 	for _, name := range x.Cluster.NodeNames() {
 		x.Cluster.Power.Set(name, sim.Behaviour{})
 	}

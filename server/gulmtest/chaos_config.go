@@ -86,8 +86,11 @@ func (x *Chaos) readConfiguration(ctx context.Context, admin gulmv1.AdminService
 
 // changeTimes gives the cluster another heartbeat rate while nodes are logged in.
 func (x *Chaos) changeTimes() bool {
-	wanted := fmt.Sprintf("heartbeat_rate = %d.0 allowed_misses = %d", 1+x.rnd.IntN(3), 1+x.rnd.IntN(3))
+	wanted := fmt.Sprintf("heartbeat_rate = %d.0 allowed_misses = %d", 1+x.roll("rate", 3), 1+x.roll("misses", 3))
 	return x.configure(func(s ccs.Source) (ccs.Source, error) {
+		if string(times.Find(s.Cluster)) == wanted { // that would be no change
+			wanted = "heartbeat_rate = 1.5 allowed_misses = 2"
+		}
 		s.Cluster = times.ReplaceAll(s.Cluster, []byte(wanted))
 		return s, nil
 	})
@@ -95,7 +98,7 @@ func (x *Chaos) changeTimes() bool {
 
 // changePassword gives the fence device another password.
 func (x *Chaos) changePassword() bool {
-	wanted := fmt.Sprintf(`agent = "fence_sim" passwd = "%d"`, x.rnd.Uint32())
+	wanted := fmt.Sprintf(`agent = "fence_sim" passwd = "%d"`, x.roll("password", 1e9))
 	return x.configure(func(s ccs.Source) (ccs.Source, error) {
 		s.Fence = device.ReplaceAll(s.Fence, []byte(wanted))
 		return s, nil
@@ -106,6 +109,7 @@ func (x *Chaos) changePassword() bool {
 // that until it is fenced and has left nothing.
 func (x *Chaos) removeNode() bool {
 	if x.operator.node != "" {
+		x.followNode(true)
 		return false
 	}
 	x.operator.node = x.anyNode()
@@ -129,7 +133,7 @@ func (x *Chaos) followNode(soon bool) {
 			x.hit("node removed from the configuration")
 		}
 
-	case soon || x.rnd.IntN(3) == 0:
+	case soon || x.roll("node returns", 3) == 0:
 		node, _ := x.initial.Node(name)
 		if x.configure(func(s ccs.Source) (ccs.Source, error) { return ccs.AddNode(s, *node) }) {
 			x.hit("node added again")

@@ -2,6 +2,7 @@ package gulmtest
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -33,6 +34,13 @@ func (d *badDisks) anyBad() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.bad != ""
+}
+
+// lasting reports whether a disk stays bad unless an operator replaces it.
+func (d *badDisks) lasting() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.lies || d.broken
 }
 
 // wipe records that a server has an empty disk now. It reports false if that of another one is bad.
@@ -113,11 +121,16 @@ func (d *badDisks) liar(name string) bool {
 	return d.lies && d.bad == name
 }
 
-// diskFaults are the kinds of fault that need Chaos.BadDisks.
-var diskFaults = []fault{
-	{6, "power lost", (*Chaos).losePower},
-	{6, "grant known to two servers", (*Chaos).losePowerAfterCut},
-	{2, "disk lost in a blackout", (*Chaos).loseDiskInBlackout},
+// diskFaults returns the kinds of fault that need Chaos.BadDisks.
+func (x *Chaos) diskFaults() []fault {
+	kinds := []fault{{6, "power lost", (*Chaos).losePower}}
+	if opt := x.Cluster.opt; opt.Servers >= fewestServers {
+		kinds = append(kinds, fault{6, "grant known to two servers", (*Chaos).losePowerAfterCut})
+		if opt.LogStore == "" { // real directories cannot be replaced
+			kinds = append(kinds, fault{2, "disk lost in a blackout", (*Chaos).loseDiskInBlackout})
+		}
+	}
+	return kinds
 }
 
 // shortestLog is how many entries a disk keeps at least. A server that has none takes part in founding
@@ -126,7 +139,7 @@ const shortestLog = 5
 
 // copyDisks keeps the present state of one disk, to which that disk may go back later.
 func (x *Chaos) copyDisks() {
-	name := x.anyServer()
+	name := x.byRole()[x.roll("copied disk", len(x.servers()))]
 	if x.disks.copies == nil {
 		x.disks.copies = map[string][]*replica.Memory{}
 	}
@@ -138,24 +151,20 @@ func (x *Chaos) copyDisks() {
 // losePower cuts the power of some servers, one of which may have a bad disk, and starts
 // them again one after the other.
 func (x *Chaos) losePower() bool {
-	names := slices.Clone(x.servers())
-	x.rnd.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	names = names[:1+x.rnd.IntN(len(names))]
-	return x.cutPower(names)
+	names := x.shuffled("servers", x.byRole())
+	return x.cutPower(names[:1+x.roll("count", len(names))])
 }
 
 // losePowerAfterCut cuts a server off for a moment, so that the others know more than it does.
 // Then these lose power, and those that are back first may have forgotten that.
 func (x *Chaos) losePowerAfterCut() bool {
-	standby := x.anyServer()
-	others := slices.DeleteFunc(slices.Clone(x.servers()), func(name string) bool { return name == standby })
-	if len(others) == 0 || standby == x.Cluster.Master() {
+	standby := x.anyStandby()
+	others := x.shuffled("servers", without(x.byRole(), standby))
+	if x.Cluster.Master() == "" {
 		return false
 	}
 	x.Cluster.Net.Partition([]string{standby}, others)
-	time.Sleep(time.Duration(200+x.rnd.IntN(2500)) * time.Millisecond)
-
-	x.rnd.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	time.Sleep(time.Duration(200+x.roll("length", 2500)) * time.Millisecond)
 	return x.cutPower(others)
 }
 
@@ -163,7 +172,7 @@ func (x *Chaos) losePowerAfterCut() bool {
 // in doubt, and the operator replaces the disk at once.
 func (x *Chaos) loseDiskInBlackout() bool {
 	lost := x.anyServer()
-	if len(x.servers()) < 3 || !x.allDisksProven() || !x.hasDisk(lost, "") || x.disks.anyBad() || !x.disks.wipe(lost) {
+	if !x.allDisksProven() || !x.hasDisk(lost, "") || x.disks.anyBad() || !x.disks.wipe(lost) {
 		return false
 	}
 	for _, name := range x.servers() {
@@ -209,16 +218,17 @@ func (x *Chaos) allDisksProven() bool {
 // have a bad disk.
 func (x *Chaos) cutPower(names []string) bool {
 	known := x.appliedByAll()
+	x.target("without power", fmt.Sprint(names))
 	for _, name := range names {
 		x.Cluster.PowerOffServer(name)
 	}
 	x.damageDisk(names[0], known)
-	if x.rnd.IntN(4) > 0 {
+	if x.roll("heals", 4) > 0 {
 		x.Cluster.Net.HealAll()
 	}
 
-	for _, name := range names {
-		time.Sleep(time.Duration(x.rnd.IntN(1+x.rnd.IntN(12_000))) * time.Millisecond)
+	for i, name := range names {
+		time.Sleep(x.rollTime(fmt.Sprint("boot ", i), 1+x.roll(fmt.Sprint("slowest boot ", i), 12_000)))
 		if x.down(name) {
 			x.start(name)
 		}
@@ -248,33 +258,38 @@ func (x *Chaos) damageDisk(name string, known uint64) {
 
 	var old *replica.Memory
 	if copies := x.disks.copies[name]; len(copies) > 0 {
-		old = copies[x.rnd.IntN(len(copies))]
+		old = copies[x.roll("copy", len(copies))]
 	}
-	what := ""
+	damaged := false
 	for part := range replica.PartSnapshots + 1 {
 		if part == replica.PartSnapshots && len(x.servers()) == 1 {
 			continue // the log may not reach back to it, and there is no other copy
 		}
-		if old != nil && x.rnd.IntN(4) == 0 {
-			x.Cluster.ChangeDisk(name, func(disk *replica.Memory) { disk.Revert(part, old) })
-			what = "disk has older " + part.String()
-			x.hitDisk(name, what)
+		if old != nil && x.roll("older "+part.String(), 4) == 0 {
+			x.revert(name, part, old)
+			damaged = true
 		}
 	}
-	if what == "" && x.rnd.IntN(6) == 0 && x.lie(name, known) {
-		what = "disk lies"
-		x.hitDisk(name, what)
+	damaged = damaged || x.roll("lies", 6) == 0 && x.lie(name, known)
+	if !damaged || x.roll("forgets too", 2) == 0 {
+		x.forgetEnd(name)
 	}
-	if what == "" || x.rnd.IntN(2) == 0 {
-		n := 1 + x.rnd.IntN(1+x.rnd.IntN(200))
-		x.Cluster.ChangeDisk(name, func(disk *replica.Memory) { disk.ForgetEnd(min(n, disk.Len()-shortestLog)) })
-		x.hitDisk(name, "disk lost the end of its log")
-	}
+}
+
+func (x *Chaos) revert(name string, part replica.Part, old *replica.Memory) {
+	x.Cluster.ChangeDisk(name, func(disk *replica.Memory) { disk.Revert(part, old) })
+	x.hitDisk(name, "disk has older "+part.String())
+}
+
+func (x *Chaos) forgetEnd(name string) {
+	n := 1 + x.roll("entries", 1+x.roll("most entries", 200))
+	x.Cluster.ChangeDisk(name, func(disk *replica.Memory) { disk.ForgetEnd(min(n, disk.Len()-shortestLog)) })
+	x.hitDisk(name, "disk lost the end of its log")
 }
 
 func (x *Chaos) hitDisk(name, what string) {
 	x.Seed.Campaign.Sometimes.Hit(what)
-	x.Cluster.opt.Log.Info("fault", "what", what, "disk", name)
+	x.Cluster.opt.Log.Info("damage", "what", what, "disk", name)
 }
 
 // lie replaces one batch of requests in the log of a server by a command without effect. The
@@ -297,13 +312,14 @@ func (x *Chaos) lie(name string, known uint64) bool {
 	x.disks.mu.Lock()
 	x.disks.lies = true
 	x.disks.mu.Unlock()
-	chosen := batches[len(batches)-1-x.rnd.IntN(min(20, len(batches)))]
+	chosen := batches[len(batches)-1-x.roll("batch", min(20, len(batches)))]
 	x.Cluster.RewriteDisk(name, func(index uint64, command state.Command) state.Command {
 		if index == chosen {
 			return state.ServerEntered{Server: name}
 		}
 		return command
 	})
+	x.hitDisk(name, "disk lies")
 	return true
 }
 

@@ -4,25 +4,21 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"lock_gulmd/server/replica"
 )
+
+// withBadDisks are the events that must be met with disks that forget and lie.
+var withBadDisks = []string{
+	"power lost", "disk lost the end of its log", "disk has older log", "disk has older term and vote", "disk has older snapshots", "disk lies",
+	"server noticed that its disk lies", snapshotInstalled, "value block not valid", "disk replaced in doubt",
+}
 
 // TestSimulation_badDisks is TestSimulation with lock servers that lose their power, and one
 // disk at a time that forgets or lies then. No two nodes write under incompatible locks, no stale value block
 // is read as valid, and all nodes get back to work without an operator.
 func TestSimulation_badDisks(t *testing.T) {
 	t.Parallel()
-	campaign := NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(planned(1)) {
-		runs++
+	for seed := range Seeds(t, planned(1)) {
 		synctest.Test(t, func(t *testing.T) { simulateBadDisks(t, seed) })
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, "power lost", "disk lost the end of its log", "disk has older log",
-			"disk has older term and vote", "disk has older snapshots", "disk lies", "server noticed that its disk lies", snapshotInstalled,
-			"value block not valid", "disk replaced in doubt")
 	}
 }
 
@@ -32,9 +28,7 @@ func simulateBadDisks(t *testing.T, seed *Seed) {
 	opt.FenceServers = rnd.IntN(3) == 0
 	opt.Settings = "fence_start_delay = 20" // a server that is gone for good is waited for so long
 	if rnd.IntN(2) == 0 {
-		opt.Tune = func(cfg *replica.Config) {
-			cfg.MaxInFlight, cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 32, 400, 100, 3*time.Second
-		}
+		opt.Tune = longLog
 	}
 	opt.Log = simulationLog(seed)
 	c := NewCluster(t, seed.N, opt)

@@ -11,10 +11,10 @@ import (
 
 // breakFencer lets the next fences of a node fail, take long, hang, or lie.
 func (x *Chaos) breakFencer() bool {
-	b := sim.Behaviour{Delay: time.Duration(x.rnd.IntN(15)) * time.Second}
-	switch x.rnd.IntN(3) {
+	b := sim.Behaviour{Delay: time.Duration(x.roll("delay", 15)) * time.Second}
+	switch x.roll("how", 3) {
 	case 0:
-		b.Fail = 1 + x.rnd.IntN(3)
+		b.Fail = 1 + x.roll("failures", 3)
 	case 1:
 		b.Hang = true
 	case 2:

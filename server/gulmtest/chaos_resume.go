@@ -53,13 +53,16 @@ func (c *Cluster) awaitStream(node string, attached bool) bool {
 var resumeFaults = []fault{{6, "resume broken", func(x *Chaos) bool { return x.breakResume(x.anyNode()) }}}
 
 func (x *Chaos) breakResume(node string) bool {
-	pace := x.Workload.KernelPace
+	if !x.needUp(node) {
+		return false
+	}
+	pace, rnd := x.Workload.KernelPace, (&Seed{N: x.choices}).Rand("losses")
 	for _, server := range x.servers() {
 		x.Cluster.Net.SetDelay(node, server, time.Millisecond, time.Millisecond)
 	}
 	began := time.Now()
-	first := upTo(x.rnd, 4*pace)
-	if !x.Cluster.BreakResume(node, first, upTo(x.rnd, pace)) {
+	first := upTo(rnd, 4*pace)
+	if !x.Cluster.BreakResume(node, first, upTo(rnd, pace)) {
 		return false
 	}
 	for _, call := range x.Workload.kernel.openSince(began.Add(first)) {

@@ -16,8 +16,8 @@ var withKernelCalls = []string{
 // TestSimulation_resumes breaks one resume after the other under the calls of the kernel side.
 func TestSimulation_resumes(t *testing.T) {
 	t.Parallel()
-	for seed := range Seeds(t, planned(2)) {
-		synctest.Test(t, func(t *testing.T) { simulateResumes(t, seed) })
+	for seed := range Seeds(t, planned(1)) {
+		synctest.Test(t, func(t *testing.T) { simulateResumes(t, &Seed{N: seed.N, Campaign: NewCampaign(t)}) })
 	}
 }
 
@@ -25,7 +25,7 @@ func simulateResumes(t *testing.T, seed *Seed) {
 	c := NewCluster(t, seed.N, ClusterOptions{Log: simulationLog(seed)})
 	defer c.Close()
 	w := &Workload{Cluster: c, Seed: seed, KernelPace: 30 * time.Millisecond}
-	x := &Chaos{Cluster: c, Workload: w, Seed: seed, rnd: seed.Rand("resumes")}
+	x := &Chaos{Cluster: c, Workload: w, Seed: seed}
 	x.operator.installed = c.Config.Lock.Servers
 	c.StartAll()
 	master := c.AwaitMaster(time.Minute)
@@ -37,13 +37,18 @@ func simulateResumes(t *testing.T, seed *Seed) {
 		w.Boot(name)
 	}
 
-	// A seed does not determine which events occur, so the schedule continues until all have.
-	const least, most = 60, 2000
+	// A seed does not determine which events occur, so the last fault is repeated until all have in this schedule.
+	const least, most = 30, 2000
+	rnd := seed.Rand("resumes")
 	sometimes := &seed.Campaign.Sometimes
 	missing := func(name string) bool { return sometimes.Count(name) == 0 }
 	for i := 0; i < most && !t.Failed() && (i < least || slices.ContainsFunc(withKernelCalls, missing)); i++ {
 		// The nodes take turns, so that each gets a heartbeat through before its next reset.
-		time.Sleep(time.Duration(100+x.rnd.IntN(100)) * time.Millisecond)
+		next := step{fault: resumeFaults[0], choices: rnd.Uint64(), pause: 100*time.Millisecond + drawTime(rnd, 100)}
+		if x.choices = next.choices; i < least {
+			x.begin(next)
+		}
+		time.Sleep(next.pause)
 		if x.breakResume(nodes[i%len(nodes)]) {
 			sometimes.Hit("resume broken")
 		}

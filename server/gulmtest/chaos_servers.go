@@ -77,26 +77,30 @@ const fewestServers = 3
 func (x *Chaos) addServers() bool {
 	free := x.freeMachines()
 	if len(free) == 0 {
+		x.removeServers()
 		return false
 	}
-	free = free[:1+x.rnd.IntN(len(free))]
+	free = free[:1+x.roll("count", len(free))]
 	return x.configure(func(s ccs.Source) (ccs.Source, error) { return ccs.AddServers(s, free...) })
 }
 
 // freeMachines returns the machines that are no lock servers in the configuration, in any order.
 func (x *Chaos) freeMachines() []string {
-	free := slices.DeleteFunc(x.Cluster.serverNames(), x.Cluster.Config.IsServer)
-	x.rnd.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
-	return free
+	return x.shuffled("free machines", slices.DeleteFunc(x.Cluster.serverNames(), x.Cluster.Config.IsServer))
 }
 
 // removeServers removes a lock server, often the master. If too few would be left, another one takes its place.
 func (x *Chaos) removeServers() bool {
-	names := x.Cluster.Config.Lock.Servers
-	gone := names[x.rnd.IntN(len(names))]
-	master := x.Cluster.Master()
-	if x.rnd.IntN(2) == 0 && x.Cluster.Config.IsServer(master) {
-		gone = master
+	if x.roll("the master", 2) == 0 {
+		return x.removeServer(x.serverAt(0))
+	}
+	return x.removeServer(x.anyServer())
+}
+
+func (x *Chaos) removeServer(gone string) bool {
+	names, master := x.Cluster.Config.Lock.Servers, x.Cluster.Master()
+	if !slices.Contains(names, gone) {
+		return false
 	}
 	var added []string
 	if len(names) <= fewestServers {
@@ -169,8 +173,8 @@ func (x *Chaos) uninstall(name string) {
 func (x *Chaos) keepOldDisk(name string) {
 	old := x.Cluster.CopyDisk(name)
 	copies := x.disks.copies[name]
-	if len(copies) > 0 && x.rnd.IntN(2) == 0 {
-		old = copies[x.rnd.IntN(len(copies))].PutInto(replica.NewMemory())
+	if len(copies) > 0 && x.roll("keeps a copy", 2) == 0 {
+		old = copies[x.roll("kept copy", len(copies))].PutInto(replica.NewMemory())
 	}
 	delete(x.disks.copies, name)
 	if old.Len() >= shortestLog {
@@ -243,11 +247,17 @@ func (x *Chaos) letDiskIn() {
 
 // returnOldDisk starts a server for a while with a disk that was replaced or removed.
 func (x *Chaos) returnOldDisk() bool {
+	return x.startOldDisk(x.Fault == "" && x.roll("machine", 2) == 0)
+}
+
+// startOldDisk is returnOldDisk. With moved, the disk goes into the machine that had the newer one.
+func (x *Chaos) startOldDisk(moved bool) bool {
 	names := slices.Sorted(maps.Keys(x.operator.oldDisks))
 	if len(names) == 0 {
+		x.wipeDisk()
 		return false
 	}
-	name := names[x.rnd.IntN(len(names))]
+	name := x.target("old disk", names[x.roll("old disk", len(names))])
 	old := x.operator.oldDisks[name]
 	if !x.down(name) && !x.mayKill() || x.disks.anyBad() {
 		return false
@@ -255,7 +265,7 @@ func (x *Chaos) returnOldDisk() bool {
 
 	x.Cluster.PowerOffServer(name)
 	present := x.Cluster.SwapDisk(name, old.Copy())
-	if x.Fault == "" && x.rnd.IntN(2) == 0 { // into the machine that had the newer disk
+	if moved {
 		x.Cluster.SwapDisk(name, old.PutInto(present))
 	}
 	if x.Fault == oldDiskAccepted && slices.Contains(x.servers(), name) { // else nothing is sent to it
@@ -280,7 +290,7 @@ func (x *Chaos) checkRefused(name, what string) {
 		return index
 	}
 	known := index()
-	for range 20 + x.rnd.IntN(40) {
+	for range 20 + x.roll("watched", 40) {
 		time.Sleep(100 * time.Millisecond)
 		if now := index(); now > known {
 			x.Cluster.t.Errorf("%s of server %s takes part: it has applied entry %d after %d", what, name, now, known)

@@ -18,14 +18,8 @@ var withChanges = []string{
 // TestSimulation_changes is TestSimulation with an operator in all schedules who adds, removes and
 // replaces lock servers, their disks, and nodes.
 func TestSimulation_changes(t *testing.T) {
-	campaign := NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(planned(3)) {
-		runs++
+	for seed := range Seeds(t, planned(3)) {
 		synctest.Test(t, func(t *testing.T) { simulate(t, seed, seed.Rand("journals").IntN(2) == 0, true) })
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, withChanges...)
 	}
 }
 

@@ -15,11 +15,11 @@ func (x *Chaos) replaceProgram() bool {
 	if x.down(name) || !x.mayKill() {
 		return false
 	}
-	if x.rnd.IntN(2) == 0 {
+	if x.roll("killed", 2) == 0 {
 		x.kill(name)
 	} else if !x.shutdown(name) {
 		return false
 	}
-	x.Cluster.InstallLevel(name, []uint32{oldLevel, newLevel}[x.rnd.IntN(2)])
+	x.Cluster.InstallLevel(name, []uint32{oldLevel, newLevel}[x.roll("level", 2)])
 	return x.start(name)
 }

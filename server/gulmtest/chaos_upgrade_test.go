@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -15,14 +14,8 @@ import (
 // server meets a command or a snapshot that its program does not know: it would stop, and the cluster
 // would not recover. With the build tag nextlevel there are such commands.
 func TestSimulation_nextLevel(t *testing.T) {
-	campaign := NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(planned(3)) {
-		runs++
+	for seed := range Seeds(t, planned(3)) {
 		synctest.Test(t, func(t *testing.T) { simulateUpgrade(t, seed) })
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, "program replaced", "master killed", "node killed")
 	}
 }
 
@@ -30,9 +23,7 @@ func simulateUpgrade(t *testing.T, seed *Seed) {
 	rnd := seed.Rand("shape")
 	opt := ClusterOptions{Servers: []int{3, 3, 5}[rnd.IntN(3)], Spares: 2, Nodes: 2, Level: oldLevel, FenceServers: rnd.IntN(2) == 0}
 	opt.Settings = "fence_start_delay = 20"
-	opt.Tune = func(cfg *replica.Config) {
-		cfg.MaxInFlight, cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 32, 400, 100, 3*time.Second
-	}
+	opt.Tune = longLog
 	if *simLog {
 		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}

@@ -47,7 +47,9 @@ func forget(t *testing.T, seed *Seed) {
 	var copies []*replica.Memory // of the disk of a lone server
 	for range 4 {
 		awaitWork(c, w)
-		names := c.Config.Lock.Servers
+		names, choices := c.Config.Lock.Servers, rnd.Uint64()
+		c.opt.Log.Info("fault", "what", "entries lost", "choices", choices)
+		rnd := (&Seed{N: choices}).Rand("loss")
 		if len(names) == 1 {
 			copies = append(copies, c.CopyDisk(names[0]))
 			time.Sleep(time.Duration(rnd.IntN(400)) * time.Millisecond)

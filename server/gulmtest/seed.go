@@ -5,13 +5,13 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // SeedVariable is the environment variable that sets the first seed of a
@@ -27,6 +27,8 @@ type Campaign struct {
 	Sometimes Sometimes
 
 	t testing.TB
+	// expected has the names given to Expect.
+	expected Sometimes
 }
 
 // NewCampaign returns a campaign that logs its hours and counters when the test
@@ -51,19 +53,24 @@ func Seeds(t testing.TB, n int) iter.Seq[*Seed] {
 // GULM_SEED that is no number fails the test.
 func (c *Campaign) Seeds(n int) iter.Seq[*Seed] {
 	c.t.Helper()
-	first := uint64(1)
-	if text := os.Getenv(SeedVariable); text != "" {
-		var err error
-		if first, err = strconv.ParseUint(text, 10, 64); err != nil {
-			c.t.Fatalf("%s: want a decimal number: %v", SeedVariable, err)
-		}
-	}
+	first := proctest.FirstSeed(c.t, 1)
 	return func(yield func(*Seed) bool) {
 		for i := range n {
 			if !c.try(first+uint64(i), yield) {
 				return
 			}
 		}
+		if proctest.FixedSeeds() {
+			c.Sometimes.Require(c.t, slices.Sorted(maps.Keys(c.expected.counts))...)
+		}
+	}
+}
+
+// Expect fails the test after the last seed if one of these events has occurred in no schedule. That does not apply with
+// GULM_SEED, so that a schedule can be repeated without the others.
+func (c *Campaign) Expect(names ...string) {
+	for _, name := range names {
+		c.expected.Hit(name)
 	}
 }
 
@@ -74,18 +81,12 @@ func (c *Campaign) try(n uint64, yield func(*Seed) bool) (more bool) {
 	ended := false
 	defer func() {
 		if !already && (c.t.Failed() || !ended) {
-			c.t.Logf("seed %d failed; to start with it: %s=%d go test -run '^%s$'", n, SeedVariable, n, topLevel(c.t.Name()))
+			c.t.Logf("seed %d failed; to repeat it: %s", n, replayCommand(c.t.Name(), n))
 		}
 	}()
 	more = yield(&Seed{N: n, Campaign: c})
 	ended = true
 	return more && !c.t.Failed()
-}
-
-// topLevel cuts the names of subtests off.
-func topLevel(name string) string {
-	top, _, _ := strings.Cut(name, "/")
-	return top
 }
 
 // Seed is one run of a Campaign.
@@ -101,6 +102,17 @@ type Seed struct {
 // one does. A source is for one goroutine.
 func (s *Seed) Rand(actor string) *rand.Rand {
 	return rand.New(rand.NewPCG(s.N, hashOf(actor)))
+}
+
+// Deal returns n cards in random order, each once before any comes again. It returns none of an empty deck.
+func Deal[T any](rnd *rand.Rand, deck []T, n int) []T {
+	var dealt []T
+	for len(dealt) < n && len(deck) > 0 {
+		for _, i := range rnd.Perm(len(deck))[:min(len(deck), n-len(dealt))] {
+			dealt = append(dealt, deck[i])
+		}
+	}
+	return dealt
 }
 
 // Hours adds up simulated time. The zero value is ready; it may be used from

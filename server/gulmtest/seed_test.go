@@ -2,10 +2,12 @@ package gulmtest_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -47,8 +49,9 @@ func TestCampaign_stopsAtTheFirstFailureAndNamesTheSeed(t *testing.T) {
 	if fmt.Sprint(seen) != "[100 101 102]" {
 		t.Errorf("seeds %v", seen)
 	}
-	want := "seed 102 failed; to start with it: GULM_SEED=102 go test -run '^TestCluster$'"
-	if len(f.log) != 1 || f.log[0] != want {
+	want := regexp.MustCompile(`^seed 102 failed; to repeat it: GULM_SEED=102 go test -count=1 (-race )?(-tags \S+ )?` +
+		`\./server/gulmtest -run '\^TestCluster\$' (-short )?-schedules 1$`)
+	if len(f.log) != 1 || !want.MatchString(f.log[0]) || strings.Contains(f.log[0], "e2e") != proctest.EndToEnd {
 		t.Errorf("log %q, want %q", f.log, want)
 	}
 }

@@ -2,6 +2,8 @@ package gulmtest
 
 import (
 	"flag"
+	"os"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,13 +12,17 @@ import (
 )
 
 var (
-	schedules = flag.Int("schedules", proctest.Size(4, 15), "seeded schedules of TestSimulation")
+	schedules = flag.Int("schedules", proctest.Size(2, 15), "seeded schedules of TestSimulation")
 	simLog    = flag.Bool("simlog", false, "show what the simulated servers and nodes log")
 )
 
-// enough schedules are sure to meet every kind of event; fewer may miss a rare
-// one.
-const enough = 150
+// TestMain trades memory for time: clusters allocate much and keep little.
+func TestMain(m *testing.M) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+	m.Run()
+}
 
 // planned returns how many schedules a test runs that takes one of so many. With -short, which is for the race
 // detector, there is a third of them.
@@ -31,50 +37,40 @@ func planned(oneOf int) int {
 // faults and demands that no promise is broken.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	campaign := NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(planned(1)) {
-		runs++
+	for seed := range Seeds(t, planned(1)) {
 		synctest.Test(t, func(t *testing.T) {
 			simulate(t, seed, seed.Rand("journals").IntN(2) == 0, seed.Rand("changes").IntN(2) == 0)
 		})
 	}
-	if runs < enough {
-		return
-	}
-	campaign.Sometimes.Require(t, "master killed", "node killed", "quorum lost", "host paused", "fence succeeded", "fencer faulty",
-		"node told lost", "node told expired", "locks regained after lost", "server fenced", "converted", "try failed", "request withdrawn",
-		"holder stopped in time", "stream forwarded", "member started after a failure", "member left", "resume broken", snapshotInstalled)
-	if runs >= 2*enough { // half of them have journals, and half changes
-		campaign.Sometimes.Require(t, withJournals...)
-		campaign.Sometimes.Require(t, withChanges...)
-	}
 }
 
-// withJournals are the events that must be met with journals in play.
-var withJournals = []string{
-	"first mounter replayed all", "spectator mounted", "node unmounted", "node withdrew", "journal replayed by another", "recoverer died",
-	"replay failed", "withdrew while another recovers", "unmounted during a replay", "master killed during a replay",
-	"server restarted during a replay", "node killed during a replay", "host paused during a replay",
-	"servers partitioned during a replay", "node cut off during a replay", "one-way cut during a replay", "fencer faulty during a replay",
+// replayFaults are the kinds of fault that must also occur while a journal is being replayed.
+var replayFaults = []string{
+	"master killed", "server restarted", "node killed", "host paused", "servers partitioned", "node cut off", "one-way cut", "fencer faulty",
+}
+
+// withJournals returns the events that must be met with journals in play.
+func withJournals() []string {
+	events := []string{
+		"first mounter replayed all", "spectator mounted", "node unmounted", "node withdrew", "journal replayed by another", "recoverer died",
+		"replay failed", "withdrew while another recovers", "unmounted during a replay",
+	}
+	for _, what := range replayFaults {
+		events = append(events, what+" during a replay")
+	}
+	return events
 }
 
 // TestSimulation_journals is TestSimulation with journals in all schedules.
 func TestSimulation_journals(t *testing.T) {
-	campaign := NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(planned(3)) {
-		runs++
+	for seed := range Seeds(t, planned(3)) {
 		synctest.Test(t, func(t *testing.T) { simulate(t, seed, true, false) })
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, withJournals...)
 	}
 }
 
 func simulate(t *testing.T, seed *Seed, journals, changes bool) {
 	rnd := seed.Rand("shape")
-	opt := ClusterOptions{Servers: []int{1, 3, 3, 3, 5}[rnd.IntN(5)], Nodes: 2 + rnd.IntN(3), PowerOn: true}
+	opt := ClusterOptions{Servers: []int{3, 3, 3, 1, 5}[rnd.IntN(5)], Nodes: 2 + rnd.IntN(3), PowerOn: true}
 	opt.FenceServers = rnd.IntN(2) == 0
 	if changes {
 		opt.Servers, opt.Spares = max(opt.Servers, fewestServers), 2

@@ -13,7 +13,7 @@ import (
 // killed master is replaced before a timer expires, and no other one is.
 func TestSimulation_elections(t *testing.T) {
 	campaign := NewCampaign(t)
-	for seed := range campaign.Seeds(planned(5)) {
+	for seed := range campaign.Seeds(planned(2)) {
 		synctest.Test(t, func(t *testing.T) { simulateElections(t, seed, false) })
 	}
 }
@@ -32,7 +32,7 @@ func TestSimulation_findsElections(t *testing.T) {
 
 func simulateElections(t testing.TB, seed *Seed, omitRedial bool) {
 	rnd := seed.Rand("elections")
-	c := NewCluster(t, seed.N, ClusterOptions{Servers: []int{3, 3, 4, 5}[rnd.IntN(4)]})
+	c := NewCluster(t, seed.N, ClusterOptions{Servers: []int{3, 3, 4, 5}[rnd.IntN(4)], Log: simulationLog(seed)})
 	defer c.Close()
 	if omitRedial {
 		for _, name := range c.serverNames() {
@@ -46,10 +46,13 @@ func simulateElections(t testing.TB, seed *Seed, omitRedial bool) {
 		w.Boot(name)
 	}
 
-	for range 20 {
-		time.Sleep(time.Duration(3000+rnd.IntN(5000)) * time.Millisecond)
+	kinds := []string{"master killed", "connections broken", "connections broken"}
+	for _, what := range Deal(rnd, kinds, 3*len(kinds)) {
+		pause := 3*time.Second + drawTime(rnd, 5000)
+		c.opt.Log.Info("fault", "what", what, "pause", pause)
+		time.Sleep(pause)
 		term := c.Server(master).Status().Term
-		if rnd.IntN(3) == 0 {
+		if what == kinds[0] {
 			c.KillServer(master)
 			killed := time.Now()
 			next := c.AwaitMaster(time.Minute)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/client"
@@ -22,6 +23,8 @@ type Workload struct {
 	Resources int
 	// Workers run on every node, 2 if 0.
 	Workers int
+	// Rest is added to the time between two rounds of a worker.
+	Rest time.Duration
 	// Careful workers look at lock.Valid before each write, as the library
 	// asks; careless ones rely on the servers alone, which must suffice as long
 	// as fences are true.
@@ -42,10 +45,13 @@ type Workload struct {
 	KernelPace time.Duration
 
 	kernel kernelLedger
+	// slowReplays keeps replays of journals from finishing.
+	slowReplays atomic.Bool
 
 	mu         sync.Mutex
 	done       map[string]int         // completed rounds by node
 	keptMounts chan struct{}          // closed by Calm
+	orders     map[string]chan bool   // by node; see leaveOrders
 	written    [valueResources]uint64 // the highest token whose write to a value block was acknowledged
 }
 
@@ -188,8 +194,9 @@ type worker struct {
 	ls     *client.Lockspace
 	holder Holder
 	owner  client.RangeOwner
-	rnd    *rand.Rand
-	mount  *mountUse // nil without a mount
+	actor  string
+	rnd    *rand.Rand // only for planRound and planCall
+	mount  *mountUse  // nil without a mount
 }
 
 func (w *Workload) worker(p Process, ls *client.Lockspace, number int, b *mountUse) *worker {
@@ -199,7 +206,7 @@ func (w *Workload) worker(p Process, ls *client.Lockspace, number int, b *mountU
 	}
 	holder := p.Boot.holder(ls.Node())
 	holder.Owner, holder.Session = fmt.Sprintf("%sw%d", p.Name, number), p.Name
-	return &worker{w: w, Process: p, ls: ls, rnd: w.Seed.Rand(actor), mount: b, holder: holder, owner: ls.Node().NewRangeOwner()}
+	return &worker{w: w, Process: p, ls: ls, actor: actor, rnd: w.Seed.Rand(actor), mount: b, holder: holder, owner: ls.Node().NewRangeOwner()}
 }
 
 // work does rounds until the boot or the incarnation ends, or ask does, after which
@@ -207,7 +214,9 @@ func (w *Workload) worker(p Process, ls *client.Lockspace, number int, b *mountU
 func (x *worker) work(ctx, ask context.Context) {
 	name := x.Boot.Node().Name
 	for ask.Err() == nil {
-		err := x.round(ctx, ask)
+		p := x.planRound()
+		x.w.announce(x.actor, p)
+		err := x.round(ctx, ask, p)
 		if sessionEnded(err) {
 			return
 		}
@@ -219,33 +228,26 @@ func (x *worker) work(ctx, ask context.Context) {
 			x.w.done[name]++
 			x.w.mu.Unlock()
 		}
-		sleepCtx(ask, time.Duration(x.rnd.IntN(300))*time.Millisecond)
+		sleepCtx(ask, p.rest)
 	}
 }
 
 // round takes one lock, uses it, and gives it back.
-func (x *worker) round(ctx, ask context.Context) error {
-	rnd := x.rnd
-	if x.w.Ranges && x.mount == nil && x.Name == "" && rnd.IntN(3) == 0 { // not for programs of a node daemon
-		return x.rangeRound(ctx, ask)
+func (x *worker) round(ctx, ask context.Context, p roundPlan) error {
+	if p.ranged {
+		return x.rangeRound(ctx, ask, p)
 	}
-	resource := fmt.Sprintf("r%d", rnd.IntN(x.w.Resources))
-	mode := []client.Mode{client.EX, client.EX, client.PW, client.PR, client.CW, client.CR}[rnd.IntN(6)]
-	if x.mount.readOnly() {
-		mode = client.PR
-	}
-
 	lockCtx, cancel := ask, context.CancelFunc(func() {})
-	if rnd.IntN(4) == 0 { // this request has a timeout
-		lockCtx, cancel = context.WithTimeout(ask, time.Duration(rnd.IntN(2000))*time.Millisecond)
+	if p.timeout >= 0 {
+		lockCtx, cancel = context.WithTimeout(ask, p.timeout)
 	}
 	defer cancel()
 
 	take := x.ls.Lock
-	if rnd.IntN(6) == 0 {
+	if p.tries {
 		take = x.ls.TryLock
 	}
-	l, err := take(lockCtx, resource, mode)
+	l, err := take(lockCtx, p.resource, p.mode)
 	if err != nil {
 		x.w.countRefusal(err)
 		return err
@@ -254,8 +256,8 @@ func (x *worker) round(ctx, ask context.Context) error {
 	if l.Reused() {
 		x.w.hit("lock taken from the cache")
 	}
-	if err = x.use(ctx, l); err == nil && rnd.IntN(3) == 0 {
-		err = x.convert(ctx, l)
+	if err = x.use(ctx, l, p.writes); err == nil && len(p.writesAfter) > 0 {
+		err = x.convert(ctx, l, p)
 	}
 	if err == nil || x.mount == nil {
 		_ = l.Unlock() // fails only when the session is over
@@ -274,16 +276,12 @@ func (w *Workload) countRefusal(err error) {
 
 // convert changes the mode of a held lock and uses it again. The disk believes
 // in the weaker of the two modes meanwhile.
-func (x *worker) convert(ctx context.Context, l *client.Lock) error {
+func (x *worker) convert(ctx context.Context, l *client.Lock, p roundPlan) error {
 	disk, h := x.w.Cluster.Disk, x.holder
-	wanted := []client.Mode{client.NL, client.CR, client.PR, client.EX}[x.rnd.IntN(4)]
-	if x.mount.readOnly() {
-		wanted = min(wanted, client.PR)
-	}
 	disk.Granted(h, l.Name(), Mode(client.NL), l.Token())
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := l.Convert(limited, wanted); err != nil {
+	if err := l.Convert(limited, p.wanted); err != nil {
 		disk.Released(h, l.Name())
 		if ctx.Err() == nil && !sessionEnded(err) {
 			_ = l.Unlock() // nothing was changed since the last flush
@@ -291,31 +289,31 @@ func (x *worker) convert(ctx context.Context, l *client.Lock) error {
 		return err
 	}
 	x.w.hit("converted")
-	return x.use(ctx, l)
+	return x.use(ctx, l, p.writesAfter)
 }
 
 // use writes under a lock that is held, and tells the disk so. With a journal it
 // returns when nothing of that is in the journal only, or an error.
-func (x *worker) use(ctx context.Context, l *client.Lock) error {
+func (x *worker) use(ctx context.Context, l *client.Lock, writes []time.Duration) error {
 	if err := x.Host.Await(ctx); err != nil {
 		return err
 	}
 	if x.w.Careful && l.Valid() != nil {
 		return nil
 	}
-	if err := x.writeAll(ctx, l); err != nil {
+	if err := x.writeAll(ctx, l, writes); err != nil {
 		return err
 	}
 	return x.mount.flush(ctx, x.holder, l)
 }
 
-func (x *worker) writeAll(ctx context.Context, l *client.Lock) error {
+func (x *worker) writeAll(ctx context.Context, l *client.Lock, writes []time.Duration) error {
 	disk, h, mode := x.w.Cluster.Disk, x.holder, Mode(l.Mode())
 	disk.Granted(h, l.Name(), mode, l.Token())
 	defer disk.Released(h, l.Name())
 
-	for range 1 + x.rnd.IntN(4) {
-		sleepCtx(ctx, time.Duration(x.rnd.IntN(150))*time.Millisecond)
+	for _, wait := range writes {
+		sleepCtx(ctx, wait)
 		if err := x.Host.Await(ctx); err != nil {
 			return err
 		}

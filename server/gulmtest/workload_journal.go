@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/client"
@@ -16,17 +16,16 @@ type mountUse struct {
 	w      *Workload
 	boot   *Boot
 	node   *client.Node
-	number int        // of the boot's mounts
-	rnd    *rand.Rand // decides when to leave
+	number int // of the boot's mounts
+	plan   mountPlan
 	ls     *client.Lockspace
 	mount  *client.Mount
 	holder Holder
 	jid    int // -1 for a spectator
 	// ready is closed when mount is set: a journal may be handed out before.
 	ready chan struct{}
-
-	mu      sync.Mutex
-	replays *rand.Rand // for replays
+	// recoveries counts the calls of recover.
+	recoveries atomic.Uint64
 }
 
 // runMounted is the program of one boot with a file system that has journals: mount, work,
@@ -37,8 +36,8 @@ func (w *Workload) runMounted(ctx context.Context, boot *Boot, n *client.Node) {
 	var ls *client.Lockspace
 	for number := 0; ctx.Err() == nil; number++ {
 		b := &mountUse{
-			w: w, boot: boot, node: n, number: number, rnd: rnd, ls: ls, jid: -1, ready: make(chan struct{}),
-			replays: rand.New(rand.NewPCG(rnd.Uint64(), 1)), holder: boot.holder(n),
+			w: w, boot: boot, node: n, number: number, plan: planMount(rnd), ls: ls, jid: -1, ready: make(chan struct{}),
+			holder: boot.holder(n),
 		}
 
 		err := b.joinAndMount(ctx)
@@ -72,7 +71,7 @@ func (b *mountUse) joinAndMount(ctx context.Context) error {
 	}
 
 	opts := client.MountOptions{Journals: w.Journals, OnRecover: b.recover}
-	if !b.steady() && b.rnd.IntN(8) == 0 {
+	if !b.steady() && b.plan.spectator {
 		opts.Spectator, opts.Journals = true, 0
 	}
 
@@ -116,7 +115,7 @@ func (b *mountUse) mayFail() bool {
 // replayAll is what the first mounter does before others may mount.
 func (b *mountUse) replayAll(ctx context.Context) error {
 	for jid := 0; jid < b.w.Journals; {
-		err := b.replay(ctx, ctx, jid, "")
+		err := b.replay(ctx, ctx, jid, "", b.plan.replay(fmt.Sprint("journal ", jid)).steps)
 		switch {
 		case err == nil:
 			jid++
@@ -131,11 +130,8 @@ func (b *mountUse) replayAll(ctx context.Context) error {
 
 // replay replays one journal, which takes a while, step by step. A careful node
 // stops as soon as `valid` ends.
-func (b *mountUse) replay(ctx, valid context.Context, jid int, left string) error {
+func (b *mountUse) replay(ctx, valid context.Context, jid int, left string, steps int) error {
 	disk := b.w.Cluster.Disk
-	b.mu.Lock()
-	steps := 1 + b.replays.IntN(12)
-	b.mu.Unlock()
 	if err := b.mayReplay(ctx, valid); err != nil {
 		return err
 	}
@@ -144,7 +140,7 @@ func (b *mountUse) replay(ctx, valid context.Context, jid int, left string) erro
 		return err
 	}
 
-	for range steps {
+	for ; steps > 0 || b.w.slowReplays.Load(); steps-- {
 		sleepCtx(ctx, 250*time.Millisecond)
 		if err := b.mayReplay(ctx, valid); err != nil {
 			_ = disk.EndReplay(b.holder, jid, false) // a dead one's has ended: the disk knows
@@ -171,21 +167,19 @@ func (b *mountUse) mayReplay(ctx, valid context.Context) error {
 // recover is OnRecover. Now and then it cannot, or passes the word itself.
 func (b *mountUse) recover(valid context.Context, r client.Recovery) error {
 	ctx, w := b.boot.ctx, b.w
-	b.mu.Lock()
-	fails, later := b.mayFail() && b.replays.IntN(5) == 0, b.replays.IntN(2) == 0
-	b.mu.Unlock()
+	p := b.plan.replay(fmt.Sprint("recovery ", b.recoveries.Add(1)))
 
 	left := w.Cluster.Node(r.Node).left(r.Incarnation)
-	if err := b.replay(ctx, valid, r.JID, left); err != nil {
+	if err := b.replay(ctx, valid, r.JID, left, p.steps); err != nil {
 		return err
 	}
 
-	if fails {
+	if p.fails && b.mayFail() {
 		w.hit("replay failed")
 		return errors.New("bad block")
 	}
 	w.hit("journal replayed by another")
-	if !later {
+	if !p.later {
 		return nil
 	}
 
@@ -219,13 +213,14 @@ func (b *mountUse) workUntilLeaving(ctx context.Context) error {
 		close(over)
 	}()
 
-	if !b.waitToLeave(over) {
+	leaves, withdraws := b.waitToLeave(over)
+	if !leaves {
 		<-over // the session is, or the boot
 		return client.ErrNoSession
 	}
 
 	// An unmount finishes what is under way, a withdrawal does not.
-	if b.rnd.IntN(2) == 0 || b.steady() {
+	if !withdraws || b.steady() {
 		stopAsking()
 		<-over
 		return b.unmount(ctx)
@@ -236,22 +231,37 @@ func (b *mountUse) workUntilLeaving(ctx context.Context) error {
 }
 
 // waitToLeave waits until the mount shall end, which is sooner while a journal is being
-// replayed. It returns false if the workers end first or mounts are kept.
-func (b *mountUse) waitToLeave(over <-chan struct{}) bool {
-	calm := b.w.mountsKept()
-	for seconds := 8 + b.rnd.IntN(50); seconds > 0; seconds-- {
+// replayed. leaves is false if the workers end first or mounts are kept.
+func (b *mountUse) waitToLeave(over <-chan struct{}) (leaves, withdraws bool) {
+	calm, orders := b.w.mountsKept(), b.w.leaveOrders(b.holder.Node)
+	for _, hasty := range b.plan.seconds {
 		select {
 		case <-over:
-			return false
+			return false, false
 		case <-calm:
-			return false
+			return false, false
+		case withdraws := <-orders:
+			return true, withdraws
 		case <-time.After(time.Second):
 		}
-		if b.w.Cluster.Disk.Replaying() && b.rnd.IntN(12) == 0 {
-			return true
+		if hasty && b.w.Cluster.Disk.Replaying() {
+			break
 		}
 	}
-	return true
+	return true, b.plan.withdraws
+}
+
+// leaveOrders returns the channel by which a directed schedule ends a node's mount: true for a withdrawal.
+func (w *Workload) leaveOrders(node string) chan bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.orders == nil {
+		w.orders = map[string]chan bool{}
+	}
+	if w.orders[node] == nil {
+		w.orders[node] = make(chan bool)
+	}
+	return w.orders[node]
 }
 
 func (b *mountUse) unmount(ctx context.Context) error {

@@ -28,6 +28,8 @@ type kernelWorker struct {
 	want lockView
 	// token is that of the worker's newest grant.
 	token uint64
+	// plan is that of the present step.
+	plan callPlan
 }
 
 // lockView is what only a call of the holder may change.
@@ -89,14 +91,16 @@ func (x *kernelWorker) fail(format string, args ...any) {
 
 // step makes one call. Nothing waits for an unlock, so the next lock takes its number while it is under way.
 func (x *kernelWorker) step() {
-	mode := []client.Mode{client.NL, client.CR, client.CW, client.PR, client.PR, client.PW, client.EX, client.EX}[x.rnd.IntN(8)]
+	x.plan = x.planCall()
+	x.w.announce(x.actor, x.plan)
+	mode := x.plan.mode
 	switch l := x.lock; {
 	case l == nil:
 		x.want = lockView{}
 		x.request("StartLock", mode, func(options []client.Option) (*client.Lock, error) {
-			return x.ls.StartLock(x.ctx, fmt.Sprint("k", x.rnd.IntN(kernelResources)), mode, append(options, client.WithNumber(x.number))...)
+			return x.ls.StartLock(x.ctx, x.plan.resource, mode, append(options, client.WithNumber(x.number))...)
 		})
-	case x.rnd.IntN(4) == 0:
+	case x.plan.unlocks:
 		flags := x.writeValue()
 		x.start("StartUnlock", func() (*client.Lock, error) { return l, l.StartUnlock(flags) })
 		x.lock = nil
@@ -130,13 +134,12 @@ func (x *kernelWorker) start(name string, do func() (*client.Lock, error)) *kern
 // request makes a call that may wait, and accepts only a result that this call can have.
 func (x *kernelWorker) request(name string, mode client.Mode, do func([]client.Option) (*client.Lock, error)) {
 	var options []client.Option
-	reads := mode >= x.want.Mode && x.rnd.IntN(3) != 0
+	reads := mode >= x.want.Mode && x.plan.reads
 	if reads {
 		options = append(options, client.Value)
 	}
-	var timeout time.Duration
-	if x.rnd.IntN(2) == 0 {
-		timeout = time.Millisecond + upTo(x.rnd, 2*x.w.KernelPace).Truncate(time.Millisecond)
+	timeout := x.plan.timeout
+	if timeout != 0 {
 		options = append(options, client.WithTimeout(timeout))
 	}
 	call := x.start(name, func() (*client.Lock, error) { return do(options) })
@@ -159,8 +162,8 @@ func (x *kernelWorker) request(name string, mode client.Mode, do func([]client.O
 // await returns the result of a call. It cancels some calls first.
 func (x *kernelWorker) await(call *kernelCall) (canceled bool, err error) {
 	var giveUp <-chan time.Time
-	if x.rnd.IntN(3) == 0 {
-		giveUp = time.After(upTo(x.rnd, 2*x.w.KernelPace))
+	if x.plan.cancel != 0 {
+		giveUp = time.After(x.plan.cancel)
 	}
 	for !x.ended() {
 		select {
@@ -196,7 +199,7 @@ func (x *kernelWorker) granted(l *client.Lock, mode client.Mode, reads bool) {
 
 // writeValue returns the flags for Weaken or StartUnlock. A holder in doubt writes nothing, so versions reach the servers in order.
 func (x *kernelWorker) writeValue() client.Flag {
-	flags := []client.Flag{0, client.SpoilValue, client.Value, client.Value, client.Value}[x.rnd.IntN(5)]
+	flags := x.plan.writes
 	if x.want.Mode < client.PW || x.lock.Valid() != nil {
 		return 0
 	}
@@ -213,9 +216,9 @@ func (x *kernelWorker) hold() {
 	if x.Host.Await(x.ctx) == nil && (!x.w.Careful || l.Valid() == nil) {
 		disk.Granted(x.holder, l.Name(), mode, x.token)
 	}
-	sleepCtx(x.ctx, min(upTo(x.rnd, x.w.KernelPace), 150*time.Millisecond)) // no worker relies on Valid for longer
+	sleepCtx(x.ctx, x.plan.hold)
 	disk.Released(x.holder, l.Name())
 	if mode.Compatible(PW) {
-		sleepCtx(x.ctx, upTo(x.rnd, 8*x.w.KernelPace))
+		sleepCtx(x.ctx, x.plan.idle)
 	}
 }

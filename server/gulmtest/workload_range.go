@@ -14,17 +14,15 @@ import (
 const fileBytes = 4
 
 // rangeRound takes a range of a file, uses it, and gives it back.
-func (x *worker) rangeRound(ctx, ask context.Context) error {
-	rnd := x.rnd
-	name := fmt.Sprintf("f%d", rnd.IntN(2))
-	r := client.Range{Owner: x.owner, Start: rnd.Uint64N(fileBytes), Kind: client.RangeKind(rnd.IntN(2))}
-	r.End = r.Start + rnd.Uint64N(fileBytes-r.Start)
+func (x *worker) rangeRound(ctx, ask context.Context, p roundPlan) error {
+	name, r := p.resource, p.span
+	r.Owner = x.owner
 
-	limited, cancel := context.WithTimeout(ask, time.Duration(rnd.IntN(4000))*time.Millisecond)
+	limited, cancel := context.WithTimeout(ask, p.timeout)
 	defer cancel()
 	var token uint64
 	var err error
-	if rnd.IntN(3) == 0 {
+	if p.tries {
 		token, err = x.ls.TryRangeLock(limited, name, r)
 	} else {
 		token, err = x.ls.RangeLock(limited, name, r)
@@ -37,14 +35,14 @@ func (x *worker) rangeRound(ctx, ask context.Context) error {
 		return err
 	}
 	x.w.hit("byte range taken")
-	if err := x.useRange(ctx, name, r, token); err != nil {
+	if err := x.useRange(ctx, name, r, token, p.writes); err != nil {
 		return err
 	}
 	return x.ls.RangeUnlock(ctx, name, r)
 }
 
 // useRange writes all bytes of a range, if it is one to write.
-func (x *worker) useRange(ctx context.Context, name string, r client.Range, token uint64) error {
+func (x *worker) useRange(ctx context.Context, name string, r client.Range, token uint64, writes []time.Duration) error {
 	disk, h := x.w.Cluster.Disk, x.holder
 	mode := PR
 	if r.Kind == client.RangeWrite {
@@ -63,7 +61,7 @@ func (x *worker) useRange(ctx context.Context, name string, r client.Range, toke
 	}
 
 	for at := r.Start; at <= r.End; at++ {
-		sleepCtx(ctx, time.Duration(x.rnd.IntN(100))*time.Millisecond)
+		sleepCtx(ctx, writes[at])
 		if err := x.Host.Await(ctx); err != nil {
 			return err
 		}

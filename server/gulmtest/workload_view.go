@@ -31,6 +31,7 @@ func (w *Workload) takePart(ctx context.Context, boot *Boot, n *client.Node) {
 	rnd := w.Seed.Rand(fmt.Sprintf("views %s/%s", boot.Node().Name, boot.bootID))
 	for ctx.Err() == nil && !sessionEnded(n.Err()) {
 		sleepCtx(ctx, time.Duration(rnd.IntN(5000))*time.Millisecond)
+		stay := time.Duration(5+rnd.IntN(40)) * time.Second
 		ls, err := n.Join(ctx, "members", client.JoinOptions{})
 		if err != nil {
 			continue
@@ -45,7 +46,7 @@ func (w *Workload) takePart(ctx context.Context, boot *Boot, n *client.Node) {
 		case <-w.mountsKept():
 			<-ctx.Done()
 			return
-		case <-time.After(time.Duration(5+rnd.IntN(40)) * time.Second):
+		case <-time.After(stay):
 		}
 		p.leave(ctx)
 	}

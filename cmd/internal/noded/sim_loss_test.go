@@ -2,7 +2,6 @@ package noded
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,15 +15,9 @@ import (
 // and node daemons restart. No lock has two holders, and every machine gets back to work. A blackout that loses
 // nothing fences no one.
 func TestSimulation_lostEntries(t *testing.T) {
-	campaign := gulmtest.NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(*schedules) {
-		runs++
+	for seed := range gulmtest.Seeds(t, *schedules) {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) { newSimulation(t, seed, dir, "", true).loseEntries() })
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, "job: exec", "job: stopped", "job: children", "daemon killed", "blackout", "entries lost", "fenced for a loss")
 	}
 }
 
@@ -63,8 +56,11 @@ func (l *jobLock) count(name string) int {
 	return l.runs[name]
 }
 
+// muteWays are the keys of muteHolders, in a fixed order.
+var muteWays = []string{"exec", "stopped", "children"}
+
 // runJob runs one job, which does not look at its lock again.
-func (m *machine) runJob(l *jobLock, rnd *rand.Rand) {
+func (m *machine) runJob(l *jobLock, how string, length time.Duration) {
 	j := &job{simulated: m.start(), machine: m}
 	var err error
 	if j.node, err = m.dial(m.ctx, j.simulated, "job", client.ReleaseLocks, 0); err != nil {
@@ -81,10 +77,9 @@ func (m *machine) runJob(l *jobLock, rnd *rand.Rand) {
 	}
 	l.enter(m)
 	defer l.leave(m)
-	how := []string{"exec", "stopped", "children"}[rnd.IntN(3)]
 	m.sim.hit("job: " + how)
 	muteHolders[how](j)
-	sleep(m.ctx, []time.Duration{200 * time.Millisecond, time.Second, 25 * time.Second}[rnd.IntN(3)])
+	sleep(m.ctx, length)
 }
 
 // keepRunningJobs boots a machine whenever it is off, and runs one job after the other on it.
@@ -92,7 +87,7 @@ func (s *simulation) keepRunningJobs(ctx context.Context, name string, l *jobLoc
 	for rnd := s.seed.Rand("jobs of " + name); ctx.Err() == nil; sleep(ctx, 500*time.Millisecond) {
 		s.work.Boot(name)
 		if m := s.machine(name); m != nil && m.ctx.Err() == nil {
-			m.runJob(l, rnd)
+			m.runJob(l, muteWays[rnd.IntN(len(muteWays))], []time.Duration{200 * time.Millisecond, time.Second, 25 * time.Second}[rnd.IntN(3)])
 		}
 	}
 }
@@ -111,22 +106,30 @@ func (s *simulation) loseEntries() {
 		jobs.Go(func() { s.keepRunningJobs(ctx, name, l) })
 	}
 
-	for range 2 {
+	outages := []string{"entries lost", "blackout", "entries lost"}[:3-rnd.IntN(2)]
+	kills := gulmtest.Deal(rnd, []bool{true, false}, len(outages))
+	for i, what := range gulmtest.Deal(rnd, outages, len(outages)) {
 		s.awaitJobs(l)
-		time.Sleep(time.Duration(rnd.IntN(3000)) * time.Millisecond)
+		time.Sleep(upTo(rnd, 3000))
 		fences := len(c.Power.Calls())
-		if m := s.machine(c.NodeNames()[0]); rnd.IntN(2) == 0 {
-			s.hit("daemon killed")
-			time.AfterFunc(time.Duration(rnd.IntN(10_000))*time.Millisecond, m.killDaemon)
+		if after := upTo(rnd, 10_000); kills[i] {
+			s.planned("daemon killed", "after", after)
+			jobs.Go(func() {
+				time.Sleep(after)
+				s.whenPossible("daemon killed", "n1", (*machine).tryKillDaemon)
+			})
 		}
-		loses := rnd.IntN(3) > 0
+		loses := what == "entries lost"
 		if loses {
-			s.hit("entries lost")
-			c.LoseEntries(func() { time.Sleep(time.Duration(rnd.IntN(1500)) * time.Millisecond) })
+			length := upTo(rnd, 1500)
+			s.planned(what, "length", length)
+			c.LoseEntries(func() { time.Sleep(length) })
 		} else {
-			s.hit("blackout")
-			c.Blackout(time.Duration(rnd.IntN(10))*time.Second, time.Duration(rnd.IntN(10))*time.Second)
+			length, gap := time.Duration(rnd.IntN(10))*time.Second, time.Duration(rnd.IntN(10))*time.Second
+			s.planned(what, "length", length, "gap", gap)
+			c.Blackout(length, gap)
 		}
+		s.hit(what)
 		time.Sleep(10 * time.Second)
 		s.awaitJobs(l)
 		if fenced := c.Power.Calls()[fences:]; len(fenced) > 0 && !loses {

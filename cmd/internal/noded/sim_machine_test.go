@@ -29,7 +29,7 @@ type machine struct {
 	boot   *gulmtest.Boot
 	ctx    context.Context // ends with the boot
 	name   string
-	number int // of the boot
+	number int // of the boot, among those of this machine
 	runDir string
 	booted time.Time
 	host   *gulmtest.Host // of the daemon
@@ -40,6 +40,7 @@ type machine struct {
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
+	slots     []*simulated          // the newest program in each
 	daemon    *daemonRun            // nil while none runs
 	// killed are node daemons whose goroutines have not noticed yet that they are dead.
 	killed sync.WaitGroup
@@ -68,7 +69,10 @@ type daemonRun struct {
 
 func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machine {
 	m := &machine{
-		sim: s, boot: boot, ctx: ctx, name: boot.Node().Name, number: int(s.boots.Add(1)), booted: time.Now(), processes: map[string]*simulated{}, shutdown: make(chan struct{}),
+		sim: s, boot: boot, ctx: ctx, name: boot.Node().Name, booted: time.Now(), processes: map[string]*simulated{}, shutdown: make(chan struct{}),
+	}
+	if last := s.machine(m.name); last != nil {
+		m.number = last.number + 1
 	}
 	m.host = s.cluster.Net.Host(m.name)
 	var err error
@@ -213,10 +217,13 @@ func (m *machine) run(ctx context.Context, programs int) {
 		}
 	})
 	for slot := range programs {
-		rnd := m.sim.seed.Rand(fmt.Sprintf("%s/%d/%d", m.name, m.number, slot))
+		actor := fmt.Sprintf("%s/%d/%d", m.name, m.number, slot)
+		rnd := m.sim.seed.Rand(actor)
 		all.Go(func() {
-			for ctx.Err() == nil && !isClosed(m.shutdown) {
-				m.runProgram(ctx, slot, rnd)
+			for i := 0; ctx.Err() == nil && !isClosed(m.shutdown); i++ {
+				plan := planProgram(rnd, fmt.Sprintf("p%d.%d.%d", m.number, slot, i))
+				m.sim.log.Debug("operation", "actor", actor, "plan", plan)
+				m.runProgram(ctx, slot, plan)
 				sleep(ctx, time.Duration(rnd.IntN(500))*time.Millisecond)
 			}
 		})
@@ -296,17 +303,21 @@ func (m *machine) setDaemon(run *daemonRun) {
 }
 
 // killDaemon kills the node daemon: from now on nothing of it reaches the network.
-func (m *machine) killDaemon() {
+func (m *machine) killDaemon() { m.tryKillDaemon() }
+
+// tryKillDaemon is killDaemon, and reports whether there was one.
+func (m *machine) tryKillDaemon() bool {
 	m.mu.Lock()
 	run := m.daemon
 	m.mu.Unlock()
 	if run == nil {
-		return
+		return false
 	}
 	m.dog.unplug()
 	m.host.Crash()
 	run.kill()
 	<-run.over
+	return true
 }
 
 // logoutFirst is a planted fault: a daemon that is asked to stop ends the sessions of its programs, which
@@ -356,25 +367,42 @@ func (m *machine) dial(ctx context.Context, p *simulated, name string, onEnd cli
 	})
 }
 
+// programPlan is the life of one program. It is drawn as a whole, so that the fate of one does not change the next.
+type programPlan struct {
+	name                       string
+	offset, hold, life, ending time.Duration
+	way                        int
+	failsMachine               bool
+}
+
+func planProgram(rnd *rand.Rand, name string) programPlan {
+	return programPlan{
+		name: name, offset: []time.Duration{0, 0, -7 * time.Second, -20 * time.Second}[rnd.IntN(4)],
+		hold: time.Millisecond + upTo(rnd, 3000), life: upTo(rnd, 15_000), ending: upTo(rnd, 10_000), way: rnd.IntN(4), failsMachine: rnd.IntN(8) == 0,
+	}
+}
+
 // runProgram runs a program until it ends in one way or another.
-func (m *machine) runProgram(ctx context.Context, slot int, rnd *rand.Rand) {
+func (m *machine) runProgram(ctx context.Context, slot int, plan programPlan) {
 	p, s := m.start(), m.sim
+	m.mu.Lock()
+	m.slots[slot] = p
+	m.mu.Unlock()
 	defer func() {
 		if ctx.Err() == nil { // otherwise the daemon has ended, too
 			m.end(p)
 		}
 	}()
-	name, onEnd := fmt.Sprint("p", p.pid), client.ReleaseLocks
+	name, onEnd := plan.name, client.ReleaseLocks
 	switch slot {
 	case 0:
 		name, onEnd = "keeper", client.KeepLocks
 	case 1:
 		name, onEnd = "agent", client.FenceNode
 	}
-	offset := []time.Duration{0, 0, -7 * time.Second, -20 * time.Second}[rnd.IntN(4)]
 	limited, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	node, err := m.dial(limited, p, name, onEnd, offset)
+	node, err := m.dial(limited, p, name, onEnd, plan.offset)
 	if err != nil {
 		s.hit("program not logged in")
 		return
@@ -385,17 +413,16 @@ func (m *machine) runProgram(ctx context.Context, slot int, rnd *rand.Rand) {
 	ask, stopAsking := context.WithCancel(alive)
 	defer stopAsking()
 	var work sync.WaitGroup
-	hold := time.Duration(1+rnd.IntN(3000)) * time.Millisecond
 	work.Go(func() {
 		if onEnd == client.KeepLocks {
-			s.kept.use(alive, ask, m, node, hold)
+			s.kept.use(alive, ask, m, node, plan.hold)
 			return
 		}
 		s.work.Work(alive, ask, gulmtest.Process{Boot: m.boot, Host: p.work, Name: name, KeepsLocks: onEnd == client.KeepLocks}, node)
 	})
-	m.live(alive, node, time.Duration(rnd.IntN(15_000))*time.Millisecond, time.Duration(rnd.IntN(10_000))*time.Millisecond)
+	m.live(alive, node, plan.life, plan.ending)
 
-	switch way := m.wayToEnd(rnd, onEnd); {
+	switch way := m.wayToEnd(plan, onEnd); {
 	case ctx.Err() != nil || node.Err() != nil:
 	case way == 0:
 		stopAsking()

@@ -21,26 +21,16 @@ import (
 )
 
 var (
-	schedules = flag.Int("schedules", proctest.Size(2, 5), "seeded schedules of TestSimulation")
+	schedules = flag.Int("schedules", proctest.Size(1, 5), "seeded schedules of TestSimulation")
 	simLog    = flag.Bool("simlog", false, "show what the simulated servers, daemons and programs log")
 )
-
-// enough schedules are sure to meet every kind of event.
-const enough = 100
 
 // TestSimulation runs seeded schedules in which programs, node daemons and machines stop, end and come
 // back. The simulated disk finds each use of a lock that is not held. In half of the schedules no
 // machine fails, and then none may be fenced and no program may lose its session.
 func TestSimulation(t *testing.T) {
-	campaign := gulmtest.NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(*schedules) {
-		runs++
+	for seed := range gulmtest.Seeds(t, *schedules) {
 		simulate(t, t, seed, "", seed.Rand("storm").IntN(2) == 0)
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, "program killed", "program logged out", "program left children", "program stopped", "program cut off",
-			"daemon killed", "daemon asked to stop", "machine paused", "machine rebooted", "lock left to the next program", "program told lost", "master killed", "node killed", "fence succeeded")
 	}
 }
 
@@ -92,10 +82,11 @@ type simulation struct {
 	storm bool
 	// downtime is how many milliseconds a node daemon may be away.
 	downtime int
+	// rest is the workload's Rest.
+	rest time.Duration
 	// calm: no more disturbances, and no program leaves locks to the next one.
-	calm  atomic.Bool
-	pids  atomic.Int64
-	boots atomic.Int64
+	calm atomic.Bool
+	pids atomic.Int64
 
 	kept     keptLock
 	mu       sync.Mutex
@@ -168,13 +159,14 @@ func simulate(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, stor
 
 // start starts a cluster whose machines have so many programs each.
 func (s *simulation) start(opt gulmtest.ClusterOptions, programs int) {
-	if *simLog {
+	if *simLog && s.log.Handler() == slog.DiscardHandler {
 		s.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
 	opt.Log = s.log
 	s.cluster = gulmtest.NewCluster(s.t, s.seed.N, opt)
-	s.work = &gulmtest.Workload{Cluster: s.cluster, Seed: s.seed, Program: func(ctx context.Context, boot *gulmtest.Boot) {
+	s.work = &gulmtest.Workload{Cluster: s.cluster, Seed: s.seed, Rest: s.rest, Program: func(ctx context.Context, boot *gulmtest.Boot) {
 		m := s.newMachine(ctx, boot)
+		m.slots = make([]*simulated, programs)
 		s.mu.Lock()
 		s.machines[m.name] = m
 		s.mu.Unlock()
@@ -196,14 +188,13 @@ func (s *simulation) run() {
 	defer s.cluster.Close()
 
 	limit := time.Duration(40+rnd.IntN(40)) * time.Second
+	disturb := s.planDisturbances(max(len(disturbances), int(limit/(6*time.Second))))
 	chaos := &gulmtest.Chaos{Cluster: s.cluster, Workload: s.work, Seed: s.seed}
 	if s.storm {
-		var local sync.WaitGroup
-		local.Go(func() { s.disturb(limit) })
+		chaos.Beside = disturb
 		chaos.Run(limit)
-		local.Wait()
 	} else {
-		s.disturb(limit)
+		disturb()
 		s.cluster.Await(30*time.Second, "the end of the sessions of ended programs", s.noneLeft)
 		chaos.Run(0)
 		for _, call := range s.cluster.Power.Calls() {
@@ -252,103 +243,138 @@ func (s *simulation) machine(name string) *machine {
 	return s.machines[name]
 }
 
-// disturb does things to programs and node daemons for a while that no other machine should notice.
-func (s *simulation) disturb(d time.Duration) {
-	rnd := s.seed.Rand("local")
-	for began := time.Now(); time.Since(began) < d; {
-		time.Sleep(time.Duration(rnd.IntN(3000)) * time.Millisecond)
-		names := s.cluster.NodeNames()
-		m := s.machine(names[rnd.IntN(len(names))])
-		if m == nil || !s.cluster.Node(m.name).Up() {
-			continue
-		}
-		disturbances[rnd.IntN(len(disturbances))](s, m, rnd)
+// planDisturbances deals n things to do to programs and node daemons that no other machine should notice, and returns what does
+// them. They are logged now, since their order among the faults of a storm varies.
+func (s *simulation) planDisturbances(n int) (disturb func()) {
+	rnd, names, kinds := s.seed.Rand("local"), s.cluster.NodeNames(), disturbances
+	if s.storm { // the servers belong to chaos
+		kinds = slices.DeleteFunc(slices.Clone(kinds), func(d disturbance) bool { return d.what == "master killed" })
 	}
-	s.calm.Store(true)
+	var steps []func()
+	for _, d := range gulmtest.Deal(rnd, kinds, n) {
+		pause, name, choices := upTo(rnd, 3000), names[rnd.IntN(len(names))], rnd.Uint64()
+		s.planned(d.what, "machine", name, "choices", choices, "pause", pause)
+		steps = append(steps, func() {
+			time.Sleep(pause)
+			s.whenPossible(d.what, name, func(m *machine) bool { return d.do(s, m, rand.New(rand.NewPCG(choices, 0))) })
+		})
+	}
+	return func() {
+		for _, step := range steps {
+			step()
+		}
+		s.calm.Store(true)
+	}
+}
+
+// planned logs a fault, which then has to occur. The attributes must depend only on the seed.
+func (s *simulation) planned(what string, attributes ...any) {
+	s.log.Info("fault", append([]any{"what", what}, attributes...)...)
+	if s.fault == "" {
+		s.seed.Campaign.Expect(what)
+	}
+}
+
+// whenPossible waits until a machine is up and do succeeds on it, and counts that.
+func (s *simulation) whenPossible(what, name string, do func(*machine) bool) {
+	for began := time.Now(); time.Since(began) < 2*time.Minute && !s.t.Failed(); time.Sleep(100 * time.Millisecond) {
+		if m := s.machine(name); m != nil && m.ctx.Err() == nil && do(m) {
+			s.hit(what)
+			return
+		}
+	}
+}
+
+// upTo draws a time below so many milliseconds.
+func upTo(rnd *rand.Rand, limit int) time.Duration {
+	return time.Duration(rnd.IntN(limit)) * time.Millisecond
 }
 
 // wayToEnd says how a program ends. Without a logout an agent fails the machine, unless that shuts down.
-func (m *machine) wayToEnd(rnd *rand.Rand, onEnd client.ProgramEnd) int {
-	way := rnd.IntN(4)
+func (m *machine) wayToEnd(plan programPlan, onEnd client.ProgramEnd) int {
 	switch {
 	case onEnd == client.KeepLocks && m.sim.calm.Load():
 		return 0
-	case onEnd == client.FenceNode && !isClosed(m.shutdown) && (m.sim.calm.Load() || !m.sim.storm || rnd.IntN(8) > 0):
+	case onEnd == client.FenceNode && !isClosed(m.shutdown) && (m.sim.calm.Load() || !m.sim.storm || !plan.failsMachine):
 		return 0
 	}
-	return way
+	return plan.way
 }
 
-var disturbances = []func(*simulation, *machine, *rand.Rand){
-	func(s *simulation, m *machine, _ *rand.Rand) {
-		s.hit("daemon killed")
-		m.killDaemon()
-		time.Sleep(3 * time.Second) // the next one proves that the machine is alive
-	},
-	func(s *simulation, m *machine, _ *rand.Rand) {
-		s.hit("daemon asked to stop")
-		m.stopDaemon()
-	},
-	func(s *simulation, m *machine, rnd *rand.Rand) { // stop a program, and all that it has started
-		if p := m.pick(rnd); p != nil {
-			s.hit("program stopped")
+// disturbance is a kind of fault. do reports whether it was possible.
+type disturbance struct {
+	what string
+	do   func(*simulation, *machine, *rand.Rand) bool
+}
+
+var disturbances = []disturbance{
+	{"daemon killed", func(_ *simulation, m *machine, _ *rand.Rand) bool {
+		defer time.Sleep(3 * time.Second) // the next one proves that the machine is alive
+		return m.tryKillDaemon()
+	}},
+	{"daemon asked to stop", func(_ *simulation, m *machine, _ *rand.Rand) bool { return m.stopDaemon() }},
+	{"program stopped", func(_ *simulation, m *machine, rnd *rand.Rand) bool { // with all that it has started
+		p := m.pick(rnd)
+		if p != nil {
 			p.pause()
-			time.Sleep(time.Duration(rnd.IntN(10_000)) * time.Millisecond)
+			time.Sleep(upTo(rnd, 10_000))
 			p.resume()
 		}
-	},
-	func(s *simulation, m *machine, rnd *rand.Rand) { // break the connections of a program
-		if p := m.pick(rnd); p != nil {
-			s.hit("program cut off")
+		return p != nil
+	}},
+	{"program cut off", func(s *simulation, m *machine, rnd *rand.Rand) bool {
+		p := m.pick(rnd)
+		if p != nil {
 			s.cluster.Net.Partition([]string{p.host.Name()}, []string{m.name}, gulmtest.Reset)
-			time.Sleep(time.Duration(rnd.IntN(2000)) * time.Millisecond)
+			time.Sleep(upTo(rnd, 2000))
 			s.cluster.Net.Heal(p.host.Name(), m.name)
 		}
-	},
-	func(s *simulation, m *machine, rnd *rand.Rand) {
-		s.hit("machine paused")
+		return p != nil
+	}},
+	{"machine paused", func(s *simulation, m *machine, rnd *rand.Rand) bool {
 		limit := 2000
 		if s.storm {
 			limit = 12_000
 		}
-		processes := m.running()
+		length, lag, processes := upTo(rnd, limit), upTo(rnd, 50), m.running()
 		m.host.Pause()
 		for _, p := range processes {
 			p.pause()
 		}
-		time.Sleep(time.Duration(rnd.IntN(limit)) * time.Millisecond)
-		rnd.Shuffle(len(processes), func(i, j int) { processes[i], processes[j] = processes[j], processes[i] })
-		for _, p := range processes { // before the daemon
+		time.Sleep(length)
+		for _, p := range gulmtest.Deal(rnd, processes, len(processes)) { // before the daemon
 			p.resume()
 		}
-		time.Sleep(time.Duration(rnd.IntN(50)) * time.Millisecond)
+		time.Sleep(lag)
 		m.host.Resume()
 		time.Sleep(3 * time.Second)
-	},
-	func(s *simulation, m *machine, rnd *rand.Rand) {
+		return true
+	}},
+	{"machine rebooted", func(s *simulation, m *machine, rnd *rand.Rand) bool {
 		if isClosed(m.shutdown) {
-			return
+			return false
 		}
-		s.hit("machine rebooted")
 		close(m.shutdown)
-		for s.cluster.Node(m.name).Up() {
+		for s.machine(m.name) == m && s.cluster.Node(m.name).Up() && !s.t.Failed() {
 			time.Sleep(100 * time.Millisecond)
 		}
-		time.Sleep(time.Duration(rnd.IntN(10_000)) * time.Millisecond)
+		time.Sleep(upTo(rnd, 10_000))
 		s.work.Boot(m.name)
-	},
-	func(s *simulation, _ *machine, rnd *rand.Rand) {
+		return true
+	}},
+	{"master killed", func(s *simulation, _ *machine, rnd *rand.Rand) bool {
 		name := s.cluster.Master()
-		if name == "" || s.storm {
-			return // chaos does it
+		if name == "" {
+			return false
 		}
-		s.hit("master killed")
+		s.log.Info("target", "role", "master", "is", name)
 		s.cluster.KillServer(name)
-		time.Sleep(time.Duration(rnd.IntN(5000)) * time.Millisecond)
+		time.Sleep(upTo(rnd, 5000))
 		s.cluster.StartServer(name)
 		s.cluster.AwaitMaster(time.Minute)
 		time.Sleep(3 * time.Second)
-	},
+		return true
+	}},
 }
 
 func (p *simulated) pause() {
@@ -375,12 +401,14 @@ func (m *machine) running() []*simulated {
 	return all
 }
 
+// pick returns the program in a random slot, nil if none runs there at present.
 func (m *machine) pick(rnd *rand.Rand) *simulated {
-	all := m.running()
-	if len(all) == 0 {
-		return nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.slots[rnd.IntN(len(m.slots))]; p != nil && !isClosed(p.ended) {
+		return p
 	}
-	return all[rnd.IntN(len(all))]
+	return nil
 }
 
 // stopDaemon sends SIGTERM to the node daemon, and reports whether there is one.

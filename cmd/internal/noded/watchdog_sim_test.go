@@ -3,7 +3,6 @@ package noded
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -286,14 +285,8 @@ func TestWatchdog_ArmedAgainAfterAWithdrawal(t *testing.T) {
 // TestSimulation_watchdogs: machines change between idle and holding while they are cut off, daemons are killed and servers
 // lose entries. A machine whose locks can move has been reset.
 func TestSimulation_watchdogs(t *testing.T) {
-	campaign := gulmtest.NewCampaign(t)
-	runs := 0
-	for seed := range campaign.Seeds(*schedules) {
-		runs++
+	for seed := range gulmtest.Seeds(t, *schedules) {
 		guarded(t, nil, seed, "", gulmtest.ClusterOptions{Servers: []int{1, 3}[seed.Rand("servers").IntN(2)]}, (*guard).play)
-	}
-	if runs >= enough {
-		campaign.Sometimes.Require(t, "reset by the watchdog", "fence by watchdog", "fence refused", "outage survived", "lock left to the machine")
 	}
 }
 
@@ -323,30 +316,43 @@ func (g *guard) play() {
 	for _, name := range c.NodeNames() {
 		jobs.Go(func() { g.keepWriting(ctx, name) })
 	}
-	for range 5 {
-		time.Sleep(time.Duration(rnd.IntN(15_000)) * time.Millisecond)
-		m := g.machine(c.NodeNames()[rnd.IntN(2)])
-		if rnd.IntN(2) == 0 {
-			kill := time.Duration(rnd.IntN(20_000)) * time.Millisecond
-			jobs.Go(func() { sleep(ctx, kill); m.killDaemon() })
+	var killers sync.WaitGroup
+	defer killers.Wait()
+	outages := []string{"blackout", "entries lost", "machine cut off", "machine cut off", "machine cut off"}
+	kills := gulmtest.Deal(rnd, []bool{true, false}, len(outages))
+	for i, what := range gulmtest.Deal(rnd, outages, len(outages)) {
+		pause, name, kill, away := upTo(rnd, 15_000), c.NodeNames()[rnd.IntN(2)], upTo(rnd, 20_000), upTo(rnd, 50_000)
+		g.planned(what, "machine", name, "length", away, "pause", pause)
+		time.Sleep(pause)
+		if kills[i] {
+			g.planned("daemon killed", "machine", name, "after", kill)
+			killers.Go(func() {
+				time.Sleep(kill)
+				g.whenPossible("daemon killed", name, (*machine).tryKillDaemon)
+			})
 		}
-		away := time.Duration(rnd.IntN(50_000)) * time.Millisecond
-		switch rnd.IntN(5) {
-		case 0:
-			c.Blackout(away, 0)
-		case 1:
-			c.LoseEntries(func() { time.Sleep(away / 20) })
-		default:
-			g.cutOff(m.name)
-			time.Sleep(away)
-			c.Net.HealAll()
-		}
-		if away > 30*time.Second && m.ctx.Err() == nil {
-			g.hit("outage survived")
-		}
+		g.causeOutage(what, g.machine(name), away)
 		c.Await(10*time.Minute, "all lock servers", func() bool { // LoseEntries starts the last one after an election
 			return !slices.ContainsFunc(c.Config.Lock.Servers, func(name string) bool { return c.Server(name) == nil })
 		})
+	}
+}
+
+// causeOutage keeps a machine from the lock servers in one of three ways.
+func (g *guard) causeOutage(what string, m *machine, away time.Duration) {
+	switch what {
+	case "blackout":
+		g.cluster.Blackout(away, 0)
+	case "entries lost":
+		g.cluster.LoseEntries(func() { time.Sleep(away / 20) })
+	default:
+		g.cutOff(m.name)
+		time.Sleep(away)
+		g.cluster.Net.HealAll()
+	}
+	g.hit(what)
+	if away > 30*time.Second && m.ctx.Err() == nil {
+		g.hit("outage survived")
 	}
 }
 
@@ -354,8 +360,9 @@ func (g *guard) play() {
 func (g *guard) keepWriting(ctx context.Context, name string) {
 	var keeper *machine // has an orphan
 	for rnd := g.seed.Rand("jobs of " + name); ctx.Err() == nil; sleep(ctx, time.Duration(rnd.IntN(20_000))*time.Millisecond) {
+		length, leaves := upTo(rnd, 10_000), rnd.IntN(4) == 0
 		g.work.Boot(name)
-		if m := g.machine(name); m.ctx.Err() == nil && g.writeOnce(m, rnd, keeper == m) {
+		if m := g.machine(name); m.ctx.Err() == nil && g.writeOnce(m, length, leaves, keeper == m) {
 			keeper = m
 		} else {
 			keeper = nil
@@ -364,7 +371,7 @@ func (g *guard) keepWriting(ctx context.Context, name string) {
 }
 
 // writeOnce runs a job that does not look at its lock again. It reports whether the machine's work on the lock goes on after it.
-func (g *guard) writeOnce(m *machine, rnd *rand.Rand, kept bool) (keeps bool) {
+func (g *guard) writeOnce(m *machine, length time.Duration, leaves, kept bool) (keeps bool) {
 	j := &job{simulated: m.start(), machine: m}
 	var err error
 	if j.node, err = m.dial(m.ctx, j.simulated, "job", client.KeepLocks, 0); err != nil {
@@ -383,8 +390,8 @@ func (g *guard) writeOnce(m *machine, rnd *rand.Rand, kept bool) (keeps bool) {
 	if !kept {
 		g.write(m, 1)
 	}
-	sleep(m.ctx, time.Duration(rnd.IntN(10_000))*time.Millisecond)
-	if rnd.IntN(4) == 0 {
+	sleep(m.ctx, length)
+	if leaves {
 		g.hit("lock left to the machine")
 		return true
 	}

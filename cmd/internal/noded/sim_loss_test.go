@@ -94,7 +94,8 @@ func (s *simulation) keepRunningJobs(ctx context.Context, name string, l *jobLoc
 
 func (s *simulation) loseEntries() {
 	rnd := s.seed.Rand("shape")
-	s.calm.Store(true) // programs do not fail their machines
+	s.rest = time.Duration(s.seed.N%2) * 2 * time.Second // with odd seeds, programs are often idle
+	s.calm.Store(true)                                   // programs do not fail their machines
 	s.start(gulmtest.ClusterOptions{Servers: []int{1, 3}[rnd.IntN(2)], Nodes: 2, Settings: "fence_start_delay = 15.0"}, 3*rnd.IntN(2))
 	c, l := s.cluster, &jobLock{runs: map[string]int{}}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // editCase is one edit, as tests apply it to texts.
@@ -132,8 +134,9 @@ func FuzzEdit(f *testing.F) {
 
 // TestEdit_anyLayout does the same with other white space and comments between the tokens.
 func TestEdit_anyLayout(t *testing.T) {
-	for seed := range 100 {
-		r := rand.New(rand.NewPCG(uint64(seed), 0))
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < proctest.Size[uint64](10, 100); seed++ {
+		r := rand.New(rand.NewPCG(seed, 0))
 		layOut := func(text string) []byte {
 			var b strings.Builder
 			x := lexer{data: text, line: 1}

@@ -6,19 +6,20 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
 )
 
 // permitted yields every permitted pair of heartbeat_rate and allowed_misses, in steps
 // of a millisecond: that is the unit in which nodes are told of them. Each rate comes
-// also with the most that the unit cuts off.
+// also with the most that the unit cuts off. The default tier takes every tenth rate.
 func permitted() iter.Seq[LockGulm] {
 	setting := func(key string) lockSetting {
 		return lockSettings[slices.IndexFunc(lockSettings, func(s lockSetting) bool { return s.key == key })]
 	}
 	rates, misses := setting("heartbeat_rate"), setting("allowed_misses")
 	return func(yield func(LockGulm) bool) {
-		for rate := toDuration(rates.low); rate <= toDuration(rates.high); rate += time.Millisecond {
+		for rate := toDuration(rates.low); rate <= toDuration(rates.high); rate += proctest.Size(10*time.Millisecond, time.Millisecond) {
 			for n := int(misses.low); n <= int(misses.high); n++ {
 				g := LockGulm{HeartbeatRate: rate, AllowedMisses: n}
 				if g.Expiry() > maxExpiry {
@@ -66,7 +67,7 @@ func TestTiming_LocksAreLostBeforeTheExpiry(t *testing.T) {
 			t.Fatalf("heartbeat_rate %v, allowed_misses %d: %+v, expired after %v", g.HeartbeatRate, g.AllowedMisses, d, earliest)
 		}
 	}
-	if checked < 1_000_000 {
+	if checked < proctest.Size(100_000, 1_000_000) {
 		t.Errorf("only %d settings were checked", checked)
 	}
 }
@@ -105,7 +106,7 @@ func TestTiming_ChangedSettings(t *testing.T) {
 	var some []LockGulm
 	n := 0
 	for g := range permitted() {
-		if n++; n%20_011 == 1 || g.Expiry() == minExpiry || g.Expiry() == maxExpiry && g.HeartbeatRate%time.Second == 0 {
+		if n++; n%proctest.Size(2003, 20_011) == 1 || g.Expiry() == minExpiry || g.Expiry() == maxExpiry && g.HeartbeatRate%time.Second == 0 {
 			some = append(some, g)
 		}
 	}

@@ -3,6 +3,8 @@ package spans
 import (
 	"math/rand/v2"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // naiveFile has the mode of each byte of a small file.
@@ -26,7 +28,9 @@ func (n *naiveFile) check(t *testing.T, l List) {
 
 // TestList_LikeBytes compares random changes with a mode for each byte.
 func TestList_LikeBytes(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
+	rnd := rand.New(rand.NewPCG(seed, 2))
 	var held List
 	var bytes naiveFile
 	for range 20000 {

@@ -88,12 +88,14 @@ func heldInKernel(t *testing.T, f *os.File) []Span {
 // TestKernel does random operations that do not wait on a table and on a real file: owner 0 is
 // this process with F_SETLK, the others are open files with F_OFD_SETLK.
 func TestKernel(t *testing.T) {
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
 	const owners = 4
 	for _, offsets := range []int{10, 60, 3000} {
 		t.Run(fmt.Sprint(offsets, " offsets"), func(t *testing.T) {
 			files, b, seen := openFiles(t, owners), newBench(t), map[string]int{}
-			rng := rand.New(rand.NewPCG(uint64(offsets), 1))
-			for step := range 8000 {
+			rng := rand.New(rand.NewPCG(uint64(offsets), seed))
+			for step := range proctest.Size(2000, 8000) {
 				owner, start := rng.IntN(owners), uint64(rng.IntN(offsets))
 				s := Span{start, start + uint64(rng.IntN(12)), Kind(rng.IntN(2))}
 				if rng.IntN(30) == 0 {
@@ -129,7 +131,7 @@ func TestKernel(t *testing.T) {
 					}
 				}
 			}
-			if seen["lock 0"] < 100 || seen["lock 1"] < 100 {
+			if proctest.FixedSeeds() && (seen["lock 0"] < 100 || seen["lock 1"] < 100) {
 				t.Errorf("the run hardly touched anything: %v", seen)
 			}
 		})
@@ -176,10 +178,12 @@ func compareTest(t *testing.T, b *bench, f *os.File, o Owner, s Span, get int) {
 
 // TestKernel_flock does random flock calls that do not wait.
 func TestKernel_flock(t *testing.T) {
+	seed := proctest.FirstSeed(t, 3)
+	t.Logf("seed %d", seed)
 	const owners = 4
 	files, b, seen := openFiles(t, owners), newBench(t), map[Outcome]int{}
 	name := File{Lockspace: 1, Name: []byte("file"), Flock: true}
-	rng := rand.New(rand.NewPCG(3, 1))
+	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 10_000 {
 		owner := rng.IntN(owners)
 		o, fd := Owner{Session: 1, Number: uint64(owner)}, int(files[owner].Fd())
@@ -198,7 +202,7 @@ func TestKernel_flock(t *testing.T) {
 		}
 		seen[reply.Outcome]++
 	}
-	if seen[Granted] < 1000 || seen[Refused] < 1000 {
+	if proctest.FixedSeeds() && (seen[Granted] < 1000 || seen[Refused] < 1000) {
 		t.Errorf("the run hardly touched anything: %v", seen)
 	}
 }
@@ -375,9 +379,11 @@ func TestKernel_freeRange(t *testing.T) {
 // can be missed meanwhile. So each call is for one offset to write, none touch, and no two wait
 // for the same.
 func TestKernel_deadlock(t *testing.T) {
+	seed := proctest.FirstSeed(t, 7)
+	t.Logf("seed %d", seed)
 	const count, offsets = 5, 6
 	p := newProcesses(t, count)
-	rng := rand.New(rand.NewPCG(7, 1))
+	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 1500 {
 		process, at := rng.IntN(count), 2*uint64(rng.IntN(offsets))
 		waits, wanted := false, false
@@ -393,7 +399,7 @@ func TestKernel_deadlock(t *testing.T) {
 		}
 	}
 	t.Log(p.seen)
-	if p.seen[fmt.Sprint(Refused, reason.Deadlock)] < 10 || p.seen["grants"] < 10 {
+	if proctest.FixedSeeds() && (p.seen[fmt.Sprint(Refused, reason.Deadlock)] < 10 || p.seen["grants"] < 10) {
 		t.Errorf("the run hardly touched anything: %v", p.seen)
 	}
 }

@@ -10,10 +10,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/reason"
 )
 
-var operations = flag.Int("operations", 30_000, "random operations of TestTwin")
+var operations = flag.Int("operations", proctest.Size(4500, 30_000), "random operations of TestTwin")
 
 // engine is what a table and its naive twin have in common.
 type engine interface {
@@ -269,6 +270,8 @@ func (w *twins) compare() error {
 
 // TestTwin runs random operations; -operations says how many.
 func TestTwin(t *testing.T) {
+	seed := proctest.FirstSeed(t, 5)
+	t.Logf("seed %d", seed)
 	for i, c := range []struct {
 		name  string
 		world world
@@ -279,7 +282,7 @@ func TestTwin(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			rng := rand.New(rand.NewPCG(5, uint64(i)))
+			rng := rand.New(rand.NewPCG(seed, uint64(i)))
 			w := newTwins()
 			for step := range *operations / 3 {
 				err := w.do(choose(rng.IntN, c.world))
@@ -292,7 +295,7 @@ func TestTwin(t *testing.T) {
 			}
 			t.Log(w.seen)
 			for _, must := range []string{"lock 2 ", "lock 0 DEADLOCK", "lock 0 MAX_LOCKS", "unlock 0 MAX_LOCKS", "grants", "turn", "closed by a grant"} {
-				if w.seen[must] == 0 {
+				if proctest.FixedSeeds() && proctest.Full() && w.seen[must] == 0 {
 					t.Errorf("%q never happened", must)
 				}
 			}

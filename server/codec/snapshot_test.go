@@ -169,7 +169,8 @@ func TestSnapshot_roundTrip(t *testing.T) {
 	states := []*state.State{state.New()}
 	var seen [4]int
 	var converting, waiting, ranges, rangeWaits, ended, conflicts int
-	for seed := range uint64(60) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 60; seed++ {
 		s := randomState(seed, 600)
 		states = append(states, s)
 		for _, n := range s.Members().Nodes() {
@@ -187,10 +188,10 @@ func TestSnapshot_roundTrip(t *testing.T) {
 			}
 		}
 	}
-	if ranges < 100 || rangeWaits < 50 || ended < 50 || conflicts < 50 {
+	if proctest.FixedSeeds() && (ranges < 100 || rangeWaits < 50 || ended < 50 || conflicts < 50) {
 		t.Errorf("%d ranges, %d waiting, grants of %d modes, %d conflicts", ranges, rangeWaits, ended, conflicts)
 	}
-	if slices.Min(seen[1:]) < 5 || converting < 50 || waiting < 500 {
+	if proctest.FixedSeeds() && (slices.Min(seen[1:]) < 5 || converting < 50 || waiting < 500) {
 		t.Errorf("nodes by state: %v, %d conversions, %d waiting", seen, converting, waiting)
 	}
 	for i, s := range states {
@@ -198,7 +199,7 @@ func TestSnapshot_roundTrip(t *testing.T) {
 		for _, r := range []io.Reader{bytes.NewReader(data), iotest.OneByteReader(bytes.NewReader(data)), iotest.DataErrReader(bytes.NewReader(data))} {
 			again, err := ReadSnapshot(r)
 			if err != nil {
-				t.Fatalf("state %d: %v", i, err)
+				t.Fatalf("state %d from seed %d on: %v", i, first, err)
 			}
 			sameState(t, s, again)
 		}
@@ -270,8 +271,10 @@ func TestSnapshot_longTexts(t *testing.T) {
 
 // TestSnapshot_cut: cut after any byte, a snapshot is an error.
 func TestSnapshot_cut(t *testing.T) {
-	data := written(t, randomState(3, 150))
-	for n := range data {
+	seed := proctest.FirstSeed(t, 3)
+	t.Logf("seed %d", seed)
+	data := written(t, randomState(seed, 150))
+	for n := len(data) - 1; n >= 0; n -= proctest.Size(7, 1) {
 		if _, err := ReadSnapshot(bytes.NewReader(data[:n])); err == nil {
 			t.Fatalf("cut to %d of %d bytes, it is read", n, len(data))
 		}
@@ -303,7 +306,9 @@ func TestSnapshot_readsToTheEnd(t *testing.T) {
 // TestSnapshot_flipped: with any bit flipped a snapshot is an error or a
 // possible state, which can be written and read again; never a panic.
 func TestSnapshot_flipped(t *testing.T) {
-	data := written(t, randomState(4, 40))
+	seed := proctest.FirstSeed(t, 4)
+	t.Logf("seed %d", seed)
+	data := written(t, randomState(seed, 40))
 	refused, step := 0, proctest.Size(7, 1)
 	for n := 0; n < len(data); n += step {
 		for bit := n % 4; bit < 8; bit += 4 {
@@ -372,7 +377,7 @@ func TestSnapshot_hugeRecord(t *testing.T) {
 // may have a million locks.
 func TestSnapshot_largeRecord(t *testing.T) {
 	s := state.New()
-	s.Apply(1, 0, state.BeginTerm{Term: 1, Server: strings.Repeat("s", 80<<20)})
+	s.Apply(1, 0, state.BeginTerm{Term: 1, Server: strings.Repeat("s", proctest.Size(5*readStep, 80<<20))})
 	again, err := ReadSnapshot(bytes.NewReader(written(t, s)))
 	if err != nil {
 		t.Fatal(err)

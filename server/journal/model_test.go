@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/property"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/record"
@@ -348,7 +350,7 @@ func (c *cluster) play(p pick, n int) error {
 // TestModel: in any order of events no two machines may write into one journal, and locks are
 // released once, after the fence or the acknowledgement and the replay.
 func TestModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, proctest.FirstSeed(t, 1), 100, func(t *rapid.T) {
 		p := func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }
 		if err := newCluster(retained.Policy(p(2))).play(p, rapid.IntRange(1, 200).Draw(t, "steps")); err != nil {
 			t.Fatal(err)
@@ -359,7 +361,8 @@ func TestModel(t *testing.T) {
 // TestModel_bulk makes long runs from fixed seeds, and checks that they reach recoveries.
 func TestModel_bulk(t *testing.T) {
 	replays, released, acknowledged := 0, 0, 0
-	for seed := range uint64(160) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 160; seed++ {
 		c := newCluster(retained.Policy(seed % 2))
 		if err := c.play(rand.New(rand.NewPCG(seed, 3)).IntN, 400); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -369,7 +372,7 @@ func TestModel_bulk(t *testing.T) {
 		acknowledged += c.acknowledged
 	}
 	t.Logf("%d replays, %d entries released, %d failures acknowledged", replays, released, acknowledged)
-	if replays < 150 || released < 500 || acknowledged < 100 {
+	if proctest.FixedSeeds() && (replays < 150 || released < 500 || acknowledged < 100) {
 		t.Error("the runs reach too few recoveries")
 	}
 }

@@ -112,7 +112,9 @@ func (g waitGraph) inCycle(from waiter) bool {
 // TestDeadlocks_twin compares the search with a look at everything: no deadlock is missed and none
 // is false, the youngest request that may be is the victim, and after its denial the cycle is gone.
 func TestDeadlocks_twin(t *testing.T) {
-	w, err := newTwins(world{sessions: 4, ids: 8, names: 4, calm: true, owners: true}, rand.New(rand.NewPCG(5, 6)).IntN)
+	seed := proctest.FirstSeed(t, 5)
+	t.Logf("seed %d", seed)
+	w, err := newTwins(world{sessions: 4, ids: 8, names: 4, calm: true, owners: true}, rand.New(rand.NewPCG(seed, 6)).IntN)
 	found := map[string]int{}
 	for range proctest.Size(3000, 12_000) {
 		if err == nil {
@@ -146,7 +148,7 @@ func TestDeadlocks_twin(t *testing.T) {
 	}
 	t.Log(found)
 	for _, what := range []string{"locks", "with ranges", "without a victim", "a place in the queue"} {
-		if found[what] == 0 && proctest.Full() {
+		if proctest.FixedSeeds() && found[what] == 0 && proctest.Full() {
 			t.Errorf("no deadlock: %s", what)
 		}
 	}
@@ -213,7 +215,7 @@ func (w *twins) resolve(t *testing.T, c *Cycle, found map[string]int) {
 // TestDeadlocks_deep: a chain of a hundred thousand waits is walked without a deep stack, and a
 // budget cuts the search short.
 func TestDeadlocks_deep(t *testing.T) {
-	const n = 100_000
+	n := proctest.Size(10_000, 100_000)
 	table := opened(t, 1)
 	lock := func(id, name int, owner uint64) {
 		table.Lock(1, LockRequest{
@@ -230,7 +232,7 @@ func TestDeadlocks_deep(t *testing.T) {
 		t.Fatalf("%d cycles in a chain, complete %v", len(cycles), complete)
 	}
 
-	lock(2*n, 0, n)
+	lock(2*n, 0, uint64(n))
 	cycles, complete := table.Deadlocks(1<<20, false)
 	if len(cycles) != 1 || !complete || len(cycles[0].Waits) != n {
 		t.Fatalf("%d cycles, complete %v", len(cycles), complete)

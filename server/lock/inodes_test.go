@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -200,7 +201,9 @@ func TestInodes_Failure(t *testing.T) {
 // TestInodes_Random: sessions grant what their delegations allow, and make any other request. No local lock conflicts with another
 // lock, and a table restored from a snapshot gives the same answers.
 func TestInodes_Random(t *testing.T) {
-	for seed := range uint64(30) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < proctest.Size[uint64](10, 30); seed++ {
+		t.Logf("seed %d", seed)
 		w := &inodeWorld{inodeTable: newInodeTable(t), rnd: rand.New(rand.NewPCG(seed, 0)), holders: map[Session]*inodeHolder{}}
 		for i := range uint64(200) {
 			w.Begin(i+2, 0)

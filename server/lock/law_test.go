@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/record"
 )
 
@@ -50,7 +51,9 @@ func setField(v reflect.Value) {
 
 // TestClone_whileWritten reads clones in other goroutines while the table changes.
 func TestClone_whileWritten(t *testing.T) {
-	w, err := newTwins(wide, rand.New(rand.NewPCG(12, 3)).IntN)
+	seed := proctest.FirstSeed(t, 12)
+	t.Logf("seed %d", seed)
+	w, err := newTwins(wide, rand.New(rand.NewPCG(seed, 3)).IntN)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/server/reason"
 )
@@ -69,7 +70,9 @@ func withoutRenewal(table *Table) []ResourceState {
 
 // TestSettled_ConversionChangesNothing checks on random tables that a session may omit the conversion of a settled lock.
 func TestSettled_ConversionChangesNothing(t *testing.T) {
-	w, err := newTwins(world{sessions: 4, ids: 8, names: 12, calm: true, owners: true}, rand.New(rand.NewPCG(7, 8)).IntN)
+	seed := proctest.FirstSeed(t, 7)
+	t.Logf("seed %d", seed)
+	w, err := newTwins(world{sessions: 4, ids: 8, names: 12, calm: true, owners: true}, rand.New(rand.NewPCG(seed, 8)).IntN)
 	checked := 0
 	for step := 0; step < 1500 && err == nil; step++ {
 		if err = w.do(w.choose()); err != nil || step%5 != 0 {
@@ -93,7 +96,7 @@ func TestSettled_ConversionChangesNothing(t *testing.T) {
 			t.Fatalf("step %d: locks were\n%+v\nand are\n%+v", step, before, after)
 		}
 	}
-	if err != nil || checked < 100 {
+	if err != nil || proctest.FixedSeeds() && checked < 100 {
 		t.Fatalf("%d locks checked: %v", checked, err)
 	}
 }

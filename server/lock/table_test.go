@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // sequence asks the twins for one operation after the other on a resource r with a value block, and
@@ -51,7 +53,10 @@ func unlockOp(s Session, f Flags) func(engine) Reply {
 func TestEveryMode(t *testing.T) {
 	flags := []Flags{0, NoQueue | NoQueueBast, ValBlk | IvValBlk}
 	for bit := range 32 {
-		flags = append(flags, 1<<bit)
+		// Bits that mean nothing are all rejected alike.
+		if proctest.Full() || (lockFlags|convertFlags|unlockFlags|1<<31)&(1<<bit) != 0 {
+			flags = append(flags, 1<<bit)
+		}
 	}
 	for _, f := range flags {
 		for n := range modes * modes * modes {

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/property"
 	"lock_gulmd/server/retained"
 )
 
@@ -102,7 +103,7 @@ func diff(want, got snapshot) string {
 
 // TestTwin lets rapid look for a short sequence that tells the engines apart.
 func TestTwin(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, proctest.FirstSeed(t, 1), proctest.Size(15, 100), func(t *rapid.T) {
 		pick := func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }
 		w, err := newTwins([]world{crowded, ordinary, unruly}[pick(3)], pick)
 		for range 60 {
@@ -120,6 +121,8 @@ func TestTwin(t *testing.T) {
 
 // TestTwin_bulk runs many operations; -operations says how many.
 func TestTwin_bulk(t *testing.T) {
+	seed := proctest.FirstSeed(t, 7)
+	t.Logf("seed %d", seed)
 	total := *operations
 	for _, c := range []struct {
 		name  string
@@ -129,7 +132,7 @@ func TestTwin_bulk(t *testing.T) {
 	}{{"crowded", crowded, 0.4, 16}, {"unruly", unruly, 0.1, 16}, {"ordinary", ordinary, 0.4, 32}, {"wide", wide, 0.1, 2000}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			w, err := newTwins(c.size, rand.New(rand.NewPCG(7, uint64(c.size.names))).IntN)
+			w, err := newTwins(c.size, rand.New(rand.NewPCG(seed, uint64(c.size.names))).IntN)
 			seen := map[string]int{}
 			var last op
 			count := int(float64(total) * c.part)
@@ -149,7 +152,7 @@ func TestTwin_bulk(t *testing.T) {
 
 			t.Log(seen)
 			for _, what := range []string{"converting", "waiting", "ended", "values", "retained", "watched", "orphans", "incompatible holders"} {
-				if total >= 50_000 && seen[what] == 0 && (c.size == crowded || c.size == ordinary) {
+				if proctest.FixedSeeds() && total >= 50_000 && seen[what] == 0 && (c.size == crowded || c.size == ordinary) {
 					t.Errorf("there was never any of: %s", what)
 				}
 			}
@@ -160,7 +163,8 @@ func TestTwin_bulk(t *testing.T) {
 // TestTwin_levels raises the level on the way. The runs are short, since kept blocks are soon all written.
 func TestTwin_levels(t *testing.T) {
 	lost := 0
-	for seed := range uint64(*operations / 1000) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < uint64(*operations/1000); seed++ {
 		size := world{sessions: 5, ids: 10, names: 2 + int(seed%4)*8, values: true}
 		w, err := newTwins(size, rand.New(rand.NewPCG(8, seed)).IntN)
 		for i := 0; i < 400 && err == nil; i++ {
@@ -177,7 +181,7 @@ func TestTwin_levels(t *testing.T) {
 		}
 		lost += len(w.plain.Space(1).LostNames)
 	}
-	if lost == 0 {
+	if proctest.FixedSeeds() && lost == 0 {
 		t.Error("no first write was lost")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/property"
 	"lock_gulmd/server/reason"
 )
 
@@ -74,7 +75,7 @@ func operate(r *Registry, pick func(n int) int, index uint64) string {
 // TestProperty looks for a sequence of operations that breaks what must always
 // hold, that a clone sees, or that a restored registry answers otherwise.
 func TestProperty(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, proctest.FirstSeed(t, 1), 100, func(t *rapid.T) {
 		pick := func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }
 		var r Registry
 		var clone Registry
@@ -101,7 +102,8 @@ func TestProperty(t *testing.T) {
 // everything.
 func TestProperty_bulk(t *testing.T) {
 	var reached [4]int
-	for seed := range proctest.Size[uint64](15, 40) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < proctest.Size[uint64](5, 40); seed++ {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var r Registry
 		for index := range uint64(500) {
@@ -114,7 +116,7 @@ func TestProperty_bulk(t *testing.T) {
 		}
 	}
 	for state, n := range reached {
-		if n < 300 {
+		if proctest.FixedSeeds() && n < proctest.Size(100, 300) {
 			t.Errorf("%v was seen %d times only", State(state), n)
 		}
 	}

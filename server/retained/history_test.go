@@ -10,6 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/property"
 	"lock_gulmd/server/record"
 )
 
@@ -17,7 +19,7 @@ import (
 // history, and checks that a snapshot gives the same entries.
 func TestTable_history(t *testing.T) {
 	verbs := []string{"orphan", "withdraw", "fail", "fail", "fence", "acknowledge", "lease", "replayed", "all", "drop"}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, proctest.FirstSeed(t, 1), 100, func(t *rapid.T) {
 		var table Table
 		var h history
 		for range rapid.IntRange(1, 40).Draw(t, "events") {

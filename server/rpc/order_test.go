@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/member"
@@ -130,7 +131,8 @@ func TestOrder_BatchingChangesNothing(t *testing.T) {
 	}
 	isIndex := func(item string) bool { return item[0] == '@' }
 	var all []string
-	for seed := range uint64(100) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 100; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		single, batched := newDelivery(t), newDelivery(t)
 		var want, got []string
@@ -161,7 +163,7 @@ func TestOrder_BatchingChangesNothing(t *testing.T) {
 		all = append(all, got...)
 	}
 	for _, item := range []string{"EVENT_KIND_GRANTED/1", "EVENT_KIND_GRANTED/3", "JOURNAL_EVENT_KIND_MOUNTED", "JOURNAL_EVENT_KIND_RECOVER"} {
-		if !slices.Contains(all, item) {
+		if proctest.FixedSeeds() && !slices.Contains(all, item) {
 			t.Errorf("no seed has %s", item)
 		}
 	}

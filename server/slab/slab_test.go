@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // item is a record that stands in a tree, a list and an index.
@@ -45,7 +47,9 @@ func keysOf(a *Arena[item], slots []uint32) []uint64 {
 // TestRecords adds and removes random records, and compares tree, list, index and clones with a
 // plain list.
 func TestRecords(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 2))
 	var a, clone Arena[item]
 	var x Index
 	var l List
@@ -193,7 +197,9 @@ func TestCheck_notices(t *testing.T) {
 }
 
 func TestSorter(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 2))
 	for _, n := range []int{0, 1, 100, 5000} {
 		for _, lowest := range []uint{0, 20} {
 			s := NewSorter(n)
@@ -224,7 +230,9 @@ type number int
 func (n number) Before(o number) bool { return n < o }
 
 func TestHeap(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 2))
 	var h Heap[number]
 	var want []number
 	for range 5000 {
@@ -250,7 +258,9 @@ func (m member) OrderedKey() int { return m.key }
 
 // TestOrdered compares with a plain list.
 func TestOrdered(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 2))
 	var o Ordered[int, member]
 	var want []member
 	for step := range 10_000 {

@@ -9,6 +9,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
@@ -125,7 +126,8 @@ func TestLaw_commute(t *testing.T) {
 	const seeds, each = 12, 250
 	reached := map[string]int{}
 	renamed := 0
-	for seed := range uint64(seeds) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < uint64(seeds); seed++ {
 		var isles []*island
 		for i := range islands {
 			isles = append(isles, newIsland(seeded(seed*10+uint64(i)), i))
@@ -155,7 +157,7 @@ func TestLaw_commute(t *testing.T) {
 		}
 	}
 	t.Logf("%d numbers, %v", renamed, reached)
-	if renamed < 1000 {
+	if proctest.FixedSeeds() && renamed < 1000 {
 		t.Errorf("only %d numbers stand for others", renamed)
 	}
 	everyRequest(t, reached)

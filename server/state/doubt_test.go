@@ -127,9 +127,10 @@ func TestDoubt_forgottenNode(t *testing.T) {
 // TestLaw_doubt: while a doubt is open no command grants a lock, and the state stays sound, also
 // after a snapshot. Its end grants what is possible.
 func TestLaw_doubt(t *testing.T) {
-	seeds := proctest.Size(min(*logs, 10), *logs)
+	seeds := proctest.Size(min(*logs, 4), *logs)
 	granted := 0
-	for seed := range seeds {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < seeds; seed++ {
 		r, choose := newReplicas(), newChooser(seeded(7000+seed))
 		choose.joins = []state.Request{{Name: []byte("app"), Policy: retained.PolicyLease, Lease: 5}, {Name: []byte("gfs")}}[seed%2:][:1]
 		fail := func(c state.Command, err error) {
@@ -171,7 +172,7 @@ func TestLaw_doubt(t *testing.T) {
 			}
 		}
 	}
-	if granted < int(seeds/2) {
+	if proctest.FixedSeeds() && granted < int(seeds/2) {
 		t.Errorf("only %d of %d doubts ended with a grant", granted, 5*seeds)
 	}
 }

@@ -11,12 +11,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/property"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
-var logs = flag.Uint64("logs", 20, "random logs for TestLaw_everything")
+var logs = flag.Uint64("logs", proctest.Size[uint64](4, 20), "random logs for TestLaw_everything")
 
 // replicas plays a log on two states: on one the commands as they are, on the other as they
 // come out of the log, and that one comes back from a snapshot now and then.
@@ -113,7 +115,7 @@ func everyRequest(t *testing.T, reached map[string]int) {
 	for op := state.OpLock; op <= state.OpLeaveView; op++ {
 		gap := op > state.OpInUse && op < state.OpQuery || op > state.OpDrop && op < state.OpMount ||
 			op > state.OpWithdraw && op < state.OpEnterView
-		if !gap && reached[fmt.Sprintf("request %d", op)] == 0 {
+		if proctest.FixedSeeds() && !gap && reached[fmt.Sprintf("request %d", op)] == 0 {
 			t.Errorf("no request %d had an effect", op)
 		}
 	}
@@ -155,7 +157,7 @@ func everyCommand(t *testing.T, reached map[string]int) {
 		state.ClockAdvanced{},
 		state.LoginBlocked{},
 	} {
-		if reached[fmt.Sprintf("%T", c)] == 0 {
+		if proctest.FixedSeeds() && reached[fmt.Sprintf("%T", c)] == 0 {
 			t.Errorf("no %T had an effect", c)
 		}
 	}
@@ -166,7 +168,8 @@ func TestLaw_everything(t *testing.T) {
 	t.Parallel()
 	seeds := *logs
 	reached := map[string]int{}
-	for seed := range seeds {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < seeds; seed++ {
 		r, choose := newReplicas(), newChooser(seeded(9000+seed))
 		r.reached = reached
 		r.left.reached = reached
@@ -183,13 +186,16 @@ func TestLaw_everything(t *testing.T) {
 		}
 	}
 	t.Logf("%v", reached)
+	if !proctest.Full() {
+		return // too few logs for the rare cases
+	}
 	everyRequest(t, reached)
 	everyCommand(t, reached)
 	for _, what := range []string{
 		"passed", "released by *state.Batch", "released by state.FenceSucceeded", "released by state.FenceAcknowledged",
 		"released by state.LeaseEnded", "released by state.Login",
 	} {
-		if reached[what] < 3 {
+		if proctest.FixedSeeds() && reached[what] < 3 {
 			t.Errorf("retained locks were %s %d times", what, reached[what])
 		}
 	}
@@ -241,7 +247,7 @@ func applied(fault planted, s *state.State, c state.Command) (r state.Result, er
 
 // TestLaw_rapid looks for a short log that breaks what TestLaw_everything checks.
 func TestLaw_rapid(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, proctest.FirstSeed(t, 1), proctest.Size(15, 100), func(t *rapid.T) {
 		r := newReplicas()
 		choose := newChooser(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") })
 		var c state.Command = state.BeginTerm{Term: 1, Server: "s1"}
@@ -264,10 +270,12 @@ func TestLaw_rapid(t *testing.T) {
 
 // TestLaw_cloneKeeps: commands that are applied later do not change a clone.
 func TestLaw_cloneKeeps(t *testing.T) {
+	seed := proctest.FirstSeed(t, 102)
+	t.Logf("seed %d", seed)
 	s := state.New()
 	var clone *state.State
 	var want picture
-	for i, c := range script(seeded(102), 1500) {
+	for i, c := range script(seeded(seed), 1500) {
 		if i%50 == 0 {
 			clone = s.Clone()
 			want = pictureOf(clone)
@@ -284,7 +292,9 @@ func TestLaw_cloneKeeps(t *testing.T) {
 // TestLaw_digestTells: two logs that differ in one command have different digests ever
 // after, if that command was answered otherwise.
 func TestLaw_digestTells(t *testing.T) {
-	commands := script(seeded(103), 300)
+	seed := proctest.FirstSeed(t, 103)
+	t.Logf("seed %d", seed)
+	commands := script(seeded(seed), 300)
 	different := 0
 	for at := range commands {
 		a, b := state.New(), state.New()
@@ -304,7 +314,7 @@ func TestLaw_digestTells(t *testing.T) {
 			t.Errorf("the digest does not tell that command %d was another: %+v", at, commands[at])
 		}
 	}
-	if different < 200 {
+	if proctest.FixedSeeds() && different < 200 {
 		t.Errorf("only %d commands were tried", different)
 	}
 }

@@ -136,7 +136,8 @@ func TestRelease_SameResults(t *testing.T) {
 
 func sameResults(t *testing.T, of proctest.Release) {
 	r, reached := startRelease(t, of), map[string]int{}
-	for seed := range 2 * *logs {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 2*(*logs); seed++ {
 		s, choose := state.New(), newChooser(seeded(11000+seed))
 		var c state.Command = state.BeginTerm{Term: 1, Server: "s1"}
 		for i := range 800 {
@@ -148,7 +149,7 @@ func sameResults(t *testing.T, of proctest.Release) {
 			c = r.next(choose, s)
 		}
 	}
-	if reached["state.CloseDoubt"] == 0 {
+	if proctest.FixedSeeds() && reached["state.CloseDoubt"] == 0 {
 		t.Error("no doubt ended")
 	}
 	if r.level == 1 {

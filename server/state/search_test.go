@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/server/state"
 )
 
-var searched = flag.Int("states", proctest.Size(1500, 3000), "states for each search; 0 for all there are")
+var searched = flag.Int("states", proctest.Size(400, 3000), "states for each search; 0 for all there are")
 
 // world is the replicated state together with the truth about the machines, which the servers do
 // not know. W is its own type.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/reason"
@@ -197,7 +198,8 @@ func (p *picture) sameAs(want *picture) error {
 func TestLaw_split(t *testing.T) {
 	const seeds, entries = 20, 300
 	reached := map[string]int{}
-	for seed := range uint64(seeds) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < uint64(seeds); seed++ {
 		s := &splitRun{
 			chooser: newChooser(seeded(700 + seed)), whole: state.New(), parts: state.New(), fine: state.New(),
 			last: renaming{0: 0}, entryOf: renaming{0: 0}, reached: reached,
@@ -212,7 +214,7 @@ func TestLaw_split(t *testing.T) {
 	}
 	t.Logf("%v", reached)
 	everyRequest(t, reached)
-	if several, ended := reached["entries of several parts"], reached["deadlocks that were ended"]; several < seeds*entries/8 || ended == 0 {
+	if several, ended := reached["entries of several parts"], reached["deadlocks that were ended"]; proctest.FixedSeeds() && (several < seeds*entries/8 || ended == 0) {
 		t.Errorf("only %d entries have several parts, only %d deadlocks were ended", several, ended)
 	}
 }

@@ -3,6 +3,7 @@ package state_test
 import (
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
@@ -41,7 +42,8 @@ func TestInvalidateValues_BeforeTheDoubtEnds(t *testing.T) {
 
 // Random logs with invalidations keep two replicas equal and sound, one of which is restored from snapshots.
 func TestLaw_InvalidateValues(t *testing.T) {
-	for seed := range uint64(4) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < proctest.Size[uint64](2, 4); seed++ {
 		r, choose := newReplicas(), newChooser(seeded(12000+seed))
 		var c state.Command = state.BeginTerm{Term: 1, Server: "s1"}
 		for i := range 500 {

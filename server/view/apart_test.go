@@ -57,7 +57,9 @@ func TestSeparate_Cases(t *testing.T) {
 
 // TestSeparate_BruteForce compares the group with the best of all groups.
 func TestSeparate_BruteForce(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
+	seed := proctest.FirstSeed(t, 1)
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 1))
 	none := 0
 	for range 5000 {
 		n := 1 + rng.IntN(9)
@@ -85,7 +87,7 @@ func TestSeparate_BruteForce(t *testing.T) {
 			t.Fatalf("%d members, apart %v: %v, %v; want %v", n, apart, got, ok, want)
 		}
 	}
-	if none < 100 {
+	if proctest.FixedSeeds() && none < 100 {
 		t.Errorf("the network was at fault only %d times", none)
 	}
 }
@@ -115,7 +117,8 @@ func mostConnected(apart *[64]uint64, present uint64, known map[uint64]int) int 
 // TestSeparate_Bounded: in graphs of 64 members that need many steps the group is the smallest that is enough, and
 // there is none if that is more than half.
 func TestSeparate_Bounded(t *testing.T) {
-	for seed := range proctest.Size[uint64](4, 20) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < proctest.Size[uint64](4, 20); seed++ {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		share := []float64{0.03, 0.05, 0.08, 0.15}[seed%4]
 		pairs := pairsOf(64, func(int, int) bool { return rng.Float64() < share })

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 )
@@ -161,7 +162,8 @@ func (w *world) step(rng *rand.Rand) error {
 // list, no failed member uses it beside them, and none starts without learning what is to be recovered.
 func TestViews_random(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range uint64(3000) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 3000; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		w := &world{orphans: map[[2]uint64]uint64{}, counts: counts}
 		for n := range w.nodes {
@@ -176,7 +178,7 @@ func TestViews_random(t *testing.T) {
 	}
 	t.Log(counts)
 	for _, what := range []string{"phase 1", "phase 2", "phase 3", "phase 4", "phase 5", "failed"} {
-		if counts[what] < 1000 {
+		if proctest.FixedSeeds() && counts[what] < 1000 {
 			t.Errorf("%s: %d times", what, counts[what])
 		}
 	}

@@ -30,10 +30,13 @@ func BootID() (string, error) {
 
 // InContainer reports whether this process seems to run in a container. Its boot
 // id is then that of the host, and does not change when the container restarts.
-func InContainer() bool { return os.Getenv("container") != "" || inContainer("/") }
+func InContainer() bool { return inContainer("/") }
 
-// inContainer looks for signs of a container below a root folder.
+// inContainer looks for signs of a container in the environment and below a root folder.
 func inContainer(root string) bool {
+	if os.Getenv("container") != "" {
+		return true
+	}
 	for _, name := range containerFiles {
 		if _, err := os.Lstat(filepath.Join(root, name)); err == nil {
 			return true

@@ -20,6 +20,11 @@ func TestBootID_StaysTheSame(t *testing.T) {
 
 // TestInContainer_EachSignIsEnough also checks that a plain machine has none.
 func TestInContainer_EachSignIsEnough(t *testing.T) {
+	t.Setenv("container", "podman")
+	if !inContainer(t.TempDir()) {
+		t.Error("the variable container is ignored")
+	}
+	t.Setenv("container", "")
 	for _, c := range []struct {
 		file, text string
 		want       bool

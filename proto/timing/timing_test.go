@@ -47,3 +47,17 @@ func TestClockStep(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaseEnd_NotBeforeExpiry(t *testing.T) {
+	for lease, want := range map[time.Duration]time.Duration{time.Second: time.Minute, time.Hour: time.Hour} {
+		if got := LeaseEnd(lease, time.Minute); got != want {
+			t.Errorf("lease of %v ends after %v, want %v", lease, got, want)
+		}
+	}
+}
+
+func TestForNode_JeopardyFirstWithoutAllowedMisses(t *testing.T) {
+	if d, err := ForNode(time.Second, time.Second); err != nil || d.Jeopardy >= d.Lost || d.Lost > LostSilence(time.Second) {
+		t.Errorf("%+v, %v", d, err)
+	}
+}

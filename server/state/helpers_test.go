@@ -259,3 +259,46 @@ func resourceOf(t *lock.Table, name []byte) (found lock.ResourceState, ok bool) 
 	}
 	return found, ok
 }
+
+// rejects applies a command that must be rejected.
+func (c *cluster) rejects(command state.Command, want reason.Reason) {
+	c.Helper()
+	if got := c.do(command).Reason; got != want {
+		c.Fatalf("%T %+v: %q, want %q", command, command, got, want)
+	}
+}
+
+// expect sends a request in lockspace 1, and checks why it is rejected, or with reason.None that it is not.
+func (c *cluster) expect(session uint64, req state.Request, want reason.Reason) lock.Reply {
+	c.Helper()
+	req.Lockspace = 1
+	reply := c.ask(session, req)
+	if reply.Reason != want {
+		c.Fatalf("session %d, %+v: %q, want %q", session, req, reply.Reason, want)
+	}
+	return reply
+}
+
+// restart replaces the state by its snapshot.
+func (c *cluster) restart() {
+	c.Helper()
+	var err error
+	if c.State, err = reread(c.State); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c *cluster) nodeOf(name string) member.Node {
+	n, _ := c.Members().Node(name)
+	return n
+}
+
+// leaveOrphan lets another session of a node take a persistent lock in lockspace 1, and log out.
+func (c *cluster) leaveOrphan(node string, shutdown bool) {
+	c.Helper()
+	session, req := c.must(login(node, "boot1", 9)).Login.Number, lockOn(node, lock.EX)
+	req.Flags = lock.Persistent
+	c.expect(session, state.Request{Op: state.OpJoin, Name: []byte("gfs")}, reason.None)
+	c.expect(session, req, reason.None)
+	c.must(state.Logout{Session: session, Shutdown: shutdown})
+}

@@ -215,3 +215,31 @@ func TestApply_keepsNoNames(t *testing.T) {
 		t.Errorf("lockspace %q", got)
 	}
 }
+
+func TestOnce_SurvivesRepeatedLogin(t *testing.T) {
+	c, req := newCluster(t, state.Limits{}), lockOn("r", lock.EX)
+	session := c.enter("a")
+	token := c.ask(session, req).Token
+	req.Seq = c.Applied(session)
+	c.must(login("a", "boot1", 1))
+	if got := c.do(batch(group(session, 0, req))).Replies[0]; got.Token != token {
+		t.Errorf("retry: %+v, want token %d", got, token)
+	}
+}
+
+// A snapshot is written from a clone while the log is applied.
+func TestOnce_CloneKeepsRepliesAndMembers(t *testing.T) {
+	c := newCluster(t, state.Limits{})
+	session := c.enter("a")
+	c.expect(session, state.Request{Op: state.OpEnterView}, reason.None)
+	clone := c.Clone()
+	want, err := reread(clone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.do(batch(group(session, 1)))
+	c.expire("a")
+	if err := same(clone, want); err != nil {
+		t.Error(err)
+	}
+}

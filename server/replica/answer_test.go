@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,6 +92,43 @@ func TestStandby_RecordsASnapshotBeforeItAcknowledges(t *testing.T) {
 		record, err := m.r.disk.member.Load()
 		if must(t, err); m.r.standing.End().Index != 100 || record == nil || record.Servers.Index != 90 {
 			t.Errorf("the mark ends at %+v, the membership record is %+v", m.r.standing.End(), record)
+		}
+	})
+}
+
+// lockedStable reports a write that a concurrent one could overtake.
+type lockedStable struct {
+	raft.StableStore
+	lock *sync.Mutex
+}
+
+func (s lockedStable) SetUint64(key []byte, val uint64) error {
+	if s.lock.TryLock() {
+		s.lock.Unlock()
+		return errors.New("the term is written without its lock")
+	}
+	return s.StableStore.SetUint64(key, val)
+}
+
+// A probe writes back the term that it has read. In between raft must not store a newer one.
+func TestProbe_ExcludesRaftsWriteOfTheTerm(t *testing.T) {
+	c := busyFollower(newUsedDisk(t))
+	c.r.transport, c.r.disk.stable = &election.Transport{}, lockedStable{c.r.disk.stable, &c.r.writes.storingTerm}
+	must(t, timedStable{c.r.disk.stable, &c.r.writes, &election.Pace{}}.SetUint64([]byte(storage.TermKey), 3))
+	must(t, c.probeDisk(raft.RPC{}).Error)
+}
+
+// Otherwise a snapshot could replace entries that have arrived since it was compared with the log.
+func TestStandby_ChangesItsLogForOneRequestAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := busyFollower(newUsedDisk(t)), time.Now()
+		c.r.transport = &election.Transport{}
+		var wg sync.WaitGroup
+		for _, request := range []any{&raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 10}, &raft.InstallSnapshotRequest{Term: 2, LastLogTerm: 2, LastLogIndex: 5}} {
+			wg.Go(func() { c.ask(raft.RPC{Command: request, Reader: strings.NewReader("")}) })
+		}
+		if wg.Wait(); time.Since(began) != 2*time.Second {
+			t.Errorf("two requests of a second each took %v", time.Since(began))
 		}
 	})
 }

@@ -247,7 +247,7 @@ func TestStandby_KilledWhileItCatchesUp(t *testing.T) {
 }
 
 func TestStandby_StopsIfItCannotReadTheSnapshotBack(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 0, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.crash(c.lag.name)
@@ -264,7 +264,7 @@ func TestStandby_StopsIfItCannotReadTheSnapshotBack(t *testing.T) {
 
 // raft reads a snapshot on the goroutine that also votes, without a deadline.
 func TestStandby_VotesAfterTheLeaderHangsDuringATransfer(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 1, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.crash(c.lag.name)
@@ -317,7 +317,7 @@ func TestStandby_StopsCleanlyDuringATransfer(t *testing.T) {
 
 // A standby that the master does not hear is fenced, and would then begin the transfer again.
 func TestStandby_IsHeardDuringASlowTransfer(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 2, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.crash(c.lag.name)
@@ -346,7 +346,7 @@ func TestStandby_IsHeardDuringASlowTransfer(t *testing.T) {
 }
 
 func TestStandby_IsSilentWhenItsDiskHangsDuringATransfer(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 3, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.crash(c.lag.name)
@@ -397,7 +397,7 @@ func (c *lagging) holdSnapshot() (deliver func() error) {
 // A paused standby finds requests in its sockets that the leader gave up on long ago. raft would install such a
 // snapshot and remove the newer entries, which the standby has acknowledged.
 func TestStandby_KeepsItsLogWhenAnOldSnapshotArrivesLate(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 4, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.crash(c.lag.name)
@@ -422,7 +422,7 @@ func TestStandby_KeepsItsLogWhenAnOldSnapshotArrivesLate(t *testing.T) {
 }
 
 func TestStandby_KeepsItsLogWhenItCannotCompareASnapshot(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 5, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.snapshotAt(c.lead)
@@ -448,7 +448,7 @@ func TestStandby_KeepsItsLogWhenItCannotCompareASnapshot(t *testing.T) {
 
 // The leader repeats entries that follow a snapshot which is no longer the standby's newest.
 func TestStandby_TakesItsOwnSnapshotBeforeTheLeaderHearsOfIt(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 6, func(t *testing.T, store string) {
 		c := newLagging(t, store)
 		defer c.close()
 		c.crash(c.lag.name)
@@ -485,7 +485,7 @@ func TestSnapshot_OlderOneIsNotKept(t *testing.T) {
 }
 
 func TestStandby_CatchesUpFromSnapshotInDoubt(t *testing.T) {
-	onEachStore(t, func(t *testing.T, store string) {
+	onStoresInTurn(t, 7, func(t *testing.T, store string) {
 		for _, helpsToElect := range []bool{false, true} {
 			c := newLagging(t, store)
 			c.cutPower(c.lag.name)

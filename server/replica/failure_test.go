@@ -54,3 +54,14 @@ func TestReadImage_ChecksWhatTheMachineLeavesUnread(t *testing.T) {
 		t.Errorf("a damaged image gives %v", err)
 	}
 }
+
+func TestPropose_CommandThatStopsTheMachineDoesNotSucceed(t *testing.T) {
+	withLeader(t, 1, nil, func(t *testing.T, _ *cluster, m *member) {
+		m.tape.faultOn = "b"
+		f, err := m.r.Propose([]byte("b"))
+		must(t, err)
+		if _, _, err := f.Wait(t.Context()); !errors.Is(err, ErrUnknownOutcome) || len(m.fatal) == 0 {
+			t.Errorf("the command ends with %v, after %d calls of Fatal", err, len(m.fatal))
+		}
+	})
+}

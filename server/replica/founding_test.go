@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -76,7 +77,7 @@ func TestTwoNewDisksFoundNoCluster(t *testing.T) {
 					c.start(name)
 				}
 
-				time.Sleep(time.Minute)
+				time.Sleep(proctest.Size(30*time.Second, time.Minute))
 				if m := c.leader0(); m != nil {
 					t.Fatalf("%s leads a cluster of empty disks", m.name)
 				}
@@ -86,7 +87,7 @@ func TestTwoNewDisksFoundNoCluster(t *testing.T) {
 				}
 
 				c.start("lk3")
-				time.Sleep(time.Minute)
+				time.Sleep(proctest.Size(30*time.Second, time.Minute))
 				if m := c.leader0(); m != nil {
 					t.Fatalf("%s leads although two disks are empty", m.name)
 				}
@@ -213,7 +214,7 @@ func TestFormerServersFoundNothingUnasked(t *testing.T) {
 					c.start(p.Name)
 				}
 
-				time.Sleep(time.Minute)
+				time.Sleep(proctest.Size(30*time.Second, time.Minute))
 				if m := c.leader0(); m != nil {
 					t.Fatalf("%s leads a cluster although the data of the former one are missing", m.name)
 				}
@@ -411,7 +412,7 @@ func TestNewServersAreLetIntoACluster(t *testing.T) {
 			c.members[name] = &member{name: name, disk: NewMemory()}
 			c.start(name)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(proctest.Size(30*time.Second, time.Minute))
 		if m := c.leader(); m.name != "lk1" {
 			t.Fatalf("%s leads beside lk1, which knows %v", m.name, alone)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -159,7 +160,7 @@ func TestGuardHangingDisk(t *testing.T) {
 				logs[m.name].setHang(hang)
 				f, err := m.r.Propose([]byte("b"))
 				must(t, err)
-				time.Sleep(2 * time.Minute)
+				time.Sleep(proctest.Size(time.Minute, 2*time.Minute))
 				var fatal error
 				select {
 				case fatal = <-m.fatal:

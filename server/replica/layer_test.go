@@ -158,3 +158,14 @@ func TestMayFound_OnlyWithEmptyAndMatchingServers(t *testing.T) {
 		}
 	}
 }
+
+func TestStart_IsShownToTheOtherStandby(t *testing.T) {
+	withLeader(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout = 2 * time.Second }, func(t *testing.T, c *cluster, m *member) {
+		restarted, other := c.others(m)[0], c.others(m)[1]
+		c.stop(restarted.name)
+		c.start(restarted.name)
+		if synctest.Wait(); other.r.registry.sight(restarted.name).hello.Starts != 2 {
+			t.Error("the other standby could not tell this disk from an older copy")
+		}
+	})
+}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // TestOldCopy_ElectsNoSecondMaster: the old disk of a removed server, and a server that has been away
@@ -66,7 +68,7 @@ func (c *cluster) returnOldDisk(m *member, old *Memory, peers []Peer, away *memb
 	c.start(m.name)
 	c.start(away.name)
 	c.peers = now
-	time.Sleep(time.Minute)
+	time.Sleep(proctest.Size(30*time.Second, time.Minute))
 	c.setRoster(known)
 }
 
@@ -110,7 +112,7 @@ func TestMovedDisk_NeedsAMajority(t *testing.T) {
 
 		c.start("lk1")
 		c.start("lk2")
-		time.Sleep(time.Minute)
+		time.Sleep(proctest.Size(30*time.Second, time.Minute))
 		if m := c.leader0(); m != nil {
 			t.Fatalf("%s leads", m.name)
 		}

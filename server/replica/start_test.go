@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
@@ -67,7 +69,7 @@ func (u *usedDisk) verdict() string {
 		_, err = openLedger(u.disk)
 	}
 	switch {
-	case err != nil || u.repairVote(u.cfg.Log, id) != nil || u.verifyData() != nil:
+	case err != nil || u.repairVote(u.cfg.Log, id) != nil || u.verifyAndTidy(u.cfg) != nil:
 		return refused
 	case len(u.doubts) > 0:
 		return doubtful
@@ -261,4 +263,57 @@ func TestTrimLog_KeepsWhatNoSnapshotCovers(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestStart_DoubtOfTheDiskOverridesTheMark(t *testing.T) {
+	u := newUsedDisk(t)
+	old := maps.Clone(u.mem.stable)
+	if u.restart(); !u.standing.Trusted() {
+		t.Fatal(u.standing.Doubt())
+	}
+	maps.Copy(u.mem.stable, old)
+	if u.restart(); u.standing.Trusted() {
+		t.Error("trusted with the vote of an earlier start")
+	}
+}
+
+func TestStart_IsRecordedBeforePeersSeeIt(t *testing.T) {
+	u := newUsedDisk(t)
+	id, err := bindIdentity(u.cfg, u.disk)
+	must(t, err)
+	stored, err := u.readIdentity("")
+	if must(t, err); stored.Starts != 2 || !slices.Equal(stored.StartIDs, id.StartIDs) {
+		t.Errorf("the disk has the starts %q, want %q", stored.StartIDs, id.StartIDs)
+	}
+}
+
+// noRoomToCut is a log like bolt's, which needs free space to remove entries.
+type noRoomToCut struct{ storage.Log }
+
+func (noRoomToCut) DeleteRange(uint64, uint64) error { return syscall.ENOSPC }
+
+func (u *usedDisk) markedLog(inner storage.Log) *election.MarkedLog {
+	u.restart()
+	return &election.MarkedLog{Log: &guard.Log{Guard: guard.New(u.cfg.forGuard(), nil), Inner: inner}, Standing: u.standing, End: u.end, Removed: func(uint64) {}}
+}
+
+func TestMark_FollowsOnlyATruncationThatSucceeds(t *testing.T) {
+	u := newUsedDisk(t)
+	if err := u.markedLog(noRoomToCut{u.log}).DeleteRange(8, 10); err == nil || u.standing.End().Index != 10 {
+		t.Errorf("the mark ends at %+v after %v", u.standing.End(), err)
+	}
+	if must(t, u.markedLog(u.log).DeleteRange(8, 10)); u.standing.End().Index != 7 {
+		t.Errorf("the mark ends at %+v", u.standing.End())
+	}
+}
+
+func TestMembershipRecord_FollowsTheLog(t *testing.T) {
+	u := newUsedDisk(t)
+	log := u.markedLog(u.log)
+	u.id.Roster.Version = 1
+	_, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	must(t, errors.Join(err, log.StoreLogs([]*raft.Log{{Index: 11, Term: 2, Type: raft.LogConfiguration}, {Index: 12, Term: 2, Type: raft.LogNoop}})))
+	if record, err := u.member.Load(); record == nil || record.Servers.Index != 11 {
+		t.Errorf("the record is %+v, %v", record, err)
+	}
 }

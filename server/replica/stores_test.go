@@ -24,7 +24,7 @@ func onEachStore(t *testing.T, test func(t *testing.T, store string)) {
 	}
 }
 
-// onStoresInTurn is onEachStore for case number n of a table. The default tier gives each case only one of the stores.
+// onStoresInTurn is onEachStore for costly cases. The default tier gives each only one store, chosen by its number n.
 func onStoresInTurn(t *testing.T, n int, test func(t *testing.T, store string)) {
 	t.Helper()
 	if proctest.Full() {

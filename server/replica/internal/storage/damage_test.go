@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -119,4 +120,27 @@ func TestBolt_EntryUnderAnotherKeyIsLost(t *testing.T) {
 		t.Errorf("entry %d is lost, want 2", lost)
 	}
 	must(t, errors.Join(b.GetLog(3, new(raft.Log)), b.Close()))
+}
+
+func TestWAL_DamageBeforeALaterWriteIsALoss(t *testing.T) {
+	_, files := twoSegments(t)
+	files.spoil(SegmentPath(crashDir, 6), func(b []byte) []byte { b[FrameSize(700)+FrameHead]++; return b })
+	w, err := openWAL(files, crashDir, smallSegment)
+	must(t, err)
+	if _, last := w.bounds(); w.lost != 7 || last != 8 {
+		t.Errorf("entry %d is lost, and the log ends at %d", w.lost, last)
+	}
+}
+
+func TestBolt_MisplacedKeyIsFound(t *testing.T) {
+	for _, offset := range []uint32{boltElement, boltElement + 1} {
+		page := make([]byte, 64)
+		binary.NativeEndian.PutUint16(page[8:], boltLeafPage)
+		binary.NativeEndian.PutUint16(page[10:], 1)
+		binary.NativeEndian.PutUint32(page[BoltPageHead+4:], offset)
+		binary.NativeEndian.PutUint32(page[BoltPageHead+8:], 8)
+		if _, err := boltItems(page); (err == nil) != (offset == boltElement) {
+			t.Errorf("offset %d: %v", offset, err)
+		}
+	}
 }

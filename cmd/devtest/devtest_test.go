@@ -27,7 +27,9 @@ func join(ctx context.Context, t *testing.T, on *devtest.Node) *client.Lockspace
 }
 
 func TestFail_LockMovesAfterTheFence(t *testing.T) {
+	proctest.Long(t)
 	t.Parallel()
+	proctest.SharePriority(t)
 	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
 	defer cancel()
 	cluster := devtest.Start(t, devtest.Options{Servers: 3, Nodes: 2})
@@ -64,7 +66,9 @@ func TestFail_LockMovesAfterTheFence(t *testing.T) {
 }
 
 func TestRestart_NodeWithoutLocks(t *testing.T) {
+	proctest.Long(t)
 	t.Parallel()
+	proctest.SharePriority(t)
 	node := devtest.Start(t, devtest.Options{}).Node("n1")
 	node.Fail()
 	node.Restart()
@@ -73,6 +77,7 @@ func TestRestart_NodeWithoutLocks(t *testing.T) {
 
 func TestStart_ClustersAreSeparateAndRemoved(t *testing.T) {
 	t.Parallel()
+	proctest.SharePriority(t)
 	var sockets []string
 	t.Run("two", func(t *testing.T) {
 		for range 2 {

@@ -142,6 +142,7 @@ func TestChangedMeanwhile(t *testing.T) {
 		"fenced by an agent": {func(n *gulmv1.Node) {
 			n.State, n.Fence.State, n.Fence.By = gulmv1.NodeState_NODE_STATE_FENCED, gulmv1.FenceState_FENCE_STATE_SUCCEEDED, "power/rackpdu"
 		}, "succeeded by power/rackpdu"},
+		"another fence of that incarnation": {func(n *gulmv1.Node) { n.Fence.WantedMs++ }, "that fence is over"},
 		"back and expired again": {func(n *gulmv1.Node) {
 			n.Incarnation, n.Fence.Incarnation = 4, 4
 		}, "expired again (incarnation 4)"},
@@ -204,5 +205,15 @@ func TestUsage(t *testing.T) {
 	}
 	if r := tooltest.Run(Main, "", "-h"); r.Code != 0 || !strings.Contains(r.Stdout, "fence_ack_manual [--yes]") {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestSharedAddressNamesNoNode(t *testing.T) {
+	c, _ := start(t)
+	c.Expire("lk1")
+	for node, want := range map[string]int{"127.0.0.1": gulmerr.ExitNotFound, "lk1": gulmerr.ExitOK} {
+		if r := run(c, "", "--yes", node); r.Code != want {
+			t.Errorf("%s: %+v", node, r)
+		}
 	}
 }

@@ -83,6 +83,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			// Agents are found as by the servers, not in PATH.
 			env.Setenv("GULM_AGENT_PATH", env.Getenv("PATH"))
+			env.Setenv("GULM_MUTANT", os.Getenv("GULM_MUTANT")) // see deploy/internal/mutants
 			// fence.ccs cannot name variables; scripts write WORKDIR instead.
 			if err := replaceInFiles(env.WorkDir, "WORKDIR", env.WorkDir); err != nil {
 				return err
@@ -122,7 +123,7 @@ func TestSignalKillsTheAgent(t *testing.T) {
 			"cluster.ccs": "cluster { name = \"x\" lock_gulm { servers = [\"n1\"] } }\n",
 			"nodes.ccs":   "nodes { n1 { ip_interfaces { eth0 = \"127.0.0.1\" } fence { slow { pdu { action = \"off\" } } } } }\n",
 			"fence.ccs":   "fence_devices { pdu { agent = \"fence_slow\" } }\n",
-			"fence_slow":  "#!/bin/sh\necho pid $$\nexec sleep 1000\n",
+			"fence_slow":  "#!/bin/sh\ncase \"$* $(cat)\" in *metadata*) exit 1 ;; esac\necho pid $$\nexec sleep 1000\n",
 		} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
 				t.Fatal(err)

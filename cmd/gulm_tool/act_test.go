@@ -57,6 +57,7 @@ func TestExpire_ReasonNotUTF8(t *testing.T) {
 
 // TestRefusals: each refusal of the servers has its exit code and a remedy.
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	c := tooltest.Start(t, 1, nil)
 	for _, row := range gulmerr.Table() {
 		refusal := gulmerr.New(row.Err, "refused because of %s", row.Reason)
@@ -123,7 +124,7 @@ func TestShutdown(t *testing.T) {
 
 // TestFollowsTheMaster: a command that reaches another server is redirected to the master.
 func TestFollowsTheMaster(t *testing.T) {
-	unfolded(t)
+	t.Parallel()
 	expire := []string{"expire", "--yes", "fs01", "--reason", "x"}
 	arrived := func(t *testing.T, s *tooltest.Server, r tooltest.Result) {
 		t.Helper()
@@ -186,8 +187,8 @@ func TestFollowsTheMaster(t *testing.T) {
 	t.Run("none in time", func(t *testing.T) {
 		c := tooltest.Start(t, 3, nil)
 		noMaster(c)
-		r := on(c, append(expire, "--timeout", "2s")...)
-		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(r.Stderr, "no master served within 2s: lk1 is pending; lk2 is pending; lk3 is pending") {
+		r := on(c, append(expire, "--timeout", runsOut)...)
+		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(flat(r.Stderr), "no master served within "+runsOut+": lk1 is pending; lk2 is pending; lk3 is pending") {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -195,7 +196,7 @@ func TestFollowsTheMaster(t *testing.T) {
 
 // TestTimeLimit: each command ends when servers accept connections and never answer.
 func TestTimeLimit(t *testing.T) {
-	unfolded(t)
+	t.Parallel()
 	c := tooltest.Start(t, 1, nil)
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Hangs = true })
 	for _, args := range [][]string{
@@ -209,7 +210,7 @@ func TestTimeLimit(t *testing.T) {
 		{"ack", "fs01", "--yes"},
 	} {
 		r := on(c, append(args, "--timeout", "200ms")...)
-		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(r.Stderr, "no answer within") || !strings.Contains(r.Stderr, "what to do: ") {
+		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(flat(r.Stderr), "no answer within") || !strings.Contains(flat(r.Stderr), "what to do: ") {
 			t.Errorf("%q: %+v", args, r)
 		}
 	}
@@ -218,22 +219,23 @@ func TestTimeLimit(t *testing.T) {
 // TestTimeLimit_UnknownOutcome: a request that the master received and never answered may
 // have been applied, so it is not repeated.
 func TestTimeLimit_UnknownOutcome(t *testing.T) {
-	unfolded(t)
+	t.Parallel()
 	c := tooltest.Start(t, 1, nil)
 	c.Servers[0].Set(func(s *tooltest.Script) {
 		s.Before = func(method string, s *tooltest.Script) { s.Hangs = method == "ForceExpire" }
 	})
-	r := on(c, "expire", "--yes", "fs01", "--reason", "x", "--timeout", "2s")
-	if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(r.Stderr, "it is unknown whether it took effect: see gulm_tool nodeinfo fs01") {
+	r := on(c, "expire", "--yes", "fs01", "--reason", "x", "--timeout", runsOut)
+	if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(flat(r.Stderr), "it is unknown whether it took effect: see gulm_tool nodeinfo fs01") {
 		t.Errorf("%+v", r)
 	}
 }
 
 // TestStatus_HangingServer: the other servers are shown if one hangs.
 func TestStatus_HangingServer(t *testing.T) {
+	t.Parallel()
 	c := tooltest.Start(t, 3, nil)
 	c.Servers[1].Set(func(s *tooltest.Script) { s.Hangs = true })
-	r := on(c, "status", "--timeout", "2s")
+	r := on(c, "status", "--timeout", runsOut)
 	if r.Code != 0 || !strings.Contains(r.Stdout, "unreachable: no answer within") || strings.Count(r.Stdout, "standby") != 1 {
 		t.Errorf("%+v", r)
 	}

@@ -12,6 +12,7 @@ import (
 
 // TestReal_config changes the configuration of a real lock server while a node holds a lock.
 func TestReal_config(t *testing.T) {
+	t.Parallel()
 	c := realCluster(t, 1, false)
 	c.StartServer("lk1")
 	address := c.Addresses()[0]

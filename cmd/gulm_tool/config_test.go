@@ -140,7 +140,7 @@ func TestConfig_refused(t *testing.T) {
 
 // TestConfig_unsure: without an answer the outcome is unknown, and the history tells it.
 func TestConfig_unsure(t *testing.T) {
-	unfolded(t)
+	t.Parallel()
 	c := tooltest.Start(t, 1, nil)
 	calls := 0
 	c.Servers[0].Set(func(s *tooltest.Script) {
@@ -151,8 +151,8 @@ func TestConfig_unsure(t *testing.T) {
 			}
 		}
 	})
-	r := on(c, "node", "remove", "fs01", "--yes", "--timeout", "1s")
-	if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(r.Stderr, "it is unknown whether it took effect: gulm_tool config history shows it") {
+	r := on(c, "node", "remove", "fs01", "--yes", "--timeout", runsOut)
+	if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(flat(r.Stderr), "it is unknown whether it took effect: gulm_tool config history shows it") {
 		t.Errorf("%+v", r)
 	}
 }

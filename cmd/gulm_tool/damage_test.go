@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/proctest"
 )
 
 // damagedServers is a cluster of three lock servers with certificates. The data folder of lk2 is damaged.
@@ -83,6 +85,7 @@ func copyFolder(t *testing.T, from, to string) {
 // brings it back while the others serve: the folder is moved away, and the command that the message
 // names lets the empty one in. A node with a lock notices nothing.
 func TestDamagedServer_remedy(t *testing.T) {
+	t.Parallel()
 	c := &damagedServers{realCluster(t, 3, true)}
 	c.StartServers()
 	c.awaitAll(t)
@@ -109,6 +112,9 @@ func TestDamagedServer_remedy(t *testing.T) {
 		{"empty", func(t *testing.T, data string) { remove(t, data) }},
 	} {
 		t.Run(test.what, func(t *testing.T) {
+			if !slices.Contains([]string{"bit in the log", "old copy", "empty"}, test.what) {
+				proctest.Long(t)
+			}
 			data := c.data("lk2")
 			c.Procs["lk2"].End(syscall.SIGTERM)
 			copyFolder(t, data, old)
@@ -134,6 +140,7 @@ func TestDamagedServer_remedy(t *testing.T) {
 // TestDamagedServer_alone: without other servers and without a copy, a new cluster is founded as the
 // message says. That takes the name of the former one.
 func TestDamagedServer_alone(t *testing.T) {
+	t.Parallel()
 	c := &damagedServers{realCluster(t, 1, true)}
 	lk1 := c.StartServer("lk1")
 	c.awaitAll(t)

@@ -42,9 +42,7 @@ type devHost struct {
 
 func newDevHost(t *testing.T, tmpName string) *devHost {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	proctest.SharePriority(t)
 	t.Parallel()
 	h := &devHost{t: t, tmp: filepath.Join(t.TempDir(), tmpName), work: t.TempDir()}
 	if err := os.Mkdir(h.tmp, 0o700); err != nil {
@@ -117,6 +115,7 @@ until [ -e held ]; do sleep 0.05; done; rm held
 `
 
 func TestDev_ExitStatus(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		status int
 		want   string
@@ -154,6 +153,7 @@ gulm_tool status --check`)
 }
 
 func TestDev_Signals(t *testing.T) {
+	t.Parallel()
 	const lateCtrlC = "Ctrl-C that gulm_tool notices late"
 	const counts = `n=0; trap 'n=$((n+1))' INT TERM; echo waiting; while [ $n = 0 ]; do sleep 0.05 || :; done; sleep 1 || sleep 1; exit $((40+n))`
 	for name, c := range map[string]struct {
@@ -182,7 +182,12 @@ func TestDev_Signals(t *testing.T) {
 			}
 			if name == lateCtrlC {
 				p.Signal(syscall.SIGSTOP)
-				time.Sleep(100 * time.Millisecond) // a pending SIGINT would be delivered first
+				proctest.Eventually(t, func() string { // a pending SIGINT would be delivered first
+					if stat, err := procstat.Process(p.Process.Pid); err != nil || stat.State != 'T' {
+						return "gulm_tool is not stopped"
+					}
+					return ""
+				})
 				time.AfterFunc(400*time.Millisecond, func() { _ = p.Process.Signal(syscall.SIGCONT) })
 			}
 			if err := syscall.Kill(pid, c.signal); err != nil {
@@ -256,7 +261,7 @@ func TestDev_PersistentDirectory(t *testing.T) {
 	p := h.start("--dir", "state", "--", "gulm_tool", "run", "--lock", "printenv", "--", "sh", "-c", "echo locked; exec sleep 1000")
 	h.awaitOutput(p, "locked")
 	h.run(125, "is in use", "--dir", "state", "--", "true")
-	p.End(syscall.SIGKILL)
+	p.End(proctest.Size(syscall.SIGTERM, syscall.SIGKILL)) // after a kill the next start waits for the old sessions to expire
 	proctest.Eventually(t, h.leftovers)
 	expectNextToken("--dir", "state")
 

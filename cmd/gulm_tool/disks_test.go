@@ -20,6 +20,7 @@ func typing(c *tooltest.Cluster, answer string, args ...string) tooltest.Result 
 // TestServerReplace: the disk that was shown is let in, once the operator has typed the
 // server's name.
 func TestServerReplace(t *testing.T) {
+	t.Parallel()
 	c := tooltest.Start(t, 3, nil)
 	golden(t, c, "server/replaced.txt", 0, typing(c, "lk2\n", "server", "replace", "lk2"))
 	golden(t, c, "server/replaced.json", 0, on(c, "server", "replace", "lk2", "--yes", "--json"))
@@ -36,7 +37,7 @@ func TestServerReplace(t *testing.T) {
 	golden(t, c, "server/refused.txt", gulmerr.ExitRefused, on(c, "server", "replace", "lk2"))
 
 	noMaster(c) // as after the loss of two disks of three
-	golden(t, c, "server/no_master.txt", gulmerr.ExitNoQuorum, on(c, "server", "replace", "lk2", "--timeout", "1s"))
+	golden(t, c, "server/no_master.txt", gulmerr.ExitNoQuorum, on(c, "server", "replace", "lk2", "--timeout", runsOut))
 }
 
 // TestFound: the first server that is not left out founds the cluster. If there was one

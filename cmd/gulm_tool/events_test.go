@@ -46,6 +46,7 @@ func TestEvents_golden(t *testing.T) {
 
 // TestEvents_follow: when the server that is followed stops, each event is printed once nevertheless.
 func TestEvents_follow(t *testing.T) {
+	t.Parallel()
 	c := tooltest.Start(t, 1, nil)
 	asked := 0
 	c.Servers[0].Set(func(s *tooltest.Script) {

@@ -7,6 +7,7 @@ package main
 import (
 	"io"
 	"os"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ func main() {
 
 // Main runs one command line and returns the exit code.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	cobra.EnableCaseInsensitive = true // as in GFS 6.0
+	ignoreCase()
 	return tool.Main(args, stdin, stdout, stderr, rootCommand)
 }
 
@@ -106,3 +107,6 @@ The help of status, run and dev describes their own exit statuses.`,
 	completeNames(root, env)
 	return root
 }
+
+// ignoreCase accepts commands in any case, as GFS 6.0 does. The setting is global, and Main may run concurrently.
+var ignoreCase = sync.OnceFunc(func() { cobra.EnableCaseInsensitive = true })

@@ -30,6 +30,9 @@ func TestMain(m *testing.M) {
 	for _, name := range []string{"GULM_CONFIG", tool.EnvSocket, tool.EnvCert, tool.EnvKey, tool.EnvCA} {
 		os.Unsetenv(name)
 	}
+	if err := flag.Set("test.parallel", "10"); err != nil { // the parallel tests mostly wait
+		panic(err)
+	}
 	testscript.Main(everyTest{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr)) },
@@ -70,6 +73,12 @@ func on(c *tooltest.Cluster, args ...string) tooltest.Result {
 
 // unfolded gives the output of a test lines of any length, so that phrases are found.
 func unfolded(t testing.TB) { t.Setenv("COLUMNS", "100000") }
+
+// flat puts a text on one line. It is for parallel tests, which cannot call unfolded.
+func flat(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// runsOut is the --timeout of a command that must get some answers before its time is up, even if the host stalls.
+const runsOut = "4s"
 
 // shortFolder returns an empty folder whose name has the same length in each run, since lines are folded.
 func shortFolder(t *testing.T) string {

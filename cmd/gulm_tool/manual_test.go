@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -64,8 +65,11 @@ func TestManual_golden(t *testing.T) {
 // TestManual_realServer: with a real lock_gulmd, what a node held under the policy
 // manual is released by an acknowledgement after the node has rebooted.
 func TestManual_realServer(t *testing.T) {
-	unfolded(t)
-	dir, address, server := realServer(t)
+	t.Parallel()
+	c := realCluster(t, 1, false)
+	c.Settings = clustertest.ShortExpiry // a reboot counts after that silence
+	c.Must(c.WriteConfig())
+	dir, address, server := c.ConfigDir(), c.Addresses()[0], c.StartServer("lk1")
 	args := func(more ...string) []string { return append([]string{"--config", dir}, more...) }
 	eventually(t, "a master", func(r tooltest.Result) bool { return r.Code == 0 }, args("status")...)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -80,23 +84,23 @@ func TestManual_realServer(t *testing.T) {
 	if r := run(args("expire", "--yes", "fs01", "--reason", "test")...); r.Code != 0 {
 		t.Fatalf("expire: %+v", r)
 	}
-	if r := run(args("nodeinfo", "fs01")...); !strings.Contains(r.Stdout, "waits for the operator: gulm_tool ack fs01") {
+	if r := run(args("nodeinfo", "fs01")...); !strings.Contains(flat(r.Stdout), "waits for the operator: gulm_tool ack fs01") {
 		t.Errorf("nodeinfo before the proof:\n%s", r.Stdout)
 	}
 	back := loginManual(ctx, t, "fs01", "boot2", address)
 	eventually(t, "the proof", func(r tooltest.Result) bool {
-		return strings.Contains(r.Stdout, "succeeded by reboot") && strings.Contains(r.Stdout, "gulm_tool ack fs01, for 2 locks")
+		return strings.Contains(flat(r.Stdout), "succeeded by reboot") && strings.Contains(flat(r.Stdout), "gulm_tool ack fs01, for 2 locks")
 	}, args("nodeinfo", "fs01")...)
 	for _, ls := range []*client.Lockspace{back, other} {
 		if _, err := ls.TryLock(ctx, "inode", client.CR); !errors.Is(err, client.ErrTryFailed) {
 			t.Fatalf("granted without an acknowledgement: %v", err)
 		}
 	}
-	if r := run(args("locks")...); strings.Count(r.Stdout, operatorAck) != 2 {
+	if r := run(args("locks")...); strings.Count(flat(r.Stdout), operatorAck) != 2 {
 		t.Errorf("locks:\n%s%s", r.Stdout, r.Stderr)
 	}
 	r := tooltest.Run(Main, "fs01\n", args("ack", "fs01")...)
-	if r.Code != 0 || !strings.Contains(r.Stdout, "wait for your acknowledgement") || !strings.Contains(r.Stdout, "2, retained until you acknowledge") {
+	if r.Code != 0 || !strings.Contains(flat(r.Stdout), "wait for your acknowledgement") || !strings.Contains(flat(r.Stdout), "2, retained until you acknowledge") {
 		t.Fatalf("ack: %+v", r)
 	}
 	if _, err := other.TryLock(ctx, "inode", client.EX); err != nil {
@@ -105,7 +109,7 @@ func TestManual_realServer(t *testing.T) {
 	if r := run(args("ack", "fs01", "--yes")...); r.Code != gulmerr.ExitNotFound {
 		t.Errorf("a second acknowledgement: %+v", r)
 	}
-	if r := run(args("nodeinfo", "fs01")...); !strings.Contains(r.Stdout, ", acknowledged by ") || strings.Contains(r.Stdout, "waits for") {
+	if r := run(args("nodeinfo", "fs01")...); !strings.Contains(flat(r.Stdout), ", acknowledged by ") || strings.Contains(flat(r.Stdout), "waits for") {
 		t.Errorf("nodeinfo after the acknowledgement:\n%s", r.Stdout)
 	}
 	for _, ls := range []*client.Lockspace{back, other} {

@@ -86,7 +86,7 @@ var (
 func (in *installation) check(text string, partial bool) error {
 	var errs []error
 	for _, name := range in.missing {
-		if regexp.MustCompile(`\b` + name + `\b`).MatchString(text) {
+		if strings.Contains(text, name) && regexp.MustCompile(`\b`+name+`\b`).MatchString(text) {
 			errs = append(errs, fmt.Errorf("no package has %s", name))
 		}
 	}

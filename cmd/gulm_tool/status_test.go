@@ -226,13 +226,17 @@ func TestNodes_settledFence(t *testing.T) {
 
 // TestRead_noMaster: a command that only shows something works with any lock server, and says whose view that is.
 func TestRead_noMaster(t *testing.T) {
+	t.Parallel()
 	c := tooltest.Start(t, 3, nil)
 	noMaster(c)
 	for _, command := range []string{"locks", "journals", "lockspaces", "fence list", "config history", "timeouts explain"} {
-		r := on(c, append(strings.Fields(command), "--timeout", "4s")...) // half of it passes before a standby is asked
-		if r.Code != gulmerr.ExitNoQuorum || !strings.HasPrefix(r.Stderr, "warning: no master serves; this is the view of lk") || r.Stdout == "" {
-			t.Errorf("%s: %+v", command, r)
-		}
+		t.Run(command, func(t *testing.T) {
+			t.Parallel() // each waits for an election before it asks a standby
+			r := on(c, strings.Fields(command)...)
+			if r.Code != gulmerr.ExitNoQuorum || !strings.HasPrefix(r.Stderr, "warning: no master serves; this is the view of lk") || r.Stdout == "" {
+				t.Errorf("%s: %+v", command, r)
+			}
+		})
 	}
 }
 

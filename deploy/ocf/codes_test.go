@@ -57,7 +57,7 @@ func TestControld_LockspaceIsNeverStopped(t *testing.T) {
 		m.write("dlm/data/id", "1")
 		m.write("state", "failed\n")
 		m.run("monitor", errGeneric, "the kernel has lockspaces: data")
-		m.run("stop", errGeneric, "unmount first: data")
+		m.run("stop", errGeneric, "unmount first: data", "OCF_RESKEY_CRM_meta_timeout=5000") // which leaves no time to wait
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -110,9 +111,7 @@ func TestUsage(t *testing.T) {
 
 // TestLocal does every kind of work for a moment with real lock servers.
 func TestLocal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	proctest.SharePriority(t)
 	t.Parallel()
 	where := place{env: &tool.Env{}, local: true, dir: t.TempDir()}
 	err := where.use(t.Context(), localNodes, func(ctx context.Context) error {

@@ -15,6 +15,9 @@ type farm struct {
 	ca *certtest.CA // nil without TLS
 }
 
+// quickElections are the ServerArgs of a test that needs raft's default timers. With them a stall of the host may change the master.
+var quickElections = []string{}
+
 // newFarm configures the cluster "farm" with the nodes fs01 and fs02. The test runs in parallel with others.
 func newFarm(t *testing.T, cfg localcluster.Config) *farm {
 	t.Helper()
@@ -25,6 +28,9 @@ func newFarm(t *testing.T, cfg localcluster.Config) *farm {
 func newSerialFarm(t *testing.T, cfg localcluster.Config) *farm {
 	t.Helper()
 	cfg.Name, cfg.Nodes = "farm", append([]string{"fs01", "fs02"}, cfg.Nodes...)
+	if cfg.ServerArgs == nil {
+		cfg.ServerArgs = []string{"--leader-lease=10s"} // the master outlasts a stall, to which standbys adapt by themselves
+	}
 	f := &farm{Cluster: clustertest.New(t, cfg)}
 	if cfg.TLS {
 		f.ca = certtest.Of(t, f.CA)

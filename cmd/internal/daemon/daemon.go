@@ -202,6 +202,18 @@ func (d *daemon) run() int {
 
 // open starts the server. After an error no part of it is left running.
 func (d *daemon) open() error {
+	opt := d.options()
+	for began := time.Now(); ; time.Sleep(latePause) {
+		err := d.listen(opt)
+		if !waitsAfter(err, time.Since(began)) {
+			return err
+		}
+		d.reportWait(err)
+	}
+}
+
+// options returns those of the server, without its listeners.
+func (d *daemon) options() server.Options {
 	s := &d.settings
 	opt := server.Options{
 		Cluster:    cmp.Or(d.files, d.cluster),
@@ -230,14 +242,7 @@ func (d *daemon) open() error {
 		opt.Credentials = d.certs.Current
 		d.log.Info("certificate read", "server", d.self.Name, "expires", d.certs.Current().Pair.Leaf.NotAfter)
 	}
-
-	for began := time.Now(); ; time.Sleep(latePause) {
-		err := d.listen(opt)
-		if !waitsAfter(err, time.Since(began)) {
-			return err
-		}
-		d.reportWait(err)
-	}
+	return opt
 }
 
 // listen opens the ports and starts the server. After an error none of it is left.

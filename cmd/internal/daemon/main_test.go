@@ -19,7 +19,7 @@ import (
 func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
-	if err := flag.Set("test.parallel", "4"); err != nil { // tests with real servers mostly wait
+	if err := flag.Set("test.parallel", "8"); err != nil { // tests with real servers mostly wait
 		panic(err)
 	}
 	testscript.Main(m, map[string]func(){

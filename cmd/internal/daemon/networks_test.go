@@ -19,7 +19,7 @@ import (
 
 // twoNetworks makes a farm whose machines have an address in each of two networks, 10.1.0.0/24 and 10.2.0.0/24.
 func twoNetworks(t *testing.T) *farm {
-	f := newSerialFarm(t, localcluster.Config{TLS: true})
+	f := newSerialFarm(t, localcluster.Config{TLS: true, Settings: "heartbeat_rate = 2.0", ServerArgs: quickElections})
 	var nodes strings.Builder
 	for i, name := range []string{"lk1", "lk2", "lk3", "fs01"} {
 		fmt.Fprintf(&nodes, "  %s { ip_interfaces { a = \"10.1.0.%d\" b = \"10.2.0.%[2]d\" } fence { off { switch { } } } }\n", name, 11+i)

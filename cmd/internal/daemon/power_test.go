@@ -21,7 +21,7 @@ import (
 // log of one loses its end, the other one is still down. The two that run must not elect a
 // master that does not know of the lock.
 func TestPowerCut_ForgottenLock(t *testing.T) {
-	f := newFarm(t, localcluster.Config{})
+	f := newFarm(t, localcluster.Config{ServerArgs: quickElections})
 	master := f.StartServers()
 	witness, cut := f.Standbys(master)[0], f.Standbys(master)[1]
 

@@ -14,8 +14,9 @@ import (
 // after the change.
 func TestPriority_AllThreads(t *testing.T) {
 	own := syscall.Getpid()
-	if nice, err := syscall.Getpriority(syscall.PRIO_PROCESS, own); err != nil || nice != noNice {
-		proctest.Missing(t, "a nice value of 0, the test has %d: %v", noNice-nice, err)
+	before, err := syscall.Getpriority(syscall.PRIO_PROCESS, own)
+	if err != nil {
+		t.Fatal(err)
 	}
 	if err := syscall.Setpriority(syscall.PRIO_PROCESS, own, serverNice); err != nil {
 		proctest.Missing(t, "CAP_SYS_NICE: %v", err)
@@ -23,6 +24,8 @@ func TestPriority_AllThreads(t *testing.T) {
 	if err := syscall.Setpriority(syscall.PRIO_PROCESS, own, 0); err != nil {
 		t.Fatal(err)
 	}
+	proctest.Renice(noNice-before, 0)
+	defer proctest.Renice(serverNice, noNice-before)
 
 	raisePriority()
 	release := make(chan struct{})
@@ -46,5 +49,16 @@ func TestPriority_AllThreads(t *testing.T) {
 		if nice, err := syscall.Getpriority(syscall.PRIO_PROCESS, id); err == nil && nice != noNice-serverNice {
 			t.Errorf("thread %d has the nice value %d", id, noNice-nice)
 		}
+	}
+}
+
+func TestPriority_ServerOfATestHasThatOfTheTest(t *testing.T) {
+	f := alone(t)
+	server, err := syscall.Getpriority(syscall.PRIO_PROCESS, f.Procs[f.StartServers()].Process.Pid)
+	f.Must(err)
+	own, err := syscall.Getpriority(syscall.PRIO_PROCESS, syscall.Getpid())
+	f.Must(err)
+	if server != own {
+		t.Errorf("the server has the nice value %d, the test %d", noNice-server, noNice-own)
 	}
 }

@@ -32,21 +32,6 @@ func TestCluster(t *testing.T) {
 	f := newFarm(t, localcluster.Config{})
 	master := f.StartServers()
 
-	t.Log("a second daemon on the same folder is refused")
-	other, err := f.AddMachine("other")
-	f.Must(err)
-	again := proctest.Start(t, f.Machine(master).ServerCommand("--core-listen", other.Core, "--raft-listen", other.Raft, "--http-listen", other.HTTP))
-	again.Exits(ExitFailed)
-	if !strings.Contains(again.Log.String(), "data folder is in use") {
-		t.Errorf("it says:\n%s", again.Log)
-	}
-	t.Log("and one on the same address")
-	same := proctest.Start(t, f.Machine(master).ServerCommand("--data-dir", other.DataDir))
-	same.Exits(ExitFailed)
-	if !strings.Contains(same.Log.String(), "is lock_gulmd running already?") {
-		t.Errorf("it says:\n%s", same.Log)
-	}
-
 	t.Log("a standby that is stopped logs out")
 	standby := f.Standbys(master)[0]
 	f.Stop(standby)
@@ -79,6 +64,24 @@ func TestCluster(t *testing.T) {
 	}
 	f.Procs[standby].Exits(ExitLeft)
 	f.WaitServer(next, standby, func(s *gulmv1.ServerStatus) bool { return s.GetLoggedOut() })
+}
+
+// TestSecondServer_IsRejected on the data directory or the address of a running one.
+func TestSecondServer_IsRejected(t *testing.T) {
+	f := alone(t)
+	first := f.Machine(f.StartServers())
+	other, err := f.AddMachine("other")
+	f.Must(err)
+	for want, p := range map[string]*proctest.Command{
+		"data folder is in use":          proctest.Start(t, first.ServerCommand("--core-listen", other.Core, "--raft-listen", other.Raft, "--http-listen", other.HTTP)),
+		"is lock_gulmd running already?": proctest.Start(t, first.ServerCommand("--data-dir", other.DataDir)),
+	} {
+		p.Exits(ExitFailed)
+		if !strings.Contains(p.Log.String(), want) {
+			t.Errorf("want %q, it says:\n%s", want, p.Log)
+		}
+	}
+	f.Stop(first.Name)
 }
 
 // TestFence: the master runs the agents of agent_path.
@@ -257,7 +260,7 @@ func knock(addr string, conf *tls.Config) error {
 	}
 	defer conn.Close()
 	// A peer that lets us in waits for our hello, for 5 s.
-	if err := conn.SetReadDeadline(time.Now().Add(3 * time.Second)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(4 * time.Second)); err != nil {
 		return err
 	}
 	_, err = io.ReadFull(conn, make([]byte, 1))

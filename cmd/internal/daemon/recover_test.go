@@ -8,6 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -16,7 +17,8 @@ import (
 // process, an empty one is let in, and a node gets the lock of another one when that is fenced. The old
 // folder of a server is refused.
 func TestRecover(t *testing.T) {
-	f := newFarm(t, localcluster.Config{})
+	proctest.Long(t)
+	f := newFarm(t, localcluster.Config{Settings: clustertest.ShortExpiry, ServerArgs: quickElections})
 	data := func(name string) string { return f.Machine(name).DataDir }
 	f.StartServers()
 	take := func(node string) *client.Lock {

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -27,9 +28,9 @@ func (f *farm) revoke(cert *x509.Certificate) {
 
 // startCertified starts servers with TLS, and returns their master and the certificates of the servers and of fs01.
 // No two of them expire at the same time.
-func startCertified(t *testing.T) (f *farm, master string, issued map[string]*x509.Certificate) {
+func startCertified(t *testing.T, settings string) (f *farm, master string, issued map[string]*x509.Certificate) {
 	t.Helper()
-	f = newFarm(t, localcluster.Config{TLS: true})
+	f = newFarm(t, localcluster.Config{TLS: true, Settings: settings})
 	issued = map[string]*x509.Certificate{"fs01": f.renew(identity.Node, "fs01", f.ca, f.ca)}
 	// A login's parallel handshakes would show the old certificate while one of them reads the new files.
 	_, err := f.Machine("fs01").ClientConfig().TLS.GetClientCertificate(&tls.CertificateRequestInfo{Version: tls.VersionTLS13})
@@ -62,7 +63,7 @@ func (f *farm) event(node *client.Node, kind client.EventKind) error {
 
 // TestCertificates_revokedNode: the stream of a revoked node ends, with the reason on both sides, and it gets no other.
 func TestCertificates_revokedNode(t *testing.T) {
-	f, master, issued := startCertified(t)
+	f, master, issued := startCertified(t, clustertest.ShortExpiry)
 	node := f.Login("fs01")
 	status, err := f.Status(master)
 	if err != nil {
@@ -102,7 +103,7 @@ func TestCertificates_revokedNode(t *testing.T) {
 // TestCertificates_revokedServer: the other lock servers do without a revoked one, also if it was the master, and it
 // logs why.
 func TestCertificates_revokedServer(t *testing.T) {
-	f, first, issued := startCertified(t)
+	f, first, issued := startCertified(t, clustertest.LongExpiry)
 	f.revoke(issued[first])
 	proctest.Eventually(f.T, func() string {
 		for _, name := range f.Standbys(first) {
@@ -118,7 +119,7 @@ func TestCertificates_revokedServer(t *testing.T) {
 
 // TestCertificates_refusedHandshake: both sides log why a node is refused.
 func TestCertificates_refusedHandshake(t *testing.T) {
-	f, master, _ := startCertified(t)
+	f, master, _ := startCertified(t, clustertest.LongExpiry)
 	f.renew(identity.Node, "fs01", certtest.New(t), f.ca)
 	cfg := f.Machine("fs01").ClientConfig()
 	cfg.Servers = []string{f.Machine(master).Core}
@@ -128,7 +129,7 @@ func TestCertificates_refusedHandshake(t *testing.T) {
 			t.Fatalf("the node is refused with %v", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second) // it retries until then
 	defer cancel()
 	_, err := client.Dial(ctx, cfg)
 	if err == nil || !strings.Contains(err.Error(), "unknown certificate authority") {

@@ -25,9 +25,7 @@ func (w lineWriter) Write(p []byte) (int, error) {
 // tellDisturbed runs a story and calls disturb after each line that it prints.
 func tellDisturbed(ctx context.Context, t *testing.T, opt Options, disturb func(c *cluster, line string)) (*report, error) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	proctest.SharePriority(t)
 	c, err := newCluster(t.TempDir(), setupOf(opt))
 	if err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func newCluster(t testing.TB, cfg localcluster.Config) *clustertest.Cluster {
 	for name := range applications {
 		cfg.Self = append(cfg.Self, name)
 	}
-	return clustertest.New(t, cfg)
+	return clustertest.NewAsShipped(t, cfg)
 }
 
 // nextServer returns the lock_gulmd of the next level, which has one command, one field and one setting more.

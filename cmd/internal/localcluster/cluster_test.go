@@ -60,6 +60,7 @@ func must(t *testing.T, err error) {
 
 func newCluster(t *testing.T, cfg Config) *Cluster {
 	t.Helper()
+	proctest.SharePriority(t)
 	cfg.Dir, cfg.Self = t.TempDir(), []string{ServerBinary, NodeBinary, AgentBinary, "parent"}
 	c, err := New(cfg)
 	must(t, err)
@@ -84,7 +85,7 @@ func TestCluster_SurvivesPowerCutOfMaster(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprint("tls=", secure), func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, Config{Nodes: Names("n", 2), TLS: secure, Settings: `fence_servers = "no"`})
+			c := newCluster(t, Config{Nodes: Names("n", 2), TLS: secure, Settings: `fence_servers = "no" allowed_misses = 29`})
 			must(t, c.StartServers())
 			must(t, c.WaitReady(t.Context()))
 			_, err := c.Machine("n1").StartNode()

@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 )
 
-var kills = flag.Int("kills", 20, "how many processes TestCounter kills")
+var kills = flag.Int("kills", proctest.Size(10, 20), "how many processes TestCounter kills")
 
 // count is a local program that appends the next number to a file again and again, under a lock that all
 // of them use. It reads the last number some time before it writes.
@@ -89,16 +90,20 @@ func TestCounter(t *testing.T) {
 		start(i)
 	}
 
-	seed := rand.Uint64()
+	seed := proctest.FirstSeed(t, 1)
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	for range *kills {
+	var picks []int // each ten kills have every kind
+	for len(picks) < *kills {
+		picks = append(picks, random.Perm(10)...)
+	}
+	for _, pick := range picks[:*kills] {
 		before, _ := lastNumber(file)
 		f.eventually("the programs to count on", func() bool {
 			now, _ := lastNumber(file)
 			return now > before+5
 		})
-		switch pick := random.IntN(10); {
+		switch {
 		case pick < 6:
 			i := random.IntN(4)
 			f.procs[fmt.Sprint("count", i)].End(syscall.SIGKILL)

@@ -13,6 +13,7 @@ import (
 
 // TestRun_noServiceIsNotHeldByOthers: in each kind of outage run ends, and not as if another node did the job.
 func TestRun_noServiceIsNotHeldByOthers(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		servers int
 		fail    func(*farm)
@@ -76,8 +77,8 @@ func TestRun_edges(t *testing.T) {
 		{[]string{"--timeout", "0", "true"}, runcmd.ExitFailed, "not positive"},
 		{[]string{"--quiet", "/no/such/command"}, runcmd.ExitNotFound, "no such file"},
 		{[]string{"--timeout", "1s", "true"}, 0, "--wait limits"},
-		{[]string{"--lockspace", "leased", "--lease", "1s", "true"}, runcmd.ExitFailed, "the lease must be at least 3s"},
-		{[]string{"--lockspace", "leased", "--lease", "3s", "true"}, 0, ""},
+		{[]string{"--lockspace", "leased", "--lease", "1s", "true"}, runcmd.ExitFailed, "the lease must be at least 1m0s"},
+		{[]string{"--lockspace", "leased", "--lease", "1m", "true"}, 0, ""},
 		{[]string{"--lock", "a", "gulm_tool", "run", "--lock", "b", "true"}, 0, ""},
 		{[]string{"--lock", "c", "gulm_tool", "run", "--lock", "c", "true"}, runcmd.ExitFailed, "belongs to the job that holds it"},
 		{[]string{"--lock", "d", "sh", "-c", "gulm_tool run --lock e gulm_tool run --lock d true; exit $?"}, runcmd.ExitFailed, "belongs to the job"},

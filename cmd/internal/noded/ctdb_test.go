@@ -16,7 +16,7 @@ import (
 func ctdbFarm(t *testing.T, methods map[string]string) *farm {
 	t.Parallel()
 	cfg := localcluster.Config{
-		Name: "farm", Servers: []string{"lk1"}, Settings: `heartbeat_rate = 1.0 fence_servers = "no"`,
+		Name: "farm", Servers: []string{"lk1"}, Settings: clustertest.ShortExpiry + ` fence_servers = "no"`,
 		Devices: `hand { agent = "fence_manual" } san { agent = "fence_san" proves = "access" } site { agent = "fence_san" }`,
 		Scripts: map[string]string{"fence_san": "#!/bin/sh\nexit 1\n"},
 		Methods: func(machine string) string {

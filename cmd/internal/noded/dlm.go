@@ -3,16 +3,33 @@ package noded
 import (
 	"log/slog"
 
+	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
+// dlmControl is what the daemon needs of a kerneldlm.DLM.
+type dlmControl interface {
+	Start(node *client.Node)
+	Lockspaces() []string
+	Holds() bool
+	ListLocks(q *gulmv1.KernelLocksQuery)
+	Shed(above uint64)
+	Err() error
+	Leave()
+	Close()
+}
+
 // openDLM returns nil if the daemon is to leave the DLM alone.
-func openDLM(s *Settings, log *slog.Logger) (*kerneldlm.DLM, error) {
+func openDLM(s *Settings, log *slog.Logger) (dlmControl, error) {
 	if !s.KernelDLM || s.Development {
 		return nil, nil
 	}
-	return kerneldlm.Open(kerneldlm.Config{Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, Log: log})
+	dlm, err := kerneldlm.Open(kerneldlm.Config{Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, Log: log})
+	if err != nil {
+		return nil, err
+	}
+	return dlm, nil
 }
 
 // startDLM returns when file systems can be mounted, or the daemon ends.

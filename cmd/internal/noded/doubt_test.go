@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -25,7 +26,7 @@ func inOutage(t *testing.T, servers int, test func(o *outage)) { inOutageWith(t,
 // inOutageWith plants a fault before the node daemons start.
 func inOutageWith(t *testing.T, f fault, servers int, test func(o *outage)) {
 	for seed := range gulmtest.Seeds(t, 1) {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t, seed, dir, f, false)
 			s.start(gulmtest.ClusterOptions{Servers: servers, Nodes: 2, Settings: "fence_start_delay = 45.0"}, 0)
@@ -121,6 +122,9 @@ func TestDoubt_BlackoutDisturbsNoJob(t *testing.T) {
 		for _, servers := range []int{1, 3} {
 			for _, restart := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, %d servers, daemon restarts: %v", name, servers, restart), func(t *testing.T) {
+					if restart != (name == "exec") || servers == 3 && !restart {
+						proctest.Long(t)
+					}
 					inOutage(t, servers, func(o *outage) {
 						j := o.hold(client.ReleaseLocks)
 						mute(j)
@@ -154,6 +158,9 @@ func TestDoubt_WaitsForAJobWithALostGrant(t *testing.T) {
 		for _, ends := range []bool{false, true} {
 			for _, restart := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, ends: %v, daemon restarts: %v", name, ends, restart), func(t *testing.T) {
+					if restart != (name == "exec") || !restart && ends != (name == "children") {
+						proctest.Long(t)
+					}
 					inOutage(t, 3, func(o *outage) {
 						var j *job
 						o.cluster.LoseEntries(func() { j = o.hold(client.ReleaseLocks); mute(j) })

@@ -27,14 +27,14 @@ func (f *farm) pair(options ...string) (holder, waiter *command) {
 
 // TestDaemon_KilledIsReplacedUnnoticed: the programs go on with their sessions.
 func TestDaemon_KilledIsReplacedUnnoticed(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
 	a, b := f.pair()
 	for range 3 {
 		f.procs["n1"].End(syscall.SIGKILL)
 		time.Sleep(200 * time.Millisecond)
 		f.startNode("n1")
 		f.awaitNode("n1")
-		b.silent(t, time.Second)
+		b.silent(t, pastSteadyExpiry/3)
 		a.say(t, "valid")
 		if line, _ := a.reads(t, "valid"); line != "valid <nil> safe" {
 			t.Error(line)
@@ -93,7 +93,7 @@ func (f *farm) editRecord(node string, change func(*record)) {
 // TestDaemon_GoneForGoodIsADeadMachine: the program knows that its lock is lost before the node is fenced,
 // and the next one gets it after the fence.
 func TestDaemon_GoneForGoodIsADeadMachine(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newExpiringFarm(t, "n1", "n2")
 	a, b := f.pair()
 	f.procs["n1"].End(syscall.SIGKILL)
 	b.reads(t, "held")
@@ -109,7 +109,7 @@ func TestDaemon_GoneForGoodIsADeadMachine(t *testing.T) {
 // TestMachine_PausedLosesItsLocks: the program wakes first, after another node has its lock, and must not
 // believe that it still holds it.
 func TestMachine_PausedLosesItsLocks(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newExpiringFarm(t, "n1", "n2")
 	a, b := f.pair()
 	f.procs["n1"].Signal(syscall.SIGSTOP)
 	a.Signal(syscall.SIGSTOP)
@@ -125,7 +125,7 @@ func TestMachine_PausedLosesItsLocks(t *testing.T) {
 // TestDaemon_ServersAway: without the servers the locks are in doubt, and afterwards they are held as
 // before.
 func TestDaemon_ServersAway(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newExpiringFarm(t, "n1", "n2")
 	a, b := f.pair()
 	f.Procs["lk1"].End(syscall.SIGKILL)
 	f.eventually("the lock to be in doubt", func() bool {
@@ -190,7 +190,7 @@ func TestKeep_NextProgramTakesOver(t *testing.T) {
 
 // TestFence_EndOfTheProgramFailsTheNode, and a logout does not.
 func TestFence_EndOfTheProgramFailsTheNode(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newExpiringFarm(t, "n1", "n2")
 	a, b := f.pair("fence")
 	a.say(t, "logout")
 	a.reads(t, "out")
@@ -208,11 +208,11 @@ func TestFence_EndOfTheProgramFailsTheNode(t *testing.T) {
 
 // TestStop_WaitsForPrograms: a stop while programs need the daemon costs no machine.
 func TestStop_WaitsForPrograms(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newExpiringFarm(t, "n1", "n2")
 	a, b := f.pair()
 	node := f.procs["n1"]
 	node.Signal(syscall.SIGTERM)
-	b.silent(t, 5*time.Second)
+	b.silent(t, pastExpiry)
 	f.eventually("the reason in the log", func() bool { return strings.Contains(node.Log.String(), "a["+itoa(a.Process.Pid)+"]") })
 	a.End(syscall.SIGKILL)
 	b.reads(t, "held")
@@ -226,7 +226,8 @@ func TestStop_WaitsForPrograms(t *testing.T) {
 // TestDoubt_ForgottenLoginOfAProgram: a lock server has forgotten the login of a program, which is
 // stopped and cannot say what it holds. Its lock is not given to others before its node is fenced.
 func TestDoubt_ForgottenLoginOfAProgram(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	proctest.Long(t)
+	f := newServersWith(t, "heartbeat_rate = 1.0", 1, "n1", "n2").startNodes()
 	data, old := f.Machine("lk1").DataDir, f.Path("old")
 	f.Procs["lk1"].End(syscall.SIGKILL)
 	if err := os.CopyFS(old, os.DirFS(data)); err != nil {
@@ -265,7 +266,7 @@ func TestMachine_PausedInTimeNamespace(t *testing.T) {
 	if out, err := exec.Command("unshare", "--time", behind, "true").CombinedOutput(); err != nil {
 		proctest.Missing(t, "unshare, and time namespaces (CAP_SYS_ADMIN): %v: %s", err, out)
 	}
-	f := newFarm(t, 1, "n1", "n2")
+	f := newExpiringFarm(t, "n1", "n2")
 	a := f.start("a", []string{f.socket("n1")}, "unshare", "--time", behind, "program", "a")
 	a.reads(t, "held")
 	a.say(t, "valid")

@@ -30,8 +30,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	proctest.EndAtOnce()
 	fence.Supervise()
-	if err := flag.Set("test.parallel", "8"); err != nil {
+	if err := flag.Set("test.parallel", "12"); err != nil { // tests with real processes mostly wait
 		panic(err)
 	}
 	testscript.Main(m, map[string]func(){
@@ -70,11 +71,30 @@ type command struct {
 // newFarm starts so many lock servers, and a node daemon on each node.
 func newFarm(t testing.TB, servers int, nodes ...string) *farm {
 	t.Helper()
-	f := newServers(t, servers, nodes...)
-	for _, name := range nodes {
+	return newServers(t, servers, nodes...).startNodes()
+}
+
+// pastExpiry is longer than the expiry time of newExpiringFarm.
+const pastExpiry = clustertest.ShortExpiryTime + time.Second
+
+// steadyExpiry is for a test whose locks must still be safe after the expiry time. They are in jeopardy after a stall of half of it.
+const (
+	steadyExpiry     = "heartbeat_rate = 0.5 allowed_misses = 11"
+	pastSteadyExpiry = 7 * time.Second
+)
+
+// newExpiringFarm is newFarm with one lock server, for a test that waits for the expiry time.
+func newExpiringFarm(t testing.TB, nodes ...string) *farm {
+	t.Helper()
+	return newServersWith(t, clustertest.ShortExpiry, 1, nodes...).startNodes()
+}
+
+func (f *farm) startNodes() *farm {
+	f.t.Helper()
+	for _, name := range f.Nodes {
 		f.startNode(name)
 	}
-	for _, name := range nodes {
+	for _, name := range f.Nodes {
 		f.awaitNode(name)
 	}
 	return f
@@ -89,11 +109,16 @@ func (f *farm) awaitNode(name string) {
 // newServers starts so many lock servers of a cluster with these nodes.
 func newServers(t testing.TB, servers int, nodes ...string) *farm {
 	t.Helper()
+	return newServersWith(t, clustertest.LongExpiry, servers, nodes...)
+}
+
+func newServersWith(t testing.TB, settings string, servers int, nodes ...string) *farm {
+	t.Helper()
 	if t, ok := t.(*testing.T); ok {
 		t.Parallel() // most of the time nothing happens
 	}
 	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
-		Name: "farm", Servers: localcluster.Names("lk", servers), Nodes: nodes, Settings: "heartbeat_rate = 1.0", NodeSettings: `unfenced = ["web-*"]`,
+		Name: "farm", Servers: localcluster.Names("lk", servers), Nodes: nodes, Settings: settings, NodeSettings: `unfenced = ["web-*"]`,
 	})}
 	for _, name := range f.Servers {
 		f.StartServer(name)
@@ -284,7 +309,7 @@ func runner() {
 	defer stop()
 	var options []client.RunOption
 	if slices.Contains(os.Args, "lease") {
-		options = append(options, client.WithLockspace("web", client.JoinOptions{Policy: client.PolicyLease, Lease: 10 * time.Second}))
+		options = append(options, client.WithLockspace("web", client.JoinOptions{Policy: client.PolicyLease, Lease: pastExpiry}))
 	}
 	err := client.RunLocked(ctx, "job", func(ctx context.Context) error {
 		fmt.Println("held", client.LockFrom(ctx).Token())

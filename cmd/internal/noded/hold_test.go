@@ -111,6 +111,7 @@ func TestMinHold_notForACommandThatDidNotStart(t *testing.T) {
 
 // TestMinHold_stop: a restart keeps the hold. Every other way to stop the daemon ends it, and logs the node out.
 func TestMinHold_stop(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"restart", "stop", "shutdown", "without systemd"} {
 		t.Run(how, func(t *testing.T) {
 			f := newServers(t, 1, "n1", "n2")

@@ -78,7 +78,7 @@ func newRootFarm(t *testing.T) (f *farm, cgroup string) {
 	t.Parallel()
 	proctest.Need(t, "bash")
 	cgroup = makeCgroup(t)
-	f = &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
+	f = &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.NewAsShipped(t, localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1", "n2"},
 	})}
 	f.StartServer("lk1")

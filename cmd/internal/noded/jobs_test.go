@@ -367,9 +367,11 @@ func TestJob_WithoutNodeDaemon(t *testing.T) {
 
 // TestJob_KilledWhenTheSessionIsOver: the fence does not stop this machine, so the job would run beside the next one.
 func TestJob_KilledWhenTheSessionIsOver(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "bash")
 	for name, away := range map[string]syscall.Signal{"daemon was stopped": syscall.SIGSTOP, "daemon was dead": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
-			f := newJobFarm(t)
+			f := newExpiringFarm(t, "n1", "n2")
 			x := f.newTrial("job", "")
 			x.launch("run", closedWriter+"; :")
 			x.queue()

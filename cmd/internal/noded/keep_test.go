@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -19,7 +20,7 @@ type keeping struct {
 // inKeeping runs a test in a cluster whose machines n1 and n2 have a node daemon each.
 func inKeeping(t *testing.T, opt gulmtest.ClusterOptions, test func(*keeping)) {
 	for seed := range gulmtest.Seeds(t, 1) {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			k := &keeping{newSimulation(t, seed, dir, "", false), t}
 			opt.Servers, opt.Nodes = 1, 2

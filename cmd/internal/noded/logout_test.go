@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -14,7 +15,7 @@ import (
 // daemon logs it out later, and its locks do not wait for the next program of its name.
 func TestLogout_WithoutServersReleasesKeptLocks(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t, seed, dir, "", false)
 			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, 0)

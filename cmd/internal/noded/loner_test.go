@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 )
 
 // TestNoDaemon_NextProcessLogsOutTheFormer: where no node daemon runs, a program that fails and is started
@@ -31,14 +33,14 @@ func TestNoDaemon_NextProcessLogsOutTheFormer(t *testing.T) {
 
 // TestNoDaemon_OtherProcessLogsOutTheFailed: the failure of one program costs the others nothing.
 func TestNoDaemon_OtherProcessLogsOutTheFailed(t *testing.T) {
-	f := newServers(t, 1, "n1")
+	f := newServersWith(t, steadyExpiry, 1, "n1")
 	a := f.loner("a", "n1")
 	a.reads(t, "held")
 	b := f.loner("b", "n1")
 	b.reads(t, "in")
 	a.End(syscall.SIGKILL)
 	b.reads(t, "held")
-	time.Sleep(4 * time.Second) // more than the expiry time
+	time.Sleep(pastSteadyExpiry)
 	b.say(t, "valid")
 	if line, _ := b.reads(t, "valid"); line != "valid <nil> safe" {
 		t.Error(line)
@@ -49,7 +51,7 @@ func TestNoDaemon_OtherProcessLogsOutTheFailed(t *testing.T) {
 // TestNoDaemon_MountedFileSystemNeedsAFence: nothing but a fence proves that a file system is not
 // written any more.
 func TestNoDaemon_MountedFileSystemNeedsAFence(t *testing.T) {
-	f := newServers(t, 1, "n1")
+	f := newServersWith(t, clustertest.ShortExpiry, 1, "n1")
 	a := f.loner("a", "n1", "mount")
 	a.reads(t, "held")
 	a.End(syscall.SIGKILL)

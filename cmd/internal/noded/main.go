@@ -170,7 +170,7 @@ type nodeDaemon struct {
 	forwarder *forwarder
 	programs  *programs
 	// dlm controls the DLM of the kernel, nil if that is switched off.
-	dlm *kerneldlm.DLM
+	dlm dlmControl
 	// leftHolding: there is no dlm, but the kernel may have lockspaces from an earlier process.
 	leftHolding bool
 	stop        stopKind

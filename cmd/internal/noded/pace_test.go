@@ -57,6 +57,7 @@ func TestPace_usersTakeTurns(t *testing.T) {
 
 // TestPace_allQueriesCount: a slow machine can only make the calls take longer.
 func TestPace_allQueriesCount(t *testing.T) {
+	proctest.Long(t)
 	f := newConfinedFarm(t)
 	conn := f.dialSocket("n1", nodeSocket)
 	plain, cancel := context.WithTimeout(t.Context(), 4*proctest.Deadline)

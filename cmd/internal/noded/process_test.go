@@ -28,7 +28,7 @@ func TestProgram_KilledReleasesItsLocks(t *testing.T) {
 
 // TestProgram_StoppedKeepsItsLocks for as long as it is stopped, and may use them at once.
 func TestProgram_StoppedKeepsItsLocks(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
+	f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
 	a := f.holder("a", "n1")
 	a.reads(t, "held")
 	b := f.holder("b", "n2")
@@ -38,7 +38,7 @@ func TestProgram_StoppedKeepsItsLocks(t *testing.T) {
 		s := f.session("n1", "a")
 		return s.GetStopped() && int(s.GetProgram().GetPid()) == a.Process.Pid && s.GetSinceMs() > 0
 	})
-	b.silent(t, 6*time.Second)
+	b.silent(t, pastSteadyExpiry)
 	a.Signal(syscall.SIGCONT)
 	a.say(t, "valid")
 	if line, _ := a.reads(t, "valid"); line != "valid <nil> safe" {
@@ -52,6 +52,7 @@ func TestProgram_StoppedKeepsItsLocks(t *testing.T) {
 // TestProgram_ChildrenKeepItsLocks: the locks of a killed program are released when the last process
 // that it has passed them on to has ended.
 func TestProgram_ChildrenKeepItsLocks(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"child", "exec"} {
 		t.Run(how, func(t *testing.T) {
 			f := newFarm(t, 1, "n1", "n2")
@@ -149,7 +150,7 @@ func TestRunLocked_LogoutWithoutServers(t *testing.T) {
 
 // TestRunLocked_MachineWithoutFenceDevice: it gets locks with leases only, and may come and go.
 func TestRunLocked_MachineWithoutFenceDevice(t *testing.T) {
-	f := newFarm(t, 1, "n1")
+	f := newExpiringFarm(t, "n1")
 	f.startNode("web-1")
 	f.eventually("node daemon of web-1 to listen", func() bool {
 		_, err := os.Stat(filepath.Join(f.runDir("web-1"), nodeSocket))

@@ -15,6 +15,7 @@ const python = "/usr/bin/python3"
 
 // TestPython: the example in deploy takes a lock over the socket, with code that protoc generates.
 func TestPython(t *testing.T) {
+	proctest.Long(t)
 	proctest.Need(t, "protoc")
 	plugin := proctest.Need(t, "grpc_python_plugin")
 	if out, err := exec.Command(python, "-c", "import grpc, google.protobuf").CombinedOutput(); err != nil {

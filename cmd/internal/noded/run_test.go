@@ -130,7 +130,7 @@ func TestRun_notStarted(t *testing.T) {
 
 // TestRun_leaseEndsTheCommand, and its children, before others can get the lock.
 func TestRun_leaseEndsTheCommand(t *testing.T) {
-	f := newFarm(t, 1, "n1")
+	f := newExpiringFarm(t, "n1")
 	a := f.run("n1", `(trap "" TERM; echo child; while :; do sleep 0.1; done) & trap "echo asked; exit 3" TERM; wait`,
 		"--lockspace", "leased", "--lease", "5s")
 	a.reads(t, "child")
@@ -171,4 +171,22 @@ func TestCTDBLock(t *testing.T) {
 	b.Signal(syscall.SIGKILL)
 	f.start("after CTDB", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "ctdb", "--", "echo", "free").reads(t, "free")
 	f.noneFenced()
+}
+
+func TestRun_ChildKeepsTheLockUnlessCommandOnly(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	const script = `{ cat <&3 >/dev/null 2>&1 & } 3<&0` // the child lives until the input ends
+	input, open, err := os.Pipe()
+	f.Must(err)
+	defer input.Close()
+	defer open.Close()
+	run := func(status int, args ...string) {
+		t.Helper()
+		cmd := f.Machine("n1").Command("gulm_tool", append([]string{"run", "--lock", "job"}, args...)...)
+		cmd.Stdin = input
+		proctest.Start(t, cmd).Exits(status)
+	}
+	run(0, "--command-only", "sh", "-c", script)
+	run(0, "sh", "-c", script)
+	run(runcmd.ExitNotObtained, "--wait", "500ms", "true")
 }

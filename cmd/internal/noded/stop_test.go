@@ -46,7 +46,7 @@ func newSystemd(t *testing.T) *fakeSystemd {
 
 func (s *fakeSystemd) write(name, text string) {
 	s.t.Helper()
-	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o700); err != nil {
+	if err := writeExecutable(filepath.Join(s.dir, name), text); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -189,8 +189,9 @@ func (f *farm) bootNode(stopJob string) *realSystemd {
 // TestSystemd_hangsAtShutdown: systemd ends a daemon that hangs while the machine shuts down, and starts no unit again then. The node is
 // logged out all the same.
 func TestSystemd_hangsAtShutdown(t *testing.T) {
+	proctest.Long(t)
 	needSystemd(t)
-	f := newServers(t, 1, "n1")
+	f := newServersWith(t, "heartbeat_rate = 1.0", 1, "n1")
 	s := f.bootNode("/bin/sleep 5")
 	s.does("start", unit, "job")
 	f.eventually("the program to have the lock", s.logged(s.jobLog, "held"))
@@ -206,8 +207,9 @@ func TestSystemd_hangsAtShutdown(t *testing.T) {
 // TestSystemd: under a real systemd the unit survives a restart, a process that hangs and a stop while a
 // program holds a lock, and a shutdown logs the node out.
 func TestSystemd(t *testing.T) {
+	proctest.Long(t)
 	needSystemd(t)
-	f := newServers(t, 1, "n1", "n2")
+	f := newServersWith(t, "heartbeat_rate = 1.0", 1, "n1", "n2")
 	f.startNode("n2")
 	f.awaitNode("n2")
 	s := f.bootNode("")

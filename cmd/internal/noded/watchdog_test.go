@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 func TestCheck_Watchdog(t *testing.T) {
@@ -89,8 +91,9 @@ func (m *muxSocket) history() (ends string, feeds int) {
 
 // TestSystemd_watchdogMux: the connection outlives a restart, a kill and a refused stop, and ends cleanly with the logout.
 func TestSystemd_watchdogMux(t *testing.T) {
+	proctest.Long(t)
 	needSystemd(t)
-	f := newServers(t, 1, "n1")
+	f := newServersWith(t, "heartbeat_rate = 1.0", 1, "n1")
 	s := f.bootNode("")
 	mux := listenMux(t, f.Path("mux"))
 	s.does("set-environment", "GULM_WATCHDOG="+f.Path("mux"))

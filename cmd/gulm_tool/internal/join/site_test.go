@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 )
 
@@ -74,7 +75,7 @@ func (s *site) write(path, text string) {
 }
 
 func (s *site) newCluster(name string) {
-	s.dir = s.t.TempDir()
+	s.dir = proctest.MemoryDir(s.t)
 	s.write(s.dir+"/cluster.ccs", `cluster { name = "`+name+`" lock_gulm { servers = ["lk1"] } }`)
 	s.write(s.dir+"/fence.ccs", `fence_devices { me { agent = "fence_manual" } }`)
 	s.write(s.dir+"/nodes.ccs", `nodes {
@@ -92,7 +93,7 @@ func serverIDs() (uid, gid int) {
 }
 
 func (s *site) newMachine(hostname string, addresses ...netip.Addr) {
-	s.host = &host{options: options{root: s.t.TempDir()}, hostname: hostname, addresses: addresses, warnings: &s.warnings, step: func() error { return nil }}
+	s.host = &host{options: options{root: proctest.MemoryDir(s.t)}, hostname: hostname, addresses: addresses, warnings: &s.warnings, step: func() error { return nil }}
 	uid, gid := serverIDs()
 	s.write(s.host.path("etc/passwd"), fmt.Sprintf("root:x:0:0:::\ngulm:x:%d:%d:::\n", uid, gid))
 	s.write(s.host.path("etc/group"), fmt.Sprintf("gulm:x:%d:app\n", gid))

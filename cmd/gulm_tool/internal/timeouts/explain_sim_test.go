@@ -51,16 +51,15 @@ func (f failure) String() string {
 func TestExplain_HoldsInSimulation(t *testing.T) {
 	n := *explained
 	if n == 0 {
-		if n = proctest.Size(6, 24); testing.Short() {
-			n = 6
-		}
+		n = proctest.Size(3, 24)
 	}
 	var failures []failure
 	for _, servers := range []int{1, 3} { // the default settings, as in TestTimeouts_KillToGrant
 		failures = append(failures, failure{servers: servers, rate: 2 * time.Second, misses: 2, fence: 100 * time.Millisecond, master: "lives"})
 	}
-	for seed := range uint64(n) {
-		failures = append(failures, drawFailure(seed))
+	first := proctest.FirstSeed(t, 0)
+	for i := range uint64(n) {
+		failures = append(failures, drawFailure(first+i))
 	}
 	for _, f := range failures {
 		synctest.Test(t, func(t *testing.T) {

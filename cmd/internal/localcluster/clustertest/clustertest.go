@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/proctest"
@@ -24,6 +25,15 @@ case $call in *action=metadata* | *action=on*) exit ;; esac
 echo "$call" | sed -n 's/^nodename=//p' >>"${0%/*}/../fenced"
 `
 
+// Settings of the expiry time.
+const (
+	// LongExpiry is a minute, which no stall of the host reaches.
+	LongExpiry = "heartbeat_rate = 1.0 allowed_misses = 59"
+	// ShortExpiry is ShortExpiryTime, for a test that waits for it. Locks are lost after a stall of 3 s.
+	ShortExpiry     = "heartbeat_rate = 0.5 allowed_misses = 7"
+	ShortExpiryTime = 4 * time.Second
+)
+
 // Cluster is a local cluster of one test. Its methods are for one goroutine at a time.
 type Cluster struct {
 	*localcluster.Cluster
@@ -34,12 +44,19 @@ type Cluster struct {
 
 // New writes the configuration of a cluster in a temporary directory, and starts nothing. If cfg has no
 // Devices, the device "switch" runs the agent fence_record, which does nothing: see Fenced.
-// With -short the test is skipped.
+// Nodes expire after a minute, unless cfg.Settings has heartbeat_rate or allowed_misses.
 func New(t testing.TB, cfg localcluster.Config) *Cluster {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts processes")
+	if !strings.Contains(cfg.Settings, "heartbeat_rate") && !strings.Contains(cfg.Settings, "allowed_misses") {
+		cfg.Settings += " " + LongExpiry
 	}
+	return NewAsShipped(t, cfg)
+}
+
+// NewAsShipped is New with the product's default expiry time.
+func NewAsShipped(t testing.TB, cfg localcluster.Config) *Cluster {
+	t.Helper()
+	proctest.SharePriority(t)
 	cfg.Dir = t.TempDir()
 	if cfg.Devices == "" {
 		cfg.Devices = `switch { agent = "fence_record" proves = "power" verify = "no" }`

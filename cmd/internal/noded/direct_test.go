@@ -1,0 +1,173 @@
+package noded
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/peer"
+
+	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// direct calls the services of n1's simulated node daemon without the client library, which repeats many of its checks.
+type direct struct {
+	*outage
+	*nodeDaemon
+	n1    *machine
+	local localService
+}
+
+func withDirect(t *testing.T, test func(*direct)) {
+	inOutage(t, 1, func(o *outage) {
+		d := &direct{outage: o, n1: o.machine("n1")}
+		d.findDaemon()
+		test(d)
+	})
+}
+
+func (d *direct) findDaemon() {
+	d.n1.mu.Lock()
+	defer d.n1.mu.Unlock()
+	d.nodeDaemon = d.n1.daemon.nodeDaemon
+	d.local = localService{forwarder: d.forwarder}
+}
+
+// restart replaces the daemon by its next process.
+func (d *direct) restart() {
+	d.n1.killDaemon()
+	time.Sleep(2 * time.Second)
+	d.findDaemon()
+}
+
+func (d *direct) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// sleeper is a real process that only waits for a signal.
+type sleeper struct {
+	cmd *exec.Cmd
+	id  process
+}
+
+func startSleeper(t *testing.T, files ...*os.File) *sleeper {
+	t.Helper()
+	s := &sleeper{cmd: exec.Command("sleep", "600")}
+	s.cmd.ExtraFiles, s.cmd.SysProcAttr = files, &syscall.SysProcAttr{Setsid: true}
+	err := s.cmd.Start()
+	if err == nil {
+		t.Cleanup(func() { s.fate() })
+		s.id, err = findProcess(s.cmd.Process.Pid, os.Getuid())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// spared is the fate of a sleeper that nobody else has signalled.
+const spared = syscall.SIGVTALRM
+
+// fate ends the process, and returns the first signal that it got.
+func (s *sleeper) fate() syscall.Signal {
+	_ = s.cmd.Process.Signal(spared) // it may have ended
+	_ = s.cmd.Wait()
+	return s.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
+}
+
+func (d *direct) wantFate(what string, s *sleeper, want syscall.Signal) {
+	d.t.Helper()
+	if got := s.fate(); got != want {
+		d.t.Errorf("%s got signal %d, want %d (%d stands for none)", what, got, want, spared)
+	}
+}
+
+// applicant is a caller of the daemon. Signals go to its sleeper, which outlives machine.end as a job would.
+type applicant struct {
+	*sleeper
+	sim     *simulated
+	ctx     context.Context
+	loginID []byte
+	session uint64
+}
+
+func (d *direct) newApplicant() *applicant {
+	a := &applicant{sleeper: startSleeper(d.t), sim: d.n1.start()}
+	d.n1.mu.Lock()
+	defer d.n1.mu.Unlock()
+	a.sim.process = a.id
+	a.ctx = peer.NewContext(d.t.Context(), &peer.Peer{AuthInfo: caller{process: a.id, socket: &socket{}}})
+	a.loginID = binary.BigEndian.AppendUint64(make([]byte, 8), uint64(a.id.pid))
+	return a
+}
+
+func (d *direct) tryLogin(a *applicant, program *gulmv1.Program) error {
+	reply, err := d.forwarder.Login(a.ctx, &gulmv1.LoginRequest{LoginId: a.loginID, Process: "app", Program: program})
+	a.session = reply.GetSession()
+	return err
+}
+
+func (d *direct) loggedIn(onEnd client.ProgramEnd, lease time.Duration) *applicant {
+	d.t.Helper()
+	a := d.newApplicant()
+	d.must(d.tryLogin(a, &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(onEnd), LeaseMs: lease.Milliseconds()}))
+	return a
+}
+
+// addJob makes the sleeper of an applicant its job.
+func (d *direct) addJob(a *applicant, lease time.Duration, outer ...[]byte) (id string, err error) {
+	reply, err := d.local.AddJob(a.ctx, &gulmv1.AddJobRequest{
+		LoginId: a.loginID, OuterLoginIds: outer, Exec: true, CommandOnly: true, NoCgroup: "test", LeaseMs: lease.Milliseconds(),
+	})
+	return reply.GetJob(), err
+}
+
+// withJob logs in an applicant that has a job.
+func (d *direct) withJob(lease time.Duration) *applicant {
+	d.t.Helper()
+	a := d.loggedIn(client.ReleaseLocks, 0)
+	_, err := d.addJob(a, lease)
+	d.must(err)
+	return a
+}
+
+func (d *direct) fileOf(a *applicant, dir string) string {
+	return filepath.Join(d.n1.runDir, dir, hex.EncodeToString(a.loginID))
+}
+
+// heir starts a process that has nothing of an applicant but its lock descriptor.
+func (d *direct) heir(a *applicant) *sleeper {
+	d.t.Helper()
+	f, err := os.Open(d.fileOf(a, familyDir))
+	d.must(err)
+	defer f.Close()
+	d.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))
+	return startSleeper(d.t, f)
+}
+
+// wantSession checks whether the lock server still has the session of an applicant after some heartbeats.
+func (d *direct) wantSession(when string, a *applicant, want bool) {
+	d.t.Helper()
+	time.Sleep(3 * time.Second)
+	status, err := d.cluster.Status("lk1")
+	d.must(err)
+	got := false
+	for _, n := range status.GetNodes() {
+		for _, s := range n.GetSessions() {
+			got = got || s.GetSession() == a.session
+		}
+	}
+	if got != want {
+		d.t.Fatalf("%s: the session exists: %v, want %v", when, got, want)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -193,10 +194,19 @@ func TestAdmission_IdleFeederNeedsAcknowledgedHeartbeats(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		d.forwarder.feedsIdle = true
 		d.loggedIn(client.ReleaseLocks, 0)
-		d.programs.fail(newRecord()) // the heartbeats stop, and the connection stays
-		d.cluster.Await(time.Minute, "the doubt", func() bool { return d.forwarder.node.State() != client.StateSafe })
-		if err := d.tryLogin(d.newApplicant(), nil); !errors.Is(err, gulmerr.ErrUnavailable) {
-			d.t.Errorf("login: %v", err)
+		// With this delay the stream stays and logins are answered, but the node is in jeopardy before each acknowledgement.
+		const delay = 2300 * time.Millisecond
+		for step := range time.Duration(4) {
+			d.cluster.Net.SetDelay("lk1", "n1", (step+1)*delay/4, 0)
+			time.Sleep(delay)
 		}
+		for range 10 {
+			err := d.tryLogin(d.newApplicant(), nil)
+			if errors.Is(err, gulmerr.ErrUnavailable) && strings.Contains(err.Error(), "has no answer of the lock servers") {
+				return
+			}
+			d.t.Log(d.forwarder.node.State(), err)
+		}
+		d.t.Error("no login was held back")
 	})
 }

@@ -226,3 +226,42 @@ func TestKillPrograms(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestStop_ExitWhileNeededIsNoLogout: the next process takes the program over.
+func TestStop_ExitWhileNeededIsNoLogout(t *testing.T) {
+	f, s, noded, a := managed(t)
+	exits := func(status int) {
+		t.Helper()
+		noded.Exits(status)
+		if t.Failed() || strings.Contains(noded.Log.String(), "node logged out") {
+			t.Fatal("the daemon has tried to log out")
+		}
+	}
+	t.Log("a stop is refused")
+	s.job("stop")
+	noded.Signal(syscall.SIGTERM)
+	exits(ExitOK)
+
+	t.Log("the socket cannot be created")
+	f.nodeEnv = nil
+	obstacle := f.socketPath("n1") + newSuffix
+	f.Must(os.MkdirAll(filepath.Join(obstacle, "entry"), 0o700))
+	noded = f.startNode("n1")
+	exits(ExitFailed)
+	f.Must(os.RemoveAll(obstacle))
+
+	t.Log("a second signal comes")
+	noded = f.startNode("n1")
+	f.awaitNode("n1")
+	noded.Signal(syscall.SIGTERM)
+	f.WaitLog(noded.Command, "still needed")
+	noded.Signal(syscall.SIGTERM)
+	exits(ExitOK)
+
+	f.startNode("n1")
+	f.awaitNode("n1")
+	f.wantTaken(t, "n1")
+	a.say(t, "exit")
+	f.holder("b", "n1").reads(t, "held")
+	f.noneFenced()
+}

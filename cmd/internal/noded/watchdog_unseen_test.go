@@ -97,3 +97,15 @@ func TestWatchdog_UnconfirmedIdleProvesNothingAfterLogLoss(t *testing.T) {
 		g.wantRefusal()
 	})
 }
+
+// TestWatchdog_OrphansCountFromTheLogout, and not only from the daemon's next login.
+func TestWatchdog_OrphansCountFromTheLogout(t *testing.T) {
+	for onEnd, holds := range map[client.ProgramEnd]bool{client.KeepLocks: true, client.ReleaseLocks: false} {
+		withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+			g.hold(onEnd).exit()
+			time.Sleep(time.Second)
+			g.stopServer(nil)
+			g.wantReset("n1", holds)
+		})
+	}
+}

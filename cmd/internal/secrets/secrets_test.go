@@ -192,3 +192,26 @@ func TestCorrect_RejectsAReplacedFile(t *testing.T) {
 		t.Error("another file was changed")
 	}
 }
+
+func TestExposed_KeysOfOtherRolesStayTheirOwners(t *testing.T) {
+	own, server := os.Getuid(), os.Getuid()+1
+	root := install(t, append(accounts(server, os.Getgid()), []entry{
+		{"etc/gulm/gulm_noded.toml", `tls_key = "/srv/node"`, "644", ""},
+		{"srv/node", key, "644", ""},
+		{"etc/gulm/fence.ccs", `fence_devices { a { identity_file = "ca.key" passwd_file = "pdu" } }`, "600", ""},
+		{"etc/gulm/ca.key", key, "644", ""},
+		{"etc/gulm/ca.pem", cert, "644", ""},
+		{"etc/gulm/pdu", "x", "644", ""},
+	}...)...)
+	m := Locate(root, "")
+	m.Accepted = func(string, string) (*ccs.Config, error) { return nil, fs.ErrNotExist }
+	owners := map[string]int{}
+	for _, e := range m.Exposed() {
+		owners[filepath.Base(e.Path)], _ = e.Wanted()
+	}
+	for name, want := range map[string]int{"node": own, "ca.key": own, "pdu": server} {
+		if got, found := owners[name]; !found || got != want {
+			t.Errorf("%s is exposed: %v, and goes to user %d, want %d", name, found, got, want)
+		}
+	}
+}

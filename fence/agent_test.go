@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 )
 
 func TestAgentReceivesExactlyThis(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name   string
 		params []Param
@@ -44,7 +46,7 @@ func TestAgentReceivesExactlyThis(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newBench(t)
+			b := newSupervisedBench(t)
 			b.agent("fence_x", `in=$(cat)
 case $in in *action=metadata*) exit 1 ;; *action=off*) echo "$in" >$dir/in ;; esac`)
 			s := Step{Device: "x", Agent: "fence_x", Params: append(tt.params, Param{Key: "verify", Value: "no"})}
@@ -60,7 +62,7 @@ case $in in *action=metadata*) exit 1 ;; *action=off*) echo "$in" >$dir/in ;; es
 
 func TestAgentRunsInACleanEnvironment(t *testing.T) {
 	t.Setenv("FENCE_TEST_LEAK", "1")
-	b := newBench(t)
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+`tr '\0' '\n' </proc/$$/environ >$dir/env
 echo $# >$dir/args; readlink /proc/$$/cwd >$dir/cwd; cut -d' ' -f1,5 /proc/$$/stat >$dir/group`)
 	if err := b.fence(t.Context(), method("power", step("x", "fence_x"))); err != nil {
@@ -82,7 +84,8 @@ echo $# >$dir/args; readlink /proc/$$/cwd >$dir/cwd; cut -d' ' -f1,5 /proc/$$/st
 
 // TestAgentFindsOrdinaryPrograms, also if agents are only looked for in a folder of the site.
 func TestAgentFindsOrdinaryPrograms(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+`cat /dev/null || exit 1`)
 	if err := b.fence(t.Context(), method("power", step("x", "fence_x"))); err != nil {
 		t.Errorf("%v: %s", err, b.attempt[0].Tail)
@@ -116,27 +119,21 @@ func (b *bench) wantPidsGone() {
 
 func TestTimedOutAgentIsKilledWithAllItStarted(t *testing.T) {
 	t.Parallel()
-	for suffix, supervisor := range map[string]string{" directly": "", " supervised": SelfSupervisor} {
-		// Agents that wait can have a timeout that is enough on a busy machine.
-		// Those that shout use a processor until it ends.
-		shouting := map[string]string{}
-		waiting := map[string]string{}
-		for name, script := range killable {
-			if strings.HasPrefix(name, "shouts") {
-				shouting[name+suffix] = script
-			} else {
-				waiting[name+suffix] = script
+	runTogether(t, map[string]string{"directly": "", "supervised": SelfSupervisor}, func(t *testing.T, supervisor string) {
+		scripts := maps.Clone(killable)
+		for name, script := range scripts {
+			if strings.HasPrefix(name, "shouts") { // it uses a CPU, so it begins shortly before its timeout
+				scripts[name] = strings.Replace(script, "exec", fmt.Sprintf("sleep %v; exec", hangLimit.Seconds()-1), 1)
 			}
 		}
-		runTogether(t, waiting, func(t *testing.T, script string) { wantKilled(t, supervisor, script, 3*time.Second) })
-		runTogether(t, shouting, func(t *testing.T, script string) { wantKilled(t, supervisor, script, time.Second) })
-	}
+		runTogether(t, scripts, func(t *testing.T, script string) { wantKilled(t, supervisor, script, hangLimit) })
+	})
 }
 
 // wantKilled checks that an agent is killed at its timeout, together with all
 // processes that it started.
 func wantKilled(t *testing.T, supervisor, script string, timeout time.Duration) {
-	b := newBench(t)
+	b := newSupervisedBench(t)
 	b.runner.Supervisor = supervisor
 	b.agent("fence_x", script)
 	b.described("fence_x")
@@ -153,9 +150,10 @@ func wantKilled(t *testing.T, supervisor, script string, timeout time.Duration) 
 }
 
 func TestCancelledAgentIsKilledWithAllItStarted(t *testing.T) {
+	t.Parallel()
 	for name, script := range killable {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t)
+			b := newSupervisedBench(t)
 			b.agent("fence_x", script)
 			b.described("fence_x")
 			b.agent("fence_good", noStatus+">$dir/second")
@@ -177,7 +175,8 @@ func TestCancelledAgentIsKilledWithAllItStarted(t *testing.T) {
 }
 
 func TestCancelledAgentNeverSucceeds(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	// The context ends from within the output of an agent that then ends with 0.
 	b.agent("fence_x", "echo done; exec >&- 2>&-; exit 0")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -191,7 +190,8 @@ func TestCancelledAgentNeverSucceeds(t *testing.T) {
 }
 
 func TestNothingIsStartedForACancelledContext(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+">$dir/ran")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -206,7 +206,8 @@ func TestNothingIsStartedForACancelledContext(t *testing.T) {
 }
 
 func TestChildLeftInTheGroupIsKilledWhenTheAgentEnds(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+"sleep 1000 & echo $! >$dir/pids\nexit 0")
 	if err := b.fence(t.Context(), method("power", step("x", "fence_x"))); err != nil {
 		t.Error(err)
@@ -225,7 +226,7 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newBench(t)
+			b := newSupervisedBench(t)
 			b.runner.Supervisor = "" // which would find it
 			if tt.want != "off ok" {
 				b.runner.WaitDelay = 100 * time.Millisecond
@@ -233,7 +234,9 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 			b.agent("fence_x", "export dir\n"+tt.script)
 			b.described("fence_x")
 			s := step("x", "fence_x", "verify", "no")
-			s.Timeout = 3 * time.Second
+			if tt.want == "off timed out" {
+				s.Timeout = hangLimit
+			}
 			err := b.fence(t.Context(), method("power", s))
 			if (err == nil) != (tt.want == "off ok") {
 				t.Errorf("error %v", err)
@@ -250,13 +253,14 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 }
 
 func TestShoutingAgentIsReadToTheEnd(t *testing.T) {
+	t.Parallel()
 	for name, shout := range map[string]string{
 		"one line":   `head -c 1048576 /dev/zero | tr '\0' x`,
 		"many lines": `yes 0123456789 | head -c 1048576`,
 		"stderr":     `yes 0123456789 | head -c 1048576 >&2`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t)
+			b := newSupervisedBench(t)
 			b.runner.MaxOutput = 5000
 			b.agent("fence_x", noStatus+shout+"; echo; echo the end")
 			logged := 0
@@ -279,7 +283,8 @@ func TestShoutingAgentIsReadToTheEnd(t *testing.T) {
 }
 
 func TestSecretsAppearNowhere(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", `cat; cat /nonexistent/hunter2-9 ; echo "ssh -p hunter2-9 https://a:p%40ss+w%2Frd@pdu" >&2; exit 1`)
 	s := step("x", "fence_x", "passwd", "hunter2-9")
 	s.Params = append(s.Params, Param{Key: "snmp_community", Value: "p@ss w/rd", Secret: true})
@@ -306,6 +311,7 @@ func TestSecretsAppearNowhere(t *testing.T) {
 // TestAgentDiesWithItsParent kills a whole program in the middle of a fence: the
 // agent must not go on and cut power that the next master has just restored.
 func TestAgentDiesWithItsParent(t *testing.T) {
+	t.Parallel()
 	t.Run("direct", func(t *testing.T) {
 		orphan(t, "", `echo $$ >$dir/pids; echo ready; exec sleep 1000`)
 	})
@@ -317,7 +323,7 @@ setsid sh -c 'echo $$ >>$dir/pids; echo ready; exec sleep 1000' & exec sleep 100
 }
 
 func orphan(t *testing.T, supervisor, script string) {
-	b := newBench(t)
+	b := newSupervisedBench(t)
 	b.agent("fence_x", script)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "FENCE_TEST_ORPHAN="+b.dir, "FENCE_TEST_SUPERVISOR="+supervisor)

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"flag"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -24,6 +25,10 @@ func TestMain(m *testing.M) {
 	Supervise()
 	if dir := os.Getenv("FENCE_TEST_ORPHAN"); dir != "" {
 		runOrphan(dir)
+	}
+	// These tests wait for agents, not for a CPU. The command line is parsed later, and still wins.
+	if err := flag.Set("test.parallel", "24"); err != nil {
+		panic(err)
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -50,11 +55,23 @@ func newBench(t *testing.T) *bench {
 		Timeout: time.Minute,
 		// Reading the rest of an agent's output counts against it, which takes long on a
 		// busy machine.
-		WaitDelay:  time.Minute,
-		Supervisor: SelfSupervisor,
+		WaitDelay: time.Minute,
+		// Starting a supervisor costs many times what a script does.
+		Supervisor: proctest.Size("", SelfSupervisor),
 	}
 	return b
 }
+
+// newSupervisedBench is for tests of how an agent starts and ends, which need the supervisor in every tier.
+func newSupervisedBench(t *testing.T) *bench {
+	t.Helper()
+	b := newBench(t)
+	b.runner.Supervisor = SelfSupervisor
+	return b
+}
+
+// hangLimit is the timeout of an agent that hangs. It lets the agent get that far although the machine stalls.
+const hangLimit = 6 * time.Second
 
 func benchLog(b *bench) *slog.Logger {
 	handler := slog.NewTextHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})

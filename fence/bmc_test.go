@@ -173,7 +173,7 @@ func TestStockAgentFencesARealProcess(t *testing.T) {
 		old := b.pid()
 		var seen []string
 		step := b.step(action, fence.Param{Key: "method", Value: "cycle"})
-		report, err := (&fence.Runner{Supervisor: fence.SelfSupervisor}).Run(t.Context(), plan(step), fence.Hooks{
+		report, err := (&fence.Runner{Supervisor: fence.SelfSupervisor, WaitDelay: time.Minute}).Run(t.Context(), plan(step), fence.Hooks{
 			Seen:  func(x fence.Sighting) { seen = append(seen, string(x.Power)) },
 			Trust: func(fence.Outlet) fence.Trust { return fence.TrustUnknown },
 		})
@@ -201,7 +201,7 @@ func TestStockAgentAndAPowerThatSticks(t *testing.T) {
 	b.stuck = true
 	b.mu.Unlock()
 	old := b.pid()
-	report, err := (&fence.Runner{Supervisor: fence.SelfSupervisor}).Run(t.Context(), plan(b.step("off")), fence.Hooks{})
+	report, err := (&fence.Runner{Supervisor: fence.SelfSupervisor, WaitDelay: time.Minute}).Run(t.Context(), plan(b.step("off")), fence.Hooks{})
 	if !errors.Is(err, fence.ErrNotFenced) || len(report.Attempts) != 1 || !report.Attempts[0].Late {
 		t.Errorf("%v, attempts %+v", err, report.Attempts)
 	}
@@ -214,7 +214,7 @@ func TestStockAgentAndAPowerThatSticks(t *testing.T) {
 // it has reported on before; a rehearsal reports the power.
 func TestStockAgentAndAnOutletThatWasOff(t *testing.T) {
 	b := newBoard(t)
-	r := &fence.Runner{Supervisor: fence.SelfSupervisor}
+	r := &fence.Runner{Supervisor: fence.SelfSupervisor, WaitDelay: time.Minute}
 	rehearse := func() (said string) {
 		if err := r.Rehearse(t.Context(), plan(b.step("reboot")), func(x fence.Sighting) { said += string(x.Power) }); err != nil {
 			t.Error(err)
@@ -248,7 +248,7 @@ func TestStockAgentWithAWrongPassword(t *testing.T) {
 			s.Params[i].Value = "wr0ng-4712"
 		}
 	}
-	report, err := (&fence.Runner{Supervisor: fence.SelfSupervisor}).Run(t.Context(), plan(s), fence.Hooks{})
+	report, err := (&fence.Runner{Supervisor: fence.SelfSupervisor, WaitDelay: time.Minute}).Run(t.Context(), plan(s), fence.Hooks{})
 	if err == nil || b.switched() != "" {
 		t.Errorf("%v, switched %q", err, b.switched())
 	}

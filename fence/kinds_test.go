@@ -10,6 +10,7 @@ import (
 // TestKdumpHasItsOwnWays: the agent knows off only, means the addresses of the node by
 // nodename, and talks to no device, so a failure leaves nothing behind.
 func TestKdumpHasItsOwnWays(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_kdump", `in=$(cat); case $in in *metadata*) exit 1 ;; esac; echo "$in" >$dir/in; exit 1`)
 	s := Step{Device: "kd", Agent: "fence_kdump", Params: []Param{{Key: "nodename", Value: "192.0.2.1,192.0.2.2"}}}
@@ -49,6 +50,7 @@ func TestScsiKeyIsThatOfThePlug(t *testing.T) {
 
 // TestManualMethodNamesTheOperator: fence_manual is no missing program.
 func TestManualMethodNamesTheOperator(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", noStatus+">$dir/ran")
 	err := b.fence(t.Context(), method("people", step("x", "fence_x"), Step{Device: "people", Agent: "fence_manual"}))
@@ -61,6 +63,7 @@ func TestManualMethodNamesTheOperator(t *testing.T) {
 
 // TestMissingAgentNamesItsSuccessor also when it is only noticed during a fence.
 func TestMissingAgentNamesItsSuccessor(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	err := b.fence(t.Context(), method("rib", step("x", "fence_rib")))
 	if err == nil || !strings.Contains(err.Error(), "fence_rib is called fence_ilo today") {
@@ -70,6 +73,7 @@ func TestMissingAgentNamesItsSuccessor(t *testing.T) {
 
 // TestCommandOfTheSite gets the name of the node as its only argument and decides alone.
 func TestCommandOfTheSite(t *testing.T) {
+	t.Parallel()
 	for exit, want := range map[string]string{"0": "off ok", "3": "off failed"} {
 		for _, supervisor := range []string{"", SelfSupervisor} {
 			b := newBench(t)
@@ -90,6 +94,7 @@ func TestCommandOfTheSite(t *testing.T) {
 
 // TestMetadataIsReadOnce as long as the program stays the same.
 func TestMetadataIsReadOnce(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	script := readAction + `[ "$action" = metadata ] && echo x >>$dir/asked
 echo '<resource-agent><parameters><parameter name="ip" required="1"><getopt mixed="-a, --ip=[ip]"/></parameter></parameters><actions><action name="off"/></actions></resource-agent>'`
@@ -116,7 +121,7 @@ echo '<resource-agent><parameters><parameter name="ip" required="1"><getopt mixe
 func TestHangingAgentIsNotDescribed(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
-	b.runner.Timeout = time.Second
+	b.runner.Timeout, b.runner.Supervisor = hangLimit, SelfSupervisor
 	b.agent("fence_x", "echo $$ >$dir/pids; exec sleep 1000")
 	if _, err := b.runner.Describe(t.Context(), "fence_x"); !errors.Is(err, ErrNoMetadata) {
 		t.Errorf("error %v", err)

@@ -35,6 +35,7 @@ func TestSinkDiscardsWritesAfterClose(t *testing.T) {
 }
 
 func TestSecretAcrossWritesAndCutsIsHidden(t *testing.T) {
+	t.Parallel()
 	secret := "tops3cret-" + strings.Repeat("z", 60)
 	r := newRedactor([]Param{{Key: "a", Value: secret, Secret: true}})
 	if got, _, _ := lines(r, 1000, "x tops", "3cret-"+strings.Repeat("z", 60), " y\n"); len(got) != 1 || got[0] != "x "+mask+" y" {

@@ -11,6 +11,7 @@ import (
 func rebootBy(device, agent string) Step { return step(device, agent).withAction(actionReboot) }
 
 func TestDeferPowerOn_EndsAtTheProof(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", outlet)
 	b.write("on", "")
@@ -23,6 +24,7 @@ func TestDeferPowerOn_EndsAtTheProof(t *testing.T) {
 }
 
 func TestPowerOn(t *testing.T) {
+	t.Parallel()
 	blind := strings.Replace(outlet, `<action name="status"/>`, "", 1)
 	mute := strings.Replace(outlet, "exit 2", "exit 1", 1)
 	broken := strings.Replace(outlet, "on) >$dir/on", "on) exit 1", 1)

@@ -51,6 +51,7 @@ func (b *bench) wantWords(file, want string) {
 }
 
 func TestHypervisor_ProofIsAChangeFromOnToOff(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, state   string
 		hook, script  string
@@ -87,6 +88,7 @@ func TestHypervisor_ProofIsAChangeFromOnToOff(t *testing.T) {
 
 // The start of a suspended machine is announced and may be late like an off, so a former master cannot send it.
 func TestHypervisor_StartNeedsAPermit(t *testing.T) {
+	t.Parallel()
 	b, vc := newHypervisor(t, "suspended")
 	b.hooks.Begin = func(context.Context, Attempt) (Permit, error) { return Permit{}, errors.New("not the master") }
 	if err := b.fence(t.Context(), method("vm", vc)); err == nil {
@@ -107,6 +109,7 @@ func TestHypervisor_StartNeedsAPermit(t *testing.T) {
 }
 
 func TestHypervisor_NotStartedIfLocksMayHaveMoved(t *testing.T) {
+	t.Parallel()
 	for state, fenced := range map[string]bool{"suspended": false, "running": true} {
 		b, vc := newHypervisor(t, state)
 		report, _ := b.runner.Run(t.Context(), Plan{Node: "n1", Methods: []Method{method("vm", vc)}, Released: true}, Hooks{})
@@ -126,6 +129,7 @@ func TestHypervisor_NotStartedIfLocksMayHaveMoved(t *testing.T) {
 
 // After an on that was given up, the machine may resume at any time: only a method that acts on it counts.
 func TestHypervisor_WaitingDoesNotFenceASuspendedMachine(t *testing.T) {
+	t.Parallel()
 	reset := Step{Device: "next", Agent: "fence_next", Declared: KindReset}
 	for _, tt := range []struct {
 		name, fails string
@@ -201,6 +205,7 @@ func TestMethod_SendsNoOnThatLetsTheNodeWrite(t *testing.T) {
 }
 
 func TestReset_OnlyAWholeRunCounts(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent(PacemakerAgent, withStatus+`[ -e $dir/tried ] || { >$dir/tried; echo "$action" >$dir/fence_pacemaker.asked; kill -9 $$; }
 `+recording)
@@ -227,6 +232,7 @@ func TestReset_SBDWritesAResetAndHasNoTimeoutOfItsOwn(t *testing.T) {
 }
 
 func TestUnknownAgent_KindIsFromItsMetadata(t *testing.T) {
+	t.Parallel()
 	const off, on, reboot, status = `<action name="off"/>`, `<action name="on"/>`, `<action name="reboot"/>`, `<action name="status"/>`
 	for _, tt := range []struct {
 		name, agent string
@@ -269,6 +275,7 @@ func TestUnknownAgent_KindIsFromItsMetadata(t *testing.T) {
 }
 
 func TestReopen_NeedsAPermit(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_brocade", outlet)
 	port := step("switch", "fence_brocade", "plug", "4")

@@ -83,7 +83,8 @@ func TestQueue_FenceGoesBeforeRehearsals(t *testing.T) {
 }
 
 func TestFence_KillsTheRehearsalOfItsDevice(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.runner.Timeout = time.Hour
 	b.agent("fence_x", withStatus+`case $action/$plug in
 status/2) [ -e $dir/pid ] && exit 0; echo $$ >$dir/pid; echo hangs; exec sleep 1000 ;;
@@ -110,4 +111,20 @@ esac`)
 	if x := <-done; x.Power != PowerOn {
 		t.Errorf("the cancelled rehearsal reported %+v", x)
 	}
+}
+
+func TestFence_WaitsUntilItsDeviceIsFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.agent("fence_x", noStatus)
+		release, err := b.runner.acquire(t.Context(), "device x")
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		time.AfterFunc(time.Hour, release)
+		if err := b.fence(t.Context(), method("power", step("x", "fence_x"))); err != nil || time.Since(began) != time.Hour {
+			t.Errorf("ended after %v, want an hour: %v", time.Since(began), err)
+		}
+	})
 }

@@ -18,6 +18,7 @@ func (b *bench) rehearse(plan Plan, s Step) Sighting {
 }
 
 func TestRehearse_TellsACrashFromAnAgentWithoutMetadata(t *testing.T) {
+	t.Parallel()
 	const traceback = `printf 'Traceback (most recent call last):\n  File "x", line 2\n    import options\nModuleNotFoundError: No module named options\n' >&2; exit 1`
 	for name, tt := range map[string]struct {
 		script, verify string
@@ -48,6 +49,7 @@ func TestRehearse_TellsACrashFromAnAgentWithoutMetadata(t *testing.T) {
 }
 
 func TestRehearse_ShowsTheAgentsReason(t *testing.T) {
+	t.Parallel()
 	for name, output := range map[string]string{
 		"before a table":  `echo the reason; for i in $(seq 40); do echo "  key$i   help"; done`,
 		"before a usage":  `echo the reason; echo 'Usage: fence_x'; for i in $(seq 40); do echo "-$i help"; done`,
@@ -66,6 +68,7 @@ func TestRehearse_ShowsTheAgentsReason(t *testing.T) {
 }
 
 func TestRehearse_StepsWithoutAnOutlet(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	for _, agent := range []string{WatchdogAgent, KdumpAgent, "fence_heuristics_ping", "site"} {
 		b.agent(agent, withParams("", "off", "monitor")+">$dir/ran")

@@ -12,6 +12,7 @@ import (
 )
 
 func TestFenceSucceedsOnlyWithExitStatusZero(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name, script string
 		want         Outcome
@@ -26,7 +27,7 @@ func TestFenceSucceedsOnlyWithExitStatusZero(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newBench(t)
+			b := newSupervisedBench(t)
 			b.agent("fence_x", noStatus+tt.script)
 			err := b.fence(t.Context(), method("power", step("x", "fence_x")))
 			if (err == nil) != tt.want.OK() || (err != nil && !errors.Is(err, ErrNotFenced)) {
@@ -41,7 +42,8 @@ func TestFenceSucceedsOnlyWithExitStatusZero(t *testing.T) {
 }
 
 func TestFenceFailsWhenTheAgentCannotBeStarted(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_plain", "exit 0")
 	b.agent("fence_broken", "exit 0")
 	if err := os.Chmod(filepath.Join(b.dir, "fence_plain"), 0o644); err != nil {
@@ -66,7 +68,8 @@ func TestFenceFailsWhenTheAgentCannotBeStarted(t *testing.T) {
 }
 
 func TestFenceTriesMethodsInOrderUntilOneSucceeds(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	note := noStatus + `echo "$plug" >>$dir/order; `
 	b.agent("fence_good", note)
 	b.agent("fence_bad", note+"exit 1")
@@ -88,7 +91,8 @@ func TestFenceTriesMethodsInOrderUntilOneSucceeds(t *testing.T) {
 }
 
 func TestFenceReportsEveryMethodThatFailed(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_bad", "echo no route to device >&2; exit 1")
 	err := b.fence(t.Context(), method("one", step("a", "fence_bad")), method("two", step("b", "fence_missing")))
 	for _, want := range []string{"n1", "one", "two", "exit status 1", "fence_missing"} {
@@ -105,7 +109,8 @@ func TestFenceReportsEveryMethodThatFailed(t *testing.T) {
 }
 
 func TestFenceSucceedsAfterFailedRounds(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+`echo x >>$dir/tries; [ $(wc -l <$dir/tries) -gt 2 ]`)
 	for round := 1; round <= 3; round++ {
 		err := b.fence(t.Context(), method("power", step("x", "fence_x")))
@@ -116,7 +121,8 @@ func TestFenceSucceedsAfterFailedRounds(t *testing.T) {
 }
 
 func TestFenceRefusesMethodsThatCannotFence(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+"echo ran >>$dir/ran")
 	if err := b.fence(t.Context()); !errors.Is(err, ErrPlan) {
 		t.Errorf("empty plan: %v, want ErrPlan", err)
@@ -147,7 +153,8 @@ func TestFenceRefusesMethodsThatCannotFence(t *testing.T) {
 }
 
 func TestFenceUsesADeviceForOneNodeAtATime(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+`mkdir $dir/busy || exit 1; sleep 0.05; rmdir $dir/busy`)
 	var wg sync.WaitGroup
 	for _, node := range []string{"n1", "n2", "n3", "n4"} {
@@ -162,7 +169,8 @@ func TestFenceUsesADeviceForOneNodeAtATime(t *testing.T) {
 }
 
 func TestFenceUsesDifferentDevicesInParallel(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	// Each agent waits for the other, so both can only end if both run at once.
 	b.agent("fence_x", noStatus+`>$dir/met.$nodename
 while [ ! -e $dir/met.n1 ] || [ ! -e $dir/met.n2 ]; do sleep 0.02; done`)
@@ -179,7 +187,8 @@ while [ ! -e $dir/met.n1 ] || [ ! -e $dir/met.n2 ]; do sleep 0.02; done`)
 }
 
 func TestFenceStopsWaitingForADeviceWhenCancelled(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus)
 	release, err := b.runner.acquire(t.Context(), "device x")
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 // TestRuns: what a plan is said to run is what a round runs, agent by agent, in
 // order: all of it if nothing is known and everything can be asked.
 func TestRuns(t *testing.T) {
+	t.Parallel()
 	feeds := func(action string, more ...string) []Step {
 		return []Step{
 			step("x", "fence_x", append([]string{"plug", "7"}, more...)...).withAction(action),

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -50,6 +51,7 @@ func (b *bench) wantWrites(want string) {
 }
 
 func TestRehearseSBD_NeedsAnAnswerOnMostDisks(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		watched  []bool
 		want     Power
@@ -61,31 +63,50 @@ func TestRehearseSBD_NeedsAnAnswerOnMostDisks(t *testing.T) {
 		"two of three": {[]bool{true, false, true}, PowerNone, true},
 		"no disk":      {nil, PowerNone, false},
 	} {
-		b, s := sbdBench(t, tt.watched...)
-		if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != tt.want || x.Answered != tt.answered {
-			t.Errorf("%s: %+v", name, x)
-		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, s := sbdBench(t, tt.watched...)
+			if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != tt.want || x.Answered != tt.answered {
+				t.Errorf("%+v", x)
+			}
+		})
 	}
 }
 
 func TestRehearseSBD_Alarms(t *testing.T) {
+	t.Parallel()
 	for says, change := range map[string]func(*bench, *Step){
 		"not longer than msgwait, 2m0s": func(_ *bench, s *Step) { s.Timeout, s.FixedTimeout = 2*time.Minute, true },
 		"has no slot N1":                func(_ *bench, s *Step) { s.Params[2].Value = "N1" },
 		"set plug":                      func(_ *bench, s *Step) { s.Params = s.Params[:2] },
 		"unreadable":                    func(b *bench, _ *Step) { _ = os.Remove(b.dir + "/a") },
-		"can write to the disk":         func(b *bench, _ *Step) { b.write("a.readonly", "") },
 		"broken":                        func(b *bench, _ *Step) { b.agent(SBDAgent, withParams("", "reboot", "list")+"echo broken; exit 1") },
 	} {
-		b, s := sbdBench(t, true)
-		change(b, &s)
-		if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != PowerNone || !strings.Contains(x.Reason, says) {
-			t.Errorf("%s: %s, want %q", x.Power, x.Reason, says)
-		}
+		t.Run("", func(t *testing.T) { // a name would be in the path of the disk, and so in the reason
+			t.Parallel()
+			b, s := sbdBench(t, true)
+			change(b, &s)
+			if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != PowerNone || !strings.Contains(x.Reason, says) {
+				t.Errorf("%s: %s, want %q", x.Power, x.Reason, says)
+			}
+		})
 	}
 }
 
+// The duration of the ping decides. In a bubble no time passes while a process runs, however slow the machine is.
+func TestRehearseSBD_UnwrittenPingIsNoAnswer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, s := sbdBench(t, true)
+		b.write("a.readonly", "")
+		if x := b.rehearse(Plan{LoggedIn: true}, s); x.Power != PowerNone || x.Answered || !strings.Contains(x.Reason, "can write to the disk") {
+			t.Errorf("%+v", x)
+		}
+	})
+}
+
 func TestRehearseSBD_NeverErasesAMessage(t *testing.T) {
+	t.Parallel()
 	b, s := sbdBench(t, true)
 	if x := b.rehearse(Plan{}, s); x.Power != PowerUntested {
 		t.Errorf("logged out: %+v", x)
@@ -104,6 +125,7 @@ func TestRehearseSBD_NeverErasesAMessage(t *testing.T) {
 }
 
 func TestFenceSBD_CountsOnlyAfterAnAnswer(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		trust   Trust
 		watched bool
@@ -139,6 +161,7 @@ func TestFenceSBD_CountsOnlyAfterAnAnswer(t *testing.T) {
 }
 
 func TestFenceSBD_CountsOnlyAMessageThatWasSeen(t *testing.T) {
+	t.Parallel()
 	// shown waits until a read of disk a has begun and ended.
 	const shown = `; : >$dir/a.reads; until [ $(wc -l <$dir/a.reads) -ge 2 ]; do sleep 0.1; done; `
 	for name, tt := range map[string]struct{ agent, says string }{
@@ -162,16 +185,19 @@ func TestFenceSBD_CountsOnlyAMessageThatWasSeen(t *testing.T) {
 }
 
 func TestFenceSBD_OutwaitsAFormerMastersPing(t *testing.T) {
-	b, s := sbdBench(t, true)
-	plan := Plan{Node: "n1", Methods: []Method{method("pill", s)}, PingsEnd: time.Now().Add(time.Second)}
-	err := b.runner.Fence(t.Context(), plan, Hooks{Begin: func(context.Context, Attempt) (Permit, error) {
-		if early := time.Until(plan.PingsEnd); early > 0 {
-			t.Errorf("the message is written %v too early", early)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, s := sbdBench(t, true)
+		plan := Plan{Node: "n1", Methods: []Method{method("pill", s)}, PingsEnd: time.Now().Add(time.Second)}
+		err := b.runner.Fence(t.Context(), plan, Hooks{Begin: func(context.Context, Attempt) (Permit, error) {
+			if early := time.Until(plan.PingsEnd); early > 0 {
+				t.Errorf("the message is written %v too early", early)
+			}
+			return Permit{}, nil
+		}})
+		if err != nil {
+			t.Error(err)
 		}
-		return Permit{}, nil
-	}})
-	if err != nil {
-		t.Error(err)
-	}
-	b.wantWrites("agent")
+		b.wantWrites("agent")
+	})
 }

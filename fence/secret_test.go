@@ -91,6 +91,7 @@ func TestSecretOfAScriptIsNotShown(t *testing.T) {
 
 // TestHiddenLineStillSaysAlreadyOff: what is not shown counts all the same.
 func TestHiddenLineStillSaysAlreadyOff(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", noStatus+`echo "Success: Already OFF (hunter2-9)"`)
 	b.hooks.Trust = func(Outlet) Trust { return TrustUnknown }

@@ -32,11 +32,13 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			b := newBench(t)
+			b := newSupervisedBench(t)
 			b.agent("fence_x", tt.script)
 			b.described("fence_x")
 			s := step("x", "fence_x", "verify", "no")
-			s.Timeout = 4 * time.Second
+			if tt.want == "off timed out" {
+				s.Timeout = hangLimit
+			}
 			err := b.fence(t.Context(), method("power", s))
 			if (err == nil) != (tt.want == "off ok") {
 				t.Errorf("error %v", err)
@@ -53,7 +55,8 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 // TestOrdinarySuccessIsNotLate: a child in the agent's own group does not make it
 // late.
 func TestOrdinarySuccessIsNotLate(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", noStatus+"sleep 1000 & echo $! >$dir/pids\nexit 0")
 	if err := b.fence(t.Context(), method("power", step("x", "fence_x"))); err != nil {
 		t.Error(err)
@@ -67,9 +70,10 @@ func TestOrdinarySuccessIsNotLate(t *testing.T) {
 // TestLatePermit: after its permit has expired an agent is started neither by this
 // process nor, if this process was stopped, by the supervisor.
 func TestLatePermit(t *testing.T) {
+	t.Parallel()
 	over := PermitFor(-time.Second)
 	for _, supervisor := range []string{"", SelfSupervisor} {
-		b := newBench(t)
+		b := newSupervisedBench(t)
 		b.runner.Supervisor = supervisor
 		b.agent("fence_x", noStatus+">$dir/ran")
 		b.hooks.Begin = func(context.Context, Attempt) (Permit, error) { return over, nil }
@@ -82,7 +86,7 @@ func TestLatePermit(t *testing.T) {
 		}
 		b.wantNoFile("ran")
 	}
-	b := newBench(t)
+	b := newSupervisedBench(t)
 	b.agent("fence_x", ">$dir/ran")
 	_, err := startAgent(over, []string{b.dir + "/fence_x"})
 	if err == nil || !strings.Contains(err.Error(), "may not be the master") {
@@ -97,7 +101,8 @@ func TestLatePermit(t *testing.T) {
 // TestBegin: the hook is called before each agent that cuts the node off, and before no
 // other; after its error the agent is not started.
 func TestBegin(t *testing.T) {
-	b := newBench(t)
+	t.Parallel()
+	b := newSupervisedBench(t)
 	b.agent("fence_x", withStatus+`[ "$action" = status ] && exit 2; echo "$plug $action" >>$dir/order`)
 	var begun []string
 	b.hooks.Begin = func(_ context.Context, a Attempt) (Permit, error) {

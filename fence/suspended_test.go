@@ -7,6 +7,7 @@ import (
 
 // An outlet that has never reported on may be another machine's, but it may also be this one's.
 func TestHypervisor_OffOfANewOutletStopsTheWatchdog(t *testing.T) {
+	t.Parallel()
 	for state, fenced := range map[string]bool{"suspended": false, "running": true} {
 		b, vc := newHypervisor(t, state)
 		b.watchdog = time.Second
@@ -25,6 +26,7 @@ func TestHypervisor_OffOfANewOutletStopsTheWatchdog(t *testing.T) {
 
 // The ledger keeps only the newest attempts, so each round has to say it again.
 func TestHypervisor_SilenceKeepsAMachineSuspended(t *testing.T) {
+	t.Parallel()
 	for _, before := range []bool{true, false} {
 		b, vc := newHypervisor(t, "suspended")
 		b.write("before-status", "exit 1\n")

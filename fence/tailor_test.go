@@ -23,6 +23,7 @@ func (b *bench) described(agent string) {
 }
 
 func TestInput_FollowsMetadata(t *testing.T) {
+	t.Parallel()
 	const alike = `<parameter name="action"/><parameter name="port"/><parameter name="plug"/>`
 	const today = `<parameter name="action"/><parameter name="port" deprecated="1"/><parameter name="plug"/>` +
 		`<parameter name="ssl_insecure"><content type="boolean"/></parameter>` +
@@ -60,6 +61,7 @@ func TestInput_FollowsMetadata(t *testing.T) {
 
 // TestInput_RealAgent: fence_ipmilan runs a script in place of ipmitool, which shows how it has read its input.
 func TestInput_RealAgent(t *testing.T) {
+	t.Parallel()
 	for agent, lanplus := range map[string]string{"fence_ipmilan": "true", "fence_ilo4": "false"} {
 		b := newBench(t)
 		b.agent("ipmitool", `echo "$*" >$dir/args; echo Chassis Power is on`)
@@ -89,6 +91,7 @@ func TestMetadata_StaysOn(t *testing.T) {
 }
 
 func TestLimit_CoversTheAgentsOwnTimeouts(t *testing.T) {
+	t.Parallel()
 	slow := Metadata{Params: []MetadataParam{{Name: "power_timeout", Default: "150"}, {Name: "login_timeout", Default: "5"}, {Name: "disable_timeout", Default: "1"}}}
 	for name, tt := range map[string]struct {
 		step Step

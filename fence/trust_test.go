@@ -30,6 +30,7 @@ esac
 // TestAlreadyOffIsBelievedOnlyOfAKnownOutlet: from an outlet that has reported on
 // for the node, or that is seen to go from on to off.
 func TestAlreadyOffIsBelievedOnlyOfAKnownOutlet(t *testing.T) {
+	t.Parallel()
 	blind := strings.Replace(outlet, `<action name="status"/>`, "", 1)
 	for _, tt := range []struct {
 		name, agent, action string
@@ -83,6 +84,7 @@ func (b *bench) write(name, text string) {
 
 // TestSightings: every answer of a status action reaches the Seen hook.
 func TestSightings(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", outlet)
 	b.write("on", "")
@@ -128,6 +130,7 @@ func TestOutlet(t *testing.T) {
 // TestRebootOfTwoFeeds: the reboots of several devices become off, off, verify,
 // on, on, and the fence succeeds even if an on fails.
 func TestRebootOfTwoFeeds(t *testing.T) {
+	t.Parallel()
 	for _, onFails := range []bool{false, true} {
 		b := newBench(t)
 		exit := "exit 0"
@@ -156,6 +159,7 @@ case $action in status) [ -e "$dir/off.$plug" ] && exit 2; exit 0 ;; off) >"$dir
 // TestFeedThatStaysOn: if one feed did not go off, the fence fails and no feed is
 // switched on again.
 func TestFeedThatStaysOn(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", withStatus+`echo "$plug $action" >>$dir/order
 case $action in status) [ $plug = a ] && exit 2; exit 0 ;; esac`)
@@ -175,6 +179,7 @@ case $action in status) [ $plug = a ] && exit 2; exit 0 ;; esac`)
 }
 
 func TestRehearseAsksEachOutletOnceAndTouchesNothing(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", outlet)
 	b.agent("fence_mon", strings.Replace(outlet, `name="status"`, `name="monitor"`, 1))
@@ -215,6 +220,7 @@ func TestRehearseAsksEachOutletOnceAndTouchesNothing(t *testing.T) {
 // TestWatchdogIsBelievedOnlyIfArmed: the agent gets the timeout that the node reported
 // at login, and enough time to wait for it.
 func TestWatchdogIsBelievedOnlyIfArmed(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_watchdog", noStatus+">$dir/ran")
 	s := Step{Device: "wd", Agent: "fence_watchdog", Params: []Param{{Key: "expiry", Value: "6"}, {Key: "expiry_ms", Value: "9000"}}}

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestOffIsCheckedWithTheStatusAction(t *testing.T) {
+	t.Parallel()
 	status := func(exit string) string {
 		return withStatus + `[ "$action" = status ] && exit ` + exit + "\nexit 0"
 	}
@@ -49,7 +49,7 @@ func TestHangingMetadataFailsTheMethodAndSaysWhatToDo(t *testing.T) {
 	b := newBench(t)
 	b.agent("fence_x", readAction+`[ "$action" = off ] || exec sleep 1000`)
 	s := step("x", "fence_x")
-	s.Timeout = 8 * time.Second // off must succeed on a busy machine, too
+	s.Timeout = hangLimit // off must succeed on a busy machine, too
 	err := b.fence(t.Context(), method("power", s))
 	if err == nil || !strings.Contains(err.Error(), `set verify = "no" for device x`) {
 		t.Errorf("error %v", err)
@@ -58,6 +58,7 @@ func TestHangingMetadataFailsTheMethodAndSaysWhatToDo(t *testing.T) {
 }
 
 func TestAllFeedsAreCheckedOffBeforeAnyIsSwitchedOn(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", withStatus+`echo "$plug $action" >>$dir/order; [ "$action" != status ] || exit 2`)
 	var steps []Step
@@ -78,6 +79,7 @@ func TestAllFeedsAreCheckedOffBeforeAnyIsSwitchedOn(t *testing.T) {
 // and the machine runs on. With no parameter is the node fenced unless its power was seen
 // to be off.
 func TestAcceptedCycleIsNoFence(t *testing.T) {
+	t.Parallel()
 	for name, kv := range map[string][]string{
 		"nothing":      nil,
 		"method":       {"method", "cycle"},
@@ -115,6 +117,7 @@ exit 0`)
 // TestAccessIsNotGivenBack: a device that only cuts the node off the storage is asked for
 // off and its status, also if reboot is set.
 func TestAccessIsNotGivenBack(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_brocade", withStatus+`echo "$action" >>$dir/asked; [ "$action" != status ] || exit 2`)
 	b.agent("fence_site", withStatus+`echo "$action" >>$dir/asked; [ "$action" != status ] || exit 2`)
@@ -134,6 +137,7 @@ func TestAccessIsNotGivenBack(t *testing.T) {
 
 // TestReopen gives access back by the outlet that has cut it, and by no other device.
 func TestReopen(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_brocade", outlet)
 	b.agent("fence_scsi", withStatus+">$dir/ran")
@@ -165,6 +169,7 @@ func TestReopen(t *testing.T) {
 // TestSwitchedOffInTurn: two feeds that nodes.ccs switches off and on one after the other
 // are all off before the first is switched on.
 func TestSwitchedOffInTurn(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", withStatus+`echo "$plug $action" >>$dir/order; [ "$action" != status ] || exit 2`)
 	var steps []Step
@@ -182,6 +187,7 @@ func TestSwitchedOffInTurn(t *testing.T) {
 }
 
 func TestMetadataIsAskedWithoutAnythingToActUpon(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.agent("fence_x", `in=$(cat); case $in in *metadata*) echo "$in" >$dir/metadata.in ;; esac; exit 0`)
 	if err := b.fence(t.Context(), method("power", step("x", "fence_x", "ip", "192.0.2.1"))); err != nil {

@@ -101,3 +101,13 @@ func TestMetadata(t *testing.T) {
 		t.Errorf("exit %d, %v, %q", code, err, out)
 	}
 }
+
+// Without the history from before, an old fence would pass for a new one.
+func TestOff_needsTheEarlierHistory(t *testing.T) {
+	for history, want := range map[string]int{"<!-- -->": 0, "<!-- ": 1} {
+		newAdmin(t, map[string]string{"history": history, "next": "-->" + fenced("success", "off", "fs2", "2026-01-01 10:00:00Z")})
+		if code, out := ask(t, "action=off", "nodename=fs2"); code != want {
+			t.Errorf("history %q: exit %d, output %q", history, code, out)
+		}
+	}
+}

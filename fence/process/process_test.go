@@ -296,7 +296,7 @@ func TestRunnerFencesAProcessGroup(t *testing.T) {
 		{Key: "action", Value: "off"}, {Key: "pidfile_dir", Value: announce(t, "n1", m.pid())},
 	}}
 	plan := fence.Plan{Node: "n1", Methods: []fence.Method{{Name: "process", Steps: []fence.Step{step}}}}
-	report, err := (&fence.Runner{Path: bin}).Run(t.Context(), plan, fence.Hooks{})
+	report, err := (&fence.Runner{Path: bin, WaitDelay: time.Minute}).Run(t.Context(), plan, fence.Hooks{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +305,7 @@ func TestRunnerFencesAProcessGroup(t *testing.T) {
 		t.Errorf("attempts %v, want an off and a status that says off", report.Attempts)
 	}
 	plan.Node = "n2"
-	if err := (&fence.Runner{Path: bin}).Fence(t.Context(), plan, fence.Hooks{}); !errors.Is(err, fence.ErrNotFenced) {
+	if err := (&fence.Runner{Path: bin, WaitDelay: time.Minute}).Fence(t.Context(), plan, fence.Hooks{}); !errors.Is(err, fence.ErrNotFenced) {
 		t.Errorf("unknown machine: %v, want ErrNotFenced", err)
 	}
 }

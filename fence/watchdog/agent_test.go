@@ -43,11 +43,13 @@ func TestWaitsForTheWholeTime(t *testing.T) {
 }
 
 func TestProvesNothingWithoutAnArmedWatchdog(t *testing.T) {
-	for _, lines := range [][]string{{"nodename=n1", "expiry=6", "watchdog_timeout=10"}, {"nodename=n1", "armed_ms=0"}} {
-		if code, out := ask(t.Context(), lines...); code != 1 || !strings.Contains(out, "Failed: armed_ms") {
-			t.Errorf("%q: exit %d, output %q", lines, code, out)
+	synctest.Test(t, func(t *testing.T) {
+		for _, lines := range [][]string{{"nodename=n1", "expiry=6", "watchdog_timeout=10"}, {"nodename=n1", "armed_ms=0"}} {
+			if code, out := ask(t.Context(), lines...); code != 1 || !strings.Contains(out, "Failed: armed_ms") {
+				t.Errorf("%q: exit %d, output %q", lines, code, out)
+			}
 		}
-	}
+	})
 }
 
 func TestStoppedProvesNothing(t *testing.T) {
@@ -61,11 +63,13 @@ func TestStoppedProvesNothing(t *testing.T) {
 }
 
 func TestNumbersThatCannotBeReadAreRefused(t *testing.T) {
-	for _, line := range []string{"armed_ms=soon", "expiry=-1", "margin=NaN", "hardware_timeout=1e12", "no line", "action=on"} {
-		if code, out := ask(t.Context(), "armed_ms=1", line); code != 1 || !strings.Contains(out, "Failed") {
-			t.Errorf("%q: exit %d, output %q", line, code, out)
+	synctest.Test(t, func(t *testing.T) {
+		for _, line := range []string{"armed_ms=soon", "expiry=-1", "margin=NaN", "hardware_timeout=1e12", "no line", "action=on"} {
+			if code, out := ask(t.Context(), "armed_ms=1", line); code != 1 || !strings.Contains(out, "Failed") {
+				t.Errorf("%q: exit %d, output %q", line, code, out)
+			}
 		}
-	}
+	})
 }
 
 func TestMonitorAndStatusSayTheTime(t *testing.T) {

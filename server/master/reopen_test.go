@@ -1,0 +1,66 @@
+package master
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/fence/sim"
+	"lock_gulmd/server/member"
+)
+
+// cutOff fences n1 by a fabric, and returns its next incarnation, which has booted since.
+func (r *rig) cutOff() member.NodeID {
+	r.power.Set("n1", sim.Behaviour{Access: true})
+	r.tryFence(r.fail("n1"))
+	r.holder("n1", func(req *member.LoginRequest) { req.BootID = "next boot" })
+	return member.NodeID{Node: "n1", Incarnation: 2}
+}
+
+func TestReopen_OnlyForALiveNodeAfterItsReboot(t *testing.T) {
+	for name, change := range map[string]func(*rig){
+		"rebooted":          func(*rig) {},
+		"not rebooted":      func(r *rig) { r.record("n1").Fence.Rebooted = false },
+		"untrusted reboot":  func(r *rig) { r.config.Lock.TrustReboot = false },
+		"not cut":           func(r *rig) { r.record("n1").Ledger.Outlets = nil },
+		"expired":           func(r *rig) { r.expire("n1") },
+		"later incarnation": func(r *rig) { r.record("n1").Incarnation++ },
+		"shared outlet": func(r *rig) {
+			r.fail("n2")
+			r.record("n2").Ledger.Outlets = r.record("n1").Ledger.Outlets
+		},
+	} {
+		onRig(t, 1, func(r *rig) {
+			l := r.cutOff()
+			change(r)
+			x := &Rehearsal{Sighting: fence.Sighting{Outlet: r.outlet()}}
+			r.want(name+": permit", succeeds(r.mayReopen(r.ctx, l, x.Outlet)), name == "rebooted")
+			r.want(name+": reopened", r.reopen(r.ctx, r.log, l, r.plan(), x), name == "rebooted")
+			r.want(name+": alarm", x.Alarm != "", name != "rebooted" && name != "not cut")
+		})
+	}
+}
+
+func TestReopen_PermitNeedsAMajority(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		l := r.cutOff()
+		r.wantPermit(func(ctx context.Context) (fence.Permit, error) { return r.mayReopen(ctx, l, r.outlet()) })
+	})
+}
+
+func TestReopen_NextFenceOutwaitsIt(t *testing.T) {
+	const settled = startLimit + time.Minute + rigSettle
+	for _, tt := range []struct {
+		rebooted bool
+		operator string
+		want     time.Duration
+	}{{true, "", settled}, {false, "alice", settled}, {false, "", 0}} {
+		onRig(t, 1, func(r *rig) {
+			r.cutOff()
+			r.power.Set("n1", sim.Behaviour{})
+			r.record("n1").Fence.Rebooted, r.record("n1").Fence.AcknowledgedBy = tt.rebooted, tt.operator
+			r.wantWait("the fence", tt.want, func() { r.fenceNode(r.within(2*settled), r.ctx, r.expire("n1")) })
+		})
+	}
+}

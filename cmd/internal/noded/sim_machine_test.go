@@ -418,7 +418,7 @@ func (m *machine) runProgram(ctx context.Context, slot int, plan programPlan) {
 			s.kept.use(alive, ask, m, node, plan.hold)
 			return
 		}
-		s.work.Work(alive, ask, gulmtest.Process{Boot: m.boot, Host: p.work, Name: name, KeepsLocks: onEnd == client.KeepLocks}, node)
+		s.work.Work(alive, ask, gulmtest.Process{Boot: m.boot, Host: p.work, Name: plan.name, KeepsLocks: onEnd == client.KeepLocks}, node)
 	})
 	m.live(alive, node, plan.life, plan.ending)
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"testing"
 	"time"
 
 	"lock_gulmd/client"
@@ -27,6 +28,8 @@ type fileByte struct {
 type heldByte struct {
 	sure  byteKind
 	until [byteWrite + 1]time.Duration
+	// unlockedAt is the length of the history when its newest unlock returned.
+	unlockedAt int
 }
 
 type rangeModel struct {
@@ -38,6 +41,8 @@ type rangeCaller struct {
 	// waitsIn is the file of the request that runs, "" for none.
 	waitsIn  string
 	waitsFor client.Range
+	// askedAt is the length of the history when its newest lock or test began.
+	askedAt int
 }
 
 // eachByte calls f for what the caller has of each byte of a range.
@@ -55,13 +60,14 @@ func (c *caller) eachByte(file string, r client.Range, f func(*heldByte)) {
 }
 
 // rangeConflict reports whether another owner has a conflicting byte for sure, and whether one may have had it since a time.
+// Calls for a delegated file take no time, so the history orders those of one instant.
 func (c *caller) rangeConflict(file string, r client.Range, since time.Duration) (sure, maybe bool) {
 	kind := byteKind(r.Kind) + 1
 	for offset := r.Start; offset <= r.End; offset++ {
 		for o, b := range c.bytes[fileByte{file, offset}] {
 			sure = sure || o != c && kind.conflicts(b.sure)
 			for k, until := range b.until {
-				maybe = maybe || o != c && kind.conflicts(byteKind(k)) && until > since
+				maybe = maybe || o != c && kind.conflicts(byteKind(k)) && (until > since || until == since && b.unlockedAt > c.askedAt)
 			}
 		}
 	}
@@ -94,6 +100,7 @@ func (c *caller) rangeStep(ctx context.Context, rnd *rand.Rand, file string) {
 func (c *caller) lockRange(ctx context.Context, file string, r client.Range, try bool) {
 	c.note("%s lock range %v of %s, try %v", c.name, r, file, try)
 	kind, began := byteKind(r.Kind)+1, c.now()
+	c.askedAt = len(c.history)
 	before := map[*heldByte]byteKind{}
 	c.eachByte(file, r, func(b *heldByte) {
 		before[b] = b.sure
@@ -140,12 +147,16 @@ func (c *caller) unlockRange(ctx context.Context, file string, r client.Range) {
 	} else if err != nil {
 		c.fail("error: %s: %v", c.name, err)
 	}
-	c.eachByte(file, r, func(b *heldByte) { b.set(0, at) })
+	c.eachByte(file, r, func(b *heldByte) {
+		b.set(0, at)
+		b.unlockedAt = len(c.history)
+	})
 }
 
 func (c *caller) testRange(file string, r client.Range) {
 	c.note("%s test range %v of %s", c.name, r, file)
 	began := c.now()
+	c.askedAt = len(c.history)
 	var found []client.RangeConflict
 	var err error
 	c.outside(func() { found, err = c.ls.RangeTest(c.t.Context(), file, r) })
@@ -193,6 +204,17 @@ func (p *program) checkRangesProgress() {
 		}
 		if _, maybe := c.rangeConflict(c.waitsIn, c.waitsFor, p.now()-quiet/2); !maybe {
 			p.fail("range: %s waits for %v, which is free", c.name, c.waitsFor)
+		}
+	}
+}
+
+func TestReferee_OrdersCallsOfOneInstant(t *testing.T) {
+	p := &program{rangeModel: rangeModel{bytes: map[fileByte]map[*caller]*heldByte{}}}
+	(&caller{program: p}).eachByte("a", client.Range{}, func(b *heldByte) { b.until[byteWrite], b.unlockedAt = time.Second, 2 })
+	for askedAt, want := range map[int]bool{1: true, 3: false} {
+		c := &caller{program: p, rangeCaller: rangeCaller{askedAt: askedAt}}
+		if _, maybe := c.rangeConflict("a", client.Range{}, time.Second); maybe != want {
+			t.Errorf("unlocked at step 2, asked at step %d: may conflict: %v", askedAt, maybe)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ import (
 // TestMain runs the examples on a machine with a node daemon, so that they are what users write.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if pattern := flag.Lookup("test.run").Value.String(); pattern != "" && !strings.Contains(pattern, "Example") {
+	if !selectsExample(flag.Lookup("test.run").Value.String()) {
 		os.Exit(m.Run())
 	}
 	stop, err := startMachine()
@@ -37,6 +38,36 @@ func TestMain(m *testing.M) {
 	code := m.Run()
 	stop()
 	os.Exit(code)
+}
+
+// selectsExample reports whether a pattern of -run may match an example. Package testing does not tell their names, so they come from
+// the source.
+func selectsExample(pattern string) bool {
+	files, _ := filepath.Glob("*_test.go")
+	selected, err := regexp.Compile(regexp.MustCompile(`/[^|]*`).ReplaceAllString(pattern, "")) // without subtests
+	if err != nil || len(files) == 0 {
+		return true
+	}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			return true
+		}
+		for _, rest := range strings.Split(string(source), "\nfunc Example")[1:] {
+			if name, _, _ := strings.Cut(rest, "("); selected.MatchString("Example" + name) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func TestSelectsExample(t *testing.T) {
+	for pattern, want := range map[string]bool{"": true, ".": true, "Lead": true, "TestA/b|WithWait": true, "TestLead": false, "^TestA$/Lead": false} {
+		if got := selectsExample(pattern); got != want {
+			t.Errorf("-run %q selects an example: %v", pattern, got)
+		}
+	}
 }
 
 // alone is the raft port of the only lock server.

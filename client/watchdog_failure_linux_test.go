@@ -72,3 +72,17 @@ func TestWatchdog_FailedArmingWithdrawsFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchdog_NextProcessWithoutOneWithdrawsIt(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg, _ := guarded(c)
+		cfg.RunDir = t.TempDir()
+		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, voidWatchdogMs * time.Millisecond} {
+			n, err := Dial(t.Context(), cfg)
+			wantErr(t, err, nil)
+			wantErr(t, n.Close(), nil)
+			wantEqual(t, "time that the servers know", c.watchdogTime(n.Session()), want)
+			cfg.Watchdog.Path = ""
+		}
+	})
+}

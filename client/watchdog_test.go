@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -97,11 +99,12 @@ func TestWatchdog_FedWhileSafe(t *testing.T) {
 			t.Fatalf("armed for %v, the servers know %v", d.timeout, known)
 		}
 		mustLock(t, joinSpace(t, n), "r", EX)
-		time.Sleep(time.Hour)
+		long := proctest.Size(5*time.Minute, time.Hour)
+		time.Sleep(long)
 		c.stop(c.addr(0)) // jeopardy, but not lost
 		time.Sleep(2 * time.Second)
 		c.start(c.addr(0))
-		time.Sleep(time.Hour)
+		time.Sleep(long)
 		if err := n.Logout(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +112,7 @@ func TestWatchdog_FedWhileSafe(t *testing.T) {
 			t.Fatalf("fires at %v, disarmed at %v, left at %v", at, d.disarmed, d.let)
 		}
 		time.Sleep(time.Hour)
-		if len(d.feeds) > 4*2*360+20 {
+		if len(d.feeds) > 4*2*int(long/DefaultWatchdogTimeout)+20 {
 			t.Fatalf("%d feeds", len(d.feeds))
 		}
 	})
@@ -253,4 +256,32 @@ func TestWatchdog_OtherSession(t *testing.T) {
 			t.Fatal("the watchdog of a life that is over was disarmed")
 		}
 	})
+}
+
+// The servers would take the earlier, shorter time as proof of a reset.
+func TestWatchdog_LongerTimeoutIsAnnouncedFirst(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		n, known := dialNode(t, c, "n1"), time.Duration(0)
+		synctest.Wait()
+		n.cfg.Watchdog = Watchdog{Path: "fake", Timeout: time.Minute}
+		n.cfg.armWatchdog = func(_ string, timeout time.Duration) (armedWatchdog, time.Duration, error) {
+			known = c.watchdogTime(n.Session())
+			return &fakeDog{}, timeout, nil
+		}
+		wantErr(t, n.startWatchdog(t.Context(), &gulmv1.KnownWatchdog{WatchdogMs: 2000}), nil)
+		wantEqual(t, "known when it is armed", known, 2*time.Minute)
+	})
+}
+
+func TestWatchdog_OnlyALogoutDisarms(t *testing.T) {
+	for _, logsOut := range []bool{false, true} {
+		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+			n, d := dialGuarded(t, c)
+			if logsOut {
+				wantErr(t, n.Logout(t.Context()), nil)
+			}
+			wantErr(t, n.Close(), nil)
+			wantEqual(t, "disarmed", !d.disarmed.IsZero(), logsOut)
+		})
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"lock_gulmd/cmd/proctest"
 )
@@ -283,7 +284,7 @@ func TestKeepers_OrphanDuringExec(t *testing.T) {
 	cmd := exec.Command("sh", "-c", again, again)
 	cmd.Env = j.Mark(cmd.Environ())
 	orphan := proctest.Start(t, cmd)
-	for i := range 200 {
+	for i := range proctest.Size(40, 200) {
 		unaware := *j
 		if _, done := unaware.Keepers(); done {
 			t.Fatalf("look %d finds the job done", i)
@@ -291,4 +292,55 @@ func TestKeepers_OrphanDuringExec(t *testing.T) {
 	}
 	orphan.End(syscall.SIGKILL)
 	must(t, j.Kill()) // returns when it is done
+}
+
+func TestKillOverdue_AtTheDeadline(t *testing.T) {
+	inBothModes(t, func(r *rig) {
+		r.start("exec " + sleeper("p"))
+		p, e := r.process("p"), r.of("s")[0]
+		r.with(e, func() { e.Deadline = time.Minute })
+		if r.Clean("s"); r.KillOverdue("s", time.Minute-1) || !p.Alive() {
+			r.t.Fatal("killed before the deadline")
+		}
+		if !r.KillOverdue("s", time.Minute) {
+			r.t.Fatal("not killed at the deadline")
+		}
+		r.wantKeepers()
+	})
+}
+
+// TestKeepers_EachTieSuffices, for a member that has none of the job's files open.
+func TestKeepers_EachTieSuffices(t *testing.T) {
+	member, _ := readStat(os.Getpid())
+	root := stat{Named: Named{Process: Process{PID: -1}}}
+	for name, x := range map[string]struct {
+		job           Job
+		parent, count int
+	}{
+		"none":             {Job{Root: root.Process, Session: -2}, 0, 1},
+		"parent":           {Job{Root: root.Process, Session: -2}, root.PID, 2},
+		"session":          {Job{Root: root.Process, Session: member.session}, 0, 2},
+		"doomed":           {Job{Root: root.Process, Session: -2, Doomed: []Process{member.Process}}, 0, 2},
+		"command not told": {Job{Session: -2}, 0, 2},
+	} {
+		member.parent = x.parent
+		if got := x.job.keepers(members{root.PID: root, member.PID: member}); len(got) != x.count {
+			t.Errorf("%s: keepers %v, want %d", name, got, x.count)
+		}
+	}
+}
+
+// TestKeepers_CgroupMustBeEmpty: processes of another PID namespace are listed as 0.
+func TestKeepers_CgroupMustBeEmpty(t *testing.T) {
+	for _, x := range []struct {
+		events, procs string
+		done          bool
+	}{{"populated 0", "", true}, {"populated 1", "0", false}, {"populated 1", "", false}, {"", "", false}} {
+		j := &Job{Cgroup: t.TempDir()}
+		must(t, os.WriteFile(filepath.Join(j.Cgroup, "cgroup.events"), []byte(x.events), 0o600))
+		must(t, os.WriteFile(filepath.Join(j.Cgroup, "cgroup.procs"), []byte(x.procs), 0o600))
+		if _, done := j.Keepers(); done != x.done {
+			t.Errorf("%q with processes %q: done: %v", x.events, x.procs, done)
+		}
+	}
 }

@@ -110,3 +110,35 @@ func TestMaster_OpensAPortThatWasTaken(t *testing.T) {
 		}
 	})
 }
+
+func TestListen_AcceptsOnlyWhatIsChecked(t *testing.T) {
+	listener, err := Listen(netip.AddrPortFrom(Address(1), 0), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	l, own := listener.(*kernelListener), listener.Addr().(*net.TCPAddr)
+	var table string
+	var last netip.AddrPort
+	for _, user := range []int{1000, 0} {
+		peer, err := net.DialTCP("tcp4", &net.TCPAddr{IP: Address(2).AsSlice()}, own)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer peer.Close()
+		last = peer.LocalAddr().(*net.TCPAddr).AddrPort()
+		table = fmt.Sprintf("0: %s %s 01 0 0 0 %d 0 7\n%s", tableAddress(last), tableAddress(own.AddrPort()), user, table)
+	}
+	l.sockets = filepath.Join(t.TempDir(), "tcp")
+	if err := os.WriteFile(l.sockets, []byte(table), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	conn, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if got := conn.RemoteAddr().String(); got != last.String() {
+		t.Errorf("accepted %s, want root's %s", got, last)
+	}
+}

@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+)
+
+const recoversJournal = "journals {kind: JOURNAL_EVENT_KIND_RECOVER lockspace: 1 jid: 1}"
+
+// replayer is a mount whose replays end when the test says so.
+type replayer struct {
+	*Mount
+	began chan context.Context
+	end   chan error
+}
+
+// mount mounts with request 2.
+func (s *script) mount() *replayer {
+	s.t.Helper()
+	r := &replayer{began: make(chan context.Context, 4), end: make(chan error)}
+	s.t.Cleanup(func() { close(r.end) })
+	mounted := later(func() (err error) {
+		r.Mount, err = s.ls.Mount(s.t.Context(), MountOptions{Journals: 2, OnRecover: func(ctx context.Context, _ Recovery) error {
+			r.began <- ctx
+			return <-r.end
+		}})
+		return err
+	})
+	s.accept("journals {kind: JOURNAL_EVENT_KIND_MOUNTED lockspace: 1}") // of an earlier mount
+	wantOnlyAfter(s.t, mounted, func() { s.accept("replies {seq: 2 outcome: OUTCOME_MOUNTED}") })
+	return r
+}
+
+func TestReplay_OnceAndOnlyOfItsLockspace(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		s.accept("journals {kind: JOURNAL_EVENT_KIND_RECOVER lockspace: 2 jid: 1}")
+		pending(t, r.began)
+		s.accept(recoversJournal + recoversJournal)
+		wantEqual(t, "replays", len(r.began), 1)
+		r.end <- ErrLater
+		s.wantSent("")
+	})
+}
+
+func TestReplay_NotWhileLost(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		s.accept(recoversJournal)
+		ctx, regain := <-r.began, loseLocks(t, s.ls.node)
+		synctest.Wait()
+		wantErr(t, context.Cause(ctx), ErrLost)
+		r.end <- ErrLost
+		pending(t, r.began)
+		s.wantSent("")
+		regain()
+		r.end <- nil
+		s.wantSent("RECOVERED")
+	})
+}
+
+func TestReplay_EndsBeforeTheMount(t *testing.T) {
+	for request, leave := range map[string]func(*Mount, context.Context) error{"UNMOUNT": (*Mount).Unmount, "WITHDRAW": (*Mount).Withdraw} {
+		withScript(t, func(t *testing.T, s *script) {
+			r := s.mount()
+			s.accept(recoversJournal)
+			later(func() error { return leave(r.Mount, t.Context()) })
+			s.wantSent("")
+			r.end <- nil
+			s.wantSent(request)
+		})
+	}
+}
+
+func TestReplay_EndsBeforeTheLogout(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		s.accept(recoversJournal)
+		wantOnlyAfter(t, later(func() error { return s.ls.node.Logout(t.Context()) }), func() { r.end <- nil })
+	})
+}
+
+func TestViews_LeaveWaitsForItsOwnLockspace(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		entered := later(func() error { return s.ls.EnterViews(t.Context(), func(View) {}) })
+		wantOnlyAfter(t, entered, func() { s.accept("replies {seq: 2 outcome: OUTCOME_NOTED}") })
+		left := later(func() error { return s.ls.LeaveViews(t.Context(), false) })
+		s.accept("replies {seq: 3 outcome: OUTCOME_NOTED number: 1} views {lockspace: 2 phase: VIEW_PHASE_LEFT}")
+		wantOnlyAfter(t, left, func() { s.accept("views {lockspace: 1 phase: VIEW_PHASE_LEFT}") })
+	})
+}

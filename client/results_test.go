@@ -1,0 +1,179 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// wantSent compares the requests that are sent and not confirmed.
+func (s *script) wantSent(want string) {
+	s.t.Helper()
+	synctest.Wait()
+	var sent []string
+	for _, r := range s.ls.node.pipe.window {
+		text := strings.TrimPrefix(r.msg.GetOp().String(), "OP_")
+		if mode := Mode(r.msg.GetMode()); mode != NL {
+			text += " " + mode.String()
+		}
+		switch flags := Flag(r.msg.GetFlags()); {
+		case flags&SpoilValue != 0:
+			text += " spoils"
+		case flags&Value != 0:
+			text += " writes"
+		}
+		sent = append(sent, text)
+	}
+	wantEqual(s.t, "sent", strings.Join(sent, ", "), want)
+}
+
+func TestConvert_ModeIsWhatAllResultsCover(t *testing.T) {
+	for _, x := range []struct {
+		held  Mode
+		flags Flag
+		want  Mode
+	}{{PR, 0, PR}, {PR, DemoteOnDeadlock, NL}, {PR, OrDeferred, CR}, {CW, OrShared, CR}} {
+		withScript(t, func(t *testing.T, s *script) {
+			l := s.hold(x.held)
+			wantErr(t, l.StartConvert(t.Context(), EX, x.flags), nil)
+			wantEqual(t, "mode", l.Mode(), x.want)
+			wantErr(t, l.StartConvert(t.Context(), NL), ErrBusy)
+		})
+	}
+}
+
+func TestConvert_CancelTellsTheRemainingMode(t *testing.T) {
+	for _, left := range []Mode{PR, NL} {
+		withScript(t, func(t *testing.T, s *script) {
+			l := s.hold(PR)
+			wantErr(t, l.StartConvert(t.Context(), EX, DemoteOnDeadlock), nil)
+			s.accept("replies {seq: 3 outcome: OUTCOME_QUEUED}")
+			wantErr(t, l.Cancel(), nil)
+			s.accept(fmt.Sprintf("replies {seq: 4 outcome: OUTCOME_CANCELLED mode: MODE_%v}", left))
+			wantEqual(t, "mode", l.Mode(), left)
+		})
+	}
+}
+
+func TestConvert_EarlierGrantIsNoResult(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
+		s.accept(grantsEX)
+		s.accept("replies {seq: 3 outcome: OUTCOME_QUEUED}")
+		s.accept("events {kind: EVENT_KIND_GRANTED mode: MODE_EX token: 1}")
+		wantOnlyAfter(t, s.results, func() { s.accept(grantsEX) })
+	})
+}
+
+// After a loss of log entries the servers may have a writer's mode for it.
+func TestReader_NeverWrites(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		l := s.hold(EX)
+		wantErr(t, l.Weaken(PR, nil, Value), nil)
+		wantErr(t, l.Weaken(EX, nil), ErrInvalid)
+		wantErr(t, l.Weaken(CR, nil, Value), nil)
+		wantErr(t, l.Unlock(Value), nil)
+		s.wantSent("CONVERT PR writes, CONVERT CR, UNLOCK")
+	})
+}
+
+func TestUnlock_NumberWaitsForAnAbandonedConversion(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		l := s.hold(PR)
+		wantErr(t, l.Convert(shortly(t, time.Millisecond), EX), context.DeadlineExceeded)
+		wantErr(t, l.Unlock(), nil)
+		_, err := s.ls.StartLock(t.Context(), "b", EX, WithNumber(ownNumber))
+		wantErr(t, err, nil)
+		s.wantSent("CONVERT EX, CANCEL, UNLOCK")
+		s.accept("replies {seq: 3} replies {seq: 4} replies {seq: 5}")
+		s.wantSent("LOCK EX")
+	})
+}
+
+func TestDenied_ConversionOfAnEarlierProcessKeepsItsLock(t *testing.T) {
+	withScript(t, func(_ *testing.T, s *script) {
+		s.accept(deniesPR)
+		s.wantSent("")
+		s.accept("events {kind: EVENT_KIND_DENIED}")
+		s.wantSent("UNLOCK")
+	})
+}
+
+func TestStream_GapIsNoAnswer(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		wantErr(t, s.hold(EX).StartUnlock(), nil)
+		wantErr(t, s.receive(`replies {seq: 3 reason: "OUT_OF_ORDER"}`), gulmerr.ErrOutOfOrder)
+		wantOnlyAfter(t, s.results, func() { s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED}") })
+	})
+}
+
+func TestPipeline_AnswersOnceAndRepeatsTheRest(t *testing.T) {
+	p, answers := newPipeline(4, 4), 0
+	for range 2 {
+		p.push(&request{msg: &gulmv1.Request{}, done: func(*gulmv1.Reply, error) { answers++ }})
+	}
+	for range 2 {
+		wantEqual(t, "requests", len(p.nextBatch()), 2)
+		p.handleReply(&gulmv1.Reply{Seq: 2})
+		p.restart()
+	}
+	wantEqual(t, "confirmed", p.confirmed, 0)
+	p.handleReply(&gulmv1.Reply{Seq: 1})
+	wantEqual(t, "confirmed", p.confirmed, 2)
+	wantEqual(t, "answers", answers, 2)
+}
+
+func TestStream_NoResultWithoutAWitness(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		synctest.Wait()
+		w := daemonIn(t, t.TempDir(), false).witnesses
+		s.ls.node.witnesses = w
+		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
+		wantEqual(t, "recorded", loadWitness(w.own.path).at, position{1, 2})
+		w.close()
+		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
+		pending(t, s.results)
+	})
+}
+
+func TestWitness_NeverGoesBack(t *testing.T) {
+	w := &witness{path: filepath.Join(t.TempDir(), "own"), known: true}
+	defer w.close()
+	for _, at := range []position{{2, 5}, {2, 4}, {1, 9}} {
+		wantErr(t, w.advance(at), nil)
+		wantEqual(t, "recorded", loadWitness(w.path).at, position{2, 5})
+	}
+}
+
+func TestSettledLocks_ChangeDropsOnlyItsLock(t *testing.T) {
+	var p pipeline
+	for i := range uint64(3) {
+		p.settled.add(&gulmv1.HeldLock{Lock: ownNumber + i})
+	}
+	p.settled.note(&gulmv1.SessionReply{Events: []*gulmv1.Event{{Lock: ownNumber + 1}}})
+	p.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: ownNumber + 2}})
+	for i := range uint64(3) {
+		_, listed := p.settled.take(0, ownNumber+i, "", NL)
+		wantEqual(t, fmt.Sprint("lock ", i, " is listed"), listed, i == 0)
+	}
+}
+
+// The request may have adopted a lock of an earlier process, which a logout would release.
+func TestLogout_WithKeepLocksWaitsForAWithdrawal(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		_, err := s.ls.Lock(shortly(t, time.Millisecond), "a", EX)
+		wantErr(t, err, context.DeadlineExceeded)
+		loseLocks(t, s.ls.node) // which ends any other wait
+		s.ls.node.cfg.OnEnd = KeepLocks
+		wantOnlyAfter(t, later(func() error { return s.ls.node.Logout(t.Context()) }), func() {
+			s.accept("replies {seq: 2 outcome: OUTCOME_QUEUED} replies {seq: 3 outcome: OUTCOME_CANCELLED}")
+		})
+	})
+}

@@ -1,0 +1,112 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// loseLocks acts like a long suspend of the machine. The result acknowledges a new heartbeat.
+func loseLocks(t *testing.T, n *Node) (regain func()) {
+	t.Helper()
+	synctest.Wait()
+	n.live.suspendedSinceBase.Add(int64(time.Hour))
+	wantErr(t, n.Valid(), ErrLost)
+	return func() { n.live.acknowledge(n.live.nextBeat()) }
+}
+
+// wantOnlyAfter checks that a call succeeds, but not before release is called.
+func wantOnlyAfter(t *testing.T, result <-chan error, release func()) {
+	t.Helper()
+	pending(t, result)
+	release()
+	wantErr(t, <-result, nil)
+}
+
+func TestLost_ResultWaits(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
+		regain := loseLocks(t, s.ls.node)
+		s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2}")
+		wantOnlyAfter(t, s.results, regain)
+	})
+}
+
+func TestLost_CachedLockWaits(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		ls := joinCached(t, c, &Cache{})
+		wantErr(t, mustLock(t, ls, "a", EX).Unlock(), nil)
+		regain := loseLocks(t, ls.node)
+		wantOnlyAfter(t, later(func() error { _, err := ls.Lock(t.Context(), "a", EX); return err }), regain)
+	})
+}
+
+func TestLost_DelegatedRangesWait(t *testing.T) {
+	withDelegatedFile(t, func(t *testing.T, s *script) {
+		r := Range{Owner: 2, Start: 5, End: 5}
+		regain := loseLocks(t, s.ls.node)
+		wantEqual(t, "granted while lost", s.ls.RangeLockLocal("f", r), false)
+		wantOnlyAfter(t, s.tryRange(r), regain)
+		wantEqual(t, "granted while safe", s.ls.RangeLockLocal("f", r), true)
+		regain = loseLocks(t, s.ls.node)
+		wantOnlyAfter(t, later(func() error { _, err := s.ls.RangeTest(t.Context(), "f", r); return err }), regain)
+	})
+}
+
+func TestLost_ContextsEnd(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
+			l := LockFrom(ctx)
+			wantErr(t, ctx.Err(), nil)
+			loseLocks(t, l.space.node)
+			synctest.Wait()
+			wantErr(t, context.Cause(ctx), ErrLost)
+			_, _, err := jobsFrom(ctx).become(ctx, nil)
+			wantErr(t, err, ErrLost)
+			return nil
+		}), ErrLost)
+	})
+}
+
+func TestDial_WaitsForAnAcknowledgement(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.with(func(f *faults) { f.mute = true })
+		dialed := later(func() error {
+			n, err := Dial(t.Context(), c.config("n1"))
+			if err != nil {
+				return err
+			}
+			return errors.Join(n.Valid(), n.Close())
+		})
+		wantOnlyAfter(t, dialed, func() { c.with(func(f *faults) { f.mute = false }) })
+	})
+}
+
+func TestStream_EndOfSessionEndsLocks(t *testing.T) {
+	for why, want := range map[error]error{
+		ErrUnavailable: nil, ErrNodeExpired: ErrNodeExpired, ErrStaleIncarnation: ErrStaleIncarnation, ErrNoSession: ErrNoSession,
+	} {
+		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+			l := mustLock(t, joinSpace(t, dialNode(t, c, "n1")), "a", EX)
+			c.cut(why)
+			synctest.Wait()
+			wantErr(t, l.Valid(), want)
+			wantEqual(t, "in EX", l.Mode() == EX, want == nil)
+		})
+	}
+}
+
+// The servers take any message for a sign of life.
+func TestProbe_FailureEndsTheStreamAtOnce(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		n := dialNode(t, c, "n1")
+		for _, stopped := range []bool{false, true} {
+			n.setFailure("disk", &probeFailure{err: errHangs, cause: errHangs, stopped: stopped})
+			synctest.Wait()
+			wantEqual(t, "in jeopardy", n.State() == StateJeopardy, stopped)
+			wantEqual(t, "without a stream", n.Master() == "", stopped)
+		}
+	})
+}

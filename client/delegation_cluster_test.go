@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 )
@@ -288,7 +289,7 @@ func (h *heldBytes) work(u *user, name string, owner client.RangeOwner, rnd *ran
 
 // TestDelegation_Random: owners on nodes with and without delegations never hold ranges that conflict.
 func TestDelegation_Random(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, 3) {
+	for seed := range gulmtest.Seeds(t, proctest.Size(1, 3)) {
 		inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 			held := &heldBytes{t: t}
 			var all sync.WaitGroup

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 )
@@ -165,6 +166,8 @@ func TestPart_RetainedStillExcludes(t *testing.T) {
 
 // TestPart_Races: holders on two nodes ask for the whole key and for parts at the same moments.
 func TestPart_Races(t *testing.T) {
+	seed := proctest.FirstSeed(t, 1)
+	t.Log("seed", seed)
 	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 		nodes := []*user{boot(t, c, "n1"), boot(t, c, "n2")}
 		var mu sync.Mutex
@@ -181,7 +184,7 @@ func TestPart_Races(t *testing.T) {
 		var wg sync.WaitGroup
 		for sub := range uint64(4) {
 			wg.Go(func() {
-				u, rnd := nodes[sub%2], rand.New(rand.NewPCG(1, sub))
+				u, rnd := nodes[sub%2], rand.New(rand.NewPCG(seed, sub))
 				for range 100 {
 					time.Sleep(time.Duration(rnd.IntN(8)) * 5 * time.Millisecond)
 					kind := rnd.IntN(2)

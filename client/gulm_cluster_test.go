@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 )
@@ -158,7 +159,7 @@ func TestShed_AboveHighWater(t *testing.T) {
 
 func aboveHighWater(t *testing.T, setting string, least, most int) {
 	synctest.Test(t, func(t *testing.T) {
-		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Settings: "lt_high_locks = 2" + setting})
+		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: proctest.Size(1, 3), Settings: "lt_high_locks = 2" + setting})
 		defer c.Close()
 		c.StartAll()
 		c.AwaitMaster(time.Minute)

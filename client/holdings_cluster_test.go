@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,13 +13,14 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/state"
 )
 
-var lossSeeds = flag.Uint64("losses", 8, "the number of seeds of TestLogLoss_RandomConversions")
+var lossSeeds = flag.Uint64("losses", 0, "the number of seeds of TestLogLoss_RandomConversions; 0 for the default")
 
 // lossModes each cover those before them.
 var lossModes = []client.Mode{client.NL, client.CR, client.PR, client.PW, client.EX}
@@ -56,8 +58,9 @@ type lossWorld struct {
 // TestLogLoss_RandomConversions converts locks before, in and after log entries that are lost. Meanwhile some nodes get no replies, and
 // afterwards their corrections arrive in any order. No node ends up with more than it had before, so none is fenced.
 func TestLogLoss_RandomConversions(t *testing.T) {
-	for seed := range *lossSeeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	for i := range cmp.Or(*lossSeeds, proctest.Size[uint64](2, 8)) {
+		seed := proctest.FirstSeed(t, 0) + i
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *gulmtest.Cluster) { newLossWorld(t, c, seed).run() })
 		})
 	}

@@ -6,9 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -59,13 +57,7 @@ var variants = []variant{
 }
 
 func TestInvisible(t *testing.T) {
-	first, count := uint64(1), proctest.Size(8, 24)
-	if text := os.Getenv(gulmtest.SeedVariable); text != "" {
-		var err error
-		if first, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("%s: %v", gulmtest.SeedVariable, err)
-		}
-	}
+	first, count := proctest.FirstSeed(t, 1), proctest.Size(3, 24)
 	if *programs > 0 {
 		count = *programs
 	}

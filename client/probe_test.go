@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -181,7 +182,7 @@ func TestProbe_RoundTrip(t *testing.T) {
 
 		// No server answers for a long time: the node is not at fault.
 		c.stop(c.addr(0))
-		time.Sleep(20 * time.Minute)
+		time.Sleep(proctest.Size(5*time.Minute, 20*time.Minute))
 		if n.Trouble() != nil {
 			t.Fatal(n.Trouble())
 		}

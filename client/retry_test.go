@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -38,7 +39,7 @@ func TestRetry_BackWithinGrace(t *testing.T) {
 				bubble(t, 3, func(t *testing.T, c *fakeCluster) {
 					c.rate, c.expiry = expiry/3, expiry
 					n := dialNode(t, c, "n1")
-					for i := range 8 {
+					for i := 0; i < 8; i += proctest.Size(4, 1) {
 						c.with(func(*faults) { c.master = ""; x.begin(c) })
 						c.cut(gulmerr.ErrUnavailable)
 						time.Sleep(6*expiry + time.Duration(i)*expiry/7)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -330,18 +331,20 @@ func TestStream_ServersLimit(t *testing.T) {
 // masters change. Conflicting modes are never held together, and in the end nothing is left on the
 // servers or the nodes.
 func TestStream_Storm(t *testing.T) {
+	seed := proctest.FirstSeed(t, 0)
+	t.Log("seed", seed)
 	bubble(t, 3, func(t *testing.T, c *fakeCluster) {
 		rooms := newRooms(t)
 		var work sync.WaitGroup
 		for i := range 3 {
 			ls := joinSpace(t, dialNode(t, c, fmt.Sprintf("n%d", i)))
 			for j := range 4 {
-				work.Go(func() { stormWorker(t, ls, rooms, rand.New(rand.NewPCG(uint64(i), uint64(j)))) })
+				work.Go(func() { stormWorker(t, ls, rooms, rand.New(rand.NewPCG(seed+uint64(i), uint64(j)))) })
 			}
 		}
 		stop := make(chan struct{})
 		var trouble sync.WaitGroup
-		trouble.Go(func() { makeTrouble(c, stop) })
+		trouble.Go(func() { makeTrouble(c, seed, stop) })
 		work.Wait()
 		close(stop)
 		trouble.Wait()
@@ -353,8 +356,8 @@ func TestStream_Storm(t *testing.T) {
 	})
 }
 
-func makeTrouble(c *fakeCluster, stop chan struct{}) {
-	rng := rand.New(rand.NewPCG(7, 7))
+func makeTrouble(c *fakeCluster, seed uint64, stop chan struct{}) {
+	rng := rand.New(rand.NewPCG(seed+7, 7))
 	for {
 		select {
 		case <-stop:

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,6 +67,7 @@ func TestNode_RealSocketsAndTLS(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Newest())
 	c := newFake(t, 0)
+	c.rate, c.expiry = time.Minute, 3*time.Minute
 	addr := serveTCP(t, c, grpc.Creds(credentials.NewTLS(&tls.Config{
 		Certificates: certificate(t, ca, identity.Server, "lk1"), ClientCAs: pool,
 		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
@@ -88,8 +90,15 @@ func TestNode_RealSocketsAndTLS(t *testing.T) {
 	}
 
 	cfg.TLS = nil // the server does not take it
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	var attempts atomic.Int32
+	cfg.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+		if attempts.Add(1) > 2 {
+			cancel()
+		}
+		return dialTCP(ctx, addr)
+	}
 	_, err = Dial(ctx, cfg)
 	wantErr(t, err, ErrUnavailable)
 	for _, s := range c.servers {

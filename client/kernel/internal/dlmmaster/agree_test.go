@@ -25,7 +25,9 @@ func TestMaster_Agrees(t *testing.T) {
 	if testing.Short() {
 		seeds = min(seeds, 3)
 	}
-	for seed := range seeds {
+	for i := range seeds {
+		seed := proctest.FirstSeed(t, 0) + i
+		t.Log("seed", seed)
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			users := func(k *kernel) []requester {
 				return []requester{&double{kernel: k, name: "agree"}, &double{kernel: k, name: "agree"}, &double{kernel: k, name: "agree"}}

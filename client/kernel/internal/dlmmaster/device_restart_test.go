@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 )
 
 var tables = flag.String("tables", "", "directory to which the nodes of -devices write their lock tables, as table1, table2 ...")
@@ -213,7 +214,9 @@ func TestDevice_Restarts(t *testing.T) {
 			users = append(users, &randomUser{deviceUser: u})
 		}
 	}
-	rnd := rand.New(rand.NewPCG(*first, 0))
+	seed := proctest.FirstSeed(t, 0)
+	t.Log("seed", seed)
+	rnd := rand.New(rand.NewPCG(seed, 0))
 	act := func(n int) {
 		for range n {
 			users[rnd.IntN(len(users))].act(rnd, users)

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/inoderange"
 )
 
 var (
 	devices = flag.String("devices", "", "addresses where nodes pass requests on to the DLM of their kernel, separated by commas")
-	first   = flag.Uint64("first", 0, "the seed of the first sequence of requests")
 	inodes  = flag.Bool("inodes", false, "use the names of inodes in ever new ranges, which dlm_master = servers delegates")
 )
 
@@ -45,7 +45,8 @@ func TestDevice_Agrees(t *testing.T) {
 	if *inodes { // a lock is local until a second one is requested in its range
 		sequences, requests, users = 100, 10, 1
 	}
-	for seed := *first; seed < *first+sequences; seed++ {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed < first+sequences; seed++ {
 		t.Log("seed", seed)
 		var nodes [][]requester
 		var all []*device

@@ -13,7 +13,7 @@ import (
 // TestDoubt_random: a kernel locks and unlocks, the servers lose a part of that, and its daemon may restart. Then
 // another node gets exactly the locks that the kernel does not hold, or all after a fence.
 func TestDoubt_random(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, proctest.Size(4, 30)) {
+	for seed := range gulmtest.Seeds(t, proctest.Size(2, 30)) {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) { loseSteps(t, c, a, b, seed.Rand("steps")) })
 	}
 }

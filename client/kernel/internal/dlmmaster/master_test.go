@@ -423,11 +423,10 @@ func TestMaster_KilledConverting(t *testing.T) {
 
 // TestMaster_Random: users of two kernels never hold modes that conflict, also while the kernels are stopped and started, and node daemons killed.
 func TestMaster_Random(t *testing.T) {
-	seeds := proctest.Size[uint64](3, 10)
-	if testing.Short() {
-		seeds = 2
-	}
-	for seed := range seeds {
+	seeds := proctest.Size[uint64](1, 10)
+	for i := range seeds {
+		seed := proctest.FirstSeed(t, 0) + i
+		t.Log("seed", seed)
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}

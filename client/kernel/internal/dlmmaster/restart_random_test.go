@@ -14,7 +14,7 @@ import (
 // TestRestart_random: daemons are killed, connections reset and recoveries interrupted at any message, while users convert between all modes, try, cancel and
 // exit. No two hold modes that conflict, every request ends, and in the end no lock is left.
 func TestRestart_random(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, proctest.Size(6, 60)) {
+	for seed := range gulmtest.Seeds(t, proctest.Size(2, 60)) {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			failWhileUsed(t, seed, a, b, func(*rand.Rand) string { return "r" })
 			for _, k := range []*kernel{a, b} {

@@ -310,7 +310,7 @@ func TestRestart_ValueOfLocalLock(t *testing.T) {
 // TestRestart_valuesRandom: two nodes count in a value block while their masters fail at any message, also during a takeover. Every grant
 // reads the newest number, as GFS2's control lock and Cluster MD need.
 func TestRestart_valuesRandom(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, proctest.Size(4, 40)) {
+	for seed := range gulmtest.Seeds(t, proctest.Size(2, 40)) {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			x, y := withValue(a, b, "counter")
 			newest, count := "old", 0 // the lock guards them

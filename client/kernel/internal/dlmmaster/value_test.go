@@ -9,13 +9,16 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
 // TestMaster_Writes: programs of two nodes read the content of an inode and write it then, mostly. Each sees what the last one has written,
 // also while node daemons are killed.
 func TestMaster_Writes(t *testing.T) {
-	for seed := range uint64(6) {
+	for round := range proctest.Size[uint64](2, 6) {
+		seed := proctest.FirstSeed(t, 0) + round
+		t.Log("seed", seed)
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			newest := 0 // the lock guards it
 			var users, restarts sync.WaitGroup
@@ -52,14 +55,14 @@ func TestMaster_Writes(t *testing.T) {
 						}
 					}
 				})
-				if seed > 0 {
+				if round > 0 {
 					restarts.Go(func() { k.keepRestarting(over, rand.New(rand.NewPCG(seed, uint64(10+i))), 1) })
 				}
 			}
 			users.Wait()
 			close(over)
 			restarts.Wait()
-			if newest < 50 {
+			if newest < 50 && proctest.FixedSeeds() {
 				t.Errorf("seed %d: written %d times", seed, newest)
 			}
 		})

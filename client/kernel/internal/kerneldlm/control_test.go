@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/kernelname"
 )
 
@@ -124,16 +125,13 @@ func TestController_withdrawalIsSeenLate(t *testing.T) {
 	})
 }
 
-var (
-	runs     = flag.Int("runs", 5, "how many random runs")
-	fromSeed = flag.Uint64("seed", 1, "the seed of the first random run")
-)
+var runs = flag.Int("runs", 5, "how many random runs")
 
 // eachSeed makes the random runs, until one fails.
 func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {
 	t.Helper()
 	for i := range *runs {
-		seed := *fromSeed + uint64(i)
+		seed := proctest.FirstSeed(t, 1) + uint64(i)
 		ok := t.Run("", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { run(t, seed) })
 		})

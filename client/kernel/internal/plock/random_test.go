@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/server/gulmtest"
-
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/spans"
+	"lock_gulmd/server/gulmtest"
 )
 
 var operations = flag.Int("operations", 100, "random requests of TestServer_likeLinux")
@@ -69,7 +69,7 @@ func randomSpan(rnd *rand.Rand) (uint64, spans.Span) {
 // results with those of Linux. The node daemons are killed all the time, at any step. A request follows a close on its own
 // node at once; it waits for one on the other node, whose daemon may be down.
 func TestServer_likeLinux(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, 2) {
+	for seed := range gulmtest.Seeds(t, proctest.Size(1, 2)) {
 		inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 			calm := []func(){m[0].keepKilling(seed.Rand("n1"), 60), m[1].keepKilling(seed.Rand("n2"), 60)}
 			compareWithLinux(t, m, seed.Rand("requests"), *operations, 10*time.Second)

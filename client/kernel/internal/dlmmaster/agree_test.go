@@ -28,7 +28,7 @@ func TestMaster_Agrees(t *testing.T) {
 	for i := range seeds {
 		seed := proctest.FirstSeed(t, 0) + i
 		t.Log("seed", seed)
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			users := func(k *kernel) []requester {
 				return []requester{&double{kernel: k, name: "agree"}, &double{kernel: k, name: "agree"}, &double{kernel: k, name: "agree"}}
 			}

@@ -16,7 +16,7 @@ import (
 // TestDelegation_agrees is TestMaster_Agrees with many short sequences, each on an inode of a new range.
 func TestDelegation_agrees(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(1, 5)) {
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			rnd, local := seed.Rand("agrees"), 0
 			for i := range uint64(40) {
 				var nodes [][]requester
@@ -44,7 +44,7 @@ func TestDelegation_agrees(t *testing.T) {
 // TestDelegation_restarts is TestRestart_random on inodes. The users move on to new ranges, where they meet each other now and then.
 func TestDelegation_restarts(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 40)) {
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			var mu sync.Mutex
 			first, names := uint64(0), map[string]bool{}
 			failWhileUsed(t, seed, a, b, func(rnd *rand.Rand) string {
@@ -70,7 +70,7 @@ func TestDelegation_rows(t *testing.T) {
 	for i := range seeds {
 		seed := proctest.FirstSeed(t, 0) + i
 		t.Log("seed", seed)
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
 			var users sync.WaitGroup
 			for i, k := range []*kernel{a, b} {

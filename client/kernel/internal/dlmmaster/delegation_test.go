@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/server/gulmtest"
@@ -326,11 +327,11 @@ func TestDelegation_NotNoted(t *testing.T) {
 
 // TestDelegation_Level: the servers grant all locks at level 1, and delegate soon after the upgrade.
 func TestDelegation_Level(t *testing.T) {
-	runOn(t, gulmtest.ClusterOptions{Level: 1}, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+	runOn(t, gulmtest.ClusterOptions{Level: 1, Servers: proctest.Size(1, 3)}, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
 		a.wantLocal(0)
 		b.lock(x.name, client.PR, flagNoQueue).want(notGranted, none)
-		for _, name := range []string{"lk1", "lk2", "lk3"} {
+		for _, name := range c.Config.Lock.Servers {
 			c.KillServer(name)
 			c.InstallLevel(name, 2)
 			c.StartServer(name)

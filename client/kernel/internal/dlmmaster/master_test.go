@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,11 @@ import (
 // run starts three lock servers and a kernel on each of two nodes, and calls f.
 func run(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) { runWith(t, "", f) }
 
+// runLight is run for a long test that leaves the servers alone. The default tier saves the cost of replication.
+func runLight(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
+	runOn(t, gulmtest.ClusterOptions{Servers: proctest.Size(1, 3)}, f)
+}
+
 // runWith is run with further settings of cluster.ccs.
 func runWith(t *testing.T, settings string, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
 	runOn(t, gulmtest.ClusterOptions{Settings: settings}, f)
@@ -26,7 +32,7 @@ func runWith(t *testing.T, settings string, f func(t *testing.T, c *gulmtest.Clu
 
 // runOn is run with further options.
 func runOn(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
-	options.Servers, options.Nodes = 3, 2
+	options.Servers, options.Nodes = cmp.Or(options.Servers, 3), 2
 	synctest.Test(t, func(t *testing.T) {
 		c := gulmtest.NewCluster(t, 1, options)
 		defer c.Close()
@@ -427,7 +433,7 @@ func TestMaster_Random(t *testing.T) {
 	for i := range seeds {
 		seed := proctest.FirstSeed(t, 0) + i
 		t.Log("seed", seed)
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
 			var users, restarts sync.WaitGroup

@@ -15,7 +15,7 @@ import (
 // exit. No two hold modes that conflict, every request ends, and in the end no lock is left.
 func TestRestart_random(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 60)) {
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			failWhileUsed(t, seed, a, b, func(*rand.Rand) string { return "r" })
 			for _, k := range []*kernel{a, b} {
 				k.hold("r").release()

@@ -102,7 +102,7 @@ var outages = map[string]func(k *kernel, f func()){
 func TestRestart_Values(t *testing.T) {
 	for how, outage := range outages {
 		t.Run(how, func(t *testing.T) {
-			run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+			runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 				for _, c := range valueCases {
 					x, y := withValue(a, b, c.name)
 					x.change(c.grant.mode, c.grant.flags)
@@ -311,7 +311,7 @@ func TestRestart_ValueOfLocalLock(t *testing.T) {
 // reads the newest number, as GFS2's control lock and Cluster MD need.
 func TestRestart_valuesRandom(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 40)) {
-		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			x, y := withValue(a, b, "counter")
 			newest, count := "old", 0 // the lock guards them
 			var users, faults sync.WaitGroup

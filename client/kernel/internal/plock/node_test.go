@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -49,9 +50,18 @@ func inCluster(t *testing.T, names []string, test func(t *testing.T, c *gulmtest
 
 // inClusterWith is inCluster with settings of the lock servers.
 func inClusterWith(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+	onServers(t, 3, settings, names, test)
+}
+
+// inLightCluster is inClusterWith for a long test that leaves the servers alone. The default tier saves the cost of replication.
+func inLightCluster(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+	onServers(t, proctest.Size(1, 3), settings, names, test)
+}
+
+func onServers(t *testing.T, servers int, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Log: logOf(t), Settings: settings})
+		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: servers, Log: logOf(t), Settings: settings})
 		defer c.Close()
 		c.StartAll()
 		c.AwaitMaster(time.Minute)

@@ -66,7 +66,7 @@ func TestLimit_RefusedSplit(t *testing.T) {
 	for name, split := range map[string]spans.Span{"downgrade": spans.New(4, 5, spans.Read), "unlock": spans.New(4, 5, spans.Nothing)} {
 		for owner, pid := range map[string]uint32{"the same owner": 100, "another owner": 101} {
 			t.Run(name+", filled by "+owner, func(t *testing.T) {
-				inClusterWith(t, "max_locks = 31", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+				inLightCluster(t, "max_locks = 31", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 					a, filler, b := m[0].process(100), m[0].process(pid), m[1].process(100)
 					share(t, m, 7)
 					a.want(t, 7, spans.New(0, 9, spans.Write), granted)

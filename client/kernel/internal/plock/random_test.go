@@ -70,7 +70,7 @@ func randomSpan(rnd *rand.Rand) (uint64, spans.Span) {
 // node at once; it waits for one on the other node, whose daemon may be down.
 func TestServer_likeLinux(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(1, 2)) {
-		inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+		inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 			calm := []func(){m[0].keepKilling(seed.Rand("n1"), 60), m[1].keepKilling(seed.Rand("n2"), 60)}
 			compareWithLinux(t, m, seed.Rand("requests"), *operations, 10*time.Second)
 			for _, f := range calm {

@@ -184,7 +184,7 @@ func TestServer_MountedAgain(t *testing.T) {
 // TestServer_ThreadsOfOneProcess: one thread waits for a lock while another one unlocks a part of the range. The first
 // one has all of it in the end. The lock servers may hear of either first.
 func TestServer_ThreadsOfOneProcess(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
 		for try := range 40 {
 			a.want(t, 7, spans.New(0, 4, spans.Read), granted)
@@ -209,7 +209,7 @@ func TestServer_ThreadsOfOneProcess(t *testing.T) {
 // TestServer_KilledAtEachStep: several processes lock and unlock at once when the node daemon is killed. Each gets its own
 // answer, from this node daemon or the next one.
 func TestServer_KilledAtEachStep(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		other := m[1].process(100)
 		for step := 0; m[0].kills == step; step++ {
 			m[0].life.limit(step)

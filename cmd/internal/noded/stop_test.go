@@ -229,7 +229,7 @@ func TestKillPrograms(t *testing.T) {
 
 // TestStop_ExitWhileNeededIsNoLogout: the next process takes the program over.
 func TestStop_ExitWhileNeededIsNoLogout(t *testing.T) {
-	f, s, noded, a := managed(t)
+	f, s, noded, a := managed(t, "keep") // for other programs the lock servers reject the logout
 	exits := func(status int) {
 		t.Helper()
 		noded.Exits(status)
@@ -261,7 +261,7 @@ func TestStop_ExitWhileNeededIsNoLogout(t *testing.T) {
 	f.startNode("n1")
 	f.awaitNode("n1")
 	f.wantTaken(t, "n1")
-	a.say(t, "exit")
+	a.say(t, "logout")
 	f.holder("b", "n1").reads(t, "held")
 	f.noneFenced()
 }

@@ -124,8 +124,9 @@ func recordHistory(ctx context.Context, servers *localServers, length time.Durat
 	disturbed := make(chan error, 1)
 	go func() { disturbed <- disturb(ctx, servers, networks, faults) }()
 	err := parallel(recordCallers, recordCallers, func(i int) error {
+		draws := rand.New(rand.NewPCG(rand.Uint64(), 0))
 		for {
-			if err := r.Turn(ctx, spaces[i%recordNodes], i, ""); err != nil || time.Since(began) >= length {
+			if err := r.Turn(ctx, draws, spaces[i%recordNodes], i, ""); err != nil || time.Since(began) >= length {
 				return err
 			}
 		}
@@ -135,17 +136,17 @@ func recordHistory(ctx context.Context, servers *localServers, length time.Durat
 }
 
 // Turn takes a random lock, whose name ends with suffix, in a random way, and unlocks it.
-func (r *Recorder) Turn(ctx context.Context, space *client.Lockspace, caller int, suffix string) error {
-	o := Operation{Caller: caller, Do: "lock", Shared: rand.IntN(3) == 0, HasValue: rand.IntN(2) == 0}
-	o.Lock = fmt.Sprintf("cached%d%s", rand.IntN(recordLocks), suffix)
+func (r *Recorder) Turn(ctx context.Context, draws *rand.Rand, space *client.Lockspace, caller int, suffix string) error {
+	o := Operation{Caller: caller, Do: "lock", Shared: draws.IntN(3) == 0, HasValue: draws.IntN(2) == 0}
+	o.Lock = fmt.Sprintf("cached%d%s", draws.IntN(recordLocks), suffix)
 	var reads []client.Option
 	var writes []client.Flag
 	if o.HasValue {
-		o.Lock = fmt.Sprintf("value%d%s", rand.IntN(recordLocks), suffix)
+		o.Lock = fmt.Sprintf("value%d%s", draws.IntN(recordLocks), suffix)
 		reads, writes = append(reads, client.Value), append(writes, client.Value)
 	}
 	take, mode := space.Lock, client.EX
-	if rand.IntN(4) == 0 {
+	if draws.IntN(4) == 0 {
 		o.Do, take = "try", space.TryLock
 	}
 	if o.Shared {

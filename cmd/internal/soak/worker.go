@@ -175,7 +175,7 @@ func (w *worker) recordCalls(ctx context.Context, caller int) error {
 	}}
 	for {
 		length = below(draws, 10*time.Millisecond)
-		if err := r.Turn(ctx, w.space, caller, fmt.Sprint("/", now()/int64(lockLifetime))); err != nil {
+		if err := r.Turn(ctx, draws, w.space, caller, fmt.Sprint("/", now()/int64(lockLifetime))); err != nil {
 			return err
 		}
 		time.Sleep(below(draws, 40*time.Millisecond))

@@ -19,6 +19,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
@@ -27,6 +28,7 @@ import (
 // TestMain runs the examples on a machine with a node daemon, so that they are what users write.
 func TestMain(m *testing.M) {
 	flag.Parse()
+	proctest.TuneForSimulation()
 	if !selectsExample(flag.Lookup("test.run").Value.String()) {
 		os.Exit(m.Run())
 	}

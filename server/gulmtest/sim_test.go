@@ -2,8 +2,6 @@ package gulmtest
 
 import (
 	"flag"
-	"os"
-	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,11 +14,8 @@ var (
 	simLog    = flag.Bool("simlog", false, "show what the simulated servers and nodes log")
 )
 
-// TestMain trades memory for time: clusters allocate much and keep little.
 func TestMain(m *testing.M) {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400)
-	}
+	proctest.TuneForSimulation()
 	m.Run()
 }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -86,6 +87,7 @@ const pairsVariable = "PLOCK_PAIRS"
 func TestMain(m *testing.M) {
 	count, err := strconv.Atoi(os.Getenv(pairsVariable))
 	if err != nil {
+		proctest.TuneForSimulation()
 		os.Exit(m.Run())
 	}
 	pair := [][]byte{

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -232,7 +233,8 @@ func TestRead_noMaster(t *testing.T) {
 	for _, command := range []string{"locks", "journals", "lockspaces", "fence list", "config history", "timeouts explain"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel() // each waits for an election before it asks a standby
-			r := on(c, strings.Fields(command)...)
+			// Half of a short timeout passes before that, and a stall would use up the rest.
+			r := on(c, strings.Fields(command+proctest.Size("", " --timeout 4s"))...)
 			if r.Code != gulmerr.ExitNoQuorum || !strings.HasPrefix(r.Stderr, "warning: no master serves; this is the view of lk") || r.Stdout == "" {
 				t.Errorf("%s: %+v", command, r)
 			}

@@ -6,6 +6,7 @@ import (
 	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 )
 
@@ -28,7 +29,7 @@ func newFarm(t *testing.T, cfg localcluster.Config) *farm {
 func newSerialFarm(t *testing.T, cfg localcluster.Config) *farm {
 	t.Helper()
 	cfg.Name, cfg.Nodes = "farm", append([]string{"fs01", "fs02"}, cfg.Nodes...)
-	if cfg.ServerArgs == nil {
+	if cfg.ServerArgs == nil && !proctest.Full() {
 		cfg.ServerArgs = []string{"--leader-lease=10s"} // the master outlasts a stall, to which standbys adapt by themselves
 	}
 	f := &farm{Cluster: clustertest.New(t, cfg)}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 )
@@ -63,7 +64,7 @@ func writeExecutable(path, content string) error {
 }
 
 func TestRun_edges(t *testing.T) {
-	f := newFarm(t, 1, "n1")
+	f := newServersWith(t, clustertest.LongExpiry, 1, "n1").startNodes()
 	script := filepath.Join(t.TempDir(), "script")
 	f.Must(writeExecutable(script, `[ "$1" = "a b" ] && exit 7`))
 	for _, c := range []struct {

@@ -109,7 +109,8 @@ func (f *farm) awaitNode(name string) {
 // newServers starts so many lock servers of a cluster with these nodes.
 func newServers(t testing.TB, servers int, nodes ...string) *farm {
 	t.Helper()
-	return newServersWith(t, clustertest.LongExpiry, servers, nodes...)
+	// Only with the shorter time does a gap in the heartbeats show as a fence.
+	return newServersWith(t, proctest.Size(clustertest.LongExpiry, steadyExpiry), servers, nodes...)
 }
 
 func newServersWith(t testing.TB, settings string, servers int, nodes ...string) *farm {

@@ -8,7 +8,7 @@
 #   deploy/ci/check.sh all        the gate, and then the release check
 #
 # A failed static check stops the run. After a failed test the other steps still run; nothing is retried. No step may change the tree.
-# Except with quick, a test that lacks a tool or a privilege fails. GULM_REQUIRE_TOOLS=0 lets it skip.
+# Except with quick and in the step tests, a test that lacks a tool or a privilege fails. GULM_REQUIRE_TOOLS=0 lets it skip.
 set -euo pipefail
 # shellcheck source=runner.sh
 . "$(dirname "${BASH_SOURCE[0]}")/runner.sh"
@@ -88,7 +88,7 @@ step_releases() {
 step_race() {
 	use_race_detector
 	run go test "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,daemon}
-	run go test "${race[@]}" ./fence ./client/jobtree ./server/{master,rpc,session,machine}
+	run go test "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{secrets,tool,reclaim} ./server/{master,rpc,session,machine}
 	GULM_SEED=1 must_run TestSimulation "${race[@]}" ./server/gulmtest -schedules 1
 }
 

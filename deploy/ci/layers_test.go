@@ -60,7 +60,7 @@ func refuseImport(pkg, imported string) string {
 		return "applications would inherit it"
 	case !own:
 		return ""
-	case within(inner, simulator):
+	case strings.HasSuffix(inner, "test") && !strings.HasSuffix(pkg, "test"):
 		return "it is for tests only"
 	case layerOf(inner) > layerOf(pkg):
 		return "that directory comes later in " + strings.Join(topLevel, ", ")

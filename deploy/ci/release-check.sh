@@ -104,8 +104,11 @@ for name in "${chosen[@]}"; do
 done
 
 echo
-report || true
+complete=true
+report || complete=false
 if ((${#failed[@]})); then
 	echo "!!! FAILED after $SECONDS s. To repeat: deploy/ci/release-check.sh ${failed[*]}"
 	exit 1
 fi
+# Named suites may be tried on uncommitted work. The check as a whole passes only by its records.
+[[ $verb == run ]] || $complete

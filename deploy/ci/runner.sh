@@ -8,8 +8,8 @@ cd "$root" || exit
 # All steps but the race detector share one build, also for copies of the tree. No test result comes from the cache.
 export GOFLAGS="-buildvcs=false -trimpath -count=1" CGO_ENABLED=0 GOWORK=off
 export GULM_REQUIRE_TOOLS=${GULM_REQUIRE_TOOLS:-1}
-# New seeds are for the search.
-unset GULM_SEED
+# These would change what a step tests: its seeds, sizes, log store or packages.
+unset GULM_{SEED,SEEDS,STATES,SERVERS,TERMS,ENTRIES,LOSSES,LOG_STORE} "${!RAPID_@}" PACKAGES ROUNDS TURNS FILES
 
 # run COMMAND... prints a command and runs it. If it fails, the step continues, and fails at its end.
 run() {

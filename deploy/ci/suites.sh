@@ -49,6 +49,7 @@ test_all() {
 }
 
 step_e2e() {
+	run go vet -tags e2e ./... # the gate vets with all tags, which leaves out a few files
 	test_all
 	run go test -tags e2e -timeout 30m ./cmd/internal/e2e
 }
@@ -69,8 +70,9 @@ step_modules() {
 step_racesim() {
 	use_race_detector
 	test_all "${race[@]}"
-	# Too long for -short, but switching real connections between networks is worth the detector's time.
-	must_run TestNetworks_LossOfOne -tags e2e "${race[@]}" -short=false ./cmd/internal/daemon
+	# Too long for -short, but worth the detector's time.
+	must_run 'TestNetworks_LossOfOne|TestDoubt_BlackoutDisturbsNoJob|TestDoubt_WaitsForAJobWithALostGrant' \
+		-tags e2e "${race[@]}" -short=false ./cmd/internal/{daemon,noded}
 }
 
 step_twins() { must_run 'TestTwin_bulk|TestTwin' -tags e2e ./server/lock ./server/byterange -operations 500000; }

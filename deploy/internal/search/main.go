@@ -95,16 +95,16 @@ func compile(ctx context.Context, dir string, targets []*target, exact bool) (er
 			return err
 		}
 	}
-	built := map[[2]string]string{}
+	built := map[[3]string]string{}
 	for _, t := range targets {
 		mode := "-overlay=" + overlay
 		if t.isFuzz() {
 			mode = "-fuzz=."
 		}
-		key := [2]string{t.dir, mode}
+		key := [3]string{t.dir, t.tags(), mode}
 		if built[key] == "" {
 			built[key] = filepath.Join(dir, fmt.Sprint(len(built), ".test"))
-			if _, err := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", tags, mode, "-o", built[key], t.dir); err != nil {
+			if _, err := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", t.tags(), mode, "-o", built[key], t.dir); err != nil {
 				return err
 			}
 		}

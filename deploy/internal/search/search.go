@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -114,6 +115,9 @@ func (s *search) report() error {
 	fmt.Fprintf(s.out, "\n%d of %d targets ran\n%s", tried, len(s.targets), strings.Join(s.failures, ""))
 	if len(s.failures) > 0 {
 		return fmt.Errorf("%d failed; the command below each repeats it", len(s.failures))
+	}
+	if tried == 0 {
+		return errors.New("nothing was searched")
 	}
 	return nil
 }

@@ -83,6 +83,9 @@ func TestSearch_PrintsCommandsThatRepeatFailures(t *testing.T) {
 		}
 	}
 
+	if err := run(t.Context(), &out, false, "Skipped", []string{"1h"}); err == nil {
+		t.Error("a search in which nothing ran has passed")
+	}
 	out.Reset()
 	if err := run(t.Context(), &out, false, "Sound", []string{"8s"}); err != nil || !strings.Contains(out.String(), "2 of 2 targets ran") {
 		t.Errorf("%v:\n%s", err, &out)

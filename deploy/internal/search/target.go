@@ -29,6 +29,14 @@ type target struct {
 
 func (t *target) isFuzz() bool { return strings.HasPrefix(t.name, "Fuzz") }
 
+// tags returns the build tags of the target. Tests of the next level pass without its tag, but then test nothing new.
+func (t *target) tags() string {
+	if strings.HasSuffix(t.name, "_nextLevel") {
+		return tags + ",nextlevel"
+	}
+	return tags
+}
+
 func (t *target) String() string { return t.dir + " " + t.name }
 
 // outcome is the result of one run.
@@ -50,10 +58,10 @@ func (t *target) fuzz(ctx context.Context, limit time.Duration, corpus string) o
 	out, err := t.execute(ctx, nil, "-test.run=^$", "-test.fuzz=^"+t.name+"$", "-test.parallel=1", "-test.fuzztime="+limit.String(),
 		"-test.fuzzminimizetime=1s", "-test.fuzzcachedir="+filepath.Join(corpus, t.dir))
 	if input := failingInput.FindStringSubmatch(out); input != nil {
-		return outcome{output: out, replay: fmt.Sprintf("go test -tags %s %s -run '^%s$'", tags, t.dir, input[1])}
+		return outcome{output: out, replay: fmt.Sprintf("go test -tags %s %s -run '^%s$'", t.tags(), t.dir, input[1])}
 	}
 	if err != nil && !fuzzTimeEnded.MatchString(out) {
-		return outcome{output: out, replay: fmt.Sprintf("go test -tags %s %s -run '^$' -fuzz '^%s$' -fuzztime %v", tags, t.dir, t.name, limit)}
+		return outcome{output: out, replay: fmt.Sprintf("go test -tags %s %s -run '^$' -fuzz '^%s$' -fuzztime %v", t.tags(), t.dir, t.name, limit)}
 	}
 	return outcome{skipped: t.wasSkipped(out)}
 }
@@ -69,7 +77,7 @@ func (t *target) tryNewSeed(ctx context.Context, exact bool) outcome {
 	}
 	out, err := t.execute(ctx, []string{seed}, args...)
 	if err != nil {
-		return outcome{output: out, replay: fmt.Sprintf("%s go test -count=1 -tags %s%s %s -run '^%s$'", seed, tags, flags, t.dir, t.name)}
+		return outcome{output: out, replay: fmt.Sprintf("%s go test -count=1 -tags %s%s %s -run '^%s$'", seed, t.tags(), flags, t.dir, t.name)}
 	}
 	return outcome{skipped: t.wasSkipped(out)}
 }

@@ -20,6 +20,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -125,7 +126,7 @@ func (w *world) boot(number int) *machine {
 		incarnation = old.incarnation + 1
 	}
 	m := &machine{
-		w: w, number: number, incarnation: incarnation, runDir: newRunDir(w.t), files: map[string]string{}, dirs: map[string]bool{dlmConfig: true, lockspaces: true, path.Clean(sctp): true},
+		w: w, number: number, incarnation: incarnation, runDir: proctest.MemoryDir(w.t), files: map[string]string{}, dirs: map[string]bool{dlmConfig: true, lockspaces: true, path.Clean(sctp): true},
 		seqs: map[int]int{}, peers: map[int]int{}, fresh: map[string]bool{}, spaces: map[string]*dlm{}, arrive: make(chan struct{}, 1),
 	}
 	m.files[cluster+"/log_info"] = "1"

@@ -56,6 +56,7 @@ func TestReset_HalfOpen(t *testing.T) {
 // TestReset_AfterUnmount: the kernel closes its connection after its last lockspace. That concerns neither it nor the next one.
 func TestReset_AfterUnmount(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		time.Sleep(time.Second) // or the next lockspace gets the last message of the kernel's recovery
 		locks := a.space.locks
 		a.space.Close()
 		next, err := a.space.master.Open("fs", spaceID)

@@ -164,7 +164,13 @@ func (g *guard) Fence(ctx context.Context, plan fence.Plan, hooks fence.Hooks) e
 	}
 	method, victim := plan.Methods[0], g.machine(plan.Node)
 	a := fence.Attempt{Node: plan.Node, Method: method.Name, Device: method.Steps[0].Device, Agent: fence.WatchdogAgent, Action: "off", Start: time.Now()}
-	if _, err := hooks.Begin(ctx, a); err != nil {
+	permit, err := hooks.Begin(ctx, a)
+	if err != nil {
+		return err
+	}
+	if err := permit.CheckAt(time.Now()); err != nil {
+		a.Outcome, a.Reason = fence.OutcomeNotStarted, err.Error()
+		hooks.End(a)
 		return err
 	}
 	sleep(ctx, plan.Expiry+plan.Watchdog)

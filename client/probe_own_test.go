@@ -1,0 +1,32 @@
+package client
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(*fakeCluster, *pipeline)
+		want   error
+	}{
+		"working":   {func(*fakeCluster, *pipeline) {}, errNoAnswer},
+		"no quorum": {func(c *fakeCluster, _ *pipeline) { c.with(func(f *faults) { f.mute = true }) }, nil},
+		"paused":    {func(_ *fakeCluster, p *pipeline) { p.paused = true }, nil},
+		"resumed":   {func(_ *fakeCluster, p *pipeline) { p.resumed = time.Now() }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+				n := dialNode(t, c, "n1")
+				time.Sleep(time.Second)
+				c.with(func(f *faults) { f.deaf = true })
+				result := later(func() error { return n.checkRoundTrip(shortly(t, c.expiry)) })
+				time.Sleep(time.Second)
+				n.mu.Lock()
+				x.change(c, &n.pipe)
+				n.mu.Unlock()
+				wantErr(t, <-result, x.want)
+			})
+		})
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/peer"
@@ -27,6 +28,7 @@ type direct struct {
 
 func withDirect(t *testing.T, test func(*direct)) {
 	inOutage(t, 1, func(o *outage) {
+		synctest.Wait() // orders the start of the daemon before the changes that a test makes to it
 		d := &direct{outage: o, n1: o.machine("n1")}
 		d.findDaemon()
 		test(d)

@@ -40,6 +40,25 @@ func (w *world) startAll() {
 	})
 }
 
+func TestController_StaysStoppedUntilTheFence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := mounted(t, 1, 2)
+		w.checkMembers("a", 1, 2)
+		starts := 0
+		w.mu.Lock()
+		w.onStart = func() { starts++ }
+		w.mu.Unlock()
+		w.machines[2].crash()
+		time.Sleep(w.fenceTime - time.Millisecond)
+		w.mu.Lock()
+		if running := w.machines[1].spaces["a"].running; running || starts > 0 {
+			t.Errorf("before the fence: running = %v, started %d times", running, starts)
+		}
+		w.mu.Unlock()
+		w.checkMembers("a", 1)
+	})
+}
+
 func TestController_MountFailureUnmount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)

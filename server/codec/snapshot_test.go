@@ -130,6 +130,9 @@ func written(t testing.TB, s *state.State) []byte {
 func sameState(t testing.TB, a, b *state.State) {
 	t.Helper()
 	x, y := a.Clone().Image(), b.Clone().Image()
+	if len(x.Views)+len(y.Views) == 0 {
+		x.Views, y.Views = nil, nil
+	}
 	if len(x.Left)+len(y.Left) == 0 {
 		x.Left, y.Left = nil, nil
 	}

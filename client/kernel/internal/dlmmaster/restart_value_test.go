@@ -313,6 +313,12 @@ func TestRestart_valuesRandom(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 40)) {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			x, y := withValue(a, b, "counter")
+			// That write follows no read, so a fault could leave it uncertain (see valueCases). This read waits for it.
+			x.change(client.PR, flagValue)
+			x.wantValue("old")
+			x.change(client.NL, flagValue)
+			y.change(client.CR, flagValue)
+			y.change(client.NL, flagValue)
 			newest, count := "old", 0 // the lock guards them
 			var users, faults sync.WaitGroup
 			over := make(chan struct{})

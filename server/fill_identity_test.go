@@ -1,0 +1,21 @@
+package server
+
+import (
+	"errors"
+	"testing"
+
+	"lock_gulmd/proto/boot"
+)
+
+// The identity decides whether a later login counts as a reboot, which replaces a fence.
+func TestFillIdentity_FindsContainerAndMachine(t *testing.T) {
+	t.Setenv("container", "test")
+	want, err := boot.BootID()
+	o := Options{Machine: "m"}
+	if err := errors.Join(err, o.fillIdentity()); err != nil {
+		t.Fatal(err)
+	}
+	if !*o.Container || o.hardware != boot.NamedHardware("m") || o.BootID != want {
+		t.Errorf("container %v, hardware %q, boot %q", *o.Container, o.hardware, o.BootID)
+	}
+}

@@ -167,6 +167,9 @@ func (r *Replica) Status() Status {
 	l := r.leadershipNow()
 	state := r.raft.State()
 	_, leader := r.raft.LeaderWithID()
+	if r.isAbandonedCandidate(state) {
+		leader = ""
+	}
 	s := Status{
 		Server:       r.cfg.Server,
 		Leading:      l.Leading,

@@ -185,15 +185,20 @@ func (r *Replica) lostLeader(leader string) bool {
 	return leader != "" && (r.succession.isSilent(leader) || r.layer.hasEnded(leader))
 }
 
-// lostLeaderAddress returns the address of the leader that raft names if it is lost, nil otherwise. raft names one
-// for a candidate, too, that has stood at once and lost, until its timer ends; watchLeader does not look at that one.
+// isAbandonedCandidate reports whether this server stands for election and hears no leader. raft names a leader for a candidate that
+// has stood at once and lost, and does not forget it while further elections fail; watchLeader does not look at that one.
+func (r *Replica) isAbandonedCandidate(state raft.RaftState) bool {
+	return state == raft.Candidate && time.Since(r.raft.LastContact()) > r.pace.Allowed()
+}
+
+// lostLeaderAddress returns the address of the leader that raft names if it is lost, nil otherwise.
 func (r *Replica) lostLeaderAddress() []byte {
 	_, leader := r.raft.LeaderWithID()
 	state := r.raft.State()
 	if leader == "" || state == raft.Leader {
 		return nil
 	}
-	if state == raft.Candidate && time.Since(r.raft.LastContact()) > r.pace.Allowed() || r.lostLeader(string(leader)) {
+	if r.isAbandonedCandidate(state) || r.lostLeader(string(leader)) {
 		return []byte(leader)
 	}
 	return nil

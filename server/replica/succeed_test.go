@@ -92,6 +92,29 @@ func TestSucceed_LateCandidateForgetsItsLeader(t *testing.T) {
 	}
 }
 
+// A server that names a dead leader shows a master in its status, and rejects the recovery of the cluster.
+func TestSucceed_LoneCandidateForgetsItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		defer c.close()
+		var winner, late *member
+		for try := 0; late == nil || late.r.Status().Leader != winner.name; try++ {
+			if try == 100 {
+				t.Fatal("no candidate had a leader")
+			}
+			winner, late = c.lateCandidate()
+		}
+		if err := late.r.mayRecover(false); err == nil {
+			t.Error("a recovery may begin beside a leader")
+		}
+		c.wire.isolate(late.name, "lk1", "lk2", "lk3")
+		time.Sleep(5 * time.Second)
+		if leader, err := late.r.Status().Leader, late.r.mayRecover(false); leader != "" || err != nil {
+			t.Errorf("the leader is %q; recovery: %v", leader, err)
+		}
+	})
+}
+
 // lateCandidate lets two servers stand for election at once, and returns the leader, and the other one if it
 // is a candidate still.
 func (c *cluster) lateCandidate() (winner, late *member) {

@@ -259,7 +259,12 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 
 	alive, kill := context.WithCancel(ctx)
 	defer kill()
-	defer context.AfterFunc(ctx, m.host.PowerOff)()
+	stop := context.AfterFunc(ctx, m.host.PowerOff)
+	defer func() {
+		if stop() && ctx.Err() != nil { // the end of ctx has reached alive first, and serve would never return
+			m.host.PowerOff()
+		}
+	}()
 	run := &daemonRun{nodeDaemon: d, signals: make(chan os.Signal, 1), kill: kill, over: make(chan struct{})}
 	defer close(run.over)
 	if isClosed(m.shutdown) {

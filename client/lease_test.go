@@ -46,7 +46,7 @@ func TestLease_CountsFromTheAcknowledgedBeat(t *testing.T) {
 		wantEqual(t, "age for local programs", recorded, time.Second)
 		time.Sleep(l.Lost - time.Second - 1)
 		wantErr(t, l.check(), nil)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		wantErr(t, l.check(), ErrLost)
 	})
 }

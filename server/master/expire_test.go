@@ -96,7 +96,9 @@ func TestExpiry_NotWhileTheQueueIsFull(t *testing.T) {
 		r.must(r.m.Submit(r.ctx, "n1", g))
 		blocked := r.loop(func(context.Context) error { return r.m.Submit(r.within(2*rigExpiry), "n1", g) })
 		r.watch(2 * rigExpiry)
-		<-blocked
+		if err := <-blocked; err == nil {
+			t.Error("the queue was not full")
+		}
 		r.wantExpiry(rigExpiry)
 	})
 }

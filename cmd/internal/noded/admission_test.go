@@ -196,8 +196,8 @@ func TestAdmission_IdleFeederNeedsAcknowledgedHeartbeats(t *testing.T) {
 		d.loggedIn(client.ReleaseLocks, 0)
 		// With this delay the stream stays and logins are answered, but the node is in jeopardy before each acknowledgement.
 		const delay = 2300 * time.Millisecond
-		for step := range time.Duration(4) {
-			d.cluster.Net.SetDelay("lk1", "n1", (step+1)*delay/4, 0)
+		for step := range 4 {
+			d.cluster.Net.SetDelay("lk1", "n1", time.Duration(step+1)*delay/4, 0)
 			time.Sleep(delay)
 		}
 		for range 10 {

@@ -21,7 +21,7 @@ type trials struct {
 }
 
 var (
-	failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
+	failedTest = regexp.MustCompile(`--- FAIL: (\S+)`) // a child process may have begun the line
 	crash      = regexp.MustCompile(`(?m)^(panic|fatal error): .*`)
 )
 

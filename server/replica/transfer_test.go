@@ -70,6 +70,29 @@ func TestTransfer_CommandsWait(t *testing.T) {
 	})
 }
 
+func TestTransfer_LogDoesNotGrowUntilItEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		defer c.close()
+		m := c.leader()
+		c.propose(m, "before")
+		time.Sleep(time.Second)
+		end, err := m.r.transfer.begin(c.others(m)[0].name)
+		must(t, err)
+		last := m.r.Status().LastIndex
+		f, err := m.r.Propose([]byte("during"))
+		must(t, err)
+		time.Sleep(100 * time.Millisecond)
+		if now := m.r.Status().LastIndex; now != last {
+			t.Errorf("the log grew from %d to %d during the handover", last, now)
+		}
+		end(errors.New("no successor"))
+		_, _, err = f.Wait(t.Context())
+		must(t, err)
+		c.agree([]string{"before", "during"})
+	})
+}
+
 func TestTransfer_FollowerHasNothingToHandOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

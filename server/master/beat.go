@@ -345,22 +345,22 @@ func (b *beats) allHeardSince(node string) time.Time {
 // master after a heartbeat arrived: a deposed master that wakes up must not tell a node
 // that it is safe. Heartbeats wait a moment for others, and all that arrive during one confirmation
 // share the next, with all callers of Verify: so the cost does not grow with the number of nodes.
-func (t *term) acknowledge(ctx context.Context) error {
-	slack := timing.SiblingSilence(t.settings.expiry)
+func (e *expiry) acknowledge(ctx context.Context) error {
+	slack := timing.SiblingSilence(e.settings.expiry)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.beats.wake:
-		case <-t.beats.gathered.C:
+		case <-e.beats.wake:
+		case <-e.beats.gathered.C:
 		}
 
-		pending, confirming := t.beats.takePending()
+		pending, confirming := e.beats.takePending()
 		began := time.Now()
-		if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-			return translate(err)
+		if err := e.verify(ctx); err != nil {
+			return err
 		}
-		t.m.rounds.record(time.Since(began))
+		e.rounds.record(time.Since(began))
 		for _, confirmed := range confirming {
 			close(confirmed)
 		}
@@ -368,7 +368,7 @@ func (t *term) acknowledge(ctx context.Context) error {
 			continue
 		}
 
-		t.recordServerContacts(t.beats.serverSessions())
-		t.beats.acknowledgeSafe(pending, slack, t.m.cfg.Hub.Acknowledge)
+		e.recordServerContacts(e.beats.serverSessions())
+		e.beats.acknowledgeSafe(pending, slack, e.sendAck)
 	}
 }

@@ -26,20 +26,20 @@ const (
 // if it may. The machine of a server that the quorum needs is not fenced: the agent
 // would be stopped with this term, perhaps between off and on, and no master could
 // commit that it succeeded.
-func (t *term) fenceBlocked(l member.NodeID) string {
+func (f *fencing) fenceBlocked(l member.NodeID) string {
 	incomplete, paused, awaited, returns := false, false, false, false
 	var away []string
 	var onSettles int64
-	t.m.cfg.Machine.View(func(s *state.State) {
+	f.view(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
-		incomplete = t.isIncomplete(s)
+		incomplete = f.isIncomplete(s)
 		paused = s.Breaker().Paused && n.Fence.Operator == ""
-		awaited = t.awaited(s)[l.Node]
+		awaited = f.arrivals.awaited(s)[l.Node]
 		returns = s.ReturnEndsFence(l.Node)
 		away = ServersAway(s)
 		onSettles = n.Ledger.PowerOn.Settles()
 	})
-	expected := t.returns.expected(l, t.m.follows(l.Node)) // also while it waits for another reason, to see it come back
+	expected := f.returns.expected(l, f.follows(l.Node)) // also while it waits for another reason, to see it come back
 	switch {
 	case incomplete:
 		return blockedByRecovery
@@ -47,13 +47,13 @@ func (t *term) fenceBlocked(l member.NodeID) string {
 		return blockedByPause
 	case awaited:
 		return blockedByStart
-	case returns && t.m.follows(l.Node):
+	case returns && f.follows(l.Node):
 		return blockedByReturn // it is about to enter, which ends the fence
-	case t.hasRebooted(l), expected:
+	case f.arrivals.hasRebooted(l), expected:
 		return blockedByBoot
-	case t.clock() < onSettles:
+	case f.clock() < onSettles:
 		return blockedByOn
-	case !t.m.QuorumWithout(l.Node, away):
+	case !quorumWithout(f.servers(), l.Node, away, ContactLimit):
 		return blockedByQuorum
 	}
 	return ""
@@ -63,19 +63,19 @@ func (t *term) fenceBlocked(l member.NodeID) string {
 // false if ctx ends before. It waits while fenceBlocked has a reason, and until ctx ends
 // if agents have nothing to do for the node, or if it is this server's own machine:
 // another master has to fence that.
-func (t *term) waitUntilFenceable(ctx context.Context, log *slog.Logger, l member.NodeID) bool {
-	if !t.needsAgents(l) {
-		t.waitWithoutAgents(ctx, log, l)
+func (f *fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l member.NodeID) bool {
+	if !f.needsAgents(l) {
+		f.waitWithoutAgents(ctx, log, l)
 		return false
 	}
-	if l.Node == t.m.cfg.Server {
-		t.handOver(ctx, log)
+	if l.Node == f.server {
+		f.handOver(ctx, log)
 		return false
 	}
 
 	logged := ""
 	for ctx.Err() == nil {
-		why := t.fenceBlocked(l)
+		why := f.fenceBlocked(l)
 		if why == "" {
 			return true
 		}
@@ -90,16 +90,16 @@ func (t *term) waitUntilFenceable(ctx context.Context, log *slog.Logger, l membe
 
 // needsAgents reports whether an expired node is to be fenced by agents. The answer does
 // not change until the fence has succeeded.
-func (t *term) needsAgents(l member.NodeID) (needs bool) {
-	t.m.cfg.Machine.View(func(s *state.State) { needs = s.NeedsAgents(l.Node) })
+func (f *fencing) needsAgents(l member.NodeID) (needs bool) {
+	f.view(func(s *state.State) { needs = s.NeedsAgents(l.Node) })
 	return needs
 }
 
 // waitWithoutAgents logs what a node waits for that is not fenced by agents, and waits
 // until ctx ends.
-func (t *term) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member.NodeID) {
+func (f *fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	leasesOnly := false
-	t.m.cfg.Machine.View(func(s *state.State) { leasesOnly = s.Unfenced(l.Node) })
+	f.view(func(s *state.State) { leasesOnly = s.Unfenced(l.Node) })
 	if leasesOnly {
 		log.Warn("node is not fenced by agents: its locks stay retained until its lease ends")
 	} else {
@@ -112,21 +112,21 @@ func (t *term) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member
 // an agent started here would end this server before its success is committed. It tries
 // until ctx ends, which a successful transfer brings about. A server whose machine is to be fenced,
 // too, does not get it: it would hand over again, and none would ever be fenced.
-func (t *term) handOver(ctx context.Context, log *slog.Logger) {
+func (f *fencing) handOver(ctx context.Context, log *slog.Logger) {
 	for round := 0; ctx.Err() == nil; round++ {
 		var expired []string
-		t.m.cfg.Machine.View(func(s *state.State) {
+		f.view(func(s *state.State) {
 			for _, l := range s.Members().Pending() {
 				expired = append(expired, l.Node)
 			}
 		})
-		err := t.m.cfg.Replica.TransferLeadership(ctx, expired...)
+		err := f.transfer(ctx, expired...)
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
 		} else if ctx.Err() == nil {
 			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack <node>",
 				"err", err)
 		}
-		sleep(ctx, t.m.fencePause(round))
+		sleep(ctx, f.fencePause(round))
 	}
 }

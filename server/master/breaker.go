@@ -79,14 +79,14 @@ func (c *census) readVanished(s *state.State) {
 // countMissing adds the nodes that vanished within the window to a census. While
 // fencing is paused because of them the window does not end: a node then counts until it
 // has logged in again, or until it is fenced and only a few others are missing.
-func (t *term) countMissing(c *census) {
+func (e *expiry) countMissing(c *census) {
 	c.listUnfenced()
 	waitForNodes := c.breaker.Paused && c.breaker.Operator == ""
 	few := len(c.unfenced) < breakerFloor
-	limits := t.m.breakerLimits()
+	limits := e.breakerLimits()
 	gone := make(map[member.NodeID]time.Time, len(c.vanished))
 	for _, l := range c.vanished {
-		at, known := t.breaker.gone[l]
+		at, known := e.breaker.gone[l]
 		if !known {
 			at = time.Now()
 		}
@@ -99,10 +99,10 @@ func (t *term) countMissing(c *census) {
 		c.missing[l.Node] = true
 		c.known[l.Node] = true
 	}
-	t.breaker.gone = gone
+	e.breaker.gone = gone
 	missing := slices.Clone(c.unfenced)
-	t.m.missing.Store(&missing)
-	t.m.loggedIn.Store(int64(len(c.known)))
+	e.missing.Store(&missing)
+	e.loggedIn.Store(int64(len(c.known)))
 }
 
 // listUnfenced lists the nodes that are silent, and those that vanished and are neither
@@ -119,11 +119,11 @@ func (c *census) listUnfenced() {
 
 // forgetVanished removes incarnations whose window has ended from the state's list, so
 // that no later master counts them.
-func (t *term) forgetVanished(ctx context.Context, over []member.NodeID) error {
+func (e *expiry) forgetVanished(ctx context.Context, over []member.NodeID) error {
 	if len(over) == 0 {
 		return nil
 	}
-	result, err := t.do(ctx, state.ForgetVanished{Term: t.number, Nodes: over})
+	result, err := e.do(ctx, state.ForgetVanished{Term: e.number, Nodes: over})
 	if err == nil && result.Reason != reason.None {
 		err = fmt.Errorf("change of the breaker is refused: %w", gulmerr.ErrStaleTerm)
 	}
@@ -133,30 +133,30 @@ func (t *term) forgetVanished(ctx context.Context, over []member.NodeID) error {
 // mayExpire decides whether nodes may be expired now: not while fencing is paused, and
 // not if too many are missing, which pauses it. It also ends a pause when few enough
 // have been missing for long enough.
-func (t *term) mayExpire(ctx context.Context, l *look) (bool, error) {
+func (e *expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	c := &l.census
 	b := l.breaker
-	limits := t.m.breakerLimits()
+	limits := e.breakerLimits()
 	tooMany := limits.trips(len(c.missing), len(c.unfenced), len(c.known))
 	if tooMany {
-		t.breaker.calmSince = time.Time{}
-	} else if t.breaker.calmSince.IsZero() {
-		t.breaker.calmSince = time.Now()
+		e.breaker.calmSince = time.Time{}
+	} else if e.breaker.calmSince.IsZero() {
+		e.breaker.calmSince = time.Now()
 	}
 
 	// A new master cannot tell earlier: by then every missing node would be late.
-	calm := !tooMany && time.Since(t.breaker.calmSince) > max(c.longest, t.settings.expiry)
+	calm := !tooMany && time.Since(e.breaker.calmSince) > max(c.longest, e.settings.expiry)
 	pausedByBreaker := b.Paused && b.Operator == ""
 
 	switch {
 	case calm && (pausedByBreaker || b.Overridden):
 		text := fmt.Sprintf("%d of %d nodes are missing, few enough", len(c.missing), len(c.known))
-		return true, t.changeBreaker(ctx, state.ResumeFencing{Term: t.number, Reason: text}, "automatic fencing is resumed", text)
+		return true, e.changeBreaker(ctx, state.ResumeFencing{Term: e.number, Reason: text}, "automatic fencing is resumed", text)
 	case b.Paused:
 		return false, nil
 	case tooMany && !b.Overridden && len(l.suspects) > 0:
 		text := fmt.Sprintf("%d of %d nodes vanished within %v", len(c.missing), len(c.known), limits.Window)
-		return false, t.changeBreaker(ctx, state.PauseFencing{Term: t.number, Reason: text},
+		return false, e.changeBreaker(ctx, state.PauseFencing{Term: e.number, Reason: text},
 			"automatic fencing is paused: too many nodes vanished at once; look for a common cause, then run gulm_tool fence resume", text)
 	}
 	return true, nil
@@ -165,8 +165,8 @@ func (t *term) mayExpire(ctx context.Context, l *look) (bool, error) {
 // withoutFence returns the late nodes that hold nothing that requires a fence. They are
 // expired also while fencing is paused: their leases end in any case, and their machines
 // are not touched.
-func (t *term) withoutFence(late []suspect) []suspect {
-	t.m.cfg.Machine.View(func(s *state.State) {
+func (e *expiry) withoutFence(late []suspect) []suspect {
+	e.view(func(s *state.State) {
 		late = slices.DeleteFunc(late, func(x suspect) bool { return !s.Unfenced(x.node.Name) })
 	})
 	return late
@@ -174,16 +174,16 @@ func (t *term) withoutFence(late []suspect) []suspect {
 
 // changeBreaker commits a pause or its end. It is no error if the state refuses because
 // an operator was faster.
-func (t *term) changeBreaker(ctx context.Context, c state.Command, message, why string) error {
-	result, err := t.do(ctx, c)
+func (e *expiry) changeBreaker(ctx context.Context, c state.Command, message, why string) error {
+	result, err := e.do(ctx, c)
 	switch {
 	case err != nil:
 		return err
 	case result.Reason == reason.StaleTerm:
 		return fmt.Errorf("change of the breaker is refused: %w", gulmerr.ErrStaleTerm)
 	case result.Reason == reason.None:
-		t.m.counters.countBreaker(c)
-		t.log.Warn(message, "reason", why)
+		e.counters.countBreaker(c)
+		e.log.Warn(message, "reason", why)
 	}
 	return nil
 }
@@ -191,8 +191,8 @@ func (t *term) changeBreaker(ctx context.Context, c state.Command, message, why 
 // Missing returns the nodes that were missing and not fenced when this master last looked,
 // and how many were logged in, all missing ones included; nothing if it does not serve.
 func (m *Master) Missing() (missing []string, loggedIn int) {
-	if nodes := m.missing.Load(); m.Serving() && nodes != nil {
-		return *nodes, int(m.loggedIn.Load())
+	if t := m.serving.Load(); t != nil && t.expiry.missing.Load() != nil {
+		return *t.expiry.missing.Load(), int(t.expiry.loggedIn.Load())
 	}
 	return nil, 0
 }

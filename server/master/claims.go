@@ -135,23 +135,23 @@ func (x *claims) of(node string) (Claim, bool) {
 
 // hasRebooted reports whether the machine of an incarnation has booted since, so that its next
 // login ends the incarnation and no fence is needed.
-func (t *term) hasRebooted(id member.NodeID) bool {
-	c, lately := t.claims.of(id.Node)
+func (a *arrivals) hasRebooted(id member.NodeID) bool {
+	c, lately := a.claims.of(id.Node)
 	same := c.incarnation == id.Incarnation && !c.copied && time.Since(c.lastSame) <= claimPeriod
-	return lately && same && t.settings.trustReboot
+	return lately && same && a.settings.trustReboot
 }
 
 // needsFence reports whether a machine wants to log in with the name of a node and can do so only
 // after its earlier incarnation is fenced.
-func (t *term) needsFence(node string) bool {
-	c, lately := t.claims.of(node)
-	return lately && (c.Conflict != NoConflict || !t.settings.trustReboot) || t.claims.fromSameBoot(node)
+func (a *arrivals) needsFence(node string) bool {
+	c, lately := a.claims.of(node)
+	return lately && (c.Conflict != NoConflict || !a.settings.trustReboot) || a.claims.fromSameBoot(node)
 }
 
 // withoutRebooted returns the late nodes whose machine has not booted since.
-func (t *term) withoutRebooted(late []suspect) []suspect {
+func (e *expiry) withoutRebooted(late []suspect) []suspect {
 	return slices.DeleteFunc(late, func(s suspect) bool {
-		return t.hasRebooted(member.NodeID{Node: s.node.Name, Incarnation: s.node.Incarnation})
+		return e.arrivals.hasRebooted(member.NodeID{Node: s.node.Name, Incarnation: s.node.Incarnation})
 	})
 }
 
@@ -163,6 +163,6 @@ func (m *Master) Claim(node string) (Claim, bool) {
 		return Claim{}, false
 	}
 	n, _ := m.node(node)
-	c, lately := t.claims.of(node)
+	c, lately := t.arrivals.claims.of(node)
 	return c, lately && c.incarnation == n.Incarnation
 }

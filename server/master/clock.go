@@ -13,11 +13,11 @@ import (
 
 // clock returns for how long masters have served, milliseconds: what the state had when this
 // term began, and the running time since; see state.State.Clock.
-func (t *term) clock() int64 { return t.clockAtStart + t.beats.runningTime().Milliseconds() }
+func (t *tenure) clock() int64 { return t.clockAtStart + t.beats.runningTime().Milliseconds() }
 
 // lastHeardAt returns at which clock any of the given sessions was last heard of, rounded up.
-func (t *term) lastHeardAt(sessions []uint64) int64 {
-	return t.clockAtStart + (t.beats.lastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
+func (e *expiry) lastHeardAt(sessions []uint64) int64 {
+	return e.clockAtStart + (e.beats.lastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
 }
 
 // writeClock writes the clock to the log while something is measured by it, so that the next

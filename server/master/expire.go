@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
@@ -14,23 +15,43 @@ import (
 	"lock_gulmd/server/state"
 )
 
+// expiry decides which nodes are alive: it acknowledges heartbeats, expires late nodes and ends their leases.
+type expiry struct {
+	*tenure
+	arrivals       *arrivals
+	sessionReports *sessionReports
+	counters       *counters
+	rounds         *rounds
+	// sendAck acknowledges a heartbeat. It does not block.
+	sendAck func(session, number uint64)
+
+	// breaker and verdicts, which are about cut networks by lockspace, are used by the loop expireLate only.
+	breaker  breaker
+	verdicts map[string]verdict
+
+	// missing, loggedIn and unreachable are what the last look has found, for operators. They are zero before the first.
+	missing     atomic.Pointer[[]string]
+	loggedIn    atomic.Int64
+	unreachable atomic.Pointer[networkWaits]
+}
+
 // watchStalls notices when this server itself stood still. It waits for the clock only,
 // so a majority that takes long to answer is not mistaken for a stall.
-func (t *term) watchStalls(ctx context.Context) error {
-	for sleep(ctx, t.lookPeriod()) {
-		if stall := t.beats.recordPulse(); stall > 0 {
-			t.m.cfg.Metrics.MasterLate.Inc()
-			t.log.Warn("master stalled, expiry timers restarted", "dur", stall)
+func (e *expiry) watchStalls(ctx context.Context) error {
+	for sleep(ctx, e.lookPeriod()) {
+		if stall := e.beats.recordPulse(); stall > 0 {
+			e.metrics.MasterLate.Inc()
+			e.log.Warn("master stalled, expiry timers restarted", "dur", stall)
 		}
 	}
 	return nil
 }
 
 // expireLate looks for late nodes and expires them, until ctx ends.
-func (t *term) expireLate(ctx context.Context) error {
-	t.look() // the grace period of all sessions begins now, not with the first period
-	for sleep(ctx, t.lookPeriod()) {
-		if err := t.expireSuspects(ctx); err != nil {
+func (e *expiry) expireLate(ctx context.Context) error {
+	e.look() // the grace period of all sessions begins now, not with the first period
+	for sleep(ctx, e.lookPeriod()) {
+		if err := e.expireSuspects(ctx); err != nil {
 			return err
 		}
 	}
@@ -91,75 +112,75 @@ func (l *look) of(node string) []watched {
 
 // expireSuspects looks once, and expires what is late if a majority confirms that this
 // server is the master.
-func (t *term) expireSuspects(ctx context.Context) error {
-	l := t.look()
-	if err := t.endSessions(ctx, l.ended); err != nil {
+func (e *expiry) expireSuspects(ctx context.Context) error {
+	l := e.look()
+	if err := e.endSessions(ctx, l.ended); err != nil {
 		return err
 	}
-	if err := t.forgetVanished(ctx, l.over); err != nil {
+	if err := e.forgetVanished(ctx, l.over); err != nil {
 		return err
 	}
 
-	may, err := t.mayExpire(ctx, l)
+	may, err := e.mayExpire(ctx, l)
 	if !may {
-		l.suspects = t.withoutFence(l.suspects)
+		l.suspects = e.withoutFence(l.suspects)
 	}
-	l.suspects = t.withoutRebooted(l.suspects)
+	l.suspects = e.withoutRebooted(l.suspects)
 	if err != nil || len(l.suspects) == 0 {
 		return err
 	}
 
-	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-		return translate(err)
+	if err := e.verify(ctx); err != nil {
+		return err
 	}
-	t.recordServerContacts(l.servers)
+	e.recordServerContacts(l.servers)
 	for _, s := range l.suspects {
 		// A heartbeat that arrived while the majority was asked saves the node. Later
 		// ones are not acknowledged, so that the node is not told that it is safe and
 		// then expired.
 		why := s.unreachable
 		if why != "" {
-			t.beats.forceStopAcks(s.all)
-		} else if !t.beats.stopAcks(s.session.Number, s.limit, s.all) {
+			e.beats.forceStopAcks(s.all)
+		} else if !e.beats.stopAcks(s.session.Number, s.limit, s.all) {
 			continue
 		} else {
 			why = fmt.Sprintf("%s was silent for %v", describe(&s.session), s.silent.Round(time.Millisecond))
 		}
-		expired, err := t.expireNode(ctx, s, why)
+		expired, err := e.expireNode(ctx, s, why)
 		if err != nil {
 			return err
 		}
 		if !expired {
-			t.beats.resumeAcks(s.all)
+			e.beats.resumeAcks(s.all)
 		}
 	}
 	return nil
 }
 
 // look reads the state and the beats, and returns which nodes and sessions are late.
-func (t *term) look() *look {
+func (e *expiry) look() *look {
 	l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}, back: map[member.NodeID]bool{}, fenced: map[member.NodeID]bool{}}}
 	var nodes []member.Node
-	t.m.cfg.Machine.View(func(s *state.State) {
+	e.view(func(s *state.State) {
 		l.readSessions(s)
 		l.readVanished(s)
 		l.readSpaces(s)
-		l.awaited = t.awaited(s)
+		l.awaited = e.arrivals.awaited(s)
 		nodes = slices.Clone(s.Members().Nodes())
-		t.sessionReports.keepSessions(func(session uint64) bool {
+		e.sessionReports.keepSessions(func(session uint64) bool {
 			_, known := s.Members().Session(session)
 			return known
 		})
 	})
-	t.recordServerContacts(l.servers)
-	t.beats.spareForwarded(t.serverContacts, timing.MissingSilence(t.settings.expiry))
-	t.beats.measure(l.sessions, timing.SiblingSilence(t.settings.expiry))
+	e.recordServerContacts(l.servers)
+	e.beats.spareForwarded(e.serverContacts, timing.MissingSilence(e.settings.expiry))
+	e.beats.measure(l.sessions, timing.SiblingSilence(e.settings.expiry))
 
 	for i := range nodes {
-		t.addNode(l, &nodes[i])
+		e.addNode(l, &nodes[i])
 	}
-	t.addUnreachable(l)
-	t.countMissing(&l.census)
+	e.addUnreachable(l)
+	e.countMissing(&l.census)
 	return l
 }
 
@@ -184,11 +205,11 @@ func (l *look) readSessions(s *state.State) {
 
 // addNode adds a node to the known, missing and suspected ones, and those of its late
 // sessions that end alone to ended.
-func (t *term) addNode(l *look, n *member.Node) {
+func (e *expiry) addNode(l *look, n *member.Node) {
 	sessions := l.of(n.Name)
 	var limit time.Duration // the longest, since with a shorter one the node would be expired before all sessions know
 	for i := range sessions {
-		limit = max(limit, t.allowedSilence(sessions[i].Session))
+		limit = max(limit, e.allowedSilence(sessions[i].Session))
 	}
 	s := suspect{node: *n}
 	for i := range sessions {
@@ -222,51 +243,51 @@ func (t *term) addNode(l *look, n *member.Node) {
 }
 
 // endSessions ends late sessions whose silence does not expire their node.
-func (t *term) endSessions(ctx context.Context, ended []suspect) error {
+func (e *expiry) endSessions(ctx context.Context, ended []suspect) error {
 	if len(ended) == 0 {
 		return nil
 	}
-	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-		return translate(err)
+	if err := e.verify(ctx); err != nil {
+		return err
 	}
 
 	for _, s := range ended {
 		number := []uint64{s.session.Number}
-		if !t.beats.stopAcks(s.session.Number, s.limit, number) {
+		if !e.beats.stopAcks(s.session.Number, s.limit, number) {
 			continue
 		}
-		result, err := t.do(ctx, state.EndSession{Term: t.number, Session: s.session.Number, Seen: s.seen, Silent: s.silent.Milliseconds()})
+		result, err := e.do(ctx, state.EndSession{Term: e.number, Session: s.session.Number, Seen: s.seen, Silent: s.silent.Milliseconds()})
 		switch {
 		case err != nil:
 			return err
 		case result.Reason == reason.StaleTerm:
 			return fmt.Errorf("end of session %d is refused: %w", s.session.Number, gulmerr.ErrStaleTerm)
 		case result.Reason != reason.None:
-			t.beats.resumeAcks(number)
+			e.beats.resumeAcks(number)
 			continue
 		}
-		t.m.counters.ended.Add(1)
-		t.log.Info("silent session ended without its node", "node", s.node.Name, "incarnation", s.node.Incarnation, "session", s.session.Number,
+		e.counters.ended.Add(1)
+		e.log.Info("silent session ended without its node", "node", s.node.Name, "incarnation", s.node.Incarnation, "session", s.session.Number,
 			"process", s.session.Process, "dur", s.silent)
 	}
 	return nil
 }
 
 // allowedSilence returns the silence that a session is allowed as far as it alone is concerned.
-func (t *term) allowedSilence(x *member.Session) time.Duration {
+func (t *tenure) allowedSilence(x *member.Session) time.Duration {
 	return timing.AllowedSilence(t.settings.expiry, time.Duration(x.Expiry)*time.Millisecond)
 }
 
 // expireNode proposes to expire a node, and reports whether it is expired. It is no
 // error if the state refuses because the suspected session gave a sign of life or is
-// gone. Signs of incarnation of the node's other sessions change nothing: one silent session
+// gone. Signs of life of the node's other sessions change nothing: one silent session
 // is enough to doubt the machine.
-func (t *term) expireNode(ctx context.Context, s suspect, why string) (bool, error) {
+func (e *expiry) expireNode(ctx context.Context, s suspect, why string) (bool, error) {
 	n := s.node
 	id := member.NodeID{Node: n.Name, Incarnation: n.Incarnation}
-	result, err := t.do(ctx, state.Expire{
-		Term: t.number, NodeID: id, Session: s.session.Number, Seen: s.seen, Silent: s.silent.Milliseconds(), Reason: why,
-		Heard: t.lastHeardAt(s.all), Alive: s.unreachable != "",
+	result, err := e.do(ctx, state.Expire{
+		Term: e.number, NodeID: id, Session: s.session.Number, Seen: s.seen, Silent: s.silent.Milliseconds(), Reason: why,
+		Heard: e.lastHeardAt(s.all), Alive: s.unreachable != "",
 	})
 	switch {
 	case err != nil:
@@ -277,8 +298,8 @@ func (t *term) expireNode(ctx context.Context, s suspect, why string) (bool, err
 		return false, nil
 	}
 
-	t.m.counters.expired.Add(1)
-	t.log.Info("node expired", "node", n.Name, "incarnation", n.Incarnation, "reason", why)
+	e.counters.expired.Add(1)
+	e.log.Info("node expired", "node", n.Name, "incarnation", n.Incarnation, "reason", why)
 	return true, nil
 }
 
@@ -303,7 +324,7 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
 	t.beats.forceStopAcks(all)
 	result, err := t.do(ctx, state.Expire{
-		Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.lastHeardAt(all),
+		Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.expiry.lastHeardAt(all),
 		Alive: true,
 	})
 	if err == nil {
@@ -319,25 +340,4 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 	m.cfg.Log.Warn("node expired", "server", m.cfg.Server, "node", node, "incarnation", n.Incarnation, "operator", operator,
 		"reason", "forced: "+why)
 	return nil
-}
-
-// sessions returns the numbers of a node's sessions.
-func (m *Master) sessions(node string) (all []uint64) {
-	m.cfg.Machine.View(func(s *state.State) {
-		for _, x := range s.Members().Sessions() {
-			if x.Node == node {
-				all = append(all, x.Number)
-			}
-		}
-	})
-	return all
-}
-
-// node returns a node as the state has it, with its own list of attempts.
-func (m *Master) node(name string) (n member.Node, known bool) {
-	m.cfg.Machine.View(func(s *state.State) {
-		n, known = s.Members().Node(name)
-		n.Fence.Attempts = slices.Clone(n.Fence.Attempts)
-	})
-	return n, known
 }

@@ -23,19 +23,19 @@ const startLimit = 5 * time.Second
 // fenceExpired fences expired nodes, with one worker for each node, so that a node that
 // cannot be fenced delays no other. The worker is stopped when the fence is no longer
 // pending, for example because an operator acknowledged it.
-func (t *term) fenceExpired(loop context.Context) error {
+func (f *fencing) fenceExpired(loop context.Context) error {
 	pending := func(s *state.State) []member.NodeID { return s.Members().Pending() }
-	return t.runWorkers(loop, pending, func(ctx context.Context, l member.NodeID) {
-		agents, cancel := outlast(loop, ctx, func() time.Duration { return t.timeToFinish(l) })
+	return f.runWorkers(loop, pending, func(ctx context.Context, l member.NodeID) {
+		agents, cancel := outlast(loop, ctx, func() time.Duration { return f.timeToFinish(l) })
 		defer cancel()
-		t.fenceNode(ctx, agents, l)
+		f.fenceNode(ctx, agents, l)
 	})
 }
 
 // timeToFinish returns how long an agent may go on after its fence has ended without it. A fence_command that is
 // overtaken by a reboot may be between its off and its on, and only it knows how to finish. Its timeout bounds it.
-func (t *term) timeToFinish(l member.NodeID) time.Duration {
-	if n, _ := t.m.node(l.Node); n.Fence.State == member.FenceSucceeded && t.m.cfg.Cluster().Lock.FenceCommand != "" {
+func (f *fencing) timeToFinish(l member.NodeID) time.Duration {
+	if n, _ := f.node(l.Node); n.Fence.State == member.FenceSucceeded && f.cluster().Lock.FenceCommand != "" {
 		return math.MaxInt64
 	}
 	return 0
@@ -43,78 +43,78 @@ func (t *term) timeToFinish(l member.NodeID) time.Duration {
 
 // fenceNode runs the node's fence methods, round after round, until one of them
 // succeeds or ctx ends. Agents run with the other context.
-func (t *term) fenceNode(ctx, agents context.Context, l member.NodeID) {
-	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
-	defer t.returns.forget(l)
+func (f *fencing) fenceNode(ctx, agents context.Context, l member.NodeID) {
+	log := f.log.With("node", l.Node, "incarnation", l.Incarnation)
+	defer f.returns.forget(l)
 	began := time.Now()
 	for round := 0; ctx.Err() == nil; round++ {
-		if !t.waitUntilFenceable(ctx, log, l) || !t.outwaitReopen(ctx, log, l, began) {
+		if !f.waitUntilFenceable(ctx, log, l) || !f.outwaitReopen(ctx, log, l, began) {
 			return
 		}
-		cluster := t.m.cfg.Cluster()
-		proof, err := t.fenceOnce(agents, log, l)
+		cluster := f.cluster()
+		proof, err := f.fenceOnce(agents, log, l)
 		if err == nil {
-			t.commitProof(ctx, log, proof)
+			f.commitProof(ctx, log, proof)
 			return
 		}
 		if ctx.Err() != nil {
 			return
 		}
 
-		pause := t.m.fencePause(round)
+		pause := f.fencePause(round)
 		log.Error("node is not fenced, its locks stay retained", "attempt", round+1, "dur", pause, "err", err)
-		t.m.pauseFence(ctx, pause, cluster)
+		f.pauseFence(ctx, pause, cluster)
 	}
 }
 
 // fenceOnce runs the node's fence methods once and returns the proof of the one that
 // succeeded.
-func (t *term) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID) (state.FenceSucceeded, error) {
+func (f *fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID) (state.FenceSucceeded, error) {
 	var proof state.FenceSucceeded // none
-	plan, ok := t.m.cfg.Cluster().FencePlan(l.Node)
+	plan, ok := f.cluster().FencePlan(l.Node)
 	if !ok {
 		return proof, gulmerr.New(gulmerr.ErrUnknownNode,
 			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %s", l.Node, escape.Operands(l.Node))
 	}
 
-	if !t.outwaitPings(ctx, l.Node) {
+	if !f.outwaitPings(ctx, l.Node) {
 		return proof, context.Cause(ctx)
 	}
 
 	// The intent is committed, and after that the leadership confirmed, before any agent
 	// starts. The same is done again for each agent.
-	if err := t.doOrRefuse(ctx, state.FenceBegin{Term: t.number, NodeID: l}, l); err != nil {
+	if err := f.doOrRefuse(ctx, state.FenceBegin{Term: f.number, NodeID: l}, l); err != nil {
 		return proof, err
 	}
-	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-		return proof, translate(err)
+	if err := f.verify(ctx); err != nil {
+		return proof, err
 	}
 	defers := false
-	t.m.cfg.Machine.View(func(s *state.State) { defers, plan = t.m.defersPowerOn(s), withWatchdog(plan, s, l) })
+	f.view(func(s *state.State) { defers, plan = f.devices.defersPowerOn(s), withWatchdog(plan, s, l) })
 
-	plan.MayBeSuspended = t.m.leftSuspended(plan, l)
+	plan.MayBeSuspended = f.leftSuspended(plan, l)
 
-	plan.MayPing, plan.PingsEnd = t.mayPing(l, member.Expired), t.pingsEnd()
+	plan.MayPing, plan.PingsEnd = f.mayPing(l, member.Expired), f.pingsEnd()
 	log.Info("fence begins", "methods", len(plan.Methods))
-	return t.runMethods(ctx, log, l, plan, defers)
+	return f.runMethods(ctx, log, l, plan, defers)
 }
 
 // runMethods runs a plan and records what it does. With defers it ends at the proof, and the power-on is owed.
-func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, defers bool) (state.FenceSucceeded, error) {
-	proof := state.FenceSucceeded{Term: t.number, NodeID: l}
+func (f *fencing) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, defers bool) (state.FenceSucceeded, error) {
+	proof := state.FenceSucceeded{Term: f.number, NodeID: l}
 	var method string
 	var started int64 // when the newest attempt was recorded
 	number := 0
 	var session uint64
-	t.m.cfg.Machine.View(func(s *state.State) { session = sbdSession(s, l) })
-	err := t.m.cfg.Fencer.Fence(ctx, plan, fence.Hooks{
+	f.view(func(s *state.State) { session = sbdSession(s, l) })
+	err := f.devices.fencer.Fence(ctx, plan, fence.Hooks{
 		DeferPowerOn: defers,
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			started = a.Start.UnixMilli()
 			if defers {
-				return t.beginAttempt(ctx, log, l, a, feedsOf(t.m.Refine(plan).OwedAfter(a.Method, a.Device)))
+				return f.beginAttempt(ctx, log, l, a, feedsOf(f.devices.refine(plan).OwedAfter(a.Method, a.Device)))
 			}
-			return t.beginAttempt(ctx, log, l, a, nil)
+			return f.beginAttempt(ctx, log, l, a, nil)
 		},
 		End: func(a fence.Attempt) {
 			number++
@@ -124,26 +124,26 @@ func (t *term) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID
 			}
 			log.Info("fence attempt", "method", a.Method, "device", a.Device, "agent", a.Agent, "action", a.Action, "attempt", number,
 				"outcome", string(a.Outcome), "late", a.Late, "dur", a.Duration, "err", a.Reason)
-			t.m.cfg.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
-			t.recordAttempt(ctx, log, l, a, started)
+			f.metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
+			f.recordAttempt(ctx, log, l, a, started)
 		},
-		Seen:  func(x fence.Sighting) { t.recordAnswer(ctx, log, session, x) },
-		Trust: func(o fence.Outlet) fence.Trust { return t.m.Trust(l.Node, o) },
+		Seen:  func(x fence.Sighting) { f.recordAnswer(ctx, log, session, x) },
+		Trust: func(o fence.Outlet) fence.Trust { return f.trust(l.Node, o) },
 	})
-	for _, m := range t.m.Refine(plan).Methods {
+	for _, m := range f.devices.refine(plan).Methods {
 		if m.Name == method && m.Power {
 			proof.Power = true
 		}
 	}
 	if defers {
-		proof.StayOff = state.Box(t.m.stayOff(t.m.Refine(plan), l.Node, method)...)
+		proof.StayOff = state.Box(f.devices.stayOff(f.devices.refine(plan), l.Node, method)...)
 	}
 	return proof, err
 }
 
 // doOrRefuse commits a step of a node's fence. A refusal by the state is an error.
-func (t *term) doOrRefuse(ctx context.Context, c state.Command, l member.NodeID) error {
-	result, err := t.do(ctx, c)
+func (f *fencing) doOrRefuse(ctx context.Context, c state.Command, l member.NodeID) error {
+	result, err := f.do(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -153,20 +153,20 @@ func (t *term) doOrRefuse(ctx context.Context, c state.Command, l member.NodeID)
 // beginAttempt records that an agent is about to start, with the power-on that it makes owed, and then verifies that
 // this server is the master. If the server stands still after that for longer than the
 // permit is valid, the agent is not started.
-func (t *term) beginAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, owed []member.Feed) (fence.Permit, error) {
-	if why := t.fenceBlocked(l); why != "" {
+func (f *fencing) beginAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, owed []member.Feed) (fence.Permit, error) {
+	if why := f.fenceBlocked(l); why != "" {
 		return fence.Permit{}, errors.New(why)
 	}
 	started := state.FenceStarted{
-		Term: t.number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(), PowerOn: state.Box(owed...),
+		Term: f.number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(), PowerOn: state.Box(owed...),
 	}
-	if err := t.commitStart(ctx, started); err != nil {
+	if err := f.commitStart(ctx, started); err != nil {
 		return fence.Permit{}, err
 	}
 
 	permit := fence.PermitFor(startLimit)
-	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-		return fence.Permit{}, translate(err)
+	if err := f.verify(ctx); err != nil {
+		return fence.Permit{}, err
 	}
 	log.Info("fence agent starts", "method", a.Method, "device", a.Device, "agent", a.Agent, "action", a.Action)
 	return permit, nil
@@ -174,17 +174,17 @@ func (t *term) beginAttempt(ctx context.Context, log *slog.Logger, l member.Node
 
 // commitStart commits that an agent is about to start. It does not if that would cut off a lock
 // server without which the others have no quorum.
-func (t *term) commitStart(ctx context.Context, c state.FenceStarted) error {
-	if t.m.isVoter(c.Node) {
-		if err := t.m.beginDeparture(ctx); err != nil {
+func (f *fencing) commitStart(ctx context.Context, c state.FenceStarted) error {
+	if f.isVoter(c.Node) {
+		if err := f.departure.begin(ctx); err != nil {
 			return err
 		}
-		defer t.m.endDeparture()
-		if !t.m.confirmQuorumWithout(ctx, c.Node) {
+		defer f.departure.end()
+		if !f.confirmQuorumWithout(ctx, c.Node) {
 			return errors.New(blockedByQuorum)
 		}
 	}
-	return t.doOrRefuse(ctx, c, c.NodeID)
+	return f.doOrRefuse(ctx, c, c.NodeID)
 }
 
 func agentText(a fence.Attempt) string { return a.Agent + " " + a.Action }
@@ -199,9 +199,9 @@ func attemptOf(a fence.Attempt) member.Attempt {
 
 // recordAttempt writes the end of an attempt into the ledger. The fence goes on if that
 // fails, and the end is reported later: an attempt without one keeps the node from logging in.
-func (t *term) recordAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, started int64) {
+func (f *fencing) recordAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, started int64) {
 	end := attemptOf(a)
-	result, err := t.do(ctx, state.FenceAttempted{Term: t.number, NodeID: l, Attempt: end})
+	result, err := f.do(ctx, state.FenceAttempted{Term: f.number, NodeID: l, Attempt: end})
 	if err == nil && result.Reason == reason.None {
 		return
 	}
@@ -210,14 +210,14 @@ func (t *term) recordAttempt(ctx context.Context, log *slog.Logger, l member.Nod
 	}
 	if started != 0 { // else no attempt is open, and each delivery would be a refused log entry
 		end.Start = started
-		t.m.reports.add(Report{l, end})
+		f.reports.add(Report{l, end})
 	}
 }
 
 // recordSighting writes what an outlet answered during a fence into the ledger. No sign
-// of incarnation of the node goes with it.
-func (t *term) recordSighting(ctx context.Context, log *slog.Logger, x fence.Sighting) {
-	_, err := t.do(ctx, state.FenceSeen{Term: t.number, Node: x.Node, Outlets: []member.Outlet{outletOf(x)}})
+// of life of the node goes with it.
+func (f *fencing) recordSighting(ctx context.Context, log *slog.Logger, x fence.Sighting) {
+	_, err := f.do(ctx, state.FenceSeen{Term: f.number, Node: x.Node, Outlets: []member.Outlet{outletOf(x)}})
 	if err != nil && ctx.Err() == nil {
 		log.Warn("answer of a fence device is not in the ledger", "device", x.Outlet.Device, "err", err)
 	}
@@ -232,17 +232,19 @@ func outletOf(x fence.Sighting) member.Outlet {
 }
 
 // Trust returns what the ledger knows of an outlet of a node.
-func (m *Master) Trust(node string, o fence.Outlet) fence.Trust {
+func (m *Master) Trust(node string, o fence.Outlet) fence.Trust { return m.trust(node, o) }
+
+func (r reader) trust(node string, o fence.Outlet) fence.Trust {
 	trust := fence.TrustUnknown
-	if plan, _ := m.cfg.Cluster().FencePlan(node); plan.NeedsAnswer(o) {
-		m.cfg.Machine.View(func(s *state.State) {
+	if plan, _ := r.cluster().FencePlan(node); plan.NeedsAnswer(o) {
+		r.view(func(s *state.State) {
 			if n, _ := s.Members().Node(node); SBDAnswered(s, &n, o) {
 				trust = fence.TrustSeen
 			}
 		})
 		return trust
 	}
-	m.cfg.Machine.View(func(s *state.State) {
+	r.view(func(s *state.State) {
 		n, _ := s.Members().Node(node)
 		for _, known := range n.Ledger.Outlets {
 			switch {
@@ -266,11 +268,11 @@ func attemptText(a fence.Attempt) string {
 
 // commitProof commits that a fence succeeded, and tries again until the term ends. If
 // it ends first, the fence stays pending and the next master fences the node again.
-func (t *term) commitProof(ctx context.Context, log *slog.Logger, proof state.FenceSucceeded) {
+func (f *fencing) commitProof(ctx context.Context, log *slog.Logger, proof state.FenceSucceeded) {
 	for {
 		// With the term's context: the worker is stopped as soon as the proof is applied,
 		// which may be before its result arrives here.
-		result, err := t.do(t.ctx, proof)
+		result, err := f.do(f.ctx, proof)
 		if err == nil {
 			if result.Reason == reason.None {
 				log.Info("fence succeeded", "by", proof.By)

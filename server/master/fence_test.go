@@ -124,7 +124,7 @@ func TestFence_FabricIsNoProofOfPowerLoss(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			r.useAgent("fence_apc")
 			if !power {
-				r.m.cfg.Fencer = fabric{r.power}
+				r.devices.fencer = fabric{r.power}
 			}
 			r.tryFence(r.fail("n1"))
 			r.want("power was cut", r.record("n1").Fence.Power, power)

@@ -51,16 +51,16 @@ func (b *beats) lastHeardAt(all []uint64) time.Duration {
 
 // endLeases releases what expired nodes held under retained.PolicyLease when the lease has
 // ended. One worker for each incarnation that is in such a lockspace.
-func (t *term) endLeases(ctx context.Context) error {
-	return t.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.LeaseExpired() }, t.endLeasesOf)
+func (e *expiry) endLeases(ctx context.Context) error {
+	return e.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.LeaseExpired() }, e.endLeasesOf)
 }
 
 // endLeasesOf ends the leases of one incarnation, the shortest first.
-func (t *term) endLeasesOf(ctx context.Context, l member.NodeID) {
-	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
-	n, _ := t.m.node(l.Node)
+func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
+	log := e.log.With("node", l.Node, "incarnation", l.Incarnation)
+	n, _ := e.node(l.Node)
 	for ctx.Err() == nil {
-		next, waits := t.nextLease(l)
+		next, waits := e.nextLease(l)
 		if waits == noLease {
 			return
 		}
@@ -69,25 +69,25 @@ func (t *term) endLeasesOf(ctx context.Context, l member.NodeID) {
 			continue
 		}
 
-		silent := time.Duration(t.clock()-n.Fence.Heard) * time.Millisecond
-		if left := leaseLimit(next, t.longestExpiry()) - silent; left > 0 {
+		silent := time.Duration(e.clock()-n.Fence.Heard) * time.Millisecond
+		if left := leaseLimit(next, e.longestExpiry()) - silent; left > 0 {
 			sleep(ctx, left)
 			continue
 		}
-		t.commitLeaseEnd(ctx, log, l, silent)
+		e.commitLeaseEnd(ctx, log, l, silent)
 	}
 }
 
 // commitLeaseEnd commits that the leases have ended which are not longer than the given
 // silence, or waits for leaseRetry.
-func (t *term) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.NodeID, silent time.Duration) {
+func (e *expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.NodeID, silent time.Duration) {
 	// The state refuses commands of an old term; asking a majority first only saves a
 	// deposed master the attempt.
-	err := t.m.cfg.Replica.VerifyLeader(ctx)
+	err := e.verify(ctx)
 	var result state.Result
 	if err == nil {
 		// With the term's context: the worker's own ends as soon as this is applied.
-		result, err = t.do(t.ctx, state.LeaseEnded{Term: t.number, NodeID: l, Silent: silent.Milliseconds()})
+		result, err = e.do(e.ctx, state.LeaseEnded{Term: e.number, NodeID: l, Silent: silent.Milliseconds()})
 	}
 
 	switch {
@@ -97,10 +97,10 @@ func (t *term) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.No
 	case result.Reason != reason.None:
 		sleep(ctx, leaseRetry) // released meanwhile, or a newer term has begun
 	case len(result.Ended) > 0:
-		t.m.counters.leases.Add(1)
+		e.counters.leases.Add(1)
 		log.Info("lease ended, node released without a fence", "dur", silent)
 	default:
-		t.m.counters.leases.Add(1)
+		e.counters.leases.Add(1)
 		log.Info("lease ended, locks released without a fence", "dur", silent)
 	}
 }
@@ -119,8 +119,8 @@ const (
 
 // nextLease returns what an expired incarnation waits for, and the lease that ends next
 // if it waits for one.
-func (t *term) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) {
-	t.m.cfg.Machine.View(func(s *state.State) {
+func (e *expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) {
+	e.view(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		expired := n.Incarnation == l.Incarnation && n.State == member.Expired
 		if !expired || len(s.LeasesJoined(l.Node)) == 0 {

@@ -19,40 +19,40 @@ const maxDeviceChecks = 3
 
 // unblockLogins lets fenced nodes log in again whose login is blocked: an abandoned
 // fence attempt may still cut them off. One worker for each.
-func (t *term) unblockLogins(ctx context.Context) error {
-	return t.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.Members().Held() }, t.unblockLogin)
+func (f *fencing) unblockLogins(ctx context.Context) error {
+	return f.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.Members().Held() }, f.unblockLogin)
 }
 
 // unblockLogin waits until the login of a node is no longer blocked, then asks the devices
 // whether they still answer, and commits that the node may log in. A new master goes on from
 // the time that the last one has written down.
-func (t *term) unblockLogin(ctx context.Context, l member.NodeID) {
-	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
+func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
+	log := f.log.With("node", l.Node, "incarnation", l.Incarnation)
 	for ctx.Err() == nil {
-		n, _ := t.m.node(l.Node)
-		wait, devices := t.m.settleTime(&n)
-		left := time.Duration(n.Ledger.BlockedUntil-t.clock()) * time.Millisecond
+		n, _ := f.node(l.Node)
+		wait, devices := f.devices.settleTime(&n)
+		left := time.Duration(n.Ledger.BlockedUntil-f.clock()) * time.Millisecond
 		switch {
 		case n.Ledger.BlockedUntil == 0, left > wait: // or the end of an attempt was reported since
-			t.blockLogin(ctx, log, l, wait)
+			f.blockLogin(ctx, log, l, wait)
 			continue
 		case left > 0:
 			sleep(ctx, min(left, timing.MinClockStep))
 			continue
 		}
 
-		if t.devicesAnswer(ctx, l.Node, devices) {
+		if f.devicesAnswer(ctx, l.Node, devices) {
 			break
 		}
 		if n.Ledger.Waits >= maxDeviceChecks {
 			log.Error("fence device does not answer, login allowed nevertheless", "attempt", n.Ledger.Waits)
 			break
 		}
-		t.blockLogin(ctx, log, l, wait)
+		f.blockLogin(ctx, log, l, wait)
 	}
 
 	for ctx.Err() == nil {
-		result, err := t.do(ctx, state.FenceReleased{Term: t.number, NodeID: l})
+		result, err := f.do(ctx, state.FenceReleased{Term: f.number, NodeID: l})
 		if err == nil {
 			if result.Reason == reason.None {
 				log.Info("node may log in again")
@@ -65,9 +65,9 @@ func (t *term) unblockLogin(ctx context.Context, l member.NodeID) {
 }
 
 // blockLogin commits that the login of a fenced node stays blocked for some time from now on.
-func (t *term) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID, wait time.Duration) {
-	c := state.LoginBlocked{Term: t.number, NodeID: l, Clock: t.clock(), Time: wait.Milliseconds()}
-	if _, err := t.do(ctx, c); err != nil {
+func (f *fencing) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID, wait time.Duration) {
+	c := state.LoginBlocked{Term: f.number, NodeID: l, Clock: f.clock(), Time: wait.Milliseconds()}
+	if _, err := f.do(ctx, c); err != nil {
 		sleep(ctx, time.Second)
 		return
 	}
@@ -78,21 +78,21 @@ func (t *term) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID
 // that may still carry out an abandoned attempt. If the end of an attempt was never
 // reported, its agent may still run: then the longest time limit of the node's agents
 // counts as well.
-func (m *Master) settleTime(n *member.Node) (wait time.Duration, devices map[string]bool) {
+func (d *devices) settleTime(n *member.Node) (wait time.Duration, devices map[string]bool) {
 	devices = map[string]bool{}
 	for _, a := range n.Fence.Attempts {
 		if a.Late {
 			devices[a.Device] = true
 		}
 	}
-	wait = m.cfg.Cluster().Lock.FenceSettleTime
+	wait = d.cluster().Lock.FenceSettleTime
 	if !n.Fence.Cut {
 		return wait, devices
 	}
 
 	longest := time.Duration(0)
-	plan, _ := m.cfg.Cluster().FencePlan(n.Name)
-	for _, method := range m.Refine(plan).Methods {
+	plan, _ := d.cluster().FencePlan(n.Name)
+	for _, method := range d.refine(plan).Methods {
 		for _, s := range method.Steps {
 			longest = max(longest, s.Timeout)
 		}
@@ -103,17 +103,17 @@ func (m *Master) settleTime(n *member.Node) (wait time.Duration, devices map[str
 // devicesAnswer asks the fence devices of a node for its power state, and reports
 // whether all the given ones answer. A device that answers has carried out every earlier
 // command.
-func (t *term) devicesAnswer(ctx context.Context, node string, devices map[string]bool) bool {
-	plan, ok := t.m.cfg.Cluster().FencePlan(node)
-	if !ok || t.m.cfg.Rehearser == nil {
+func (f *fencing) devicesAnswer(ctx context.Context, node string, devices map[string]bool) bool {
+	plan, ok := f.cluster().FencePlan(node)
+	if !ok || f.devices.rehearser == nil {
 		return true
 	}
 	all := true
-	err := t.m.cfg.Rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
+	err := f.devices.rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
 		if devices[x.Outlet.Device] && x.Power == fence.PowerNone {
 			all = false
 		}
-		t.recordSighting(ctx, t.log, x)
+		f.recordSighting(ctx, f.log, x)
 	})
 	return all && err == nil
 }
@@ -126,7 +126,7 @@ func (m *Master) LoginBlockedFor(s *state.State, n *member.Node) (time.Duration,
 		return 0, false
 	}
 	if n.Ledger.BlockedUntil == 0 { // the master is about to write it down
-		wait, _ := m.settleTime(n)
+		wait, _ := m.devices.settleTime(n)
 		return wait, true
 	}
 	return m.left(s, n.Ledger.BlockedUntil), true

@@ -19,7 +19,7 @@ func BenchmarkLook(b *testing.B) {
 			b.Fatal(r.Reason)
 		}
 	}
-	t := &term{beats: newBeats(time.Minute), settings: settings{expiry: testLimit}}
+	t := &expiry{tenure: &tenure{beats: newBeats(time.Minute), settings: settings{expiry: testLimit}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}}}

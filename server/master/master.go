@@ -90,22 +90,18 @@ type Config struct {
 
 // Master runs the terms of one server. Use New and Run.
 type Master struct {
-	cfg     Config
-	calls   chan struct{} // one element for each command of Do in flight
-	serving atomic.Pointer[term]
-	newest  atomic.Pointer[term] // also before it serves, and after its end; at first one that has ended
-	reports reports
-	// departure has one element while a lock server logs out or is about to be cut off.
-	departure chan struct{}
+	reader
+	cfg       Config
+	calls     chan struct{} // one element for each command of Do in flight
+	serving   atomic.Pointer[term]
+	newest    atomic.Pointer[term] // also before it serves, and after its end; at first one that has ended
+	reports   reports
+	departure departure
+	devices   devices
 	// served is when this server was master last, zero if it was not since it started. Only Run uses it.
 	served time.Time
 
-	// missing and loggedIn are what the serving term counted last.
-	missing atomic.Pointer[[]string]
-	// unreachable says which members of kernel lockspaces did not reach each other when the serving term looked last.
-	unreachable atomic.Pointer[networkWaits]
-	loggedIn    atomic.Int64
-	counters    counters
+	counters counters
 	// disagreement says why a new master does not serve yet, nil for no reason.
 	disagreement atomic.Pointer[string]
 	rounds       rounds
@@ -127,7 +123,9 @@ func New(cfg Config) *Master {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	m := &Master{cfg: cfg, calls: make(chan struct{}, maxCalls), departure: make(chan struct{}, 1)}
+	m := &Master{cfg: cfg, calls: make(chan struct{}, maxCalls), departure: make(departure, 1)}
+	m.reader = reader{&m.cfg}
+	m.devices = devices{m.reader, cfg.Fencer, cfg.Rehearser}
 	m.awaitElected = func(ctx context.Context, since time.Time) { cfg.Replica.AwaitElected(ctx, since) }
 	m.leads = func() bool { return cfg.Replica.Status().Leading }
 	none := &term{done: make(chan struct{}), replaced: make(chan struct{})}
@@ -327,7 +325,7 @@ func (m *Master) Submit(ctx context.Context, node string, g state.Group) error {
 func (m *Master) Alive(node string, sessionNumber, beat uint64) {
 	if t := m.serving.Load(); t != nil {
 		if silent := t.beats.received(node, sessionNumber, beat); beat != 0 {
-			t.countLate(sessionNumber, silent)
+			t.expiry.countLate(sessionNumber, silent)
 		}
 	}
 }

@@ -85,13 +85,13 @@ func (m *Master) measure(a *machine.Applied) {
 }
 
 // countLate counts a heartbeat that came after a silence of more than half of the expiry time.
-func (t *term) countLate(session uint64, silent time.Duration) {
-	if silent <= t.settings.expiry/2 {
+func (e *expiry) countLate(session uint64, silent time.Duration) {
+	if silent <= e.settings.expiry/2 {
 		return
 	}
 	var x member.Session
-	t.m.cfg.Machine.View(func(s *state.State) { x, _ = s.Members().Session(session) })
+	e.view(func(s *state.State) { x, _ = s.Members().Session(session) })
 	if x.Node != "" {
-		t.m.cfg.Metrics.HeartbeatsLate.WithLabelValues(x.Node).Inc()
+		e.metrics.HeartbeatsLate.WithLabelValues(x.Node).Inc()
 	}
 }

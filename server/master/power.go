@@ -17,8 +17,8 @@ import (
 const powerOnGrace = 5 * time.Second
 
 // defersPowerOn reports whether fences end at their proof, and leave the power-on to powerOnNodes.
-func (m *Master) defersPowerOn(s *state.State) bool {
-	_, can := m.cfg.Fencer.(fence.PowerSwitcher)
+func (d *devices) defersPowerOn(s *state.State) bool {
+	_, can := d.fencer.(fence.PowerSwitcher)
 	return can && s.Level() >= 2
 }
 
@@ -31,8 +31,8 @@ func feedsOf(feeds []fence.Feed) (out []member.Feed) {
 }
 
 // stayOff returns the methods that must not switch a node on after the given one has proved its fence.
-func (m *Master) stayOff(plan fence.Plan, node, proof string) []string {
-	n, _ := m.node(node)
+func (d *devices) stayOff(plan fence.Plan, node, proof string) []string {
+	n, _ := d.node(node)
 	var owed []fence.Feed
 	for _, f := range n.Ledger.PowerOn.Owed {
 		owed = append(owed, fence.Feed(f))
@@ -52,29 +52,29 @@ func outlast(parent, ctx context.Context, howLong func() time.Duration) (context
 
 // powerOnNodes switches on the machines that fences have switched off, with one worker for each. A pause of
 // fencing does not stop it.
-func (t *term) powerOnNodes(loop context.Context) error {
-	switcher, ok := t.m.cfg.Fencer.(fence.PowerSwitcher)
+func (f *fencing) powerOnNodes(loop context.Context) error {
+	switcher, ok := f.devices.fencer.(fence.PowerSwitcher)
 	if !ok {
 		<-loop.Done()
 		return nil
 	}
 	due := func(s *state.State) []member.NodeID { return s.Members().PowerOnsDue() }
-	return t.runWorkers(loop, due, func(ctx context.Context, l member.NodeID) {
+	return f.runWorkers(loop, due, func(ctx context.Context, l member.NodeID) {
 		agents, cancel := outlast(loop, ctx, func() time.Duration {
-			if n, _ := t.m.node(l.Node); n.State == member.Expired {
+			if n, _ := f.node(l.Node); n.State == member.Expired {
 				return powerOnGrace
 			}
 			return 0
 		})
 		defer cancel()
-		p := powerOn{term: t, id: l, switcher: switcher, log: t.log.With("node", l.Node, "incarnation", l.Incarnation)}
+		p := powerOn{fencing: f, id: l, switcher: switcher, log: f.log.With("node", l.Node, "incarnation", l.Incarnation)}
 		p.run(ctx, agents)
 	})
 }
 
 // powerOn is the worker for one machine.
 type powerOn struct {
-	term     *term
+	fencing  *fencing
 	id       member.NodeID
 	switcher fence.PowerSwitcher
 	log      *slog.Logger
@@ -85,13 +85,13 @@ type powerOn struct {
 // A device with a late off may not answer before the machine has power: a BMC behind a PDU. So the first round
 // follows the first settle time. A feed is done only after a round that began with the login unblocked.
 func (p *powerOn) run(ctx, agents context.Context) {
-	t := p.term
+	f := p.fencing
 	for round, tried := 0, false; p.awaitSettled(ctx, tried); tried = true {
-		n, _ := t.m.node(p.id.Node)
-		cluster := t.m.cfg.Cluster()
+		n, _ := f.node(p.id.Node)
+		cluster := f.cluster()
 		plan, _ := cluster.FencePlan(n.Name)
 		// Only straight after an undisturbed fence is the machine known to be off.
-		askFirst := tried || n.State != member.Fenced || n.Fence.Late || n.Ledger.PowerOn.Settles() > t.clock()
+		askFirst := tried || n.State != member.Fenced || n.Fence.Late || n.Ledger.PowerOn.Settles() > f.clock()
 		failed := false
 		for _, feed := range inOrder(n.Ledger.PowerOn.Owed, plan) {
 			err := p.switchOn(agents, plan, feed, askFirst)
@@ -106,7 +106,7 @@ func (p *powerOn) run(ctx, agents context.Context) {
 			}
 		}
 		if failed {
-			t.m.pauseFence(ctx, t.m.fencePause(round), cluster)
+			f.pauseFence(ctx, f.fencePause(round), cluster)
 			round++
 		}
 	}
@@ -115,16 +115,16 @@ func (p *powerOn) run(ctx, agents context.Context) {
 // awaitSettled waits until no late off is expected any more, and returns false if ctx ends first. For the first
 // round one settle time is enough, even if a device does not answer after it.
 func (p *powerOn) awaitSettled(ctx context.Context, tried bool) bool {
-	t := p.term
+	f := p.fencing
 	var first int64 // the end of the first wait
 	for ctx.Err() == nil {
-		n, _ := t.m.node(p.id.Node)
+		n, _ := f.node(p.id.Node)
 		if first == 0 {
 			first = n.Ledger.BlockedUntil
 		}
-		waitsAgain := first != 0 && t.clock() >= first && n.Ledger.BlockedUntil > first
+		waitsAgain := first != 0 && f.clock() >= first && n.Ledger.BlockedUntil > first
 		settled := !n.Ledger.Held || waitsAgain && !tried
-		if n.PowerOnDue() && settled && t.clock() >= n.Ledger.PowerOn.NotBefore && !t.m.Incomplete() {
+		if n.PowerOnDue() && settled && f.clock() >= n.Ledger.PowerOn.NotBefore && !f.incomplete() {
 			return true
 		}
 		sleep(ctx, fenceBlockedPeriod)
@@ -143,45 +143,45 @@ func inOrder(owed []member.Feed, plan fence.Plan) []member.Feed {
 // switchOn runs the steps of one feed. Like an off, each is committed first and runs under a permit, so that a
 // newer fence knows of it under any master.
 func (p *powerOn) switchOn(ctx context.Context, plan fence.Plan, feed member.Feed, askFirst bool) error {
-	t := p.term
-	settle := t.m.cfg.Cluster().Lock.FenceSettleTime
+	f := p.fencing
+	settle := f.cluster().Lock.FenceSettleTime
 	var until int64 // of the agent that may have been announced, 0 for none
 	return p.switcher.PowerOn(ctx, plan, fence.Feed(feed), askFirst, fence.Hooks{
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			// The permit runs from before the commit, however long that takes: Until counts from here.
-			permit, now := fence.PermitFor(startLimit), t.clock()
-			until = now + (startLimit + t.m.Refine(plan).PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
-			err := t.doOrRefuse(ctx, state.PowerOnStarted{Term: t.number, NodeID: p.id, Feed: feed, Clock: now, Until: until}, p.id)
+			permit, now := fence.PermitFor(startLimit), f.clock()
+			until = now + (startLimit + f.devices.refine(plan).PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
+			err := f.doOrRefuse(ctx, state.PowerOnStarted{Term: f.number, NodeID: p.id, Feed: feed, Clock: now, Until: until}, p.id)
 			if err == nil {
 				p.log.Info("fence agent starts", "method", a.Method, "device", a.Device, "agent", a.Agent, "action", a.Action)
 			}
 			return permit, err
 		},
 		End: func(a fence.Attempt) {
-			t.m.cfg.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
-			end := state.PowerOnEnded{Term: t.number, NodeID: p.id, Attempt: attemptOf(a), Clock: t.clock(), Until: until}
+			f.metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
+			end := state.PowerOnEnded{Term: f.number, NodeID: p.id, Attempt: attemptOf(a), Clock: f.clock(), Until: until}
 			if a.Late {
 				end.Late = end.Clock + settle.Milliseconds()
 			}
 			if until != 0 {
-				_, _ = t.do(t.ctx, end) // if it is lost, a newer fence waits longer
+				_, _ = f.do(f.ctx, end) // if it is lost, a newer fence waits longer
 			}
 			until = 0
 		},
-		Seen: func(x fence.Sighting) { t.recordSighting(ctx, p.log, x) },
+		Seen: func(x fence.Sighting) { f.recordSighting(ctx, p.log, x) },
 	})
 }
 
 // settle commits how a feed has ended, and reports whether it is done.
 func (p *powerOn) settle(ctx context.Context, feed member.Feed, failure error) bool {
-	c := state.PowerOnSettled{Term: p.term.number, NodeID: p.id, Feed: feed}
+	c := state.PowerOnSettled{Term: p.fencing.number, NodeID: p.id, Feed: feed}
 	if failure != nil {
 		c.Failure = failure.Error()
 		p.log.Error("node is fenced but not switched on, will retry", "method", feed.Method, "device", feed.Device, "err", failure)
 	} else {
 		p.log.Info("node switched on", "method", feed.Method, "device", feed.Device)
 	}
-	return p.term.doOrRefuse(ctx, c, p.id) == nil && failure == nil
+	return p.fencing.doOrRefuse(ctx, c, p.id) == nil && failure == nil
 }
 
 // PowerOnSettlesIn returns how long the fence of a node still waits for an earlier on, 0 if it does not. Call it
@@ -194,7 +194,7 @@ func (m *Master) PowerOnSettlesIn(s *state.State, n *member.Node) time.Duration 
 func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceManual {
 	c := state.FenceManual{Node: node, ManualFence: f}
 	t, defers := m.serving.Load(), false
-	m.cfg.Machine.View(func(s *state.State) { defers = m.defersPowerOn(s) })
+	m.cfg.Machine.View(func(s *state.State) { defers = m.devices.defersPowerOn(s) })
 	if t == nil || !defers {
 		return c
 	}
@@ -216,7 +216,7 @@ func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceMan
 	plan = m.Refine(plan)
 	c.PowerOn = feedsOf(plan.LeftOff(report))
 	if f.Fenced {
-		c.StayOff = m.stayOff(plan, node, report.Method)
+		c.StayOff = m.devices.stayOff(plan, node, report.Method)
 	}
 	return c
 }

@@ -15,7 +15,7 @@ var rigFeed = member.Feed{Method: "power", Device: "switch"}
 // switchedOff fences n1, and returns the worker that has to switch it on.
 func (r *rig) switchedOff() *powerOn {
 	r.tryFence(r.fail("n1"))
-	return &powerOn{term: r.term, id: n1, switcher: r.power, log: r.log}
+	return &powerOn{fencing: r.fencing, id: n1, switcher: r.power, log: r.log}
 }
 
 func (r *rig) failAgain() member.NodeID {

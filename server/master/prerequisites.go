@@ -18,19 +18,19 @@ const prerequisiteCheck = 2 * time.Second
 
 // watchPrerequisites tests SBD and the watchdog of a node right after its login, and again whenever the ledger
 // is out of date. It ignores fence_rehearsal_interval, because SBD does not count without an answer.
-func (t *term) watchPrerequisites(ctx context.Context, l member.NodeID) {
+func (f *fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 	retry := fence.Backoff{First: prerequisiteCheck}
 	for round := 1; ctx.Err() == nil; {
-		plan, _ := t.m.cfg.Cluster().RehearsalPlan(l.Node)
+		plan, _ := f.cluster().RehearsalPlan(l.Node)
 		plan = plan.Prerequisites()
 		switch {
 		case len(plan.Methods) == 0:
 			sleep(ctx, firstRehearsal) // the configuration may change
-		case t.prerequisitesKnown(l, plan):
+		case f.prerequisitesKnown(l, plan):
 			round = 1
 			sleep(ctx, prerequisiteCheck)
 		default:
-			_, _ = t.rehearsePlan(ctx, l, plan) // errors are logged there
+			_, _ = f.rehearsePlan(ctx, l, plan) // errors are logged there
 			round++
 			sleep(ctx, retry.Pause(round))
 		}
@@ -39,9 +39,9 @@ func (t *term) watchPrerequisites(ctx context.Context, l member.NodeID) {
 
 // prerequisitesKnown reports whether the node's sbd has answered for each SBD step of a plan, and the ledger
 // agrees with the node's watchdog for each other step.
-func (t *term) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
+func (f *fencing) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
 	known := true
-	t.m.cfg.Machine.View(func(s *state.State) {
+	f.view(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		for _, m := range plan.Methods {
 			for _, step := range m.Steps {
@@ -114,17 +114,17 @@ func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet)
 }
 
 // pingsEnd returns when the last ping of a former master has ended: its permit was taken before this server was elected.
-func (t *term) pingsEnd() time.Time { return t.began.Add(startLimit + fence.PingTime) }
+func (f *fencing) pingsEnd() time.Time { return f.began.Add(startLimit + fence.PingTime) }
 
 // outwaitPings delays a fence_command that may use SBD until the pings of this and any former master have ended: it knows
 // nothing of them, and cannot cancel them. It reports false if ctx ended.
-func (t *term) outwaitPings(ctx context.Context, node string) bool {
-	cluster := t.m.cfg.Cluster()
+func (f *fencing) outwaitPings(ctx context.Context, node string) bool {
+	cluster := f.cluster()
 	if plan, _ := cluster.RehearsalPlan(node); cluster.Lock.FenceCommand == "" || len(plan.Prerequisites().Methods) == 0 {
 		return true
 	}
-	wait := time.Until(t.pingsEnd())
-	last, _ := t.pinged.Load(node)
+	wait := time.Until(f.pingsEnd())
+	last, _ := f.pinged.Load(node)
 	if at, ok := last.(time.Time); ok {
 		wait = time.Until(at.Add(startLimit + fence.PingTime))
 	}
@@ -132,14 +132,14 @@ func (t *term) outwaitPings(ctx context.Context, node string) bool {
 }
 
 // mayPing returns the permit for a ping of an incarnation, as long as this server is the master and the node is in the given state.
-func (t *term) mayPing(l member.NodeID, want member.State) func(context.Context) (fence.Permit, error) {
+func (f *fencing) mayPing(l member.NodeID, want member.State) func(context.Context) (fence.Permit, error) {
 	return func(ctx context.Context) (fence.Permit, error) {
 		permit := fence.PermitFor(startLimit)
-		if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-			return permit, translate(err)
+		if err := f.verify(ctx); err != nil {
+			return permit, err
 		}
-		t.pinged.Store(l.Node, time.Now()) // before the state is read: a fence reads it after the node has expired
-		if n, _ := t.m.node(l.Node); n.Incarnation != l.Incarnation || n.State != want {
+		f.pinged.Store(l.Node, time.Now()) // before the state is read: a fence reads it after the node has expired
+		if n, _ := f.node(l.Node); n.Incarnation != l.Incarnation || n.State != want {
 			return permit, errors.New("the node is " + n.State.String())
 		}
 		return permit, nil
@@ -148,12 +148,12 @@ func (t *term) mayPing(l member.NodeID, want member.State) func(context.Context)
 
 // recordAnswer is recordSighting for a sighting that may have an answer of the node's sbd. session is what sbdSession
 // returned before the ping.
-func (t *term) recordAnswer(ctx context.Context, log *slog.Logger, session uint64, x fence.Sighting) {
+func (f *fencing) recordAnswer(ctx context.Context, log *slog.Logger, session uint64, x fence.Sighting) {
 	if !x.Answered {
-		t.recordSighting(ctx, log, x)
+		f.recordSighting(ctx, log, x)
 		return
 	}
-	_, err := t.do(ctx, state.FenceSeen{Term: t.number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answerRecord(x.Outlet, session, x.Start)}})
+	_, err := f.do(ctx, state.FenceSeen{Term: f.number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answerRecord(x.Outlet, session, x.Start)}})
 	if err != nil && ctx.Err() == nil {
 		log.Warn("answer of a fence device is not in the ledger", "device", x.Outlet.Device, "err", err)
 	}

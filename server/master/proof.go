@@ -13,8 +13,10 @@ import (
 )
 
 // Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
-func (m *Master) Refine(plan fence.Plan) fence.Plan {
-	if r, ok := m.cfg.Fencer.(fence.Refiner); ok {
+func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.refine(plan) }
+
+func (d *devices) refine(plan fence.Plan) fence.Plan {
+	if r, ok := d.fencer.(fence.Refiner); ok {
 		return r.Refine(plan)
 	}
 	return plan
@@ -22,8 +24,8 @@ func (m *Master) Refine(plan fence.Plan) fence.Plan {
 
 // leftSuspended reports whether the attempts of a pending fence, also those of former masters, have left open
 // whether the machine is suspended.
-func (m *Master) leftSuspended(plan fence.Plan, l member.NodeID) bool {
-	n, _ := m.node(l.Node)
+func (f *fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
+	n, _ := f.node(l.Node)
 	attempts := make([]fence.Attempt, len(n.Fence.Attempts))
 	for i, a := range n.Fence.Attempts {
 		_, action, _ := strings.Cut(a.Agent, " ") // see agentText
@@ -34,13 +36,13 @@ func (m *Master) leftSuspended(plan fence.Plan, l member.NodeID) bool {
 
 // mayReopen returns the permit to give an incarnation its access back by an outlet. The device may have been busy
 // since that was decided, and the node may have failed meanwhile.
-func (t *term) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (fence.Permit, error) {
+func (f *fencing) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (fence.Permit, error) {
 	permit := fence.PermitFor(startLimit)
-	if err := t.m.cfg.Replica.VerifyLeader(ctx); err != nil {
-		return fence.Permit{}, translate(err)
+	if err := f.verify(ctx); err != nil {
+		return fence.Permit{}, err
 	}
-	cut, why := t.m.accessCut(l.Node, o)
-	if n, _ := t.m.node(l.Node); !cut || why != "" || n.State != member.LoggedIn || n.Incarnation != l.Incarnation {
+	cut, why := f.accessCut(l.Node, o)
+	if n, _ := f.node(l.Node); !cut || why != "" || n.State != member.LoggedIn || n.Incarnation != l.Incarnation {
 		return fence.Permit{}, fmt.Errorf("incarnation %d of node %s is no longer logged in and cut off", l.Incarnation, l.Node)
 	}
 	return permit, nil
@@ -49,8 +51,8 @@ func (t *term) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (
 // reopenSettles returns for how long after the expiry of a node, or after a failover, an on may still give it
 // its access back; 0 if none can have been sent. Until then the port's off proves nothing. Such an on is not in
 // the ledger, but it is sent only while the ledger has the outlet as cut by a fence that is known to have ended.
-func (m *Master) reopenSettles(l member.NodeID) (wait time.Duration) {
-	n, _ := m.node(l.Node)
+func (f *fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
+	n, _ := f.node(l.Node)
 	past := n.Ledger.Past
 	if len(n.Fence.Attempts) > 0 || len(past) == 0 { // attempts follow the wait
 		return 0
@@ -59,9 +61,9 @@ func (m *Master) reopenSettles(l member.NodeID) (wait time.Duration) {
 		return 0
 	}
 
-	cluster := m.cfg.Cluster()
+	cluster := f.cluster()
 	plan, _ := cluster.FencePlan(l.Node)
-	for _, method := range m.Refine(plan).Methods {
+	for _, method := range f.devices.refine(plan).Methods {
 		for _, s := range method.Steps {
 			o := s.Outlet()
 			if slices.ContainsFunc(n.Ledger.Outlets, func(known member.Outlet) bool { return known.Cut && known.Print == o.Print }) {
@@ -74,8 +76,8 @@ func (m *Master) reopenSettles(l member.NodeID) (wait time.Duration) {
 
 // outwaitReopen waits until no on can give the node its access back any more, and returns false if ctx ends first.
 // The fence has been pending in this term since began.
-func (t *term) outwaitReopen(ctx context.Context, log *slog.Logger, l member.NodeID, began time.Time) bool {
-	left := t.m.reopenSettles(l) - time.Since(began)
+func (f *fencing) outwaitReopen(ctx context.Context, log *slog.Logger, l member.NodeID, began time.Time) bool {
+	left := f.reopenSettles(l) - time.Since(began)
 	if left <= 0 {
 		return true
 	}

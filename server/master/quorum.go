@@ -69,11 +69,11 @@ func (m *Master) Spare(away []string) int {
 // one, by what they have answered since the call: one that failed a moment ago does not count.
 // Those called others do not count. It waits for those that were heard of lately, up to ContactLimit.
 // The caller has begun a departure, which ends when the state knows that the server is away.
-func (m *Master) confirmQuorumWithout(ctx context.Context, node string, others ...string) bool {
+func (r reader) confirmQuorumWithout(ctx context.Context, node string, others ...string) bool {
 	var away []string
-	m.cfg.Machine.View(func(s *state.State) { away = append(ServersAway(s), others...) })
+	r.view(func(s *state.State) { away = append(ServersAway(s), others...) })
 	for began := time.Now(); ; {
-		s := m.cfg.Replica.Status()
+		s := r.servers()
 		if quorumWithout(s, node, away, time.Since(began)) {
 			return true
 		}
@@ -83,18 +83,21 @@ func (m *Master) confirmQuorumWithout(ctx context.Context, node string, others .
 	}
 }
 
-// beginDeparture waits until no other lock server is logging out or about to be cut off: two of
-// them must not count on each other. endDeparture follows. The error is ctx's.
-func (m *Master) beginDeparture(ctx context.Context) error {
+// departure has one element while a lock server logs out or is about to be cut off, and room for no more.
+type departure chan struct{}
+
+// begin waits until no other lock server is logging out or about to be cut off: two of
+// them must not count on each other. end follows. The error is ctx's.
+func (d departure) begin(ctx context.Context) error {
 	select {
-	case m.departure <- struct{}{}:
+	case d <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (m *Master) endDeparture() { <-m.departure }
+func (d departure) end() { <-d }
 
 // catchingUp returns the lock servers that answer, but have no vote yet or have not applied what is
 // committed: with one of them in a majority, lock requests would wait for it.
@@ -127,10 +130,10 @@ func (l *lineup) catchingUp(applied uint64) []string {
 // it, mayLoseQuorum decides, whose error is returned; it gets the servers that are catching up, which
 // do not count. Errors as for Do.
 func (m *Master) LogOutServer(ctx context.Context, server string, mayLoseQuorum func(catchingUp []string) error) error {
-	if err := m.beginDeparture(ctx); err != nil {
+	if err := m.departure.begin(ctx); err != nil {
 		return err
 	}
-	defer m.endDeparture()
+	defer m.departure.end()
 	lineup := m.lineup()
 	applied, _ := m.cfg.Machine.Digest()
 	catchingUp := slices.DeleteFunc(lineup.catchingUp(applied), func(s string) bool { return s == server })

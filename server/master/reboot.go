@@ -15,16 +15,16 @@ import (
 // its own clock. With trust_reboot = no there is none. address is where the login comes from.
 func (m *Master) Replaces(req member.LoginRequest, address string) uint64 {
 	if t := m.serving.Load(); t != nil {
-		return t.replaces(req, address)
+		return t.arrivals.replaces(req, address)
 	}
 	return 0
 }
 
-func (t *term) replaces(req member.LoginRequest, address string) uint64 {
+func (a *arrivals) replaces(req member.LoginRequest, address string) uint64 {
 	var n member.Node
 	var sessions []member.Session
 	sameMachine := false
-	t.m.cfg.Machine.View(func(s *state.State) {
+	a.view(func(s *state.State) {
 		n, _ = s.Members().Node(req.Node)
 		for _, x := range s.Members().Sessions() {
 			// What an earlier lock server may still do, the replicated log prevents.
@@ -43,12 +43,12 @@ func (t *term) replaces(req member.LoginRequest, address string) uint64 {
 	}
 	if sameBoot := n.BootID == req.BootID && !member.OtherMachine(n.Hardware, req.Hardware); sameBoot {
 		if n.State == member.Expired {
-			t.claims.recordSameBoot(n.Name)
+			a.claims.recordSameBoot(n.Name)
 		}
 		return 0
 	}
-	c := t.claims.record(t.log, &n, &req, address, sameMachine, t.beats.lastMessage(sessions))
-	if c.Conflict != NoConflict || !t.settings.trustReboot || !t.locksLost(&n, sessions, c.first) {
+	c := a.claims.record(a.log, &n, &req, address, sameMachine, a.beats.lastMessage(sessions))
+	if c.Conflict != NoConflict || !a.settings.trustReboot || !a.locksLost(&n, sessions, c.first) {
 		return 0
 	}
 	return req.Replaces
@@ -56,10 +56,10 @@ func (t *term) replaces(req member.LoginRequest, address string) uint64 {
 
 // locksLost reports whether an incarnation has lost its locks by its own clock. claimed is
 // since when another boot of the node wants to log in.
-func (t *term) locksLost(n *member.Node, sessions []member.Session, claimed time.Time) bool {
+func (a *arrivals) locksLost(n *member.Node, sessions []member.Session, claimed time.Time) bool {
 	limit := time.Duration(0)
 	for i := range sessions {
-		limit = max(limit, timing.LostSilence(t.allowedSilence(&sessions[i])))
+		limit = max(limit, timing.LostSilence(a.allowedSilence(&sessions[i])))
 	}
 	if n.State == member.Expired {
 		// Silence expires a node after its own deadline only. From the expiry of a live one on its heartbeats are
@@ -69,7 +69,7 @@ func (t *term) locksLost(n *member.Node, sessions []member.Session, claimed time
 
 	for _, x := range sessions {
 		// A session that this master has not looked at yet counts as heard of just now.
-		at, known := t.beats.lastHeard(x.Number)
+		at, known := a.beats.lastHeard(x.Number)
 		if !known || time.Since(at) < limit {
 			return false
 		}
@@ -88,6 +88,10 @@ type returns struct {
 	// answer when their fence was to begin.
 	since map[member.NodeID]time.Time
 	away  map[member.NodeID]bool
+}
+
+func newReturns() returns {
+	return returns{since: map[member.NodeID]time.Time{}, away: map[member.NodeID]bool{}}
 }
 
 // expected reports whether the machine of an incarnation may log in at any moment. answers is

@@ -36,24 +36,24 @@ type Rehearsal struct {
 
 // rehearseNodes tests the fence devices of each live node every fence_rehearsal_interval, so that
 // a fault is known before the node has to be fenced.
-func (t *term) rehearseNodes(ctx context.Context) error {
-	if t.m.cfg.Rehearser == nil {
+func (f *fencing) rehearseNodes(ctx context.Context) error {
+	if f.devices.rehearser == nil {
 		<-ctx.Done()
 		return nil
 	}
 
 	slots := make(chan struct{}, maxRehearsals)
-	return t.runWorkers(ctx, loggedIn, func(ctx context.Context, l member.NodeID) {
+	return f.runWorkers(ctx, loggedIn, func(ctx context.Context, l member.NodeID) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
-		wg.Go(func() { t.watchPrerequisites(ctx, l) })
-		for pause := firstRehearsal; t.awaitRehearsal(ctx, pause); pause = math.MaxInt64 {
+		wg.Go(func() { f.watchPrerequisites(ctx, l) })
+		for pause := firstRehearsal; f.awaitRehearsal(ctx, pause); pause = math.MaxInt64 {
 			select {
 			case slots <- struct{}{}:
 			case <-ctx.Done():
 				return
 			}
-			_, _ = t.rehearseNode(ctx, l) // errors are logged there
+			_, _ = f.rehearseNode(ctx, l) // errors are logged there
 			<-slots
 		}
 	})
@@ -61,10 +61,10 @@ func (t *term) rehearseNodes(ctx context.Context) error {
 
 // awaitRehearsal waits for fence_rehearsal_interval, which may change meanwhile, but no longer
 // than pause, unless there is no interval. It reports false if ctx ended.
-func (t *term) awaitRehearsal(ctx context.Context, pause time.Duration) bool {
+func (f *fencing) awaitRehearsal(ctx context.Context, pause time.Duration) bool {
 	for began := time.Now(); ; {
 		left := intervalCheck
-		if interval := t.m.cfg.Cluster().Lock.FenceRehearsalInterval; interval > 0 {
+		if interval := f.cluster().Lock.FenceRehearsalInterval; interval > 0 {
 			left = min(interval, pause) - time.Since(began)
 		}
 		if left <= 0 {
@@ -89,39 +89,39 @@ func loggedIn(s *state.State) []member.NodeID {
 
 // rehearseNode asks all outlets of a node for their state, and records the answers in
 // the ledger. It returns them also if that fails.
-func (t *term) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
-	plan, ok := t.m.cfg.Cluster().RehearsalPlan(l.Node)
+func (f *fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
+	plan, ok := f.cluster().RehearsalPlan(l.Node)
 	if !ok {
-		t.log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
+		f.log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
 		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has no fence methods in the configuration", l.Node)
 	}
-	return t.rehearsePlan(ctx, l, plan)
+	return f.rehearsePlan(ctx, l, plan)
 }
 
 // rehearsePlan is rehearseNode for the steps of a plan.
-func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
-	log := t.log.With("node", l.Node, "incarnation", l.Incarnation)
+func (f *fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
+	log := f.log.With("node", l.Node, "incarnation", l.Incarnation)
 	var session uint64
-	t.m.cfg.Machine.View(func(s *state.State) {
+	f.view(func(s *state.State) {
 		session = sbdSession(s, l)
 		n, _ := s.Members().Node(l.Node)
 		timeout := s.Guard(l).Timeout
 		plan.LoggedIn = n.State == member.LoggedIn && n.Incarnation == l.Incarnation
 		plan.Watchdog = time.Duration(timeout) * time.Millisecond
 	})
-	plan.MayPing = t.mayPing(l, member.LoggedIn)
+	plan.MayPing = f.mayPing(l, member.LoggedIn)
 
 	var answers []Rehearsal
-	seen := state.FenceSeen{Term: t.number, Node: l.Node}
-	if err := t.m.cfg.Rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
+	seen := state.FenceSeen{Term: f.number, Node: l.Node}
+	if err := f.devices.rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
 		answers = append(answers, Rehearsal{NodeID: l, Sighting: x})
 		if x.Answered {
-			t.recordAnswer(ctx, log, session, x) // at once: the node may fail before its next heartbeat
+			f.recordAnswer(ctx, log, session, x) // at once: the node may fail before its next heartbeat
 		}
 	}); err != nil {
 		return nil, err
 	}
-	live := t.awaitSign(ctx, l, time.Now())
+	live := f.awaitSign(ctx, l, time.Now())
 	if live {
 		seen.Alive = l.Incarnation
 	}
@@ -130,7 +130,7 @@ func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Pla
 		x := &answers[i]
 		x.Live = live
 		seen.Outlets = append(seen.Outlets, outletOf(x.Sighting))
-		if x.Power == fence.PowerOff && live && t.reopen(ctx, log, l, plan, x) {
+		if x.Power == fence.PowerOff && live && f.reopen(ctx, log, l, plan, x) {
 			seen.Outlets[i].Power = string(x.Power)
 		}
 		if x.Alarm == "" {
@@ -148,7 +148,7 @@ func (t *term) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Pla
 		return nil, nil
 	}
 	seen.Outlets = append(seen.Outlets, withdrawals(plan, answers)...)
-	if _, err := t.do(ctx, seen); err != nil {
+	if _, err := f.do(ctx, seen); err != nil {
 		if ctx.Err() == nil {
 			log.Warn("fence rehearsal is not in the ledger", "err", err)
 		}
@@ -172,26 +172,26 @@ func alarmOf(x *Rehearsal) string {
 // awaitSign waits until an incarnation has given a sign of life after the given moment,
 // and returns false if it does not within the expiry time. Only a node that does is proof
 // that an answer of "off" is wrong: a node that has just lost its power is still logged in.
-func (t *term) awaitSign(ctx context.Context, l member.NodeID, after time.Time) bool {
-	for until := after.Add(t.settings.expiry); ; {
-		if t.m.heardOf(l, after) {
+func (f *fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Time) bool {
+	for until := after.Add(f.settings.expiry); ; {
+		if f.heardOf(l, after) {
 			return true
 		}
-		if time.Now().After(until) || !sleep(ctx, t.lookPeriod()) {
+		if time.Now().After(until) || !sleep(ctx, f.lookPeriod()) {
 			return false
 		}
 	}
 }
 
 // heardOf reports whether an incarnation has given a sign of life after the given moment.
-func (m *Master) heardOf(l member.NodeID, after time.Time) bool {
+func (f *fencing) heardOf(l member.NodeID, after time.Time) bool {
 	heard := false
-	m.cfg.Machine.View(func(s *state.State) {
+	f.view(func(s *state.State) {
 		for _, x := range s.Members().Sessions() {
 			if x.Node != l.Node || x.Incarnation != l.Incarnation || x.Expired {
 				continue
 			}
-			at, ok := m.LastAlive(x.Number)
+			at, ok := f.beats.lastHeard(x.Number)
 			heard = heard || ok && at.After(after)
 		}
 	})
@@ -225,7 +225,7 @@ func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error)
 	for i, l := range ids {
 		wg.Go(func() {
 			slots <- struct{}{}
-			answers[i], errs[i] = t.rehearseNode(ctx, l)
+			answers[i], errs[i] = t.fencing.rehearseNode(ctx, l)
 			<-slots
 		})
 	}

@@ -15,8 +15,8 @@ import (
 // outlet in x, and what was fenced has ended: the machine has booted since, or an operator
 // has acknowledged it. Then it returns true, and the outlet reports on. If the access stays
 // cut, the alarm of x says why.
-func (t *term) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, x *Rehearsal) bool {
-	cut, why := t.m.accessCut(l.Node, x.Outlet)
+func (f *fencing) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, x *Rehearsal) bool {
+	cut, why := f.accessCut(l.Node, x.Outlet)
 	if !cut {
 		return false
 	}
@@ -25,8 +25,8 @@ func (t *term) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, pl
 		return false
 	}
 
-	plan.MayReopen = func(ctx context.Context) (fence.Permit, error) { return t.mayReopen(ctx, l, x.Outlet) }
-	if err := t.m.cfg.Rehearser.Reopen(ctx, plan, x.Outlet); err != nil {
+	plan.MayReopen = func(ctx context.Context) (fence.Permit, error) { return f.mayReopen(ctx, l, x.Outlet) }
+	if err := f.devices.rehearser.Reopen(ctx, plan, x.Outlet); err != nil {
 		x.Alarm = fmt.Sprintf("the node cannot get its access to the storage back: %v", err)
 		return false
 	}
@@ -37,8 +37,8 @@ func (t *term) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, pl
 
 // accessCut reports whether a fence has cut the access of a node by an outlet. If that must
 // stay so, it says why.
-func (m *Master) accessCut(node string, o fence.Outlet) (cut bool, why string) {
-	m.cfg.Machine.View(func(s *state.State) {
+func (f *fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) {
+	f.view(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			for _, known := range n.Ledger.Outlets {
 				switch {
@@ -47,7 +47,7 @@ func (m *Master) accessCut(node string, o fence.Outlet) (cut bool, why string) {
 					why = "it is also that of node " + n.Name + ", which is cut off: correct nodes.ccs"
 				default:
 					cut = true
-					if n.CutOff() && !(n.Fence.Rebooted && m.cfg.Cluster().Lock.TrustReboot) {
+					if n.CutOff() && !(n.Fence.Rebooted && f.cluster().Lock.TrustReboot) {
 						why = "reboot the machine, or confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
 					}
 				}

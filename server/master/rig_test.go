@@ -37,6 +37,10 @@ const (
 // takes the steps itself, and so reaches moments that are a matter of luck in a whole cluster.
 type rig struct {
 	*term
+	*tenure
+	*arrivals
+	*expiry
+	*fencing
 	t      *testing.T
 	config *ccs.Config
 	power  *sim.Switch
@@ -209,6 +213,7 @@ func (r *rig) newTerm() {
 	// On the stopped replica the term's own goroutine ends without any effect.
 	r.term = m.beginTerm(r.t.Context(), leader.replica.Status().Term)
 	<-r.done
+	r.tenure, r.arrivals, r.expiry, r.fencing = r.term.tenure, r.term.arrivals, r.term.expiry, r.term.fencing
 	r.done, m.cfg.Replica = make(chan struct{}), leader.replica
 }
 

@@ -9,7 +9,6 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
-	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -105,49 +104,22 @@ func (t *term) ownEntry() state.ServerEntered {
 	}
 	n, _ := t.m.node(cfg.Server)
 	c.Replaces = n.Incarnation
-	c.Replaces = t.replaces(c.Login(), "")
+	c.Replaces = t.arrivals.replaces(c.Login(), "")
 	return c
 }
 
 // recordServerContacts takes the answers of the other servers to the replicated log as
 // signs of life of their sessions, which are the given ones.
-func (t *term) recordServerContacts(sessions []member.Session) {
+func (e *expiry) recordServerContacts(sessions []member.Session) {
 	if len(sessions) == 0 {
 		return
 	}
-	now, ages := time.Now(), t.serverContacts()
+	now, ages := time.Now(), e.serverContacts()
 	for _, x := range sessions {
 		if age, ok := ages[x.Node]; ok {
-			t.beats.recordContact(x.Number, now.Add(timing.ServerSlack-age))
+			e.beats.recordContact(x.Number, now.Add(timing.ServerSlack-age))
 		}
 	}
-}
-
-// serverContacts returns how long ago each server was heard of in this term; this
-// server is heard of now.
-func (t *term) serverContacts() map[string]time.Duration {
-	ages := map[string]time.Duration{}
-	for _, p := range t.m.cfg.Replica.Status().Peers {
-		switch {
-		case p.Self:
-			ages[p.Name] = 0
-		case p.LastContact >= 0:
-			ages[p.Name] = p.LastContact
-		}
-	}
-	return ages
-}
-
-// isVoter reports whether a node is a lock server that counts for the quorum.
-func (m *Master) isVoter(node string) bool {
-	return slices.ContainsFunc(m.cfg.Replica.Status().Peers, func(p replica.PeerStatus) bool { return p.Name == node && p.Voter })
-}
-
-// follows reports whether another server has answered to the log of the present term lately.
-func (m *Master) follows(server string) bool {
-	return slices.ContainsFunc(m.cfg.Replica.Status().Peers, func(p replica.PeerStatus) bool {
-		return p.Name == server && !p.Self && p.LastContact >= 0 && p.LastContact < ContactLimit
-	})
 }
 
 // describe names a session in a reason.

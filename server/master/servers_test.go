@@ -56,11 +56,11 @@ func TestServers_DepartOneAtATime(t *testing.T) {
 			},
 			func(ctx context.Context) error { return r.takeVote(ctx, l.Node) },
 		} {
-			r.must(r.m.beginDeparture(r.ctx))
+			r.must(r.m.departure.begin(r.ctx))
 			if depart(r.within(time.Second)) == nil {
 				r.t.Fatalf("departure %d has not waited for another one", i)
 			}
-			r.m.endDeparture()
+			r.m.departure.end()
 			r.must(depart(r.ctx))
 		}
 	})

@@ -39,8 +39,8 @@ func LongestExpiry(c *ccs.Config, s *state.State) time.Duration {
 }
 
 // longestExpiry is LongestExpiry at present. Call it outside of a View.
-func (t *term) longestExpiry() (longest time.Duration) {
-	t.m.cfg.Machine.View(func(s *state.State) { longest = t.m.longestExpiry(s) })
+func (t *tenure) longestExpiry() (longest time.Duration) {
+	t.view(func(s *state.State) { longest = LongestExpiry(t.cluster(), s) })
 	return longest
 }
 
@@ -48,25 +48,25 @@ func (m *Master) longestExpiry(s *state.State) time.Duration {
 	return LongestExpiry(m.cfg.Cluster(), s)
 }
 
-func (t *term) lookPeriod() time.Duration { return timing.LookPeriod(t.settings.heartbeatRate) }
+func (t *tenure) lookPeriod() time.Duration { return timing.LookPeriod(t.settings.heartbeatRate) }
 
 // breakerLimits returns when automatic fencing is paused.
-func (m *Master) breakerLimits() Breaker {
-	lock := &m.cfg.Cluster().Lock
+func (r reader) breakerLimits() Breaker {
+	lock := &r.cluster().Lock
 	return Breaker{Nodes: lock.BreakerNodes, Percent: lock.BreakerPercent, Window: lock.BreakerWindow}
 }
 
 // fencePause returns the wait after all fence methods of a node failed in the given round
 // (0, 1, ...).
-func (m *Master) fencePause(round int) time.Duration {
-	lock := &m.cfg.Cluster().Lock
+func (f *fencing) fencePause(round int) time.Duration {
+	lock := &f.cluster().Lock
 	backoff := fence.Backoff{First: lock.FenceRetryPause, Max: lock.FenceRetryPauseMax}
 	return backoff.Pause(round + 2) // it counts the rounds to come from 1
 }
 
 // pauseFence waits for d, or until the configuration differs from the one before the failed round: that may be what the fence needs.
-func (m *Master) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
-	for until := time.Now().Add(d); m.cfg.Cluster() == before && time.Now().Before(until); {
+func (f *fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
+	for until := time.Now().Add(d); f.cluster() == before && time.Now().Before(until); {
 		if !sleep(ctx, min(time.Until(until), configurationCheck)) {
 			return
 		}

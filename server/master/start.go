@@ -2,6 +2,7 @@ package master
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/fence"
@@ -9,42 +10,59 @@ import (
 	"lock_gulmd/server/state"
 )
 
+// arrivals knows which machines are on their way back, after a start of the whole cluster or a reboot. Expiry and
+// fencing both wait for them.
+type arrivals struct {
+	*tenure
+	// masterSeen is when this server had last seen a master before the term, zero if it has seen none since its start.
+	masterSeen time.Time
+	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
+	predecessor string
+	// firstBack is when nodesBack first found a session, nil before.
+	firstBack atomic.Pointer[time.Time]
+	claims    claims
+}
+
+func newArrivals(t *tenure, masterSeen time.Time) *arrivals {
+	return &arrivals{tenure: t, masterSeen: masterSeen, claims: claims{byNode: map[string]Claim{}, sameBoot: map[string]time.Time{}}}
+}
+
 // timeToReturn returns how long nodes have to come back before they are fenced, 0 unless the
 // whole cluster has just started: this server, which is about to be master, has seen none
 // since its own start, or for so long that every node may have lost its locks. While a doubt is
 // open each change of masters takes that long, so only the doubt's first master, or one that has
 // started since, gives them time. A cluster that was recovered from one server gives none.
-func (t *term) timeToReturn(s *state.State) time.Duration {
-	seen, d := t.masterSeen, s.Doubt()
+func (a *arrivals) timeToReturn(s *state.State) time.Duration {
+	seen, d := a.masterSeen, s.Doubt()
 	if d.Former {
 		return 0 // every node is expired, and none of them is spared
 	}
-	if d.Opened != t.number && !seen.IsZero() && (d.Open() || t.began.Sub(seen) <= t.m.longestExpiry(s)) {
+	if d.Opened != a.number && !seen.IsZero() && (d.Open() || a.began.Sub(seen) <= LongestExpiry(a.cluster(), s)) {
 		return 0
 	}
-	return t.m.cfg.Cluster().Lock.FenceStartDelay
+	return a.cluster().Lock.FenceStartDelay
 }
 
 // awaited returns the nodes that are not fenced yet because they have time to come back after
 // a start of the whole cluster: they have given no sign of life since, and neither their own
 // login nor a request of a living session waits for their fence. For a node that was expired before, see
 // resumesAtStart.
-func (t *term) awaited(s *state.State) map[string]bool {
+func (a *arrivals) awaited(s *state.State) map[string]bool {
 	if s.ReturnBy() == 0 {
 		return nil
 	}
 	awaited := map[string]bool{}
-	back := t.nodesBack(s)
+	back := a.nodesBack(s)
 	for _, n := range s.Members().Nodes() {
 		if n.State == member.Expired && resumesAtStart(&n.Fence, back, s.Doubt().Open()) {
 			continue
 		}
-		if n.Awaited && n.Name != t.predecessor && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !t.needsFence(n.Name) {
+		if n.Awaited && n.Name != a.predecessor && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !a.needsFence(n.Name) {
 			awaited[n.Name] = true
 		}
 	}
 	for _, x := range s.Members().Sessions() {
-		if !x.Expired && t.beats.isHeard(x.Number) {
+		if !x.Expired && a.beats.isHeard(x.Number) {
 			delete(awaited, x.Node)
 		}
 	}
@@ -54,7 +72,7 @@ func (t *term) awaited(s *state.State) map[string]bool {
 			if x, _ := s.Members().Session(session); x.Program.Daemon != 0 {
 				session = x.Program.Daemon
 			}
-			return t.beats.isHeard(session)
+			return a.beats.isHeard(session)
 		}
 		for _, node := range s.WaitedFor(heard) {
 			delete(awaited, node)
@@ -76,16 +94,16 @@ func resumesAtStart(f *member.Fence, nodesBack, inDoubt bool) bool {
 
 // nodesBack reports whether a session that uses locks came more than returnGrace ago. Machines that boot together come
 // back together, so the others get that moment.
-func (t *term) nodesBack(s *state.State) bool {
+func (a *arrivals) nodesBack(s *state.State) bool {
 	uses := func(x member.Session) bool {
-		return !x.Expired && !x.Flags.Has(member.Server) && t.beats.isHeard(x.Number)
+		return !x.Expired && !x.Flags.Has(member.Server) && a.beats.isHeard(x.Number)
 	}
 	if !slices.ContainsFunc(s.Members().Sessions(), uses) {
 		return false
 	}
 	now := time.Now()
-	t.firstBack.CompareAndSwap(nil, &now)
-	return now.Sub(*t.firstBack.Load()) > returnGrace
+	a.firstBack.CompareAndSwap(nil, &now)
+	return now.Sub(*a.firstBack.Load()) > returnGrace
 }
 
 // returnBy is state.State.ReturnBy for the nodes that an open doubt waits for. It is 0 if all of them were known to have
@@ -96,7 +114,7 @@ func (t *term) returnBy(s *state.State) int64 {
 		n, _ := s.Members().Node(node)
 		return n.State != member.Expired && (n.State != member.Fenced || n.Fence.State == member.FenceLeaseEnded)
 	}
-	if s.ReturnBy() == 0 || t.nodesBack(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
+	if s.ReturnBy() == 0 || t.arrivals.nodesBack(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
 		return 0
 	}
 	return s.ReturnBy()
@@ -107,7 +125,7 @@ func (t *term) returnBy(s *state.State) int64 {
 // the View that n is from.
 func (m *Master) Awaited(s *state.State, n *member.Node) (time.Duration, bool) {
 	t := m.serving.Load()
-	if t == nil || !n.Awaited || !t.awaited(s)[n.Name] {
+	if t == nil || !n.Awaited || !t.arrivals.awaited(s)[n.Name] {
 		return 0, false
 	}
 	return m.left(s, s.ReturnBy()), true

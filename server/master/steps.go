@@ -147,10 +147,10 @@ func (t *term) remove(ctx context.Context, l *lineup, server string) error {
 
 // takeVote takes the vote of a server, if it has one and the others can do without it.
 func (t *term) takeVote(ctx context.Context, server string) error {
-	if err := t.m.beginDeparture(ctx); err != nil {
+	if err := t.m.departure.begin(ctx); err != nil {
 		return err
 	}
-	defer t.m.endDeparture()
+	defer t.m.departure.end()
 	l := t.m.lineup()
 	if err := l.checkWithout(server); err != nil {
 		return err

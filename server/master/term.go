@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,52 +13,33 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
-	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
 )
 
 // term is one period in which this server is the master, from its takeover on.
 type term struct {
+	*tenure
 	m      *Master
-	number uint64
-	log    *slog.Logger
-	ctx    context.Context
 	cancel context.CancelFunc
 	done   chan struct{}
 	// taken is closed when the takeover is done, and replaced when the next term of this server begins.
 	taken, replaced chan struct{}
 
-	settings settings // valid once the log is applied
 	batches  *batcher
-	beats    *beats
-	// breaker is used by the loop expireLate only.
-	breaker breaker
-	// verdicts are about cut networks, by lockspace. Used by the loop expireLate only.
-	verdicts map[string]verdict
-	// clockAtStart is what the state's clock showed when the term began.
-	clockAtStart int64
+	arrivals *arrivals
+	expiry   *expiry
+	fencing  *fencing
+	doubt    *doubt
 	// before is the log index of the last command before the term.
-	before uint64
-	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
-	predecessor string
-	// began is when this server was elected, and masterSeen when it had last seen a master, zero
-	// if it has seen none since its start.
-	began, masterSeen time.Time
-	sessionReports    sessionReports
-	wakeups           wakeups
-	returns           returns
-	doubt             *doubt
-	claims            claims
+	before         uint64
+	sessionReports sessionReports
+	wakeups        wakeups
 	// stepWaits has what the next step with a lock server waits for, by server.
 	stepWaits sync.Map
-	// pinged has the time of the newest permit for a ping of sbd, by node.
-	pinged sync.Map
 	// founded: the cluster was founded in this term, without knowing the levels of all servers.
 	founded bool
 	raising atomic.Pointer[raising] // nil if the level is not to be raised
-	// firstBack is when nodesBack first found a session, nil before.
-	firstBack atomic.Pointer[time.Time]
 	// lossSeen wakes invalidateAfterLosses.
 	lossSeen chan struct{}
 	// lossNoted is set before that, and lossHandled is closed when the value blocks are invalidated.
@@ -71,20 +51,26 @@ type term struct {
 
 // beginTerm starts a term; done is closed when all its goroutines have ended.
 func (m *Master) beginTerm(parent context.Context, number uint64) *term {
-	t := &term{m: m, number: number, log: m.cfg.Log.With("server", m.cfg.Server, "term", number), done: make(chan struct{}), taken: make(chan struct{}), replaced: make(chan struct{})}
+	t := &term{m: m, done: make(chan struct{}), taken: make(chan struct{}), replaced: make(chan struct{})}
+	t.tenure = &tenure{
+		reader: m.reader, leader: t, server: m.cfg.Server, number: number, began: time.Now(),
+		log: m.cfg.Log.With("server", m.cfg.Server, "term", number), metrics: m.cfg.Metrics,
+	}
 	t.ctx, t.cancel = context.WithCancel(parent)
-	t.began, t.masterSeen = time.Now(), m.cfg.Replica.OtherLed()
-	if m.served.After(t.masterSeen) {
-		t.masterSeen = m.served
+	t.arrivals = newArrivals(t.tenure, later(m.cfg.Replica.OtherLed(), m.served))
+	t.expiry = &expiry{
+		tenure: t.tenure, arrivals: t.arrivals, sessionReports: &t.sessionReports, counters: &m.counters, rounds: &m.rounds,
+		sendAck: m.cfg.Hub.Acknowledge,
+	}
+	t.fencing = &fencing{
+		tenure: t.tenure, arrivals: t.arrivals, isIncomplete: t.isIncomplete, devices: &m.devices, departure: m.departure, reports: &m.reports,
+		returns: newReturns(),
 	}
 	t.batches = newBatcher(t)
-	t.breaker.gone = map[member.NodeID]time.Time{}
 	t.wakeups = newWakeups()
 	t.doubt = newDoubt()
 	t.lossSeen, t.lossHandled = make(chan struct{}, 1), make(chan struct{})
 	t.sessionReports.bySession = map[uint64]SessionReport{}
-	t.returns = returns{since: map[member.NodeID]time.Time{}, away: map[member.NodeID]bool{}}
-	t.claims.byNode, t.claims.sameBoot = map[string]Claim{}, map[string]time.Time{}
 
 	close(m.newest.Swap(t).replaced)
 	go func() {
@@ -117,9 +103,11 @@ func (t *term) run() error {
 
 	g, ctx := errgroup.WithContext(t.ctx)
 	for _, loop := range []func(context.Context) error{
-		t.batches.propose, t.batches.finish, t.acknowledge, t.watchStalls, t.expireLate, t.fenceExpired, t.unblockLogins,
-		t.rehearseNodes, t.watchAgreement, t.denyTimedOut, t.denyDeadlocks, t.continueReleases, t.shedLocks, t.enterWhenAllowed, t.endLeases,
-		t.powerOnNodes, t.writeClock, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
+		t.batches.propose, t.batches.finish,
+		t.expiry.acknowledge, t.expiry.watchStalls, t.expiry.expireLate, t.expiry.endLeases,
+		t.fencing.fenceExpired, t.fencing.unblockLogins, t.fencing.rehearseNodes, t.fencing.powerOnNodes,
+		t.watchAgreement, t.denyTimedOut, t.denyDeadlocks, t.continueReleases, t.shedLocks, t.enterWhenAllowed,
+		t.writeClock, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
@@ -150,8 +138,8 @@ func (t *term) takeover() error {
 
 	var await time.Duration
 	t.m.cfg.Machine.View(func(s *state.State) {
-		if t.before, await = s.Index(), t.timeToReturn(s); await == 0 {
-			t.predecessor = s.Master()
+		if t.before, await = s.Index(), t.arrivals.timeToReturn(s); await == 0 {
+			t.arrivals.predecessor = s.Master()
 		}
 	})
 	result, err := t.do(t.ctx, state.BeginTerm{
@@ -207,6 +195,20 @@ func (t *term) commit(ctx context.Context, c state.Command) (state.Result, uint6
 		return state.Result{}, 0, errors.New("the state did not answer")
 	}
 	return result, index, nil
+}
+
+func (t *term) verify(ctx context.Context) error { return translate(t.m.cfg.Replica.VerifyLeader(ctx)) }
+
+func (t *term) transfer(ctx context.Context, avoid ...string) error {
+	return t.m.cfg.Replica.TransferLeadership(ctx, avoid...)
+}
+
+// later returns the later of two times.
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }
 
 // sleep waits for d, and reports false if ctx ended meanwhile.

@@ -158,7 +158,7 @@ func TestTiming_AckPause(t *testing.T) {
 // for more than half of what it is allowed.
 func TestTiming_Missing(t *testing.T) {
 	n := member.Node{Name: "n1", Incarnation: 1}
-	tm := &term{settings: settings{expiry: testLimit}}
+	tm := &expiry{tenure: &tenure{settings: settings{expiry: testLimit}}}
 	half := timing.MissingSilence(testLimit)
 	for silent, missing := range map[time.Duration]bool{half: false, half + tick: true} {
 		l := &look{
@@ -179,7 +179,7 @@ func TestTiming_Window(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const window = 30 * time.Second
 		cluster := &ccs.Config{Lock: ccs.LockGulm{BreakerPercent: 100, BreakerWindow: window}}
-		tm := &term{m: New(Config{Cluster: func() *ccs.Config { return cluster }})}
+		tm := &expiry{tenure: &tenure{reader: reader{&Config{Cluster: func() *ccs.Config { return cluster }}}}}
 		l := member.NodeID{Node: "n1", Incarnation: 1}
 		count := func(b state.Breaker, back ...member.NodeID) *census {
 			c := &census{
@@ -212,7 +212,7 @@ func TestTiming_Window(t *testing.T) {
 		if c := count(state.Breaker{Paused: true}, l); c.missing["n1"] || len(c.over) != 1 {
 			t.Errorf("a tick later, paused, and the node is back: %+v", c)
 		}
-		tm = &term{m: tm.m} // another master
+		tm = &expiry{tenure: tm.tenure} // another master
 		if c := count(state.Breaker{}); !c.missing["n1"] || len(c.over) != 0 {
 			t.Errorf("a new master: %+v", c)
 		}

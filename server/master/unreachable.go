@@ -86,12 +86,12 @@ type cut struct {
 // findCut puts together what the members of a lockspace say of each other. A pair counts only if both say that the other
 // one is silent: a firewall that drops the questions to one of them fences neither. While the members change, one that waits for
 // the other is enough, since the view would never become ready.
-func (t *term) findCut(sp viewSpace, expiry time.Duration) (c cut) {
+func (e *expiry) findCut(sp viewSpace, expiry time.Duration) (c cut) {
 	members := sp.members
 	for i := range members {
 		for j := i + 1; j < len(members); j++ {
 			a, b := &members[i], &members[j]
-			there, back := t.sessionReports.silentPeer(a, b), t.sessionReports.silentPeer(b, a)
+			there, back := e.sessionReports.silentPeer(a, b), e.sessionReports.silentPeer(b, a)
 			if there.Addresses == nil && back.Addresses == nil {
 				continue
 			}
@@ -137,10 +137,10 @@ func describePath(a, b *view.Member, there, back SilentPeer) string {
 }
 
 // describeServers says on which addresses lock servers do not answer nodes, although they do on others.
-func (t *term) describeServers(l *look) (out []*gulmv1.Wait) {
+func (e *expiry) describeServers(l *look) (out []*gulmv1.Wait) {
 	nodes := map[string][]string{} // by address
 	for _, x := range l.sessions {
-		for _, address := range t.sessionReports.silentPeer(&view.Member{Session: x.Number}, &view.Member{}).Addresses {
+		for _, address := range e.sessionReports.silentPeer(&view.Member{Session: x.Number}, &view.Member{}).Addresses {
 			nodes[address] = append(nodes[address], x.Node)
 		}
 	}
@@ -174,21 +174,21 @@ type verdict struct {
 
 // addUnreachable adds nodes to the suspects that give signs of life, but keep members of a kernel lockspace waiting,
 // since the network between them is cut. It adds those of one lockspace: their fence may be enough for the others.
-func (t *term) addUnreachable(l *look) {
-	expiry := max(t.settings.expiry, l.longest)
+func (e *expiry) addUnreachable(l *look) {
+	expiry := max(e.settings.expiry, l.longest)
 	var waits []*gulmv1.Wait
 	verdicts := map[string]verdict{}
 	for _, sp := range l.spaces {
-		c := t.findCut(sp, expiry)
+		c := e.findCut(sp, expiry)
 		if c.paths == nil {
 			continue
 		}
-		before, known := t.verdicts[sp.name]
+		before, known := e.verdicts[sp.name]
 		v := l.judge(sp.members, &c, timing.MissingSilence(expiry))
 		if v.since = before.since; !slices.Equal(v.group, before.group) {
 			v.since = time.Now()
 		}
-		if other := t.fencedWith(l, v.group); other != "" && v.why == "" {
+		if other := e.fencedWith(l, v.group); other != "" && v.why == "" {
 			v.why = "; no node is fenced, since node " + other + " is assigning journals and would have to be fenced, too: repair the network"
 			v.since = time.Now() // the first heartbeats of a restarted daemon do not say it yet
 		}
@@ -196,27 +196,27 @@ func (t *term) addUnreachable(l *look) {
 		switch reason := strings.Join(c.paths, "; ") + v.why; {
 		case known && v.reached == before.reached && (v.why == "" || v.why == before.why):
 		case v.reached:
-			t.log.Warn("members of a kernel lockspace reach each other on some of their addresses only", "lockspace", sp.name, "reason", reason)
+			e.log.Warn("members of a kernel lockspace reach each other on some of their addresses only", "lockspace", sp.name, "reason", reason)
 		default:
-			t.log.Warn("members of a kernel lockspace do not reach each other", "lockspace", sp.name, "reason", reason)
+			e.log.Warn("members of a kernel lockspace do not reach each other", "lockspace", sp.name, "reason", reason)
 		}
 		for i := range c.paths {
 			w := v.kind.Wait(fmt.Sprintf("network of lockspace %q: %s%s", sp.name, c.paths[i], v.why), c.longest)
 			w.Lockspace = text.Valid(sp.name)
 			waits = append(waits, w)
 		}
-		if len(l.suspects) == 0 && v.why == "" && t.isSettled(&v, &c, sp.members, expiry) {
-			t.suspectGroup(l, sp, &v, &c)
+		if len(l.suspects) == 0 && v.why == "" && e.isSettled(&v, &c, sp.members, expiry) {
+			e.suspectGroup(l, sp, &v, &c)
 		}
 	}
-	for name := range t.verdicts {
+	for name := range e.verdicts {
 		if _, still := verdicts[name]; !still {
-			t.log.Info("members of a kernel lockspace reach each other again", "lockspace", name)
+			e.log.Info("members of a kernel lockspace reach each other again", "lockspace", name)
 		}
 	}
-	t.verdicts = verdicts
-	waits = append(waits, t.describeServers(l)...)
-	t.m.unreachable.Store((*networkWaits)(&waits))
+	e.verdicts = verdicts
+	waits = append(waits, e.describeServers(l)...)
+	e.unreachable.Store((*networkWaits)(&waits))
 }
 
 // judge returns which nodes have to be fenced if all paths stay as they are.
@@ -250,14 +250,14 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 
 // fencedWith returns a node outside a group that could not replay the journal of a node in it, "" if there is none. That
 // happens when a path breaks between the members' check of their paths and the end of slot assignment, in any lockspace.
-func (t *term) fencedWith(l *look, group []uint32) string {
+func (e *expiry) fencedWith(l *look, group []uint32) string {
 	for _, sp := range l.spaces {
 		for _, lost := range sp.members {
 			if !slices.Contains(group, lost.Number) {
 				continue
 			}
 			i := slices.IndexFunc(sp.members, func(m view.Member) bool {
-				return !slices.Contains(group, m.Number) && t.sessionReports.silentPeer(&m, &lost).SlotUnknown
+				return !slices.Contains(group, m.Number) && e.sessionReports.silentPeer(&m, &lost).SlotUnknown
 			})
 			if i >= 0 {
 				return sp.members[i].Node
@@ -269,9 +269,9 @@ func (t *term) fencedWith(l *look, group []uint32) string {
 
 // isSettled reports whether a group is to be fenced now: for the whole expiry time this server has listened, and the group
 // has been cut off. For half of it the group was the same, as the members notice a cut, and its end, at different times.
-func (t *term) isSettled(v *verdict, c *cut, members []view.Member, expiry time.Duration) bool {
+func (e *expiry) isSettled(v *verdict, c *cut, members []view.Member, expiry time.Duration) bool {
 	group, _ := view.Separate(numbersOf(members), c.silent)
-	return len(group) > 0 && slices.Equal(group, v.group) && time.Since(v.since) >= expiry/2-t.lookPeriod() && t.beats.steadyFor() >= expiry
+	return len(group) > 0 && slices.Equal(group, v.group) && time.Since(v.since) >= expiry/2-e.lookPeriod() && e.beats.steadyFor() >= expiry
 }
 
 func numbersOf(members []view.Member) []uint32 {
@@ -283,7 +283,7 @@ func numbersOf(members []view.Member) []uint32 {
 }
 
 // suspectGroup adds a group of members to the suspects.
-func (t *term) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
+func (e *expiry) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
 	for _, m := range sp.members {
 		if !slices.Contains(v.group, m.Number) {
 			continue
@@ -293,7 +293,7 @@ func (t *term) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
 			unreachable: fmt.Sprintf("it is in the smallest group without which all other members of lockspace %q reach each other: %s",
 				sp.name, strings.Join(c.paths[:min(len(c.paths), 4)], "; ")),
 		}
-		s.node, _ = t.m.node(m.Node)
+		s.node, _ = e.node(m.Node)
 		for _, x := range l.of(m.Node) {
 			s.all = append(s.all, x.Number)
 		}
@@ -307,8 +307,8 @@ type networkWaits []*gulmv1.Wait
 // NetworkWaits says which members of kernel lockspaces did not reach each other when this master last looked, and
 // why no node is fenced for it; nothing if this server does not serve. The caller does not change the records.
 func (m *Master) NetworkWaits() []*gulmv1.Wait {
-	if waits := m.unreachable.Load(); m.Serving() && waits != nil {
-		return *waits
+	if t := m.serving.Load(); t != nil && t.expiry.unreachable.Load() != nil {
+		return *t.expiry.unreachable.Load()
 	}
 	return nil
 }

@@ -13,11 +13,18 @@ import (
 const (
 	// checksPerSilence is how often connections are looked at within HeartbeatTimeout.
 	checksPerSilence = 20
+	// checksOnOnePath is the same if no server has a second address.
+	checksOnOnePath = 6
+	// deadRetransmits is after how many timeouts in a row a connection on the only path is dead, about 0.8 s in a LAN. From
+	// then on TCP's pauses are longer than a new connection takes, even with a lost SYN.
+	deadRetransmits = 2
+	// keepalivePeriod lets the kernel probe a connection that is idle or waits for a reply.
+	keepalivePeriod = time.Second
 	// recentAck is for how long an acknowledgement shows that a path works. It is TCP's shortest retransmission timeout.
 	recentAck = 200 * time.Millisecond
 	// delayedAck is how long Linux holds an acknowledgement back, to send it with the reply.
 	delayedAck = 40 * time.Millisecond
-	// maxWindowProbes is how many probes of a full window may be unanswered on a path that works. Linux answers one per
+	// maxWindowProbes is how many keepalives or probes of a full window may be unanswered on a path that works. Linux answers one per
 	// tcp_invalid_ratelimit, and the answer to the next may be on its way.
 	maxWindowProbes = 2
 )
@@ -26,6 +33,7 @@ const (
 type socket struct {
 	conn *net.TCPConn
 	path string // as in connectedDisk
+	peer string // the server that was dialed; "" before the hello, or if the connection was accepted
 	info unix.TCPInfo
 	read time.Time // when info was read
 	// waited is for how long, at least, data has been on its way without any acknowledgement.
@@ -36,13 +44,11 @@ type socket struct {
 func (s *layer) replaceDead() {
 	before := map[*net.TCPConn]socket{}
 	for {
-		if !s.cfg.servers.severalNetworks() {
-			if !s.pause(pathPeriod) {
-				return
-			}
-			continue
+		period := s.cfg.HeartbeatTimeout / checksOnOnePath
+		if s.cfg.servers.severalNetworks() {
+			period = s.cfg.HeartbeatTimeout / checksPerSilence
 		}
-		if !s.pause(s.cfg.HeartbeatTimeout / checksPerSilence) {
+		if !s.pause(period) {
 			return
 		}
 		all := s.sockets(before)
@@ -75,9 +81,13 @@ func (s *layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
 		if err != nil {
 			continue
 		}
+		peer := disk.server
+		if disk.accepted {
+			peer = ""
+		}
 		_ = raw.Control(func(fd uintptr) { // fails for a closed connection
 			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-				all = append(all, socket{conn: tcp, path: disk.path, info: *info, read: time.Now()}.after(before[tcp]))
+				all = append(all, socket{conn: tcp, path: disk.path, peer: peer, info: *info, read: time.Now()}.after(before[tcp]))
 			}
 		})
 	}
@@ -105,10 +115,11 @@ func (s *layer) inDialOrder(paths []string) []string {
 }
 
 // deadSiblings returns the other connections on the path of an unanswered one, unless one of them shows that the path works.
-// They cannot notice the fault while they are idle or wait for a reply.
+// They are slow to notice the fault while they are idle or wait for a reply.
 func (c socket) deadSiblings(all []socket) (dead []socket) {
 	for _, other := range all {
-		if c.path == "" || other.path != c.path || other.conn == c.conn {
+		samePath := other.path == c.path && (c.path != "" || c.peer != "" && other.peer == c.peer)
+		if !samePath || other.conn == c.conn {
 			continue
 		}
 		if other.sinceAck() < recentAck {
@@ -131,18 +142,22 @@ func (c socket) sinceAck() time.Duration {
 	return time.Duration(c.info.Last_ack_recv) * time.Millisecond
 }
 
-// isUnanswered reports whether the kernel has sent something twice, and waits for an answer. It gets one also from a
+// isUnanswered reports whether the kernel has sent something repeatedly, and waits for an answer. It gets one also from a
 // machine whose process does not read.
 func (c socket) isUnanswered() bool {
 	switch {
+	case c.info.Probes > maxWindowProbes:
+		return true
+	case c.path == "" && c.info.Notsent_bytes > 0: // a snapshot would have to begin again
+		return c.info.Retransmits >= 2*deadRetransmits
+	case c.path == "":
+		return c.info.Retransmits >= deadRetransmits
 	case c.info.Retransmits > 0:
 		return true
-	case c.path != "" && c.waited > time.Duration(c.info.Rto+c.info.Rtt)*time.Microsecond+delayedAck:
+	case c.waited > time.Duration(c.info.Rto+c.info.Rtt)*time.Microsecond+delayedAck:
 		// The first repetition is a tail loss probe. Retransmits counts only the second, which comes too late for followers.
-		// Without another path the second is the better chance: a lost SYN is repeated only after a second.
 		return true
-	case c.info.Snd_wnd == 0:
-		return c.info.Probes > maxWindowProbes
 	}
-	return c.info.Probes > 0
+	isKeepalive := c.info.Notsent_bytes == 0 && c.sinceAck() >= keepalivePeriod/2
+	return c.info.Probes > 0 && c.info.Snd_wnd > 0 && !isKeepalive // there is no route
 }

@@ -21,6 +21,7 @@ func TestSocket_Unanswered(t *testing.T) {
 		"the same on a slow link":     {unix.TCPInfo{Rto: 280_000, Rtt: 80_000}, 330 * time.Millisecond, false},
 		"timed out":                   {unix.TCPInfo{Retransmits: 1}, 0, true},
 		"no route":                    {unix.TCPInfo{Snd_wnd: 1, Probes: 1}, 0, true},
+		"lost keepalive":              {unix.TCPInfo{Snd_wnd: 1, Probes: 1, Last_ack_recv: 1030}, 0, false},
 		"full window":                 {unix.TCPInfo{Probes: 2}, 0, false},
 		"full window and a dead path": {unix.TCPInfo{Probes: 3}, 0, true},
 	} {
@@ -78,5 +79,24 @@ func TestSocket_Waited(t *testing.T) {
 	send(near)
 	if first, second, third := look(), look(), look(); first != 0 || second <= first || third <= second {
 		t.Errorf("waited %v, %v, %v", first, second, third)
+	}
+}
+
+// With a single path, a lost packet or two are no reason for a new connection.
+func TestSocket_UnansweredOnTheOnlyPath(t *testing.T) {
+	for name, c := range map[string]struct {
+		info unix.TCPInfo
+		want bool
+	}{
+		"packet loss":               {unix.TCPInfo{Snd_wnd: 1, Retransmits: 1}, false},
+		"dead":                      {unix.TCPInfo{Snd_wnd: 1, Retransmits: 2}, true},
+		"packet loss in a snapshot": {unix.TCPInfo{Snd_wnd: 1, Retransmits: 3, Notsent_bytes: 1}, false},
+		"dead in a snapshot":        {unix.TCPInfo{Snd_wnd: 1, Retransmits: 4, Notsent_bytes: 1}, true},
+		"lost keepalives":           {unix.TCPInfo{Snd_wnd: 1, Probes: 2}, false},
+		"dead while it waits":       {unix.TCPInfo{Snd_wnd: 1, Probes: 3}, true},
+	} {
+		if got := (socket{info: c.info}).isUnanswered(); got != c.want {
+			t.Errorf("%s: unanswered = %v", name, got)
+		}
 	}
 }

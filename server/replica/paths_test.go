@@ -204,3 +204,45 @@ func TestPaths_BusyServerKeepsItsConnection(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A firewall forgets the connections to a server that has one address: before a request, or while the server writes it to disk.
+func TestPaths_ForgottenConnectionsAreClosed(t *testing.T) {
+	for name, request := range map[string]string{"request lost": "request", "reply lost": ""} {
+		t.Run(name, func(t *testing.T) {
+			d := newDialer(t)
+			d.layer.cfg.servers = newDirectory([]Peer{{"lk2", d.paths[0]}})
+			d.layer.wg.Go(d.layer.replaceDead)
+			open := func(server string) (near, far net.Conn) {
+				near, err := d.layer.cfg.Stream.Dial(d.paths[0], time.Minute)
+				if err == nil {
+					near, err = d.layer.track(near, connectedDisk{server: server})
+				}
+				if err == nil {
+					far, err = d.layer.cfg.Stream.Accept()
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _ = far.Close() })
+				_ = near.SetDeadline(time.Now().Add(DefaultRPCTimeout))
+				return near, far
+			}
+			slow, _ := open("lk3")
+			_, _ = slow.Write([]byte("a request that waits for the disk"))
+			pooled, far := open("lk2")
+			dropAll(t, far.(syscall.Conn))
+			busy, far := open("lk2")
+			dropAll(t, far.(syscall.Conn))
+
+			_, _ = busy.Write([]byte(request))
+			for _, conn := range []net.Conn{busy, pooled} {
+				if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+					t.Errorf("a forgotten connection: %v", err)
+				}
+			}
+			if _, err := slow.Write([]byte("request")); err != nil {
+				t.Errorf("the connection to a slow server: %v", err)
+			}
+		})
+	}
+}

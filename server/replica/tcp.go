@@ -24,7 +24,7 @@ func OverTCP(l net.Listener, listening, dialing *tls.Config) StreamLayer {
 
 // Dial implements StreamLayer.
 func (t *tcpLayer) Dial(address string, timeout time.Duration) (net.Conn, error) {
-	d := &net.Dialer{Timeout: timeout}
+	d := &net.Dialer{Timeout: timeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: keepalivePeriod, Interval: keepalivePeriod}}
 	if t.dialing == nil {
 		return d.Dial("tcp", address)
 	}

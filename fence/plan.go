@@ -145,6 +145,8 @@ type Plan struct {
 	// Released: the node's locks may have moved, or could move without this round's proof, so a machine
 	// that may be suspended is not started.
 	Released bool
+	// LeaveOff: the machine had logged out and was found off, so it is not started to prove its fence.
+	LeaveOff bool
 	// MayReopen is asked right before Reopen starts an agent, as Hooks.Begin is in a fence. It may be nil.
 	MayReopen func(context.Context) (Permit, error)
 }

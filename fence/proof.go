@@ -106,6 +106,8 @@ func (rd *round) start(ctx context.Context, method string, s Step) Attempt {
 	switch {
 	case rd.plan.Released:
 		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "its locks could move meanwhile"))
+	case rd.plan.LeaveOff:
+		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "it had logged out"))
 	case !s.MayPowerOn():
 		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), `the device has proves = "access"`))
 	}

@@ -127,6 +127,20 @@ func TestHypervisor_NotStartedIfLocksMayHaveMoved(t *testing.T) {
 	}
 }
 
+func TestHypervisor_NotStartedAfterALogout(t *testing.T) {
+	t.Parallel()
+	for _, leaveOff := range []bool{true, false} {
+		b, vc := newHypervisor(t, "suspended")
+		report, _ := b.runner.Run(t.Context(), Plan{Node: "n1", Methods: []Method{method("vm", vc)}, LeaveOff: leaveOff}, Hooks{})
+		if report.Fenced == leaveOff {
+			t.Errorf("left off: %v, %+v", leaveOff, report)
+		}
+		if leaveOff {
+			b.wantNoFile("resumed")
+		}
+	}
+}
+
 // After an on that was given up, the machine may resume at any time: only a method that acts on it counts.
 func TestHypervisor_WaitingDoesNotFenceASuspendedMachine(t *testing.T) {
 	t.Parallel()

@@ -169,7 +169,7 @@ func TestServers_ExpiredServerThatBecomesMasterHandsOver(t *testing.T) {
 	}
 }
 
-// TestServers_OneMachineServerAndNode: the silence of either fails the machine.
+// TestServers_OneMachineServerAndNode: only the silence of the node fails the machine.
 func TestServers_OneMachineServerAndNode(t *testing.T) {
 	both := func(server string) func(*client.Config) {
 		return func(c *client.Config) { c.Node, c.Machine = server, server }
@@ -190,11 +190,17 @@ func TestServers_OneMachineServerAndNode(t *testing.T) {
 				}
 				w.logs.on(func(e entry) {
 					if e.is("node expired", "node="+machine) && dies == "server" && n1.node.State() < client.StateLost {
-						t.Errorf("the node was %v when its server's silence failed it", n1.node.State())
+						t.Errorf("the node was %v when it was expired", n1.node.State())
 					}
 				})
 				if dies == "server" {
 					w.KillServer(machine)
+					time.Sleep(3 * expiry)
+					w.checkNoneExpired()
+					if got := n1.received(client.EventJeopardy); len(got) > 0 || x.answered() {
+						t.Errorf("the failure of its server has disturbed the node: %+v", got)
+					}
+					w.disconnect("n1")
 				} else {
 					w.Node("n1").Kill()
 				}

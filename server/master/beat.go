@@ -25,11 +25,10 @@ type beats struct {
 
 	mu       sync.Mutex
 	contacts map[uint64]*contact
-	// failing has, by node, the sessions whose silence fails it, and servers those of lock servers, as
-	// of the last look at the state. Heartbeats do not wait for the state, which may be busy.
-	failing map[string][]uint64
-	servers []member.Session
-	pending map[uint64]beat // newest heartbeat to be acknowledged, by session
+	// machines has the sessions by node, and servers those of lock servers, as of the last look at the state.
+	machines map[string]*siblings
+	servers  []member.Session
+	pending  map[uint64]beat // newest heartbeat to be acknowledged, by session
 	// gathering: gathered will fire.
 	gathering bool
 	// confirming are closed after the next confirmation that this server is the master.
@@ -51,11 +50,14 @@ type beat struct {
 
 // contact is what this server knows of a session's signs of life.
 type contact struct {
-	last time.Time
-	// message is when a message of the session last came; last may be later.
+	// message is when a message of the session last arrived, zero if none has in this term. Only this is evidence that
+	// its machine ran.
 	message time.Time
-	// heard: the session has given a sign of life to this master.
-	heard bool
+	// timer is from when its silence counts towards the expiry time. It is restarted for many reasons,
+	// and is never before message or known.
+	timer time.Time
+	// known is when this term learned of the session.
+	known time.Time
 	// queued counts the calls of the session that wait for this server. Its stream is
 	// not read meanwhile, so its silence proves nothing.
 	queued int
@@ -71,21 +73,34 @@ type contact struct {
 	spared bool
 }
 
+// restartTimer lets the session's silence count from the given time at the earliest.
+func (c *contact) restartTimer(at time.Time) { c.timer = later(c.timer, at) }
+
+// timerAt returns timer, which does not run while the session waits for this server.
+func (c *contact) timerAt(now time.Time) time.Time {
+	if c.queued > 0 {
+		return now
+	}
+	return c.timer
+}
+
 func newBeats(stallLimit time.Duration) *beats {
 	b := &beats{
 		wake: make(chan struct{}, 1), gathered: time.NewTimer(time.Hour), stallLimit: stallLimit, ackPause: timing.AckPause(time.Hour), began: time.Now(),
-		contacts: map[uint64]*contact{}, pending: map[uint64]beat{}, pulse: time.Now(), steadySince: time.Now(),
+		contacts: map[uint64]*contact{}, machines: map[string]*siblings{}, pending: map[uint64]beat{},
+		pulse: time.Now(), steadySince: time.Now(),
 	}
 	b.gathered.Stop()
 	return b
 }
 
-// contact returns the session's record; an unknown session counts as heard of just
+// contact returns the session's record; the timer of an unknown session starts
 // now. The caller holds mu.
 func (b *beats) contact(session uint64) *contact {
 	c := b.contacts[session]
 	if c == nil {
-		c = &contact{last: time.Now()}
+		now := time.Now()
+		c = &contact{timer: now, known: now}
 		b.contacts[session] = c
 	}
 	return c
@@ -98,8 +113,11 @@ func (b *beats) received(node string, session, number uint64) (silent time.Durat
 	defer b.mu.Unlock()
 	now := time.Now()
 	c := b.contact(session)
-	silent = now.Sub(c.last)
-	c.last, c.message, c.heard, c.spared = now, now, true, false
+	silent = now.Sub(c.timer)
+	c.timer, c.message, c.spared = now, now, false
+	m := b.machine(node)
+	m.noteArrival(now)
+	m.excuseServer(c, now) // not only at the next look, which may follow the acknowledgement
 	if number == 0 {
 		return silent
 	}
@@ -117,15 +135,14 @@ func (b *beats) received(node string, session, number uint64) (silent time.Durat
 	return silent
 }
 
-// recordContact records a sign of life from an earlier moment.
-func (b *beats) recordContact(session uint64, at time.Time) {
+// recordContact records an answer of a lock server that arrived at the given time.
+func (b *beats) recordContact(node string, session uint64, at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.contact(session)
-	c.heard = true
-	if at.After(c.last) {
-		c.last = at
-	}
+	c.message = later(c.message, at)
+	c.restartTimer(at.Add(timing.ServerSlack))
+	b.machine(node).noteArrival(at)
 }
 
 // isHeard reports whether a session has given a sign of life to this master.
@@ -133,7 +150,7 @@ func (b *beats) isHeard(session uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.contacts[session]
-	return c != nil && c.heard
+	return c != nil && !c.message.IsZero()
 }
 
 // enterQueue says that a session waits for this server, until leaveQueue.
@@ -148,15 +165,15 @@ func (b *beats) leaveQueue(session uint64) {
 	defer b.mu.Unlock()
 	c := b.contact(session)
 	c.queued = max(0, c.queued-1) // the record may be younger than the call
-	c.last = time.Now()
+	c.timer = time.Now()
 }
 
-// lastHeard returns when a session was last heard of, false if it is unknown.
+// lastHeard returns since when no message of a session has arrived, as far as this term knows; false if the session is unknown.
 func (b *beats) lastHeard(session uint64) (time.Time, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c := b.contacts[session]; c != nil {
-		return c.last, true
+		return later(c.message, c.known), true
 	}
 	return time.Time{}, false
 }
@@ -188,7 +205,7 @@ func (b *beats) recordPulse() (stall time.Duration) {
 	}
 
 	for _, c := range b.contacts {
-		c.last = now
+		c.timer = now
 	}
 	b.steadySince = now
 	return gap
@@ -209,7 +226,7 @@ func (b *beats) stopAcks(session uint64, limit time.Duration, all []uint64) bool
 	defer b.mu.Unlock()
 	now := time.Now()
 	stalled := now.Sub(b.pulse) > b.stallLimit
-	if c := b.contact(session); stalled || c.queued > 0 || now.Sub(c.last) <= limit {
+	if c := b.contact(session); stalled || c.queued > 0 || now.Sub(c.timer) <= limit {
 		return false
 	}
 	b.setAcksStopped(all, true)
@@ -246,27 +263,33 @@ func (b *beats) measure(sessions []watched, slack time.Duration) {
 	defer b.mu.Unlock()
 	now := time.Now()
 	contacts := make(map[uint64]*contact, len(sessions))
-	b.failing, b.servers = make(map[string][]uint64, len(sessions)), nil
+	before := b.machines
+	b.machines, b.servers = make(map[string]*siblings, len(before)), nil
 	for i := range sessions {
 		x := &sessions[i]
 		c := b.contact(x.Number)
 		contacts[x.Number] = c
+		m := b.machine(x.Node)
+		m.contacts, m.heard = append(m.contacts, c), before[x.Node] != nil && before[x.Node].heard
 		if x.Flags.Has(member.Server) {
-			b.servers = append(b.servers, *x.Session)
+			b.servers, m.server = append(b.servers, *x.Session), c
 		}
 
-		if !x.alone {
-			if !c.failsNode && now.Sub(c.last) > slack {
-				c.last = now
-			}
-			b.failing[x.Node] = append(b.failing[x.Node], x.Number)
+		if !x.alone && !c.failsNode && now.Sub(c.timer) > slack {
+			c.timer = now
 		}
 		c.failsNode = !x.alone
-		if c.queued == 0 {
-			x.silent = now.Sub(c.last)
-		}
 	}
 	b.contacts = contacts
+	for _, x := range b.servers {
+		m := b.machine(x.Node)
+		for _, c := range m.contacts {
+			m.excuseServer(c, now)
+		}
+	}
+	for i := range sessions {
+		sessions[i].silent = now.Sub(contacts[sessions[i].Number].timerAt(now))
+	}
 	if len(b.pending) > 0 {
 		wakeUp(b.wake) // they may have waited for a session that has ended
 	}
@@ -309,16 +332,13 @@ func (b *beats) takePending() (map[uint64]beat, []chan struct{}) {
 func (b *beats) acknowledgeSafe(pending map[uint64]beat, slack time.Duration, acknowledge func(session, number uint64)) {
 	b.mu.Lock() // held while acknowledge runs, so that stopAcks cannot come between
 	defer b.mu.Unlock()
-	heard := map[string]time.Time{} // by node
+	now := time.Now()
 	for session, p := range pending {
 		c := b.contact(session)
 		if c.acksStopped {
 			continue
 		}
-		if _, known := heard[p.node]; !known {
-			heard[p.node] = b.allHeardSince(p.node)
-		}
-		if p.at.Sub(heard[p.node]) > slack {
+		if b.machine(p.node).mayFail(p.at.Add(-slack), now) {
 			if p.number > b.pending[session].number {
 				b.pending[session] = p
 			}
@@ -327,18 +347,6 @@ func (b *beats) acknowledgeSafe(pending map[uint64]beat, slack time.Duration, ac
 		c.acknowledged = true
 		acknowledge(session, p.number)
 	}
-}
-
-// allHeardSince returns since when each session whose silence fails the node has been heard of. Those that wait for
-// this server count as heard of now. The caller holds mu.
-func (b *beats) allHeardSince(node string) time.Time {
-	since := time.Now()
-	for _, session := range b.failing[node] {
-		if c := b.contact(session); c.queued == 0 && c.last.Before(since) {
-			since = c.last
-		}
-	}
-	return since
 }
 
 // acknowledge answers heartbeats. A majority has to confirm that this server is the

@@ -223,6 +223,7 @@ func TestBeats_ForcedExpiryStopsAcks(t *testing.T) {
 // acknowledged when that session is found to have ended.
 func TestBeats_EndedSessionDelaysNoAcks(t *testing.T) {
 	in(t, func(t *testing.T, b *beats, sleep func(time.Duration)) {
+		b.received("n", 1, 0)
 		b.measure(sessionsOf(1, 2), 0)
 		sleep(2 * time.Second)
 		b.received("n", 2, 1)

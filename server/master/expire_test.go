@@ -23,10 +23,15 @@ func (r *rig) watch(d time.Duration) {
 // wantExpiry checks that n1 is expired after the given time, and not before.
 func (r *rig) wantExpiry(after time.Duration) {
 	r.t.Helper()
+	r.wantExpiryOf("n1", after)
+}
+
+func (r *rig) wantExpiryOf(node string, after time.Duration) {
+	r.t.Helper()
 	r.watch(after)
-	r.want("just before the expiry", r.stateOf("n1"), member.LoggedIn)
+	r.want("just before the expiry", r.stateOf(node), member.LoggedIn)
 	r.watch(2 * time.Second)
-	r.want("after the expiry", r.stateOf("n1"), member.Expired)
+	r.want("after the expiry", r.stateOf(node), member.Expired)
 }
 
 func TestHeartbeat_NeedsAMajority(t *testing.T) {
@@ -75,7 +80,7 @@ func TestExpiry_OldContactDoesNotShortenGrace(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.holder("n1")
 		r.look()
-		r.beats.recordContact(number, time.Now().Add(-time.Hour))
+		r.beats.recordContact("n1", number, time.Now().Add(-time.Hour))
 		r.wantExpiry(rigExpiry)
 	})
 }

@@ -93,6 +93,13 @@ func (f *fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 	f.view(func(s *state.State) { defers, plan = f.devices.defersPowerOn(s), withWatchdog(plan, s, l) })
 
 	plan.MayBeSuspended = f.leftSuspended(plan, l)
+	var err error
+	if plan.LeaveOff, err = f.leavesOff(ctx, l, plan); err != nil {
+		return proof, err
+	}
+	if plan.LeaveOff {
+		log.Warn("machine was not logged in and does not report on, so its fence leaves it off")
+	}
 
 	plan.MayPing, plan.PingsEnd = f.mayPing(l, member.Expired), f.pingsEnd()
 	log.Info("fence begins", "methods", len(plan.Methods))
@@ -108,10 +115,10 @@ func (f *fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 	var session uint64
 	f.view(func(s *state.State) { session = sbdSession(s, l) })
 	err := f.devices.fencer.Fence(ctx, plan, fence.Hooks{
-		DeferPowerOn: defers,
+		DeferPowerOn: defers || plan.LeaveOff,
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			started = a.Start.UnixMilli()
-			if defers {
+			if defers && !plan.LeaveOff {
 				return f.beginAttempt(ctx, log, l, a, feedsOf(f.devices.refine(plan).OwedAfter(a.Method, a.Device)))
 			}
 			return f.beginAttempt(ctx, log, l, a, nil)

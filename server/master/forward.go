@@ -27,7 +27,7 @@ func (b *beats) spareForwarded(silences func() map[string]time.Duration, limit t
 			known = silences()
 		}
 		if silent, ok := known[c.forwardedBy]; !c.spared && (!ok || silent > limit) {
-			c.last, c.spared = time.Now(), true
+			c.timer, c.spared = time.Now(), true
 		}
 	}
 }

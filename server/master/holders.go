@@ -110,8 +110,8 @@ func (t *term) unaccounted(s *state.State) []string {
 }
 
 // isAccounted reports whether a node holds nothing that the servers have lost: it was fenced or
-// acknowledged since, or all its holders are cleared. A lock server is if it answers,
-// and then also its machine, unless a node daemon runs there.
+// acknowledged since, or all its holders are cleared. A lock server holds nothing. If it
+// answers it speaks for its machine, unless a node daemon runs there.
 func (t *term) isAccounted(s *state.State, node string) bool {
 	d := t.doubt
 	d.mu.Lock()
@@ -123,14 +123,13 @@ func (t *term) isAccounted(s *state.State, node string) bool {
 		return !refused
 	}
 
-	answers := d.answering[node]
-	shown := answers && !d.daemons[node]
+	shown := d.answering[node] && !d.daemons[node]
 	for _, x := range s.Members().Sessions() {
 		if x.Node != node {
 			continue
 		}
 		isServer := x.Flags.Has(member.Server)
-		if x.Expired || !d.cleared[holder{node, x.Number}] && (!answers || !isServer) || len(d.unknownBehind(s, &x)) > 0 {
+		if x.Expired || !d.cleared[holder{node, x.Number}] && !isServer || len(d.unknownBehind(s, &x)) > 0 {
 			return false
 		}
 		shown = shown || !isServer

@@ -42,9 +42,9 @@ func (b *beats) lastHeardAt(all []uint64) time.Duration {
 		return at
 	}
 
-	silent := now.Sub(b.contact(all[0]).last)
+	silent := now.Sub(b.contact(all[0]).timer)
 	for _, s := range all[1:] {
-		silent = min(silent, now.Sub(b.contact(s).last))
+		silent = min(silent, now.Sub(b.contact(s).timer))
 	}
 	return max(at-max(silent, 0), 0)
 }

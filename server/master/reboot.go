@@ -68,9 +68,10 @@ func (a *arrivals) locksLost(n *member.Node, sessions []member.Session, claimed 
 	}
 
 	for _, x := range sessions {
-		// A session that this master has not looked at yet counts as heard of just now.
+		// A session that this master has not looked at yet counts as heard of just now. During a stall of this server
+		// the node's clock may have stood still, too.
 		at, known := a.beats.lastHeard(x.Number)
-		if !known || time.Since(at) < limit {
+		if !known || min(time.Since(at), a.beats.steadyFor()) < limit {
 			return false
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -121,7 +122,11 @@ func (f *fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.
 	}); err != nil {
 		return nil, err
 	}
-	live := f.awaitSign(ctx, l, time.Now())
+	answered := time.Now()
+	if slices.ContainsFunc(answers, func(x Rehearsal) bool { return x.Power == fence.PowerOff || x.Power == fence.PowerNone }) {
+		answered = answered.Add(f.lookPeriod()) // the last messages of a dead machine may still be in a buffer
+	}
+	live := f.awaitSign(ctx, l, answered)
 	if live {
 		seen.Alive = l.Incarnation
 	}
@@ -183,19 +188,18 @@ func (f *fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Tim
 	}
 }
 
-// heardOf reports whether an incarnation has given a sign of life after the given moment.
+// heardOf reports whether a message of an incarnation has arrived after the given moment.
 func (f *fencing) heardOf(l member.NodeID, after time.Time) bool {
-	heard := false
+	var sessions []member.Session
 	f.view(func(s *state.State) {
 		for _, x := range s.Members().Sessions() {
 			if x.Node != l.Node || x.Incarnation != l.Incarnation || x.Expired {
 				continue
 			}
-			at, ok := f.beats.lastHeard(x.Number)
-			heard = heard || ok && at.After(after)
+			sessions = append(sessions, x)
 		}
 	})
-	return heard
+	return f.beats.lastMessage(sessions).After(after)
 }
 
 // Rehearse tests the fence devices of a node, or with "" of all nodes that are logged

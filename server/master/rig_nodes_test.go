@@ -18,7 +18,7 @@ var n1 = member.NodeID{Node: "n1", Incarnation: 1}
 // apply commits a command that the state must accept.
 func (r *rig) apply(c state.Command) state.Result {
 	r.t.Helper()
-	result, err := r.do(r.ctx, c)
+	result, err := r.leader.do(r.ctx, c)
 	r.must(err)
 	r.must(Refused(result.Reason, "%T", c))
 	return result
@@ -26,7 +26,7 @@ func (r *rig) apply(c state.Command) state.Result {
 
 // state returns the master's state itself, for use while nothing is being committed.
 func (r *rig) state() (s *state.State) {
-	r.m.cfg.Machine.View(func(current *state.State) { s = current })
+	r.view(func(current *state.State) { s = current })
 	return s
 }
 
@@ -36,7 +36,7 @@ func (r *rig) record(node string) *member.Node {
 	return &nodes[slices.IndexFunc(nodes, func(n member.Node) bool { return n.Name == node })]
 }
 
-func (r *rig) stateOf(node string) member.State { return first(r.m.node(node)).State }
+func (r *rig) stateOf(node string) member.State { return first(r.node(node)).State }
 
 func (r *rig) hasSession(number uint64) bool {
 	_, known := r.state().Members().Session(number)
@@ -56,7 +56,11 @@ func (r *rig) login(node string, changes ...func(*member.LoginRequest)) uint64 {
 		change(&req)
 	}
 	number := r.apply(state.Login{LoginRequest: req}).Login.Number
-	r.m.LoggedIn(node, number)
+	if r.m == nil { // on a desk
+		r.beats.received(node, number, 0)
+	} else {
+		r.m.LoggedIn(node, number)
+	}
 	return number
 }
 

@@ -99,15 +99,20 @@ func (c slowConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
+func newRig(t *testing.T, servers int) *rig {
+	r := &rig{t: t, power: &sim.Switch{PoweredOn: func(string) {}}, servers: map[string]*rigServer{}, requests: map[uint64]uint64{}}
+	for i := range servers {
+		r.servers[fmt.Sprint("lk", i+1)] = &rigServer{disk: replica.NewMemory()}
+	}
+	r.useAgent("fence_sim")
+	return r
+}
+
 // onRig runs a test with the lock servers lk1, lk2, ... and the nodes n1 to n4.
 func onRig(t *testing.T, servers int, test func(r *rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, power: &sim.Switch{PoweredOn: func(string) {}}, servers: map[string]*rigServer{}, requests: map[uint64]uint64{}}
-		for i := range servers {
-			r.servers[fmt.Sprint("lk", i+1)] = &rigServer{disk: replica.NewMemory()}
-		}
-		r.useAgent("fence_sim")
+		r := newRig(t, servers)
 		defer r.close()
 		r.stopped = r.open("lk1", &rigServer{disk: replica.NewMemory()})
 		r.must(r.stopped.Close(t.Context()))

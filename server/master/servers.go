@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
@@ -117,7 +116,7 @@ func (e *expiry) recordServerContacts(sessions []member.Session) {
 	now, ages := time.Now(), e.serverContacts()
 	for _, x := range sessions {
 		if age, ok := ages[x.Node]; ok {
-			e.beats.recordContact(x.Number, now.Add(timing.ServerSlack-age))
+			e.beats.recordContact(x.Node, x.Number, now.Add(-age))
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (a *arrivals) timeToReturn(s *state.State) time.Duration {
 	if d.Former {
 		return 0 // every node is expired, and none of them is spared
 	}
-	if d.Opened != a.number && !seen.IsZero() && (d.Open() || a.began.Sub(seen) <= LongestExpiry(a.cluster(), s)) {
+	if d.Opened <= s.Term() && !seen.IsZero() && (d.Open() || a.began.Sub(seen) <= LongestExpiry(a.cluster(), s)) {
 		return 0
 	}
 	return a.cluster().Lock.FenceStartDelay
@@ -54,10 +54,10 @@ func (a *arrivals) awaited(s *state.State) map[string]bool {
 	awaited := map[string]bool{}
 	back := a.nodesBack(s)
 	for _, n := range s.Members().Nodes() {
-		if n.State == member.Expired && resumesAtStart(&n.Fence, back, s.Doubt().Open()) {
+		if n.State == member.Expired && (n.Fence.Operator != "" || resumesAtStart(&n.Fence, back, s.Doubt().Open())) {
 			continue
 		}
-		if n.Awaited && n.Name != a.predecessor && n.Fence.Operator == "" && !s.Unfenced(n.Name) && !a.needsFence(n.Name) {
+		if n.Awaited && n.Name != a.predecessor && !s.Unfenced(n.Name) && !a.needsFence(n.Name) {
 			awaited[n.Name] = true
 		}
 	}

@@ -99,8 +99,10 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 			w.WatchdogMs = 0 // fence_node would rely on it
 		}
 		if at, ok := e.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {
-			w.LastBeatMs = max(0, time.Since(at).Milliseconds()) // a server is taken as newer than it was heard of
-			out.LastBeatMs = max(out.LastBeatMs, w.LastBeatMs)
+			w.LastBeatMs = time.Since(at).Milliseconds()
+			if !w.Server || len(sessions) == 1 { // beside a node, its silence is not the machine's
+				out.LastBeatMs = max(out.LastBeatMs, w.LastBeatMs)
+			}
 		}
 		if w.Attached {
 			w.ForwardedBy = e.cfg.Master.ForwardedBy(x.Number)

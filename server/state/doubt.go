@@ -158,6 +158,11 @@ func (s *State) settleDoubt(node string) {
 // started.
 func forgottenLogin() member.LoginID { return member.LoginID([]byte("forgotten client")) }
 
+// LoginPresumed reports whether a node's present incarnation only stands for a login that may be lost.
+func (s *State) LoginPresumed(node string) bool {
+	return slices.ContainsFunc(s.members.Sessions(), func(x member.Session) bool { return x.Node == node && x.LoginID == forgottenLogin() })
+}
+
 // enterForgotten logs in a node that may have done so before, in entries that are lost, so that it
 // can be expired and fenced. It returns the new incarnation. Refused with NotPending if no doubt is
 // open, and as a login is.

@@ -11,29 +11,66 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// After possible log loss a machine is fenced even if it had logged out, since a later login may be lost. Its owner
-// may be working on it, so it is powered on only if this fence has found it on.
+// After possible log loss a machine is fenced even if it had logged out, since a later login may be lost. So is one whose
+// node has logged out while its lock server could not. Its owner may be working on it, so it is powered on
+// only if this fence has found it on.
 
-// finding is how a fence found such a machine. The ledger keeps the newest of each like an answerRecord: as an outlet
+// finding is what is known of such a machine. The ledger keeps the newest of each like an answerRecord: as an outlet
 // that no configuration has, with the incarnation as its plug.
 type finding string
 
 const (
 	foundOn  finding = "found/on"
 	foundOff finding = "found/off" // or its devices did not answer
+	// nodeLeft: the node daemon beside a lock server has logged out, and nothing has logged in since.
+	nodeLeft finding = "node/left"
 )
 
-// isOf reports whether the fence of an incarnation has recorded the finding.
+// command returns what records the finding for an incarnation, or with incarnation 0 withdraws it.
+func (x finding) command(term uint64, l member.NodeID) state.FenceSeen {
+	return state.FenceSeen{Term: term, Node: l.Node, Outlets: []member.Outlet{{
+		Print: string(x), Plug: strconv.FormatUint(l.Incarnation, 10), Power: string(fence.PowerAnswers), Stamp: time.Now().UnixMilli(),
+	}}}
+}
+
+// isOf reports whether the finding is recorded for an incarnation.
 func (x finding) isOf(n *member.Node, incarnation uint64) bool {
 	return lastAnswer(n, fence.Outlet{Print: string(x)}).Plug == strconv.FormatUint(incarnation, 10)
+}
+
+// daemonProcess is the process name under which every release of the node daemon logs in.
+const daemonProcess = "gulm_noded"
+
+// LoggingOut is called before the logout of a session is committed: the lock servers may stop right after it. Errors as for Do.
+func (m *Master) LoggingOut(ctx context.Context, x *member.Session) error {
+	if x.Process != daemonProcess || x.Program.Daemon != 0 {
+		return nil
+	}
+	besideServer := false
+	m.view(func(s *state.State) { _, besideServer = s.Members().ServerSession(x.Node) })
+	if !besideServer {
+		return nil
+	}
+	_, err := m.Do(ctx, nodeLeft.command(m.Term(), member.NodeID{Node: x.Node, Incarnation: x.Incarnation}))
+	return err
+}
+
+// forgetLogout withdraws nodeLeft after a login.
+func (f *fencing) forgetLogout(node string) {
+	if n, _ := f.node(node); nodeLeft.isOf(&n, n.Incarnation) {
+		_, _ = f.do(f.ctx, nodeLeft.command(f.number, member.NodeID{Node: node})) // else the next login does it
+	}
 }
 
 // isMeantToBeOff reports whether an expired node had logged out, or was left off by its last fence, and has not been
 // found on since.
 func isMeantToBeOff(s *state.State, node string) bool {
 	n, _ := s.Members().Node(node)
-	if !s.LoginPresumed(node) || foundOn.isOf(&n, n.Incarnation) {
+	if foundOn.isOf(&n, n.Incarnation) {
 		return false
+	}
+	if !s.LoginPresumed(node) {
+		return nodeLeft.isOf(&n, n.Incarnation) && !s.UsesLocks(node)
 	}
 	past := n.Ledger.Past
 	if foundOff.isOf(&n, n.Incarnation) || len(past) == 0 {
@@ -57,10 +94,7 @@ func (f *fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Pla
 	if err != nil {
 		return false, err
 	}
-	record := member.Outlet{
-		Print: string(found), Plug: strconv.FormatUint(l.Incarnation, 10), Power: string(fence.PowerAnswers), Stamp: time.Now().UnixMilli(),
-	}
-	return found == foundOff, f.doOrRefuse(ctx, state.FenceSeen{Term: f.number, Node: l.Node, Outlets: []member.Outlet{record}}, l)
+	return found == foundOff, f.doOrRefuse(ctx, found.command(f.number, l), l)
 }
 
 // find asks the power outlets of a machine. One method whose outlets are all off outweighs the others: the PDU of a
@@ -70,7 +104,9 @@ func (d *devices) find(ctx context.Context, plan fence.Plan) (finding, error) {
 	mayBeOn, asked := false, false
 	for _, m := range plan.Methods {
 		one := plan
-		m.Steps = slices.DeleteFunc(slices.Clone(m.Steps), func(s fence.Step) bool { return !plan.CutsPower(s.Outlet()) })
+		m.Steps = slices.DeleteFunc(slices.Clone(m.Steps), func(s fence.Step) bool {
+			return !plan.CutsPower(s.Outlet()) || d.trust(plan.Node, s.Outlet()) == fence.TrustWrong
+		})
 		one.Methods = []fence.Method{m}
 		answers := map[fence.Power]bool{}
 		err := d.rehearser.Rehearse(ctx, one, func(x fence.Sighting) {

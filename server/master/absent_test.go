@@ -81,3 +81,26 @@ func TestAbsent_StaysOffWithoutDeferredPowerOn(t *testing.T) {
 		})
 	}
 }
+
+func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
+	daemon := func(req *member.LoginRequest) { req.Process = daemonProcess }
+	for _, returns := range []bool{false, true} {
+		onRig(t, 3, func(r *rig) {
+			machine := r.standbys[0]
+			r.enter(machine)
+			x, _ := r.state().Members().Session(r.login(machine, daemon))
+			r.want("rehearsed", succeeds(r.m.Rehearse(r.ctx, machine)), true)
+			r.stop(machine)
+			r.must(r.m.LoggingOut(r.ctx, &x))
+			r.apply(state.Logout{Session: x.Number})
+			if returns {
+				r.login(machine, daemon)
+			}
+			r.power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
+			r.watch(2 * rigExpiry)
+			r.tryFence(member.NodeID{Node: machine, Incarnation: 1})
+			r.want("state", r.stateOf(machine), member.Fenced)
+			r.want("is powered on", r.record(machine).PowerOnDue(), returns)
+		})
+	}
+}

@@ -65,6 +65,8 @@ type contact struct {
 	acknowledged bool
 	// acksStopped: the session's node is being expired.
 	acksStopped bool
+	// expiring: that is for the silence of this session. Never set without acksStopped.
+	expiring bool
 	// failsNode: the session's silence fails its node, and does not only end the session.
 	failsNode bool
 	// forwardedBy is the lock server that forwards the session's stream, "" for none.
@@ -229,6 +231,7 @@ func (b *beats) stopAcks(session uint64, limit time.Duration, all []uint64) bool
 	if c := b.contact(session); stalled || c.queued > 0 || now.Sub(c.timer) <= limit {
 		return false
 	}
+	b.contact(session).expiring = true
 	b.setAcksStopped(all, true)
 	return true
 }
@@ -250,7 +253,8 @@ func (b *beats) resumeAcks(all []uint64) {
 // setAcksStopped changes the given sessions. The caller holds mu.
 func (b *beats) setAcksStopped(all []uint64, stopped bool) {
 	for _, s := range all {
-		b.contact(s).acksStopped = stopped
+		c := b.contact(s)
+		c.acksStopped, c.expiring = stopped, c.expiring && stopped
 	}
 }
 

@@ -94,7 +94,9 @@ func TestCombined_SilentServerDoesNotProlongADoubt(t *testing.T) {
 		r.openDoubt()
 		r.want("before its node has shown its locks", r.isAccounted(r.state(), machine), false)
 		r.m.Judged(number)
-		r.want("after that", r.isAccounted(r.state(), machine), true)
+		r.want("if that is no node daemon", r.isAccounted(r.state(), machine), false)
+		r.m.SetPrograms(number, nil)
+		r.want("if it is", r.isAccounted(r.state(), machine), true)
 	})
 }
 

@@ -98,7 +98,7 @@ func (f *fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 		return proof, err
 	}
 	if plan.LeaveOff {
-		log.Warn("machine was not logged in and does not report on, so its fence leaves it off")
+		log.Warn("node was not logged in and its machine does not report on, so its fence leaves it off")
 	}
 
 	plan.MayPing, plan.PingsEnd = f.mayPing(l, member.Expired), f.pingsEnd()

@@ -111,7 +111,7 @@ func (t *term) unaccounted(s *state.State) []string {
 
 // isAccounted reports whether a node holds nothing that the servers have lost: it was fenced or
 // acknowledged since, or all its holders are cleared. A lock server holds nothing. If it
-// answers it speaks for its machine, unless a node daemon runs there.
+// answers it speaks for its machine, unless a node daemon runs there. If it does not, only a node daemon can.
 func (t *term) isAccounted(s *state.State, node string) bool {
 	d := t.doubt
 	d.mu.Lock()
@@ -124,6 +124,7 @@ func (t *term) isAccounted(s *state.State, node string) bool {
 	}
 
 	shown := d.answering[node] && !d.daemons[node]
+	serverSilent, hasDaemon := false, false
 	for _, x := range s.Members().Sessions() {
 		if x.Node != node {
 			continue
@@ -133,6 +134,11 @@ func (t *term) isAccounted(s *state.State, node string) bool {
 			return false
 		}
 		shown = shown || !isServer
+		_, isDaemon := d.programs[x.Number]
+		serverSilent, hasDaemon = serverSilent || isServer && !d.answering[node], hasDaemon || isDaemon
+	}
+	if serverSilent && !hasDaemon {
+		return false
 	}
 	if shown {
 		d.accounted[node] = true

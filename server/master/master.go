@@ -98,7 +98,7 @@ type Master struct {
 	reports   reports
 	departure departure
 	devices   devices
-	// served is when this server was master last, zero if it was not since it started. Only Run uses it.
+	// served is when this server was master last, zero if it was not since it started. A term sets it before it is done.
 	served time.Time
 
 	counters counters
@@ -196,7 +196,6 @@ func (m *Master) endTerm(t *term) {
 		return
 	}
 	if m.serving.CompareAndSwap(t, nil) {
-		m.served = time.Now()
 		m.cfg.Log.Info("no longer master", "server", m.cfg.Server, "term", t.number)
 	}
 	t.cancel()

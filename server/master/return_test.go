@@ -83,3 +83,24 @@ func TestReturn_DelaySurvivesAMasterThatFailsInItsTakeover(t *testing.T) {
 		r.want("one has", r.timeToReturn(r.state()), time.Duration(0))
 	})
 }
+
+func TestReturn_DelaySurvivesALeaderThatNeverTakesOver(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		r.config.Lock.FenceStartDelay = time.Hour
+		failOver := func() time.Duration {
+			time.Sleep(time.Second) // all have seen this leader
+			r.must(r.transfer(r.ctx))
+			r.newTerm()
+			r.must(r.m.cfg.Replica.Barrier(r.ctx))
+			r.masterSeen, r.firstTerm = r.m.cfg.Replica.OtherLed(), r.m.cfg.Replica.FirstTerm()
+			return r.timeToReturn(r.state())
+		}
+		r.want("after a master", failOver(), time.Duration(0))
+		r.stop(r.standbys...)
+		time.Sleep(3 * rigExpiry)
+		r.start(r.standbys[0])
+		r.start(r.standbys[1])
+		r.newTerm()
+		r.want("after an outage and a mere leader", failOver(), time.Hour)
+	})
+}

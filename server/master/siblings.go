@@ -46,7 +46,7 @@ func (m *siblings) excuseServer(sibling *contact, now time.Time) {
 // before the given time.
 func (m *siblings) mayFail(before, now time.Time) bool {
 	for _, c := range m.contacts {
-		if c.failsNode && (c.acksStopped || c.timerAt(now).Before(before)) {
+		if c.failsNode && (c.expiring || c.timerAt(now).Before(before)) {
 			return true
 		}
 	}

@@ -16,6 +16,8 @@ type arrivals struct {
 	*tenure
 	// masterSeen is when this server had last seen a master before the term, zero if it has seen none since its start.
 	masterSeen time.Time
+	// firstTerm is that of the first leader after the last outage. It may have failed before it gave the nodes their time.
+	firstTerm uint64
 	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
 	predecessor string
 	// firstBack is when nodesBack first found a session, nil before.
@@ -37,7 +39,8 @@ func (a *arrivals) timeToReturn(s *state.State) time.Duration {
 	if d.Former {
 		return 0 // every node is expired, and none of them is spared
 	}
-	if d.Opened <= s.Term() && !seen.IsZero() && (d.Open() || a.began.Sub(seen) <= LongestExpiry(a.cluster(), s)) {
+	firstFailed := s.Term() < a.firstTerm && a.firstTerm < a.number
+	if d.Opened <= s.Term() && !seen.IsZero() && (d.Open() || !firstFailed && a.began.Sub(seen) <= LongestExpiry(a.cluster(), s)) {
 		return 0
 	}
 	return a.cluster().Lock.FenceStartDelay

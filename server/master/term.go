@@ -118,6 +118,7 @@ func (t *term) run() error {
 
 	// Streams must end, since the outcome of their pending requests is unknown.
 	t.m.serving.CompareAndSwap(t, nil)
+	t.m.served = time.Now()
 	t.m.cfg.Hub.CloseAll(gulmerr.NotMaster("", ""))
 	if t.ctx.Err() != nil {
 		return nil
@@ -136,6 +137,7 @@ func (t *term) takeover() error {
 	t.beats = newBeats(timing.StallLimit(t.settings.heartbeatRate))
 	t.beats.ackPause = timing.AckPause(t.settings.heartbeatRate)
 
+	t.arrivals.firstTerm = t.m.cfg.Replica.FirstTerm()
 	var await time.Duration
 	t.m.cfg.Machine.View(func(s *state.State) {
 		if t.before, await = s.Index(), t.arrivals.timeToReturn(s); await == 0 {

@@ -13,7 +13,7 @@ func TestOtherLed_IsTheEndOfAnotherLeadership(t *testing.T) {
 		r := &Replica{succession: newSuccession("a")}
 		step := func(leader raft.ServerID, want time.Time) {
 			t.Helper()
-			r.succession.observe(&raft.Observation{Data: raft.LeaderObservation{LeaderID: leader}})
+			r.succession.observe(&raft.Observation{Raft: new(raft.Raft), Data: raft.LeaderObservation{LeaderID: leader}})
 			time.Sleep(time.Second)
 			if got := r.OtherLed(); !got.Equal(want) {
 				t.Errorf("under leader %q: %v, want %v", leader, got, want)

@@ -42,6 +42,8 @@ type succession struct {
 	asked    map[string]bool // servers that owe an answer
 	promised string          // who has this server's next vote, until
 	until    time.Time
+
+	vacancies vacancies
 }
 
 func newSuccession(server string) *succession {
@@ -86,6 +88,7 @@ func (s *succession) observe(o *raft.Observation) bool {
 			s.led = s.turned
 		}
 		s.leader = string(now.LeaderID)
+		s.vacancies.note(s.leader != "", o.Raft.CurrentTerm())
 		if s.leader == s.server {
 			s.leader = ""
 		}

@@ -107,7 +107,8 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 	votes := map[string]int{}
 	var results []string // for the error
 	answered := map[string]bool{}
-	knowing := map[string][]string{} // servers by the master that they know
+	knowing := map[string][]string{}  // servers by the master that they know
+	reaching := map[string][]string{} // those of them that can forward to it
 	// However many servers name a master, that does not show that the node reaches it.
 	unheard := func(addr string) bool { return slices.Contains(servers, addr) && !answered[addr] }
 	for range servers {
@@ -133,6 +134,9 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 		if master := l.masterOf(a); master != "" {
 			votes[master]++
 			knowing[master] = append(knowing[master], a.addr)
+			if !a.reply.GetCannotForward() {
+				reaching[master] = append(reaching[master], a.addr)
+			}
 		}
 		if master := mostVotes(votes, ""); votes[master] > len(servers)/2 && !unheard(master) {
 			return way{addr: master}, nil // the other servers may not answer
@@ -140,6 +144,9 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 	}
 
 	if addr := mostVotes(votes, avoid); addr != "" {
+		if unheard(addr) && len(reaching[addr]) > 0 {
+			return way{anyBut(reaching[addr], avoid), true}, nil
+		}
 		if unheard(addr) {
 			return way{anyBut(knowing[addr], avoid), true}, nil
 		}

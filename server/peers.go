@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 
 	"lock_gulmd/ccs"
@@ -119,6 +120,17 @@ func (p *peers) connect(name string) (*grpc.ClientConn, error) {
 		}
 	}
 	return nil, fmt.Errorf("%q is not a lock server", name)
+}
+
+// probe calls another server as a node would. It uses a new connection, since a firewall may pass only established ones.
+func (p *peers) probe(ctx context.Context, name string) error {
+	conn, err := p.connect(name)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+	return err
 }
 
 func (p *peers) dialOptions(name string) []grpc.DialOption {

@@ -28,6 +28,7 @@ const (
 	KindLagging          Kind = "server_lagging"
 	KindLogSize          Kind = "log_size"
 	KindServerChange     Kind = "server_change"
+	KindClientPort       Kind = "client_port_unreachable"
 	KindPathDown         Kind = "network_path_down"
 	KindPaused           Kind = "fencing_paused"
 	KindFence            Kind = "fence_pending"

@@ -173,6 +173,9 @@ var rules = map[Kind]rule{
 		level: Handled, what: "The set of lock servers is changing", remedy: "wait",
 		rise: &rise{longCatchUp, Warning, "A change of the lock servers is not complete after {age}", "do what it waits for"},
 	},
+	KindClientPort: {
+		level: Warning, what: "The client port of lock server {server} is unreachable", remedy: "check the firewalls and the network between the lock servers",
+	},
 	KindPathDown: {level: Warning, what: "A redundant network is down", remedy: "repair it before the other one fails"},
 
 	// Failed nodes.

@@ -121,10 +121,11 @@ func (h *Host) dial(ctx context.Context, boot int, to Addr) (*conn, error) {
 		if err := h.mayDial(ctx, boot, now, giveUp); err != nil {
 			return nil, err
 		}
+		refused, blocked := h.net.firewall[route{h.name, to.String()}]
 		switch {
-		case !h.paused && (there.reset || back.reset):
+		case !h.paused && (there.reset || back.reset || refused):
 			return nil, syscall.ECONNREFUSED
-		case h.paused || there.cut || back.cut:
+		case h.paused || there.cut || back.cut || blocked:
 			arrival = time.Time{}
 		case arrival.IsZero():
 			arrival = now.Add(there.delay() + back.delay())

@@ -43,7 +43,8 @@ type Network struct {
 	mu       sync.Mutex // guards everything below, and all that hosts, listeners and connections hold
 	hosts    map[string]*Host
 	links    map[route]*link
-	pipes    []*pipe // two for each connection, until both of its ends are gone
+	firewall map[route]bool // blocked ports, by host and address; true refuses instead of dropping
+	pipes    []*pipe        // two for each connection, until both of its ends are gone
 	nextPort int
 	blocked  int // callers inside of wait
 	closed   bool
@@ -77,6 +78,7 @@ func NewNetwork(seed uint64) *Network {
 		seed:     seed,
 		hosts:    map[string]*Host{},
 		links:    map[route]*link{},
+		firewall: map[route]bool{},
 		nextPort: firstPort,
 	}
 }

@@ -71,6 +71,7 @@ func (d *desk) restart() {
 	r.ctx, r.cancel = context.WithCancel(r.t.Context())
 	r.arrivals = newArrivals(r.tenure, time.Time{})
 	r.expiry = &expiry{tenure: r.tenure, arrivals: r.arrivals, sessionReports: &sessionReports{}, counters: &counters{}}
+	r.suspectsItself = func() bool { return false }
 	r.fencing = &fencing{
 		tenure: r.tenure, arrivals: r.arrivals, isIncomplete: func(*state.State) bool { return false }, returns: newReturns(),
 		devices: &devices{r.reader, r.power, r.power}, departure: make(departure, 1), reports: &reports{},

@@ -24,6 +24,8 @@ type expiry struct {
 	rounds         *rounds
 	// sendAck acknowledges a heartbeat. It does not block.
 	sendAck func(session, number uint64)
+	// suspectsItself reports, for a bounded time, that nodes may be silent because they cannot reach this server.
+	suspectsItself func() bool
 
 	// breaker and verdicts, which are about cut networks by lockspace, are used by the loop expireLate only.
 	breaker  breaker
@@ -114,6 +116,9 @@ func (l *look) of(node string) []watched {
 // server is the master.
 func (e *expiry) expireSuspects(ctx context.Context) error {
 	l := e.look()
+	if e.suspectsItself() {
+		return nil
+	}
 	if err := e.endSessions(ctx, l.ended); err != nil {
 		return err
 	}

@@ -68,6 +68,15 @@ func TestHeartbeat_NeedsAConfirmationThatBeganLater(t *testing.T) {
 	})
 }
 
+func TestExpiry_WaitsWhileTheMasterSuspectsItself(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.holder("n1")
+		until := time.Now().Add(2 * rigExpiry)
+		r.suspectsItself = func() bool { return time.Now().Before(until) }
+		r.wantExpiry(2 * rigExpiry)
+	})
+}
+
 func TestExpiry_LongestPromiseOfAnySiblingCounts(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.holder("n1", promised(2*rigExpiry))

@@ -60,7 +60,7 @@ func (m *Master) beginTerm(parent context.Context, number uint64) *term {
 	t.arrivals = newArrivals(t.tenure, later(m.cfg.Replica.OtherLed(), m.served))
 	t.expiry = &expiry{
 		tenure: t.tenure, arrivals: t.arrivals, sessionReports: &t.sessionReports, counters: &m.counters, rounds: &m.rounds,
-		sendAck: m.cfg.Hub.Acknowledge,
+		sendAck: m.cfg.Hub.Acknowledge, suspectsItself: m.cfg.Replica.SuspectsItself,
 	}
 	t.fencing = &fencing{
 		tenure: t.tenure, arrivals: t.arrivals, isIncomplete: t.isIncomplete, devices: &m.devices, departure: m.departure, reports: &m.reports,

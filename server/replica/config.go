@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -105,6 +106,9 @@ type Config struct {
 	// with what its certificate proves. conn is the one that Stream has made. An
 	// error refuses the connection.
 	VerifyPeer func(conn net.Conn, server string) error
+	// ProbeClientPort, when set, returns an error unless a server answers on a new connection to the port that nodes use.
+	// Leadership then avoids servers that do not. It must be safe for concurrent use.
+	ProbeClientPort func(ctx context.Context, server string) error
 
 	// MarkDir is a folder that loses its files when the machine loses power, such as
 	// one in /run. There the server notes what its disk has acknowledged, and so

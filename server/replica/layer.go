@@ -30,6 +30,8 @@ type layer struct {
 	fail func(error)
 	// ended is called when a connection that another server has opened ends.
 	ended func()
+	// met is called with the number of its start when a server has passed the hello.
+	met func(server string, start uint64)
 
 	ready    chan net.Conn
 	slots    *handshake.Slots
@@ -72,6 +74,7 @@ func newLayer(cfg Config, r *registry, l *handshake.Ledger, fail func(error), en
 		log:      cfg.Log,
 		fail:     fail,
 		ended:    ended,
+		met:      func(string, uint64) {},
 		ready:    make(chan net.Conn),
 		slots:    handshake.NewSlots(cfg.MaxHandshakes, cfg.servers.isHost),
 		closed:   make(chan struct{}),
@@ -485,6 +488,7 @@ func (s *layer) conclude(conn net.Conn, peer string, h handshake.Hello, ours, th
 	switch refusal.Code {
 	case handshake.VerdictOK:
 		s.identify(conn, h)
+		s.met(h.Server, h.Starts)
 		return nil
 	case handshake.VerdictUnfounded, handshake.VerdictNewServer:
 		return fmt.Errorf("%w: %w", ErrRefused, handshake.ErrNotYet)

@@ -58,6 +58,8 @@ type Replica struct {
 
 	writes        writes
 	steppingAside atomic.Bool // stepAside runs
+	probes        probes
+	deafness      deafness
 
 	leadership chan Leadership
 	notify     chan bool
@@ -176,7 +178,10 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	}
 
 	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { wakeUp(r.succession.wake) })
-	r.transport = election.NewTransport(r.cfg.forElection(), r.layer, r.standing, rl, r.lostLeaderAddress, r.succession.promise)
+	r.layer.met = r.probes.forgetEarlierStart
+	settings := r.cfg.forElection()
+	settings.Reach = r.reachReport
+	r.transport = election.NewTransport(settings, r.layer, r.standing, rl, r.lostLeaderAddress, r.promiseReachable)
 	bare.Begin, r.guard.Writing = r.transport.BeginTerm, r.transport.SendAhead
 	r.pace, r.catchUp = r.transport.Pace(), newCatchUp(r, r.transport.Ask)
 
@@ -216,6 +221,10 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	r.wg.Go(r.watchRoom)
 	r.wg.Go(r.watchLeader)
 	r.wg.Go(r.succeedLeader)
+	if r.cfg.ProbeClientPort != nil {
+		r.wg.Go(r.probeOthers)
+		r.wg.Go(r.watchDeafness)
+	}
 
 	r.log.Info("replica started", slog.String("server", r.cfg.Server), slog.Uint64("term", r.raft.CurrentTerm()), slog.Uint64("index", r.raft.LastIndex()))
 	return nil

@@ -26,8 +26,8 @@ const (
 
 // TransferLeadership hands leadership to the most up-to-date voter and returns
 // nil when this server no longer leads. Commands that are proposed meanwhile wait for its end, up to
-// the length of an election. The servers called avoid do not get it. ErrTransferRefused: nothing was
-// tried, since no other server can take over, or because an attempt failed less than transferPause ago.
+// the length of an election. The servers called avoid do not get it, nor do those whose client port is unreachable.
+// ErrTransferRefused: nothing was tried, since no other server can take over, or because an attempt failed less than transferPause ago.
 func (r *Replica) TransferLeadership(ctx context.Context, avoid ...string) error {
 	if err := r.mayPropose(); err != nil {
 		return err
@@ -37,18 +37,23 @@ func (r *Replica) TransferLeadership(ctx context.Context, avoid ...string) error
 	if err != nil {
 		return err
 	}
-	end, err := r.transfer.begin(target.Name)
+	return r.handOver(ctx, l.Term, target.Name, transferPause, r.cfg.ElectionTimeout)
+}
+
+// handOver gives a server up to limit to take over, unless an attempt has failed less than pause ago.
+func (r *Replica) handOver(ctx context.Context, term uint64, server string, pause, limit time.Duration) error {
+	end, err := r.transfer.begin(server, pause)
 	if err != nil {
 		return err
 	}
 
-	r.log.Info("handing leadership over", slog.String("peer", target.Name))
-	ctx, cancel := context.WithTimeoutCause(ctx, r.cfg.ElectionTimeout, errors.New("it has not taken over in time"))
+	r.log.Info("handing leadership over", slog.String("peer", server))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, errors.New("it has not taken over in time"))
 	defer cancel()
-	err = r.letSucceed(ctx, target.Name, l.Term)
+	err = r.letSucceed(ctx, server, term)
 	end(err)
 	if err != nil {
-		return fmt.Errorf("leadership not handed over to %s: %w", target.Name, err)
+		return fmt.Errorf("leadership not handed over to %s: %w", server, err)
 	}
 	return nil
 }
@@ -109,22 +114,30 @@ func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error
 
 	committed := r.raft.CommitIndex()
 	var best PeerStatus
-	behind := ""
+	behind, unreachable := "", ""
+	ports := r.reachView(l)
 	for _, p := range r.peerStatus(l) {
 		ok := p.Voter && !p.Self && !p.Doubtful && !p.Space.Full() && p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact
 		ok = ok && !slices.Contains(avoid, p.Name)
+		if ok && ports.IsUnreachable(p.Name) {
+			ok, unreachable = false, p.Name
+		}
 		// One that has not applied the log since its start would take long to serve.
 		if ok && (p.MatchIndex < committed || !r.hasCaughtUp(p.Applied)) {
 			ok, behind = false, p.Name
 		}
 		stays, bestStays := r.wouldStay(p.Name), r.wouldStay(best.Name)
-		if ok && (best.Name == "" || stays && !bestStays || stays == bestStays && p.MatchIndex > best.MatchIndex) {
+		rank := cmp.Or(cmp.Compare(len(ports.Failing(best.Name)), len(ports.Failing(p.Name))), cmp.Compare(p.MatchIndex, best.MatchIndex))
+		if ok && (best.Name == "" || stays && !bestStays || stays == bestStays && rank > 0) {
 			best = p
 		}
 	}
 
 	if best.Name == "" && behind != "" {
 		return PeerStatus{}, fmt.Errorf("%w: %w: server %s has not applied all %d entries yet", ErrTransferRefused, errBehind, behind, committed)
+	}
+	if best.Name == "" && unreachable != "" {
+		return PeerStatus{}, fmt.Errorf("%w: the client port of server %s is unreachable", ErrTransferRefused, unreachable)
 	}
 	if best.Name == "" {
 		return PeerStatus{}, fmt.Errorf("%w: no other server has answered within %v and holds all %d entries", ErrTransferRefused, r.cfg.TransferContact, committed)
@@ -165,14 +178,14 @@ type transfer struct {
 
 // begin records that a hand-over begins, unless another one is under way or has just failed, and returns
 // what records its end.
-func (t *transfer) begin(to string) (end func(error), err error) {
+func (t *transfer) begin(to string, pause time.Duration) (end func(error), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.over != nil && t.ended.IsZero() {
 		return nil, fmt.Errorf("%w: it is being handed over to %s", ErrTransferRefused, t.to)
 	}
-	if ago := time.Since(t.ended); t.failed && ago < transferPause {
-		return nil, fmt.Errorf("%w: server %s did not take it %v ago, the next try is %v after that", ErrTransferRefused, t.to, ago.Round(time.Second), transferPause)
+	if ago := time.Since(t.ended); t.failed && ago < pause {
+		return nil, fmt.Errorf("%w: server %s did not take it %v ago, the next try is %v after that", ErrTransferRefused, t.to, ago.Round(time.Second), pause)
 	}
 
 	over := make(chan struct{})
@@ -184,6 +197,9 @@ func (t *transfer) begin(to string) (end func(error), err error) {
 		close(over)
 	}, nil
 }
+
+// isIdleFor reports whether no hand-over has been under way for d.
+func (t *transfer) isIdleFor(d time.Duration) bool { return t.successor(d) == "" }
 
 // await returns when no hand-over is under way: commands that raft took then could be lost with the leadership.
 func (t *transfer) await(stop <-chan struct{}) {

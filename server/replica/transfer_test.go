@@ -77,7 +77,7 @@ func TestTransfer_LogDoesNotGrowUntilItEnds(t *testing.T) {
 		m := c.leader()
 		c.propose(m, "before")
 		time.Sleep(time.Second)
-		end, err := m.r.transfer.begin(c.others(m)[0].name)
+		end, err := m.r.transfer.begin(c.others(m)[0].name, transferPause)
 		must(t, err)
 		last := m.r.Status().LastIndex
 		f, err := m.r.Propose([]byte("during"))

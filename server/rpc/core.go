@@ -10,6 +10,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -21,6 +22,9 @@ import (
 // Locate returns the name of this server, its role, and the master if it is known.
 func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
 	if req.GetLost() {
+		if caller(ctx).Role&identity.Node != 0 {
+			e.cfg.Replica.NodeMissesLeader()
+		}
 		limited, cancel := context.WithTimeout(ctx, master.LocateHold(e.cfg.Cluster()))
 		defer cancel()
 		e.cfg.Master.AwaitTakeover(limited, time.Now())
@@ -28,7 +32,7 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 	s := e.cfg.Replica.Status()
 	reply := &gulmv1.LocateReply{
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Servers: e.servers(),
-		Level: e.cfg.Machine.ClusterLevel(),
+		Level: e.cfg.Machine.ClusterLevel(), CannotForward: e.cfg.Replica.CannotReach(s.Leader),
 	}
 	for _, server := range reply.Servers {
 		if server.GetName() == s.Leader && (!s.Leading || e.cfg.Master.Serving()) {

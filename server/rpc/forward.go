@@ -65,6 +65,7 @@ func (e *Edge) masterToForward(ctx context.Context, method string) (master strin
 		return "", nil
 	}
 	if s := e.cfg.Replica.Status(); !s.Leading && s.Leader != "" {
+		e.cfg.Replica.NodeMissesLeader()
 		return s.Leader, nil
 	}
 	return "", errNoMaster

@@ -38,6 +38,12 @@ func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
 	}
 	out = append(out, waitForServers(s, time.Now())...)
 	out = append(out, waitForSpace(s)...)
+	for _, p := range s.Peers {
+		if from := e.cfg.Replica.CutOff(p.Name); len(from) > 0 {
+			text := fmt.Sprintf("the client port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
+			out = append(out, serverWait(diagnosis.KindClientPort, p.Name, text))
+		}
+	}
 	for _, text := range s.Waits {
 		kind := diagnosis.KindUnknown
 		switch {

@@ -253,7 +253,9 @@ type LocateReply struct {
 	// All configured servers in rank order.
 	Servers []*ServerAddress `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
 	// The level of the cluster as this server knows it; 0 from servers of release 0.1.0.
-	Level         uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
+	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
+	// This standby cannot connect to the master's client port, so another one is the better way to the master.
+	CannotForward bool `protobuf:"varint,7,opt,name=cannot_forward,json=cannotForward,proto3" json:"cannot_forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,6 +330,13 @@ func (x *LocateReply) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *LocateReply) GetCannotForward() bool {
+	if x != nil {
+		return x.CannotForward
+	}
+	return false
 }
 
 type LoginRequest struct {
@@ -1897,14 +1906,15 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"#\n" +
 	"\rLocateRequest\x12\x12\n" +
-	"\x04lost\x18\x01 \x01(\bR\x04lost\"\xe0\x01\n" +
+	"\x04lost\x18\x01 \x01(\bR\x04lost\"\x87\x02\n" +
 	"\vLocateReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
 	"\x04role\x18\x03 \x01(\x0e2\x13.gulm.v1.ServerRoleR\x04role\x12.\n" +
 	"\x06master\x18\x04 \x01(\v2\x16.gulm.v1.ServerAddressR\x06master\x120\n" +
 	"\aservers\x18\x05 \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x12\x14\n" +
-	"\x05level\x18\x06 \x01(\rR\x05level\"\xbf\x03\n" +
+	"\x05level\x18\x06 \x01(\rR\x05level\x12%\n" +
+	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\"\xbf\x03\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/reach"
 )
 
 // Config has the settings of a transport. Those without a comment are described in replica.Config.
@@ -19,6 +21,7 @@ type Config struct {
 	DoubtOpen    func() bool
 	Digest       func() (index, digest uint64)
 	Node         func() bool
+	Reach        func() reach.Report // for the answers to the leader; may be nil
 
 	FastPath bool                           // for tests: use raft's heartbeat handler
 	Send     func(to string, rpc any) error // for tests: called before each request to a peer; an error drops it

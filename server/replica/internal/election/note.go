@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/reach"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -62,6 +63,8 @@ type answerNote struct {
 	Unproven bool
 	// Space is the free space of the sender's data directory.
 	Space storage.Space
+	// Reach is what the sender knows about the ports of the others. Only in answers to the leader.
+	Reach reach.Report
 }
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")

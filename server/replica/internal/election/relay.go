@@ -164,6 +164,9 @@ func (y *relay) acknowledge(h *raft.RPCHeader, ok bool, term uint64, addr []byte
 		n.Applied, n.Digest = y.cfg.Digest()
 	}
 	n.Node = y.cfg.Node != nil && y.cfg.Node()
+	if y.cfg.Reach != nil {
+		n.Reach = y.cfg.Reach()
+	}
 	*h = withNote(*h, n.encode())
 }
 

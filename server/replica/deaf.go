@@ -1,0 +1,136 @@
+package replica
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lock_gulmd/server/replica/internal/reach"
+)
+
+const (
+	// deafElections is how many elections long a leader that nodes cannot reach waits for its successor. Its link may lose packets.
+	deafElections = 3
+	// reportLeases is for how many leases a standby's report counts.
+	reportLeases = 2
+	// shunTime is the head start of the other candidates over one whose client port does not answer.
+	shunTime = 2 * askLimit
+)
+
+// deafness is the state of the measures against a leader that nodes cannot reach. The zero value is ready.
+type deafness struct {
+	mu        sync.Mutex
+	restraint reach.Restraint
+	// shunned is when this server first denied a candidate its promise in shunnedTerm.
+	shunned     time.Time
+	shunnedTerm uint64
+}
+
+// reachView returns what this leader knows about all client ports; nothing if it does not lead.
+func (r *Replica) reachView(l Leadership) reach.View {
+	if !l.Leading {
+		return reach.View{}
+	}
+	others, voters := r.transport.Others()
+	last, _, accused := r.probes.read()
+	v := reach.View{
+		Master: r.cfg.Server, Voters: voters, Checked: !accused.IsZero() && !last.began.Before(accused),
+		Reports: map[string]reach.Report{r.cfg.Server: r.reachReport()},
+	}
+	for _, o := range others {
+		if c, known := r.transport.Contact(o.Name, l.Term); known && c.Counts && time.Since(c.When) < reportLeases*r.cfg.LeaderLease {
+			v.Reports[o.Name] = c.Reach
+		}
+	}
+	return v
+}
+
+// CutOff returns, on the leader, the servers that cannot connect to the client port of a server although it takes part in Raft.
+func (r *Replica) CutOff(server string) []string {
+	return r.reachView(r.leadershipNow()).CutOff(server)
+}
+
+// SuspectsItself reports whether the silence of nodes may be this leader's fault, so that it is about to hand over.
+// If it cannot, that ends after two expiry times.
+func (r *Replica) SuspectsItself() bool {
+	last, _, _ := r.probes.read()
+	r.deafness.mu.Lock()
+	defer r.deafness.mu.Unlock()
+	return r.deafness.restraint.Holds(time.Now(), last.expiry)
+}
+
+// watchDeafness hands leadership over when nodes cannot reach this server and can reach another. Raft does not notice that,
+// since the leader opens its connections.
+func (r *Replica) watchDeafness() {
+	for r.sleep(reachPoll) {
+		last, _, _ := r.probes.read()
+		l, expiry := r.leadershipNow(), last.expiry
+		v := r.reachView(l)
+		failing, better := v.Failing(r.cfg.Server), v.Successors()
+		r.probes.setAccused(len(failing) > 0)
+		successor := r.readyAmong(l, better)
+
+		r.deafness.mu.Lock()
+		r.deafness.restraint.Observe(time.Now(), l.Term, len(better) > 0 || v.IsUndecided(), expiry)
+		attempt := successor != "" && r.transfer.isIdleFor(r.cfg.ElectionTimeout) && r.deafness.restraint.Attempt(time.Now(), expiry)
+		r.deafness.mu.Unlock()
+		if attempt {
+			r.wg.Go(func() { r.handOverDeaf(l.Term, successor, failing) })
+		}
+	}
+}
+
+func (p *probes) setAccused(accused bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !accused {
+		p.accused = time.Time{}
+	} else if p.accused.IsZero() {
+		p.accused = time.Now()
+	}
+}
+
+// readyAmong returns the best of the servers that can take over at once, "" if none can.
+func (r *Replica) readyAmong(l Leadership, servers []string) string {
+	if len(servers) == 0 {
+		return ""
+	}
+	var avoid []string
+	for _, p := range r.peerStatus(l) {
+		if !slices.Contains(servers, p.Name) {
+			avoid = append(avoid, p.Name)
+		}
+	}
+	best, _ := r.findSuccessor(l, avoid)
+	return best.Name
+}
+
+// handOverDeaf does not wait for transferPause: the commands that it protects do not arrive.
+func (r *Replica) handOverDeaf(term uint64, successor string, failing []string) {
+	log := r.log.With(slog.String("server", r.cfg.Server), slog.String("peer", successor))
+	log.Warn("master is unreachable and hands over", slog.String("reason", "its client port does not answer "+strings.Join(failing, ", ")))
+	if err := r.handOver(context.Background(), term, successor, 0, deafElections*r.cfg.ElectionTimeout); err != nil {
+		log.Warn("master is unreachable, and its successor does not take over", slog.Any("err", err))
+	}
+}
+
+// promiseReachable is succession.promise, except that a candidate whose client port does not answer has to wait for shunTime.
+// After that it is better than no leader: it may be the only one with all entries.
+func (r *Replica) promiseReachable(candidate string) bool {
+	if r.reachReport().To(candidate).Client <= reach.Blocked && r.deafness.shuns(r.raft.CurrentTerm()) {
+		return false
+	}
+	return r.succession.promise(candidate)
+}
+
+func (d *deafness) shuns(term uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.shunnedTerm != term {
+		d.shunned, d.shunnedTerm = time.Now(), term
+	}
+	return time.Since(d.shunned) < shunTime
+}

@@ -1,0 +1,57 @@
+package reach
+
+import "time"
+
+// The limits of Restraint. Durations are in expiry times.
+const (
+	maxAttempts = 3
+	maxHold     = 2
+	// calmTime exceeds maxHold, so any master has expired the dead nodes before the limits are renewed.
+	calmTime = 3
+	// retryTime is the pause between attempts beyond maxAttempts.
+	retryTime = 100
+	// lingerShare divides the expiry time: under packet loss a suspicion comes and goes.
+	lingerShare = 3
+)
+
+// Restraint bounds what a server does while it suspects itself, whatever the probes say. Each new master restarts all
+// expiry timers, so endless handovers would keep a dead node from being fenced. The zero value is ready.
+type Restraint struct {
+	term  uint64
+	began time.Time // of term
+	// first and last are the oldest and newest suspicion in this term since it was last calm; both zero without one.
+	first, last time.Time
+	// attempts counts handovers since it was last calm, across terms. attempted is the time of the newest.
+	attempts  int
+	attempted time.Time
+}
+
+// Observe records whether the server suspects itself now. A standby never does.
+func (r *Restraint) Observe(now time.Time, term uint64, suspects bool, expiry time.Duration) {
+	if term != r.term {
+		r.term, r.began, r.first, r.last = term, now, time.Time{}, time.Time{}
+	}
+	if min(now.Sub(r.began), now.Sub(r.last)) >= calmTime*expiry {
+		*r = Restraint{term: term, began: r.began}
+	}
+	if !suspects {
+		return
+	}
+	if r.last = now; r.first.IsZero() {
+		r.first = now
+	}
+}
+
+// Attempt reports whether a handover may be tried now, and counts it if so.
+func (r *Restraint) Attempt(now time.Time, expiry time.Duration) bool {
+	if r.attempts >= maxAttempts && now.Sub(r.attempted) < retryTime*expiry {
+		return false
+	}
+	r.attempts, r.attempted = r.attempts+1, now
+	return true
+}
+
+// Holds reports whether the master must not take the silence of nodes for their failure now.
+func (r *Restraint) Holds(now time.Time, expiry time.Duration) bool {
+	return now.Sub(r.last) < expiry/lingerShare && now.Sub(r.first) < maxHold*expiry
+}

@@ -1,0 +1,103 @@
+package reach
+
+import "slices"
+
+// View is what a master knows at one moment.
+type View struct {
+	Master string
+	// Reports has those of the master and of the standbys that answer it and could vote.
+	Reports map[string]Report
+	// Voters is the number of all servers with a vote.
+	Voters int
+	// Checked: the master has probed the others since a standby began to fail to reach it.
+	Checked bool
+}
+
+// from returns, sorted, the servers whose streak to a server lies between two bounds.
+func (v View) from(server string, least, most Streak) (names []string) {
+	for name, r := range v.Reports {
+		if s := r.To(server).Client; s >= least && s <= most {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Failing returns, sorted, the servers whose last probe of a server has failed.
+func (v View) Failing(server string) []string { return v.from(server, -Steady, -1) }
+
+func (v View) reaching(server string) int { return len(v.from(server, 1, Steady)) }
+
+// IsUnreachable reports whether a standby must not become the master: no server reaches it, although it runs.
+func (v View) IsUnreachable(standby string) bool {
+	return v.Reports[v.Master].To(standby).Client <= Blocked && v.reaching(standby) == 0
+}
+
+// CutOff returns the servers to name in the status because they cannot connect to a server. Standbys alone are not
+// believed about each other: they do not know whether the other one was running.
+func (v View) CutOff(server string) []string {
+	names := v.from(server, -Steady, Dead)
+	if server != v.Master && !slices.Contains(names, v.Master) {
+		return nil
+	}
+	return names
+}
+
+// isAsked reports whether a node has turned to one of the standbys.
+func (v View) isAsked(standbys []string) bool {
+	return slices.ContainsFunc(standbys, func(s string) bool { return v.Reports[s].Asked })
+}
+
+// IsUndecided reports whether the master may be at fault, and the next few probes will tell.
+func (v View) IsUndecided() bool {
+	return v.isAsked(v.from(v.Master, Dead, -1)) && len(v.from(v.Master, Steady, Steady)) == 0
+}
+
+// isDeaf reports whether nodes cannot reach the master. A single standby may be at fault itself, so it counts only if a node
+// depends on it.
+func (v View) isDeaf() bool {
+	failing, blocked := v.Failing(v.Master), v.from(v.Master, -Steady, Blocked)
+	areMost := func(standbys []string) bool { return len(standbys) > max(1, v.reaching(v.Master)) }
+	return areMost(blocked) || v.isAsked(blocked) || areMost(failing) && v.isAsked(failing)
+}
+
+// Successors returns, sorted, the standbys to which the master should hand over; none if it should stay. Fewer servers
+// fail to reach each of them than the master, so a lasting fault cannot pass the role around in a circle.
+func (v View) Successors() (names []string) {
+	if !v.isDeaf() {
+		return nil
+	}
+	for name := range v.Reports {
+		if len(v.Failing(name)) < len(v.Failing(v.Master)) && v.isProven(name) && v.isElectable(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// isProven reports whether a standby was reached while the master was not.
+func (v View) isProven(standby string) bool {
+	enough := Steady
+	if v.reaching(v.Master) == 0 && len(v.CutOff(v.Master)) > 0 {
+		enough = open // any server is better than this one
+	}
+	return slices.ContainsFunc(v.Failing(v.Master), func(witness string) bool {
+		if witness == standby {
+			return v.Checked && v.Reports[v.Master].To(standby).Client >= enough
+		}
+		return v.Reports[witness].To(standby).Client >= enough
+	})
+}
+
+// isElectable reports whether a standby can ask a majority for votes.
+func (v View) isElectable(standby string) bool {
+	votes := 0
+	for name := range v.Reports {
+		if !v.Reports[standby].To(name).NoRaft {
+			votes++
+		}
+	}
+	return votes > v.Voters/2
+}

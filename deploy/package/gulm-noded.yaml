@@ -21,6 +21,7 @@ scripts:
 contents:
   - {src: bin/gulm_noded, dst: /usr/sbin/gulm_noded}
   - {src: deploy/systemd/gulm_noded.service, dst: /lib/systemd/system/gulm_noded.service}
+  - {src: deploy/systemd/gulm-logins.service, dst: /lib/systemd/system/gulm-logins.service}
   - {src: deploy/systemd/cluster-md@.service, dst: /lib/systemd/system/cluster-md@.service}
   - {src: deploy/systemd/lvmlockd.conf, dst: /lib/systemd/system/lvmlockd.service.d/gulm.conf}
   - {src: deploy/systemd/lvmlocks.conf, dst: /lib/systemd/system/lvmlocks.service.d/gulm.conf}

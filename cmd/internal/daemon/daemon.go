@@ -45,6 +45,9 @@ const (
 	closeLimit = 10 * time.Second
 )
 
+// stopHook is the argument of the unit's ExecStopPost=.
+const stopHook = "--post-stop"
+
 // Main runs lock_gulmd with the arguments after the program's name, and returns one of
 // the Exit constants. Logs go to stderr. It handles SIGTERM, SIGINT and SIGHUP.
 //
@@ -68,6 +71,12 @@ func MainSimulated(args []string, stdout, stderr io.Writer) int {
 func start(protect func(*slog.Logger), simulated bool, args []string, stdout, stderr io.Writer) int {
 	if slices.Equal(args, []string{secrets.PackageHook}) {
 		locateSecrets("").Restrict(stderr, "lock_gulmd")
+		return ExitOK
+	}
+	if slices.Equal(args, []string{stopHook}) {
+		if _, err := systemd.System().ExpediteRestart("lock_gulmd.service"); err != nil {
+			return ExitFailed // not printed: the restart would wait for the log's reader
+		}
 		return ExitOK
 	}
 	cmd, err := parse(args)

@@ -6,7 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 )
 
@@ -32,6 +34,7 @@ func TestUnit(t *testing.T) {
 		"RestartPreventExitStatus": fmt.Sprint(ExitConfig, " ", ExitLeft),
 		"SuccessExitStatus":        strconv.Itoa(ExitLeft),
 		"Environment":              "GOTRACEBACK=crash", // else a panic is final
+		"ExecStopPost":             "-+/usr/sbin/lock_gulmd " + stopHook,
 		"ExecReload":               "/bin/kill -HUP $MAINPID",
 		"Nice":                     strconv.Itoa(serverNice), // the user of the unit may not change it
 		"StartLimitIntervalSec":    "0",                      // never gives up
@@ -46,6 +49,9 @@ func TestUnit(t *testing.T) {
 	}
 	if _, err := parse(start[1:]); err != nil {
 		t.Errorf("ExecStart=%s: %v", unit["ExecStart"], err)
+	}
+	if delay, err := time.ParseDuration(unit["RestartSec"]); err != nil || delay > timing.DefaultExpiry/6 {
+		t.Errorf("RestartSec=%s leaves too little of the expiry time: %v", unit["RestartSec"], err)
 	}
 	seconds, err := strconv.Atoi(unit["TimeoutStopSec"])
 	if least := int((askLimit + server.LogoutWait + leaveLimit + closeLimit).Seconds()); err != nil || seconds <= least {

@@ -71,6 +71,8 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	showVersion := flags.Bool("version", false, "print the version")
 	check := flags.Bool("check", false, "check the settings, print their effective values and exit")
 	lenient := flags.Bool("lenient", false, settings.LenientUsage)
+	logins := flags.Bool(loginsFlag, false, "")
+	_ = flags.MarkHidden(loginsFlag)
 	switch err := flags.Parse(args); {
 	case errors.Is(err, pflag.ErrHelp):
 		fmt.Fprintf(stdout, usage, filepath.Join(defaultConfig, SettingsFile), flags.FlagUsages())
@@ -84,6 +86,10 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	case *showVersion:
 		fmt.Fprintln(stdout, "gulm_noded", version.String())
 		return ExitOK
+	case *logins:
+		return permitLogins(stderr)
+	case os.Getenv(systemd.ResultEnv) != "" && !*check && !afterStop():
+		return ExitOK
 	}
 
 	s, l := readSettings(flags)
@@ -95,9 +101,6 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 		return ExitConfig
 	}
 	log := slog.New(settings.LogHandler(stderr, s.LogLevel, s.LogFormat))
-	if !isWanted() {
-		return ExitOK
-	}
 	s.simulatedBoot = simulatedBoot
 	l.Log(log)
 	protect(log)
@@ -111,6 +114,9 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 
 // run runs the daemon until a signal stops it, or its session is over.
 func run(s *Settings, log *slog.Logger) error {
+	if os.Getenv(systemd.ResultEnv) != "" {
+		return superviseStandIns(s, log)
+	}
 	unlock, err := lockFolder(s.RunDir)
 	if err != nil {
 		return err
@@ -119,9 +125,6 @@ func run(s *Settings, log *slog.Logger) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
-	if os.Getenv(systemd.ResultEnv) != "" { // systemd sends no signal to a command of ExecStopPost=
-		time.AfterFunc(logoutTimeout, func() { signals <- syscall.SIGTERM })
-	}
 
 	d, err := newDaemon(s, linux{s.RunDir, log}, log)
 	if err != nil {

@@ -36,22 +36,6 @@ const (
 	stopWatchdog = time.Minute
 )
 
-// replaceTimeout bounds the question to systemd that delays the replacement of a process.
-const replaceTimeout = time.Second
-
-// isWanted reports whether this process is to run. systemd starts one after each that has ended, by ExecStopPost=, and it is only needed if
-// that has failed while the machine shuts down: then systemd starts no service again, and the machine would be fenced.
-func isWanted() bool {
-	switch os.Getenv(systemd.ResultEnv) {
-	case "":
-		return true
-	case "success":
-		return false
-	}
-	shutdown, _ := systemd.ShutsDown(replaceTimeout)
-	return shutdown
-}
-
 // notify sends a state such as READY=1 to systemd, if it runs the daemon. Without an answer there is
 // nothing to do: systemd starts the daemon again.
 func notify(state string) { _ = systemd.Notify(state) }

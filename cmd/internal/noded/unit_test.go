@@ -28,7 +28,7 @@ func TestUnit(t *testing.T) {
 	for key, want := range map[string]string{
 		"Type":                     "notify", // see notify
 		"ExecStart":                "/usr/sbin/gulm_noded",
-		"ExecStopPost":             "/usr/sbin/gulm_noded", // see isWanted
+		"ExecStopPost":             "/usr/sbin/gulm_noded", // see afterStop
 		"NotifyAccess":             "exec",                 // so that it can ask systemd
 		"RuntimeDirectory":         strings.TrimPrefix(runDir, "/run/"),
 		"RuntimeDirectoryPreserve": "yes", // the next process needs it

@@ -1,4 +1,4 @@
-// Package systemd tells systemd the state of a service, and asks for that of the machine.
+// Package systemd tells systemd the state of a service, asks for that of the machine, and starts units that must not wait for their turn.
 package systemd
 
 import (

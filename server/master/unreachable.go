@@ -54,7 +54,7 @@ func (l *look) readSpaces(s *state.State) {
 		if v == nil || len(v.Members) < 2 {
 			continue
 		}
-		present := slices.DeleteFunc(slices.Clone(v.Members), func(m view.Member) bool { return m.Standing != view.Present })
+		present := slices.DeleteFunc(slices.Clone(v.Members), func(m view.Member) bool { return !v.TakesPart(&m) })
 		l.spaces = append(l.spaces, viewSpace{string(sp.Name), present, v.Phase != view.Ready})
 	}
 }

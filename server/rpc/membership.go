@@ -157,9 +157,25 @@ func waitForMembers(spaces []*gulmv1.LockspaceInfo) (out []*gulmv1.Wait) {
 		if use := sp.GetUsedFor(); use != "" {
 			name += " (" + use + ")"
 		}
-		for _, what := range sp.GetView().GetWaitsFor() {
+		for _, what := range slices.Concat(sp.GetView().GetWaitsFor(), waitingChanges(sp.GetView())) {
 			what = fmt.Sprintf("change of the members of lockspace %s: %s", name, what)
 			out = append(out, inLockspace(sp.GetLockspace(), diagnosis.KindMembers.Wait(what, millis(sp.GetView().GetAgeMs()))))
+		}
+	}
+	return out
+}
+
+// waitingChanges names the joins and leaves that wait for a view that is starting, one text each.
+func waitingChanges(v *gulmv1.ViewInfo) (out []string) {
+	if v.GetPhase() != gulmv1.ViewPhase_VIEW_PHASE_STARTING {
+		return nil
+	}
+	for _, m := range v.GetMembers() {
+		switch m.GetStanding() {
+		case gulmv1.ViewStanding_VIEW_STANDING_JOINING:
+			out = append(out, "node "+m.GetNode()+" joins when all members have recovered")
+		case gulmv1.ViewStanding_VIEW_STANDING_LEAVING:
+			out = append(out, "node "+m.GetNode()+" leaves when all members have recovered")
 		}
 	}
 	return out

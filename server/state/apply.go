@@ -34,6 +34,7 @@ func (s *State) begin(index uint64, stamp int64) {
 	s.locks.SetLevel(s.Level())
 	s.locks.Begin(index, stamp)
 	s.journals.Begin(index, stamp)
+	s.views.SetLevel(s.Level())
 	s.views.Begin(index, stamp)
 }
 

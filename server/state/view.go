@@ -91,7 +91,7 @@ func (s *State) checkViews() error {
 		for _, m := range v.Members {
 			x, known := s.members.Session(m.Session)
 			switch {
-			case m.Standing == view.Withdrawing || m.Standing == view.Fenced:
+			case m.Standing == view.Withdrawing || m.Standing == view.Fenced || m.Standing == view.Leaving && !known:
 				// The session may have ended.
 			case !known || x.Node != m.Node || x.Incarnation != m.Incarnation || x.Expired != (m.Standing == view.Expired):
 				return fmt.Errorf("member %d of lockspace %d is session %d, which is not one of incarnation %d of node %s, or has failed",

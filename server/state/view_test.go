@@ -6,6 +6,7 @@ import (
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
+	"lock_gulmd/server/view"
 )
 
 func (c *cluster) confirmPhase(session uint64) {
@@ -64,5 +65,45 @@ func TestView_WithdrawalIsRecovered(t *testing.T) {
 		if gone := c.Views().View(1).Gone; len(gone) != want {
 			t.Errorf("flags %#x: members to recover: %+v", flags, gone)
 		}
+	}
+}
+
+// startingView returns a cluster that was raised to a level while its view was starting. Only member b has finished.
+func startingView(t *testing.T, level uint32) (c *cluster, a, b uint64) {
+	c = newCluster(t, state.Limits{})
+	a, b = c.enter("a"), c.enter("b")
+	c.expect(a, state.Request{Op: state.OpEnterView}, reason.None)
+	c.expect(b, state.Request{Op: state.OpEnterView}, reason.None)
+	for _, session := range []uint64{a, a, b, b} {
+		c.confirmPhase(session)
+	}
+	c.must(state.RaiseLevel{Term: 1, Level: level})
+	return c, a, b
+}
+
+func TestView_ChangesWaitFromLevel3(t *testing.T) {
+	for level, phases := range map[uint32][]view.Phase{2: {view.Stopping}, 3: {view.Starting, view.Stopping}} {
+		c, a, b := startingView(t, level)
+		c.expect(c.enter("c"), state.Request{Op: state.OpEnterView}, reason.None)
+		c.restart()
+		c.expect(b, state.Request{Op: state.OpLeaveView}, reason.None)
+		for _, want := range phases {
+			if c.restart(); c.Views().View(1).Phase != want {
+				t.Fatalf("level %d: %+v, want phase %d", level, c.Views().View(1), want)
+			}
+			c.confirmPhase(a)
+		}
+		if v := c.Views().View(1); v.Phase != view.Listing || len(v.Members) != 2 || v.Member(b) != nil {
+			t.Errorf("level %d: %+v, want a list of a and c", level, v)
+		}
+	}
+}
+
+func TestView_SnapshotWithAnEndedLeaver(t *testing.T) {
+	for _, level := range []uint32{2, 3} {
+		c, _, b := startingView(t, level)
+		c.expect(b, state.Request{Op: state.OpLeaveView}, reason.None)
+		c.must(state.Logout{Session: b, Ended: true})
+		c.restart()
 	}
 }

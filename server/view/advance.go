@@ -22,14 +22,11 @@ func (t *Table) enterPhase(v *View, p Phase) {
 		v.Members[i].Confirmed = false
 	}
 	for i := range v.Members {
-		if m := &v.Members[i]; v.concerns(m) {
+		if m := &v.Members[i]; v.TakesPart(m) {
 			t.events = append(t.events, v.event(m.Session))
 		}
 	}
 }
-
-// concerns reports whether the present phase of the view is told to a member.
-func (v *View) concerns(m *Member) bool { return m.Standing == Present }
 
 // advance ends the phases for which nothing is awaited any more. A view without members is forgotten: the
 // next member starts alone, and recovers everything.
@@ -49,6 +46,10 @@ func (t *Table) advance(v *View) {
 		default:
 			v.Gone = nil
 			t.enterPhase(v, Ready)
+			if slices.ContainsFunc(v.Members, func(m Member) bool { return m.Standing != Present }) { // it has waited for this
+				t.change(v)
+				return
+			}
 		}
 	}
 }
@@ -66,7 +67,7 @@ func (t *Table) replaceList(v *View) {
 			list = append(list, m)
 			continue
 		case Leaving, Withdrawing:
-			t.events = append(t.events, Event{Session: m.Session, Lockspace: v.Lockspace, Number: v.Number, Phase: Left})
+			t.events = append(t.events, v.leftEvent(m.Session))
 		default:
 			t.former = append(t.former, Former{v.Lockspace, m.Session})
 		}

@@ -11,6 +11,9 @@
 //
 // A change while members stop belongs to the same view. A confirmation counts for one phase of one view.
 //
+// From level 3, joins and clean leaves do not interrupt a view that is starting: they share the next view, which begins as soon as
+// this one is ready. Failures, withdrawals and renewals do, and so does a member that leaves without finishing its own start.
+//
 // Members that have left cleanly are forgotten with the new list. One that failed or withdrew stays among
 // the gone ones until a view becomes ready, so a recovery that a further change has interrupted is not lost.
 package view

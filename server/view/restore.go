@@ -39,7 +39,7 @@ func (v *View) check() error {
 			return fmt.Errorf("member %+v is impossible", *m)
 		case i > 0 && v.Members[i-1].Number >= m.Number:
 			return fmt.Errorf("node number %d is out of order", m.Number)
-		case v.Phase != Stopping && m.Standing != Present, m.Standing == Present && !m.listed(), m.Standing == Joining && m.listed():
+		case v.Phase != Stopping && m.Standing != Present && !v.isWaiting(m), m.Standing == Present && !m.listed(), m.Standing == Joining && m.listed():
 			return fmt.Errorf("member %s has standing %d in phase %d since view %d", m.Node, m.Standing, v.Phase, m.Joined)
 		}
 	}

@@ -85,7 +85,7 @@ type View struct {
 	// Changed is the log index at which the phase began, Since the clock then.
 	Changed uint64
 	Since   int64
-	// Members are sorted by Number.
+	// Members are sorted by Number. Outside Stopping all are Present, except those that wait for the end of a start.
 	Members []Member
 	// Gone are former members that have failed or withdrawn, until a view is ready.
 	Gone []Member
@@ -140,7 +140,16 @@ type Event struct {
 
 // event returns the event of the present phase for a session.
 func (v *View) event(session uint64) Event {
-	return Event{session, v.Lockspace, v.Number, v.Phase, slices.Clone(v.Members), slices.Clone(v.Gone)}
+	members := slices.Clone(v.Members)
+	if v.Phase != Stopping { // the receiver starts with all that it is told of
+		members = slices.DeleteFunc(members, func(m Member) bool { return !m.listed() })
+	}
+	return Event{session, v.Lockspace, v.Number, v.Phase, members, slices.Clone(v.Gone)}
+}
+
+// leftEvent tells a session that it is no member any more.
+func (v *View) leftEvent(session uint64) Event {
+	return Event{Session: session, Lockspace: v.Lockspace, Number: v.Number, Phase: Left}
 }
 
 // Table has the views of all lockspaces that have some. The zero value is empty. Not safe for concurrent
@@ -150,6 +159,7 @@ type Table struct {
 	Frozen bool
 
 	views  []View // by lockspace
+	level  uint32
 	index  uint64
 	stamp  int64
 	events []Event
@@ -212,7 +222,7 @@ func (t *Table) Changed(session, seen uint64) []Event {
 	var events []Event
 	for i := range t.views {
 		v := &t.views[i]
-		if m := v.Member(session); m != nil && v.Changed > seen && v.concerns(m) {
+		if m := v.Member(session); m != nil && v.Changed > seen && v.TakesPart(m) {
 			events = append(events, v.event(session))
 		}
 	}
@@ -237,7 +247,7 @@ func (t *Table) Enter(lockspace uint32, m Member) reason.Reason {
 	case found && v.Members[i].Session != m.Session:
 		return reason.InUse
 	case found:
-		if v.concerns(&v.Members[i]) {
+		if v.TakesPart(&v.Members[i]) {
 			t.events = append(t.events, v.event(m.Session))
 		}
 		return reason.None
@@ -247,7 +257,7 @@ func (t *Table) Enter(lockspace uint32, m Member) reason.Reason {
 
 	m.Standing, m.Joined, m.Journal, m.Confirmed = Joining, 0, 0, false
 	v.Members = slices.Insert(v.Members, i, m)
-	t.change(v)
+	t.changeAfterStart(v, &m)
 	return reason.None
 }
 
@@ -286,14 +296,19 @@ func (t *Table) Leave(lockspace uint32, session uint64, withdraws bool) reason.R
 }
 
 func (t *Table) leave(v *View, m *Member, withdraws bool) {
-	if m.Standing != Present && m.Standing != Joining {
-		return // it leaves already
+	switch {
+	case v.isWaiting(m) && !m.listed():
+		t.dropJoiner(v, m.Session)
+	case v.isWaiting(m) && withdraws: // the others cannot count on it for the rest of the start
+		t.change(v)
+	case m.Standing != Present && m.Standing != Joining: // it leaves already
+	default:
+		m.Standing = Leaving
+		if withdraws && m.listed() {
+			m.Standing = Withdrawing
+		}
+		t.changeAfterStart(v, m)
 	}
-	m.Standing = Leaving
-	if withdraws && m.listed() {
-		m.Standing = Withdrawing
-	}
-	t.change(v)
 }
 
 // End is for a session that has ended without leaving: the others have to recover what it left.

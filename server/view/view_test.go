@@ -29,7 +29,7 @@ type node struct {
 	member, runs bool
 	// leaving: it does not start again. expired: it goes on until it is fenced.
 	leaving, expired bool
-	joined           uint64
+	joined, started  uint64
 	list             []Member
 	events           []Event
 }
@@ -41,6 +41,9 @@ func (w *world) id(n int) member.NodeID {
 // deliver passes new events to the nodes, and checks what follows from the table alone.
 func (w *world) deliver() error {
 	for _, e := range w.TakeEvents() {
+		if e.Phase == Ready {
+			clear(w.orphans) // the next view may have begun already
+		}
 		for n := range w.nodes {
 			if w.nodes[n].session == e.Session && w.nodes[n].member {
 				w.nodes[n].events = append(w.nodes[n].events, e)
@@ -49,6 +52,14 @@ func (w *world) deliver() error {
 	}
 	if v := w.View(1); v == nil || v.Phase == Ready {
 		clear(w.orphans) // replayed, or left to the next one, which replays all
+	}
+	if v := w.View(1); v != nil && v.Phase == Starting {
+		for _, m := range v.Members {
+			w.counts[fmt.Sprint("standing in a start ", m.Standing)]++
+			if x := &w.nodes[m.Number]; m.listed() && x.leaving && x.started != v.Number {
+				return fmt.Errorf("the members of %+v wait for n%d, which never starts", v, m.Number)
+			}
+		}
 	}
 	return w.Check()
 }
@@ -92,7 +103,10 @@ func (w *world) act(n int) error {
 // start checks that no member uses the lockspace with another list, and that no failed member is missed.
 func (w *world) start(n int, e Event) error {
 	x := &w.nodes[n]
-	x.runs = true
+	x.runs, x.started = true, e.Number
+	if !slices.EqualFunc(e.Members, x.list, func(a, b Member) bool { return a.Session == b.Session }) {
+		return fmt.Errorf("n%d has listed %v, and starts with %v", n, x.list, e.Members)
+	}
 	for _, g := range e.Gone {
 		if slices.ContainsFunc(e.Members, func(m Member) bool { return m.Number == g.Number }) {
 			return fmt.Errorf("view %d replaces n%d by itself", e.Number, g.Number)
@@ -122,7 +136,11 @@ func (w *world) orphan(n int, joined uint64) {
 func (w *world) step(rng *rand.Rand) error {
 	n := 1 + rng.IntN(len(w.nodes)-1)
 	x := &w.nodes[n]
-	switch r := rng.IntN(40); {
+	r := rng.IntN(40)
+	if v := w.View(1); r < 15 && x.runs && v.Phase == Starting && w.level >= waitLevel {
+		r = 34 // or few leaves would meet a start
+	}
+	switch {
 	case r < 30:
 		return w.act(n)
 	case r < 33 && !x.member:
@@ -130,6 +148,8 @@ func (w *world) step(rng *rand.Rand) error {
 		if why := w.Enter(1, Member{NodeID: w.id(n), Session: x.session, Number: uint32(n)}); why == reason.None {
 			x.member = true
 		}
+	case r == 33 && x.member && !x.expired && !x.leaving: // its process restarts
+		w.Enter(1, Member{NodeID: w.id(n), Session: x.session, Number: uint32(n)})
 	case r == 34 && x.member && !x.expired && !x.leaving:
 		x.leaving = true
 		if x.runs && rng.IntN(3) == 0 {
@@ -158,6 +178,30 @@ func (w *world) step(rng *rand.Rand) error {
 	return w.deliver()
 }
 
+// settle fences the failed nodes and lets the others handle all events. No join or leave may be left waiting.
+func (w *world) settle() error {
+	for n := range w.nodes {
+		if x, id := &w.nodes[n], w.id(n); x.expired {
+			*x = node{session: x.session}
+			w.FenceSucceeded(id)
+		}
+	}
+	err := w.deliver()
+	for err == nil {
+		n := slices.IndexFunc(w.nodes[:], func(x node) bool { return len(x.events) > 0 })
+		if n < 0 {
+			break
+		}
+		err = w.act(n)
+	}
+	for n, x := range w.nodes {
+		if err == nil && x.member && (!x.runs || w.View(1).Phase != Ready) {
+			err = fmt.Errorf("n%d is stuck in %+v", n, w.View(1))
+		}
+	}
+	return err
+}
+
 // TestViews_random: in any order of events, members that use the lockspace at the same time have the same
 // list, no failed member uses it beside them, and none starts without learning what is to be recovered.
 func TestViews_random(t *testing.T) {
@@ -169,15 +213,22 @@ func TestViews_random(t *testing.T) {
 		for n := range w.nodes {
 			w.nodes[n].session = uint64(n)
 		}
+		raiseAt := rng.IntN(300)
 		for i := range 300 {
+			if i == raiseAt {
+				w.SetLevel(waitLevel)
+			}
 			w.Begin(uint64(i+1), 0)
 			if err := w.step(rng); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, i, err)
 			}
 		}
+		if err := w.settle(); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
 	}
 	t.Log(counts)
-	for _, what := range []string{"phase 1", "phase 2", "phase 3", "phase 4", "phase 5", "failed"} {
+	for _, what := range []string{"phase 1", "phase 2", "phase 3", "phase 4", "phase 5", "failed", "standing in a start 1", "standing in a start 2"} {
 		if proctest.FixedSeeds() && counts[what] < 1000 {
 			t.Errorf("%s: %d times", what, counts[what])
 		}

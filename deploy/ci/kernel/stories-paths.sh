@@ -36,6 +36,37 @@ cutmount() { # story: the path between two nodes breaks, and a third one mounts
 	finish_without_lost 1 2 3
 }
 
+# joins N prints how often the kernel of a node has begun to join a lockspace.
+joins() { grep -ac 'joining the lockspace' "$dir/kernel$1.log" || true; }
+has_joined() { (($(joins "$1") > $2)); }
+
+blip() { # story: two nodes do not reach each other for most of the expiry time, while one of them mounts
+	local since before mounting
+	use 1
+	since=$(commit_index) before=$(joins 2)
+	isolated on 1 2
+	use 2 &
+	mounting=$!
+	soon 60 has_joined 2 "$before"
+	sleep $((EXPIRY * 3 / 5))
+	isolated off 1 2
+	wait "$mounting"
+	goes_on 1 2
+	check "failures" "" "$(failures "$since")"
+	finish 1 2
+}
+
+together() { # story: two nodes mount and unmount again and again at the same time, while a third one writes
+	local since
+	use 1
+	since=$(commit_index)
+	limit=600 each "2 3" "for _ in {1..8}; do open ${users[*]} && close ${users[*]} || exit; done" >>"$dir/use.log"
+	use 2 3
+	goes_on 1 2 3
+	check "failures" "" "$(failures "$since")"
+	finish 1 2 3
+}
+
 cutumount() { # story: the path between two nodes breaks, a third one unmounts, and a node daemon is killed
 	local since before limit=$((EXPIRY * 3 + 120))
 	use 1 2 3

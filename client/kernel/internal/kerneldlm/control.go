@@ -21,6 +21,7 @@ import (
 
 // Folders of the kernel.
 const (
+	dlmModule  = "/sys/module/dlm"
 	dlmConfig  = "/sys/kernel/config/dlm"
 	cluster    = dlmConfig + "/cluster"
 	comms      = cluster + "/comms"
@@ -362,17 +363,15 @@ func (c *Controller) handle(e Event) {
 	}
 }
 
-// awaitModule takes over when configfs has what the module that is being loaded adds.
+// awaitModule takes over when configfs has what the module that is being loaded adds. The uevent comes before the module's
+// initialization, and none follows, so only the module's removal ends the wait.
 func (c *Controller) awaitModule() {
-	for range 50 {
-		if c.exists(dlmConfig) {
-			c.takeOver()
-			return
-		}
-		if !pause(c.ctx, 20*time.Millisecond) {
+	for d := pollPeriod; !c.exists(dlmConfig) && c.exists(dlmModule); d = min(d+pollPeriod, retryPause) {
+		if !pause(c.ctx, d) {
 			return
 		}
 	}
+	c.takeOver()
 }
 
 // rescan finds out what the kernel waits for after uevents have been lost.

@@ -165,6 +165,7 @@ func TestController_random(t *testing.T) { eachSeed(t, runRandom) }
 
 func runRandom(t *testing.T, seed uint64) {
 	w := newWorld(t, 4)
+	w.level2 = seed%2 == 0
 	w.startAll()
 	var nodes sync.WaitGroup
 	for n := 1; n <= 4; n++ {

@@ -94,7 +94,7 @@ func TestPaths_RestartDuringCancel(t *testing.T) {
 		slow, joiner := w.machines[2], w.machines[3]
 		w.setPath(1, 3, true)
 		time.AfterFunc(time.Second, slow.daemon.Close)
-		time.AfterFunc(2*portTimeout, func() {
+		time.AfterFunc(joiner.daemon.joinTimeout(), func() {
 			joiner.change(func() {
 				if g := w.groups[kernelname.Lockspace("a")]; g.view.Phase != client.ViewStopping || g.leaving[3] == nil {
 					t.Errorf("node 3 is not leaving view %+v", g.view)

@@ -16,7 +16,10 @@ import (
 // errNoPath: this node does not reach the DLM of a member, so a recovery would never finish.
 var errNoPath = errors.New("member of the lockspace is not reached")
 
-// portTimeout is how long the port of another member may take to answer. All members stand still meanwhile.
+// errLasting accompanies errNoPath once the outage is too long for a pause, or for a dead member that is not expired yet.
+var errLasting = errors.New("repair the network or open the port")
+
+// portTimeout is how long one check waits for the port of another member to answer. A failed check is repeated.
 const portTimeout = 2 * time.Second
 
 // node is an incarnation of a node.
@@ -25,9 +28,8 @@ type node struct {
 	incarnation uint64
 }
 
-// probe is a check of the DLM's port of a node. Lockspaces share it, since each check reads a copy of all TCP traffic.
+// probe is a check of the DLM's port of a node. Lockspaces share it.
 type probe struct {
-	began time.Time
 	// err is set before done is closed.
 	done chan struct{}
 	err  error
@@ -37,6 +39,10 @@ type probe struct {
 type outage struct {
 	addresses   []string
 	first, last time.Time
+	// joined is that of the member: its next attempt to join begins another outage.
+	joined uint64
+	// excused is the part of the outage that is not reported to the servers.
+	excused time.Duration
 }
 
 // isCurrent reports whether the port is still being checked.
@@ -49,19 +55,22 @@ func (s *space) confirmList(ctx context.Context, v client.View, joining bool) (t
 	if now := s.servers.KernelDLM(); joining && now != s.dlm() && now != 0 {
 		return s.cancelJoin(ctx, fmt.Errorf("%w: the DLM of the cluster uses %s since the configuration has changed, that of this node %s: mount again", errNoPath, now, s.dlm()))
 	}
-	if joining && s.isOverdue() {
-		return s.cancelJoin(ctx, fmt.Errorf("%w: the other members have not accepted this node within %v: check that they reach its %s port %d "+
-			"(gulm_tool status), then mount again", errNoPath, s.joinTimeout(), s.dlm(), Port))
-	}
+	s.noteListing()
 	complete, err := s.list(ctx, v)
-	if err != nil {
-		return 0, err
+	if err == nil {
+		err = s.checkPaths(ctx, v)
 	}
-	switch err := s.checkPaths(ctx, v); {
-	case errors.Is(err, errNews):
+	if errors.Is(err, errNews) {
 		return 0, nil
-	case errors.Is(err, errNoPath) && joining:
-		return s.cancelJoin(ctx, fmt.Errorf("%w; then mount again", err))
+	}
+	if joining {
+		if why := s.checkOverdue(ctx, v, err); why != nil {
+			return s.cancelJoin(ctx, why)
+		}
+	} else if errors.Is(err, errLasting) {
+		s.awaitMaster(ctx) // as a joining node does, which must give up before its outage is reported
+	}
+	switch {
 	case errors.Is(err, errNoPath) && s.hasConfirmed(v): // only a new view takes a confirmation back
 		return 0, errors.Join(err, s.views.RenewViews(ctx))
 	case err != nil:
@@ -70,19 +79,6 @@ func (s *space) confirmList(ctx context.Context, v client.View, joining bool) (t
 		return enterPause, nil // the others would forget the slots, and wait for this kernel to start
 	}
 	return pingPeriod, s.confirm(ctx, v) // a path may break while another member is slow
-}
-
-// joinTimeout is how long a joining node waits for the others to confirm the list. They may not reach it, which it cannot see. The
-// time is enough to fence a node for a broken path between two of them.
-func (c *Controller) joinTimeout() time.Duration { return 2 * (c.servers.Expiry() + portTimeout) }
-
-// isOverdue notes that the join still waits for the list to be confirmed, and reports whether it has done so for too long.
-func (s *space) isOverdue() bool {
-	if !s.listing.isCurrent() {
-		s.listing.first = time.Now()
-	}
-	s.listing.last = time.Now()
-	return time.Since(s.listing.first) > s.joinTimeout()
 }
 
 // keepsFailed reports whether an entry in comms stands until a lockspace starts. No confirmation may wait for that: on another
@@ -117,7 +113,7 @@ func (s *space) checkPaths(ctx context.Context, v client.View) error {
 	for n, all := range addresses {
 		probes[n] = s.probe(n, all)
 	}
-	var errs []error
+	var missed []string
 	outages := map[node]outage{}
 	for _, m := range v.Members {
 		n := node{m.Number, m.Incarnation}
@@ -128,20 +124,19 @@ func (s *space) checkPaths(ctx context.Context, v client.View) error {
 		if err := s.await(ctx, p); err != nil {
 			return err
 		}
-		if p.err != nil && p.began.Before(began) { // the path may have been repaired since
-			p = s.probe(n, addresses[n])
-			if err := s.await(ctx, p); err != nil {
-				return err
-			}
-		}
 		if p.err != nil {
-			outages[n] = outage{addresses[n], began, time.Now()}
-			errs = append(errs, fmt.Errorf("%w: %s port %d of node %s at %s does not answer (%w): repair the network or open the port",
-				errNoPath, s.dlm(), Port, m.Node, strings.Join(addresses[n], " and "), p.err))
+			outages[n] = outage{addresses: addresses[n], first: began, last: time.Now(), joined: m.Joined}
+			missed = append(missed, fmt.Sprintf("%s port %d of node %s at %s does not answer (%v)",
+				s.dlm(), Port, m.Node, strings.Join(addresses[n], " and "), p.err))
 		}
 	}
-	s.noteOutages(outages)
-	return errors.Join(errs...)
+	switch longest := s.noteOutages(outages); {
+	case missed == nil:
+		return nil
+	case longest < s.servers.Expiry()+portTimeout:
+		return fmt.Errorf("%w: %s", errNoPath, strings.Join(missed, "; "))
+	}
+	return fmt.Errorf("%w: %s: %w", errNoPath, strings.Join(missed, "; "), errLasting)
 }
 
 // addresses returns those that the kernel was told for the other members.
@@ -175,7 +170,7 @@ func (c *Controller) probe(n node, addresses []string) *probe {
 	if p := c.probes[n]; p != nil {
 		return p
 	}
-	p := &probe{began: time.Now(), done: make(chan struct{})}
+	p := &probe{done: make(chan struct{})}
 	c.probes[n] = p
 	c.tasks.Go(func() {
 		if p.err = c.checkPort(c.ctx, addresses); p.err != nil && c.isConnected(c.ctx, addresses) {
@@ -249,18 +244,20 @@ func (s *space) watchAssignment(ctx context.Context, v client.View) (time.Durati
 }
 
 // noteOutages records the result of a check. An outage that continues keeps its beginning, also from one view to the next.
-func (s *space) noteOutages(now map[node]outage) {
+// It returns the duration of the longest one.
+func (s *space) noteOutages(now map[node]outage) (longest time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n, o := range now {
-		if before, ok := s.outages[n]; ok && before.isCurrent() {
-			o.first = before.first
+		if before, ok := s.outages[n]; ok && before.isCurrent() && before.joined == o.joined {
+			o.first, o.excused = before.first, before.excused
 		} else if !slices.ContainsFunc(s.note.Members, func(m member) bool { return m.Number == n.number && m.Known }) {
-			o.first = o.first.Add(s.joinTimeout()) // a joining node gives up before, and no node is fenced
+			o.excused = 2 * s.joinTimeout() // a joining node gives up before, also if its daemon restarts, and no node is fenced
 		}
-		now[n] = o
+		now[n], longest = o, max(longest, o.last.Sub(o.first))
 	}
 	s.outages = now
+	return longest
 }
 
 // addOutages adds the members for which a view waits to a report. A stopped kernel sends nothing, so without this the servers would
@@ -271,7 +268,7 @@ func (c *Controller) addOutages(report []client.SilentPeer) []client.SilentPeer 
 	for _, s := range c.spaces {
 		for n, o := range s.outages {
 			// One failed check is no reason for a fence.
-			if silent := o.last.Sub(o.first); o.isCurrent() && silent > portTimeout+lostAnswers {
+			if silent := o.last.Sub(o.first) - o.excused; o.isCurrent() && silent > portTimeout+lostAnswers {
 				p := entry(&report, n)
 				p.Silent, p.Addresses, p.Awaited = max(p.Silent, silent), o.addresses, true
 			}

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"strconv"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -53,8 +54,7 @@ func (Linux) CheckPort(ctx context.Context, p client.KernelDLM, address netip.Ad
 	} else {
 		network = "ip4:" + network
 	}
-	var config net.ListenConfig
-	conn, err := config.ListenPacket(ctx, network, own.Addr().String())
+	conn, err := listenForAnswers(ctx, network, own)
 	if err != nil {
 		return err
 	}
@@ -62,13 +62,13 @@ func (Linux) CheckPort(ctx context.Context, p client.KernelDLM, address netip.Ad
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // another address has answered
 
 	request := first(netip.AddrPortFrom(own.Addr().Unmap(), own.Port()), netip.AddrPortFrom(address, Port), rand.Uint32())
-	deadline := time.Now().Add(within)
 	buffer := make([]byte, 1<<16)
-	for time.Now().Before(deadline) && ctx.Err() == nil {
+	const attempts = 4 // counted, so that a stall of this process costs only one
+	for range attempts {
 		if _, err := conn.WriteTo(request, &net.IPAddr{IP: address.AsSlice(), Zone: address.Zone()}); err != nil {
 			return err
 		}
-		if err := conn.SetReadDeadline(minTime(deadline, time.Now().Add(within/4))); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(within / attempts)); err != nil {
 			return err
 		}
 		for {
@@ -89,6 +89,28 @@ func (Linux) CheckPort(ctx context.Context, p client.KernelDLM, address netip.Ad
 		}
 	}
 	return fmt.Errorf("no answer within %v", within)
+}
+
+// listenForAnswers opens a raw socket for the packets from the DLM's port to own. Without a filter it would get all traffic of the
+// protocol, iSCSI included, and a full buffer would drop the answer. A few other packets may be queued before the filter is attached.
+func listenForAnswers(ctx context.Context, network string, own netip.AddrPort) (net.PacketConn, error) {
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LDX | unix.BPF_B | unix.BPF_MSH}, // X = length of the IPv4 header
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_IND},  // both ports, in TCP and SCTP alike
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: Port<<16 | uint32(own.Port()), Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 16},
+		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
+	}
+	if own.Addr().Unmap().Is6() { // such a socket gets no IP header
+		filter[0] = unix.SockFilter{Code: unix.BPF_LDX | unix.BPF_IMM, K: 0}
+	}
+	config := net.ListenConfig{Control: func(_, _ string, conn syscall.RawConn) error {
+		return conn.Control(func(fd uintptr) {
+			// The check also works without the filter, and an error would count against the other node.
+			_ = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+		})
+	}}
+	return config.ListenPacket(ctx, network, own.Addr().String())
 }
 
 // errRefused: nothing listens at a port.
@@ -114,13 +136,6 @@ func judgeSCTP(packet []byte) (answered bool, err error) {
 		return true, nil
 	}
 	return false, nil
-}
-
-func minTime(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
 }
 
 // synTo returns the first segment of a TCP connection.

@@ -47,6 +47,8 @@ type space struct {
 	began      time.Time
 	// listing is the time for which a join has waited for the others to confirm the list.
 	listing outage
+	// leaveAsked is when this process learned that the kernel leaves cleanly, zero before.
+	leaveAsked time.Time
 	retrying
 
 	viewMu sync.Mutex
@@ -88,6 +90,8 @@ func (s *space) run() {
 		switch {
 		case s.ctx.Err() != nil:
 			return
+		case errors.Is(err, errNoPath) && !errors.Is(err, errLasting): // the member may only be slow
+			next = retryPause
 		case err != nil:
 			if !failing {
 				s.Log.Error("kernel lockspace waits", "lockspace", s.name, "err", err)
@@ -151,11 +155,7 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 	if note.Canceled && note.Joining {
 		return s.cancelJoin(ctx, fmt.Errorf("%w: see the earlier lines of the log, then mount again", errNoPath))
 	}
-	if note.Leaving {
-		if !s.leaving {
-			s.leaving = true
-			s.tasks.Go(func() { s.leaveViews(note.Withdrawn || s.hasWithdrawn()) })
-		}
+	if note.Leaving && s.beginLeave(note.Withdrawn || s.hasWithdrawn()) {
 		return 0, nil // the others go on without this node, which must not start any more
 	}
 
@@ -163,6 +163,9 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	next, err := s.doPhase(ctx, s.view(), note.Joining)
+	if note.Leaving && next == 0 {
+		next = pollPeriod // no event says that the leave can begin
+	}
 	return s.untilCheck(next), err
 }
 
@@ -383,6 +386,21 @@ func (s *space) answerJoin() error {
 	}
 	s.note.Joining = false
 	return s.save()
+}
+
+// beginLeave asks the servers once to end the membership. It returns false while that has to wait.
+func (s *space) beginLeave(withdrawn bool) bool {
+	wait := spaceWait(client.WaitRecovery, s.name, causeLeave)
+	switch {
+	case s.leaving:
+	case !withdrawn && s.delaysLeave():
+		s.Waits.Set(wait, "the unmount waits until the kernel has finished the current recovery")
+	default:
+		s.Waits.Clear(wait)
+		s.leaving = true
+		s.tasks.Go(func() { s.leaveViews(withdrawn) })
+	}
+	return s.leaving
 }
 
 // leaveViews returns when all other members have stopped.

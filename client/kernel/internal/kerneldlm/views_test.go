@@ -86,14 +86,14 @@ func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) e
 		}
 	}()
 	if g.has(s.m) {
-		if g.leaving[n] == nil {
+		if g.leaving[n] == nil || g.view.Phase == client.ViewStarting {
 			l.show(g.view)
 		}
 		return nil
 	}
 	if _, ok := g.joining[n]; !ok {
 		g.joining[n] = s.m.incarnation
-		g.change()
+		g.changeAfterStart(true)
 	}
 	return nil
 }
@@ -120,6 +120,13 @@ func (g *group) has(m *machine) bool {
 func (g *group) change() {
 	g.view.Number++
 	g.enter(client.ViewStopping)
+}
+
+// changeAfterStart is change for a join or a leave.
+func (g *group) changeAfterStart(canWait bool) {
+	if !canWait || g.w.level2 || g.view.Phase != client.ViewStarting {
+		g.change()
+	}
 }
 
 func (g *group) enter(p client.ViewPhase) {
@@ -160,6 +167,9 @@ func (g *group) advance() {
 	case client.ViewStarting:
 		g.view.Gone = nil
 		g.enter(client.ViewReady)
+		if len(g.joining)+len(g.leaving) > 0 {
+			g.change()
+		}
 	}
 }
 
@@ -241,7 +251,7 @@ func (s *membership) LeaveViews(ctx context.Context, withdrawn bool) error {
 	}
 	left := make(chan struct{})
 	s.g.leaving[s.m.number], s.g.withdrawn[s.m.number] = left, withdrawn
-	s.g.change()
+	s.g.changeAfterStart(!withdrawn && s.g.confirmed[s.m.number])
 	s.m.w.mu.Unlock()
 	select {
 	case <-left:

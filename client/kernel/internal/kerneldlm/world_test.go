@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"math"
@@ -46,6 +47,10 @@ type world struct {
 	closed bool
 	// onStart is called with mu held before a kernel is started; it may be nil.
 	onStart func()
+	// masterAt is until when Nodes waits for a master.
+	masterAt time.Time
+	// level2: every change of the members interrupts a view that is starting.
+	level2 bool
 }
 
 func newWorld(t *testing.T, nodes int) *world {
@@ -65,6 +70,7 @@ type machine struct {
 	dead        bool
 	runDir      string
 	daemon      *Controller
+	logged      daemonLog
 
 	files  map[string]string
 	dirs   map[string]bool
@@ -174,7 +180,7 @@ func (m *machine) startFor(writes int64) {
 	p := &process{machine: m}
 	p.writes.Store(writes)
 	c, err := New(Config{
-		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: p, Log: slog.New(slog.NewTextHandler(m.w.t.Output(), nil)).With("node", m.number),
+		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: p, Log: slog.New(slog.NewTextHandler(io.MultiWriter(m.w.t.Output(), &m.logged), nil)).With("node", m.number),
 		Waits: &nodewait.List{},
 	})
 	if err != nil {
@@ -277,6 +283,9 @@ func (m *machine) Incarnation() uint64 { return m.incarnation }
 func (m *machine) Expiry() time.Duration { return expiry }
 
 func (m *machine) Nodes(context.Context) (all []client.NodeInfo, err error) {
+	var wait time.Duration
+	m.change(func() { wait = time.Until(m.w.masterAt) })
+	time.Sleep(wait)
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	for n, other := range m.w.machines {

@@ -285,7 +285,8 @@ var rules = map[Kind]rule{
 		rise: &rise{longSilence, Warning, "", "check the node and its network"},
 	},
 	KindUnreachable: {
-		level: Warning, what: "Members of lockspace {lockspace} do not reach each other", remedy: "repair the network", steps: showMembers,
+		level: Warning, what: "Members of lockspace {lockspace} do not reach each other", remedy: "check the nodes and their network", steps: showMembers,
+		rise: &rise{longSilence, Warning, "", "repair the network"}, // before that a member may only be stalled
 	},
 	KindPartitioned: {
 		level: Stopped, what: "Lockspace {lockspace} hangs, since its members do not reach each other", remedy: "repair the network", steps: showMembers,

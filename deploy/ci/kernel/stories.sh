@@ -94,7 +94,7 @@ cut() { # story: the network between two nodes is cut, then that between all
 	goes_on 1 2
 	boot 3
 	for u in "${users[@]}"; do
-		! on 3 "${u}_open" >>"$dir/refused.log" || die "$u: node3 has joined nodes that it does not reach"
+		! limit=$((EXPIRY * 6 + 120)) on 3 "${u}_open" >>"$dir/refused.log" || die "$u: node3 has joined nodes that it does not reach"
 	done
 	isolated off 2 3
 	use 3

@@ -14,6 +14,11 @@ import (
 // servers can see, with the remedy.
 var weakAgents = map[string]struct{ text, cure string }{
 	"fence_dummy": {"switches nothing: it is for tests", "use the agent that fits the device"},
+	"fence_kubevirt": {
+		"counts a machine as off when its instance object is gone, although it may still run on an unreachable host",
+		"never force-delete an instance or its pod before its host is fenced",
+	},
+	"fence_ovh": {"boots a rescue system instead of cutting the power, and has no status to check that", "use a power switch or a watchdog"},
 	"fence_sbd": {
 		"leaves a message for the node on a disk and then counts it as fenced",
 		"make sure that sbd runs on the node with an armed watchdog, or use a power switch",

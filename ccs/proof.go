@@ -113,6 +113,9 @@ func (c *Config) proofFaults(n *Node, plan fence.Plan) (faults []Fault) {
 		for j, s := range m.Steps {
 			use := n.Methods[i].Uses[j]
 			d, _ := c.Device(use.Device)
+			if flaw, remedy := s.Flaw(); flaw != "" {
+				warn(use.line, fmt.Sprintf("%s cannot work with device %q: %s", where, d.Name, flaw), remedy)
+			}
 			switch action := actionOf(mergeParams(use, d)); {
 			case !m.Sends(s):
 				warn(use.line, fmt.Sprintf("%s asks device %q for on, which is not sent: the node could write again without a reboot", where, d.Name), "remove the step")

@@ -148,3 +148,28 @@ func TestCheckAgents_WarnsOfUnclearProof(t *testing.T) {
 		}
 	}
 }
+
+func TestAgentThatCannotFence_IsAWarning(t *testing.T) {
+	for _, tt := range []struct {
+		device, use, warning string
+		reported             bool
+	}{
+		{`agent = "fence_ovh"`, ``, "set timeout = 300", true},
+		{`agent = "fence_ovh" timeout = 300`, ``, "set timeout", false},
+		{`agent = "fence_ovh" timeout = 300`, ``, "rescue system", true},
+		{`agent = "fence_gce"`, `baremetalsolution = 1`, "always reports on", true},
+		{`agent = "fence_gce" baremetalsolution = "false"`, ``, "always reports on", false},
+		{`agent = "fence_kubevirt"`, ``, "force-delete", true},
+		{`agent = "fence_sbd" crashdump = 1`, ``, "is not passed on", true},
+		{`agent = "fence_apc_snmp"`, `port = "1,2"`, "only the first plug", true},
+		{`agent = "fence_apc_snmp"`, `port = 1`, "only the first plug", false},
+	} {
+		cfg, err := Parse(fencedBy(3, "d { "+tt.device+" }", "d { "+tt.use+" }"))
+		if err != nil {
+			t.Fatalf("%+v: %v", tt, err)
+		}
+		if warnings := fmt.Sprint(cfg.Warnings()); strings.Contains(warnings, tt.warning) != tt.reported {
+			t.Errorf("%+v: %s", tt, warnings)
+		}
+	}
+}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"lock_gulmd/fence/internal/rawstate"
 )
 
 // EnvCommand is set, to the name of the node, in the environment of a program that fences
@@ -28,6 +30,8 @@ type job struct {
 	node string
 	// command is run in place of the agent, without input; nil for the agent.
 	command []string
+	// transcript gets the debug messages of the agent, unless it is nil.
+	transcript *rawstate.Transcript
 }
 
 // runJob runs the agent of a job once and returns how that ended. The agent gets
@@ -58,6 +62,7 @@ func (r *Runner) runJob(ctx context.Context, node string, j job) (a Attempt, sta
 	tail, dropped := out.close()
 	a.Tail = tail
 	a.wasOff = out.wasOff
+	a.saidOff = out.saidOff
 	if dropped > 0 {
 		log.Warn("agent output cut", "dropped", dropped)
 	}
@@ -108,6 +113,9 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 	cmd.Env = append([]string{"PATH=" + r.programPath(), "LANG=C"}, r.Env...)
 	if j.node != "" {
 		cmd.Env = append(cmd.Env, EnvCommand+"="+j.node)
+	}
+	if j.transcript != nil {
+		j.transcript.Attach(cmd)
 	}
 	cmd.Dir = "/"
 	cmd.Stdin = strings.NewReader(input)

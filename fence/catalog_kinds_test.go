@@ -36,7 +36,7 @@ func TestCatalog_KnowsWhatCutsNoPower(t *testing.T) {
 func TestOutcome_OnlyOKCounts(t *testing.T) {
 	for _, o := range []Outcome{
 		OutcomeOK, "", OutcomeFailed, OutcomeSignalled, OutcomeTimedOut, OutcomeNotStarted, OutcomeOutputLost, OutcomeStillOn,
-		OutcomeNotBelieved, OutcomeMayBeSuspended, OutcomeOperator, OutcomeRefused, OutcomeCancelled,
+		OutcomeNotBelieved, OutcomeUnknown, OutcomeMayBeSuspended, OutcomeOperator, OutcomeRefused, OutcomeCancelled,
 	} {
 		if o.OK() != (o == "ok") {
 			t.Errorf("%q counts: %v", o, o.OK())

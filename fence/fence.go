@@ -69,6 +69,9 @@ const (
 	// and the device has never reported on for this node; or that it reported
 	// off while the node lived. It may be another machine's plug.
 	OutcomeNotBelieved Outcome = "not believed"
+	// OutcomeUnknown means that the agent reported off for an outlet that may be
+	// missing, or in an unknown state.
+	OutcomeUnknown Outcome = "state unknown"
 	// OutcomeMayBeSuspended means that a hypervisor reported the machine as off before
 	// it was stopped, as it does for one that is suspended, and has not reported on since.
 	OutcomeMayBeSuspended Outcome = "may be suspended"
@@ -116,7 +119,14 @@ type Attempt struct {
 
 	// wasOff: the agent said that the power was off before it acted.
 	wasOff bool
+	// saidOff: it printed its status as off.
+	saidOff bool
+	// unconfirmed: it found the power off, as it does for an unknown state, and the reply of the device was not seen.
+	unconfirmed bool
 }
+
+// FoundOff reports whether the attempt has succeeded because the outlet was already off.
+func (a Attempt) FoundOff() bool { return a.Outcome.OK() && a.wasOff }
 
 // String describes the attempt in one line, without its output.
 func (a Attempt) String() string {

@@ -39,6 +39,9 @@ type Metadata struct {
 	Params []MetadataParam
 	// Unfences: its action on is to be run on the node itself, or whenever the node starts, as for storage.
 	Unfences bool
+
+	// name is what the agent calls itself.
+	name string
 }
 
 // MetadataParam is one parameter of an agent.
@@ -71,6 +74,7 @@ var longOption = regexp.MustCompile(`--([A-Za-z0-9_.-]+)`)
 func parseMetadata(text []byte) Metadata {
 	var agent struct {
 		XMLName xml.Name `xml:"resource-agent"`
+		Name    string   `xml:"name,attr"`
 		Actions []struct {
 			Name      string `xml:"name,attr"`
 			OnTarget  string `xml:"on_target,attr"`
@@ -96,7 +100,7 @@ func parseMetadata(text []byte) Metadata {
 		return Metadata{}
 	}
 
-	var m Metadata
+	m := Metadata{name: agent.Name}
 	for _, a := range agent.Actions {
 		m.Actions = append(m.Actions, a.Name)
 		m.Unfences = m.Unfences || a.Name == actionOn && (a.OnTarget == "1" || a.Automatic == "1")

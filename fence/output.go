@@ -34,6 +34,7 @@ type sink struct {
 	emitted int    // bytes handed to emit
 	dropped int    // bytes of output that emit did not get
 	wasOff  bool   // a line said that the power was off before the agent acted
+	saidOff bool   // a line gave the status as off
 	tail    []string
 	gist    gist
 }
@@ -78,6 +79,7 @@ func (s *sink) appendToLine(p []byte) {
 // among the last lines. The next write begins a new line.
 func (s *sink) endLine() {
 	s.wasOff = s.wasOff || alreadyOff.Match(s.line)
+	s.saidOff = s.saidOff || statusOff.Match(s.line)
 	line := s.redactor.redactOutput(string(s.line))
 	if s.cut {
 		// The bytes that were dropped may have been the second half of a secret

@@ -43,6 +43,9 @@ func (rd *round) switchOff(ctx context.Context, method string, s Step) error {
 	if doubtful && a.Outcome.OK() && a.wasOff {
 		a.fail(OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s))
 	}
+	if a.Outcome.OK() && a.unconfirmed {
+		return rd.proveByChange(ctx, method, s, a)
+	}
 	return rd.conclude(a)
 }
 
@@ -58,7 +61,7 @@ func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
 		return err
 	}
 	a := rd.runAgent(ctx, method, s, s.Action(), nil)
-	if a.Outcome.OK() && a.wasOff {
+	if (a.Outcome.OK() || a.Outcome == OutcomeUnknown) && a.wasOff {
 		rd.plan.MayBeSuspended = true
 		a.fail(OutcomeMayBeSuspended, fmt.Sprintf("outlet %v was off before the agent acted, which is also what a suspended machine reports", s.Outlet()))
 	}
@@ -84,7 +87,11 @@ func (rd *round) requireRunning(ctx context.Context, method string, s Step) erro
 	}
 
 	a = rd.runAgent(ctx, method, s, actionStatus, nil)
-	switch power := rd.reportPower(a, s, false); {
+	power := rd.reportPower(a, s, false)
+	if a.Outcome == OutcomeUnknown && a.saidOff {
+		power = PowerOff // suspended is among the states that are neither on nor off
+	}
+	switch {
 	case power == PowerNone:
 		return unanswered(a)
 	case power == PowerOff && rd.hooks.trust(s.Outlet()) == TrustUnknown:

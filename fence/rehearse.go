@@ -68,7 +68,9 @@ func faulty(why string) Sighting { return Sighting{Power: PowerNone, Reason: why
 // rehearseStep tests what can be tested of a step without switching anything. It sets the power and the
 // reason of the result, which means nothing if ctx has ended.
 func (rd *round) rehearseStep(ctx context.Context, method string, s Step) Sighting {
-	switch {
+	switch flaw, remedy := s.Flaw(); {
+	case flaw != "":
+		return faulty(flaw + ": " + remedy)
 	case s.rule().evidence == byOperator:
 		return untested("an operator has to switch the machine off")
 	case s.Command:

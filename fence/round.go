@@ -79,6 +79,9 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
 			"node %s did not say at login that its watchdog is armed, so waiting for it proves nothing", rd.plan.Node)), true
+	case s.skipsPlugs():
+		text, remedy := s.Flaw()
+		return rd.notRun(method, s, OutcomeRefused, text+": "+remedy), true
 	case s.hasOutlet() && rd.hooks.trust(s.Outlet()) == TrustWrong:
 		return rd.notRun(method, s, OutcomeNotBelieved, fmt.Sprintf(
 			"outlet %v reported off while node %s lived, so it is another machine's, or not the node's only feed: correct fence.ccs or the cabling, then rehearse",
@@ -138,6 +141,10 @@ func (rd *round) checkOff(ctx context.Context, method string, steps []Step) erro
 		a = rd.runAgent(ctx, method, s, actionStatus, nil)
 		rd.reportPower(a, s, s.reopens())
 		a.requireOff()
+		a.Late = a.Late || a.Outcome == OutcomeUnknown // the device may still execute the off
+		if a.Outcome == OutcomeUnknown && s.rule().evidence == byChange {
+			a.Outcome, rd.plan.MayBeSuspended = OutcomeMayBeSuspended, true
+		}
 		if err := rd.conclude(a); err != nil {
 			return err
 		}
@@ -257,7 +264,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	if s.Command {
 		j.node = rd.plan.Node
 	}
-	switches := cuts || action == actionOn && (rd.powerOn || s.rule().evidence == byChange && s.cuts())
+	switches := cuts || action == actionOn && (rd.powerOn || s.cuts())
 	if switches && rd.hooks.Begin != nil {
 		a.Start = time.Now()
 		if j.permit, err = rd.hooks.Begin(ctx, a); err != nil {
@@ -266,10 +273,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 		}
 	}
 
-	a, started := rd.runJob(ctx, j, meta)
-	if started && !a.Outcome.OK() {
-		a.Late = true
-	}
+	a = rd.runReading(ctx, j, meta)
 	// What sends nothing to a device leaves nothing that could take effect later.
 	a.Late = a.Late && switches && s.rule().sends
 	return a

@@ -1,5 +1,7 @@
 package fence
 
+import "lock_gulmd/fence/internal/rawstate"
+
 // StepRuns is a step with the actions that its agent is run for.
 type StepRuns struct {
 	Step
@@ -39,6 +41,9 @@ func (p Plan) Runs(trust func(Outlet) Trust) [][]StepRuns {
 			}
 			if change && !doubtful && s.MayPowerOn() {
 				r.Actions = append(r.Actions, actionOn, actionStatus)
+			}
+			if reader, ambiguous := rawstate.For(baseName(s.Agent), s.Outlet().Plug); ambiguous && len(reader) == 0 && !change && s.cutsPower() {
+				r.Actions = append(r.Actions, actionOff, actionOn) // see proveByChange
 			}
 			r.Actions = append(r.Actions, s.Action())
 			if s.hasOutlet() {

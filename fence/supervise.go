@@ -140,7 +140,8 @@ func runSupervised(ctx context.Context, cmd *exec.Cmd, grace time.Duration) *ver
 	}
 	defer verdictRead.Close()
 
-	cmd.ExtraFiles = []*os.File{stopRead, verdictWrite}
+	forAgent := cmd.ExtraFiles[min(2, len(cmd.ExtraFiles)):] // they keep their numbers
+	cmd.ExtraFiles = append([]*os.File{stopRead, verdictWrite}, forAgent...)
 	// No parent-death signal: the kernel closes our end of the pipe, upon which the
 	// supervisor ends its agent, and the processes that left the agent's group too.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

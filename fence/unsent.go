@@ -6,6 +6,7 @@ package fence
 // that it exchanges with the device, passwords included, to places that this package
 // does not see.
 var unsent = map[string]string{
+	"crashdump":       "sbd would crash the kernel instead of resetting the machine, which proves no fence",
 	"earlyexit":       "the agent would report success before the machine is off",
 	"method":          "a power cycle cannot be checked: the machine is switched off, checked and switched on instead",
 	"warntimeout":     "the agent would report success before the machine is off",

@@ -4,6 +4,6 @@
 //
 //	go test -tags e2e ./cmd/internal/agenttest
 //
-// They need fence-agents and ipmitool. The tests of SBD also need the sbd binary, and root for loop devices. They use
+// They need fence-agents, ipmitool and snmp. The tests of SBD also need the sbd binary, and root for loop devices. They use
 // sbd only to read and write those devices, and never start its daemon.
 package agenttest

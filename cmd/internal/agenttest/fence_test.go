@@ -38,6 +38,10 @@ type scenario struct {
 	// msgwait, for SBD, is that of the disk in seconds; noDaemon says that the node runs no sbd.
 	msgwait  int
 	noDaemon bool
+	// vanishes: the device accepts the first off, does not execute it, and no longer knows the machine.
+	vanishes bool
+	// unknownState, for a PDU: the outlet of a missing machine exists, and its state is unknown.
+	unknownState bool
 
 	// alarm: the rehearsal must object.
 	alarm bool

@@ -116,6 +116,8 @@ func (m *machine) power(r request) state {
 		}
 		found <- m.state
 		switch {
+		case r == powerOff && m.vanishes:
+			m.hidden, m.vanishes = true, false
 		case r == powerOff:
 			m.enter(off)
 		case r == powerOn && m.state == off:

@@ -1,0 +1,87 @@
+package fence
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+
+	"lock_gulmd/fence/internal/rawstate"
+)
+
+// statusOff matches what the library of fence-agents prints before it exits with exitOff.
+var statusOff = regexp.MustCompile(`(?i)Status: OFF`)
+
+// stockName returns the name of the step's agent in fence-agents. The metadata has it if the agent is a site's wrapper.
+func (s Step) stockName(m Metadata) string {
+	if Classified(s.Agent) {
+		return baseName(s.Agent)
+	}
+	return baseName(cmp.Or(m.name, s.Agent))
+}
+
+// runReading runs an agent. If that reports off without having switched anything, although the device has
+// not said so, the outcome is OutcomeUnknown.
+func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
+	agent := j.step.stockName(m)
+	reader, ambiguous := rawstate.For(agent, j.step.Outlet().Plug)
+	if ambiguous && len(reader) > 0 {
+		var err error
+		if j.transcript, err = rawstate.NewTranscript(); err != nil {
+			rd.runner.log().Warn("replies of the fence device cannot be read", "device", j.step.Device, "agent", j.step.Agent, "err", err)
+		} else {
+			defer j.transcript.Close()
+		}
+	}
+
+	a, started := rd.runJob(ctx, j, m)
+	if started && !a.Outcome.OK() {
+		a.Late = true
+	}
+	exitedOff := j.action == actionStatus && a.Outcome == OutcomeFailed && a.ExitCode == exitOff
+	switch {
+	case exitedOff && !a.saidOff && failsWithExitOff(agent, a.Tail):
+		a.fail(OutcomeUnknown, "the agent exited with status 2 and reported no power state")
+	case ambiguous && (exitedOff || a.FoundOff()):
+		rd.confirmOff(&a, j, reader)
+	}
+	return a
+}
+
+// failsWithExitOff reports whether exit status 2 without a status line is an error. It is also the status of
+// fence_ibm_vpc for bad arguments, and of an interpreter that cannot read its script. A site's agent may print anything else.
+func failsWithExitOff(agent, output string) bool {
+	return agent == "fence_ibm_vpc" || crash.MatchString(output) || Classified(agent) && complaint.MatchString(output)
+}
+
+// confirmOff compares an agent's report of off with the reply of its device.
+func (rd *round) confirmOff(a *Attempt, j job, reader rawstate.Reader) {
+	state, words := rawstate.Unseen, ""
+	if j.transcript != nil {
+		state, words = reader.Read(j.transcript.Text())
+	}
+	a.unconfirmed = state == rawstate.Unseen
+	if state == rawstate.NotOff {
+		words, _ = shorten(printable(rd.runner.redactor(j).redactOutput(words)), maxTailLine)
+		a.fail(OutcomeUnknown, fmt.Sprintf("the agent reports outlet %v as off, but the device replied: %s", j.step.Outlet(), cmp.Or(words, "no state")))
+		a.Tail = "" // it says "Success"
+	}
+}
+
+// proveByChange follows an off that found the outlet off, if nothing shows that this is not "unknown". An outlet
+// that can be switched on and then off is neither missing nor out of control. A fabric port is never opened.
+func (rd *round) proveByChange(ctx context.Context, method string, s Step, found Attempt) error {
+	why := fmt.Sprintf("the agent found outlet %v off, which it also reports for an unknown state", s.Outlet())
+	found.fail(OutcomeUnknown, why)
+	if err := rd.conclude(found); !s.MayPowerOn() || rd.plan.MayBeSuspended || rd.plan.LeaveOff {
+		return err
+	}
+	if err := rd.conclude(rd.runAgent(ctx, method, s, actionOn, nil)); err != nil {
+		return fmt.Errorf("%s: %w", why, err)
+	}
+	a := rd.runAgent(ctx, method, s, s.Action(), nil)
+	if a.unconfirmed {
+		a.fail(OutcomeUnknown, why)
+	}
+	return rd.conclude(a)
+}

@@ -94,6 +94,9 @@ func TestDeafMaster_HandsOver(t *testing.T) {
 							t.Fatalf("%d elections, from %s to %s", n, master, w.Master())
 						}
 						n1.checkServed()
+						if name != "the only standby of a node" {
+							w.Await(expiry, "the status to name "+master, func() bool { return slices.Equal(w.deafServers(), []string{master}) })
+						}
 						w.Net.UnblockPorts()
 						time.Sleep(2 * expiry)
 					}

@@ -48,8 +48,11 @@ func (r *Replica) reachView(l Leadership) reach.View {
 	return v
 }
 
-// CutOff returns, on the leader, the servers that cannot connect to the client port of a server although it takes part in Raft.
+// CutOff returns, on the leader, the servers that cannot connect to the client port of a server although it runs.
 func (r *Replica) CutOff(server string) []string {
+	if server != r.cfg.Server && !r.isInTouch(server) {
+		return nil
+	}
 	return r.reachView(r.leadershipNow()).CutOff(server)
 }
 
@@ -120,7 +123,7 @@ func (r *Replica) handOverDeaf(term uint64, successor string, failing []string) 
 // promiseReachable is succession.promise, except that a candidate whose client port does not answer has to wait for shunTime.
 // After that it is better than no leader: it may be the only one with all entries.
 func (r *Replica) promiseReachable(candidate string) bool {
-	if r.reachReport().To(candidate).Client <= reach.Blocked && r.deafness.shuns(r.raft.CurrentTerm()) {
+	if r.CannotReach(candidate) && r.deafness.shuns(r.raft.CurrentTerm()) {
 		return false
 	}
 	return r.succession.promise(candidate)

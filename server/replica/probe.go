@@ -91,9 +91,11 @@ func (r *Replica) probeOthers() {
 		last, isAsked, accused := r.probes.read()
 		leader, term := r.presentLeader()
 		missesLeader := isAsked || last.paths[leader].Client < 0
-		urgent := isAsked || !accused.IsZero() || term != last.term
-		for _, p := range last.paths {
-			urgent = urgent || p.Client.IsChanging()
+		// Packet loss delays Raft's frequent messages long before a node notices it.
+		isLate := leader != r.cfg.Server && time.Since(r.lastContact()) > r.cfg.HeartbeatTimeout/3
+		urgent := isAsked || isLate || !accused.IsZero() || term != last.term
+		for name, p := range last.paths {
+			urgent = urgent || p.Client.IsChanging() && r.isInTouch(name)
 		}
 		// An election needs the CPU more.
 		if age := time.Since(last.began); age >= probePeriod || age >= urgentPeriod && urgent && leader != "" {
@@ -123,7 +125,8 @@ func (r *Replica) isInTouch(server string) bool {
 		return leader != ""
 	}
 	c, known := r.transport.Contact(server, term)
-	return known && time.Since(c.When) < r.probeContact()
+	// One whose Raft port is blocked too hears no leader, and calls at least once in two elections.
+	return known && time.Since(c.When) < r.probeContact() || time.Since(r.transport.Canvassed(server)) < 3*r.Election()
 }
 
 // probeRound probes all other servers, and publishes the results together so that they can be compared.
@@ -169,6 +172,7 @@ func (r *Replica) probePath(ctx context.Context, server string, before probed, w
 			return err
 		})()
 	}
+	p.Client = min(before.Client, 0)
 	if ok := client(); ok || wasInTouch && r.isInTouch(server) {
 		p.Client = before.Client.After(ok)
 	}

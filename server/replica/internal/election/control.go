@@ -51,6 +51,13 @@ func (t *Transport) RaiseTerm(term uint64) { t.relay.raiseTerm(term, t.Header())
 // Committed returns the leader's commit index, as far as this follower has heard of it.
 func (t *Transport) Committed() uint64 { return t.relay.committed.Load() }
 
+// Canvassed returns when a server last asked this one for a pre-vote, zero if it never has.
+func (t *Transport) Canvassed(server string) time.Time {
+	stored, _ := t.relay.canvassed.Load(server)
+	at, _ := stored.(time.Time)
+	return at
+}
+
 // Awaited returns the servers that the last election had to wait for, and until when.
 func (t *Transport) Awaited() ([]string, time.Time) { return t.ballots.waiting() }
 

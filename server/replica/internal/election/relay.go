@@ -3,7 +3,9 @@ package election
 import (
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -30,6 +32,8 @@ type relay struct {
 	probe func(raft.RPC) raft.RPCResponse
 	// committed is what the leader has committed, as far as this server has heard.
 	committed atomic.Uint64
+	// canvassed has, by name, when each server last asked for a pre-vote.
+	canvassed sync.Map
 }
 
 // run hands on what comes in, until the transport is closed. Each connection has one request under way, so those of
@@ -107,6 +111,7 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 
 	case *raft.RequestPreVoteRequest:
 		candidate := string(h.ID)
+		y.canvassed.Store(candidate, time.Now())
 		h.ID = y.voter()
 		if leader := y.lost(); leader != nil {
 			h.Addr = leader // raft refuses all others while it has a leader

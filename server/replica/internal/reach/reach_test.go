@@ -81,6 +81,19 @@ func TestView_Unreachable(t *testing.T) {
 	}
 }
 
+func TestView_CutOff(t *testing.T) {
+	for rows, want := range map[string]string{
+		". 8 8 | -3 . 8 | -3 8 .": "bc",
+		". 8 8 | -2 . 8 | -1 8 .": "",
+		". 1 8 | -4 . 1 | 8 2 .":  "",
+		". 8 8 | -8 . 8 | 8 8 .":  "b",
+	} {
+		if got := strings.Join(viewOf(rows).CutOff("a"), ""); got != want {
+			t.Errorf("%s: cut off %q, want %q", rows, got, want)
+		}
+	}
+}
+
 // With any lasting set of blocked paths among three servers, handovers end.
 func TestView_NoCircle(t *testing.T) {
 	names := []string{"a", "b", "c"}

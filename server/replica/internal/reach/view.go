@@ -37,7 +37,11 @@ func (v View) IsUnreachable(standby string) bool {
 // CutOff returns the servers to name in the status because they cannot connect to a server. Standbys alone are not
 // believed about each other: they do not know whether the other one was running.
 func (v View) CutOff(server string) []string {
-	names := v.from(server, -Steady, Dead)
+	enough := Dead
+	if v.reaching(server) > 0 {
+		enough = -Steady // the link of the prober may be losing packets
+	}
+	names := v.from(server, -Steady, enough)
 	if server != v.Master && !slices.Contains(names, v.Master) {
 		return nil
 	}

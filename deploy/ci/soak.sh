@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
 # The soak test: real processes with default settings and mutual TLS, under load and random faults.
 #
-#   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--log-store wal|bolt] [--server BINARY]
+#   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--layout combined|dedicated] [--log-store wal|bolt] [--server BINARY]
 #
-# Each selected kind of fault occurs at least once, even if that takes longer than --time.
+# Each selected kind of fault occurs at least twice, even if that takes longer than --time.
 # It needs root. --help lists the faults; cmd/internal/soak/DESIGN.md says what is checked.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 
+set -- --units "$root/deploy/systemd" "$@"
 go build -C "$root/cmd/gulm_bench/full" -buildvcs=false -o "$bin/" ./soak
 # Bad arguments and missing tools are reported before the longer builds.
 "$bin/soak" --check "$@"

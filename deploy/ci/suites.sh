@@ -31,7 +31,8 @@ simulation   30m  simulated clusters and node daemons, more schedules
 benchmarks   20m  every benchmark once
 install      15m  go install and go get from a git URL
 demo         10m  both stories of the demo
-soak         60m  real processes under load and every kind of fault
+soak/combined  60m  real processes under load and every kind of fault, in the layout of the quick start
+soak/dedicated 60m  the same with dedicated lock servers
 $(story_rows)"
 
 # As in the gate's step tests, so a test that is skipped there notices nothing here.
@@ -97,7 +98,7 @@ step_demo() {
 	run go run ./cmd/gulm_tool demo --story recovery
 }
 
-step_soak() { run deploy/ci/soak.sh --seed 1; }
+step_soak() { run deploy/ci/soak.sh --seed 1 --faults all --layout "$1"; }
 
 # The times are those for a machine with two CPUs.
 step_kernel() {

@@ -174,7 +174,9 @@ func TestService_FindsExitByItself(t *testing.T) {
 
 func TestParseOptions(t *testing.T) {
 	for args, want := range map[string]string{
-		"--time 1s --seed 7 --faults default,full-disk --log-store bolt": "",
+		"--time 1s --seed 7 --faults default,full-disk --log-store bolt":                  "",
+		"--time 1s --seed 7 --faults all --log-store wal --layout dedicated --keep-going": "",
+		"--layout mixed":             "--layout",
 		"--time 0s":                  "--time",
 		"--seed x":                   "--seed",
 		"--faults kill-app,typo":     `no such kind "typo"`,

@@ -17,6 +17,8 @@ const (
 	// brief is too short a silence for an expiry, and beyondExpiry long enough, with default settings.
 	brief        = 2 * time.Second
 	beyondExpiry = 8 * time.Second
+	// beyondFence is long enough for a failover and the fence of a lock server too.
+	beyondFence = 9 * time.Second
 )
 
 // fault is one injection of a kind. This file has what all kinds use, and the faults of machines and nodes.
@@ -25,6 +27,10 @@ type fault struct {
 	ctx  context.Context
 	rand *rand.Rand
 	kind string
+	// again is set for the second fault of a pair.
+	again bool
+	// harmless is set by a fault that may cancel no application.
+	harmless bool
 	// during are the faults to inject while this one lasts.
 	during []step
 }
@@ -33,11 +39,49 @@ func (f *fault) say(format string, args ...any) {
 	f.logf("%s: %s", f.kind, fmt.Sprintf(format, args...))
 }
 
-func (f *fault) coin() bool { return f.rand.IntN(2) == 0 }
+// coin chooses between two variants. The second fault of a pair gets the other one.
+func (f *fault) coin() bool { return (f.rand.IntN(2) == 0) != f.again }
 
-func (f *fault) pick(names []string) *machine { return f.machines[names[f.rand.IntN(len(names))]] }
+func (f *fault) pick(names []string, except ...*machine) *machine {
+	choice := slices.DeleteFunc(f.named(names), func(m *machine) bool { return slices.Contains(except, m) })
+	return choice[f.rand.IntN(len(choice))]
+}
 
-func (f *fault) anyNode() *machine { return f.pick(slices.Concat(directNames, nodedNames)) }
+func (f *fault) anyNode(except ...*machine) *machine {
+	return f.pick(slices.Concat(f.directNames, f.nodedNames), except...)
+}
+
+// longOnce returns length for one fault of a pair. To keep a round short, the other lasts only long enough for a fence.
+func (f *fault) longOnce(length time.Duration) time.Duration {
+	if f.coin() {
+		return length
+	}
+	return beyondFence
+}
+
+// wait returns a step for inOrder.
+func (f *fault) wait(length time.Duration) func() error {
+	return func() error { return sleep(f.ctx, length) }
+}
+
+// awaitProgress waits until each of the writers has got another lock.
+func (f *fault) awaitProgress(writers ...string) error {
+	since, err := f.sharedSize()
+	if err != nil {
+		return err
+	}
+	return f.await(f.ctx, recoveryLimit, "grants while the fault lasts", func(context.Context) error { return f.checkProgress(since, writers) })
+}
+
+// endure lets a fault last for at least length, and requires that all writers get locks near its end.
+func (f *fault) endure(length time.Duration) error {
+	end := time.Now().Add(length)
+	if err := sleep(f.ctx, length-brief); err != nil {
+		return err
+	}
+	f.violated(f.awaitProgress(f.writers...))
+	return sleep(f.ctx, time.Until(end))
+}
 
 // roles returns the master, and the standbys that vote in random order.
 func (f *fault) roles() (master *machine, standbys []*machine, err error) {
@@ -55,19 +99,35 @@ func onAnyNode(inject func(*fault, *machine) error) func(*fault) error {
 	return func(f *fault) error { return inject(f, f.anyNode()) }
 }
 
-// onAnyServer aims half of the faults at the master.
-func onAnyServer(inject func(*fault, *machine) error) func(*fault) error {
+func onMaster(inject func(*fault, *machine) error) func(*fault) error {
 	return func(f *fault) error {
-		master, standbys, err := f.roles()
+		master, _, err := f.roles()
 		if err != nil {
 			return err
 		}
+		return inject(f, master)
+	}
+}
+
+func onStandby(inject func(*fault, *machine) error) func(*fault) error {
+	return func(f *fault) error {
+		_, standbys, err := f.roles()
+		if err != nil {
+			return err
+		}
+		return inject(f, standbys[0])
+	}
+}
+
+// onAnyServer aims one fault of a pair at the master.
+func onAnyServer(inject func(*fault, *machine) error) func(*fault) error {
+	return func(f *fault) error {
 		if f.coin() {
 			f.kind += " (standby)"
-			return inject(f, standbys[0])
+			return onStandby(inject)(f)
 		}
 		f.kind += " (master)"
-		return inject(f, master)
+		return onMaster(inject)(f)
 	}
 }
 
@@ -93,27 +153,11 @@ func (f *fault) silence(m *machine, cause func() error) error {
 		return f.untilFenced(m, cause)
 	}
 	f.say("%s for %v", m.Name, brief)
-	m.excuse(true)
 	return errors.Join(cause(), sleep(f.ctx, brief))
 }
 
 func (f *fault) pause(m *machine) error {
 	return errors.Join(f.silence(m, func() error { return m.signal(syscall.SIGSTOP) }), m.signal(syscall.SIGCONT))
-}
-
-func (f *fault) isolate(m *machine) error {
-	var others []*machine
-	for _, other := range f.machines {
-		if other != m {
-			others = append(others, other)
-		}
-	}
-	var heal func() error
-	err := f.silence(m, func() (err error) {
-		heal, err = m.partition(others...)
-		return err
-	})
-	return errors.Join(err, heal())
 }
 
 func (f *fault) reboot(m *machine) error {
@@ -123,18 +167,6 @@ func (f *fault) reboot(m *machine) error {
 	}
 	f.say("%s boots at once", m.Name)
 	return m.crash(true)
-}
-
-// partitionLink gives no excuse: a standby forwards the node's stream.
-func (f *fault) partitionLink() error {
-	master, _, err := f.roles()
-	if err != nil {
-		return err
-	}
-	m := f.anyNode()
-	f.say("%s and the master %s for %v", m.Name, master.Name, beyondExpiry)
-	heal, err := m.partition(master)
-	return errors.Join(err, sleep(f.ctx, beyondExpiry), heal())
 }
 
 // whenRunning calls hit until it has met a process of the service. A job has none between two runs, and a fault of the
@@ -163,15 +195,15 @@ func (f *fault) killAndStart(v *service) error {
 	if err := f.whenRunning(v, v.kill); err != nil {
 		return err
 	}
-	return errors.Join(sleep(f.ctx, restartDelay), v.start())
+	return errors.Join(sleep(f.ctx, v.delay), v.restart())
 }
 
-func (f *fault) killApp() error { return f.killAndStart(f.pick(nodedNames).service(roleApp)) }
+func (f *fault) killApp() error { return f.killAndStart(f.pick(f.nodedNames).service(roleApp)) }
 
-func (f *fault) killNoded() error { return f.killAndStart(f.pick(nodedNames).service(roleNoded)) }
+func (f *fault) killNoded() error { return f.killAndStart(f.pick(f.nodedNames).service(roleNoded)) }
 
 func (f *fault) killJob() error {
-	job := f.pick(nodedNames).service(roleJob)
+	job := f.pick(f.nodedNames).service(roleJob)
 	if f.coin() {
 		return f.killAndStart(job)
 	}
@@ -181,7 +213,7 @@ func (f *fault) killJob() error {
 }
 
 func (f *fault) pauseApp() error {
-	app := f.pick(nodedNames).service(roleApp)
+	app := f.pick(f.nodedNames).service(roleApp)
 	proc, err := f.signal(app, syscall.SIGSTOP)
 	if err != nil {
 		return err
@@ -192,16 +224,35 @@ func (f *fault) pauseApp() error {
 	return err
 }
 
-func (f *fault) killClient() error {
-	m := f.pick(directNames)
+// failClient hits a client that has logged in by itself, after which its machine must be fenced. Beside a node daemon
+// such a client runs only for this fault.
+func (f *fault) failClient(m *machine, hit func(*service) error) error {
 	f.say("%s", m.Name)
-	return f.untilFenced(m, func() error { m.service(roleClient).kill(); return nil })
+	client := m.service(roleClient)
+	if m.service(roleNoded) != nil {
+		if err := errors.Join(client.start(), f.awaitProgress(client.name())); err != nil {
+			return err
+		}
+		client.disable()
+	}
+	return f.untilFenced(m, func() error { return hit(client) })
+}
+
+func (f *fault) killClient(m *machine) error {
+	return f.failClient(m, func(client *service) error { return f.whenRunning(client, client.kill) })
+}
+
+func (f *fault) hungHolder() error {
+	return f.failClient(f.pick(f.nodedNames), func(client *service) error {
+		_, err := f.signal(client, syscall.SIGSTOP)
+		return err
+	})
 }
 
 // fullTmp lasts longer than the node daemon's probes tolerate a failure.
 func (f *fault) fullTmp() error {
 	const filler, length = "/run/tmp/filler", 50 * time.Second
-	m := f.pick(nodedNames)
+	m := f.pick(f.nodedNames)
 	f.say("%s for %v", m.Name, length)
 	return errors.Join(m.withFile(filler, fill), sleep(f.ctx, length), m.withFile(filler, os.Remove))
 }

@@ -16,7 +16,7 @@ import (
 // This file has the faults that hit several machines at once, or a fence halfway.
 
 // agentTimeout is the timeout of the PDU. It is below the default, since recoveries wait for it.
-const agentTimeout = 20 * time.Second
+const agentTimeout = 10 * time.Second
 
 // settleTime is the default of fence_settle_time.
 const settleTime = 30 * time.Second
@@ -25,7 +25,7 @@ const settleTime = 30 * time.Second
 const lostAgentTime = 5*time.Second + agentTimeout + settleTime
 
 func (f *fault) quorumLoss() error {
-	const length = 20 * time.Second
+	length := f.longOnce(20 * time.Second)
 	master, standbys, err := f.roles()
 	if err != nil {
 		return err
@@ -37,29 +37,47 @@ func (f *fault) quorumLoss() error {
 		stopped.start(), sleep(f.ctx, beyondExpiry), master.signal(syscall.SIGCONT))
 }
 
-// blackout cuts the power of all lock servers at once. They boot by themselves.
-func (f *fault) blackout() error {
-	f.say("%v", f.Servers)
+// cutPower cuts the power of machines at once. They boot by themselves, except late.
+func (f *fault) cutPower(machines []*machine, late *machine) error {
 	f.logLoss.Store(true)
-	errs := make([]error, len(f.Servers))
+	errs := make([]error, len(machines))
 	var cuts sync.WaitGroup
-	for i, name := range f.Servers {
-		cuts.Go(func() { errs[i] = f.machines[name].crash(true) })
+	for i, m := range machines {
+		cuts.Go(func() { errs[i] = m.crash(m != late) })
 	}
 	cuts.Wait()
 	return errors.Join(errs...)
 }
 
+func (f *fault) blackout() error {
+	f.say("%v", f.Servers)
+	return f.cutPower(f.named(f.Servers), nil)
+}
+
+func (f *fault) blackoutWithSlowBoot() error {
+	late := f.pick(f.nodedNames)
+	f.say("%s boots %v after a master is elected", late.Name, beyondFence)
+	return f.whileAwaited(late, func() error {
+		return inOrder(func() error { return f.cutPower(f.members(), late) }, func() error {
+			_, err := f.Master(f.ctx)
+			return err
+		}, f.wait(beyondFence), func() error { return late.crash(true) })
+	})
+}
+
 // blackoutWithJob keeps one server down, so that the others cannot rule out a loss of entries, and has it fenced as
 // the manual says. All nodes must then be accounted for, also the one whose job has no connection.
 func (f *fault) blackoutWithJob() error {
-	job, gone := f.pick(nodedNames).service(roleBackup), f.pick(f.Servers)
+	job, gone := f.pick(f.nodedNames).service(roleBackup), f.pick(f.Servers)
 	defer job.remove()
 	server := gone.service(roleServer)
 	server.disable()
 	return inOrder(job.start, func() error { return sleep(f.ctx, brief) }, f.blackout, func() error {
 		f.away = gone
 		defer func() { f.away = nil }()
+		if gone.isNode() { // its login proves the reboot, so no operator is needed
+			return f.awaitRecovery(f.ctx)
+		}
 		err := f.untilFenced(gone, func() error { return f.operate("expire", gone.Name, "--reason", "gone for good") })
 		return errors.Join(err, f.awaitRecovery(f.ctx))
 	}, server.start)
@@ -78,7 +96,7 @@ func (f *fault) blackoutWithLostDisk() error {
 
 // nodedWithOneServer relies on the manual: one server in the settings is enough, since it names the others.
 func (f *fault) nodedWithOneServer() error {
-	m, only := f.pick(nodedNames), f.pick(f.Servers)
+	m, only := f.pick(f.nodedNames), f.pick(f.Servers)
 	f.say("%s knows only %s", m.Name, only.Name)
 	noded, server := m.service(roleNoded), only.service(roleServer)
 	usual := noded.template.Args
@@ -87,11 +105,11 @@ func (f *fault) nodedWithOneServer() error {
 		defer m.mu.Unlock()
 		noded.template.Args = args
 	}
-	setArgs(m.nodeCommand(only.Core).Args)
+	setArgs(m.nodeCommand("--servers", only.Core).Args)
 	defer setArgs(usual)
 	restart := func() error { return f.killAndStart(noded) }
 	return inOrder(restart, func() error { return f.awaitRecovery(f.ctx) }, func() error { return server.stop(f.ctx) },
-		restart, func() error { return sleep(f.ctx, 2*beyondExpiry) }, server.start)
+		restart, f.wait(f.longOnce(2*beyondExpiry)), server.start)
 }
 
 // interruptFence crashes a machine, and lets intercept run in the place of the off that follows.
@@ -123,12 +141,13 @@ func (f *fault) fenceFailover() error {
 	if err != nil {
 		return err
 	}
-	m := f.anyNode()
+	m := f.anyNode(master)
 	f.say("%s, by the master %s", m.Name, master.Name)
 	f.extraTime = lostAgentTime
 	return f.interruptFence(m, func(off func()) error {
 		off()
-		return f.killServer(master)
+		master.excuseServer()
+		return f.killAndStart(master.service(roleServer))
 	})
 }
 

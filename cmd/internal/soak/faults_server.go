@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -26,12 +27,39 @@ const (
 )
 
 func (f *fault) killServer(m *machine) error {
-	m.excuse(true)
+	f.harmless = true
+	m.excuseServer()
 	return f.killAndStart(m.service(roleServer))
+}
+
+func (f *fault) serverDown(m *machine) error {
+	f.say("%s", m.Name)
+	f.harmless = true
+	server := m.service(roleServer)
+	if !m.isNode() {
+		return f.untilFenced(m, func() error { return f.whenRunning(server, server.kill) })
+	}
+	server.remove()
+	return errors.Join(f.endure(beyondFence), server.start())
+}
+
+func (f *fault) pauseServer(m *machine) error {
+	if !m.isNode() {
+		return f.pause(m)
+	}
+	f.say("%s", m.Name)
+	proc, err := f.signal(m.service(roleServer), syscall.SIGSTOP)
+	if err != nil {
+		return err
+	}
+	err = f.endure(beyondFence)
+	_ = proc.Signal(syscall.SIGCONT) // its machine may have lost power
+	return err
 }
 
 func (f *fault) restartServer(m *machine) error {
 	f.say("%s", m.Name)
+	f.harmless = true
 	return errors.Join(m.service(roleServer).stop(f.ctx), m.service(roleServer).start())
 }
 
@@ -80,11 +108,17 @@ func (f *fault) outrun() error {
 		return err
 	}
 	wanted := status.GetCommitIndex() + maxInFlight + trailingLogs
+	if err := os.WriteFile(f.Path(hurryFile), []byte(f.loads[0]+"0"), 0o600); err != nil {
+		return err
+	}
+	defer func() { f.fail(os.Remove(f.Path(hurryFile))) }()
 	for _, p := range f.during {
+		p.again = f.again
 		if err := f.inject(f.ctx, p); err != nil {
 			return err
 		}
 	}
+	f.beginIncident("the end of " + f.kind)
 	for began := time.Now(); time.Since(began) < lagLimit; {
 		var newest []uint64
 		for _, name := range f.voters() {
@@ -97,6 +131,10 @@ func (f *fault) outrun() error {
 		if slices.Min(newest) > wanted {
 			f.say("%s left before index %d; the others have snapshots at %v", f.away.Name, status.GetCommitIndex(), newest)
 			return nil
+		}
+		// The size of the log makes a snapshot due sooner than the number of its entries. A failure only costs that time.
+		if now, _ := f.MasterStatus(f.ctx); now.GetCommitIndex() > wanted && f.growLog(f.ctx) == nil {
+			continue
 		}
 		if err := sleep(f.ctx, time.Second); err != nil {
 			return err
@@ -116,7 +154,7 @@ func (f *fault) withSlowSyncs(m *machine, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(sleep(f.ctx, beyondExpiry), heal()); err != nil {
+	if err := errors.Join(sleep(f.ctx, max(delay, beyondExpiry)), heal()); err != nil {
 		return err
 	}
 	trace, err := os.ReadFile(m.syncTrace())
@@ -127,23 +165,20 @@ func (f *fault) withSlowSyncs(m *machine, delay time.Duration) error {
 }
 
 // stalledDisk requires that a healthy standby takes over before any node loses its locks.
-func (f *fault) stalledDisk() error {
-	master, _, err := f.roles()
-	if err != nil {
-		return err
-	}
+func (f *fault) stalledDisk(master *machine) error {
 	f.say("%s for %v", master.Name, beyondExpiry)
-	if err := os.Truncate(f.Path(lostFile), 0); err != nil {
-		return err
-	}
-	if err := f.withSlowSyncs(master, beyondExpiry); err != nil {
-		return err
-	}
-	lost, err := os.ReadFile(f.Path(lostFile))
-	if len(lost) > 0 {
-		return fmt.Errorf("locks were lost by %v although two lock servers were healthy", strings.Fields(string(lost)))
-	}
-	return err
+	f.harmless = true
+	return f.withSlowSyncs(master, beyondExpiry)
+}
+
+// hungDisk outlasts the 10 s after which a lock server gives up its disk.
+func (f *fault) hungDisk(m *machine) error {
+	const length = 12 * time.Second
+	f.say("%s for %v", m.Name, length)
+	f.harmless = true
+	m.excuseServer()
+	m.service(roleServer).doom()
+	return f.withSlowSyncs(m, length)
 }
 
 // fullDisk keeps the disk full until the server has noticed, and for an expiry time after that.
@@ -162,13 +197,13 @@ func (f *fault) fullDisk(m *machine) error {
 		// The server needs space only when its log outgrows its files.
 		return errors.Join(errors.New("its log does not say so"), f.growLog(ctx))
 	})
-	return errors.Join(err, sleep(f.ctx, 2*beyondExpiry), m.withFile(filler, os.Remove))
+	return errors.Join(err, sleep(f.ctx, f.longOnce(2*beyondExpiry)), m.withFile(filler, os.Remove))
 }
 
 // growLog adds 4 MiB to the log with few entries: reports of a manual fence that has failed, which change nothing else.
 func (f *fault) growLog(ctx context.Context) error {
 	const entries, kib = 64, 64
-	request := &gulmv1.RecordFenceRequest{Node: directNames[0], Fence: &gulmv1.ManualFence{}}
+	request := &gulmv1.RecordFenceRequest{Node: f.nodeNames()[0], Fence: &gulmv1.ManualFence{}}
 	for range kib {
 		request.Fence.Attempts = append(request.Fence.Attempts, &gulmv1.FenceAttempt{Outcome: "failed", Output: strings.Repeat("x", 1024)})
 	}
@@ -203,25 +238,33 @@ func (f *fault) replaceServer(m *machine) error {
 	return f.operate("server", "replace", m.Name)
 }
 
-// addAndRemove adds the spare machine as a lock server, and makes old the next spare.
+// addAndRemove moves a lock server from old to the spare machine, and the second time back. A node stays where it is.
 func (f *fault) addAndRemove(old *machine) error {
-	i := slices.IndexFunc(serverNames, func(name string) bool { return !slices.Contains(f.Servers, name) })
-	spare := f.machines[serverNames[i]]
-	f.say("%s joins, %s leaves", spare.Name, old.Name)
-	pull := func() error { return f.operate("config", "pull", f.ConfigDir()) }
+	if f.again {
+		old = f.machines[spareName]
+	}
+	added := f.pick(serverNames, f.named(f.Servers)...)
+	f.say("%s joins, %s leaves", added.Name, old.Name)
 	return inOrder(
-		func() error { return spare.withFile(spare.DataDir, os.RemoveAll) },
+		added.wipeServer,
 		func() error {
-			f.Servers = append(f.Servers, spare.Name)
-			return f.operate("server", "add", spare.Name, spare.IP, "--fence", "pdu", "port="+spare.Name)
+			f.Servers = append(f.Servers, added.Name)
+			if added.isNode() {
+				return f.operate("server", "add", added.Name)
+			}
+			return f.operate(append([]string{"server", "add"}, added.description()...)...)
 		},
-		pull,
-		spare.service(roleServer).start,
+		added.join,
+		added.service(roleServer).start,
 		func() error { return f.awaitRecovery(f.ctx) },
 		func() error { return f.removeServer(old) },
-		// A machine in nodes.ccs that never logs in would be waited for after a loss of log entries.
-		func() error { return f.operate("node", "remove", old.Name) },
-		pull,
+		func() error {
+			if old.isNode() {
+				return nil
+			}
+			// A machine in nodes.ccs that never logs in would be waited for after a loss of log entries.
+			return f.operate("node", "remove", old.Name)
+		},
 	)
 }
 
@@ -247,8 +290,11 @@ func (f *fault) removeServer(m *machine) error {
 
 // changeConfig changes a setting that makes the master begin a new term, and returns to the default.
 func (f *fault) changeConfig() error {
-	const section = "lock_gulm {"
-	setting := []string{"allowed_misses = 3", "heartbeat_rate = 3.0"}[f.rand.IntN(2)]
+	const usual = "heartbeat_rate = 2.0" // as init writes it
+	setting := "heartbeat_rate = 3.0"
+	if f.coin() {
+		setting = usual + " allowed_misses = 3"
+	}
 	f.say("%s", setting)
 	edit := func(old, replacement string) func() error {
 		return func() error {
@@ -266,7 +312,7 @@ func (f *fault) changeConfig() error {
 			return f.operate("config", "apply", f.ConfigDir())
 		}
 	}
-	return inOrder(edit(section, section+"\n"+setting), func() error { return sleep(f.ctx, brief) }, edit(setting, ""))
+	return inOrder(edit(usual, setting), func() error { return sleep(f.ctx, brief) }, edit(setting, usual))
 }
 
 // inOrder runs steps until one fails.

@@ -13,8 +13,10 @@ type scope int
 const (
 	// onApp faults hit an application, at any time.
 	onApp scope = iota
-	// onNode faults hit a node, one at a time, also while a standby is away.
+	// onNode faults hit a node's processes, one at a time, also while a standby is away.
 	onNode
+	// onMachine faults take a node's machine or link away. With dedicated servers a standby may be away meanwhile.
+	onMachine
 	// onServers faults need all lock servers to vote, and nothing else to fail but applications.
 	onServers
 )
@@ -40,31 +42,48 @@ var kinds = []kind{
 	{"pause-app", true, onApp, (*fault).pauseApp, "SIGSTOP for such an application"},
 
 	{"kill-noded", true, onNode, (*fault).killNoded, "SIGKILL for a node daemon, which is started again"},
-	{"kill-client", true, onNode, (*fault).killClient, "SIGKILL for a client that has logged in by itself"},
-	{"pause-node", true, onNode, onAnyNode((*fault).pause), "a node stands still, briefly or until it is fenced"},
-	{"partition-node", true, onNode, onAnyNode((*fault).isolate), "a node is cut off, briefly or until it is fenced"},
-	{"reboot-node", true, onNode, onAnyNode((*fault).reboot), "a node loses power, and boots or waits for its fence"},
-	{"partition-link", true, onNode, (*fault).partitionLink, "a node is cut off from the master only"},
+	{"kill-client", true, onMachine, onAnyNode((*fault).killClient), "SIGKILL for a client that has logged in by itself"},
+	{"hung-holder", true, onMachine, (*fault).hungHolder, "SIGSTOP for such a client beside a healthy node daemon; it must be fenced"},
+	{"pause-node", true, onMachine, onAnyNode((*fault).pause), "a node stands still, briefly or until it is fenced"},
+	{"partition-node", true, onMachine, onAnyNode((*fault).isolate), "a node is cut off, briefly or until it is fenced"},
+	{"reboot-node", true, onMachine, onAnyNode((*fault).reboot), "a node loses power, and boots or waits for its fence"},
+	{"partition-link", true, onMachine, onMaster((*fault).partitionLink), "a node is cut off from the master only"},
+	{"one-way-link", true, onMachine, onMaster((*fault).oneWayLink), "the same in one direction"},
 	{"break-resume", true, onNode, (*fault).breakResume, "clients and applications lose replies and connections, also while they resume"},
 	{"full-tmp", true, onNode, (*fault).fullTmp, "the temporary directory of a node daemon is full"},
 
 	{snapshotKind, true, onServers, (*fault).laggingStandby, "a standby stays away until it needs a snapshot"},
 	{"kill-server", true, onServers, onAnyServer((*fault).killServer), "SIGKILL for a lock server, which is started again"},
+	{"server-down", true, onServers, onAnyServer((*fault).serverDown), "SIGKILL for a lock server, which stays down"},
 	{"restart-server", true, onServers, onAnyServer((*fault).restartServer), "a lock server is stopped and started"},
-	{"pause-server", true, onServers, onAnyServer((*fault).pause), "a lock server stands still, briefly or until it is fenced"},
-	{"partition-server", true, onServers, onAnyServer((*fault).isolate), "a lock server is cut off, briefly or until it is fenced"},
+	{"pause-server", true, onServers, onAnyServer((*fault).pauseServer), "a lock server stands still, but not the node on its machine"},
+	{"partition-server", true, onServers, onAnyServer((*fault).isolateServer), "a lock server is cut off, but not the node on its machine"},
 	{"reboot-server", true, onServers, onAnyServer((*fault).reboot), "a lock server loses power, and boots or waits for its fence"},
 	{"slow-disk", true, onServers, onAnyServer((*fault).slowDisk), "each sync of a lock server takes 100 ms"},
 	{"replace-server", true, onServers, onAnyServer((*fault).replaceServer), "a lock server gets an empty disk: server replace"},
 	{"add-remove-server", true, onServers, onAnyServer((*fault).addAndRemove), "server add for a fourth one, then server remove"},
 	{"change-config", true, onServers, (*fault).changeConfig, "config apply with another expiry time, and back"},
-	{"stalled-disk", true, onServers, (*fault).stalledDisk, "one sync of the master takes 8 s; no lock may be lost"},
+	{"stalled-disk", true, onServers, onMaster((*fault).stalledDisk), "one sync of the master takes 8 s; no lock may be lost"},
+	{"hung-disk", true, onServers, onStandby((*fault).hungDisk), "one sync of a standby takes 12 s, so it exits; no lock may be lost"},
 	{"full-disk", true, onServers, onAnyServer((*fault).fullDisk), "the disk of a lock server is full"},
 	{"quorum-loss", true, onServers, (*fault).quorumLoss, "one lock server stands still while another is stopped"},
 	{"blackout", true, onServers, (*fault).blackout, "all lock servers lose power"},
 	{"blackout-job", true, onServers, (*fault).blackoutWithJob, "the same while a long job runs, and one of them stays down"},
+	{"blackout-slow-boot", true, onServers, (*fault).blackoutWithSlowBoot, "all machines lose power, and one boots late"},
 	{"blackout-lost-disk", true, onServers, (*fault).blackoutWithLostDisk, "all lock servers lose power, one its disk: server replace"},
 	{"noded-one-server", true, onServers, (*fault).nodedWithOneServer, "a node daemon restarts while the one server in its settings is stopped"},
+
+	{"one-way", true, onServers, onAnyServer((*fault).oneWay), "a machine cannot send, or cannot receive, until it is fenced"},
+	{"deaf-master", true, onServers, onMaster(deaf(beyondHandover)), "a firewall drops what arrives for the master's ports"},
+	{"deaf-standby", true, onServers, onStandby(deaf(beyondFence)), "the same for a standby"},
+	{"packet-loss", true, onServers, onAnyServer((*fault).packetLoss), "the link of a machine loses 10% of the packets"},
+	{"heavy-loss", true, onServers, onMaster((*fault).heavyLoss), "the master's link loses 25%; no other machine may be fenced"},
+	{"forget-connections", true, onServers, onAnyServer((*fault).forgetConnections), "a firewall drops a machine's open connections; new ones work"},
+	{"switch-reboot", true, onServers, onMaster((*fault).switchReboot), "the whole network fails, and one port returns late"},
+
+	{"blocked-server-log", true, onServers, (*fault).blockedServerLog, "the readers of the lock servers' logs stall"},
+	{"blocked-noded-log", true, onServers, onMaster((*fault).blockedNodedLog), "those of the node daemons' logs stall, and the master restarts"},
+	{"blocked-log-fence", true, onServers, onAnyServer((*fault).blockedLogFence), "both stall, and a machine loses power"},
 
 	{"fence-overtaken", true, onServers, (*fault).fenceOvertaken, "a node boots while a slow PDU is about to turn it off"},
 	{"fence-failover", true, onServers, (*fault).fenceFailover, "the master is killed between the off and the on of a fence"},
@@ -102,6 +121,8 @@ func describeKinds() string {
 type deck struct {
 	rand      *rand.Rand
 	all, left []kind
+	// combined is set if the loss of a node's machine is that of a lock server too.
+	combined bool
 }
 
 func newDeck(r *rand.Rand, from []kind, keep func(kind) bool) *deck {

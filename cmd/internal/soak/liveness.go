@@ -42,7 +42,7 @@ func (s *soak) awaitRecovery(ctx context.Context) error {
 	err := s.await(ctx, recoveryLimit+s.extraTime, "the cluster to recover", func(ctx context.Context) error {
 		err := s.checkCluster(ctx)
 		if err == nil && since > 0 {
-			err = s.checkProgress(since)
+			err = s.checkProgress(since, s.writers)
 		} else {
 			var sizeErr error
 			since, sizeErr = s.sharedSize()
@@ -59,7 +59,7 @@ func (s *soak) awaitRecovery(ctx context.Context) error {
 		return err
 	}
 	for _, m := range s.machines {
-		if m != s.away {
+		if m != s.away || m.isNode() {
 			m.excuse(false)
 		}
 	}
@@ -71,8 +71,8 @@ func (s *soak) awaitRecovery(ctx context.Context) error {
 // checkCluster returns an error unless all machines are up, and the master reports a healthy cluster.
 func (s *soak) checkCluster(ctx context.Context) error {
 	var down []error
-	for _, name := range slices.Concat(s.Servers, s.Nodes) {
-		down = append(down, s.machines[name].checkUp())
+	for _, m := range s.members() {
+		down = append(down, m.checkUp())
 	}
 	status, err := s.MasterStatus(ctx)
 	if err == nil {
@@ -114,14 +114,14 @@ func (s *soak) sharedSize() (int64, error) {
 	return info.Size(), nil
 }
 
-// checkProgress returns an error unless every worker and job has got a lock since the shared disk had that size.
-func (s *soak) checkProgress(since int64) error {
+// checkProgress returns an error unless each of the writers has got a lock since the shared disk had that size.
+func (s *soak) checkProgress(since int64, writers []string) error {
 	disk, err := os.Open(s.Path(sharedFile))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = disk.Close() }()
-	return checkWriters(io.NewSectionReader(disk, since, math.MaxInt64-since), s.writers)
+	return checkWriters(io.NewSectionReader(disk, since, math.MaxInt64-since), writers)
 }
 
 // checkWriters returns an error unless each of the services has begun a write. The first line may be a part of one.

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -31,7 +30,7 @@ type machine struct {
 	*localcluster.Machine
 	s    *soak
 	uuid string
-	// image is the file of its data disk, and mountPoint where it is mounted. Both are empty for a node.
+	// image is the file of its data disk, and mountPoint where it is mounted. Both are empty without a lock server.
 	image, mountPoint string
 	services          []*service
 
@@ -44,8 +43,7 @@ type machine struct {
 	cuts int
 	// fences counts how often the power switch has turned it off.
 	fences int
-	// excused is set from a fault of the machine itself until the cluster has recovered. It may be fenced then.
-	excused bool
+	standing
 }
 
 // boot starts the machine and its services, unless it is up. The caller holds m.mu.
@@ -72,7 +70,7 @@ func (m *machine) boot() error {
 	if line, _ := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		return fmt.Errorf("%s does not boot: %s", m.Name, init.Log())
 	}
-	m.init = init
+	m.init, m.booted = init, time.Now()
 	for _, v := range m.services {
 		err = errors.Join(err, v.launch())
 	}
@@ -96,6 +94,7 @@ func (m *machine) bootAfter(delay time.Duration) {
 // halt is a loss of power: no packet leaves any more, and what was not synced is lost. The caller holds m.mu.
 func (m *machine) halt() error {
 	m.cuts++
+	m.lostPower, m.booted = true, time.Time{}
 	if m.init == nil {
 		return nil
 	}
@@ -174,13 +173,6 @@ func (m *machine) withFile(name string, do func(path string) error) error {
 	return do(m.path(name))
 }
 
-// excuse records that the machine has a fault of its own, or no longer has.
-func (m *machine) excuse(excused bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.excused = excused
-}
-
 func (m *machine) fenceCount() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -200,14 +192,6 @@ func (m *machine) checkUp() error {
 	return nil
 }
 
-// nodeCommand returns the command of a node daemon that is given only these servers. A second --servers would
-// add to the launcher's list.
-func (m *machine) nodeCommand(servers string) *exec.Cmd {
-	cmd := m.NodeCommand()
-	cmd.Args[slices.Index(cmd.Args, "--servers")+1] = servers
-	return cmd
-}
-
 // service returns the service of a role, nil if the machine has none.
 func (m *machine) service(role string) *service {
 	for _, v := range m.services {
@@ -216,16 +200,4 @@ func (m *machine) service(role string) *service {
 		}
 	}
 	return nil
-}
-
-// partition makes the sandbox drop all packets between m and others, and returns what undoes that.
-func (m *machine) partition(others ...*machine) (heal func() error, err error) {
-	rules := func(verb string) error {
-		var batch strings.Builder
-		for _, other := range others {
-			fmt.Fprintf(&batch, "rule %[1]s from %[2]s to %[3]s blackhole\nrule %[1]s from %[3]s to %[2]s blackhole\n", verb, m.IP, other.IP)
-		}
-		return run("sh", "-c", `printf %s "$0" | ip -batch -`, batch.String())
-	}
-	return func() error { return rules("delete") }, rules("add")
 }

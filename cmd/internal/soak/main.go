@@ -33,14 +33,18 @@ var sandboxScript string
 
 // options are the flags of one run.
 type options struct {
-	length   time.Duration
-	seed     uint64
-	faults   string
-	logStore string
-	server   string // an absolute path, or empty
-	keep     bool
-	check    bool
-	kinds    []kind // those that faults names
+	length     time.Duration
+	seed       uint64
+	faults     string
+	logStore   string
+	server     string // an absolute path, or empty
+	layoutName string
+	units      string // an absolute path
+	keepGoing  bool
+	keep       bool
+	check      bool
+	kinds      []kind // those that faults names
+	layout            // the one that layoutName names
 }
 
 // Main runs the soak test, or the role that args[0] names, and returns the exit status: 1 if the test failed,
@@ -66,12 +70,15 @@ func Main(args []string) int {
 
 func parseOptions(args []string, help io.Writer) (o options, err error) {
 	flags := pflag.NewFlagSet("soak.sh", pflag.ContinueOnError)
-	flags.DurationVar(&o.length, "time", 3*time.Minute, "how long new faults are started; a run lasts at least until each kind has occurred once")
+	flags.DurationVar(&o.length, "time", 3*time.Minute, "how long new faults are started; a run lasts at least until each kind has occurred twice")
 	flags.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the faults and the workload")
 	flags.Lookup("seed").DefValue = "random"
 	flags.StringVar(&o.faults, "faults", "default", "comma-separated kinds of faults, \"default\" or \"all\"")
 	flags.StringVar(&o.logStore, "log-store", "wal", "log store of the lock servers: wal or bolt")
 	flags.StringVar(&o.server, "server", "", "a lock_gulmd `binary` to test instead of this source tree's")
+	flags.StringVar(&o.layoutName, "layout", defaultLayout, "combined: three machines that are both lock server and node; dedicated: separate machines")
+	flags.StringVar(&o.units, "units", "deploy/systemd", "`directory` of the systemd units whose restart delays apply")
+	flags.BoolVar(&o.keepGoing, "keep-going", false, "continue after a needless fence or a cancelled application, and fail at the end")
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes too")
 	flags.BoolVar(&o.check, "check", false, "only check the flags, privileges and tools")
 	flags.Usage = func() {
@@ -80,7 +87,13 @@ func parseOptions(args []string, help io.Writer) (o options, err error) {
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	switch {
+	if o.units, err = filepath.Abs(o.units); err != nil {
+		return o, err
+	}
+	var known bool
+	switch o.layout, known = layouts[o.layoutName]; {
+	case !known:
+		return o, fmt.Errorf("--layout %q is neither combined nor dedicated", o.layoutName)
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case o.length <= 0:
@@ -105,17 +118,28 @@ func (o options) args() []string {
 	if o.server != "" {
 		args = append(args, "--server", o.server)
 	}
+	if o.layoutName != defaultLayout {
+		args = append(args, "--layout", o.layoutName)
+	}
+	if o.keepGoing {
+		args = append(args, "--keep-going")
+	}
 	return args
 }
 
 // checkHost returns all that this host lacks for a run.
-func checkHost() error {
+func checkHost(o options) error {
 	var missing []error
+	if _, err := os.Stat(o.units); err != nil {
+		missing = append(missing, fmt.Errorf("--units: %w", err))
+	}
 	if os.Geteuid() != 0 {
 		missing = append(missing, errors.New("it needs root, for namespaces and loop devices"))
 	}
 	for _, need := range [][2]string{
 		{"ip", "iproute2"},
+		{"ss", "iproute2"},
+		{"nft", "nftables"},
 		{"unshare", "util-linux"},
 		{"nsenter", "util-linux"},
 		{"pivot_root", "util-linux"},
@@ -131,9 +155,9 @@ func checkHost() error {
 	if len(missing) > 0 {
 		return errors.Join(missing...)
 	}
-	probe := "ip link add name one type veth peer name two && losetup --find"
+	probe := "ip link add name one type veth peer name two && nft add table ip probe && losetup --find"
 	if err := run("unshare", "--net", "--mount", "sh", "-c", probe); err != nil {
-		return fmt.Errorf("it needs namespaces, veth and loop devices: %w", err)
+		return fmt.Errorf("it needs namespaces, veth, nftables and loop devices: %w", err)
 	}
 	return nil
 }
@@ -145,7 +169,7 @@ func launch(args []string) int {
 		return 0
 	}
 	if err == nil {
-		err = checkHost()
+		err = checkHost(o)
 	}
 	var dir string
 	if err == nil && !o.check {
@@ -187,7 +211,7 @@ func runSandbox(dir string, o options) error {
 	}
 	cmd := exec.Command("unshare", append([]string{
 		"--net", "--cgroup", "--pid", "--mount-proc", "--kill-child",
-		"sh", "-c", sandboxScript, "sandbox", dir, link, dir, filepath.Dir(self),
+		"sh", "-c", sandboxScript, "sandbox", dir, link, dir, filepath.Dir(self), "--units", o.units,
 	}, o.args()...)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

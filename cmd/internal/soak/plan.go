@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,8 @@ type step struct {
 	kind kind
 	// seed gives the fault a generator of its own, so that later faults do not depend on how many numbers it draws.
 	seed uint64
+	// again is set for the second fault of a pair, which has the seed of the first.
+	again bool
 	// during are the faults of nodes while a standby lags. Other kinds have none.
 	during []step
 }
@@ -29,19 +32,21 @@ func (p step) String() string {
 	return fmt.Sprint(p.kind.name, p.during)
 }
 
-// round deals every kind once. Half of the faults of nodes go into that of the lagging standby, if there is one.
+// round deals every kind once. If there is a lagging standby, it gets the faults of nodes, and half of those of their machines
+// unless that would break quorum.
 func (d *deck) round() []step {
 	var steps, during []step
-	lags, nodes := slices.ContainsFunc(d.all, func(k kind) bool { return k.name == snapshotKind }), 0
+	lags, machines := slices.ContainsFunc(d.all, func(k kind) bool { return k.name == snapshotKind }), 0
 	for range d.all {
 		p := step{kind: d.next(), seed: d.rand.Uint64()}
-		if lags && p.kind.scope == onNode {
-			if nodes++; nodes%2 == 1 {
-				during = append(during, p)
-				continue
-			}
+		if p.kind.scope == onMachine && !d.combined {
+			machines++
 		}
-		steps = append(steps, p)
+		if lags && (p.kind.scope == onNode || p.kind.scope == onMachine && machines%2 == 1) {
+			during = append(during, p)
+		} else {
+			steps = append(steps, p)
+		}
 	}
 	if lags {
 		steps[slices.IndexFunc(steps, func(p step) bool { return p.kind.name == snapshotKind })].during = during
@@ -49,7 +54,7 @@ func (d *deck) round() []step {
 	return steps
 }
 
-// play calls inject for the whole first round of a deck, and for further faults until over.
+// play calls inject twice for each step of the first round of a deck, and for further faults until over.
 func (s *soak) play(d *deck, over func() bool, inject func(step) error) error {
 	for first := true; len(d.all) > 0 && (first || !over()); first = false {
 		round := d.round()
@@ -58,8 +63,10 @@ func (s *soak) play(d *deck, over func() bool, inject func(step) error) error {
 			if !first && over() {
 				return nil
 			}
-			if err := inject(p); err != nil {
-				return err
+			for _, p.again = range []bool{false, true} {
+				if err := inject(p); err != nil {
+					return err
+				}
 			}
 		}
 	}
@@ -80,40 +87,65 @@ func (s *soak) disturbApps(ctx context.Context, over func() bool) error {
 // disturbCluster injects the other faults, one at a time.
 func (s *soak) disturbCluster(ctx context.Context, over func() bool) error {
 	others := newDeck(rand.New(rand.NewPCG(s.seed, 2)), s.kinds, func(k kind) bool { return k.scope != onApp })
+	others.combined = s.combined()
 	return s.play(others, over, func(p step) error { return s.inject(ctx, p) })
 }
 
 // inject injects one fault, and unless it hit an application waits for the cluster to recover.
 func (s *soak) inject(ctx context.Context, p step) error {
-	k := p.kind
-	err := k.inject(&fault{soak: s, ctx: ctx, rand: rand.New(rand.NewPCG(p.seed, 0)), kind: k.name, during: p.during})
-	if err == nil {
-		s.occurred.Store(k.name, nil)
-	} else if errors.Is(err, errMissed) {
-		s.logf("%s: %v", k.name, err)
-		err = nil
+	f := &fault{soak: s, ctx: ctx, rand: rand.New(rand.NewPCG(p.seed, 0)), kind: p.kind.name, again: p.again, during: p.during}
+	if p.again {
+		f.kind += " again"
 	}
-	if ended := time.Now(); err == nil && k.scope != onApp {
-		if err = s.awaitRecovery(ctx); err == nil {
-			s.logf("  recovered after %.1fs", time.Since(ended).Seconds())
-		}
+	if p.kind.scope == onApp {
+		return f.cause(p.kind)
 	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", k.name, err)
+	began := time.Now()
+	s.beginIncident(f.kind + " at " + began.Format(time.TimeOnly))
+	if err := errors.Join(os.Truncate(s.Path(lostFile), 0), f.cause(p.kind)); err != nil {
+		return err
+	}
+	ended := time.Now()
+	if err := s.awaitRecovery(ctx); err != nil {
+		return err
+	}
+	s.logf("  recovered after %.1fs; %s took %.0fs", time.Since(ended).Seconds(), p.kind.name, time.Since(began).Seconds())
+	lost, err := os.ReadFile(s.Path(lostFile))
+	if f.harmless {
+		s.violated(checkLosses(string(lost)))
+	}
+	return err
+}
+
+// cause causes a fault and ends it, and counts it if it had an effect.
+func (f *fault) cause(k kind) error {
+	switch err := k.inject(f); {
+	case err == nil:
+		f.occurred.Store(k.name, f.occurrences(k)+1)
+	case errors.Is(err, errMissed):
+		f.say("%v", err)
+	default:
+		return fmt.Errorf("%s: %w", f.kind, err)
 	}
 	return nil
 }
 
-// checkOccurred returns an error that names the selected kinds of which no fault was completed.
+func (s *soak) occurrences(k kind) int {
+	value, _ := s.occurred.Load(k.name)
+	n, _ := value.(int)
+	return n
+}
+
+// checkOccurred returns an error that names the selected kinds of which fewer than two faults were completed.
 func (s *soak) checkOccurred() error {
 	var missing []string
 	for _, k := range s.kinds {
-		if _, ok := s.occurred.Load(k.name); !ok {
+		if s.occurrences(k) < 2 {
 			missing = append(missing, k.name)
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("these kinds of faults never occurred: %s", strings.Join(missing, ", "))
+		return fmt.Errorf("these kinds of faults did not occur twice: %s", strings.Join(missing, ", "))
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func played(t *testing.T, seed uint64, faults int) (names, steps []string) {
 		for _, p := range append([]step{outer}, outer.during...) {
 			names, steps = append(names, p.kind.name), append(steps, fmt.Sprint(p, p.seed))
 		}
-		if (len(outer.during) > 0) != (outer.kind.name == snapshotKind) || slices.ContainsFunc(outer.during, func(p step) bool { return p.kind.scope != onNode }) {
+		if (len(outer.during) > 0) != (outer.kind.name == snapshotKind) || slices.ContainsFunc(outer.during, func(p step) bool { return p.kind.scope != onNode && p.kind.scope != onMachine }) {
 			t.Errorf("planned %v", outer)
 		}
 		return nil
@@ -26,26 +26,37 @@ func played(t *testing.T, seed uint64, faults int) (names, steps []string) {
 	return names, steps
 }
 
-func TestPlay_ShortRunHasEachKindOnce(t *testing.T) {
+func TestPlay_ShortRunHasEachKindTwice(t *testing.T) {
 	names, _ := played(t, 1, 0)
-	if len(names) != len(kinds) || len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(kinds) {
+	if len(names) != 2*len(kinds) || len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(kinds) {
 		t.Errorf("injected %v", names)
 	}
 }
 
 func TestPlay_SeedFixesTheOrderAndTimeOnlyTheLength(t *testing.T) {
-	names, short := played(t, 1, 40)
-	_, long := played(t, 1, 100)
-	if len(short) < 40 || len(short) >= 2*len(kinds) || len(long) < 100 || !slices.Equal(short, long[:len(short)]) {
+	names, short := played(t, 1, 3*len(kinds))
+	_, long := played(t, 1, 5*len(kinds))
+	if len(short) < 3*len(kinds) || len(short) >= 4*len(kinds) || len(long) < 5*len(kinds) || !slices.Equal(short, long[:len(short)]) {
 		t.Errorf("a short run has %v, a long one %v", short, long)
 	}
-	if other, _ := played(t, 2, 40); slices.Equal(names[:5], other[:5]) {
+	if other, _ := played(t, 2, 3*len(kinds)); slices.Equal(names[:5], other[:5]) {
 		t.Errorf("two seeds begin with %v", names[:5])
 	}
 }
 
+func TestRound_KeepsQuorumOnCombinedMachines(t *testing.T) {
+	for _, combined := range []bool{false, true} {
+		d := &deck{rand: rand.New(rand.NewPCG(1, 0)), all: kinds, combined: combined}
+		for _, p := range d.round() {
+			if p.kind.name == snapshotKind && slices.ContainsFunc(p.during, func(p step) bool { return p.kind.scope == onMachine }) == combined {
+				t.Errorf("combined %v: planned %v", combined, p)
+			}
+		}
+	}
+}
+
 func TestCheckOccurred_NamesKindsWithoutEffect(t *testing.T) {
-	for result, want := range map[error]string{nil: "", errMissed: "never occurred: second, third"} {
+	for result, want := range map[error]string{nil: "", errMissed: "did not occur twice: second, third"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &soak{out: io.Discard}
 			s.kinds = []kind{

@@ -84,10 +84,11 @@ func (p *powerSwitch) do(ctx context.Context, action string, m *machine) int {
 		return agent.Error
 	}
 	if action == "off" {
+		p.judge(ctx, m)
 		if intercept := p.intercept.Swap(nil); intercept != nil {
-			(*intercept)(func() { p.turnOff(ctx, m) })
+			(*intercept)(func() { p.turnOff(m) })
 		} else {
-			p.turnOff(ctx, m)
+			p.turnOff(m)
 		}
 		return agent.OK
 	}
@@ -106,14 +107,22 @@ func (p *powerSwitch) do(ctx context.Context, action string, m *machine) int {
 	return agent.OK
 }
 
-func (p *powerSwitch) turnOff(ctx context.Context, m *machine) {
-	p.s.logf("  power off %s", m.Name)
+// judge checks an off when it arrives, which may be long before it takes effect.
+func (p *powerSwitch) judge(ctx context.Context, m *machine) {
 	inDoubt := p.s.logLoss.Load() && p.s.inDoubt(ctx)
+	if inDoubt {
+		p.s.logf("  %s is fenced during possible log loss", m.Name)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.excused = m.excused || inDoubt; !m.excused {
-		p.s.fail(fmt.Errorf("%s was fenced without a fault of its own", m.Name))
-	}
+	p.s.violated(m.checkFence(inDoubt))
+	m.excused = true
+}
+
+func (p *powerSwitch) turnOff(m *machine) {
+	p.s.logf("  power off %s", m.Name)
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.off = true
 	m.fences++
 	p.s.fail(m.halt())

@@ -29,6 +29,7 @@ ip link set dev lo up
 ip address add 10.0.255.254/32 dev lo
 ip route add blackhole 10.0.0.0/16
 echo 1 >/proc/sys/net/ipv4/ip_forward
+nft 'add table ip soak; add chain ip soak through { type filter hook forward priority 0; }'
 
 # Real machines do not compete for CPUs with other work, or with their lock servers, which choose this priority.
 renice -n -10 -p $$ >/dev/null || echo "running with normal priority"

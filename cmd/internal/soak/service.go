@@ -17,13 +17,12 @@ const (
 	roleNoded  = "noded"  // gulm_noded
 	roleClient = "client" // a worker that logs in by itself
 	roleApp    = "app"    // a worker behind the node daemon
-	roleLoad   = "load"   // a worker that only makes log entries
+	roleLoad   = "load"   // a worker whose locks no other wants
 	roleJob    = "job"    // gulm_tool run, again and again
-	roleFlood  = "flood"  // gulm_bench, which fills the log quickly
 	roleBackup = "backup" // gulm_tool run with a job that never ends
 )
 
-// restartDelay is the pause before a service is started again.
+// restartDelay is the pause before a service without a unit is started again.
 const restartDelay = 300 * time.Millisecond
 
 // service is a process that a machine starts at each boot, as systemd would. m.mu guards its state.
@@ -32,7 +31,13 @@ type service struct {
 	role string
 	// template is copied for each start. The process finds its unique name in $SOAK_WRITER.
 	template *exec.Cmd
+	// delay is the pause before a restart.
+	delay time.Duration
+	// log is nil unless it is a daemon. Only the goroutine that injects the cluster's faults blocks it.
+	log *logPipe
 
+	// doomed is a process that has a fault for which the manual says that it exits.
+	doomed *localcluster.Process
 	// disabled keeps it from being started.
 	disabled bool
 	// proc is nil from the moment at which the test decides to end it, so any other exit is the process's own.
@@ -43,7 +48,7 @@ type service struct {
 }
 
 func (m *machine) addService(role string, template *exec.Cmd) *service {
-	v := &service{m: m, role: role, template: template}
+	v := &service{m: m, role: role, template: template, delay: restartDelay}
 	m.services = append(m.services, v)
 	return v
 }
@@ -59,6 +64,9 @@ func (v *service) launch() error {
 	v.writer = fmt.Sprintf("%s.%d", v.name(), v.starts)
 	cmd := exec.Command("nsenter", append([]string{"--target", strconv.Itoa(v.m.init.Pid()), "--net", "--mount", "--"}, v.template.Args...)...)
 	cmd.Env = slices.Concat(v.template.Env, []string{writerVariable + "=" + v.writer})
+	if v.log != nil {
+		cmd.Stdout, cmd.Stderr = v.log.w, v.log.w
+	}
 	proc, err := v.m.Start(v.name(), cmd)
 	if err != nil {
 		return err
@@ -77,15 +85,26 @@ func (v *service) watch(proc *localcluster.Process) {
 		return
 	}
 	v.proc = nil
-	if !mayExit(v.role, v.m.excused, v.disabled) {
-		v.m.s.fail(fmt.Errorf("%s exited by itself (%v): %s", v.name(), proc.Cmd.ProcessState, lastLine(proc.Log())))
-		return
+	if status := proc.Cmd.ProcessState.ExitCode(); proc == v.doomed && status != 2 && status != 3 { // RestartPreventExitStatus=
+		v.m.s.logf("  %s has exited (%v)", v.name(), proc.Cmd.ProcessState)
+	} else if !mayExit(v.role, v.m.excused, v.disabled) {
+		v.m.s.violated(fmt.Errorf("%s exited by itself (%v): %s", v.name(), proc.Cmd.ProcessState, lastLine(proc.Log())))
 	}
-	v.m.s.after(restartDelay, func() error {
-		v.m.mu.Lock()
-		defer v.m.mu.Unlock()
-		return v.launch()
-	})
+	v.m.s.after(v.delay, v.restart)
+}
+
+// restart is launch for a caller that does not hold m.mu.
+func (v *service) restart() error {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	return v.launch()
+}
+
+// doom lets the running process exit.
+func (v *service) doom() {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	v.doomed = v.proc
 }
 
 // mayExit reports whether a process may exit although the test has not ended it. A job fails without a node daemon;

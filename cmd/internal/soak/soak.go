@@ -18,20 +18,9 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/proto/identity"
 )
 
 const clusterName = "soak"
-
-// The machines. Three of the servers are in the cluster between faults.
-var (
-	serverNames = []string{"lk1", "lk2", "lk3", "lk4"}
-	directNames = []string{"n1", "n2"} // run a worker that logs in by itself
-	nodedNames  = []string{"n3", "n4"} // run a node daemon, a worker and jobs
-)
-
-// loadName is the machine of the sustained load. No fault is aimed at it.
-const loadName = "n5"
 
 // errFinished is the cause with which a run without a violation ends.
 var errFinished = errors.New("finished")
@@ -44,7 +33,9 @@ type soak struct {
 	out      io.Writer
 	machines map[string]*machine // constant after newSoak
 	writers  []string            // the services that write to the shared disk
+	loads    []string            // those of them whose locks no other wants
 	power    powerSwitch
+	incident incident
 
 	// away is the standby that is kept down until it needs a snapshot, nil if there is none.
 	away *machine
@@ -54,7 +45,7 @@ type soak struct {
 	logLoss atomic.Bool
 	// killed has, by writer, a time just before the test killed the process.
 	killed sync.Map
-	// occurred has as keys the kinds of which a fault was completed.
+	// occurred has, by kind, the number of faults that were completed.
 	occurred sync.Map
 
 	// done is closed by cancel, whose first cause is the result of the run.
@@ -64,33 +55,30 @@ type soak struct {
 }
 
 func newSoak(dir, bin string, o options) (*soak, error) {
-	socket := filepath.Join(dir, "switch.sock")
-	binaries := map[string]string{}
-	for _, name := range []string{localcluster.ServerBinary, localcluster.NodeBinary, "gulm_tool", "gulm_bench"} {
-		binaries[name] = filepath.Join(bin, name)
-	}
-	binaries[localcluster.ServerBinary] = cmp.Or(o.server, binaries[localcluster.ServerBinary])
 	c, err := localcluster.New(localcluster.Config{
-		Dir: dir, Name: clusterName, TLS: true, Binaries: binaries, Self: []string{asWorker, asAgent},
-		Servers: slices.Clone(serverNames[:3]), Nodes: slices.Concat(directNames, nodedNames, []string{loadName}),
-		Devices:    fmt.Sprintf("pdu { agent = %q socket = %q timeout = %.0f }", asAgent, socket, agentTimeout.Seconds()),
-		Methods:    func(name string) string { return fmt.Sprintf("power { pdu { port = %q } }", name) },
-		ServerArgs: []string{"--log-store", o.logStore, "--http-listen", "127.0.0.1:40042"},
-		Env:        []string{"TMPDIR=/run/tmp", "XDG_RUNTIME_DIR=/run"},
+		Dir: dir, Name: clusterName, Self: []string{asWorker, asAgent}, Servers: slices.Clone(serverNames[:3]),
+		Env: []string{"TMPDIR=/run/tmp", "XDG_RUNTIME_DIR=/run", "GULM_SOCKET=/run/gulm/node.sock"},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s := &soak{Cluster: c, options: o, began: time.Now(), out: os.Stdout, machines: map[string]*machine{}}
-	for _, name := range slices.Concat(serverNames, c.Nodes) {
-		if err := s.addMachine(name); err != nil {
-			return nil, err
+	timeline, err := os.Create(c.Path(timelineFile))
+	s := &soak{Cluster: c, options: o, began: time.Now(), out: io.MultiWriter(os.Stdout, timeline), machines: map[string]*machine{}}
+	for name, other := range map[string]string{localcluster.ServerBinary: o.server, localcluster.NodeBinary: "", "gulm_tool": "", "gulm_bench": ""} {
+		err = errors.Join(err, os.Symlink(cmp.Or(other, filepath.Join(bin, name)), s.Path("bin", name)))
+	}
+	for _, name := range slices.Concat(serverNames, s.nodeNames()) {
+		if s.machines[name] == nil {
+			err = errors.Join(err, s.addMachine(name))
 		}
 	}
-	s.addServices()
+	if err != nil {
+		return nil, err
+	}
+	socket := s.Path("switch.sock")
 	s.power.s = s
 	s.power.listener, err = net.Listen("unix", socket)
-	return s, errors.Join(err, c.WriteConfig(), os.Mkdir(s.Path(callsDir), 0o700),
+	return s, errors.Join(err, s.setUp(socket), s.addServices(), os.Mkdir(s.Path(callsDir), 0o700),
 		os.WriteFile(s.Path(sharedFile), nil, 0o600), os.WriteFile(s.Path(lostFile), nil, 0o600), os.WriteFile(s.Path(eventsFile), nil, 0o600))
 }
 
@@ -101,7 +89,7 @@ func (s *soak) addMachine(name string) error {
 		return err
 	}
 	ip := fmt.Sprint("10.0.0.", len(s.machines)+1)
-	local.IP, local.Core, local.Raft = ip, strings.Replace(local.Core, local.IP, ip, 1), strings.Replace(local.Raft, local.IP, ip, 1)
+	local.IP, local.Core, local.Raft = ip, net.JoinHostPort(ip, corePort), net.JoinHostPort(ip, raftPort)
 	uuid := sha256.Sum256([]byte(name))
 	m := &machine{Machine: local, s: s, uuid: fmt.Sprintf("%x", uuid[:16])}
 	s.machines[name] = m
@@ -111,39 +99,6 @@ func (s *soak) addMachine(name string) error {
 	m.image, m.mountPoint = s.Path("images", name), m.DataDir
 	m.DataDir = filepath.Join(m.mountPoint, "gulm")
 	return errors.Join(os.Mkdir(m.mountPoint, 0o700), createDisk(m.image))
-}
-
-func (s *soak) addServices() {
-	var addresses []string
-	for _, name := range serverNames {
-		m := s.machines[name]
-		m.addService(roleServer, m.ServerCommand()).disabled = !slices.Contains(s.Servers, name)
-		addresses = append(addresses, m.Core)
-	}
-	servers := strings.Join(addresses, ",")
-	addWriter := func(m *machine, role string, cmd *exec.Cmd) {
-		name := m.addService(role, cmd).name()
-		s.writers = append(s.writers, name)
-		if role == roleClient || role == roleApp {
-			s.writers = append(s.writers, kernelPrefix+name)
-		}
-	}
-	addDirect := func(m *machine, role, flag string) {
-		files := s.Cert(identity.Node, m.Name)
-		addWriter(m, role, m.Command(asWorker, "--dir", s.Dir, "--seed", fmt.Sprint(s.seed), flag, "--node", m.Name, "--servers", servers, "--tls", files.Cert+","+files.Key+","+files.CA))
-	}
-	for i, name := range directNames {
-		addDirect(s.machines[name], roleClient, fmt.Sprint("--cache=", i == 1))
-	}
-	addDirect(s.machines[loadName], roleLoad, "--load")
-	for i, name := range nodedNames {
-		m := s.machines[name]
-		m.addService(roleNoded, m.nodeCommand(servers))
-		addWriter(m, roleApp, m.Command(asWorker, "--dir", s.Dir, "--seed", fmt.Sprint(s.seed), fmt.Sprint("--cache=", i == 1)))
-		addWriter(m, roleJob, m.Command("gulm_tool", "run", "--lock", "job", "--", "sh", "-c", jobScript, s.Path(sharedFile)))
-		m.addService(roleFlood, m.Command("gulm_bench", "pairs", "--callers", "256", "--time", "1h")).disabled = true
-		m.addService(roleBackup, m.Command("gulm_tool", "run", "--lock", name, "--", "sleep", "infinity")).disabled = true
-	}
 }
 
 // run boots the machines, injects faults, and checks the results. Safety is checked after a failure too.
@@ -157,7 +112,7 @@ func (s *soak) run(ctx context.Context) error {
 	if errors.Is(err, errFinished) {
 		err = nil
 	} else {
-		s.logf("stopping: %v", err)
+		err = s.explain(err)
 		status, _ := s.tool(context.Background(), "status") // it fails for a cluster without a master
 		s.logf("gulm_tool status:\n%s", status)
 	}
@@ -171,14 +126,18 @@ func (s *soak) run(ctx context.Context) error {
 	}
 	s.Close()
 	s.background.Wait()
-	if err = errors.Join(err, s.checkSafety(), s.checkOccurred()); err != nil {
+	for _, v := range s.daemons() {
+		err = errors.Join(err, v.log.close())
+	}
+	if err = errors.Join(errors.Join(s.incident.violations...), err, s.checkSafety(), s.checkOccurred()); err != nil {
 		return errors.Join(err, run("cp", "-r", "--sparse=always", s.Path("images"), s.Path("disks")))
 	}
 	return nil
 }
 
-// exercise injects each kind of fault once, and more until the time is over. Those of applications run beside all others.
+// exercise injects each kind of fault twice, and more until the time is over. Those of applications run beside all others.
 func (s *soak) exercise(ctx context.Context) error {
+	s.beginIncident("the bootstrap")
 	for _, m := range s.machines {
 		m.mu.Lock()
 		err := m.boot()
@@ -190,12 +149,17 @@ func (s *soak) exercise(ctx context.Context) error {
 	if err := s.awaitRecovery(ctx); err != nil {
 		return err
 	}
+	// As in the quick start. An outlet that has never reported on proves nothing.
+	if _, err := s.tool(ctx, "fence", "rehearse"); err != nil {
+		return err
+	}
 	// Without this, a status that never says so would pass watchStatus.
 	if err := s.await(ctx, recoveryLimit, `"All is well"`, s.checkWell); err != nil {
 		return err
 	}
 	s.background.Go(func() { s.fail(s.watchStatus(ctx)) })
-	s.logf("the cluster works")
+	s.logf("the cluster works, in %s; lock_gulmd restarts after %v, gulm_noded after %v", s.Dir,
+		s.machines[serverNames[0]].service(roleServer).delay, s.machines[s.nodedNames[0]].service(roleNoded).delay)
 	end := time.Now().Add(s.length)
 
 	var apps sync.WaitGroup

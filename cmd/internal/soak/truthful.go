@@ -36,7 +36,7 @@ func (c *statusCheck) look() error {
 	if c.falseWell++; c.falseWell < falseWellLimit {
 		return nil
 	}
-	return fmt.Errorf("gulm_tool status said \"All is well\" %d times in a row, while %s got no lock", c.falseWell, loadName)
+	return fmt.Errorf("gulm_tool status said \"All is well\" %d times in a row, while a node got no free lock", c.falseWell)
 }
 
 // checkWell returns an error unless gulm_tool says that all is well.
@@ -45,7 +45,7 @@ func (s *soak) checkWell(ctx context.Context) error {
 	return err
 }
 
-// watchStatus runs the check until ctx ends. No other caller wants the locks of the load, and no fault is aimed at it.
+// watchStatus runs the check until ctx ends. No other caller wants the locks of a load.
 func (s *soak) watchStatus(ctx context.Context) error {
 	disk, err := os.Open(s.Path(sharedFile))
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *soak) watchStatus(ctx context.Context) error {
 		progressed: func() bool {
 			from := seen
 			seen, _ = s.sharedSize() // awaitRecovery reports that error
-			return checkWriters(io.NewSectionReader(disk, from, math.MaxInt64-from), []string{loadName + "-" + roleLoad}) == nil
+			return checkWriters(io.NewSectionReader(disk, from, math.MaxInt64-from), s.loads) == nil
 		},
 	}
 	for sleep(ctx, statusPeriod) == nil {

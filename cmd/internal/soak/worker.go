@@ -27,17 +27,21 @@ const (
 	sharedFile = "shared-disk"
 	callsDir   = "calls"
 	lostFile   = "lost"
+	// hurryFile names the lock of a load that is to fill the log quickly. Requests for several locks would share entries.
+	hurryFile = "hurry"
+	// holderPrefix makes the application of keepLock a writer of its own.
+	holderPrefix = "holder-"
 
 	// callers is how many goroutines of a worker take locks.
 	callers = 2
 	// lockLifetime is how long workers use the same lock names. The checker's memory grows with the square
 	// of the calls on one lock.
-	lockLifetime = time.Minute
+	lockLifetime = 30 * time.Second
 )
 
 // jobScript is what gulm_tool run starts. A child writes the end, so the lock must outlive the shell.
 const jobScript = `echo "begin job $GULM_TOKEN $SOAK_WRITER" >>"$0"
-{ sleep 0.2; echo "end job $GULM_TOKEN $SOAK_WRITER" >>"$0"; } &
+{ sleep 0.3; echo "end job $GULM_TOKEN $SOAK_WRITER" >>"$0"; } &
 wait`
 
 // now returns the time of a clock that all processes share, in nanoseconds.
@@ -50,13 +54,13 @@ func now() int64 {
 // worker is an application that takes locks until it is killed.
 type worker struct {
 	seed                        uint64
-	name                        string
+	name, dir                   string
 	space                       *client.Lockspace
 	shared, calls, lost, events *os.File
 }
 
 func newWorker(dir string) (w *worker, err error) {
-	w = &worker{name: os.Getenv(writerVariable)}
+	w = &worker{dir: dir, name: os.Getenv(writerVariable)}
 	files := map[string]**os.File{sharedFile: &w.shared, lostFile: &w.lost, eventsFile: &w.events, filepath.Join(callsDir, w.name): &w.calls}
 	for name, file := range files {
 		if *file, err = os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
@@ -124,6 +128,8 @@ func workerMain(args []string) error {
 		work = w.recordCalls
 		go func() { failed <- w.useKernelCalls(ctx, node) }()
 		go func() { failed <- w.breakResumes(node, wire, filepath.Join(*dir, breakFile)) }()
+	} else if cfg.Node == "" {
+		go func() { failed <- w.keepLock(ctx) }()
 	}
 	go func() { failed <- w.reportLosses(node) }()
 	for caller := range callers {
@@ -141,12 +147,37 @@ func awaitFile(path string) {
 func (w *worker) reportLosses(node *client.Node) error {
 	for event := range node.Events() {
 		if event.Kind == client.EventLost {
-			if _, err := fmt.Fprintln(w.lost, w.name); err != nil {
+			if err := w.noteLoss(event.Err); err != nil {
 				return err
 			}
 		}
 	}
 	return fmt.Errorf("the session has ended: %w", node.Err())
+}
+
+func (w *worker) noteLoss(cause error) error {
+	_, err := fmt.Fprintf(w.lost, "%s at %s (%v)\n", w.name, time.Now().Format(time.TimeOnly), cause)
+	return err
+}
+
+// keepLock is the application of the README: it works under RunLocked until it is cancelled, and then starts over.
+func (w *worker) keepLock(ctx context.Context) (err error) {
+	holder := *w
+	holder.name = holderPrefix + w.name
+	lock := serviceOf(holder.name)
+	work := func(ctx context.Context) error {
+		for err == nil && sleep(ctx, pollPeriod) == nil {
+			err = holder.write(lock, client.LockFrom(ctx).Token(), 0)
+		}
+		if err == nil {
+			err = holder.noteLoss(context.Cause(ctx))
+		}
+		return err
+	}
+	for ; err == nil; time.Sleep(restartDelay) {
+		fmt.Fprintln(os.Stderr, "RunLocked:", client.RunLocked(ctx, lock, work))
+	}
+	return err
 }
 
 // write writes to the shared disk for a while. It does not ask whether the lock is still valid: only the fence
@@ -174,25 +205,31 @@ func (w *worker) recordCalls(ctx context.Context, caller int) error {
 		return w.write(o.Lock, o.Token, length)
 	}}
 	for {
-		length = below(draws, 10*time.Millisecond)
+		length = below(draws, 150*time.Millisecond)
 		if err := r.Turn(ctx, draws, w.space, caller, fmt.Sprint("/", now()/int64(lockLifetime))); err != nil {
 			return err
 		}
-		time.Sleep(below(draws, 40*time.Millisecond))
+		time.Sleep(below(draws, 400*time.Millisecond))
 	}
 }
 
-// makeLoad locks and unlocks at a steady rate, and for one second in ten as fast as it can. No other caller wants
-// its lock, so only the servers can delay it.
+// loadPause returns how long a load waits before it takes its lock again: not at all in a short burst every ten seconds.
+func (w *worker) loadPause(lock string) time.Duration {
+	const period, burst = 10 * time.Second, 400 * time.Millisecond
+	hurried, _ := os.ReadFile(filepath.Join(w.dir, hurryFile)) // mostly there is none
+	if string(hurried) == lock || time.Duration(now())%period < burst {
+		return 0
+	}
+	return burst
+}
+
+// makeLoad locks and unlocks. No other caller wants its lock, so only the servers can delay it.
 func (w *worker) makeLoad(ctx context.Context, caller int) error {
-	name := fmt.Sprint("load", caller)
-	pace := time.Tick(10 * time.Millisecond)
-	for i := 0; ; i++ {
-		if now()/int64(time.Second)%10 != 0 {
-			<-pace
-		}
+	name := fmt.Sprint(serviceOf(w.name), caller)
+	for {
+		time.Sleep(w.loadPause(name))
 		l, err := w.space.Lock(ctx, name, client.EX)
-		if err == nil && i%20 == 0 {
+		if err == nil {
 			err = w.write(name, l.Token(), 0)
 		}
 		if err == nil {

@@ -4,12 +4,16 @@
 #   deploy/ci/boot.sh                 all stories
 #   deploy/ci/boot.sh pacemaker       only this one
 #
+# Each is lock server and node, as in the quick start. LAYOUT=dedicated puts the lock servers on three further machines.
+#
 # GFS2 on a shared volume group is installed as in deploy/docs/filesystems.md. Then the node daemon is restarted, a machine reboots, all
-# are switched off in order, and all lose their power and one stays off. Each time the file system is mounted again without a hand, and
+# are switched off in order, and all lose their power twice and one stays off. Each time the file system is mounted again without a hand, and
 # only the machine that stays off is fenced. The other stories:
 #
 #   guide        on four machines of its own, the commands of deploy/docs/filesystems.md: packages, init, join, GFS2, a further node;
 #                then those of certificates.md renew all certificates under load
+#   crash        the daemons come back at once while another service stops, and during a shutdown
+#   alone        root logs in at the console and by ssh without quorum; the file system is mounted when quorum comes
 #   home         both daemons restart while the file system is mounted at /home, /srv, /opt, /var/tmp and /tmp
 #   agents       stock fence agents work in the sandbox of the lock server
 #   softdog      the kernel's watchdog resets a partitioned machine before its journal is replayed
@@ -48,14 +52,17 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/home.sh
 # shellcheck source=deploy/ci/boot/guide.sh
 . deploy/ci/boot/guide.sh
-stories=(guide restart home reboot shutdown outage agents softdog idle sbd packages procedures pacemaker)
+# shellcheck source=deploy/ci/boot/order.sh
+. deploy/ci/boot/order.sh
+stories=(guide restart crash home reboot shutdown alone outage agents softdog idle sbd packages procedures pacemaker)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"
 done
+[[ ${LAYOUT:-combined} =~ ^(combined|dedicated)$ ]] || die "LAYOUT is combined or dedicated"
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-boot.XXXXXX")
-net=gulm-${dir##*.} switch='' witness=''
+net=gulm-${dir##*.} switch=''
 : "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${PACKAGES:=$dir/packages}" "${EXPIRY:=20}" "${MASTER:=nodes}"
 trap clean EXIT
 if [[ $* == guide ]]; then

@@ -13,7 +13,8 @@ story_rows() {
 		done
 	done < <(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/stories*.sh) | sort
 	sed -n 's/^stories=(\(.*\))$/\1/p' deploy/ci/boot.sh | xargs printf 'boot/nodes/%s 60m machines with systemd\n'
-	printf 'boot/servers/%s 60m machines with systemd\n' restart home reboot shutdown outage
+	printf 'boot/servers/%s 60m machines with systemd\n' restart crash home reboot shutdown outage
+	printf 'boot/dedicated/%s 60m machines with systemd, and dedicated lock servers\n' crash shutdown alone outage
 }
 
 # shellcheck disable=SC2034 # for runner.sh
@@ -107,4 +108,8 @@ step_kernel() {
 	run env KERNEL="$1" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "$3"
 }
 
-step_boot() { run env MASTER="$1" deploy/ci/boot.sh "$2"; }
+step_boot() {
+	local variant=MASTER
+	[[ $1 != dedicated ]] || variant=LAYOUT
+	run env "$variant=$1" deploy/ci/boot.sh "$2"
+}

@@ -6,7 +6,7 @@
 
 guide() {
 	local page=deploy/docs/filesystems.md n
-	machines=(fs1 fs2 fs3 witness) subnet=192.0.2 bridge=192.0.2.200
+	machines=(fs1 fs2 fs3 witness) dedicated=() subnet=192.0.2 bridge=192.0.2.200
 	guide_machines
 
 	step "guide: install the packages"
@@ -98,7 +98,7 @@ guide_machines() {
 	fi
 	commands >"$dir/share/commands"
 	debian >>"$dir/setup.log" 2>&1
-	image with_ssh >>"$dir/setup.log" 2>&1
+	image for_guide >>"$dir/setup.log" 2>&1
 	truncate -s 1G "$dir"/disk/{shared,plain,sbd}
 	network
 	power_switch &
@@ -107,14 +107,10 @@ guide_machines() {
 	each on 'systemctl start ssh'
 }
 
-# with_ssh ROOT adds ssh access, the shared disk's name and the PDU's agent, and copies the result for the workstation.
-with_ssh() {
+# for_guide ROOT adds the shared disk's name and the PDU's agent, and copies the result for the workstation.
+for_guide() {
 	local root=$1
 	rm -rf "$root"/var/lib/apt/lists/* "$root"/var/cache/apt/archives/*.deb # there is no mirror
-	install -d -m 700 "$root/root/.ssh"
-	chroot "$root" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
-	cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
-	echo "* $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"
 	cp -a "$root" "$dir/desk"
 	cp -r "$PACKAGES" "$dir/desk/packages"
 	echo /packages >"$dir/desk/cwd"

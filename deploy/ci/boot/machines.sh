@@ -1,18 +1,21 @@
-# Three machines that run systemd on real kernels, and a witness, in one folder: boot.sh reads this file.
+# Machines that run systemd on real kernels, in one folder: boot.sh reads this file.
 #
-# They are installed without packages, as in deploy/docs/install.md: fs1 and fs2 are lock servers and nodes, fs3 is only a node. Their kernel is
-# Debian's, as User-Mode Linux. What they have written to their disks survives the loss of power. The witness is a process of this machine.
+# They get the files of the packages, and join a cluster made by gulm_tool init. Their kernel is Debian's, as User-Mode Linux. What they
+# have written to their disks survives the loss of power.
 # shellcheck shell=bash
 
-machines=(fs1 fs2 fs3)
+# machines are the nodes, and dedicated those of the lock servers that are no nodes.
+machines=(fs1 fs2 fs3) servers=(fs1 fs2 fs3) dedicated=()
+[[ ${LAYOUT-} != dedicated ]] || servers=(lk1 lk2 lk3) dedicated=(lk1 lk2 lk3)
 # number is the last part of a machine's addresses.
-declare -A number=([fs1]=1 [fs2]=2 [fs3]=3 [witness]=100)
+declare -A number=([fs1]=1 [fs2]=2 [fs3]=3 [lk1]=11 [lk2]=12 [lk3]=13 [witness]=100)
 subnet=10.9.0 bridge=10.9.0.100
-declare -A units=([fs1]="lock_gulmd gulm_noded" [fs2]="lock_gulmd gulm_noded" [fs3]=gulm_noded)
+# password is that of root, for the console.
+password=console
 
 clean() {
 	local status=$? p
-	power_off "${machines[@]}"
+	power_off "${machines[@]}" "${dedicated[@]}"
 	for p in $(ip netns pids "$net" 2>/dev/null) $switch; do kill -9 "$p" 2>/dev/null || true; done
 	ip netns delete "$net" 2>/dev/null || true
 	if ((status)); then echo "FAILED: logs are in $dir" >&2; else rm -rf "$dir"; fi
@@ -48,7 +51,7 @@ debian() {
 	printf '#!/bin/sh\nexit 101\n' >"$DEBIAN.new/usr/sbin/policy-rc.d" # starts nothing
 	chmod +x "$DEBIAN.new/usr/sbin/policy-rc.d"
 	DEBIAN_FRONTEND=noninteractive chroot "$DEBIAN.new" apt-get install -qy --no-install-recommends \
-		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd resource-agents psmisc fence-agents ipmitool openipmi openssh-server open-iscsi sg3-utils tgt nftables
+		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd resource-agents psmisc fence-agents ipmitool openipmi openssh-server libpam-systemd open-iscsi sg3-utils tgt nftables
 	rm "$DEBIAN.new/usr/sbin/policy-rc.d"
 	mv "$DEBIAN.new" "$DEBIAN"
 }
@@ -64,7 +67,7 @@ image() {
 	cp -a "$modules" "$root/usr/lib/modules/"
 	chroot "$root" depmod "${modules##*/}"
 	host_unit >"$root/etc/systemd/system/host.service"
-	for m in "${machines[@]}"; do
+	for m in "${machines[@]}" "${dedicated[@]}"; do
 		echo "$subnet.${number[$m]} $m" >>"$root/etc/hosts"
 		printf '[Match]\nMACAddress=00:1b:21:00:00:%02x\n[Network]\nAddress=%s/24\n' "${number[$m]}" "$subnet.${number[$m]}" >"$root/etc/systemd/network/$m.network"
 	done
@@ -74,9 +77,14 @@ image() {
 	mkdir "$root/etc/systemd/system/systemd-udev-trigger.service.d"
 	printf '[Service]\nExecStart=\nExecStart=udevadm trigger --action=add --subsystem-match=block --subsystem-match=misc --subsystem-match=net\n' \
 		>"$root/etc/systemd/system/systemd-udev-trigger.service.d/few.conf"
-	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker sbd sbd_remote pcsd pcsd-ruby logd ssh tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
+	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker sbd sbd_remote pcsd pcsd-ruby logd tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
 	chroot "$root" systemctl -q enable host systemd-networkd
-	chroot "$root" systemctl -q mask getty.target systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
+	chroot "$root" systemctl -q mask getty-static systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
+	chroot "$root" chpasswd <<<"root:$password"
+	install -d -m 700 "$root/root/.ssh"
+	chroot "$root" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+	cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
+	echo "* $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"
 	"$1" "$root"
 
 	truncate -s 3G "$dir/root.img"
@@ -95,7 +103,8 @@ without_packages() {
 	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
 	install -m 644 deploy/udev/*.rules "$root/etc/udev/rules.d/"
 	install -D deploy/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
-	install -m 644 "$dir"/conf/* "$root/etc/gulm/"
+	# A busy machine is slow.
+	printf '%s = "5s"\n' heartbeat_timeout election_timeout leader_lease >"$root/etc/gulm/lock_gulmd.toml"
 	chroot "$root" useradd --system --user-group --home-dir /var/lib/gulm --shell /usr/sbin/nologin gulm
 	# LVM does not take the disks of this kernel for disks.
 	sed -i 's/# use_lvmlockd = 0/use_lvmlockd = 1/; s/^devices {/&\n\ttypes = [ "ubd", 16 ]/' "$root/etc/lvm/lvm.conf"
@@ -135,26 +144,18 @@ commands() {
 	COMMANDS
 }
 
-configuration() {
-	local m
-	cat >"$dir/conf/cluster.ccs" <<-CCS
-		cluster { name = "farm" lock_gulm {
-		  servers = ["fs1", "fs2", "witness"] fence_servers = "no"
-		  heartbeat_rate = 2.0 allowed_misses = $((EXPIRY / 2 - 1)) fence_start_delay = 60.0 dlm_master = "$MASTER"
-		} }
-	CCS
-	echo 'fence_devices { switch { agent = "fence_switch" } }' >"$dir/conf/fence.ccs"
-	{
-		echo 'nodes {'
-		for m in "${machines[@]}"; do
-			echo "  $m { nodeid = ${m#fs} ip_interfaces { eth0 = \"10.9.0.${m#fs}\" } fence { power { switch { plug = \"$m\" option = \"off\" } } } }"
-		done
-		echo '  witness { ip_interfaces { eth0 = "10.9.0.100" } }'
-		echo '}'
-	} >"$dir/conf/nodes.ccs"
-	# A busy machine is slow.
-	printf '%s = "5s"\n' heartbeat_timeout election_timeout leader_lease >"$dir/conf/lock_gulmd.toml"
-	echo 'servers = ["10.9.0.1", "10.9.0.2", "10.9.0.100"]' >"$dir/conf/gulm_noded.toml"
+# describe DIRECTORY [PARAMETER...] runs gulm_tool init. With parameters, such a device is the only fence method of fs3.
+# A fenced machine stays off until its story boots it.
+describe() {
+	local m args=(--dir "$1" --device switch agent=fence_switch)
+	shift
+	((!$#)) || args+=(--device itself "$@")
+	for m in "${machines[@]}" "${dedicated[@]}"; do
+		args+=("$m" "$subnet.${number[$m]}" --fence)
+		if [[ $m == fs3 ]] && (($#)); then args+=(itself); else args+=(switch "plug=$m" option=off); fi
+	done
+	for m in "${dedicated[@]}"; do args+=(--server-only "$m"); done
+	"$dir/bin/gulm_tool" init farm --dlm-master "$MASTER" --set "allowed_misses=$((EXPIRY / 2 - 1))" --set "fence_start_delay=$((3 * EXPIRY))" "${args[@]}"
 }
 
 # --- power and network ---
@@ -167,7 +168,7 @@ network() {
 	ip -n "$net" link set lo up
 	ip -n "$net" link add br0 type bridge
 	ip -n "$net" address add "$bridge/24" dev br0
-	for m in "${machines[@]}"; do
+	for m in "${machines[@]}" "${dedicated[@]}"; do
 		ip -n "$net" tuntap add "tap${number[$m]}" mode tap
 		ip -n "$net" link set "tap${number[$m]}" master br0 up
 	done
@@ -186,19 +187,14 @@ power_on() {
 	for m in "$@"; do
 		n=${number[$m]}
 		rm -f "$dir/share/$m"/*
-		TMPDIR=/dev/shm within setsid "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 \
+		[[ -p $dir/$m.keyboard ]] || mkfifo "$dir/$m.keyboard"
+		TMPDIR=/dev/shm within setsid "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
 			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:$(printf %02x "$n")" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
-			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" "ubd3c=$dir/disk/sbd" </dev/null >>"$dir/$m.log" 2>&1 &
+			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" "ubd3c=$dir/disk/sbd" </dev/null >>"$dir/$m.log" 2>&1 \
+			3<>"$dir/$m.keyboard" 4>"$dir/$m.screen" &
 		disown
 	done
 	for m in "$@"; do limit=600 on "$m" true; done
-}
-
-witness() {
-	ip netns exec "$net" "$dir/bin/lock_gulmd" --config "$dir/conf" --name witness --data-dir "$dir/data" --membership-dir "$dir/membership" --run-dir "$dir/run" --agent-path "$dir/bin:/usr/bin:/bin" \
-		--tls-cert "$dir/tls/server-witness.pem" --tls-key "$dir/tls/server-witness.key" --tls-ca "$dir/tls/ca.pem" >>"$dir/witness.log" 2>&1 &
-	witness=$!
-	disown
 }
 
 # power_switch does what fence agents ask for in files.
@@ -236,7 +232,6 @@ fence_switch() {
 		monitor) exit ;;
 		esac
 		ask=/share/power/$(hostname)$$
-		[[ -d /share ]] || ask=${0%/*}/../share/power/witness$$
 		echo "$action $plug" >$ask.new
 		mv $ask.new $ask.ask
 		until [[ -e $ask.done ]]; do sleep 0.2; done
@@ -272,23 +267,26 @@ each() {
 	for p in "${jobs[@]}"; do wait "$p"; done
 }
 
-gulm() {
-	COLUMNS=100000 within "$dir/bin/gulm_tool" --config "$dir/conf" --tls-cert "$dir/tls/admin-me.pem" --tls-key "$dir/tls/admin-me.key" --tls-ca "$dir/tls/ca.pem" "$@"
+# everywhere is each, with the dedicated lock servers.
+everywhere() {
+	local all=("${machines[@]}" "${dedicated[@]}")
+	local machines=("${all[@]}")
+	each "$@"
 }
 
-# cluster_up makes the cluster of deploy/docs/filesystems.md.
+gulm() { (cd "$dir/conf" && COLUMNS=100000 within "$dir/bin/gulm_tool" "$@"); }
+
+# cluster_up makes the cluster as deploy/docs/quickstart.md does.
 cluster_up() {
-	local m
-	mkdir -p "$dir"/{bin,conf,disk,tls,uml,share/{fs1,fs2,fs3,power}}
+	mkdir -p "$dir"/{bin,disk,uml,share/{fs{1,2,3},lk{1,2,3},power}}
 	chmod 777 "$dir/share/power"
 	step "packages, programs, certificates"
 	CGO_ENABLED=0 go build -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
 	CGO_ENABLED=0 go build -o "$dir/libexec/" ./cmd/fence_watchdog
-	(cd "$dir/tls" && ../bin/gulm_tool cert init farm && ../bin/gulm_tool cert issue server/{fs1,fs2,witness} node/fs{1,2,3} admin/me) >"$dir/setup.log"
 	fence_switch >"$dir/bin/fence_switch"
 	chmod +x "$dir/bin/fence_switch"
 	commands >"$dir/share/commands"
-	configuration
+	describe "$dir/conf" >"$dir/setup.log" 2>&1
 	debian >>"$dir/setup.log" 2>&1
 	image without_packages >>"$dir/setup.log" 2>&1
 	truncate -s 1G "$dir"/disk/{shared,plain,sbd}
@@ -297,21 +295,10 @@ cluster_up() {
 	network
 	power_switch &
 	switch=$!
-	cp -r "$dir/tls" "$dir/share/"
-	witness
-	power_on "${machines[@]}"
-	install_gulm
-}
-
-install_gulm() {
-	each install_on
-	each on 'until systemctl -q is-active gulm_noded; do sleep 1; done'
+	cp "$dir"/conf/*.bundle "$dir/share/"
+	power_on "${machines[@]}" "${dedicated[@]}"
+	# shellcheck disable=SC2016 # the machine expands it
+	everywhere on 'gulm_tool join - </share/$(hostname).bundle' >>"$dir/setup.log"
+	each on 'systemctl start gulm_noded'
 	gulm fence rehearse >"$dir/rehearse.log"
-}
-
-install_on() { # MACHINE
-	on "$1" "cd /etc/gulm; cp /share/tls/ca.pem .
-		for f in /share/tls/*-$1.*; do r=\${f##*/}; cp \$f \${r/-$1/}; done
-		chown -f gulm server.key fence.ccs; chmod 600 *.key fence.ccs
-		systemctl enable ${units[$1]} && systemctl start --no-block ${units[$1]}" >"$dir/$1.setup"
 }

@@ -20,7 +20,9 @@ packages() {
 		intact lock-gulmd gulm-noded gulm-tools
 		/usr/libexec/gulm/fence_watchdog -o metadata | grep "own watchdog"
 		dpkg --purge lock-gulmd
-		intact' >>"$dir/packages.log"
+		intact
+		dpkg -i /share/new/lock-gulmd_*.deb
+		[[ ! -e /etc/gulm/server.key ]] || systemctl enable --now lock_gulmd' >>"$dir/packages.log"
 
 	# Only that release has a file of Pacemaker's, so its sites have none.
 	step "packages: upgrade those of the release under a running lock server, then install pacemaker"
@@ -29,7 +31,7 @@ packages() {
 		dpkg --remove --force-depends pacemaker
 		dpkg -i /share/release/*.deb
 		dpkg -i /share/new/*.deb
-		[[ $(readlink /usr/sbin/fence_watchdog) == /usr/libexec/gulm/fence_watchdog ]]
+		[[ ! -e /etc/gulm/server.key || $(readlink /usr/sbin/fence_watchdog) == /usr/libexec/gulm/fence_watchdog ]]
 		dpkg -i /var/cache/apt/archives/pacemaker_*.deb
 		rm /usr/sbin/policy-rc.d
 		intact lock-gulmd gulm-noded gulm-tools' >>"$dir/packages.log"

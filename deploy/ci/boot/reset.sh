@@ -5,7 +5,7 @@
 softdog() {
 	step "softdog: a partitioned machine is reset before its journal is replayed"
 	on fs1 'dpkg --verify pacemaker && test -x /usr/sbin/fence_watchdog'
-	fence_fs3_by 'agent = "/usr/sbin/fence_watchdog"'
+	fence_fs3_by agent=/usr/sbin/fence_watchdog
 	rehearsal_fails 'armed'
 	arm_fs3
 	rehearsal_passes
@@ -15,7 +15,7 @@ softdog() {
 
 idle() {
 	step "idle: a machine that holds nothing survives a partition with watchdog_feed_idle"
-	fence_fs3_by 'agent = "fence_watchdog"'
+	fence_fs3_by agent=fence_watchdog
 	on fs3 'systemctl stop writer && umount /data && systemctl stop lvmlocks lvmlockd && [[ -z $(ls /sys/kernel/dlm) ]]'
 	arm_fs3 'watchdog_feed_idle = true'
 	rehearsal_passes
@@ -39,7 +39,7 @@ sbd() {
 	step "sbd: a partitioned machine is reset before its journal is replayed"
 	corosync_configuration >"$dir/share/corosync.conf"
 	on fs3 "sbd -d /dev/ubdd -1 $watchdog_timeout -4 $msgwait create && sbd -d /dev/ubdd allocate fs3" >>"$dir/reset.log"
-	fence_fs3_by 'agent = "fence_sbd" devices = "/dev/ubdd" plug = "fs3"'
+	fence_fs3_by agent=fence_sbd devices=/dev/ubdd plug=fs3
 	rehearsal_fails 'does not answer a ping'
 
 	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.
@@ -55,26 +55,11 @@ sbd() {
 # /dev/watchdog is that of User-Mode Linux, which would run a program on the host. The next one is softdog.
 watchdog=/dev/watchdog1 watchdog_timeout=15 msgwait=35
 
-# fence_fs3_by [DEVICE]: this device becomes the only method of fs3. Without one it is the power switch again.
+# fence_fs3_by [PARAMETER...]: this device becomes the only method of fs3. Without one it is the power switch again.
 fence_fs3_by() {
 	rm -rf "$dir/applied"
-	mkdir -m 700 "$dir/applied"
-	install -m 600 "$dir"/conf/*.ccs "$dir/applied/"
-	if (($#)); then
-		sed -i "s|^fence_devices {|& itself { $1 }|" "$dir/applied/fence.ccs"
-		sed -i '/^  fs3 /s|fence {.*|fence { reset { itself { } } } }|' "$dir/applied/nodes.ccs"
-		soon 300 master_is_a_machine
-	fi
+	describe "$dir/applied" "$@" >>"$dir/reset.log" 2>&1
 	gulm config apply --yes "$dir/applied" >>"$dir/reset.log" 2>&1
-}
-
-# master_is_a_machine restarts the witness if that is the master: it has neither the disk nor Pacemaker's files.
-master_is_a_machine() {
-	case $(gulm status --json | sed -n 's/^  "master": "\(.*\)",$/\1/p') in
-	fs?) return 0 ;;
-	witness) kill -9 "$witness" && sleep 15 && witness ;;
-	esac
-	return 1
 }
 
 # arm_fs3 [SETTING] lasts until its next boot.
@@ -114,13 +99,13 @@ resets_before_replay() {
 	on fs3 'systemd-run -q bash -c "exec 3>/data/own
 		for ((i = 1; ; i++)); do echo \$\$i >&3 && sync /dev/fd/3 && echo \$\$i >>/share/synced || exit; sleep 0.5; done"'
 	soon 120 test -s "$dir/share/synced"
-	for m in "${machines[@]}"; do : >"$dir/$m.log"; done
+	for m in "${machines[@]}" "${dedicated[@]}"; do : >"$dir/$m.log"; done
 	partition fs3
 	began=$SECONDS before=$(synced)
 
 	until replay_began; do
 		((SECONDS < began + 600)) || die "no replay of the journal: $(gulm fence show fs3)"
-		if [[ -z $expired ]] && grep -aq 'msg="node expired".* node=fs3' "$dir"/fs[12].log; then expired=$SECONDS; fi
+		if [[ -z $expired ]] && grep -aq 'msg="node expired".* node=fs3' "$dir"/??[123].log; then expired=$SECONDS; fi
 		if [[ -z $reset ]] && has_reset fs3; then
 			reset=$SECONDS
 			power_off fs3 # the next kernel would hang: after a reset from an interrupt it starts with its signals blocked
@@ -134,7 +119,7 @@ resets_before_replay() {
 
 	soon 300 replay_ended
 	gulm fence show fs3 >"$dir/fence.log"
-	grep -q 'reset/itself' "$dir/fence.log" || die "fenced in another way: $(<"$dir/fence.log")"
+	grep -q '/itself' "$dir/fence.log" || die "fenced in another way: $(<"$dir/fence.log")"
 	on fs1 "grep -qx $(synced) /data/own" || die "a synced write is lost"
 	reconnect fs3
 	power_on fs3

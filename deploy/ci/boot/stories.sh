@@ -40,9 +40,11 @@ writes() {
 fenced() { check "fenced machines" "$*" "$(sed -n 's/.*: off \(.*\): .*/\1/p' "$dir/switch.log" | sort -u | xargs)"; }
 
 restart() {
-	step "restart: the node daemon with a mounted file system"
-	each on 'systemctl restart gulm_noded && mountpoint /data && systemctl is-active writer' >>"$dir/restart.log"
-	each writes
+	step "restart: the node daemon with a mounted file system, twice"
+	for _ in 1 2; do
+		each on 'systemctl restart gulm_noded && mountpoint /data && systemctl is-active writer' >>"$dir/restart.log"
+		each writes
+	done
 	fenced
 }
 
@@ -68,10 +70,10 @@ shutdown() {
 	power_on fs3
 	each writes
 	: >"$dir/fs3.log"
-	each on 'systemctl poweroff'
-	each is_off
+	everywhere on 'systemctl poweroff'
+	everywhere is_off
 	each in_order
-	power_on "${machines[@]}"
+	power_on "${machines[@]}" "${dedicated[@]}"
 	each writes
 	fenced
 }
@@ -86,14 +88,19 @@ in_order() {
 	local found
 	found=$(grep -ao 'Stopped writer\|Unmounted data.mount\|Stopped lvmlocks\|Stopped gulm_noded' "$dir/$1.log" | head -n 4 | xargs)
 	check "order in which $1 has stopped" "Stopped writer Unmounted data.mount Stopped lvmlocks Stopped gulm_noded" "$found"
+	found=$(grep -ao 'Stopped systemd-user-sessions\|Unmounting data.mount' "$dir/$1.log" | head -n 2 | xargs)
+	check "order in which $1 has ended logins" "Stopped systemd-user-sessions Unmounting data.mount" "$found"
 }
 
 outage() {
-	step "outage: all machines lose their power, and the second one stays off"
-	power_off "${machines[@]}"
-	kill -9 "$witness"
-	witness
-	power_on fs1 fs3
+	step "outage: all machines lose their power"
+	power_off "${machines[@]}" "${dedicated[@]}"
+	power_on "${machines[@]}" "${dedicated[@]}"
+	each writes
+	fenced
+	step "outage: they lose it again, and the second one stays off"
+	power_off "${machines[@]}" "${dedicated[@]}"
+	power_on fs1 fs3 "${dedicated[@]}"
 	writes fs1
 	writes fs3
 	fenced fs2

@@ -49,6 +49,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 			return err
 		}
 		defer undo()
+		j.lock.space.node.cfg.flushLog()
 		if err := j.lock.Valid(); err != nil { // the node daemon may have taken long
 			return err
 		}
@@ -108,6 +109,7 @@ func (n *Node) logoutOfRun(ctx context.Context) error {
 	})
 	if err != nil && n.cfg.local {
 		n.log.Warn("node daemon has not confirmed the logout yet", "err", err)
+		n.cfg.flushLog()
 		err = nil
 	}
 	if !lost.writes {

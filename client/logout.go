@@ -40,6 +40,7 @@ func (n *Node) Logout(ctx context.Context) error {
 
 // logout is Logout, with send to tell the servers. The error is only about the logout itself.
 func (n *Node) logout(ctx context.Context, send func(context.Context) error) (unconfirmed, error) {
+	defer n.cfg.flushLog()
 	leaveReplay(ctx)
 	done := make(chan struct{})
 	defer close(done)

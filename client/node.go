@@ -126,6 +126,7 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer cfg.flushLog()
 	if cfg.local {
 		if err := checkDaemon(ctx, &cfg); err != nil {
 			return nil, err
@@ -386,6 +387,7 @@ func (n *Node) Close() error {
 	}
 	_ = n.end(StateClosed, ErrClosed)
 	n.stop()
+	n.cfg.flushLog()
 	return nil
 }
 

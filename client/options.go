@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 )
@@ -113,8 +114,11 @@ type Config struct {
 	TLS *tls.Config
 	// Dialer opens connections; nil means TCP.
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)
-	// Log gets changes of the state; nil means none.
+	// Log gets changes of the state; nil means none. Its handler is called in order by a separate goroutine, and may block:
+	// some thousand records wait for it, further ones are dropped and counted. Dial, Logout, Close and Exec wait briefly for it.
 	Log *slog.Logger
+	// ownLogQueue is the queue in front of Log, nil if that needs none or the caller flushes it.
+	ownLogQueue *logqueue.Queue
 
 	// MaxInFlight is how many requests may be without an answer, 0 for DefaultMaxInFlight.
 	MaxInFlight int
@@ -225,6 +229,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
+	c.Log, c.ownLogQueue = logqueue.Wrap(c.Log)
 	if c.Dialer == nil {
 		c.Dialer = dialTCP
 		if c.local {

@@ -29,6 +29,8 @@ const (
 	WaitLimit WaitKind = "node_limit"
 	// WaitWatchdog: Config.Watchdog names something that would not reset the machine. The library reports it by itself.
 	WaitWatchdog WaitKind = "node_watchdog"
+	// WaitLog: lines for Config.Log are dropped. The library reports it by itself.
+	WaitLog WaitKind = "node_log_dropped"
 )
 
 // NodeWait is something that a node waits for, and that the lock servers cannot see themselves.

@@ -399,7 +399,7 @@ func (s *stream) write(ctx context.Context) {
 		message.Confirmed = n.pipe.confirmed
 		if message.Beat != 0 {
 			message.Stopped, message.KernelUses, message.Keepers = n.stopped, n.kernelUses, n.jobs.keepers
-			message.Waits = n.watchdogAlarm.before(n.shownWaits).toWire(now)
+			message.Waits = n.watchdogAlarm.before(n.withLogWarning(n.shownWaits)).toWire(now)
 			message.SilentPeers = slices.Concat(n.silentPeers, n.silentServers)
 		}
 		if now := n.unusedLocks(); beats && (message.Beat != 0 || now != unused) {

@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/smallfile"
 )
 
@@ -29,7 +30,8 @@ func TLSFiles(cert, key, ca string) (*tls.Config, error) {
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrBadConfig, "%v", err)
 	}
-	source.SetLog(slog.Default())
+	log, _ := logqueue.Wrap(slog.Default()) // it logs within the handshake of a reconnect
+	source.SetLog(log)
 	return identity.Dialing(source.Current, nil), nil
 }
 

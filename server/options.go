@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/server/replica"
 )
 
@@ -54,8 +55,10 @@ type Options struct {
 	Fencer fence.Fencer
 	// AlertProgram is run for each event of the cluster while this server is master; empty for none.
 	AlertProgram string
-	// Log may be nil.
+	// Log may be nil. Its handler must not block; see package logqueue.
 	Log *slog.Logger
+	// LogQueues are the queues behind Log. Status and metrics show the lines that they drop.
+	LogQueues []*logqueue.Queue
 	// Version is the release that status shows.
 	Version string
 	// Level is the newest level of commands that this server knows; 0 is that of this version.

@@ -76,6 +76,7 @@ func Open(opt Options) (*Server, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.metrics.LogQueues = opt.LogQueues
 	if err := s.opt.fillIdentity(); err != nil {
 		return nil, err
 	}
@@ -236,7 +237,7 @@ func (s *Server) edgeConfig() rpc.Config {
 		},
 		Cluster: s.configuration.now, Server: s.opt.Name, Version: s.opt.Version, Replica: s.replica, Machine: s.machine, Hub: s.hub,
 		Master: s.master, Leave: s.Leave, KnownState: s.knownState, Recover: s.recover, Connect: s.peers.connect, Refusals: s.peers.currentRefusals, Credentials: s.opt.Credentials, Reflection: s.opt.Reflection, Log: s.log,
-		Metrics: s.metrics,
+		Metrics: s.metrics, LogQueues: s.opt.LogQueues,
 	}
 }
 

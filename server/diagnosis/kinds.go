@@ -27,6 +27,7 @@ const (
 	KindCatchingUp       Kind = "server_catching_up"
 	KindLagging          Kind = "server_lagging"
 	KindLogSize          Kind = "log_size"
+	KindLogDropped       Kind = "log_dropped"
 	KindServerChange     Kind = "server_change"
 	KindClientPort       Kind = "client_port_unreachable"
 	KindPathDown         Kind = "network_path_down"
@@ -71,6 +72,7 @@ const (
 	KindNodeFcntl     Kind = "node_fcntl"
 	KindNodeLimit     Kind = "node_limit"
 	KindNodeWatchdog  Kind = "node_watchdog"
+	KindNodeLog       Kind = "node_log_dropped"
 	KindNodeOther     Kind = "node_other"
 )
 

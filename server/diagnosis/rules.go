@@ -318,6 +318,11 @@ var rules = map[Kind]rule{
 		level: Warning, what: "A session of {node} has exceeded the limit of a queue", remedy: "check its application",
 		steps: []Step{{Text: "The sessions of the node", Command: "gulm_tool nodeinfo {node}"}},
 	},
+	KindLogDropped: {
+		level: Warning, what: "Lock server {server} has dropped log lines", remedy: "check the reader of its log",
+		effect: "Locks and fencing are not affected.",
+		steps:  []Step{{Text: "On {server}, check free space and the log collector, such as", Command: "systemctl status systemd-journald"}},
+	},
 	KindConnectionLimit: {
 		level: Warning, what: "Lock server {server} rejects connections or calls", remedy: "stop the client that makes too many", steps: serverLog,
 	},
@@ -343,6 +348,11 @@ var rules = map[Kind]rule{
 		level: Warning, fromNode: true, what: "{node} cannot be fenced by its watchdog", remedy: "correct gulm_noded.toml there",
 		effect: "If it fails and has no other fence method, its locks stay retained.",
 		steps:  []Step{{Text: "On {node}", Command: "gulm_noded --check"}},
+	},
+	KindNodeLog: {
+		level: Warning, fromNode: true, what: "{node} has dropped log lines", remedy: "check the reader of its log",
+		effect: "Locks and fencing are not affected.",
+		steps:  []Step{{Text: "On {node}, check free space and the log collector, such as", Command: "systemctl status systemd-journald"}},
 	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

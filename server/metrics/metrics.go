@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"lock_gulmd/proto/logqueue"
 )
 
 // Buckets of the histograms, in seconds.
@@ -43,6 +45,8 @@ type Metrics struct {
 	FenceDuration prometheus.Histogram
 	// FenceLies has the label node.
 	FenceLies *prometheus.CounterVec
+	// LogQueues count their dropped lines themselves. They are set before the first Collect.
+	LogQueues []*logqueue.Queue
 }
 
 // New returns metrics that are all 0.
@@ -89,7 +93,17 @@ func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.LogSync, m.LogCommit, m.PeerRefused, m.MasterLate, m.ConnectionsRefused, m.Requests, m.RequestDuration, m.LockWait, m.Deadlocks,
 		m.HeartbeatsLate, m.NodesExpired, m.FenceAttempts, m.FenceDuration, m.FenceLies,
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "gulm_log_lines_dropped_total", Help: "Lines that were dropped because standard error or the audit log was blocked or failed.",
+		}, m.droppedLines),
 	}
+}
+
+func (m *Metrics) droppedLines() (sum float64) {
+	for _, q := range m.LogQueues {
+		sum += float64(q.Dropped())
+	}
+	return sum
 }
 
 // Describe implements prometheus.Collector.

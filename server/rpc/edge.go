@@ -25,6 +25,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/server/admission"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
@@ -56,6 +57,8 @@ const (
 type Config struct {
 	// Cluster returns the configuration that this server uses at present.
 	Cluster func() *ccs.Config
+	// LogQueues are the queues behind Log, if any.
+	LogQueues []*logqueue.Queue
 	// Server is this server's name.
 	Server  string
 	Version string

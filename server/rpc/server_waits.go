@@ -58,6 +58,11 @@ func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
 		out = append(out, diagnosis.KindServerChange.Wait(text, 0))
 	}
 	out = append(out, e.rejections.waits(s.Server)...)
+	for _, q := range e.cfg.LogQueues {
+		if warning := q.Warning(); warning != "" {
+			out = append(out, serverWait(diagnosis.KindLogDropped, s.Server, "lock server "+s.Server+" reports: "+warning))
+		}
+	}
 	e.history.setAges(out)
 
 	logSize, logLimit := e.cfg.Replica.LogSize()

@@ -3,10 +3,12 @@ package daemon
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/logqueue"
 )
 
 // auditKey marks the lines of the log that belong to the audit log, too.
@@ -16,13 +18,18 @@ const auditKey = "audit"
 type auditHandler struct {
 	slog.Handler
 	file slog.Handler
+	// queue is that of file alone, so that a blocked log costs no audit record.
+	queue *logqueue.Queue
 	// marked: the key came with the logger.
 	marked bool
 }
 
 // newAuditHandler returns a handler that writes to a file beside handler.
-func newAuditHandler(handler slog.Handler, path string) slog.Handler {
-	return &auditHandler{Handler: handler, file: slog.NewJSONHandler(escape.JSONWriter(appender(path)), nil)}
+func newAuditHandler(handler slog.Handler, path string) *auditHandler {
+	queue := logqueue.New("audit log", appender(path))
+	queue.OnError = func(err error) { slog.New(handler).Error("audit log cannot be written", "err", err) }
+	file := queue.Handler(func(w io.Writer) slog.Handler { return slog.NewJSONHandler(escape.JSONWriter(w), nil) })
+	return &auditHandler{Handler: handler, file: file, queue: queue}
 }
 
 // Enabled implements slog.Handler. The audit does not depend on the level of the log.
@@ -44,13 +51,7 @@ func (h *auditHandler) Handle(ctx context.Context, r slog.Record) error {
 	if !marked {
 		return err
 	}
-	fileErr := h.file.Handle(ctx, r)
-	if fileErr != nil {
-		failed := slog.NewRecord(r.Time, slog.LevelError, "audit log cannot be written", r.PC)
-		failed.AddAttrs(slog.Any("err", fileErr))
-		err = errors.Join(err, h.Handler.Handle(ctx, failed))
-	}
-	return errors.Join(err, fileErr)
+	return errors.Join(err, h.file.Handle(ctx, r))
 }
 
 // WithAttrs implements slog.Handler.
@@ -59,12 +60,12 @@ func (h *auditHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	for _, a := range attrs {
 		marked = marked || a.Key == auditKey
 	}
-	return &auditHandler{h.Handler.WithAttrs(attrs), h.file.WithAttrs(attrs), marked}
+	return &auditHandler{h.Handler.WithAttrs(attrs), h.file.WithAttrs(attrs), h.queue, marked}
 }
 
 // WithGroup implements slog.Handler.
 func (h *auditHandler) WithGroup(name string) slog.Handler {
-	return &auditHandler{h.Handler.WithGroup(name), h.file.WithGroup(name), h.marked}
+	return &auditHandler{h.Handler.WithGroup(name), h.file.WithGroup(name), h.queue, h.marked}
 }
 
 // appender is a file that is opened for each line, so that it can be renamed at any time.

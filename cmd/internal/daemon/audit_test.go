@@ -7,19 +7,23 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestAuditLog: lines with the key audit, and no others, also go to a file, which may be renamed.
 func TestAuditLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	var all bytes.Buffer
-	log := slog.New(newAuditHandler(slog.NewTextHandler(&all, &slog.HandlerOptions{Level: slog.LevelWarn}), path))
+	audit := newAuditHandler(slog.NewTextHandler(&all, &slog.HandlerOptions{Level: slog.LevelWarn}), path)
+	log := slog.New(audit)
 	log.Info("node logged in", "node", "fs01")
 	log.Warn("call refused", "audit", true, "address", "192.0.2.7")
+	audit.queue.Flush(time.Minute)
 	if err := os.Rename(path, path+".1"); err != nil {
 		t.Fatal(err)
 	}
 	log.With("audit", true).Info("operator call", "call", "ForceExpire")
+	audit.queue.Flush(time.Minute)
 
 	if n := strings.Count(all.String(), "\n"); n != 1 {
 		t.Errorf("the log has %d lines:\n%s", n, all.String())
@@ -35,6 +39,7 @@ func TestAuditLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	log.Info("operator call", "audit", true)
+	audit.queue.Flush(time.Minute)
 	if !strings.Contains(all.String(), "audit log cannot be written") {
 		t.Errorf("a line was lost in silence:\n%s", all.String())
 	}

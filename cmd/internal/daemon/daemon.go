@@ -25,6 +25,7 @@ import (
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
 )
@@ -47,6 +48,9 @@ const (
 
 // stopHook is the argument of the unit's ExecStopPost=.
 const stopHook = "--post-stop"
+
+// flushLimit bounds the wait for the reader of a log at the exit.
+const flushLimit = time.Second
 
 // Main runs lock_gulmd with the arguments after the program's name, and returns one of
 // the Exit constants. Logs go to stderr. It handles SIGTERM, SIGINT and SIGHUP.
@@ -79,10 +83,13 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 		}
 		return ExitOK
 	}
+
+	queue := logqueue.New("log", stderr)
+	defer queue.Flush(flushLimit)
 	cmd, err := parse(args)
 	switch {
 	case err != nil:
-		fmt.Fprintf(stderr, "lock_gulmd: %v\nlock_gulmd --help shows the options\n", err)
+		fmt.Fprintf(queue, "lock_gulmd: %v\nlock_gulmd --help shows the options\n", err)
 		return ExitConfig
 	case cmd.help:
 		fmt.Fprint(stdout, usage)
@@ -94,8 +101,10 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 
 	c, problems := configure(cmd)
 	fails := settings.Failing(cmd.check, cmd.lenient)
-	if cmd.check || problems.Has(fails) {
+	if cmd.check {
 		problems.Write(stderr, "lock_gulmd", fails)
+	} else if problems.Has(fails) {
+		problems.Write(queue, "lock_gulmd", fails)
 	}
 	if problems.Has(fails) {
 		return ExitConfig
@@ -104,12 +113,18 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 		return c.check(stdout, stderr)
 	}
 
-	log := c.logger(stderr)
+	handler, queues := settings.StartLog(queue, c.settings.LogLevel, c.settings.LogFormat), []*logqueue.Queue{queue}
+	if c.settings.AuditLog != "" {
+		audit := newAuditHandler(handler, c.settings.AuditLog)
+		defer audit.queue.Flush(flushLimit)
+		handler, queues = audit, append(queues, audit.queue)
+	}
+	log := slog.New(handler)
 	protect(log)
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	d := &daemon{configuration: c, signals: signals, log: log, runner: c.settings.runner(log), simulated: simulated}
+	d := &daemon{configuration: c, signals: signals, log: log, queues: queues, runner: c.settings.runner(log), simulated: simulated}
 	if status, ready := d.awaitConfiguration(func() (*configuration, []string) {
 		c, problems := configure(cmd)
 		return c, problems.Texts(settings.Fatal)
@@ -120,20 +135,12 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	return d.run()
 }
 
-// logger returns the logger that the settings ask for.
-func (c *configuration) logger(w io.Writer) *slog.Logger {
-	handler := settings.LogHandler(w, c.settings.LogLevel, c.settings.LogFormat)
-	if c.settings.AuditLog != "" {
-		handler = newAuditHandler(handler, c.settings.AuditLog)
-	}
-	return slog.New(handler)
-}
-
 // daemon is one run of a server.
 type daemon struct {
 	*configuration
 	signals <-chan os.Signal
 	log     *slog.Logger
+	queues  []*logqueue.Queue // of log
 	runner  *fence.Runner
 	server  instance
 	// waitsFor is what the start waits for, and waitLogged when that was logged.
@@ -234,6 +241,7 @@ func (d *daemon) options() server.Options {
 		Reflection: s.Development,
 		Fencer:     d.runner,
 		Log:        d.log,
+		LogQueues:  d.queues,
 
 		AlertProgram: s.AlertProgram,
 		Version:      version.String(),

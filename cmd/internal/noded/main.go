@@ -26,6 +26,7 @@ import (
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/smallfile"
 )
 
@@ -50,6 +51,9 @@ Usage: gulm_noded [OPTIONS]
 Flags:
 %s`
 
+// flushLimit bounds the wait for the reader of the log at the exit. It is short, since no heartbeat is sent until the next process runs.
+const flushLimit = 250 * time.Millisecond
+
 // Main runs a node daemon until it is stopped, and returns the exit status.
 func Main(args []string, stdout, stderr io.Writer) int {
 	return MainWith(func(*slog.Logger) {}, args, stdout, stderr)
@@ -65,6 +69,8 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 		secrets.Locate("/", "").Restrict(stderr, "gulm_noded")
 		return ExitOK
 	}
+	queue := logqueue.New("log", stderr)
+	defer queue.Flush(flushLimit)
 	flags := pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	addFlags(flags)
@@ -78,10 +84,10 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 		fmt.Fprintf(stdout, usage, filepath.Join(defaultConfig, SettingsFile), flags.FlagUsages())
 		return ExitOK
 	case err != nil:
-		fmt.Fprintf(stderr, "gulm_noded: %v; see gulm_noded --help\n", err)
+		fmt.Fprintf(queue, "gulm_noded: %v; see gulm_noded --help\n", err)
 		return ExitConfig
 	case flags.NArg() > 0:
-		fmt.Fprintf(stderr, "gulm_noded: unexpected argument %q; see gulm_noded --help\n", flags.Arg(0))
+		fmt.Fprintf(queue, "gulm_noded: unexpected argument %q; see gulm_noded --help\n", flags.Arg(0))
 		return ExitConfig
 	case *showVersion:
 		fmt.Fprintln(stdout, "gulm_noded", version.String())
@@ -97,14 +103,13 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 		return s.check(l, settings.Failing(true, *lenient), stdout, stderr)
 	}
 	if l.Has(settings.Fatal) {
-		l.Write(stderr, "gulm_noded", settings.Fatal)
+		l.Write(queue, "gulm_noded", settings.Fatal)
 		return ExitConfig
 	}
-	log := slog.New(settings.LogHandler(stderr, s.LogLevel, s.LogFormat))
+	log := slog.New(settings.StartLog(queue, s.LogLevel, s.LogFormat))
 	s.simulatedBoot = simulatedBoot
+	protect(log) // first: its exec would discard queued lines
 	l.Log(log)
-	protect(log)
-	slog.SetDefault(log) // for what the client library says about certificates
 	if err := run(s, log); err != nil {
 		log.Error("node daemon ends", "err", err)
 		return ExitFailed

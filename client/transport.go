@@ -17,15 +17,13 @@ import (
 
 // Settings of connections.
 const (
-	// maxReplyBytes bounds one message from a server.
-	maxReplyBytes = 16 << 20
 	// windowBytes is the flow-control window of a stream and of a connection. A fixed one does not depend
 	// on gRPC's measurements.
 	windowBytes = 1 << 20
 	// keepaliveTime is the silence after which gRPC checks the connection, to release what a broken one
 	// holds. The servers allow a check every 5 seconds. Heartbeats decide about the session.
 	keepaliveTime = 10 * time.Second
-	// keepaliveTimeout is how long such a check may take.
+	// keepaliveTimeout is how long such a check may take. gRPC also makes it the TCP_USER_TIMEOUT.
 	keepaliveTimeout = 5 * time.Second
 	// connectTimeout bounds one attempt to connect while there is no session.
 	connectTimeout = 2 * time.Second
@@ -51,7 +49,7 @@ func (l *locator) connect(w way) (*grpc.ClientConn, error) {
 		grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(windowBytes),
 		grpc.WithInitialConnWindowSize(windowBytes),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxReplyBytes)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(dial.MaxReply)),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: keepaliveTime, Timeout: keepaliveTimeout, PermitWithoutStream: true,
 		}),

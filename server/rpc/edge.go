@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/proto/dial"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -38,7 +39,7 @@ import (
 // Limits of the gRPC server. The keepalive must let clients ping every 10 s.
 const (
 	maxRecvMessage    = 1 << 20
-	maxSendMessage    = 64 << 20 // what gulm_tool accepts: a resource with all its locks is one message
+	maxSendMessage    = dial.MaxReply
 	maxHeaders        = 16 << 10
 	maxStreams        = 64
 	streamWindow      = 1 << 20

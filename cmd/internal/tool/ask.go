@@ -28,8 +28,6 @@ const (
 	askLimit = 3 * time.Second
 	// askParallel is how many servers are asked at once.
 	askParallel = 8
-	// maxReply bounds one message of a server.
-	maxReply = 64 << 20
 )
 
 // errHungUp is what becomes of an unencrypted call to a server that uses TLS.
@@ -76,7 +74,6 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 	conn, err := dial.NewClient(s.Address,
 		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(d.dial),
 		grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(), grpc.WithUnaryInterceptor(repairRequest),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxReply)),
 	)
 	if err != nil {
 		return fmt.Errorf("lock server %s: %w", s.described(), err)

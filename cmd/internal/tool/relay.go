@@ -73,7 +73,6 @@ func askDaemon(ctx context.Context, socket string, call func(context.Context, *g
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}),
 		grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(), grpc.WithUnaryInterceptor(repairRequest),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxReply)),
 	)
 	if err != nil {
 		return fmt.Errorf("node daemon at %s: %w", socket, err)

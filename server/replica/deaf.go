@@ -120,6 +120,14 @@ func (r *Replica) handOverDeaf(term uint64, successor string, failing []string) 
 	}
 }
 
+// yields reports whether this server has just tried to hand over because it is unreachable. If it lost its lease meanwhile, it
+// is the first to miss a leader, and would win again. raft's own election remains.
+func (r *Replica) yields() bool {
+	r.deafness.mu.Lock()
+	defer r.deafness.mu.Unlock()
+	return r.deafness.restraint.HasAttempted(time.Now().Add(-(deafElections + 1) * r.cfg.ElectionTimeout))
+}
+
 // promiseReachable is succession.promise, except that a candidate whose client port does not answer has to wait for shunTime.
 // After that it is better than no leader: it may be the only one with all entries.
 func (r *Replica) promiseReachable(candidate string) bool {

@@ -63,7 +63,7 @@ func (p *probes) read() (last round, isAsked bool, accused time.Time) {
 	return p.round, time.Since(p.asked) < askedTime, p.accused
 }
 
-// reachReport returns the newest results. A failure from before a server's election is not held against it.
+// reachReport returns the newest results. Those for the leader count only once it was probed in its term.
 func (r *Replica) reachReport() reach.Report {
 	last, isAsked, _ := r.probes.read()
 	report, now := reach.Report{Asked: isAsked}, r.sightLeader()

@@ -240,7 +240,7 @@ func (r *Replica) succeedLeader() {
 			return
 		}
 		lost := r.sightLeader()
-		if !r.standing.Trusted() || !r.needsLeader(lost) {
+		if !r.standing.Trusted() || !r.needsLeader(lost) || lost.leader == "" && r.yields() {
 			continue
 		}
 

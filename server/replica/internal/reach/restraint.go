@@ -51,6 +51,9 @@ func (r *Restraint) Attempt(now time.Time, expiry time.Duration) bool {
 	return true
 }
 
+// HasAttempted reports whether a handover was tried after the given time.
+func (r *Restraint) HasAttempted(after time.Time) bool { return r.attempted.After(after) }
+
 // Holds reports whether the master must not take the silence of nodes for their failure now.
 func (r *Restraint) Holds(now time.Time, expiry time.Duration) bool {
 	return now.Sub(r.last) < expiry/lingerShare && now.Sub(r.first) < maxHold*expiry

@@ -28,7 +28,7 @@ func (c *Config) FencePlan(node string) (fence.Plan, bool) {
 	for _, m := range n.Methods {
 		method := fence.Method{Name: m.Name, Steps: make([]fence.Step, 0, len(m.Uses))}
 		for _, use := range m.Uses {
-			method.Steps = append(method.Steps, c.step(n, use))
+			method.Steps = append(method.Steps, c.step(n, use).PerPlug()...)
 			d, _ := c.Device(use.Device)
 			method.Power = method.Power || d.Power && !onActions[actionOf(mergeParams(use, d))]
 		}

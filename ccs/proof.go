@@ -110,8 +110,10 @@ func (c *Config) proofFaults(n *Node, plan fence.Plan) (faults []Fault) {
 			warn(n.Methods[i].line, where+" does not reboot the node",
 				"clusters with several lock servers need methods that do: use a device that switches the power, with the action reboot")
 		}
-		for j, s := range m.Steps {
-			use := n.Methods[i].Uses[j]
+		steps := m.Steps
+		for _, use := range n.Methods[i].Uses {
+			s := steps[0]
+			steps = steps[len(c.step(n, use).PerPlug()):]
 			d, _ := c.Device(use.Device)
 			if flaw, remedy := s.Flaw(); flaw != "" {
 				warn(use.line, fmt.Sprintf("%s cannot work with device %q: %s", where, d.Name, flaw), remedy)

@@ -161,8 +161,7 @@ func TestAgentThatCannotFence_IsAWarning(t *testing.T) {
 		{`agent = "fence_gce" baremetalsolution = "false"`, ``, "always reports on", false},
 		{`agent = "fence_kubevirt"`, ``, "force-delete", true},
 		{`agent = "fence_sbd" crashdump = 1`, ``, "is not passed on", true},
-		{`agent = "fence_apc_snmp"`, `port = "1,2"`, "only the first plug", true},
-		{`agent = "fence_apc_snmp"`, `port = 1`, "only the first plug", false},
+		{`agent = "fence_apc_snmp"`, `port = "1,2"`, "only the first plug", false},
 	} {
 		cfg, err := Parse(fencedBy(3, "d { "+tt.device+" }", "d { "+tt.use+" }"))
 		if err != nil {
@@ -170,6 +169,29 @@ func TestAgentThatCannotFence_IsAWarning(t *testing.T) {
 		}
 		if warnings := fmt.Sprint(cfg.Warnings()); strings.Contains(warnings, tt.warning) != tt.reported {
 			t.Errorf("%+v: %s", tt, warnings)
+		}
+	}
+}
+
+func TestListOfPlugs_IsSplitIfTheAgentSkipsSome(t *testing.T) {
+	const both = "[off d/1 off d/2 on d/1 on d/2]"
+	for _, tt := range []struct{ agent, use, want string }{
+		{"fence_apc_snmp", `port = "1,2"`, both},
+		{"/usr/sbin/fence_ipdu", `plug = "1; 2;" plug_separator = ";"`, both},
+		{"fence_apc_snmp", `port = "1,2" action = "off" } d { port = "1,2" action = "on"`, both},
+		{"fence_apc", `port = "1,2"`, "[off d/1,2 on d/1,2]"},
+	} {
+		cfg, err := Parse(fencedBy(3, fmt.Sprintf("d { agent = %q }", tt.agent), "d { "+tt.use+" }"))
+		if err != nil {
+			t.Fatalf("%+v: %v", tt, err)
+		}
+		plan, _ := cfg.FencePlan(cfg.Nodes[0].Name)
+		var runs []string
+		for _, s := range plan.Methods[0].Expand() {
+			runs = append(runs, s.Action(), s.Outlet().String())
+		}
+		if fmt.Sprint(runs) != tt.want {
+			t.Errorf("%+v: %v", tt, runs)
 		}
 	}
 }

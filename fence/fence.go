@@ -125,8 +125,8 @@ type Attempt struct {
 	unconfirmed bool
 }
 
-// FoundOff reports whether the attempt has succeeded because the outlet was already off.
-func (a Attempt) FoundOff() bool { return a.Outcome.OK() && a.wasOff }
+// foundOff reports whether the attempt has succeeded because the outlet was already off.
+func (a Attempt) foundOff() bool { return a.Outcome.OK() && a.wasOff }
 
 // String describes the attempt in one line, without its output.
 func (a Attempt) String() string {

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -28,5 +29,42 @@ func (s Step) Flaw() (text, remedy string) {
 // reports its state for all of them.
 func (s Step) skipsPlugs() bool {
 	agents := []string{"fence_apc_snmp", "fence_tripplite_snmp", "fence_eaton_snmp", "fence_ipdu", "fence_ifmib"}
-	return slices.Contains(agents, baseName(s.Agent)) && strings.Contains(s.Outlet().Plug, cmp.Or(s.value("plug_separator", Metadata{}), ","))
+	return slices.Contains(agents, baseName(s.Agent)) && strings.Contains(s.Outlet().Plug, s.plugSeparator())
+}
+
+func (s Step) plugSeparator() string { return cmp.Or(s.value("plug_separator", Metadata{}), ",") }
+
+// PerPlug returns one step for each plug of a list if the agent would switch only the first, and otherwise the step itself.
+func (s Step) PerPlug() []Step {
+	var steps []Step
+	for plug := range strings.SplitSeq(s.Outlet().Plug, s.plugSeparator()) {
+		if plug = strings.TrimSpace(plug); plug == "" || !s.skipsPlugs() {
+			continue
+		}
+		one := s
+		one.Params = slices.Clone(s.Params)
+		for i, p := range one.Params {
+			if newerKey(p.Key) == "plug" {
+				one.Params[i].Value = plug
+			}
+		}
+		steps = append(steps, one)
+	}
+	if len(steps) == 0 {
+		return []Step{s}
+	}
+	return steps
+}
+
+// unwrapped returns the step with the name of the agent behind a wrapper, if that agent would skip plugs. PerPlug
+// cannot know of it, since it has no metadata. The result is only for refusing the step.
+func (rd *round) unwrapped(ctx context.Context, method string, s Step) Step {
+	if !s.hasOutlet() || !strings.Contains(s.Outlet().Plug, s.plugSeparator()) {
+		return s
+	}
+	stock := s
+	if stock.Agent = s.stockName(rd.inputMetadata(ctx, method, s)); stock.skipsPlugs() {
+		return stock
+	}
+	return s
 }

@@ -68,7 +68,7 @@ func faulty(why string) Sighting { return Sighting{Power: PowerNone, Reason: why
 // rehearseStep tests what can be tested of a step without switching anything. It sets the power and the
 // reason of the result, which means nothing if ctx has ended.
 func (rd *round) rehearseStep(ctx context.Context, method string, s Step) Sighting {
-	switch flaw, remedy := s.Flaw(); {
+	switch flaw, remedy := rd.unwrapped(ctx, method, s).Flaw(); {
 	case flaw != "":
 		return faulty(flaw + ": " + remedy)
 	case s.rule().evidence == byOperator:

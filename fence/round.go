@@ -37,7 +37,7 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	m = rd.classify(ctx, m)
 	steps := m.Expand()
 	for _, s := range steps {
-		if a, unfit := rd.refuseUnfit(m.Name, s); unfit {
+		if a, unfit := rd.refuseUnfit(m.Name, rd.unwrapped(ctx, m.Name, s)); unfit {
 			return rd.conclude(a)
 		}
 		if s.cuts() && rd.waitsInVain(steps) {

@@ -42,7 +42,7 @@ func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
 	switch {
 	case exitedOff && !a.saidOff && failsWithExitOff(agent, a.Tail):
 		a.fail(OutcomeUnknown, "the agent exited with status 2 and reported no power state")
-	case ambiguous && (exitedOff || a.FoundOff()):
+	case ambiguous && (exitedOff || a.foundOff()):
 		rd.confirmOff(&a, j, reader)
 	}
 	return a

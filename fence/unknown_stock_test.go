@@ -92,6 +92,8 @@ func TestStockAgents_OffIsToldFromUnknown(t *testing.T) {
 		{"ilo4_ssh", ilo, "disabled", "unknown"},
 		{"ilo_mp", ilo, "Disabled", "Enab"},
 		{"virsh", shellReplies("[EXPECT]# ", "domstate", "%s", "plug", "n1"), "shut off", "in shutdown"},
+		// On most terminals bash ends the bracketed paste mode before it runs a command.
+		{"virsh", shellReplies("[EXPECT]# ", "domstate", "\x1b[?2004l\r%s", "plug", "n1"), "shut off", "in shutdown"},
 		{"lpar", shellReplies(":~>", "lssyscfg", "name=n1,state=%s,rmc_state=none,", "plug", "n1", "managed", "m"), "Not Activated", "Not Available"},
 	} {
 		t.Run(tt.agent, func(t *testing.T) {
@@ -108,5 +110,18 @@ func TestStockAgents_OffIsToldFromUnknown(t *testing.T) {
 				t.Errorf("%s: %+v", tt.unknown, x)
 			}
 		})
+	}
+}
+
+func TestWrapper_MayReuseTheDescriptorOfTheTranscript(t *testing.T) {
+	agent := proctest.Need(t, "fence_apc_snmp")
+	for _, redirect := range []string{"8>$dir/lock", "8<$dir/lock", "8>&-"} {
+		b := newBench(t)
+		b.write("lock", "")
+		b.agent("fence_wrapper", "exec "+agent+` "$@" `+redirect)
+		if x := b.rehearsed(step("d", "fence_wrapper", snmpReplies("318", "1")(b, "1")...)); x.Power != PowerOn {
+			t.Errorf("%s: %+v", redirect, x)
+		}
+		b.wantWords("lock", "")
 	}
 }

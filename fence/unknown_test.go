@@ -56,8 +56,8 @@ func TestUnknownOutlet_ProvesNoFence(t *testing.T) {
 			if last := b.attempt[len(b.attempt)-1]; last.Late != (err != nil && tt.value == "1") {
 				t.Errorf("%+v: late: %v", tt, last.Late)
 			}
-			if b.attempt[0].FoundOff() != (tt.value == "2") {
-				t.Errorf("%+v: found off: %v", tt, b.attempt[0].FoundOff())
+			if b.attempt[0].foundOff() != (tt.value == "2") {
+				t.Errorf("%+v: found off: %v", tt, b.attempt[0].foundOff())
 			}
 			if strings.Contains(b.log.String(), "hush") {
 				t.Errorf("the transcript is in the log: %s", b.log)
@@ -176,7 +176,7 @@ func TestExitStatus2_IsNotOffAfterAnError(t *testing.T) {
 
 func TestListOfPlugs_IsRefusedIfTheAgentSkipsSome(t *testing.T) {
 	t.Parallel()
-	for agent, works := range map[string]bool{"fence_apc_snmp": false, "fence_apc": true} {
+	for agent, works := range map[string]bool{"fence_apc_snmp": false, "fence_wrapper": false, "fence_apc": true} {
 		b, _ := newPDU(t, agent, "1", "2")
 		b.write("mute", "")
 		pdu := step("pdu", agent, "port", "1,2")

@@ -166,7 +166,7 @@ func (f *fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.
 func alarmOf(x *Rehearsal) string {
 	switch {
 	case x.Power == fence.PowerNone:
-		return fmt.Sprintf("outlet %v does not answer: %s", x.Outlet, x.Reason)
+		return fmt.Sprintf("outlet %v is unusable or does not answer: %s", x.Outlet, x.Reason)
 	case x.Power == fence.PowerOff && x.Live:
 		return fmt.Sprintf("outlet %v reports off, but the node is alive: it feeds another machine, or is not the node's only feed; "+
 			"it is not used until it reports on", x.Outlet)

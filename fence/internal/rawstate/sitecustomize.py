@@ -12,13 +12,15 @@ def copying(debug):
             text = "%s\0" % (message % args if args else message,)
         except (TypeError, ValueError):  # the logging module tolerates a wrong format too
             text = "\0"
-        os.write(8, text.replace("\r", "").encode("utf-8", "replace"))  # transcriptFD
+        os.write(8, text.replace("\r\n", "\n").replace("\r", "\n").encode("utf-8", "replace"))  # transcriptFD
         debug(message, *args, **kwargs)
 
     return copy
 
 
-logging.debug = copying(logging.debug)
+# A wrapper may have closed the descriptor, or opened a file of its own on it.
+if os.path.realpath("/proc/self/fd/8").startswith("/memfd:fence-transcript"):
+    logging.debug = copying(logging.debug)
 
 # The system may have a module of this name too.
 sys.path.remove(os.path.dirname(__file__))

@@ -125,7 +125,9 @@ func (c socket) deadSiblings(all []socket) (dead []socket) {
 		if other.sinceAck() < recentAck {
 			return nil
 		}
-		dead = append(dead, other)
+		if !other.isOnlyBulk() {
+			dead = append(dead, other)
+		}
 	}
 	return dead
 }
@@ -138,6 +140,9 @@ func (c socket) after(earlier socket) socket {
 	return c
 }
 
+// isOnlyBulk reports whether the connection may carry a snapshot on the only path. That would have to begin again.
+func (c socket) isOnlyBulk() bool { return c.path == "" && c.info.Notsent_bytes > 0 }
+
 func (c socket) sinceAck() time.Duration {
 	return time.Duration(c.info.Last_ack_recv) * time.Millisecond
 }
@@ -148,7 +153,7 @@ func (c socket) isUnanswered() bool {
 	switch {
 	case c.info.Probes > maxWindowProbes:
 		return true
-	case c.path == "" && c.info.Notsent_bytes > 0: // a snapshot would have to begin again
+	case c.isOnlyBulk():
 		return c.info.Retransmits >= 2*deadRetransmits
 	case c.path == "":
 		return c.info.Retransmits >= deadRetransmits

@@ -71,6 +71,7 @@ func TestView_Unreachable(t *testing.T) {
 	for rows, want := range map[string]bool{
 		". -2 8 | 8 . 8 | 8 -1 .": true,
 		". -2 8 | | ":             true,
+		". -8 -8 | | ":            false,
 		". -1 8 | | ":             false,
 		". -8 -8 | 8 . 8 | 8 8 .": false,
 		". 0 8 | 8 . 8 | 8 -8 .":  false,
@@ -149,6 +150,18 @@ func TestRestraint_BoundsEachIncident(t *testing.T) {
 		minute(false, 1)
 		if attempts, _ := minute(true, 0); attempts != 0 {
 			t.Errorf("%d more attempts, although no term has lasted", attempts)
+		}
+	}
+}
+
+func TestRestraint_EarlierBlipLeavesTheHold(t *testing.T) {
+	const expiry = 6 * time.Second
+	var r Restraint
+	now := time.Unix(0, 0)
+	for range 2 {
+		now = now.Add(maxHold * expiry)
+		if r.Observe(now, 1, true, expiry); !r.Holds(now, expiry) || r.Holds(now.Add(expiry), expiry) {
+			t.Errorf("want a short hold: %+v", r)
 		}
 	}
 }

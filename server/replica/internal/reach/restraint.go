@@ -19,8 +19,10 @@ const (
 type Restraint struct {
 	term  uint64
 	began time.Time // of term
-	// first and last are the oldest and newest suspicion in this term since it was last calm; both zero without one.
-	first, last time.Time
+	// last is the newest suspicion in this term since it was last calm, zero without one. held is for how long those
+	// before it have held expiry back.
+	last time.Time
+	held time.Duration
 	// attempts counts handovers since it was last calm, across terms. attempted is the time of the newest.
 	attempts  int
 	attempted time.Time
@@ -29,7 +31,7 @@ type Restraint struct {
 // Observe records whether the server suspects itself now. A standby never does.
 func (r *Restraint) Observe(now time.Time, term uint64, suspects bool, expiry time.Duration) {
 	if term != r.term {
-		r.term, r.began, r.first, r.last = term, now, time.Time{}, time.Time{}
+		r.term, r.began, r.held, r.last = term, now, 0, time.Time{}
 	}
 	if min(now.Sub(r.began), now.Sub(r.last)) >= calmTime*expiry {
 		*r = Restraint{term: term, began: r.began}
@@ -37,9 +39,10 @@ func (r *Restraint) Observe(now time.Time, term uint64, suspects bool, expiry ti
 	if !suspects {
 		return
 	}
-	if r.last = now; r.first.IsZero() {
-		r.first = now
+	if !r.last.IsZero() {
+		r.held += min(now.Sub(r.last), expiry/lingerShare)
 	}
+	r.last = now
 }
 
 // Attempt reports whether a handover may be tried now, and counts it if so.
@@ -56,5 +59,5 @@ func (r *Restraint) HasAttempted(after time.Time) bool { return r.attempted.Afte
 
 // Holds reports whether the master must not take the silence of nodes for their failure now.
 func (r *Restraint) Holds(now time.Time, expiry time.Duration) bool {
-	return now.Sub(r.last) < expiry/lingerShare && now.Sub(r.first) < maxHold*expiry
+	return now.Sub(r.last) < expiry/lingerShare && r.held+now.Sub(r.last) < maxHold*expiry
 }

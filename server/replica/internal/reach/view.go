@@ -29,9 +29,14 @@ func (v View) Failing(server string) []string { return v.from(server, -Steady, -
 
 func (v View) reaching(server string) int { return len(v.from(server, 1, Steady)) }
 
-// IsUnreachable reports whether a standby must not become the master: no server reaches it, although it runs.
+// IsUnreachable reports whether a standby must not become the master: no server reaches it, although it runs. A master
+// that alone fails to reach each of several standbys is more likely at fault itself.
 func (v View) IsUnreachable(standby string) bool {
-	return v.Reports[v.Master].To(standby).Client <= Blocked && v.reaching(standby) == 0
+	ownFault := len(v.Reports) > 2
+	for name := range v.Reports {
+		ownFault = ownFault && (name == v.Master || slices.Equal(v.Failing(name), []string{v.Master}))
+	}
+	return v.Reports[v.Master].To(standby).Client <= Blocked && v.reaching(standby) == 0 && !ownFault
 }
 
 // CutOff returns the servers to name in the status because they cannot connect to a server. Standbys alone are not

@@ -33,6 +33,9 @@ type Config struct {
 	warnings  []Fault
 	agreed    *agreement
 	source    *Source
+	// shared are also in warnings. sharedWith has another node for each step that they concern.
+	shared     []Fault
+	sharedWith map[nodeStep]string
 	// nodeAt and deviceAt find nodes and devices by name.
 	nodeAt, deviceAt map[string]int
 }

@@ -216,11 +216,8 @@ func (c *configuration) askForKey(ctx context.Context, newest *state.Configurati
 
 // logMissing logs what this machine lacks for a new configuration, such as a file with a secret.
 func (c *configuration) logMissing(next *ccs.Config) {
-	before := c.now().Warnings()
-	for _, w := range next.Warnings() {
-		if !slices.Contains(before, w) {
-			c.log.Warn("new configuration has a warning", "server", c.opt.Name, "reason", w.String())
-		}
+	for _, w := range newWarnings(c.now().Warnings(), next.Warnings()) {
+		c.log.Warn("new configuration has a warning", "server", c.opt.Name, "reason", w.String())
 	}
 }
 

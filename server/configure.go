@@ -85,7 +85,9 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 	}
 	s.refuseRemovals(changes, removed)
 	s.refuseProtocol(changes)
+	before, _ := s.warnings()
 	if p.DryRun {
+		p.Warn(newWarnings(before, wanted.Warnings()))
 		return newest, changes, nil
 	}
 	if err := refusals(changes); err != nil {
@@ -96,6 +98,7 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 	if err := s.propose(ctx, wanted, next); err != nil {
 		return 0, nil, err
 	}
+	p.Warn(newWarnings(before, s.awaitWarnings(ctx)))
 	return next.Version, changes, nil
 }
 

@@ -220,7 +220,7 @@ func TestDiagnosis_FencedNodeCannotLogIn(t *testing.T) {
 		time.Sleep(expiry - look)
 		w.checkHeadline(diagnosis.KindSilent, diagnosis.Handled)
 		w.awaitState("n1", member.Fenced, time.Minute)
-		w.awaitWell()
+		w.awaitOnlyAbsent()
 		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx, bootID("the same")) })
 		time.Sleep(expiry)
 		w.checkShown(diagnosis.KindFenceIneffective, diagnosis.Stopped)

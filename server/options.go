@@ -53,6 +53,8 @@ type Options struct {
 	Reflection bool
 	// Fencer proves that nodes cannot write; nil runs the configured agents.
 	Fencer fence.Fencer
+	// CheckAgents returns the warnings of ccs.Config.CheckAgents, for the status; nil checks nothing.
+	CheckAgents func(context.Context, *ccs.Config) []ccs.Fault
 	// AlertProgram is run for each event of the cluster while this server is master; empty for none.
 	AlertProgram string
 	// Log may be nil. Its handler must not block; see package logqueue.

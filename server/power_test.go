@@ -76,7 +76,7 @@ func TestPowerOn_LocksDoNotWaitForIt(t *testing.T) {
 				w.checkShown(diagnosis.KindPowerOn, diagnosis.Handled)
 			}
 			w.awaitOn("n1", 16*time.Second)
-			w.awaitWell()
+			w.awaitOnlyAbsent()
 			if a := w.member("n1").Fence.Attempts; len(a) != 2 || a[1].Agent != "fence_sim on" {
 				t.Errorf("level %d: the ledger has %+v", level, a)
 			}
@@ -179,7 +179,7 @@ func TestPowerOn_FailsUntilRepairedOrAcknowledged(t *testing.T) {
 			if w.Power.Off("n1") != acknowledged {
 				t.Errorf("acknowledged: %v, off: %v", acknowledged, !acknowledged)
 			}
-			w.awaitWell()
+			w.awaitOnlyAbsent()
 			if err := w.acknowledgeAs("n1"); !is(err, gulmerr.ErrNotPending) {
 				t.Errorf("nothing is left to acknowledge: %v", err)
 			}

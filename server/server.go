@@ -48,6 +48,8 @@ type Server struct {
 	monitor *monitor.Monitor
 	// configuration is what master, edge and peers go by.
 	configuration *configuration
+	// agents is nil until the fence agents were checked once.
+	agents atomic.Pointer[agentWarnings]
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -129,6 +131,9 @@ func (s *Server) start() {
 	s.wg.Go(func() { s.writeFirstConfiguration(ctx) })
 	s.wg.Go(func() { s.announceStart(ctx) })
 	s.wg.Go(func() { s.logMismatches(ctx) })
+	if s.opt.CheckAgents != nil {
+		s.wg.Go(func() { s.checkAgents(ctx) })
+	}
 	if s.opt.Credentials != nil {
 		s.wg.Go(func() { s.checkCertificates(ctx) })
 	}
@@ -231,7 +236,11 @@ func (s *Server) masterConfig() master.Config {
 
 func (s *Server) edgeConfig() rpc.Config {
 	return rpc.Config{
-		Configure: s.configure, ShareKey: s.configuration.keys.shareKey,
+		Configure: s.configure, ShareKey: s.configuration.keys.shareKey, Dial: s.opt.Dial,
+		Warnings: func() []ccs.Fault {
+			all, _ := s.warnings()
+			return all
+		},
 		Configured: func() (uint64, []string) {
 			return s.configuration.current.Load().number, slices.Clone(*s.configuration.differing.Load())
 		},

@@ -17,11 +17,13 @@ import (
 // statusJSON is the object of "gulm_tool status --json".
 type statusJSON struct {
 	Cluster string `json:"cluster"`
-	// State is serving (exit status 0), serving_without_redundancy (6) or not_serving (3).
+	// State is serving (exit status 0), serving_without_redundancy (6), not_serving (3) or unknown (1).
 	State string `json:"state"`
 	// Problems are what is wrong and what to do, the worst first, as in the console; at least one, which says
 	// so if all is well.
 	Problems []diagnosis.Problem `json:"problems"`
+	// Notices are absent nodes and configuration warnings that may be intended. They do not fail --check.
+	Notices []diagnosis.Notice `json:"notices"`
 	// Quorate: a master serves with quorum.
 	Quorate bool `json:"quorate"`
 	// Master is the serving master's name, empty if there is none.
@@ -58,6 +60,8 @@ type serverJSON struct {
 	Name      string `json:"name"`
 	Address   string `json:"address"`
 	Reachable bool   `json:"reachable"`
+	// Through is the lock server through which it was reached, if not directly.
+	Through string `json:"through,omitempty"`
 	// Error is why there is no answer.
 	Error   string `json:"error"`
 	Role    string `json:"role"`
@@ -189,7 +193,7 @@ func (v *view) json() statusJSON {
 		Disagreements: append([]string{}, v.Contradictions...), WaitingFor: append([]string{}, v.waitingFor()...),
 		Servers: []serverJSON{}, Nodes: nodesToJSON(b.GetNodes()), PendingFences: []fenceJSON{},
 		FaultyFences: append([]string{}, b.GetFaultyFences()...), EndingCertificates: []string{}, KernelLockspaces: lockspacesToJSON(b.GetKernelLockspaces()).Lockspaces,
-		Breaker: breakerToJSON(b.GetBreaker()), Counters: countersToJSON(b.GetCounters()),
+		Notices: v.Notices(), Breaker: breakerToJSON(b.GetBreaker()), Counters: countersToJSON(b.GetCounters()),
 		Locks: b.GetLocks(), Unused: b.GetUnusedLocks(), Waiters: b.GetWaiters(), Resources: b.GetResources(), Lockspaces: b.GetLockspaces(), Sessions: b.GetSessions(),
 	}
 
@@ -217,7 +221,7 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	}
 
 	s := a.Status
-	out.Reachable = true
+	out.Reachable, out.Through = true, a.Through
 	out.Role = tool.Role(s.GetRole())
 	out.Term = s.GetTerm()
 	out.Master = s.GetMaster()

@@ -180,7 +180,8 @@ func rehearseCommand(env *tool.Env) *cobra.Command {
 		Long: `Queries the power state of NODE, or of all logged-in nodes, from each of its fence devices. No power
 is switched. It raises an alarm if an agent crashes, a device is unreachable or reports a running
 node as off, the node's watchdog is not armed, its sbd does not respond, or the timeout of fence_sbd
-is too short for msgwait. Anything that only a real fence could verify is listed as "not tested".
+is too short for msgwait, or if two nodes have the same outlet. Anything that only a real fence could
+verify is listed as "not tested".
 
 Exits with status 1 if there is an alarm.`,
 		Args: cobra.MaximumNArgs(1),

@@ -45,7 +45,7 @@ prints the node as one object.`,
 			}
 
 			if v.Serving == nil {
-				env.WarnNoMaster(v.Best.GetServer())
+				env.WarnNoMaster(v.Best)
 			}
 			if env.JSON {
 				err = env.PrintJSON(nodeToJSON(v.Best.GetNodes()[i]))

@@ -27,7 +27,7 @@ With --json, prints one object with the keys view (the server that responded), q
 				err = env.PrintJSON(nodelistJSON{v.Best.GetServer(), v.Serving != nil, nodesToJSON(v.Best.GetNodes())})
 			case v.Best != nil:
 				if v.Serving == nil {
-					env.WarnNoMaster(v.Best.GetServer())
+					env.WarnNoMaster(v.Best)
 				}
 				err = tool.Table(env.Stdout, "", nodeRows(v.Best.GetNodes()), spareNode...)
 			}

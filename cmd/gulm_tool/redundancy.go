@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -32,6 +33,9 @@ func (v *view) waitForServers() []string {
 
 // service returns in one word for programs what the exit status of the command status says.
 func (v *view) service() string {
+	if v.UnreachedMaster() != "" {
+		return "unknown"
+	}
 	switch gulmerr.ExitCode(v.shortage()) {
 	case gulmerr.ExitOK:
 		return "serving"
@@ -85,6 +89,8 @@ func (v *view) shortage() error {
 			states = append(states, v.Answers[i].Name+" is "+state(&v.Answers[i]))
 		}
 		return &tool.Advised{Err: gulmerr.New(gulmerr.ErrUnavailable, "%s: %s", why, strings.Join(states, "; ")), Advice: worst.Remedy}
+	case worst.Kind == diagnosis.KindMasterUnreached:
+		return &tool.Advised{Err: errors.New(why), Advice: worst.Remedy}
 	case worst.Service == diagnosis.NotServing:
 		return &tool.Advised{Err: gulmerr.New(gulmerr.ErrNoQuorum, "%s", why), Advice: worst.Remedy}
 	}

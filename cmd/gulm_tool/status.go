@@ -27,15 +27,15 @@ with their members and journals. Disagreements between servers are shown first. 
 that server and the servers that it knows.
 
 With --json, prints one object with the keys
-  cluster state problems quorate master view quorum disagreements servers nodes pending_fences
-  waiting_for breaker faulty_fences ending_certificates kernel_lockspaces counters
+  cluster state problems notices quorate master view quorum disagreements servers nodes
+  pending_fences waiting_for breaker faulty_fences ending_certificates kernel_lockspaces counters
   locks unused_locks waiters resources lockspaces sessions
 Durations (..._ms) are in milliseconds; timestamps (since_ms, wanted_ms, settled_ms, start_ms) are
 milliseconds since the Unix epoch. "view" is the server that supplied everything except "servers".
 
 Exit status:
-  0  there is a master and all lock servers are present; with --check: "All is well"
-  1  with --check: any problem other than those of 3 and 6
+  0  there is a master and all lock servers are present; with --check: there is no problem
+  1  a standby has a master that does not answer here; with --check: any problem not in 3 or 6
   2  usage or configuration error
   3  there is no master, or it is granting no locks
   6  there is a master, but a lock server is missing or disagrees with the others`,
@@ -90,6 +90,9 @@ func (v *view) waitingFor() []string {
 
 // waitForMaster says why no master serves: too few servers answer, or what those are that do.
 func (v *view) waitForMaster() string {
+	if master := v.UnreachedMaster(); master != "" {
+		return "an answer of master " + master
+	}
 	var states []string
 	for i := range v.Answers {
 		if a := &v.Answers[i]; a.Err == nil {
@@ -159,6 +162,8 @@ func (v *view) headline() string {
 	switch {
 	case v.Best == nil:
 		return "cluster: unknown"
+	case v.UnreachedMaster() != "":
+		return "cluster " + tool.Line(v.Best.GetCluster()) + ": state unknown"
 	case v.Serving == nil:
 		return "cluster " + tool.Line(v.Best.GetCluster()) + ": no master"
 	}
@@ -185,6 +190,9 @@ func (v *view) printProblems(w io.Writer) {
 			fmt.Fprintf(w, "     %s\n", tool.Line(s.Command))
 		}
 	}
+	for _, n := range v.Notices() {
+		fmt.Fprintf(w, "-  %s\n", tool.Line(n.Text))
+	}
 }
 
 // spareServer and spareNode are the columns that a narrow terminal does not have, the least important first.
@@ -209,6 +217,9 @@ func (v *view) serverRows() [][]string {
 		}
 
 		s := a.Status
+		if a.Through != "" {
+			note = strings.TrimPrefix(note+"; through "+tool.Line(a.Through), "; ")
+		}
 		if keys := s.GetDifferingFiles(); len(keys) > 0 {
 			note = strings.TrimPrefix(note+"; "+differingFiles(keys), "; ")
 		}
@@ -260,6 +271,9 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 		var notes []string
 		if n.GetServer() {
 			notes = append(notes, "lock server")
+		}
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && diagnosis.IsAbsent(n) {
+			notes = append(notes, "no node daemon")
 		}
 		notes = append(notes, serviceNotes(n)...)
 		for _, s := range n.GetSessions() {

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
+
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -67,9 +70,25 @@ func askServers(ctx context.Context, env *tool.Env, hosts []string) (*view, erro
 		differ = diagnosis.DifferingStates(plain(answers))
 	}
 
+	refreshStandbys(ctx, c, answers)
 	v := newView(answers, append(wrongServers(c, answers), differ...))
 	v.correctRoles()
 	return v, nil
+}
+
+// refreshStandbys asks them again if their master gave no answer: they may have lost it during the wait for that.
+func refreshStandbys(ctx context.Context, c *tool.Cluster, answers []answer) {
+	if diagnosis.New(plain(answers)).UnreachedMaster() == "" {
+		return
+	}
+	for i, a := range answers {
+		if a.Err != nil {
+			continue
+		}
+		if again := askServer(ctx, c, a.server); again.Err == nil {
+			answers[i] = again
+		}
+	}
 }
 
 // present returns the lock servers that the master lists. One that has answered at another address is to
@@ -106,8 +125,12 @@ func askAll(ctx context.Context, c *tool.Cluster) []answer {
 
 func askServer(ctx context.Context, c *tool.Cluster, s tool.Server) answer {
 	a := answer{s, diagnosis.Answer{Name: s.String(), Address: s.Address}}
-	if a.Status, a.Err = c.Status(ctx, s); a.Err == nil {
+	var from peer.Peer
+	if a.Status, a.Err = c.Status(ctx, s, grpc.Peer(&from)); a.Err == nil {
 		a.Name = a.Status.GetServer()
+		if gateway, ok := from.Addr.(tool.Gateway); ok {
+			a.Through = gateway.String()
+		}
 	}
 	return a
 }

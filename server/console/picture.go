@@ -33,14 +33,17 @@ type Picture struct {
 	// Present is how many lock servers take part, or only answer while there is no master.
 	Present int `json:"present"`
 	// Spare is how many more may fail before no lock is granted.
-	Spare     int                 `json:"spare"`
-	Problems  []diagnosis.Problem `json:"problems"`
-	Servers   []Server            `json:"servers"`
-	Nodes     []Node              `json:"nodes"`
-	Waits     Waits               `json:"waits"`
-	Incidents []Incident          `json:"incidents"`
-	Locks     uint64              `json:"locks"`
-	Spaces    uint64              `json:"lockspaces"`
+	Spare    int                 `json:"spare"`
+	Problems []diagnosis.Problem `json:"problems"`
+	Notices  []diagnosis.Notice  `json:"notices"`
+	// Unreached is the master that a standby follows, if it gave no answer.
+	Unreached string     `json:"unreached"`
+	Servers   []Server   `json:"servers"`
+	Nodes     []Node     `json:"nodes"`
+	Waits     Waits      `json:"waits"`
+	Incidents []Incident `json:"incidents"`
+	Locks     uint64     `json:"locks"`
+	Spaces    uint64     `json:"lockspaces"`
 
 	took time.Duration // to draw it, without the wait for other servers
 }
@@ -113,7 +116,7 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 	p := &Picture{
 		NowMs: now.UnixMilli(), Cluster: best.GetCluster(), Server: c.Server, View: best.GetServer(), Master: cluster.Serving.GetServer(),
 		Term: best.GetTerm(), Quorum: cluster.Quorum(), Spare: cluster.Spare(), Problems: cluster.Problems(now),
-		Locks: best.GetLocks() + best.GetRanges(), Spaces: best.GetLockspaces(),
+		Locks: best.GetLocks() + best.GetRanges(), Spaces: best.GetLockspaces(), Notices: cluster.Notices(), Unreached: cluster.UnreachedMaster(),
 	}
 	resources, files := c.Contended(maxContended)
 	scene := newScene(best, resources, files, p.NowMs)
@@ -154,7 +157,7 @@ func servers(c *diagnosis.Cluster, p *Picture) (out []Server) {
 			s.Version = a.Status.GetVersion()
 		case known.GetLoggedOut():
 			s.State = "stopped"
-		case s.Bad:
+		case s.Bad && p.Unreached == "":
 			s.State, s.Note = "down", reason(a.Err)
 		default:
 			s.State = "not reached from here"
@@ -173,7 +176,7 @@ func nodes(c *diagnosis.Cluster, s *scene) []Node {
 	for _, n := range c.Best.GetNodes() {
 		sessions := n.GetSessions()
 		onlyServer := n.GetServer() && !slices.ContainsFunc(sessions, func(x *gulmv1.Session) bool { return !x.GetServer() })
-		if onlyServer && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
+		if onlyServer && !diagnosis.IsAbsent(n) && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
 			continue
 		}
 		x := Node{
@@ -188,6 +191,8 @@ func nodes(c *diagnosis.Cluster, s *scene) []Node {
 		}
 		if n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN {
 			x.Note = s.retainedBy(n.GetName()).note
+		} else if onlyServer {
+			x.State, x.Note, x.SinceMs, x.BeatMs = "logged out", "only its lock server is logged in", 0, -1
 		}
 		out = append(out, x)
 	}

@@ -20,6 +20,8 @@ type Answer struct {
 	Name, Address string
 	Status        *gulmv1.StatusReply // nil if there is an error
 	Err           error
+	// Through is the lock server through which it was reached, empty if directly.
+	Through string
 }
 
 // Cluster has the answers of all lock servers. Use New.

@@ -78,7 +78,7 @@ func (c *Cluster) silentNodes(now time.Time) []finding {
 	var names []string
 	f := finding{kind: KindSilent}
 	for _, n := range c.Serving.GetNodes() {
-		missing := !n.GetServer() && slices.Contains(c.Serving.GetBreaker().GetMissingNodes(), n.GetName())
+		missing := presenceOf(n) == present && slices.Contains(c.Serving.GetBreaker().GetMissingNodes(), n.GetName())
 		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && (missing || slices.ContainsFunc(n.GetSessions(), detached)) {
 			names = append(names, n.GetName())
 			f.age = max(f.age, time.Duration(n.GetLastBeatMs())*time.Millisecond)

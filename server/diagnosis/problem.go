@@ -113,11 +113,12 @@ func (c *Cluster) All(now time.Time) []Problem {
 		found = append(found, finding{kind: KindContradiction, details: c.Contradictions})
 	}
 	found = slices.Concat(found, c.journals(now), c.silentNodes(now), c.unknownServers(), c.warnings(now))
+	found = c.addWaits(found, now)
 
 	var all []Problem
-	for _, f := range c.addWaits(found, now) {
+	for _, f := range append(found, c.absentNodes(found)...) {
 		p := f.problem()
-		if c.Serving == nil && p.Node != "" {
+		if c.Serving == nil && c.UnreachedMaster() == "" && p.Node != "" {
 			p.Level, p.Remedy, p.Steps = Handled, "", nil
 			p.Effect = "This continues when locks are granted again."
 		}
@@ -161,7 +162,8 @@ func (c *Cluster) Problems(now time.Time) []Problem {
 
 // well says that nothing is wrong, and what could fail without harm.
 func (c *Cluster) well() Problem {
-	spare := "Locks are granted, and every node is heard of. "
+	nodes := c.census()
+	spare := "Locks are granted. " + nodes.summary()
 	switch n := c.Spare(); {
 	case len(c.Answers) == 1:
 		spare += "There is one lock server: while it is down, no lock is granted."
@@ -170,7 +172,14 @@ func (c *Cluster) well() Problem {
 	default:
 		spare += fmt.Sprintf("%d lock servers may fail.", n)
 	}
-	return Problem{Level: Well, What: "All is well", Remedy: "there is nothing to do", Effect: spare}
+	p := Problem{Level: Well, What: "All is well", Remedy: "there is nothing to do", Effect: spare}
+	if absent := nodes.absent(); absent > 0 {
+		p.What = "The cluster works, but " + Count(absent, "node is", "nodes are") + " absent"
+	}
+	if len(c.Notices()) > 0 {
+		p.Remedy = "check that the following is intended"
+	}
+	return p
 }
 
 // warnings are about what works now and will fail later.

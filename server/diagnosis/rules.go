@@ -103,6 +103,10 @@ var rules = map[Kind]rule{
 		effect: "Nodes still hold their locks afterwards.", steps: electionLogs, explains: ofNoMaster,
 		rise: &rise{longElection, Stopped, "No locks are granted, since no master has been elected for {age}", "check the network and the disks of the lock servers"},
 	},
+	KindMasterUnreached: { // NotServing, since unknown is never good
+		level: Warning, service: NotServing, what: "The state of the cluster is unknown, since master {server} does not answer here",
+		remedy: "ask on a machine that reaches it", steps: []Step{{Text: "On {server}", Command: "gulm_tool status"}}, explains: ofNoMaster,
+	},
 	KindQuorum: {
 		level: Warning, service: NotRedundant, what: "A lock server is part of no majority", remedy: "check the network", steps: serverLogs,
 	},
@@ -127,7 +131,10 @@ var rules = map[Kind]rule{
 	},
 
 	// Lock servers.
-	KindServerDown:    {level: Warning, service: NotRedundant, what: "{servers} down", remedy: "start {them}", steps: startServers},
+	KindServerDown: {
+		level: Warning, service: NotRedundant, what: "{servers} down", remedy: "{verb} {them}",
+		steps: []Step{{Text: "On {start}", Command: "systemctl {verb} lock_gulmd"}},
+	},
 	KindServerStopped: {level: Warning, service: NotRedundant, what: "{servers} stopped", remedy: "start {them} again", steps: startServers},
 	KindServerOff: {
 		level: Warning, service: NotRedundant, what: "Lock server {node} is off after its fence", remedy: "{remedy}", steps: showFence,
@@ -236,6 +243,11 @@ var rules = map[Kind]rule{
 		level: Warning, what: "{node} is off after its fence", remedy: "switch it on",
 		steps: []Step{{Text: "If it is on again, let the lock servers ask its outlets", Command: "gulm_tool fence rehearse {node}"}},
 	},
+	KindAbsent: {
+		level: Warning, what: "Node {node} failed and has not logged in again", remedy: "start {start}",
+		effect: "If it is to stay away, start its node daemon and stop it cleanly, or remove the node.",
+		steps:  []Step{{Text: "On {node}", Command: "systemctl start gulm_noded"}, nodeLogs[0]},
+	},
 	KindFenceIneffective: {
 		level: Stopped, what: "{node} kept running although its power was reported as cut", remedy: "reboot it, and correct its outlets in nodes.ccs",
 		effect: "Two machines may have written at once: check the data.", steps: showFence,
@@ -255,6 +267,11 @@ var rules = map[Kind]rule{
 	KindFenceDevice: {
 		level: Warning, what: "Fence devices of {nodes} do not work", remedy: "repair them before a node fails",
 		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "What the devices say", Command: "gulm_tool fence list"}},
+	},
+	KindSharedOutlet: {
+		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",
+		effect: "If the outlet does not feed a failed node, its locks are released while it can still write.",
+		steps:  []Step{{Text: "The configuration in use", Command: "gulm_tool config show"}},
 	},
 	KindFenceNoReboot: {
 		level: Warning, what: "Fence methods do not reboot their nodes", remedy: "change them in nodes.ccs and fence.ccs",

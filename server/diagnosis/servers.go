@@ -10,9 +10,24 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
+// UnreachedMaster returns the master that a standby follows if it gave no answer itself, else "". That proves
+// neither an outage nor service: the master may have failed a moment ago, or may be unable to commit.
+func (c *Cluster) UnreachedMaster() string {
+	unreached := func(a Answer) bool {
+		return a.Name == c.Best.GetMaster() && a.Status == nil && !errors.Is(a.Err, syscall.ECONNREFUSED)
+	}
+	if c.Best.GetQuorate() && slices.ContainsFunc(c.Answers, unreached) {
+		return c.Best.GetMaster()
+	}
+	return ""
+}
+
 // noMaster says why no master serves.
 func (c *Cluster) noMaster() finding {
-	var silent, off, empty, full []string
+	if master := c.UnreachedMaster(); master != "" {
+		return finding{kind: KindMasterUnreached, server: master, details: []string{"Standby " + c.Best.GetServer() + " has heard from it lately"}}
+	}
+	var silent, unreached, off, empty, full []string
 	network := "" // a machine without an answer may still run its lock server
 	for _, a := range c.Answers {
 		switch {
@@ -22,7 +37,7 @@ func (c *Cluster) noMaster() finding {
 				off = append(off, a.Name)
 			}
 			if !errors.Is(a.Err, syscall.ECONNREFUSED) {
-				network = ", or repair the network"
+				network, unreached = ", or repair the network", append(unreached, a.Name)
 			}
 		case len(ofKind(waitsOf(a.Status), KindEmptyDirectory)) > 0:
 			empty = append(empty, a.Name)
@@ -39,6 +54,9 @@ func (c *Cluster) noMaster() finding {
 		f := finding{
 			kind: KindNoQuorum, values: []string{"{start}", some(silent, quorum-answering) + network},
 			details: []string{fmt.Sprintf("%d of %d lock servers must reach each other; %s", quorum, len(c.Answers), Count(answering, "answers", "answer"))},
+		}
+		if len(unreached)-len(off) >= quorum {
+			f.details = append(f.details, "If "+some(unreached, quorum)+" run and reach each other, they may still serve the nodes on their side")
 		}
 		if len(off) > 0 {
 			f.details = append(f.details, "A fence has switched off "+list(off, "and")+": without a master, switch "+itOrThem(off)+" on by hand")
@@ -68,7 +86,7 @@ func (c *Cluster) noMaster() finding {
 func (c *Cluster) missingServers() []finding {
 	missing := c.Missing()
 	var off []finding
-	var down, stopped, others []string
+	var down, hung, stopped, others []string
 	var age time.Duration
 	for _, a := range missing {
 		switch known := c.Reported(a.Name); {
@@ -84,6 +102,9 @@ func (c *Cluster) missingServers() []finding {
 			stopped = append(stopped, a.Name)
 		default:
 			down = append(down, a.Name)
+			if c.hasOutlivedServer(a.Name) && !errors.Is(a.Err, syscall.ECONNREFUSED) {
+				hung = append(hung, a.Name)
+			}
 		}
 	}
 
@@ -99,10 +120,27 @@ func (c *Cluster) missingServers() []finding {
 	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(slices.Concat(down, stopped), "and")}
 
 	f.details = c.redundancy()
+	verb := "start"
+	if len(hung) > 0 { // to start a unit that runs does nothing
+		verb = "restart"
+		f.details = append(f.details, "Heartbeats still come from "+list(hung, "and")+", so the process hangs or its ports are blocked")
+	}
+	f.values = append(f.values, "{verb}", verb)
 	if refusals := c.Refusals(); len(refusals) > 0 {
 		return append(off, f, finding{kind: KindRefused, details: refusals})
 	}
 	return append(off, f)
+}
+
+// hasOutlivedServer reports whether the node on a lock server's machine was heard well after that server.
+func (c *Cluster) hasOutlivedServer(name string) bool {
+	silence := c.Reported(name).GetLastContactMs()
+	beats := func(s *gulmv1.Session) bool {
+		return !s.GetServer() && s.GetAttached() && s.GetLastBeatMs() >= 0 && (silence < 0 || s.GetLastBeatMs() < silence/2)
+	}
+	return slices.ContainsFunc(c.Serving.GetNodes(), func(n *gulmv1.Node) bool {
+		return n.GetName() == name && slices.ContainsFunc(n.GetSessions(), beats)
+	})
 }
 
 // redundancy says how many lock servers take part, and how many more may fail.

@@ -93,7 +93,8 @@ func isWellFor(c *diagnosis.Cluster, clients []*client.Node) bool {
 			return x.Name() == n.GetName() && x.Incarnation() == n.GetIncarnation()
 		})
 	}
-	return len(c.All(time.Now())) == 0 && slices.ContainsFunc(c.Best.GetNodes(), loggedIn)
+	explains := func(p diagnosis.Problem) bool { return p.Kind != diagnosis.KindAbsent } // an absent node blocks no other
+	return !slices.ContainsFunc(c.All(time.Now()), explains) && slices.ContainsFunc(c.Best.GetNodes(), loggedIn)
 }
 
 // probe takes and releases a lock of the client's own until its session or ctx ends.

@@ -71,6 +71,8 @@ func (n *Node) Fields(c *record.Coder) {
 	record.Nested(c, 9, &n.Ledger)
 	record.Bool(c, 10, &n.Awaited)
 	record.String(c, 11, &n.Hardware)
+	c.Since(3)
+	record.Uint(c, 12, &n.Departure)
 }
 
 // Fields lists a fence.

@@ -64,6 +64,8 @@ type Node struct {
 	// Awaited: the whole cluster has started since the node was logged in or expired, and it
 	// has time to come back. Any change of its state ends that.
 	Awaited bool
+	// Departure outlasts later logins. It is NoDeparture below level 3.
+	Departure Departure
 }
 
 // LoginID is chosen by a process to name its session before it has a number.

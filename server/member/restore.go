@@ -41,6 +41,9 @@ func (r *Registry) Check() error {
 		if err := n.check(); err != nil {
 			return fmt.Errorf("node %q %w", n.Name, err)
 		}
+		if n.Departure > FailedDeparture {
+			return fmt.Errorf("node %q has the unknown departure %d", n.Name, n.Departure)
+		}
 		// A node is logged in by its sessions, and they stay until its fence.
 		if (having[i] > 0) != (n.State == LoggedIn || n.State == Expired) {
 			return fmt.Errorf("node %q is %v and has %d sessions", n.Name, n.State, having[i])

@@ -31,7 +31,7 @@ var (
 
 // serverGauges are all of them.
 var serverGauges = []*prometheus.Desc{
-	buildInfo, serverRole, spareServers, servers, term, commitIndex, appliedIndex, dataFree, certificateEnds, connections, problems,
+	buildInfo, serverRole, spareServers, servers, term, commitIndex, appliedIndex, dataFree, certificateEnds, connections, problems, notices,
 }
 
 // Describe implements prometheus.Collector.

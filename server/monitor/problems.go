@@ -12,6 +12,8 @@ import (
 var problems = gauge("problems",
 	"Problems that gulm_tool status lists, as this server sees the cluster. The level is handled, warning or stopped.", "kind", "level")
 
+var notices = gauge("notices", "Absent nodes and configuration warnings that gulm_tool status lists, but that may be intended.", "kind")
+
 // askLimit bounds the wait for other servers. It is below readLimit, so that a silent one does not make a scrape stale.
 const askLimit = readLimit * 3 / 4
 
@@ -33,11 +35,19 @@ func (m *Monitor) readProblems() *[]prometheus.Metric {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), askLimit)
 	defer cancel()
-	for _, p := range diagnosis.New(m.cfg.Answers(ctx)).All(time.Now()) {
+	cluster := diagnosis.New(m.cfg.Answers(ctx))
+	for _, p := range cluster.All(time.Now()) {
 		counts[series{p.Kind, p.Level}]++
 	}
 	for s, n := range counts {
 		out = append(out, value(problems, float64(n), string(s.kind), s.level.Word()))
+	}
+	noticed := map[string]int{}
+	for _, n := range cluster.Notices() {
+		noticed[n.Kind] += max(1, len(n.Nodes))
+	}
+	for _, kind := range diagnosis.NoticeKinds() {
+		out = append(out, value(notices, float64(noticed[kind]), kind))
 	}
 	return &out
 }

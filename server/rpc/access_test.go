@@ -58,6 +58,7 @@ var mayCall = map[string]string{
 	"AdminService/HoldUpgrade":              "admin/alice",
 	"AdminService/FinishUpgrade":            "admin/alice",
 	"AdminService/Events":                   "node/n1 server/lk1 admin/alice observer/bob",
+	"TunnelService/Tunnel":                  everyone,
 	"PeerService/Settings":                  "server/lk1",
 	"PeerService/Enter":                     "server/lk1",
 	"PeerService/Leave":                     "server/lk1",

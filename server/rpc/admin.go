@@ -33,7 +33,7 @@ const (
 )
 
 // Status returns this server's view of itself and the cluster.
-func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.StatusReply, error) {
+func (e *Edge) Status(ctx context.Context, req *gulmv1.StatusRequest) (*gulmv1.StatusReply, error) {
 	s := e.cfg.Replica.Status()
 	reply := &gulmv1.StatusReply{
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Term: s.Term, Master: s.Leader,
@@ -42,6 +42,9 @@ func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.Sta
 		Refusals: e.cfg.Refusals(), Level: e.cfg.Machine.Level,
 	}
 	reply.Configuration, reply.DifferingFiles = e.cfg.Configured()
+	if !e.leasesOnly(caller(ctx)) { // they name fence devices
+		reply.ConfigurationWarnings = e.otherWarnings()
+	}
 	e.cfg.Machine.View(func(st *state.State) {
 		counts := st.Locks().Counts()
 		reply.Locks, reply.Waiters = uint64(counts.Locks), uint64(counts.Waiting+counts.Converting)
@@ -70,7 +73,7 @@ func (e *Edge) Status(_ context.Context, req *gulmv1.StatusRequest) (*gulmv1.Sta
 		}
 	}
 	for _, w := range reply.GetWaits() {
-		if w.GetKind() != string(diagnosis.KindFenceNoReboot) { // an alarm about the configuration, for which nothing waits
+		if k := diagnosis.Kind(w.GetKind()); k != diagnosis.KindFenceNoReboot && k != diagnosis.KindSharedOutlet { // alarms about the configuration, for which nothing waits
 			reply.WaitingFor = append(reply.WaitingFor, w.GetText())
 		}
 	}
@@ -97,6 +100,7 @@ func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
 		e.waitForLogins(),
 		e.waitForPower(),
 		e.ineffectiveFences(reply.GetNodes()),
+		e.sharedOutlets(),
 		e.methodsWithoutReboot(),
 		waitForJournals(journals),
 		waitForMembers(spaces),

@@ -49,6 +49,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.AdminService_HoldUpgrade_FullMethodName:      identity.Admin,
 	gulmv1.AdminService_FinishUpgrade_FullMethodName:    identity.Admin,
 	gulmv1.AdminService_Events_FullMethodName:           identity.Any,
+	gulmv1.TunnelService_Tunnel_FullMethodName:          identity.Any,
 	gulmv1.PeerService_Settings_FullMethodName:          identity.Server,
 	gulmv1.PeerService_Enter_FullMethodName:             identity.Server,
 	gulmv1.PeerService_Leave_FullMethodName:             identity.Server,

@@ -20,6 +20,8 @@ type Proposal struct {
 	Forget []string
 	// DryRun only asks for the changes.
 	DryRun bool
+	// Warn takes the warnings that the previous version did not have. It is never nil.
+	Warn func([]ccs.Fault)
 }
 
 // Configuration returns a version of the configuration, and which there are.
@@ -74,15 +76,16 @@ func (e *Edge) Configure(ctx context.Context, req *gulmv1.ConfigureRequest) (*gu
 	if err != nil {
 		return nil, err
 	}
+	var warnings []string
 	version, changes, err := e.cfg.Configure(ctx, Proposal{
 		Base: req.GetBase(), Comment: req.GetComment(), Operator: who, DryRun: req.GetDryRun(), Forget: req.GetForget(),
-		Files: files,
+		Files: files, Warn: func(fresh []ccs.Fault) { warnings = warningsToWire(fresh, len(fresh)) },
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	reply := &gulmv1.ConfigureReply{Version: version}
+	reply := &gulmv1.ConfigureReply{Version: version, Warnings: warnings}
 	for _, c := range changes {
 		reply.Changes = append(reply.Changes, &gulmv1.ConfigurationChange{
 			Key: c.Key, Before: c.Before, After: c.After, Effect: c.Effect, Refusal: c.Refusal,

@@ -53,7 +53,7 @@ const (
 	requestsPerStream = 4096 // of one message
 )
 
-// Config has the parts of a server that an Edge uses. All fields except Log, Credentials and
+// Config has the parts of a server that an Edge uses. All fields except Log, Warnings, Dial, Credentials and
 // Reflection are required.
 type Config struct {
 	// Cluster returns the configuration that this server uses at present.
@@ -83,6 +83,10 @@ type Config struct {
 	// Configured returns the version of the configuration that this server uses, and the
 	// settings in which the files of its machine differ.
 	Configured func() (version uint64, differing []string)
+	// Warnings returns those of the configuration in use.
+	Warnings func() []ccs.Fault
+	// Dial connects a tunnel to an address of another server; nil uses TCP.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Connect returns a new connection to another server. The caller closes it.
 	Connect func(server string) (*grpc.ClientConn, error)
 	// Refusals describes the other servers that refuse this one or are refused by it.
@@ -114,6 +118,7 @@ type Edge struct {
 	forwarder     *forward.Forwarder
 	kernelQueries kernelQueries
 	listings      listings
+	tunnels       tunnels
 	history       waitHistory
 	rejections    rejections
 
@@ -121,6 +126,7 @@ type Edge struct {
 	gulmv1.UnimplementedCoreServiceServer
 	gulmv1.UnimplementedAdminServiceServer
 	gulmv1.UnimplementedPeerServiceServer
+	gulmv1.UnimplementedTunnelServiceServer
 }
 
 // New returns an Edge that is ready to serve.
@@ -156,6 +162,7 @@ func New(cfg Config) *Edge {
 	gulmv1.RegisterCoreServiceServer(e.server, e)
 	gulmv1.RegisterAdminServiceServer(e.server, e)
 	gulmv1.RegisterPeerServiceServer(e.server, e)
+	gulmv1.RegisterTunnelServiceServer(e.server, e)
 	healthpb.RegisterHealthServer(e.server, e.health)
 	e.SetServing(false)
 	if cfg.Reflection {

@@ -209,7 +209,7 @@ func (e *Edge) RehearseFence(ctx context.Context, req *gulmv1.RehearseFenceReque
 	reply := &gulmv1.RehearseFenceReply{}
 	for _, x := range answers {
 		reply.Outlets = append(reply.Outlets, &gulmv1.FenceRehearsal{
-			Node: x.NodeID.Node, Method: x.Method, Agent: x.Agent, DurationMs: x.Duration.Milliseconds(), Live: x.Live, Alarm: x.Alarm,
+			Node: x.NodeID.Node, Method: x.Method, Agent: x.Agent, DurationMs: x.Duration.Milliseconds(), Live: x.Live, Alarm: e.rehearsalAlarm(&x),
 			Outlet: &gulmv1.FenceOutlet{
 				Device: x.Outlet.Device, Plug: x.Outlet.Plug, Power: string(x.Power), StampMs: x.Start.UnixMilli(), Reason: x.Reason,
 			},

@@ -68,7 +68,7 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 	if !known {
 		return out
 	}
-	out.Number = n.Number
+	out.Number, out.Departure = n.Number, gulmv1.Departure(n.Departure)
 	out.State, out.Incarnation, out.BootId, out.SinceMs = gulmv1.NodeState(n.State), n.Incarnation, n.BootID, n.Since
 	out.Held = n.Ledger.Held
 	out.AwaitsOperator = s.NeedsOperator(name)

@@ -199,6 +199,7 @@ func (s *State) logout(c Logout, stamp int64) Result {
 	s.views.End(c.Session)
 	s.endSessionLocks(lock.Session(c.Session))
 	s.markUnseen(&session)
+	s.noteDeparture(&session, member.CleanDeparture)
 	s.closeNumbers(c.Session)
 	if c.Shutdown {
 		s.retained.ShutDown(session.Node)
@@ -239,6 +240,10 @@ func (s *State) expire(c Expire, index uint64, stamp int64) Result {
 	s.members.NoteSilence(c.NodeID, c.Heard)
 	s.members.NoteOperator(c.NodeID, c.Operator)
 	s.members.NoteAlive(c.NodeID, c.Alive)
+	for _, number := range sessions {
+		x, _ := s.members.Session(number)
+		s.noteDeparture(&x, member.FailedDeparture)
+	}
 	if c.Unknown {
 		s.members.VoidIdleWatchdog(c.Node)
 	}

@@ -142,7 +142,7 @@ func (s *State) endSession(c EndSession, stamp int64) Result {
 	if why := s.endPrograms(c.Session, false, stamp); why != reason.None {
 		return Result{Reason: why}
 	}
-	return s.logout(Logout{Session: c.Session}, stamp)
+	return s.logoutSilent(c.Session, stamp)
 }
 
 // reboot settles the incarnation before a login that shows that the machine has booted since:

@@ -240,8 +240,11 @@ func (d *daemon) options() server.Options {
 		Insecure:   s.Development,
 		Reflection: s.Development,
 		Fencer:     d.runner,
-		Log:        d.log,
-		LogQueues:  d.queues,
+		CheckAgents: func(ctx context.Context, c *ccs.Config) []ccs.Fault {
+			return c.CheckAgents(ctx, d.runner)
+		},
+		Log:       d.log,
+		LogQueues: d.queues,
 
 		AlertProgram: s.AlertProgram,
 		Version:      version.String(),

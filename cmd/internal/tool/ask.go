@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -52,7 +53,7 @@ func (u *Unreachable) Error() string {
 // Unwrap returns gulmerr.ErrUnavailable and the reason.
 func (u *Unreachable) Unwrap() []error { return []error{gulmerr.ErrUnavailable, u.Why} }
 
-// Ask opens a connection to one server, makes the call on it, and closes it. Its
+// Ask opens a connection to one server, through another one if it must, makes the call on it, and closes it. Its
 // error is an *Unreachable if there was no answer, else the server's refusal, for
 // errors.Is. Ask may be called from several goroutines.
 func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, *grpc.ClientConn) error) error {
@@ -63,7 +64,12 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 		return c.askRelayed(ctx, s, call)
 	}
 
-	d := &dialer{server: s, plain: c.credential == nil}
+	d := &dialer{cluster: c, server: s, plain: c.credential == nil, gateways: map[string]Server{}}
+	paths := s.Address
+	for i, g := range c.gateways(s) {
+		path := fmt.Sprint("gateway-", i)
+		paths, d.gateways[path] = paths+","+path, g
+	}
 	if host, names := c.unknownName(s); host != "" {
 		d.meant = ccs.DidYouMean(host, names)
 	}
@@ -71,7 +77,7 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 	if c.credential != nil {
 		creds = &watchedHandshake{toServer(c.credential, s.Name), d.note}
 	}
-	conn, err := dial.NewClient(s.Address,
+	conn, err := dial.NewClient(paths,
 		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(d.dial),
 		grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(), grpc.WithUnaryInterceptor(repairRequest),
 	)
@@ -96,8 +102,11 @@ func repairRequest(ctx context.Context, method string, req, reply any, conn *grp
 // dialer opens the connections of one Ask and keeps the error if that fails: gRPC
 // itself only says that a server is unavailable.
 type dialer struct {
-	server Server
-	plain  bool
+	cluster *Cluster
+	server  Server
+	plain   bool
+	// gateways has the paths that are tunnels, by the names that stand for their addresses.
+	gateways map[string]Server
 	// meant names the server that was probably meant, for the case that there is no such host.
 	meant string
 
@@ -107,10 +116,17 @@ type dialer struct {
 	failed    error
 }
 
-// dial opens a TCP connection.
-func (d *dialer) dial(ctx context.Context, address string) (net.Conn, error) {
-	var nd net.Dialer
-	conn, err := nd.DialContext(ctx, "tcp", address)
+// dial opens a TCP connection or a tunnel.
+func (d *dialer) dial(ctx context.Context, address string) (conn net.Conn, err error) {
+	if gateway, ok := d.gateways[address]; ok {
+		conn, err = d.cluster.openTunnel(ctx, gateway, d.server.Name)
+		if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+			// It says nothing about this server, and gRPC would take a wrapped status for that of the call.
+			return nil, fmt.Errorf("no tunnel through %v: %v", gateway, err)
+		}
+	} else {
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
 	if err != nil || d.plain { // else the handshake decides
 		d.note(err)
 	}
@@ -193,10 +209,10 @@ func (c *Cluster) Each(ctx context.Context, servers []Server, visit func(ctx con
 }
 
 // Status asks one server for its status.
-func (c *Cluster) Status(ctx context.Context, s Server) (*gulmv1.StatusReply, error) {
+func (c *Cluster) Status(ctx context.Context, s Server, options ...grpc.CallOption) (*gulmv1.StatusReply, error) {
 	var reply *gulmv1.StatusReply
 	err := c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		reply, err = gulmv1.NewAdminServiceClient(conn).Status(ctx, &gulmv1.StatusRequest{})
+		reply, err = gulmv1.NewAdminServiceClient(conn).Status(ctx, &gulmv1.StatusRequest{}, options...)
 		return err
 	})
 	if err != nil {

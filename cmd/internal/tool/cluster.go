@@ -56,6 +56,8 @@ type Cluster struct {
 	learns     bool                  // the operator named servers, which name the others
 	// listed are the servers as a node knows them, in place of a configuration.
 	listed []Server
+	// entrances are the addresses that the operator or the node's settings gave. They may be those of a load balancer.
+	entrances []Server
 	// socket is that of the node daemon if it relays the calls, and lockspace the only one that it shows, "" for all.
 	socket, lockspace string
 }
@@ -125,7 +127,7 @@ func (c *Cluster) choose(hosts []string) error {
 		if err != nil {
 			return err
 		}
-		c.Servers = append(c.Servers, s)
+		c.Servers, c.entrances = append(c.Servers, s), append(c.entrances, s)
 	}
 	for _, s := range c.Servers {
 		if err := c.mayAsk(s); err != nil {

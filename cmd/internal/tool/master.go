@@ -62,10 +62,21 @@ func (c *Cluster) Master(ctx context.Context, call Call) error {
 			if previous != nil {
 				err = previous // the newest one may only say that the time is up
 			}
-			return gulmerr.New(gulmerr.ErrNoQuorum, "no master served within %v: %v", c.env.Timeout, err)
+			return c.noMaster(err)
 		}
 		previous = err
 	}
+}
+
+// noMaster returns the error of a call whose time is up. last is that of its last attempt.
+func (c *Cluster) noMaster(last error) error {
+	if lost := (*Unreachable)(nil); errors.As(last, &lost) { // the others still name it
+		return &Advised{
+			gulmerr.New(gulmerr.ErrNoQuorum, "the master did not answer within %v: %v", c.env.Timeout, last),
+			"run this on a machine that reaches " + lost.Server.described() + ", or forward a port to it and name that with --server",
+		}
+	}
+	return gulmerr.New(gulmerr.ErrNoQuorum, "no master served within %v: %v", c.env.Timeout, last)
 }
 
 // askStandby makes the call on the server that has applied most of the log. It returns err if none answers.
@@ -90,13 +101,17 @@ func (c *Cluster) askStandby(ctx context.Context, call Call, err error) error {
 	if err := c.Ask(ctx, servers[best], call.Do); err != nil {
 		return err
 	}
-	c.env.WarnNoMaster(answers[best].GetServer())
+	c.env.WarnNoMaster(answers[best])
 	return nil
 }
 
 // WarnNoMaster says that the output is what a server knows without a master, and sets the exit status.
-func (e *Env) WarnNoMaster(server string) {
-	fmt.Fprintf(e.Stderr, "warning: no master serves; this is the view of %s\n", server)
+func (e *Env) WarnNoMaster(view *gulmv1.StatusReply) {
+	why := "no master serves"
+	if view.GetQuorate() && view.GetRole() == gulmv1.ServerRole_SERVER_ROLE_STANDBY {
+		why = "the master does not answer here"
+	}
+	fmt.Fprintf(e.Stderr, "warning: %s; this is the view of %s\n", why, view.GetServer())
 	e.noMaster = true
 }
 

@@ -140,14 +140,16 @@ func (c *Cluster) listFrom(addresses []string) bool {
 
 	ctx, cancel := context.WithTimeout(context.Background(), c.env.Timeout)
 	defer cancel()
+	var entrance Server
 	var first atomic.Pointer[gulmv1.LocateReply]
 	c.Each(ctx, c.listed, func(ctx context.Context, _ int, s Server) {
 		if reply, err := c.locate(ctx, s); err == nil && len(reply.GetServers()) > 0 && first.CompareAndSwap(nil, reply) {
+			entrance = s
 			cancel()
 		}
 	})
 	if servers := first.Load().GetServers(); len(servers) > 0 {
-		c.listed = nil
+		c.listed, c.entrances = nil, []Server{entrance}
 		for _, s := range servers[:min(len(servers), maxServers)] {
 			c.listed = append(c.listed, Server{s.GetName(), s.GetAddress()})
 		}

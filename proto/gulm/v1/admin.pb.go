@@ -228,8 +228,10 @@ type StatusReply struct {
 	DirtyJournals []*JournalSpace `protobuf:"bytes,120,rep,name=dirty_journals,json=dirtyJournals,proto3" json:"dirty_journals,omitempty"`
 	// Lockspaces of the kernels' DLM, which have views.
 	KernelLockspaces []*LockspaceInfo `protobuf:"bytes,101,rep,name=kernel_lockspaces,json=kernelLockspaces,proto3" json:"kernel_lockspaces,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Warnings about the configuration in use, also those that depend on this server's machine.
+	ConfigurationWarnings []string `protobuf:"bytes,150,rep,name=configuration_warnings,json=configurationWarnings,proto3" json:"configuration_warnings,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -524,6 +526,13 @@ func (x *StatusReply) GetDirtyJournals() []*JournalSpace {
 func (x *StatusReply) GetKernelLockspaces() []*LockspaceInfo {
 	if x != nil {
 		return x.KernelLockspaces
+	}
+	return nil
+}
+
+func (x *StatusReply) GetConfigurationWarnings() []string {
+	if x != nil {
+		return x.ConfigurationWarnings
 	}
 	return nil
 }
@@ -3603,8 +3612,10 @@ func (x *ConfigureRequest) GetForget() []string {
 type ConfigureReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The present version. It is the old one if nothing differs, or for a dry run.
-	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Changes       []*ConfigurationChange `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Changes []*ConfigurationChange `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	// Warnings that the previous version did not have. A dry run lacks those for which fence agents must be run.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3649,6 +3660,13 @@ func (x *ConfigureReply) GetVersion() uint64 {
 func (x *ConfigureReply) GetChanges() []*ConfigurationChange {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *ConfigureReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -4588,14 +4606,76 @@ func (x *ClusterEvent) GetText() string {
 	return ""
 }
 
+// The first frame in each direction has no data.
+type TunnelFrame struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the caller's first frame: the name of the lock server to connect to.
+	Server string `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	// In the first reply, which is then the last: nothing listens there.
+	Refused       bool   `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TunnelFrame) Reset() {
+	*x = TunnelFrame{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TunnelFrame) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TunnelFrame) ProtoMessage() {}
+
+func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
+func (*TunnelFrame) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *TunnelFrame) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *TunnelFrame) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *TunnelFrame) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 var File_gulm_v1_admin_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xf9\n" +
-	"\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb1\v\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -4641,7 +4721,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x0fdiffering_files\x18[ \x03(\tR\x0edifferingFiles\x12\x14\n" +
 	"\x05level\x18d \x01(\rR\x05level\x12<\n" +
 	"\x0edirty_journals\x18x \x03(\v2\x15.gulm.v1.JournalSpaceR\rdirtyJournals\x12C\n" +
-	"\x11kernel_lockspaces\x18e \x03(\v2\x16.gulm.v1.LockspaceInfoR\x10kernelLockspaces\x1a;\n" +
+	"\x11kernel_lockspaces\x18e \x03(\v2\x16.gulm.v1.LockspaceInfoR\x10kernelLockspaces\x126\n" +
+	"\x16configuration_warnings\x18\x96\x01 \x03(\tR\x15configurationWarnings\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xba\x01\n" +
@@ -4869,10 +4950,11 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\acomment\x18\x03 \x01(\tR\acomment\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1a\n" +
 	"\boperator\x18\x05 \x01(\tR\boperator\x12\x16\n" +
-	"\x06forget\x18\x06 \x03(\tR\x06forget\"b\n" +
+	"\x06forget\x18\x06 \x03(\tR\x06forget\"~\n" +
 	"\x0eConfigureReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x126\n" +
-	"\achanges\x18\x02 \x03(\v2\x1c.gulm.v1.ConfigurationChangeR\achanges\"\x87\x01\n" +
+	"\achanges\x18\x02 \x03(\v2\x1c.gulm.v1.ConfigurationChangeR\achanges\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x87\x01\n" +
 	"\x13ConfigurationChange\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
@@ -4937,7 +5019,11 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x03jid\x18\b \x01(\rR\x03jid\x12\x0e\n" +
 	"\x02by\x18\t \x01(\tR\x02by\x12\x12\n" +
 	"\x04text\x18\n" +
-	" \x01(\tR\x04text*x\n" +
+	" \x01(\tR\x04text\"S\n" +
+	"\vTunnelFrame\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x18\n" +
+	"\arefused\x18\x02 \x01(\bR\arefused\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data*x\n" +
 	"\fJournalState\x12\x16\n" +
 	"\x12JOURNAL_STATE_FREE\x10\x00\x12\x19\n" +
 	"\x15JOURNAL_STATE_MOUNTED\x10\x01\x12\x17\n" +
@@ -4972,7 +5058,9 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\rFinishUpgrade\x12\x1d.gulm.v1.FinishUpgradeRequest\x1a\x1b.gulm.v1.FinishUpgradeReply\x12B\n" +
 	"\n" +
 	"Lockspaces\x12\x1a.gulm.v1.LockspacesRequest\x1a\x18.gulm.v1.LockspacesReply\x128\n" +
-	"\x06Events\x12\x16.gulm.v1.EventsRequest\x1a\x14.gulm.v1.EventsReply0\x01B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
+	"\x06Events\x12\x16.gulm.v1.EventsRequest\x1a\x14.gulm.v1.EventsReply0\x012I\n" +
+	"\rTunnelService\x128\n" +
+	"\x06Tunnel\x12\x14.gulm.v1.TunnelFrame\x1a\x14.gulm.v1.TunnelFrame(\x010\x01B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
 var (
 	file_gulm_v1_admin_proto_rawDescOnce sync.Once
@@ -4987,7 +5075,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -5056,49 +5144,50 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*EventsRequest)(nil),           // 64: gulm.v1.EventsRequest
 	(*EventsReply)(nil),             // 65: gulm.v1.EventsReply
 	(*ClusterEvent)(nil),            // 66: gulm.v1.ClusterEvent
-	nil,                             // 67: gulm.v1.StatusReply.CountersEntry
-	(ServerRole)(0),                 // 68: gulm.v1.ServerRole
-	(*Node)(nil),                    // 69: gulm.v1.Node
-	(*Fence)(nil),                   // 70: gulm.v1.Fence
-	(*Wait)(nil),                    // 71: gulm.v1.Wait
-	(*Resource)(nil),                // 72: gulm.v1.Resource
-	(*RangeFile)(nil),               // 73: gulm.v1.RangeFile
-	(Policy)(0),                     // 74: gulm.v1.Policy
-	(NodeState)(0),                  // 75: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 76: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 77: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 78: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 79: gulm.v1.LocksRequest
+	(*TunnelFrame)(nil),             // 67: gulm.v1.TunnelFrame
+	nil,                             // 68: gulm.v1.StatusReply.CountersEntry
+	(ServerRole)(0),                 // 69: gulm.v1.ServerRole
+	(*Node)(nil),                    // 70: gulm.v1.Node
+	(*Fence)(nil),                   // 71: gulm.v1.Fence
+	(*Wait)(nil),                    // 72: gulm.v1.Wait
+	(*Resource)(nil),                // 73: gulm.v1.Resource
+	(*RangeFile)(nil),               // 74: gulm.v1.RangeFile
+	(Policy)(0),                     // 75: gulm.v1.Policy
+	(NodeState)(0),                  // 76: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 77: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 78: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 79: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 80: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	68, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	69, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	4,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	69, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	70, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	71, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	70, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	71, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	72, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
 	18, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	67, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	68, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
 	11, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
 	62, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
-	72, // 9: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	73, // 10: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	73, // 9: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	74, // 10: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
 	8,  // 11: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
 	11, // 12: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
 	12, // 13: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
 	13, // 14: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	74, // 15: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	75, // 15: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 16: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 17: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
 	25, // 18: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
 	26, // 19: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
 	27, // 20: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
 	30, // 21: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	75, // 22: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	70, // 23: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	70, // 24: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	76, // 22: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	71, // 23: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	71, // 24: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
 	31, // 25: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
 	32, // 26: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	76, // 27: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	77, // 27: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
 	35, // 28: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
 	31, // 29: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
 	32, // 30: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
@@ -5109,15 +5198,15 @@ var file_gulm_v1_admin_proto_depIdxs = []int32{
 	52, // 35: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
 	55, // 36: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
 	62, // 37: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	74, // 38: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	75, // 38: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
 	63, // 39: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	77, // 40: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	78, // 41: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	78, // 42: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	78, // 40: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	79, // 41: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	79, // 42: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
 	66, // 43: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
 	2,  // 44: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
 	5,  // 45: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	79, // 46: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	80, // 46: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
 	9,  // 47: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
 	14, // 48: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
 	16, // 49: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
@@ -5138,31 +5227,33 @@ var file_gulm_v1_admin_proto_depIdxs = []int32{
 	58, // 64: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
 	60, // 65: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
 	64, // 66: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	3,  // 67: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	6,  // 68: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	7,  // 69: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	10, // 70: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	15, // 71: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	17, // 72: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	20, // 73: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	22, // 74: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	24, // 75: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	29, // 76: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	34, // 77: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	37, // 78: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	39, // 79: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	41, // 80: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	49, // 81: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	51, // 82: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	43, // 83: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	45, // 84: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	54, // 85: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	57, // 86: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	59, // 87: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	61, // 88: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	65, // 89: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	67, // [67:90] is the sub-list for method output_type
-	44, // [44:67] is the sub-list for method input_type
+	67, // 67: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 68: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	6,  // 69: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	7,  // 70: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	10, // 71: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	15, // 72: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	17, // 73: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	20, // 74: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	22, // 75: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	24, // 76: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	29, // 77: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	34, // 78: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	37, // 79: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	39, // 80: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	41, // 81: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	49, // 82: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	51, // 83: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	43, // 84: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	45, // 85: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	54, // 86: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	57, // 87: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	59, // 88: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	61, // 89: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	65, // 90: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	67, // 91: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	68, // [68:92] is the sub-list for method output_type
+	44, // [44:68] is the sub-list for method input_type
 	44, // [44:44] is the sub-list for extension type_name
 	44, // [44:44] is the sub-list for extension extendee
 	0,  // [0:44] is the sub-list for field type_name
@@ -5182,9 +5273,9 @@ func file_gulm_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_gulm_v1_admin_proto_goTypes,
 		DependencyIndexes: file_gulm_v1_admin_proto_depIdxs,

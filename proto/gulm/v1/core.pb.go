@@ -140,6 +140,58 @@ func (ProgramEnd) EnumDescriptor() ([]byte, []int) {
 	return file_gulm_v1_core_proto_rawDescGZIP(), []int{1}
 }
 
+// How a node daemon, or an application with its own login, last left a node. Recorded from level 3.
+type Departure int32
+
+const (
+	// None has, as on a dedicated lock server.
+	Departure_DEPARTURE_NONE       Departure = 0
+	Departure_DEPARTURE_LOGGED_OUT Departure = 1
+	// It fell silent, or its node was expired.
+	Departure_DEPARTURE_FAILED Departure = 2
+)
+
+// Enum value maps for Departure.
+var (
+	Departure_name = map[int32]string{
+		0: "DEPARTURE_NONE",
+		1: "DEPARTURE_LOGGED_OUT",
+		2: "DEPARTURE_FAILED",
+	}
+	Departure_value = map[string]int32{
+		"DEPARTURE_NONE":       0,
+		"DEPARTURE_LOGGED_OUT": 1,
+		"DEPARTURE_FAILED":     2,
+	}
+)
+
+func (x Departure) Enum() *Departure {
+	p := new(Departure)
+	*p = x
+	return p
+}
+
+func (x Departure) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Departure) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
+}
+
+func (Departure) Type() protoreflect.EnumType {
+	return &file_gulm_v1_core_proto_enumTypes[2]
+}
+
+func (x Departure) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Departure.Descriptor instead.
+func (Departure) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
+}
+
 type FenceState int32
 
 const (
@@ -180,11 +232,11 @@ func (x FenceState) String() string {
 }
 
 func (FenceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
 }
 
 func (FenceState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[2]
+	return &file_gulm_v1_core_proto_enumTypes[3]
 }
 
 func (x FenceState) Number() protoreflect.EnumNumber {
@@ -193,7 +245,7 @@ func (x FenceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FenceState.Descriptor instead.
 func (FenceState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
 }
 
 type LocateRequest struct {
@@ -1104,7 +1156,8 @@ type Node struct {
 	// True while it is expired and not fenced, since the quorum needs its lock server.
 	NeededForQuorum bool `protobuf:"varint,76,opt,name=needed_for_quorum,json=neededForQuorum,proto3" json:"needed_for_quorum,omitempty"`
 	// True while the master is to switch it on after a fence. An acknowledgement cancels that.
-	PowerOnOwed   bool `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
+	PowerOnOwed   bool      `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
+	Departure     Departure `protobuf:"varint,150,opt,name=departure,proto3,enum=gulm.v1.Departure" json:"departure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1291,6 +1344,13 @@ func (x *Node) GetPowerOnOwed() bool {
 		return x.PowerOnOwed
 	}
 	return false
+}
+
+func (x *Node) GetDeparture() Departure {
+	if x != nil {
+		return x.Departure
+	}
+	return Departure_DEPARTURE_NONE
 }
 
 // Lease is the time-to-live of a node's locks in a lockspace under POLICY_LEASE.
@@ -1980,7 +2040,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\xd1\x05\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\x84\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2006,7 +2066,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x06number\x18J \x01(\rR\x06number\x12.\n" +
 	"\x13certificate_ends_ms\x18K \x01(\x03R\x11certificateEndsMs\x12*\n" +
 	"\x11needed_for_quorum\x18L \x01(\bR\x0fneededForQuorum\x12\"\n" +
-	"\rpower_on_owed\x18Z \x01(\bR\vpowerOnOwed\"m\n" +
+	"\rpower_on_owed\x18Z \x01(\bR\vpowerOnOwed\x121\n" +
+	"\tdeparture\x18\x96\x01 \x01(\x0e2\x12.gulm.v1.DepartureR\tdeparture\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +
@@ -2073,7 +2134,11 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
 	"\x10PROGRAM_END_KEEP\x10\x01\x12\x15\n" +
-	"\x11PROGRAM_END_FENCE\x10\x02*\x90\x01\n" +
+	"\x11PROGRAM_END_FENCE\x10\x02*O\n" +
+	"\tDeparture\x12\x12\n" +
+	"\x0eDEPARTURE_NONE\x10\x00\x12\x18\n" +
+	"\x14DEPARTURE_LOGGED_OUT\x10\x01\x12\x14\n" +
+	"\x10DEPARTURE_FAILED\x10\x02*\x90\x01\n" +
 	"\n" +
 	"FenceState\x12\x14\n" +
 	"\x10FENCE_STATE_NONE\x10\x00\x12\x16\n" +
@@ -2100,71 +2165,73 @@ func file_gulm_v1_core_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_core_proto_rawDescData
 }
 
-var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_gulm_v1_core_proto_goTypes = []any{
 	(WatchdogUse)(0),      // 0: gulm.v1.WatchdogUse
 	(ProgramEnd)(0),       // 1: gulm.v1.ProgramEnd
-	(FenceState)(0),       // 2: gulm.v1.FenceState
-	(*LocateRequest)(nil), // 3: gulm.v1.LocateRequest
-	(*LocateReply)(nil),   // 4: gulm.v1.LocateReply
-	(*LoginRequest)(nil),  // 5: gulm.v1.LoginRequest
-	(*KnownWatchdog)(nil), // 6: gulm.v1.KnownWatchdog
-	(*Program)(nil),       // 7: gulm.v1.Program
-	(*LoginReply)(nil),    // 8: gulm.v1.LoginReply
-	(*LogoutRequest)(nil), // 9: gulm.v1.LogoutRequest
-	(*LogoutReply)(nil),   // 10: gulm.v1.LogoutReply
-	(*NodesRequest)(nil),  // 11: gulm.v1.NodesRequest
-	(*NodesReply)(nil),    // 12: gulm.v1.NodesReply
-	(*Node)(nil),          // 13: gulm.v1.Node
-	(*Lease)(nil),         // 14: gulm.v1.Lease
-	(*Session)(nil),       // 15: gulm.v1.Session
-	(*Fence)(nil),         // 16: gulm.v1.Fence
-	(*FenceAttempt)(nil),  // 17: gulm.v1.FenceAttempt
-	(*WatchRequest)(nil),  // 18: gulm.v1.WatchRequest
-	(*WatchReply)(nil),    // 19: gulm.v1.WatchReply
-	(ServerRole)(0),       // 20: gulm.v1.ServerRole
-	(*ServerAddress)(nil), // 21: gulm.v1.ServerAddress
-	(NodeState)(0),        // 22: gulm.v1.NodeState
-	(*ProbeTrouble)(nil),  // 23: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),       // 24: gulm.v1.Keepers
+	(Departure)(0),        // 2: gulm.v1.Departure
+	(FenceState)(0),       // 3: gulm.v1.FenceState
+	(*LocateRequest)(nil), // 4: gulm.v1.LocateRequest
+	(*LocateReply)(nil),   // 5: gulm.v1.LocateReply
+	(*LoginRequest)(nil),  // 6: gulm.v1.LoginRequest
+	(*KnownWatchdog)(nil), // 7: gulm.v1.KnownWatchdog
+	(*Program)(nil),       // 8: gulm.v1.Program
+	(*LoginReply)(nil),    // 9: gulm.v1.LoginReply
+	(*LogoutRequest)(nil), // 10: gulm.v1.LogoutRequest
+	(*LogoutReply)(nil),   // 11: gulm.v1.LogoutReply
+	(*NodesRequest)(nil),  // 12: gulm.v1.NodesRequest
+	(*NodesReply)(nil),    // 13: gulm.v1.NodesReply
+	(*Node)(nil),          // 14: gulm.v1.Node
+	(*Lease)(nil),         // 15: gulm.v1.Lease
+	(*Session)(nil),       // 16: gulm.v1.Session
+	(*Fence)(nil),         // 17: gulm.v1.Fence
+	(*FenceAttempt)(nil),  // 18: gulm.v1.FenceAttempt
+	(*WatchRequest)(nil),  // 19: gulm.v1.WatchRequest
+	(*WatchReply)(nil),    // 20: gulm.v1.WatchReply
+	(ServerRole)(0),       // 21: gulm.v1.ServerRole
+	(*ServerAddress)(nil), // 22: gulm.v1.ServerAddress
+	(NodeState)(0),        // 23: gulm.v1.NodeState
+	(*ProbeTrouble)(nil),  // 24: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),       // 25: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
-	20, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
-	21, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
-	21, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
+	21, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
+	22, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
+	22, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
 	0,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
-	7,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
+	8,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
 	0,  // 5: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
 	1,  // 6: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	21, // 7: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	6,  // 8: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	13, // 9: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	22, // 10: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	15, // 11: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	16, // 12: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	14, // 13: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	23, // 14: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	7,  // 15: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	24, // 16: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	2,  // 17: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	17, // 18: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	13, // 19: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	3,  // 20: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	5,  // 21: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	9,  // 22: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	11, // 23: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	18, // 24: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	4,  // 25: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	8,  // 26: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	10, // 27: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	12, // 28: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	19, // 29: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	25, // [25:30] is the sub-list for method output_type
-	20, // [20:25] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	22, // 7: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	7,  // 8: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	14, // 9: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	23, // 10: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	16, // 11: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	17, // 12: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	15, // 13: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	2,  // 14: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	24, // 15: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	8,  // 16: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	25, // 17: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	3,  // 18: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	18, // 19: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	14, // 20: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	4,  // 21: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	6,  // 22: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	10, // 23: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	12, // 24: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	19, // 25: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	5,  // 26: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	9,  // 27: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	11, // 28: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	13, // 29: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	20, // 30: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	26, // [26:31] is the sub-list for method output_type
+	21, // [21:26] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -2178,7 +2245,7 @@ func file_gulm_v1_core_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_core_proto_rawDesc), len(file_gulm_v1_core_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -97,11 +97,12 @@ function drawSituation(p) {
   show($('situation'),
     problem(p.problems[0], true),
     add('dl', {class: 'facts'},
-      fact('Locks are granted by', p.master || 'no server', p.master ? undefined : 'bad'),
+      fact('Locks are granted by', p.master || (p.unreached ? 'unknown' : 'no server'), p.master ? undefined : 'bad'),
       fact('Lock servers', `${p.present} of ${total} ${p.master ? 'take part' : 'answer'}, ${spare}`, !p.master ? 'bad' : p.present < total ? 'poor' : undefined),
-      fact('Nodes', [`${on} logged in`, failed ? [', ', add('span', {class: 'bad'}, `${failed} failed`)] : null]),
+      fact('Nodes', [`${on} of ${p.nodes.length} logged in`, failed ? [', ', add('span', {class: 'bad'}, `${failed} failed`)] : null]),
       fact('Waiting requests', p.waits.requests ? [count(p.waits.requests, 'request'), ', the oldest for ', since(p.waits.oldest_ms)] : 'none')),
-    p.problems.length > 1 ? add('ul', {class: 'others', 'aria-label': 'Other problems'}, p.problems.slice(1).map(x => problem(x))) : null);
+    p.problems.length > 1 ? add('ul', {class: 'others', 'aria-label': 'Other problems'}, p.problems.slice(1).map(x => problem(x))) : null,
+    p.notices.length ? add('ul', {class: 'others', 'aria-label': 'Notices'}, p.notices.map(n => add('li', {}, n.text))) : null);
 
   const worst = p.problems[0].level;
   document.title = `${worst === 'well' ? '' : '(' + levelText[worst] + ') '}${p.cluster}: ${p.problems[0].title}`;

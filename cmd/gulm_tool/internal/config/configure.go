@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,6 +34,8 @@ type configurer struct {
 	added []cert.Machine
 
 	cluster *tool.Cluster
+	// warned are the warnings that were printed.
+	warned []string
 }
 
 // addFlags adds the flags of a command that changes the configuration.
@@ -127,6 +130,7 @@ func (c *configurer) apply(ctx context.Context, request *gulmv1.ConfigureRequest
 			return 0, err
 		}
 	}
+	c.warn(plan)
 	if changes && !c.yes {
 		if err := tool.Confirm(c.env.Stdin, c.messages(), "apply this"); err != nil {
 			return 0, err
@@ -147,6 +151,7 @@ func (c *configurer) commit(ctx context.Context, request *gulmv1.ConfigureReques
 	if err != nil {
 		return 0, err
 	}
+	c.warn(done)
 	version := done.GetVersion()
 	if version == request.GetBase() {
 		return version, c.report(done)
@@ -167,6 +172,16 @@ func (c *configurer) commit(ctx context.Context, request *gulmv1.ConfigureReques
 	return version, c.env.PrintJSON(out)
 }
 
+// warn prints the new warnings of a configuration, each once.
+func (c *configurer) warn(reply *gulmv1.ConfigureReply) {
+	for _, w := range reply.GetWarnings() {
+		if !slices.Contains(c.warned, w) {
+			c.warned = append(c.warned, w)
+			fmt.Fprintf(c.env.Stderr, "warning: %s\n", tool.Line(w))
+		}
+	}
+}
+
 // messages returns where texts for people go.
 func (c *configurer) messages() io.Writer {
 	if c.env.JSON {
@@ -177,6 +192,7 @@ func (c *configurer) messages() io.Writer {
 
 // report prints changes that are not made.
 func (c *configurer) report(plan *gulmv1.ConfigureReply) error {
+	defer c.warn(plan)
 	if c.env.JSON {
 		return c.env.PrintJSON(changesToJSON(plan, false))
 	}
@@ -228,6 +244,8 @@ type ChangesJSON struct {
 	// Applied: the changes are made, and led to this version.
 	Applied bool         `json:"applied"`
 	Changes []changeJSON `json:"changes"`
+	// Warnings are those that the previous version did not have.
+	Warnings []string `json:"warnings"`
 	// Bundles are those of added machines.
 	Bundles cert.Bundles `json:"bundles,omitempty"`
 }
@@ -242,7 +260,7 @@ type changeJSON struct {
 }
 
 func changesToJSON(reply *gulmv1.ConfigureReply, applied bool) ChangesJSON {
-	out := ChangesJSON{Version: reply.GetVersion(), Applied: applied, Changes: []changeJSON{}}
+	out := ChangesJSON{Version: reply.GetVersion(), Applied: applied, Changes: []changeJSON{}, Warnings: append([]string{}, reply.GetWarnings()...)}
 	for _, x := range reply.GetChanges() {
 		out.Changes = append(out.Changes, changeJSON{x.GetKey(), x.GetBefore(), x.GetAfter(), x.GetEffect(), x.GetRefusal()})
 	}

@@ -1,0 +1,83 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// presence is whether a machine takes part as a node.
+type presence uint8
+
+const (
+	present    presence = iota // also while it is expired, which is a problem of its own
+	onlyServer                 // a lock server that is not known to have been a node
+	visitor                    // it has left, and nodes.ccs does not list it, so nothing expects it back
+
+	// The rest are absent.
+	neverLoggedIn
+	loggedOut
+	failed
+)
+
+func presenceOf(n *gulmv1.Node) presence {
+	state := n.GetState()
+	switch {
+	case slices.ContainsFunc(n.GetSessions(), func(s *gulmv1.Session) bool { return !s.GetServer() }),
+		state == gulmv1.NodeState_NODE_STATE_EXPIRED, state == gulmv1.NodeState_NODE_STATE_LOGGED_IN && !n.GetServer():
+		return present
+	case n.GetServer() && n.GetDeparture() == gulmv1.Departure_DEPARTURE_NONE && n.GetCertificateEndsMs() == 0:
+		return onlyServer
+	case n.GetAddress() == "":
+		return visitor
+	case n.GetDeparture() == gulmv1.Departure_DEPARTURE_FAILED, state == gulmv1.NodeState_NODE_STATE_FENCED && !n.GetServer():
+		return failed
+	case n.GetIncarnation() == 0:
+		return neverLoggedIn
+	}
+	return loggedOut
+}
+
+// IsAbsent reports whether a configured node is not logged in. The login of a lock server does not count for the
+// node on its machine, and a dedicated lock server is no node.
+func IsAbsent(n *gulmv1.Node) bool { return presenceOf(n) >= neverLoggedIn }
+
+// census has the names of the machines.
+type census map[presence][]string
+
+// census is empty without a master: the view of another server may be old.
+func (c *Cluster) census() census {
+	names := census{}
+	for _, n := range c.Serving.GetNodes() {
+		p := presenceOf(n)
+		names[p] = append(names[p], n.GetName())
+	}
+	return names
+}
+
+func (c census) absent() int { return len(c[neverLoggedIn]) + len(c[loggedOut]) + len(c[failed]) }
+
+// summary names the dedicated lock servers too, since one whose node daemon has never started looks the same.
+func (c census) summary() string {
+	text := fmt.Sprintf("Nodes logged in: %d of %d. ", len(c[present]), len(c[present])+c.absent())
+	if len(c[onlyServer]) > 0 {
+		text += "Lock server only: " + list(c[onlyServer], "and") + ". "
+	}
+	return text
+}
+
+// absentNodes names the nodes that have not returned from a failure, unless one of the other findings is about them.
+func (c *Cluster) absentNodes(others []finding) (all []finding) {
+	for _, n := range c.Serving.GetNodes() {
+		if presenceOf(n) != failed || slices.ContainsFunc(others, func(f finding) bool { return f.node == n.GetName() }) {
+			continue
+		}
+		start, since := "the machine and its node daemon", n.GetSinceMs()
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN { // by its lock server
+			start, since = "its node daemon", 0
+		}
+		all = append(all, finding{kind: KindAbsent, node: n.GetName(), sinceMs: since, values: []string{"{start}", start}})
+	}
+	return all
+}

@@ -1,0 +1,62 @@
+package diagnosis
+
+import "slices"
+
+// Notice is something that an operator should know, but may intend. Unlike a problem it fails no health check:
+// a witness, for example, has a configuration warning for good.
+type Notice struct {
+	// Kind is one of NoticeKinds.
+	Kind string `json:"kind"`
+	// Text is one sentence.
+	Text string `json:"text"`
+	// Nodes are all that it is about; Text may name only the first ones.
+	Nodes []string `json:"nodes,omitempty"`
+}
+
+const (
+	noticeLoggedOut     = "node_logged_out"
+	noticeNeverLoggedIn = "node_never_logged_in"
+	noticeConfiguration = "configuration"
+)
+
+// NoticeKinds returns the kinds of notices. They are labels of metrics, so they are never renamed.
+func NoticeKinds() []string {
+	return []string{noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration}
+}
+
+// Notices returns the nodes that are absent without a failure, then the configuration warnings. It is never nil.
+func (c *Cluster) Notices() []Notice {
+	all, nodes := []Notice{}, c.census()
+	if names := nodes[loggedOut]; len(names) > 0 {
+		all = append(all, Notice{noticeLoggedOut, "Nodes that are logged out: " + list(names, "and") + ".", names})
+	}
+	if names := nodes[neverLoggedIn]; len(names) > 0 {
+		all = append(all, Notice{noticeNeverLoggedIn, "Nodes that have never logged in: " + list(names, "and") + ".", names})
+	}
+	return append(all, c.configurationWarnings()...)
+}
+
+// configurationWarnings names the lock servers of a warning that only some have, such as a missing agent.
+func (c *Cluster) configurationWarnings() (all []Notice) {
+	current := slices.DeleteFunc(slices.Clone(c.Answers), func(a Answer) bool {
+		return a.Status == nil || a.Status.GetConfiguration() != c.Best.GetConfiguration()
+	})
+	var texts []string
+	having := sides{}
+	for _, a := range current {
+		for _, text := range a.Status.GetConfigurationWarnings() {
+			if having[text] == nil {
+				texts = append(texts, text)
+			}
+			having[text] = append(having[text], a.Name)
+		}
+	}
+	for _, text := range texts {
+		where := ""
+		if len(having[text]) < len(current) {
+			where = " on " + list(having[text], "and")
+		}
+		all = append(all, Notice{Kind: noticeConfiguration, Text: "Configuration warning" + where + ": " + text + "."})
+	}
+	return all
+}

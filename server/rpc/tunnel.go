@@ -1,0 +1,90 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/forward"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/identity"
+)
+
+const (
+	// maxTunnels bounds the tunnels of admins, and separately those of all others, who must not keep an operator out.
+	// The target counts them as connections from this server's address.
+	maxTunnels = 16
+	// tunnelDialTimeout is for each address of the target.
+	tunnelDialTimeout = time.Second
+)
+
+// tunnels counts the open tunnels.
+type tunnels struct{ ofAdmins, ofOthers atomic.Int32 }
+
+// Tunnel connects its caller to the core port of a lock server. Admin calls are not forwarded as those of nodes are,
+// since a server's certificate would then speak for operators (S8).
+func (e *Edge) Tunnel(stream grpc.BidiStreamingServer[gulmv1.TunnelFrame, gulmv1.TunnelFrame]) error {
+	ctx := stream.Context()
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	open, admin := &e.tunnels.ofOthers, caller(ctx).Role == identity.Admin
+	if admin {
+		open = &e.tunnels.ofAdmins
+	}
+	defer open.Add(-1)
+	if open.Add(1) > maxTunnels {
+		return gulmerr.New(gulmerr.ErrLimit, "lock server %s has %d tunnels already", e.cfg.Server, maxTunnels)
+	}
+
+	conn, err := e.dialServer(ctx, first.GetServer())
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return stream.Send(&gulmv1.TunnelFrame{Refused: true})
+	}
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if admin { // the target records this server's address
+		e.log.Info("tunnel opened", "audit", true, "server", e.cfg.Server, "caller", caller(ctx).String(), "address", callerAddress(ctx), "peer", first.GetServer())
+	}
+	if err := stream.Send(&gulmv1.TunnelFrame{}); err != nil {
+		return err
+	}
+	e.readers.Go(func() { forward.ReceiveFrames(conn, stream.Recv) })
+	forward.SendFrames(stream.Send, conn)
+	return nil
+}
+
+// dialServer connects to the first address of a lock server that answers.
+func (e *Edge) dialServer(ctx context.Context, name string) (conn net.Conn, err error) {
+	servers := e.cfg.Cluster().Servers()
+	i := slices.IndexFunc(servers, func(s ccs.Server) bool { return s.Name == name })
+	if i < 0 {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "%q is not a lock server", clip(name))
+	}
+	for _, address := range endpoint.Split(servers[i].CoreAddr) {
+		ctx, cancel := context.WithTimeout(ctx, tunnelDialTimeout)
+		if e.cfg.Dial != nil {
+			conn, err = e.cfg.Dial(ctx, address)
+		} else {
+			conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+		cancel()
+		if err == nil {
+			return conn, nil
+		}
+	}
+	return nil, errors.Join(gulmerr.ErrUnavailable, err)
+}

@@ -1,0 +1,22 @@
+package state
+
+import "lock_gulmd/server/member"
+
+// departureLevel is the level from which the state has member.Node.Departure.
+const departureLevel = 3
+
+func (s *State) noteDeparture(x *member.Session, how member.Departure) {
+	if s.Level() >= departureLevel {
+		s.members.NoteDeparture(x, how)
+	}
+}
+
+// logoutSilent logs out a session that has failed, but needs no fence.
+func (s *State) logoutSilent(number uint64, stamp int64) Result {
+	x, _ := s.members.Session(number)
+	result := s.logout(Logout{Session: number}, stamp)
+	if len(result.Ended) > 0 {
+		s.noteDeparture(&x, member.FailedDeparture)
+	}
+	return result
+}

@@ -1,0 +1,109 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
+)
+
+// awaitOnlyAbsent waits until the only problem is a failed node that has not returned.
+func (w *world) awaitOnlyAbsent() {
+	w.t.Helper()
+	w.Await(2*expiry, "an absent node as the only problem", func() bool {
+		all := w.Diagnose().All(time.Now())
+		return len(all) == 1 && all[0].Kind == diagnosis.KindAbsent
+	})
+}
+
+// TestStatus_AbsentNode: a failure is a problem until the node returns, fenced or not; a logout is a notice.
+func TestStatus_AbsentNode(t *testing.T) {
+	for _, end := range []member.State{member.Fenced, member.LoggedOut} {
+		bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+			if end == member.Fenced {
+				w.boot("n1")
+			} else { // it joins no lockspace, so it needs no fence
+				w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
+					_, _ = boot.Dial(ctx, func(c *client.Config) { c.Unimportant = true })
+					<-ctx.Done()
+				})
+			}
+			time.Sleep(expiry)
+			w.kill("n1")
+			w.awaitState("n1", end, time.Minute)
+			time.Sleep(time.Minute)
+			w.checkShown(diagnosis.KindAbsent, diagnosis.Warning)
+			if got := w.member("n1").Departure; got != member.FailedDeparture {
+				t.Errorf("departure %d", got)
+			}
+
+			again := w.boot("n1")
+			w.awaitWell()
+			if err := again.node.Logout(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			w.awaitWell()
+			time.Sleep(time.Minute)
+			got := w.scrape(w.Master())
+			if out, never := got[`gulm_notices{kind="node_logged_out"}`], got[`gulm_notices{kind="node_never_logged_in"}`]; out != 1 || never != 2 {
+				t.Errorf("%v logged out, %v never logged in", out, never)
+			}
+		})
+	}
+}
+
+func TestStatus_SharedOutlet(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		alarm := func() string {
+			reply, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "n1"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return reply.GetOutlets()[0].GetAlarm()
+		}
+		if got := w.configure(`port = "n2"`, `plug = "n1"`).GetWarnings(); len(got) != 1 || alarm() == "" {
+			t.Errorf("warnings %q, alarm %q", got, alarm())
+		}
+		w.checkShown(diagnosis.KindSharedOutlet, diagnosis.Warning)
+		if got := w.configure("nodes {", "nodes {\n\n").GetWarnings(); len(got) > 0 {
+			t.Errorf("new after its line has moved: %q", got)
+		}
+		if got := w.configure(`plug = "n1"`, `port = "n2"`).GetWarnings(); len(got) > 0 || alarm() != "" {
+			t.Errorf("corrected: warnings %q, alarm %q", got, alarm())
+		}
+		w.awaitWell()
+	})
+}
+
+func TestTunnel_OnlyToServersAndBounded(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		service := gulmv1.NewTunnelServiceClient(w.conn("operator", "lk1"))
+		open := func(target string, want error) {
+			t.Helper()
+			stream, err := service.Tunnel(t.Context())
+			if err == nil {
+				_ = stream.Send(&gulmv1.TunnelFrame{Server: target})
+				_, err = stream.Recv()
+			}
+			if !errors.Is(gulmerr.FromStatus(err), want) {
+				t.Fatalf("to %s: %v, want %v", target, err, want)
+			}
+		}
+		open("n1", gulmerr.ErrInvalid)
+		open("lk2:40041", gulmerr.ErrInvalid)
+		for range 16 {
+			open("lk2", nil)
+		}
+		open("lk2", gulmerr.ErrLimit)
+		time.Sleep(time.Minute) // lk2 closes connections without a handshake
+		open("lk2", nil)
+	})
+}

@@ -72,16 +72,24 @@ func MainSimulated(args []string, stdout, stderr io.Writer) int {
 	return start(func(*slog.Logger) {}, true, args, stdout, stderr)
 }
 
+// hookStatus returns the exit status for err, which is not printed: the restart would wait for the log's reader.
+func hookStatus(err error) int {
+	if err != nil {
+		return ExitFailed
+	}
+	return ExitOK
+}
+
 func start(protect func(*slog.Logger), simulated bool, args []string, stdout, stderr io.Writer) int {
 	if slices.Equal(args, []string{secrets.PackageHook}) {
 		locateSecrets("").Restrict(stderr, "lock_gulmd")
 		return ExitOK
 	}
+	if len(args) == 2 && args[0] == systemd.WatchFlag {
+		return hookStatus(systemd.System().WatchRestart("lock_gulmd.service", args[1]))
+	}
 	if slices.Equal(args, []string{stopHook}) {
-		if _, err := systemd.System().ExpediteRestart("lock_gulmd.service"); err != nil {
-			return ExitFailed // not printed: the restart would wait for the log's reader
-		}
-		return ExitOK
+		return hookStatus(systemd.System().ExpediteRestart("lock_gulmd.service"))
 	}
 
 	queue := logqueue.New("log", stderr)

@@ -61,6 +61,12 @@ func Main(args []string, stdout, stderr io.Writer) int {
 
 // MainWith is Main for the binary gulm_noded. It calls protect before the daemon starts anything; see reclaim.Protect.
 func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
+	if len(args) == 2 && args[0] == systemd.WatchFlag {
+		if systemd.System().WatchRestart(unit, args[1]) != nil {
+			return ExitFailed
+		}
+		return ExitOK
+	}
 	return start(protect, "", args, stdout, stderr)
 }
 

@@ -24,16 +24,25 @@ const (
 	standInWatchdog = 4 * watchdogPeriod
 	// mostStandIns keeps a daemon that always crashes from blocking the shutdown.
 	mostStandIns = 10
+	// supervisorEnv carries the answer of afterStop across the exec of reclaim.Protect.
+	supervisorEnv = "_GULM_SUPERVISOR"
 )
 
 // afterStop is what the command of ExecStopPost= does first. It reports whether the daemon has failed while the machine shuts
 // down: then systemd starts no service again, and without a stand-in the machine would be fenced.
 func afterStop() (needsStandIn bool) {
+	if os.Getenv(supervisorEnv) != "" {
+		return true
+	}
 	// After an error Restart= still applies. It is not printed: the restart would wait for the log's reader.
-	if queued, _ := systemd.System().ExpediteRestart(unit); queued || os.Getenv(systemd.ResultEnv) == "success" {
+	_ = systemd.System().ExpediteRestart(unit)
+	if os.Getenv(systemd.ResultEnv) == "success" {
 		return false
 	}
 	shutdown, _ := systemd.ShutsDown(askTimeout)
+	if shutdown {
+		_ = os.Setenv(supervisorEnv, "1")
+	}
 	return shutdown
 }
 
@@ -79,7 +88,7 @@ func runStandIn(socket string) error {
 		kill()
 	})
 	watching.Go(func() {
-		awaitTurn(ctx, &loggedIn)
+		awaitTurn(ctx, systemd.SystemUntil(ctx), &loggedIn)
 		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited
 	})
 	return cmd.Wait()
@@ -102,8 +111,18 @@ func awaitSilence(conn net.Conn, loggedIn *atomic.Bool) {
 }
 
 // awaitTurn returns when a stand-in is to stop, or ctx ends. It can log out only after it has logged in, so it gets time for that.
-func awaitTurn(ctx context.Context, loggedIn *atomic.Bool) {
-	for began := time.Now(); !loggedIn.Load() && time.Since(began) < logoutTimeout || systemd.System().StopWaits(unit); {
+// A systemd that fails to answer for shutdownTimeout has no order left to keep.
+func awaitTurn(ctx context.Context, manager systemd.Manager, loggedIn *atomic.Bool) {
+	answered := time.Now()
+	mustWait := func() bool {
+		waits, err := manager.StopWaits(unit)
+		if err != nil {
+			return time.Since(answered) < shutdownTimeout
+		}
+		answered = time.Now()
+		return waits
+	}
+	for began := time.Now(); !loggedIn.Load() && time.Since(began) < logoutTimeout || mustWait(); {
 		select {
 		case <-ctx.Done():
 			return

@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -14,9 +15,12 @@ const answerTimeout = time.Minute
 type Manager func(args ...string) (string, error)
 
 // System returns the Manager of this machine.
-func System() Manager {
+func System() Manager { return SystemUntil(context.Background()) }
+
+// SystemUntil is System with calls that fail as soon as ctx ends.
+func SystemUntil(ctx context.Context) Manager {
 	return func(args ...string) (string, error) {
-		out, err := Ask(answerTimeout, args...)
+		out, err := ask(ctx, answerTimeout, args...)
 		if err != nil {
 			return "", fmt.Errorf("systemctl %s: %w", strings.Join(args, " "), err)
 		}
@@ -29,7 +33,6 @@ type job string
 
 const (
 	startWaiting job = "start waiting"
-	startRunning job = "start running"
 	stopWaiting  job = "stop waiting"
 	stopRunning  job = "stop running"
 )
@@ -47,10 +50,10 @@ func (m Manager) jobs() (map[string]job, error) {
 	return jobs, err
 }
 
-// StopWaits reports whether the unit's stop job still waits for other units to stop. It is false if systemd does not answer.
-func (m Manager) StopWaits(unit string) bool {
-	jobs, _ := m.jobs()
-	return jobs[unit] == stopWaiting
+// StopWaits reports whether the unit's stop job still waits for other units to stop.
+func (m Manager) StopWaits(unit string) (bool, error) {
+	jobs, err := m.jobs()
+	return jobs[unit] == stopWaiting, err
 }
 
 // show returns properties by unit and name. names is a list with commas.
@@ -68,9 +71,14 @@ func (m Manager) show(names string, units ...string) (map[string]map[string]stri
 	return byUnit, err
 }
 
-// outOfOrder queues a job that waits for no other job, and for which no other job waits. systemd keeps that property when it merges the
+// unitsOf splits a property such as After. systemctl quotes names that have an escape sequence, such as that of a mount point with a dash.
+func unitsOf(property string) []string {
+	return strings.Fields(strings.NewReplacer(`"`, "", `\\`, `\`).Replace(property))
+}
+
+// outOfOrder queues a start that waits for no other job, and for which no other job waits. systemd keeps that property when it merges the
 // job with an earlier or later one of the unit. The unit's dependencies stay as they are, and so does the order of a shutdown.
-func (m Manager) outOfOrder(verb, unit string) error {
-	_, err := m(verb, "--no-block", "--job-mode=ignore-dependencies", "--", unit)
+func (m Manager) outOfOrder(unit string) error {
+	_, err := m("start", "--no-block", "--job-mode=ignore-dependencies", "--", unit)
 	return err
 }

@@ -3,6 +3,7 @@ package systemd
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -44,12 +45,13 @@ func TestExpediteRestart(t *testing.T) {
 		jobs           map[string]job
 		want           string
 	}{
-		"crash":                   {"killed KILL", "Job=", map[string]job{"db": stopRunning}, "start d"},
-		"failure":                 {"exited 1", "Job=", nil, "start d"},
-		"systemctl restart":       {"exited 0", "", map[string]job{"d": "restart running"}, "start d"},
+		"crash":                   {"killed KILL", "Job=", map[string]job{"db": stopRunning}, "watch d"},
+		"failure":                 {"exited 1", "Job=", nil, "watch d"},
+		"systemctl restart":       {"exited 0", "", map[string]job{"d": "restart running"}, "watch d"},
 		"crash before its stop":   {"killed KILL", "", map[string]job{"d": stopWaiting}, "start d"},
-		"crash during its start":  {"killed KILL", "", map[string]job{"d": startRunning}, "restart d"},
-		"failed start":            {"exited 1", "", map[string]job{"d": startRunning}, ""},
+		"crash during its start":  {"killed KILL", "", map[string]job{"d": "start running"}, "watch d"},
+		"failed start":            {"exited 1", "", map[string]job{"d": "start running"}, "watch d"},
+		"no watcher":              {"killed KILL", "Job=", nil, "start d"},
 		"systemctl stop":          {"exited 0", "", map[string]job{"d": stopRunning}, ""},
 		"shutdown":                {"killed KILL", "", map[string]job{"d": stopWaiting, "shutdown.target": startWaiting}, ""},
 		"final exit status":       {"exited 3", "", nil, ""},
@@ -62,9 +64,49 @@ func TestExpediteRestart(t *testing.T) {
 		t.Setenv("EXIT_STATUS", status)
 		t.Setenv("INVOCATION_ID", "mine")
 		q := &queue{jobs: c.jobs, properties: map[string]string{"d": usual + c.property}}
-		queued, err := Manager(q.systemctl).ExpediteRestart("d")
-		if got := strings.Join(q.forced, ", "); err != nil || got != c.want || queued != (got != "") {
-			t.Errorf("%s: %q, want %q; returned %v, %v", name, got, c.want, queued, err)
+		err := Manager(q.systemctl).expedite("d", func(unit string) error {
+			if name == "no watcher" {
+				return io.EOF
+			}
+			q.forced = append(q.forced, "watch "+unit)
+			return nil
+		})
+		if got := strings.Join(q.forced, ", "); err != nil || got != c.want {
+			t.Errorf("%s: %q, want %q: %v", name, got, c.want, err)
+		}
+	}
+}
+
+func TestWatchRestart(t *testing.T) {
+	const usual = "InvocationID=old\nActiveState=activating\nJob=7\nBefore=db\nAfter=net\n"
+	for name, c := range map[string]struct {
+		jobs   map[string]job
+		lasts  time.Duration
+		forced bool
+	}{
+		"service stops":  {map[string]job{"d": "restart waiting", "db": stopRunning}, watchPeriod, true},
+		"network starts": {map[string]job{"d": startWaiting, "net": "start running"}, watchPeriod, true},
+		"slow restart":   {map[string]job{"d": startWaiting, "db": "restart running"}, 2 * orderGrace, true},
+		"quick restart":  {map[string]job{"d": startWaiting, "db": "restart running"}, orderGrace / 2, false},
+		"service waits":  {map[string]job{"d": startWaiting, "db": startWaiting}, time.Second, false},
+		"unrelated stop": {map[string]job{"d": startWaiting, "other": stopRunning}, time.Second, false},
+		"already starts": {map[string]job{"d": "start running", "db": stopRunning}, time.Second, false},
+		"shutdown":       {map[string]job{"d": stopWaiting, "db": stopRunning, "shutdown.target": startWaiting}, time.Second, false},
+	} {
+		for _, end := range []string{"InvocationID=new", "ActiveState=inactive\nJob="} {
+			synctest.Test(t, func(t *testing.T) {
+				q := &queue{jobs: maps.Clone(c.jobs), properties: map[string]string{"d": usual}}
+				began := time.Now()
+				err := Manager(func(args ...string) (string, error) {
+					if time.Since(began) > c.lasts {
+						q.properties["d"] = usual + end
+					}
+					return q.systemctl(args...)
+				}).WatchRestart("d", "old")
+				if err != nil || (q.forced != nil) != c.forced {
+					t.Errorf("%s: forced %q: %v", name, q.forced, err)
+				}
+			})
 		}
 	}
 }

@@ -45,15 +45,14 @@ func (m Manager) release(logins, queued []string, w io.Writer) error {
 	}
 	after := map[string][]string{}
 	for _, unit := range queued {
-		// systemctl quotes names that have an escape sequence, such as that of a mount point with a dash.
-		after[unit] = strings.Fields(strings.NewReplacer(`"`, "", `\\`, `\`).Replace(shown[unit]["After"]))
+		after[unit] = unitsOf(shown[unit]["After"])
 	}
 	behind := behindCluster(after)
 	for _, unit := range logins {
 		if slices.ContainsFunc(after[unit], func(other string) bool { return slices.Contains(queued, other) && !behind[other] }) {
 			continue
 		}
-		if err := m.outOfOrder("start", unit); err != nil {
+		if err := m.outOfOrder(unit); err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "starting %s without waiting for the cluster and for network file systems; see systemctl list-jobs\n", unit)

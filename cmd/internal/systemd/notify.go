@@ -35,7 +35,11 @@ func Notify(state string) error {
 
 // Ask returns what a command of systemctl prints within a time, also if the command fails.
 func Ask(limit time.Duration, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	return ask(context.Background(), limit, args...)
+}
+
+func ask(ctx context.Context, limit time.Duration, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "systemctl", args...).Output()
 	return string(out), err

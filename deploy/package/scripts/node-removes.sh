@@ -8,6 +8,7 @@ remove | 0)
 			echo "gulm_noded is needed: end the programs and unmount the file systems that journalctl -u gulm_noded names" >&2
 			exit 1
 		fi
+		systemctl stop gulm-logins || true # it may be masked
 		systemctl disable gulm_noded
 	elif command -v invoke-rc.d >/dev/null; then
 		invoke-rc.d gulm_noded stop

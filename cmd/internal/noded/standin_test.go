@@ -1,0 +1,55 @@
+package noded
+
+import (
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/cmd/internal/systemd"
+)
+
+func TestAwaitTurn_FailedCallIsNoTurn(t *testing.T) {
+	for fails, want := range map[time.Duration]time.Duration{0: time.Minute, time.Second: time.Minute, time.Hour: shutdownTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			var loggedIn atomic.Bool
+			loggedIn.Store(true)
+			began := time.Now()
+			awaitTurn(t.Context(), func(...string) (string, error) {
+				if time.Since(began) < fails {
+					return "", os.ErrDeadlineExceeded
+				}
+				if time.Since(began) < time.Minute {
+					return "7 " + unit + " stop waiting", nil
+				}
+				return "7 " + unit + " stop running", nil
+			}, &loggedIn)
+			if got := time.Since(began); got != want {
+				t.Errorf("systemctl fails for %v: turn after %v, want %v", fails, got, want)
+			}
+		})
+	}
+}
+
+func TestAfterStop_AsksOnce(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	t.Setenv(supervisorEnv, "")
+	t.Setenv(systemd.ResultEnv, "signal")
+	t.Setenv(systemd.NotifyEnv, filepath.Join(dir, "notify"))
+	if afterStop() {
+		t.Error("a stand-in without a shutdown")
+	}
+	if err := os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\necho stopping\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if !afterStop() {
+		t.Error("no stand-in at a shutdown")
+	}
+	t.Setenv("PATH", t.TempDir())
+	if !afterStop() {
+		t.Error("systemd was asked again")
+	}
+}

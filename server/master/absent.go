@@ -15,18 +15,16 @@ import (
 // node has logged out while its lock server could not. Its owner may be working on it, so it is powered on
 // only if this fence has found it on.
 
-// finding is what is known of such a machine. The ledger keeps the newest of each like an answerRecord: as an outlet
+// finding is how a fence found such a machine. The ledger keeps the newest of each like an answerRecord: as an outlet
 // that no configuration has, with the incarnation as its plug.
 type finding string
 
 const (
 	foundOn  finding = "found/on"
 	foundOff finding = "found/off" // or its devices did not answer
-	// nodeLeft: the node daemon beside a lock server has logged out, and nothing has logged in since.
-	nodeLeft finding = "node/left"
 )
 
-// command returns what records the finding for an incarnation, or with incarnation 0 withdraws it.
+// command returns what records the finding for an incarnation.
 func (x finding) command(term uint64, l member.NodeID) state.FenceSeen {
 	return state.FenceSeen{Term: term, Node: l.Node, Outlets: []member.Outlet{{
 		Print: string(x), Plug: strconv.FormatUint(l.Incarnation, 10), Power: string(fence.PowerAnswers), Stamp: time.Now().UnixMilli(),
@@ -38,30 +36,6 @@ func (x finding) isOf(n *member.Node, incarnation uint64) bool {
 	return lastAnswer(n, fence.Outlet{Print: string(x)}).Plug == strconv.FormatUint(incarnation, 10)
 }
 
-// daemonProcess is the process name under which every release of the node daemon logs in.
-const daemonProcess = "gulm_noded"
-
-// LoggingOut is called before the logout of a session is committed: the lock servers may stop right after it. Errors as for Do.
-func (m *Master) LoggingOut(ctx context.Context, x *member.Session) error {
-	if x.Process != daemonProcess || x.Program.Daemon != 0 {
-		return nil
-	}
-	besideServer := false
-	m.view(func(s *state.State) { _, besideServer = s.Members().ServerSession(x.Node) })
-	if !besideServer {
-		return nil
-	}
-	_, err := m.Do(ctx, nodeLeft.command(m.Term(), member.NodeID{Node: x.Node, Incarnation: x.Incarnation}))
-	return err
-}
-
-// forgetLogout withdraws nodeLeft after a login.
-func (f *fencing) forgetLogout(node string) {
-	if n, _ := f.node(node); nodeLeft.isOf(&n, n.Incarnation) {
-		_, _ = f.do(f.ctx, nodeLeft.command(f.number, member.NodeID{Node: node})) // else the next login does it
-	}
-}
-
 // isMeantToBeOff reports whether an expired node had logged out, or was left off by its last fence, and has not been
 // found on since.
 func isMeantToBeOff(s *state.State, node string) bool {
@@ -70,7 +44,7 @@ func isMeantToBeOff(s *state.State, node string) bool {
 		return false
 	}
 	if !s.LoginPresumed(node) {
-		return nodeLeft.isOf(&n, n.Incarnation) && !s.UsesLocks(node)
+		return n.Departure == member.CleanDeparture && !s.UsesLocks(node)
 	}
 	past := n.Ledger.Past
 	if foundOff.isOf(&n, n.Incarnation) || len(past) == 0 {

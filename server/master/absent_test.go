@@ -83,18 +83,16 @@ func TestAbsent_StaysOffWithoutDeferredPowerOn(t *testing.T) {
 }
 
 func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
-	daemon := func(req *member.LoginRequest) { req.Process = daemonProcess }
 	for _, returns := range []bool{false, true} {
 		onRig(t, 3, func(r *rig) {
 			machine := r.standbys[0]
 			r.enter(machine)
-			x, _ := r.state().Members().Session(r.login(machine, daemon))
+			number := r.login(machine)
 			r.want("rehearsed", succeeds(r.m.Rehearse(r.ctx, machine)), true)
 			r.stop(machine)
-			r.must(r.m.LoggingOut(r.ctx, &x))
-			r.apply(state.Logout{Session: x.Number})
+			r.apply(state.Logout{Session: number})
 			if returns {
-				r.login(machine, daemon)
+				r.login(machine)
 			}
 			r.power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
 			r.watch(2 * rigExpiry)

@@ -339,7 +339,6 @@ func (m *Master) LoggedIn(node string, session uint64) {
 	if refused {
 		t.beats.forceStopAcks([]uint64{session})
 	}
-	t.fencing.forgetLogout(node)
 }
 
 // Unaccounted reports whether a node may hold something that the servers have lost. It is false if

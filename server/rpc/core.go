@@ -196,9 +196,6 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	if !req.GetEnded() || found.Program.OnEnd != member.KeepLocks {
 		e.cfg.Master.Judged(found.Number) // it gives up all that it holds
 	}
-	if err := e.cfg.Master.LoggingOut(ctx, &found); err != nil {
-		return nil, err
-	}
 	result, err := e.cfg.Master.Do(ctx, state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()})
 	if err != nil {
 		return nil, err

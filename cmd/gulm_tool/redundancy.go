@@ -68,7 +68,11 @@ func (v *view) problem() error {
 	if v.Serving != nil {
 		return nil
 	}
-	return v.shortage()
+	err := v.shortage()
+	if a, ok := errors.AsType[*tool.Advised](err); ok && gulmerr.ExitCode(err) == gulmerr.ExitFailed { // scripts expect one status for "no master answers"
+		a.Err = gulmerr.New(gulmerr.ErrNoQuorum, "%v", a.Err)
+	}
+	return err
 }
 
 // shortage returns nil if all lock servers serve and agree, else the error of the command status.

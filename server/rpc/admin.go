@@ -32,6 +32,9 @@ const (
 	bytesPerMessage     = 1 << 20
 )
 
+// mereAlarms are the kinds for which nothing waits.
+var mereAlarms = []diagnosis.Kind{diagnosis.KindFenceNoReboot, diagnosis.KindSharedOutlet, diagnosis.KindLogDropped, diagnosis.KindNodeLog}
+
 // Status returns this server's view of itself and the cluster.
 func (e *Edge) Status(ctx context.Context, req *gulmv1.StatusRequest) (*gulmv1.StatusReply, error) {
 	s := e.cfg.Replica.Status()
@@ -73,7 +76,7 @@ func (e *Edge) Status(ctx context.Context, req *gulmv1.StatusRequest) (*gulmv1.S
 		}
 	}
 	for _, w := range reply.GetWaits() {
-		if k := diagnosis.Kind(w.GetKind()); k != diagnosis.KindFenceNoReboot && k != diagnosis.KindSharedOutlet { // alarms about the configuration, for which nothing waits
+		if !slices.Contains(mereAlarms, diagnosis.Kind(w.GetKind())) {
 			reply.WaitingFor = append(reply.WaitingFor, w.GetText())
 		}
 	}

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"path"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -10,6 +11,9 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 )
+
+// auditWait is how long the reply to an operator waits for the call's record to be written.
+const auditWait = 250 * time.Millisecond
 
 // auditCall logs who made a call that only operators may make, and each login that was refused. Lines
 // with the key audit belong to the audit log. req is nil for a stream.
@@ -25,6 +29,9 @@ func (e *Edge) auditCall(ctx context.Context, method string, req any, err error)
 		d := detailsOf(req)
 		log.Info("operator call", "call", path.Base(method), "operator", d.operator, "node", d.node, "peer", d.server, "reason", d.reason,
 			"force", d.force, "err", text)
+		for _, q := range e.cfg.LogQueues {
+			q.Flush(auditWait)
+		}
 	case method == gulmv1.CoreService_Login_FullMethodName && e.isNewRefusal(id, err):
 		log.Warn("login refused", "node", detailsOf(req).node, "err", err)
 	}

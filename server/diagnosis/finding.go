@@ -44,6 +44,7 @@ func (f *finding) problem() Problem {
 
 	// A replacer makes one pass, so a value that looks like a placeholder stays as it is.
 	pairs := append([]string{"{node}", f.node, "{lockspace}", f.lockspace, "{server}", f.server, "{age}", duration(f.age)}, f.values...)
+	pairs = append(pairs, "{verb}", "start") // a default: the first pair of a placeholder wins
 	words := strings.NewReplacer(slices.Clone(pairs)...)
 	for i := 1; i < len(pairs); i += 2 {
 		pairs[i] = escape.Operands(pairs[i]) // in a command a placeholder is the last word

@@ -338,7 +338,7 @@ var rules = map[Kind]rule{
 	KindLogDropped: {
 		level: Warning, what: "Lock server {server} has dropped log lines", remedy: "check the reader of its log",
 		effect: "Locks and fencing are not affected.",
-		steps:  []Step{{Text: "On {server}, check free space and the log collector, such as", Command: "systemctl status systemd-journald"}},
+		steps:  []Step{{Text: "On {server}, check free space and the log collector. The last lines", Command: "journalctl -u lock_gulmd -n 50"}},
 	},
 	KindConnectionLimit: {
 		level: Warning, what: "Lock server {server} rejects connections or calls", remedy: "stop the client that makes too many", steps: serverLog,
@@ -369,7 +369,7 @@ var rules = map[Kind]rule{
 	KindNodeLog: {
 		level: Warning, fromNode: true, what: "{node} has dropped log lines", remedy: "check the reader of its log",
 		effect: "Locks and fencing are not affected.",
-		steps:  []Step{{Text: "On {node}, check free space and the log collector, such as", Command: "systemctl status systemd-journald"}},
+		steps:  []Step{{Text: "On {node}, check free space and the log collector. The last lines", Command: "journalctl -u gulm_noded -n 50"}},
 	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

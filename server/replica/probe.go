@@ -93,7 +93,7 @@ func (r *Replica) probeOthers() {
 		missesLeader := isAsked || last.paths[leader].Client < 0
 		// Packet loss delays Raft's frequent messages long before a node notices it.
 		isLate := leader != r.cfg.Server && time.Since(r.lastContact()) > r.cfg.HeartbeatTimeout/3
-		urgent := isAsked || isLate || !accused.IsZero() || term != last.term
+		urgent := isAsked || last.paths[leader].Client.IsFalling() || isLate || !accused.IsZero() || term != last.term
 		for name, p := range last.paths {
 			urgent = urgent || p.Client.IsChanging() && r.isInTouch(name)
 		}

@@ -30,6 +30,9 @@ func (s Streak) After(ok bool) Streak {
 // IsChanging reports whether further probes with the same result may change a decision.
 func (s Streak) IsChanging() bool { return s != 0 && s >= Dead && s < Steady }
 
+// IsFalling reports whether the path fails, and has not done so for long.
+func (s Streak) IsFalling() bool { return s < 0 && s > -Steady }
+
 // Path is what one server has found out about another.
 type Path struct {
 	Client Streak

@@ -64,11 +64,11 @@ func (v View) IsUndecided() bool {
 }
 
 // isDeaf reports whether nodes cannot reach the master. A single standby may be at fault itself, so it counts only if a node
-// depends on it.
+// depends on it. While no node complains, a few slow probes may only show that the master is busy.
 func (v View) isDeaf() bool {
 	failing, blocked := v.Failing(v.Master), v.from(v.Master, -Steady, Blocked)
 	areMost := func(standbys []string) bool { return len(standbys) > max(1, v.reaching(v.Master)) }
-	return areMost(blocked) || v.isAsked(blocked) || areMost(failing) && v.isAsked(failing)
+	return areMost(v.from(v.Master, -Steady, -Steady)) || v.isAsked(blocked) || areMost(failing) && v.isAsked(failing)
 }
 
 // Successors returns, sorted, the standbys to which the master should hand over; none if it should stay. Fewer servers

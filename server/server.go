@@ -78,7 +78,7 @@ func Open(opt Options) (*Server, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	s.metrics.LogQueues = opt.LogQueues
+	s.metrics.WatchLogQueues(opt.LogQueues)
 	if err := s.opt.fillIdentity(); err != nil {
 		return nil, err
 	}

@@ -45,8 +45,8 @@ type Metrics struct {
 	FenceDuration prometheus.Histogram
 	// FenceLies has the label node.
 	FenceLies *prometheus.CounterVec
-	// LogQueues count their dropped lines themselves. They are set before the first Collect.
-	LogQueues []*logqueue.Queue
+	// logQueues count their dropped lines themselves; nil for none. A pointer, so that Metrics stays comparable.
+	logQueues *[]*logqueue.Queue
 }
 
 // New returns metrics that are all 0.
@@ -99,8 +99,14 @@ func (m *Metrics) collectors() []prometheus.Collector {
 	}
 }
 
+// WatchLogQueues exports the lines that these queues drop. Call it before the first Collect.
+func (m *Metrics) WatchLogQueues(queues []*logqueue.Queue) { m.logQueues = &queues }
+
 func (m *Metrics) droppedLines() (sum float64) {
-	for _, q := range m.LogQueues {
+	if m.logQueues == nil {
+		return 0
+	}
+	for _, q := range *m.logQueues {
 		sum += float64(q.Dropped())
 	}
 	return sum

@@ -93,12 +93,18 @@ func (r *Replica) probeOthers() {
 		missesLeader := isAsked || last.paths[leader].Client < 0
 		// Packet loss delays Raft's frequent messages long before a node notices it.
 		isLate := leader != r.cfg.Server && time.Since(r.lastContact()) > r.cfg.HeartbeatTimeout/3
-		urgent := isAsked || last.paths[leader].Client.IsFalling() || isLate || !accused.IsZero() || term != last.term
+		unsettled, failed := last.paths[leader].Client.IsFalling() || isLate || !accused.IsZero(), 0
 		for name, p := range last.paths {
-			urgent = urgent || p.Client.IsChanging() && r.isInTouch(name)
+			unsettled = unsettled || p.Client.IsChanging() && r.isInTouch(name)
+			if p.Client <= reach.Blocked {
+				failed++
+			}
 		}
-		// An election needs the CPU more.
-		if age := time.Since(last.began); age >= probePeriod || age >= urgentPeriod && urgent && leader != "" {
+		// A server that reaches no other may be overloaded, and more handshakes would keep it so.
+		urgent := isAsked || term != last.term || unsettled && failed < max(len(last.paths), 1)
+		// An election, and the nodes that reconnect after it, need the CPU more.
+		isQuiet := leader != "" && r.succession.sinceTurn() >= urgentPeriod
+		if age := time.Since(last.began); age >= probePeriod || age >= urgentPeriod && urgent && isQuiet {
 			r.probeRound(term, missesLeader)
 		}
 	}

@@ -98,7 +98,11 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 	if err := s.propose(ctx, wanted, next); err != nil {
 		return 0, nil, err
 	}
-	p.Warn(newWarnings(before, s.awaitWarnings(ctx)))
+	after := wanted.Warnings()
+	if wanted.IsServer(s.opt.Name) { // else this server may exit before its agents are checked
+		after = s.awaitWarnings(ctx)
+	}
+	p.Warn(newWarnings(before, after))
 	return next.Version, changes, nil
 }
 

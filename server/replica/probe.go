@@ -17,6 +17,9 @@ const (
 	// probePeriod is the time between two rounds of probes, and urgentPeriod the same while a decision may depend on them.
 	probePeriod  = 3 * time.Second
 	urgentPeriod = 500 * time.Millisecond
+	// probeShare keeps urgent rounds from taking more than that share of the time. If all probes are slow, this server may be
+	// overloaded, and more handshakes would keep it so.
+	probeShare = 20
 	// askedTime is how long a node's call counts. One that finds no master calls again sooner.
 	askedTime = 4 * time.Second
 	// reachPoll is how often a server checks whether a round or a handover is due.
@@ -37,6 +40,8 @@ type round struct {
 	began time.Time
 	term  uint64 // 0 if there was no leader
 	paths map[string]probed
+	// fastest is how long the first probe took to end.
+	fastest time.Duration
 	// expiry is Config.Expiry as of began. That waits for the machine, so it is not for frequent checks.
 	expiry time.Duration
 }
@@ -93,18 +98,18 @@ func (r *Replica) probeOthers() {
 		missesLeader := isAsked || last.paths[leader].Client < 0
 		// Packet loss delays Raft's frequent messages long before a node notices it.
 		isLate := leader != r.cfg.Server && time.Since(r.lastContact()) > r.cfg.HeartbeatTimeout/3
-		unsettled, failed := last.paths[leader].Client.IsFalling() || isLate || !accused.IsZero(), 0
+		toLeader := last.paths[leader].Client
+		urgent := isAsked || toLeader.IsFalling() || isLate || !accused.IsZero() || term != last.term
 		for name, p := range last.paths {
-			unsettled = unsettled || p.Client.IsChanging() && r.isInTouch(name)
-			if p.Client <= reach.Blocked {
-				failed++
-			}
+			urgent = urgent || p.Client.IsChanging() && r.isInTouch(name)
 		}
-		// A server that reaches no other may be overloaded, and more handshakes would keep it so.
-		urgent := isAsked || term != last.term || unsettled && failed < max(len(last.paths), 1)
+		period := max(urgentPeriod, probeShare*last.fastest)
+		if isAsked && toLeader == reach.Blocked+1 { // the next probe decides
+			period = urgentPeriod
+		}
 		// An election, and the nodes that reconnect after it, need the CPU more.
 		isQuiet := leader != "" && r.succession.sinceTurn() >= urgentPeriod
-		if age := time.Since(last.began); age >= probePeriod || age >= urgentPeriod && urgent && isQuiet {
+		if age := time.Since(last.began); age >= probePeriod || age >= period && urgent && isQuiet {
 			r.probeRound(term, missesLeader)
 		}
 	}
@@ -150,6 +155,9 @@ func (r *Replica) probeRound(term uint64, withRaft bool) {
 			p := r.probePath(ctx, peer.Name, last.paths[peer.Name], withRaft)
 			mu.Lock()
 			defer mu.Unlock()
+			if len(next.paths) == 0 {
+				next.fastest = time.Since(next.began)
+			}
 			next.paths[peer.Name] = p
 		})
 	}

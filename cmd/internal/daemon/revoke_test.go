@@ -81,6 +81,7 @@ func TestCertificates_revokedNode(t *testing.T) {
 	if _, err := node.Join(t.Context(), "data", client.JoinOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	master = f.Master() // on an overloaded host it may have changed
 	f.revoke(issued["fs01"])
 	const reason = "certificate of node/fs01 is revoked"
 	if err := f.event(node, client.EventDisconnected); !errors.Is(err, gulmerr.ErrPermission) || !strings.Contains(err.Error(), reason) {

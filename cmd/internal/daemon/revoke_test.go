@@ -30,7 +30,10 @@ func (f *farm) revoke(cert *x509.Certificate) {
 // No two of them expire at the same time.
 func startCertified(t *testing.T, settings string) (f *farm, master string, issued map[string]*x509.Certificate) {
 	t.Helper()
-	f = newFarm(t, localcluster.Config{TLS: true, Settings: settings})
+	if settings != clustertest.ShortExpiry { // beside other clusters, TLS under the race detector misses such deadlines
+		t.Parallel()
+	}
+	f = newSerialFarm(t, localcluster.Config{TLS: true, Settings: settings})
 	issued = map[string]*x509.Certificate{"fs01": f.renew(identity.Node, "fs01", f.ca, f.ca)}
 	// A login's parallel handshakes would show the old certificate while one of them reads the new files.
 	_, err := f.Machine("fs01").ClientConfig().TLS.GetClientCertificate(&tls.CertificateRequestInfo{Version: tls.VersionTLS13})
@@ -81,7 +84,6 @@ func TestCertificates_revokedNode(t *testing.T) {
 	if _, err := node.Join(t.Context(), "data", client.JoinOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	master = f.Master() // on an overloaded host it may have changed
 	f.revoke(issued["fs01"])
 	const reason = "certificate of node/fs01 is revoked"
 	if err := f.event(node, client.EventDisconnected); !errors.Is(err, gulmerr.ErrPermission) || !strings.Contains(err.Error(), reason) {

@@ -152,6 +152,7 @@ func TestServers_ExpiredServerThatBecomesMasterHandsOver(t *testing.T) {
 			w.awaitState(cut, member.Expired, time.Minute)
 			w.Net.HealAll()
 			w.agree()
+			time.Sleep(expiry) // until it is probed again, the others stand first
 			w.Power.Set(cut, sim.Behaviour{Delay: time.Second})
 			w.KillServer(master)
 			w.AwaitMaster(time.Minute)

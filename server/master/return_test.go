@@ -104,3 +104,17 @@ func TestReturn_DelaySurvivesALeaderThatNeverTakesOver(t *testing.T) {
 		r.want("after an outage and a mere leader", failOver(), time.Hour)
 	})
 }
+
+func TestReturn_UnwatchedSessionIsNotSilent(t *testing.T) {
+	onDesk(t, func(r *rig, servers lockServers) {
+		r.holder("n1")
+		servers.restart()
+		req := r.request("n1", "next boot")
+		req.Replaces = 1
+		for want := range uint64(2) {
+			time.Sleep(rigExpiry)
+			r.want("replaces", r.replaces(req, ""), want)
+			r.look()
+		}
+	})
+}

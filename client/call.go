@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"lock_gulmd/client/internal/order"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -271,7 +272,7 @@ func (l *claim) handleReply(c *call, reply *gulmv1.Reply, err error) {
 	if l.call != c {
 		return // the lock is gone
 	}
-	if c.req.waitsAfter(reply) {
+	if order.Waits(reply, c.req.recalls) {
 		c.queued = true
 		l.enterQueue()
 		if c.tellsWait {

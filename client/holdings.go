@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"lock_gulmd/client/internal/order"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -91,7 +92,7 @@ func (n *Node) resume(a *gulmv1.Attached) {
 		}
 	}
 	n.pipe.restart()
-	n.order = resultOrder{repeated: min(a.GetApplied(), n.pipe.confirmed+uint64(len(n.pipe.window))), overtakes: !a.GetOrdered()}
+	n.order = order.New(a, n.pipe.confirmed+uint64(len(n.pipe.window)))
 	if n.pipe.paused {
 		n.pipe.resumed = time.Now()
 	}

@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/order"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -89,7 +90,7 @@ type Node struct {
 	seen          position        // the greatest log index that a server has sent
 	seenMore      bool            // see gulmv1.Attach
 	doubts        []*gulmv1.Doubt // of which the servers have told, see gulmv1.Holdings
-	order         resultOrder
+	order         order.Stream
 	lastLock      uint64
 	// firstLock is above the numbers of an earlier process of this session, 0 if there was none.
 	firstLock uint64

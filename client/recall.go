@@ -34,7 +34,7 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
 	c.req = &request{msg: msg, recalls: true, done: func(reply *gulmv1.Reply, err error) {
-		if reply.GetReason() == reasonBusy { // the former request waits still
+		if reply.GetReason() == "BUSY" { // the former request waits still
 			// An older release has requested PR or CW itself.
 			switch {
 			case wanted == PW && held == PR:

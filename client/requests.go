@@ -39,14 +39,6 @@ type request struct {
 	done func(*gulmv1.Reply, error)
 }
 
-// reasonBusy refuses a conversion while another one of the lock waits.
-const reasonBusy = "BUSY"
-
-// waitsAfter reports whether a reply says that an event will end the request.
-func (r *request) waitsAfter(reply *gulmv1.Reply) bool {
-	return reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED || r.recalls && reply.GetReason() == reasonBusy
-}
-
 // pipeline numbers requests, keeps them until they are answered, and sends them again on a
 // new stream. The node's lock protects it.
 type pipeline struct {

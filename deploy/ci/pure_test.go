@@ -18,7 +18,11 @@ import (
 // purePackages make up the replicated state. Every server applies the same
 // commands to its own copy, so nothing in them may depend on anything else: no
 // clock, no random number, no goroutine, no order of a map, no rounding.
-var purePackages = []string{"proto/spans", "proto/inoderange", "server/reason", "server/slab", "server/record", "server/byterange", "server/member", "server/retained", "server/view", "server/lock", "server/journal", "server/state"}
+// Those of the client are pure so that an exhaustive search can drive them.
+var purePackages = []string{"proto/spans", "proto/inoderange", "server/reason", "server/slab", "server/record", "server/byterange", "server/member", "server/retained", "server/view", "server/lock", "server/journal", "server/state", "client/internal/order", "client/internal/lockstate"}
+
+// wireTypes has the messages that the client's pure packages take and return.
+const wireTypes = "proto/gulm/v1"
 
 // pureImports is all of the standard library that they may use.
 var pureImports = []string{
@@ -112,6 +116,7 @@ func exportImporter(fset *token.FileSet, exports map[string]string) types.Import
 type pureCheck struct {
 	fset   *token.FileSet
 	info   *types.Info
+	client bool                   // it may import wireTypes
 	sorted map[*ast.CallExpr]bool // calls whose result goes straight into slices.Sorted
 	faults []string
 }
@@ -121,7 +126,8 @@ type pureCheck struct {
 // be said about it.
 func checkPure(path string, fset *token.FileSet, files []*ast.File, imp types.Importer) []string {
 	c := &pureCheck{
-		fset: fset,
+		fset:   fset,
+		client: within(path, modulePath+"/client"),
 		info: &types.Info{
 			Types: map[ast.Expr]types.TypeAndValue{},
 			Uses:  map[*ast.Ident]types.Object{},
@@ -159,7 +165,7 @@ func (c *pureCheck) imports(file *ast.File) {
 	for _, spec := range file.Imports {
 		path := strings.Trim(spec.Path.Value, "\"`")
 		inner, ok := inModule(path)
-		if ok && slices.Contains(purePackages, inner) || slices.Contains(pureImports, path) {
+		if ok && (slices.Contains(purePackages, inner) || c.client && inner == wireTypes) || slices.Contains(pureImports, path) {
 			if spec.Name != nil && spec.Name.Name == "." {
 				c.fault(spec, "dot import of %s", path)
 			}

@@ -28,6 +28,10 @@ const (
 	CAFile = "ca.pem"
 	// NodeSettings is in the bundles of nodes.
 	NodeSettings = "gulm_noded.toml"
+	// KeyFile, in the bundles of lock servers, has the keys that seal fence passwords. Only the lock server may read it.
+	KeyFile = "config.key"
+	// MarkFile is in the bundles of lock servers once the cluster has run. It keeps them from bootstrapping another one.
+	MarkFile = "bootstrapped"
 
 	manifestFile = "manifest.json"
 	format       = 1
@@ -38,6 +42,9 @@ const (
 var allowed = []string{
 	CAFile, ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile, "server.pem", "server.key", NodeSettings, "node.pem", "node.key",
 }
+
+// inline are further files, which travel in the manifest: earlier releases reject an archive with other names.
+var inline = []string{KeyFile, MarkFile}
 
 var errTruncated = errors.New("it is truncated")
 
@@ -55,6 +62,7 @@ type manifest struct {
 	Format int `json:"format"`
 	Bundle
 	SHA256 map[string]string `json:"sha256"`
+	Inline map[string][]byte `json:"inline,omitempty"`
 }
 
 func checksums(files map[string][]byte) map[string]string {
@@ -67,7 +75,9 @@ func checksums(files map[string][]byte) map[string]string {
 
 // Encode returns the archive. Equal bundles give equal bytes.
 func (b *Bundle) Encode() ([]byte, error) {
-	head, err := json.MarshalIndent(manifest{format, *b, checksums(b.Files)}, "", "  ")
+	m := manifest{Format: format, Bundle: *b, SHA256: checksums(b.Files), Inline: maps.Clone(b.Files)}
+	maps.DeleteFunc(m.Inline, func(name string, _ []byte) bool { return !slices.Contains(inline, name) })
+	head, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +92,9 @@ func (b *Bundle) Encode() ([]byte, error) {
 	}
 	err = add(manifestFile, append(head, '\n'))
 	for _, name := range slices.Sorted(maps.Keys(b.Files)) {
-		err = errors.Join(err, add(name, b.Files[name]))
+		if !slices.Contains(inline, name) {
+			err = errors.Join(err, add(name, b.Files[name]))
+		}
 	}
 	if err := errors.Join(err, w.Close()); err != nil {
 		return nil, err
@@ -114,8 +126,13 @@ func Decode(data []byte) (*Bundle, error) {
 		return nil, fmt.Errorf("it has format %d, which needs a newer gulm_tool", m.Format)
 	}
 	delete(files, manifestFile)
+	for _, name := range inline {
+		if data, ok := m.Inline[name]; ok {
+			files[name] = data
+		}
+	}
 	sums := checksums(files)
-	for _, name := range allowed {
+	for _, name := range slices.Concat(allowed, inline) {
 		if sums[name] != m.SHA256[name] {
 			return nil, fmt.Errorf("its %s is missing or damaged", name)
 		}

@@ -168,6 +168,9 @@ func (f *caFolder) encodeBundle(name string, certs map[identity.ID]*x509.Certifi
 	if config != nil {
 		addConfiguration(b, config)
 	}
+	if err := addMark(f.dir, b); err != nil {
+		return nil, err
+	}
 	return b.Encode()
 }
 

@@ -227,9 +227,12 @@ func (p *plan) checkNoOtherConfiguration() error {
 
 // installServer writes the configuration of a new lock server.
 func (p *plan) installServer(t *transaction, r *role) error {
-	for _, name := range ccsFiles {
+	for _, name := range append([]string{bundle.MarkFile, bundle.KeyFile}, ccsFiles...) {
 		f := public(p.bundle.Files[name])
-		if name != ccs.ClusterFile || ccs.HasSecrets(f.data) {
+		if f.data == nil {
+			continue
+		}
+		if name != ccs.ClusterFile && name != bundle.MarkFile || ccs.HasSecrets(f.data) {
 			f.mode, f.uid, f.gid = 0o600, r.uid, r.gid
 		}
 		if err := t.write(p.file(name), f); err != nil {

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs golangci-lint on the new Go files and shellcheck on the new scripts, committed or not.
+# Runs golangci-lint on the new Go files, shellcheck on the new scripts, and pyflakes and mypy on new Python files, committed or not.
 #
 #   deploy/ci/lint.sh           the files created after 22a83ccc
 #   deploy/ci/lint.sh COMMIT    only those created after another commit, such as main
 #
-# It needs git and shellcheck. The version of golangci-lint is pinned in deploy/ci/internal/go.mod; the first run compiles it.
+# It needs git, shellcheck, pyflakes3 and mypy. The version of golangci-lint is pinned in deploy/ci/internal/go.mod; the first run compiles it.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here/../.."
@@ -55,11 +55,19 @@ lint_build() {
 		--new-from-patch "$work/patch" --whole-files --path-prefix "$module" "${packages[@]}") || status=1
 }
 
+# lint_python FILE. Tests need no type annotations, and the gRPC stubs exist only while a test runs.
+lint_python() {
+	pyflakes3 "$1" || status=1
+	[[ /$1 == */testdata/* ]] || mypy --cache-dir "$work/mypy" --disallow-untyped-defs --ignore-missing-imports "$1" || status=1
+}
+
 "$here/new-files.sh" "$base" >"$work/new"
 scripts=()
 declare -A go_files=()
 while IFS= read -r file; do
-	if [[ /$file == */testdata/* || ! -f $file ]]; then
+	if [[ $file == *.py && -f $file ]]; then
+		lint_python "$file"
+	elif [[ /$file == */testdata/* || ! -f $file ]]; then
 		continue
 	elif [[ $file == *.go ]]; then
 		module=$(module_of "$file")

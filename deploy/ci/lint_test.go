@@ -53,7 +53,9 @@ func TestNewFiles(t *testing.T) {
 
 func TestLint_ReportsNewFilesOnly(t *testing.T) {
 	proctest.Long(t) // it compiles golangci-lint
-	proctest.Need(t, "shellcheck")
+	for _, tool := range []string{"shellcheck", "pyflakes3", "mypy"} {
+		proctest.Need(t, tool)
+	}
 	r := newRepository(t)
 	r.borrow("deploy/ci/lint.sh", "deploy/ci/new-files.sh", "deploy/ci/golangci.yml", "deploy/ci/internal/go.mod", "deploy/ci/internal/go.sum")
 	unchecked := func(header, name string) string {
@@ -69,6 +71,7 @@ func TestLint_ReportsNewFilesOnly(t *testing.T) {
 
 	r.must("mv", "a/before.go", "a/moved.go")
 	r.write("a/clean.go", "package a\n")
+	r.write("clean.py", "n: int = 1\n")
 	r.write("clean.sh", "#!/bin/sh\nls \"$1\"\n")
 	r.must("deploy/ci/lint.sh", base)
 
@@ -83,7 +86,7 @@ func TestLint_ReportsNewFilesOnly(t *testing.T) {
 	}
 	scripts := map[string]string{"new.sh": unquoted, "no-suffix": unquoted}
 	// Each tool alone must make the script fail.
-	for _, files := range []map[string]string{planted, scripts} {
+	for _, files := range []map[string]string{planted, scripts, {"unused.py": "import os\n"}, {"mistyped.py": "n: int = ''\n"}} {
 		for name, text := range files {
 			r.write(name, text)
 		}

@@ -5,9 +5,14 @@ import logging
 import os
 import sys
 
+# Types are in comments, since an agent may run under Python 2.
+MYPY = False
+if MYPY:
+    from typing import Callable
 
-def copying(debug):
-    def copy(message, *args, **kwargs):
+
+def copying(debug):  # type: (Callable[..., None]) -> Callable[..., None]
+    def copy(message, *args, **kwargs):  # type: (str, *object, **object) -> None
         try:
             text = "%s\0" % (message % args if args else message,)
         except (TypeError, ValueError):  # the logging module tolerates a wrong format too

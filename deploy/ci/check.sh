@@ -21,7 +21,7 @@ generated    5m   generated code and the mutant lists match the source
 build        10m  all packages build
 vet          10m  go vet, with all build tags
 staticcheck  10m  staticcheck
-lint         15m  golangci-lint and shellcheck on new files
+lint         15m  golangci-lint, shellcheck, pyflakes and mypy on new files
 compat       15m  Go API, commands and flags against the releases'
 steps=$static'
 tests        20m  go test ./... (root runs it as an ordinary user without network)
@@ -31,6 +31,7 @@ releases     20m  results, clients, data directories and rolling upgrades of the
 race         20m  real daemons and one simulated schedule under the race detector
 bolt         10m  real lock servers on raft-boltdb
 agent        10m  fence_ipmilan against a model of a BMC
+python       10m  the Python example, through a failover
 packages     15m  Debian and RPM packages, and the quick start
 gfs2         25m  GFS2 on real kernels, with each dlm_master'
 quick=(format tidy generated build vet staticcheck tests nextlevel invariants)
@@ -95,6 +96,8 @@ step_race() {
 step_bolt() { run env GULM_LOG_STORE=bolt go test -vet=off ./cmd/internal/daemon; }
 
 step_agent() { must_run TestIPMI -tags e2e ./cmd/internal/agenttest; }
+
+step_python() { must_run 'TestPython.*' -tags e2e ./cmd/internal/noded; }
 
 step_packages() { run deploy/ci/packages.sh; }
 

@@ -3,6 +3,7 @@ package noded
 import (
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -13,32 +14,42 @@ import (
 // python is Debian's, whose packages have gRPC.
 const python = "/usr/bin/python3"
 
-// TestPython: the example in deploy takes a lock over the socket, with code that protoc generates.
-func TestPython(t *testing.T) {
+// pythonExample is what deploy/docs/protocol.md explains.
+const pythonExample = "../../../deploy/examples/lock.py"
+
+// pythonFarm returns a cluster of two nodes, and a function that starts a script there with the code that protoc generates.
+func pythonFarm(t *testing.T, servers int) (*farm, func(node, script string, args ...string) *command) {
+	t.Helper()
 	proctest.Long(t)
 	proctest.Need(t, "protoc")
 	plugin := proctest.Need(t, "grpc_python_plugin")
 	if out, err := exec.Command(python, "-c", "import grpc, google.protobuf").CombinedOutput(); err != nil {
 		proctest.Missing(t, "%s with python3-grpcio and python3-protobuf: %v: %s", python, err, out)
 	}
-	f := newFarm(t, 1, "n1", "n2")
+	f := newFarm(t, servers, "n1", "n2")
 	generated := t.TempDir()
 	out, err := exec.Command("protoc", "-I", "../../../proto", "--python_out", generated, "--grpc_python_out", generated,
 		"--plugin", "protoc-gen-grpc_python="+plugin, "gulm/v1/core.proto", "gulm/v1/lock.proto", "gulm/v1/types.proto").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	example, err := filepath.Abs("../../../deploy/examples/lock.py")
+	here, err := filepath.Abs(".")
 	if err != nil {
 		t.Fatal(err)
 	}
-	start := func(node string) *command {
-		return f.start("lock.py on "+node, []string{f.socket(node), "PYTHONPATH=" + generated, "PYTHONDONTWRITEBYTECODE=1"}, python, example)
+	path := "PYTHONPATH=" + generated + ":" + filepath.Join(here, filepath.Dir(pythonExample))
+	return f, func(node, script string, args ...string) *command {
+		env := []string{f.socket(node), path, "PYTHONDONTWRITEBYTECODE=1"}
+		return f.start(filepath.Base(script)+" on "+node, env, python, append([]string{filepath.Join(here, script)}, args...)...)
 	}
+}
 
-	a := start("n1")
+// TestPython: the example in deploy takes a lock over the socket.
+func TestPython(t *testing.T) {
+	f, start := pythonFarm(t, 1)
+	a := start("n1", pythonExample)
 	a.reads(t, "working with token")
-	b := start("n2")
+	b := start("n2", pythonExample)
 	f.eventually("the second program to wait", func() bool { return f.session("n2", "lock.py").GetLocks() == 1 })
 	b.silent(t, 100*time.Millisecond)
 	a.say(t, "")
@@ -47,6 +58,66 @@ func TestPython(t *testing.T) {
 	}
 	b.reads(t, "working with token")
 	b.End(syscall.SIGKILL)
-	start("n1").reads(t, "working with token")
+	start("n1", pythonExample).reads(t, "working with token")
 	f.noneFenced()
+}
+
+// TestPython_Resumes: a holder keeps its lock and a waiter its request through a failover and restarts of their node daemons.
+func TestPython_Resumes(t *testing.T) {
+	f, start := pythonFarm(t, 3)
+	holder := start("n1", pythonExample)
+	holder.reads(t, "working with token")
+	waiter := start("n2", pythonExample)
+	f.eventually("the second program to wait", func() bool { return f.session("n2", "lock.py").GetLocks() == 1 })
+
+	f.Kill(f.Master())
+	f.Master()
+	for _, node := range []string{"n1", "n2"} {
+		f.procs[node].End(syscall.SIGKILL)
+		f.startNode(node)
+		f.awaitNode(node)
+	}
+	waiter.silent(t, 500*time.Millisecond)
+
+	holder.say(t, "")
+	waiter.reads(t, "working with token")
+	waiter.say(t, "")
+	for _, p := range []*command{holder, waiter} {
+		if status := p.ends(t); status != 0 {
+			t.Errorf("exit status %d:\n%s", status, p.Log)
+		}
+	}
+}
+
+// TestPython_ConvertsOnBrokenStreams: each increment of a value block counts once, although results are lost and the master fails.
+func TestPython_ConvertsOnBrokenStreams(t *testing.T) {
+	const rounds = 25
+	f, start := pythonFarm(t, 3)
+	holder := start("n1", pythonExample)
+	holder.reads(t, "working with token")
+	var counters []*command
+	for _, node := range []string{"n1", "n2"} {
+		p := start(node, "testdata/count.py", node, strconv.Itoa(rounds))
+		p.reads(t, "denied twice")
+		counters = append(counters, p)
+	}
+	for _, p := range append(counters, holder) {
+		p.say(t, "")
+	}
+
+	seen := map[string]bool{}
+	for round := range rounds {
+		if round == 3 {
+			f.Kill(f.Master())
+		}
+		for _, p := range counters {
+			line, _ := p.reads(t, "count ")
+			seen[line] = true
+		}
+	}
+	for n := 1; n <= rounds*len(counters); n++ {
+		if !seen["count "+strconv.Itoa(n)] {
+			t.Fatalf("no process has counted %d: %v", n, seen)
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -115,7 +116,7 @@ func (n *Node) askMaster(ctx context.Context, what string, ask func(context.Cont
 			return nil
 		}
 	}
-	_, err := n.servers.withMaster(ctx, what, ask)
+	_, err := n.servers.WithMaster(ctx, what, ask)
 	return err
 }
 
@@ -128,20 +129,20 @@ func (n *Node) WatchNodes(ctx context.Context) iter.Seq2[NodeInfo, error] {
 		defer cancel(nil)
 		defer context.AfterFunc(n.ctx, func() { cancel(n.Err()) })()
 
-		route, pause := route{next: way{n.Master(), true}}, pauses{min: n.cfg.PauseMin, max: n.cfg.PauseMax}
+		r, pause := route.Route{Next: route.Way{Addr: n.Master(), Forwards: true}}, route.Pauses{Min: n.cfg.PauseMin, Max: n.cfg.PauseMax}
 		for {
-			w, err := n.servers.choose(ctx, &route)
+			w, err := n.servers.Choose(ctx, &r)
 			if err == nil {
 				err = n.watchOn(ctx, w, func(info NodeInfo) bool {
-					pause.reset()
+					pause.Reset()
 					return yield(info, nil)
 				})
 				if errors.Is(err, errStopped) {
 					return
 				}
-				n.servers.afterFailure(&route, w, err)
+				n.servers.AfterFailure(&r, w, err)
 			}
-			if ctx.Err() == nil && (isTemporary(err) || errors.Is(err, ErrLimit)) && pause.wait(ctx) {
+			if ctx.Err() == nil && (route.IsTemporary(err) || errors.Is(err, ErrLimit)) && pause.Wait(ctx) {
 				continue
 			}
 			if cause := context.Cause(ctx); cause != nil {
@@ -157,8 +158,8 @@ func (n *Node) WatchNodes(ctx context.Context) iter.Seq2[NodeInfo, error] {
 var errStopped = errors.New("the caller needs no more nodes")
 
 // watchOn passes on the nodes that a server sends until its stream ends, or handle returns false.
-func (n *Node) watchOn(ctx context.Context, w way, handle func(NodeInfo) bool) error {
-	conn, err := n.servers.connect(w)
+func (n *Node) watchOn(ctx context.Context, w route.Way, handle func(NodeInfo) bool) error {
+	conn, err := n.servers.Connect(w)
 	if err != nil {
 		return err
 	}
@@ -185,3 +186,21 @@ func (n *Node) watchOn(ctx context.Context, w way, handle func(NodeInfo) bool) e
 		}
 	}
 }
+
+// Connect returns a connection to a lock server, with the settings of the node's own one, for calls that
+// this package does not make. The server may forward them to the master. The caller closes the connection.
+func (n *Node) Connect(addr string) (*grpc.ClientConn, error) {
+	return n.servers.Connect(route.Way{Addr: addr, Forwards: true})
+}
+
+// ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
+func (n *Node) ConnectDirect(addr string) (*grpc.ClientConn, error) {
+	return n.servers.Connect(route.Way{Addr: addr, Forwards: false})
+}
+
+// Servers returns the addresses of the lock servers that the node knows: those of Config.Servers, and those that servers
+// have named. Behind a node daemon it returns the socket.
+func (n *Node) Servers() []string { return n.servers.Known() }
+
+// Cluster returns the name of the cluster.
+func (n *Node) Cluster() string { return n.cfg.Cluster }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -105,14 +106,14 @@ func (j *jobs) newTree(self jobtree.Process, cmd *exec.Cmd) *jobtree.Job {
 // ask makes a call to the node daemon, and repeats it while the daemon is away. It needs neither a master nor the session.
 func (j *jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
 	n := j.lock.space.node
-	for pause := (pauses{min: jobPeriod, max: killAnswer}); ; {
-		conn, err := n.servers.connect(way{addr: n.cfg.Socket})
+	for pause := (route.Pauses{Min: jobPeriod, Max: killAnswer}); ; {
+		conn, err := n.servers.Connect(route.Way{Addr: n.cfg.Socket})
 		if err != nil {
 			return err
 		}
 		err = gulmerr.FromStatus(call(gulmv1.NewLocalServiceClient(conn)))
 		_ = conn.Close()
-		if !errors.Is(err, ErrUnavailable) || !pause.wait(ctx) {
+		if !errors.Is(err, ErrUnavailable) || !pause.Wait(ctx) {
 			return err
 		}
 	}
@@ -261,7 +262,7 @@ func (j *jobs) end(ctx context.Context, cancel func()) {
 // await waits for jobs that the node daemon does not know, since the logout would release their lock.
 func (j *jobs) await(ctx context.Context, commands []*command, spared map[*command]bool) {
 	held := j.lock.Context()
-	for pause := (pauses{min: time.Millisecond, max: killAnswer}); j.lock.held.Load(); pause.wait(context.WithoutCancel(ctx)) {
+	for pause := (route.Pauses{Min: time.Millisecond, Max: killAnswer}); j.lock.held.Load(); pause.Wait(context.WithoutCancel(ctx)) {
 		if commands = slices.DeleteFunc(commands, (*command).isDone); len(commands) == 0 {
 			return
 		}

@@ -157,7 +157,7 @@ func (n *Node) logOutFormer(ctx context.Context) {
 // logOutLogin logs out of the session with a login ID, if there is one. A login with the same ID finds
 // it, or starts one that ends at once. The node daemon finds it by itself, and records the logout even without servers.
 func (n *Node) logOutLogin(ctx context.Context, id []byte) error {
-	_, err := n.servers.withMaster(ctx, "log out", func(ctx context.Context, conn *grpc.ClientConn) error {
+	_, err := n.servers.WithMaster(ctx, "log out", func(ctx context.Context, conn *grpc.ClientConn) error {
 		core := gulmv1.NewCoreServiceClient(conn)
 		if n.cfg.local {
 			_, err := core.Logout(ctx, &gulmv1.LogoutRequest{LoginId: id})

@@ -69,7 +69,7 @@ func (l *Lock) dropUnusedHold(ctx context.Context) {
 
 // setHold asks the node daemon to keep the session for d from now on.
 func (n *Node) setHold(ctx context.Context, d time.Duration) error {
-	_, err := n.servers.withMaster(ctx, "set the minimum hold time", func(ctx context.Context, conn *grpc.ClientConn) error {
+	_, err := n.servers.WithMaster(ctx, "set the minimum hold time", func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewLocalServiceClient(conn).Hold(ctx, &gulmv1.HoldRequest{LoginId: n.loginID, HoldMs: d.Milliseconds()})
 		return err
 	})

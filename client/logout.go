@@ -107,7 +107,7 @@ func (n *Node) isLeaving() bool {
 func (n *Node) sendLogout(ctx context.Context) error {
 	ctx, cancel := withMinimum(ctx, logoutMinimum)
 	defer cancel()
-	_, err := n.servers.withMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
+	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{
 			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "", AfterJobs: n.jobs.awaited.Load(),
 		})

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -31,7 +32,7 @@ const abandonTimeout = 2 * time.Second
 type Node struct {
 	cfg         Config
 	log         *slog.Logger
-	servers     *locator
+	servers     *route.Locator
 	loginID     []byte
 	session     uint64
 	replaces    uint64 // during login: see blockingIncarnation
@@ -55,7 +56,7 @@ type Node struct {
 	// master is nil while there is no stream.
 	master atomic.Pointer[masterConn]
 	// detour is the pause before a node with a forwarded stream tries to reach the master itself.
-	detour pauses
+	detour route.Pauses
 	// kernelDLM: see KernelDLM.
 	kernelDLM atomic.Int32
 
@@ -79,9 +80,7 @@ type Node struct {
 	stopped []uint64 // see ShowStopped
 	jobs    nodeJobs
 	// silentPeers: see ShowSilentPeers
-	silentPeers []*gulmv1.SilentPeer
-	// silentServers: see watchPaths.
-	silentServers []*gulmv1.SilentPeer
+	silentPeers   []*gulmv1.SilentPeer
 	kernelUses    map[string]string     // see ShowKernelUses
 	kernelLocks   []*gulmv1.KernelLocks // not sent yet
 	shownWaits    shownWaits            // see ShowWaits
@@ -138,8 +137,8 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	cfg.early = feedBeforeLogin(&cfg)
 	defer cfg.early.close()
-	waits := newWaitLog(&cfg, cfg.loginCall())
-	pause := pauses{min: cfg.PauseMin, max: cfg.PauseMax}
+	waits := route.NewWaitLog(cfg.route(), cfg.loginCall())
+	pause := route.Pauses{Min: cfg.PauseMin, Max: cfg.PauseMax}
 	for {
 		n, err := newNode(&cfg)
 		if err != nil {
@@ -161,8 +160,8 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 		if armed := n.feeder != nil; armed || !endsSession(err) || ctx.Err() != nil {
 			return nil, err
 		}
-		waits.report(err)
-		if !pause.wait(ctx) {
+		waits.Report(err)
+		if !pause.Wait(ctx) {
 			return nil, fmt.Errorf("%w; waited for: %w", context.Cause(ctx), err)
 		}
 	}
@@ -171,16 +170,16 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 // newNode returns a node that is not logged in. cfg has its defaults.
 func newNode(cfg *Config) (*Node, error) {
 	n := &Node{
-		cfg: *cfg, log: cfg.Log.With("node", cfg.Node), servers: &locator{cfg: cfg, servers: cfg.Servers},
+		cfg: *cfg, log: cfg.Log.With("node", cfg.Node), servers: route.New(cfg.route()),
 		loginID: make([]byte, loginIDBytes), events: newEventQueue(), ended: make(chan struct{}), leaving: make(chan struct{}),
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
-		callbacks: newCallbackQueue(), health: newHealth(), detour: pauses{min: detourMin, max: detourMax},
+		callbacks: newCallbackQueue(), health: newHealth(), detour: route.Pauses{Min: detourMin, Max: detourMax},
 	}
 	_, _ = rand.Read(n.loginID) // never fails
 	if cfg.RunDir != "" {
 		err := n.keepLogin()
-		if expiry := n.servers.recall(n.takesOver); n.takesOver {
-			n.servers.expiry.Store(int64(cmp.Or(expiry, timing.DefaultExpiry)))
+		if expiry := n.servers.Recall(n.takesOver); n.takesOver {
+			n.servers.SetExpiry(cmp.Or(expiry, timing.DefaultExpiry))
 		}
 		return n, err
 	}
@@ -200,9 +199,9 @@ func (c *Config) loginCall() string {
 }
 
 // login logs in, and tries again after errors that may pass.
-func (n *Node) login(ctx context.Context) (master way, reply *gulmv1.LoginReply, err error) {
+func (n *Node) login(ctx context.Context) (master route.Way, reply *gulmv1.LoginReply, err error) {
 	unsure := n.cfg.local && n.cfg.OnEnd == FenceNode // a server, or a node daemon that was killed, may have logged it in without an answer
-	master, err = n.servers.withMasterInTime(ctx, n.cfg.loginCall(), time.Duration(n.servers.expiry.Load()), func(ctx context.Context, conn *grpc.ClientConn) error {
+	master, err = n.servers.WithMasterInTime(ctx, n.cfg.loginCall(), n.servers.Expiry(), func(ctx context.Context, conn *grpc.ClientConn) error {
 		var err error
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest())
 		unsure = unsure || ctx.Err() != nil
@@ -256,7 +255,7 @@ func (n *Node) abandonLogin(ctx context.Context) {
 }
 
 // start starts the node's goroutines and waits for the first acknowledged heartbeat.
-func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) error {
+func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginReply) error {
 	d, err := deadlinesOf(reply)
 	if err != nil {
 		n.abandonLogin(ctx)
@@ -264,9 +263,9 @@ func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) 
 	}
 	n.session, n.incarnation = reply.GetSession(), reply.GetIncarnation()
 	n.expiry = time.Duration(reply.GetExpiryMs()) * time.Millisecond
-	n.servers.expiry.Store(int64(n.expiry))
-	n.servers.learn(reply.GetServers()...)
-	n.servers.remember()
+	n.servers.SetExpiry(n.expiry)
+	n.servers.Learn(reply.GetServers()...)
+	n.servers.Remember()
 
 	inFlight := n.cfg.MaxInFlight
 	if most := reply.GetMaxInFlight(); most > 0 {
@@ -283,8 +282,8 @@ func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) 
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(func() { n.live.run(n.ctx) })
 	n.running.Go(func() { n.keepStream(n.ctx, master) })
-	n.running.Go(func() { n.showRenewed(n.ctx) })
-	n.running.Go(func() { n.watchPaths(n.ctx) })
+	n.running.Go(func() { n.servers.ShowRenewed(n.ctx) })
+	n.running.Go(func() { n.servers.WatchPaths(n.ctx) })
 	n.running.Go(func() { n.watchFormer(n.ctx) })
 	go n.runCallbacks(n.ctx, &n.callbacks) // a callback may wait for all others in Logout
 	probed, probes := n.startProbes()
@@ -305,7 +304,7 @@ func (n *Node) start(ctx context.Context, master way, reply *gulmv1.LoginReply) 
 		defer cancel()
 		return errors.Join(err, n.Logout(ctx))
 	}
-	n.log.Info("node logged in", "peer", master.addr, "incarnation", n.incarnation)
+	n.log.Info("node logged in", "peer", master.Addr, "incarnation", n.incarnation)
 	return nil
 }
 
@@ -340,7 +339,7 @@ func (n *Node) Expiry() time.Duration { return n.expiry }
 // moment.
 func (n *Node) Master() string {
 	if m := n.master.Load(); m != nil {
-		return m.addr
+		return m.Addr
 	}
 	return ""
 }

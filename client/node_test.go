@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -201,11 +202,11 @@ func TestDial_AbandonedLogin(t *testing.T) {
 func TestDial_LearnsOnlyLoopbackInPlainText(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
-		n.servers.learn(&gulmv1.ServerAddress{Address: "10.0.0.1:40040"}, &gulmv1.ServerAddress{Address: "127.0.0.7:40040"})
-		if known := n.servers.known(); len(known) != 2 || known[1] != "127.0.0.7:40040" {
+		n.servers.Learn(&gulmv1.ServerAddress{Address: "10.0.0.1:40040"}, &gulmv1.ServerAddress{Address: "127.0.0.7:40040"})
+		if known := n.servers.Known(); len(known) != 2 || known[1] != "127.0.0.7:40040" {
 			t.Fatalf("knows %v", known)
 		}
-		if _, err := n.servers.connect(way{addr: "10.0.0.1:40040"}); !errors.Is(err, ErrInvalid) {
+		if _, err := n.servers.Connect(route.Way{Addr: "10.0.0.1:40040"}); !errors.Is(err, ErrInvalid) {
 			t.Fatalf("connects in plain text: %v", err)
 		}
 		c.cut(gulmerr.NotMaster("lk9", "10.0.0.1:40040"))

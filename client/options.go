@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -245,7 +246,7 @@ func (c Config) withDefaults() (Config, error) {
 	setDefault(&c.CallLimit, DefaultCallLimit)
 	setDefault(&c.Watchdog.Timeout, DefaultWatchdogTimeout)
 	c.Servers = slices.Clone(c.Servers)
-	c.TLS = withServerCheck(c.TLS, c.Cluster)
+	c.TLS = route.WithServerCheck(c.TLS, c.Cluster)
 
 	if c.Probes == nil {
 		c.Probes = DefaultProbes()
@@ -258,6 +259,14 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	return c, c.check()
+}
+
+// route returns the settings for finding the master.
+func (c *Config) route() *route.Config {
+	return &route.Config{
+		Cluster: c.Cluster, Node: c.Node, Servers: c.Servers, Local: c.local, Socket: c.Socket, RunDir: c.RunDir, TLS: c.TLS, Dialer: c.Dialer, Log: c.Log,
+		PauseMin: c.PauseMin, PauseMax: c.PauseMax, ProbeLimit: c.ProbeLimit, CallLimit: c.CallLimit, Explicit: c.explicit,
+	}
 }
 
 // setDefault replaces the zero value of a field.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -57,7 +58,7 @@ func TestRemember_ConfiguredServerIsDown(t *testing.T) {
 func TestRemember_WhichRecordCounts(t *testing.T) {
 	edit := func(change func([]byte) []byte) func(*testing.T, *Config) {
 		return func(t *testing.T, cfg *Config) {
-			path := filepath.Join(cfg.RunDir, serversFile)
+			path := filepath.Join(cfg.RunDir, "servers")
 			data, err := os.ReadFile(path)
 			if err == nil {
 				err = os.WriteFile(path, change(data), 0o600)
@@ -105,9 +106,9 @@ func knownAtStart(t *testing.T, cfg Config) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &locator{cfg: &cfg, servers: cfg.Servers}
-	l.recall(HasLogin(cfg.RunDir))
-	return l.known()
+	l := route.New(cfg.route())
+	l.Recall(HasLogin(cfg.RunDir))
+	return l.Known()
 }
 
 // TestRemember_AddressOfAnotherCluster: only a configured server of another cluster is an error.

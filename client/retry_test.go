@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -63,15 +64,17 @@ func TestRetry_ExplicitValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := route{expiry: expiry, timeouts: 10}
-	got := cfg.retry(expiry)
-	if got.PauseMin != 2*time.Second || got.PauseMax != 2*time.Second || r.stretch(got.Call) != time.Minute {
+	r := route.Route{Expiry: expiry, Timeouts: 10}
+	servers := route.New(cfg.route())
+	servers.SetExpiry(expiry)
+	got := servers.Retry()
+	if got.PauseMin != 2*time.Second || got.PauseMax != 2*time.Second || r.Stretch(got.Call) != time.Minute {
 		t.Errorf("explicit values became %+v", got)
 	}
-	if got.Locate != derived.Locate || r.stretch(got.Locate) != derived.Longest {
-		t.Errorf("locate timeout is %v, at most %v; want %+v", got.Locate, r.stretch(got.Locate), derived)
+	if got.Locate != derived.Locate || r.Stretch(got.Locate) != derived.Longest {
+		t.Errorf("locate timeout is %v, at most %v; want %+v", got.Locate, r.Stretch(got.Locate), derived)
 	}
-	if got := cfg.retry(0); got.Locate != DefaultProbeLimit || got.Call != time.Minute {
+	if got := route.New(cfg.route()).Retry(); got.Locate != DefaultProbeLimit || got.Call != time.Minute {
 		t.Errorf("without a session: %+v", got)
 	}
 }

@@ -12,40 +12,38 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
-// errSilent ends a stream whose server does not acknowledge heartbeats.
-var errSilent = gulmerr.New(ErrUnavailable, "server has not acknowledged a heartbeat for too long")
-
 // errBehind ends a stream to a replaced master that does not know yet that it was replaced.
 var errBehind = gulmerr.New(gulmerr.ErrNotMaster, "server knows less than the session has seen, so it is not the master any more")
 
 // keepStream keeps one stream to the master until ctx ends or the servers have ended the session.
-func (n *Node) keepStream(ctx context.Context, master way) {
-	route, retry := route{next: master, expiry: n.expiry}, n.cfg.retry(n.expiry)
-	pause := pauses{min: retry.PauseMin, max: retry.PauseMax}
+func (n *Node) keepStream(ctx context.Context, master route.Way) {
+	r, retry := route.Route{Next: master, Expiry: n.expiry}, n.servers.Retry()
+	pause := route.Pauses{Min: retry.PauseMin, Max: retry.PauseMax}
 	logged := ""
 	for n.health.waitHealthy(ctx) {
 		if n.live.safeFor() > 0 {
-			route.timeouts = 0 // patience would cost the locks
+			r.Timeouts = 0 // patience would cost the locks
 		}
 		began, useful := time.Now(), false
-		w, err := n.servers.choose(ctx, &route)
+		w, err := n.servers.Choose(ctx, &r)
 		if err == nil {
-			useful, err = n.runStream(ctx, w, &route)
+			useful, err = n.runStream(ctx, w, &r)
 			if useful {
-				pause.reset()
-				route.redirects = 0
+				pause.Reset()
+				r.Redirects = 0
 			}
-			if errors.Is(err, errSilent) && time.Since(began) < detourMax {
-				route.timeouts++
+			if errors.Is(err, route.ErrSilent) && time.Since(began) < detourMax {
+				r.Timeouts++
 			} else if useful {
-				route.timeouts = 0
+				r.Timeouts = 0
 			}
-			n.servers.afterFailure(&route, w, err)
+			n.servers.AfterFailure(&r, w, err)
 		}
 
 		if endsSession(err) {
@@ -56,13 +54,13 @@ func (n *Node) keepStream(ctx context.Context, master way) {
 			return
 		}
 		n.live.setStreamError(err)
-		if !isTemporary(err) && err.Error() != logged { // once, not after every attempt
+		if !route.IsTemporary(err) && err.Error() != logged { // once, not after every attempt
 			logged = err.Error()
-			n.log.Warn("master refuses the stream", "peer", w.addr, "err", err)
+			n.log.Warn("master refuses the stream", "peer", w.Addr, "err", err)
 		}
 		// The servers, and the node daemon, wait for the next master themselves.
-		if serversWait := useful && time.Since(began) > retry.PauseMax; !route.redirected && !serversWait {
-			pause.wait(ctx)
+		if serversWait := useful && time.Since(began) > retry.PauseMax; !r.Redirected && !serversWait {
+			pause.Wait(ctx)
 		}
 	}
 }
@@ -74,8 +72,8 @@ func endsSession(err error) bool {
 
 // runStream runs one stream until it ends, and returns why it ended, and whether a heartbeat was
 // acknowledged on it.
-func (n *Node) runStream(ctx context.Context, w way, r *route) (useful bool, err error) {
-	conn, err := n.servers.connect(w)
+func (n *Node) runStream(ctx context.Context, w route.Way, r *route.Route) (useful bool, err error) {
+	conn, err := n.servers.Connect(w)
 	if err != nil {
 		return false, err
 	}
@@ -89,32 +87,32 @@ func (n *Node) runStream(ctx context.Context, w way, r *route) (useful bool, err
 		return false, errProbeFailed
 	}
 
-	silence := newSilenceTimer(r.stretch(n.live.Attach), func() {
+	silence := newSilenceTimer(r.Stretch(n.live.Attach), func() {
 		if !n.cfg.local { // the node daemon ends streams whose server is silent
-			n.servers.avoidNetwork()
-			cancel(errSilent)
+			n.servers.AvoidNetwork()
+			cancel(route.ErrSilent)
 		}
 	})
 	defer silence.stop()
 	s := &stream{
-		node: n, masterConn: masterConn{w, conn}, firstBeat: r.stretch(n.live.Unanswered), silence: silence, late: make(chan struct{}, 1),
-		nextBeat: time.NewTimer(n.live.Beat), retry: n.cfg.retry(n.expiry),
+		node: n, masterConn: masterConn{w, conn}, firstBeat: r.Stretch(n.live.Unanswered), silence: silence, late: make(chan struct{}, 1),
+		nextBeat: time.NewTimer(n.live.Beat), retry: n.servers.Retry(),
 	}
 	defer s.nextBeat.Stop()
-	s.answers = newSilenceTimer(r.stretch(s.retry.Answer), func() { signal(s.late) })
+	s.answers = newSilenceTimer(r.Stretch(s.retry.Answer), func() { signal(s.late) })
 	defer s.answers.stop()
 	var seeking sync.WaitGroup
-	var found way
+	var found route.Way
 	if !n.cfg.local {
 		seeking.Go(func() { found = s.seekMaster(ctx, cancel) })
 	}
-	if w.forwards {
+	if w.Forwards {
 		seeking.Go(func() { s.seekDirectWay(ctx, cancel) })
 	} else {
 		began := time.Now()
 		defer func() {
 			if time.Since(began) > detourMax {
-				n.detour.reset()
+				n.detour.Reset()
 			}
 		}()
 	}
@@ -124,20 +122,20 @@ func (n *Node) runStream(ctx context.Context, w way, r *route) (useful bool, err
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
-	if errors.Is(err, errSilent) && found.addr != "" { // another search would end only after the jeopardy has begun
-		err = &betterWay{err, found}
+	if errors.Is(err, route.ErrSilent) && found.Addr != "" { // another search would end only after the jeopardy has begun
+		err = route.WithWay(err, found)
 	}
 	if s.attached {
 		n.master.Store(nil)
-		n.events.put(Event{Kind: EventDisconnected, At: time.Now(), Server: w.addr, Err: err})
-		n.log.Info("stream to the master ended", "peer", w.addr, "err", err)
+		n.events.put(Event{Kind: EventDisconnected, At: time.Now(), Server: w.Addr, Err: err})
+		n.log.Info("stream to the master ended", "peer", w.Addr, "err", err)
 	}
 	return s.useful, err
 }
 
 // masterConn is the connection of a stream.
 type masterConn struct {
-	way
+	route.Way
 	conn *grpc.ClientConn
 }
 
@@ -194,24 +192,24 @@ func (s *stream) run(ctx context.Context, cancel context.CancelCauseFunc) error 
 // seekMaster ends the stream when its server leaves messages without an answer and the others have another
 // master. While they have none it asks less and less often, once the locks are in jeopardy anyway. It returns the other way that
 // it has found lately, if any, also when the stream has ended for another reason.
-func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc) way {
-	var found way
+func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc) route.Way {
+	var found route.Way
 	var foundAt time.Time
 	for limit := s.retry.Answer; ; {
 		select {
 		case <-s.late:
 		case <-ctx.Done():
 			if time.Since(foundAt) > s.node.live.Unanswered { // from an earlier delay
-				return way{}
+				return route.Way{}
 			}
 			return found
 		}
-		w, isBetter := s.node.servers.better(ctx, s.way, true, s.retry.Locate)
-		if w.addr != "" {
+		w, isBetter := s.node.servers.Better(ctx, s.Way, true, s.retry.Locate)
+		if w.Addr != "" {
 			found, foundAt = w, time.Now()
 		}
 		if isBetter {
-			cancel(&betterWay{gulmerr.New(gulmerr.ErrNotMaster, "server has left messages without an answer, %s leads to the master", w.addr), w})
+			cancel(route.WithWay(gulmerr.New(gulmerr.ErrNotMaster, "server has left messages without an answer, %s leads to the master", w.Addr), w))
 			return found
 		}
 		if limit = min(2*limit, s.node.live.Unanswered); s.node.live.safeFor() > 0 {
@@ -223,12 +221,12 @@ func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc)
 
 // seekDirectWay ends a forwarded stream as soon as the node reaches the master itself.
 func (s *stream) seekDirectWay(ctx context.Context, cancel context.CancelCauseFunc) {
-	for s.node.detour.wait(ctx) {
+	for s.node.detour.Wait(ctx) {
 		if !s.forwarded.Load() {
 			continue
 		}
-		if w, found := s.node.servers.better(ctx, s.way, false, s.retry.Locate); found {
-			cancel(&betterWay{gulmerr.New(gulmerr.ErrNotMaster, "the master answers at %s", w.addr), w})
+		if w, found := s.node.servers.Better(ctx, s.Way, false, s.retry.Locate); found {
+			cancel(route.WithWay(gulmerr.New(gulmerr.ErrNotMaster, "the master answers at %s", w.Addr), w))
 			return
 		}
 	}
@@ -260,11 +258,11 @@ func (s *stream) attach() error {
 	}
 	switch {
 	case errors.Is(err, io.EOF):
-		return gulmerr.New(ErrUnavailable, "server %s ended the stream before it began", s.addr)
+		return gulmerr.New(ErrUnavailable, "server %s ended the stream before it began", s.Addr)
 	case err != nil:
 		return gulmerr.FromStatus(err)
 	case first.GetAttached() == nil:
-		return gulmerr.New(gulmerr.ErrVersion, "first message of server %s has no field attached", s.addr)
+		return gulmerr.New(gulmerr.ErrVersion, "first message of server %s has no field attached", s.Addr)
 	case first.GetAttached().GetTerm() < seen.term:
 		return errBehind
 	case first.GetAttached().GetApplied() < confirmed && !first.GetAttached().GetLost():
@@ -276,11 +274,11 @@ func (s *stream) attach() error {
 	s.forwarded.Store(server != "")
 	n.resume(first.GetAttached())
 	n.master.Store(&s.masterConn)
-	n.events.put(Event{Kind: EventConnected, At: time.Now(), Server: s.addr})
+	n.events.put(Event{Kind: EventConnected, At: time.Now(), Server: s.Addr})
 	if server != "" && !n.cfg.local {
-		n.log.Warn("master does not answer, a standby forwards the stream to it", "peer", s.addr, "server", server)
+		n.log.Warn("master does not answer, a standby forwards the stream to it", "peer", s.Addr, "server", server)
 	} else {
-		n.log.Info("stream to the master is up", "peer", s.addr)
+		n.log.Info("stream to the master is up", "peer", s.Addr)
 	}
 	s.silence.reset(s.firstBeat)
 	return s.handleMessage(first)
@@ -291,7 +289,7 @@ func (s *stream) read() error {
 	for {
 		message, err := s.grpc.Recv()
 		if errors.Is(err, io.EOF) {
-			return gulmerr.New(ErrUnavailable, "server %s ended the stream without a reason", s.addr)
+			return gulmerr.New(ErrUnavailable, "server %s ended the stream without a reason", s.Addr)
 		}
 		if err != nil {
 			return gulmerr.FromStatus(err)
@@ -324,7 +322,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		n.witnesses.boundPrograms(n.cfg.Programs)
 	}
 	if servers := message.GetServers(); len(servers) > 0 {
-		n.servers.replace(servers)
+		n.servers.Replace(servers)
 		n.kernelDLM.Store(int32(message.GetKernelDlm()))
 	}
 	if q := message.GetKernelLocks(); q != nil && n.cfg.OnKernelLocks != nil {
@@ -335,7 +333,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		if n.cfg.OnShed != nil {
 			n.cfg.OnShed(message.GetShedAbove())
 		}
-		n.events.put(Event{Kind: EventShed, At: time.Now(), Server: s.addr})
+		n.events.put(Event{Kind: EventShed, At: time.Now(), Server: s.Addr})
 	}
 	if beat := message.GetBeat(); beat != 0 && n.live.acknowledge(beat) {
 		s.useful = true
@@ -363,7 +361,7 @@ func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 	}
 	for _, r := range message.GetReplies() {
 		if r.GetReason() == reasonOutOfOrder {
-			return gulmerr.New(gulmerr.ErrOutOfOrder, "server %s misses a request before number %d", s.addr, r.GetSeq())
+			return gulmerr.New(gulmerr.ErrOutOfOrder, "server %s misses a request before number %d", s.Addr, r.GetSeq())
 		}
 	}
 	n.pipe.settled.note(message)
@@ -400,7 +398,7 @@ func (s *stream) write(ctx context.Context) {
 		if message.Beat != 0 {
 			message.Stopped, message.KernelUses, message.Keepers = n.stopped, n.kernelUses, n.jobs.keepers
 			message.Waits = n.watchdogAlarm.before(n.withLogWarning(n.shownWaits)).toWire(now)
-			message.SilentPeers = slices.Concat(n.silentPeers, n.silentServers)
+			message.SilentPeers = slices.Concat(n.silentPeers, n.servers.Silent())
 		}
 		if now := n.unusedLocks(); beats && (message.Beat != 0 || now != unused) {
 			message.UnusedLocks, unused = &now, now

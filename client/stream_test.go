@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -126,14 +127,14 @@ func TestStream_RedirectLoop(t *testing.T) {
 		n := dialNode(t, c, "n1")
 		tries := 0
 		l := n.servers
-		at := route{next: way{addr: c.addr(0)}}
+		at := route.Route{Next: route.Way{Addr: c.addr(0)}}
 		for i := range 8 {
-			addr, err := l.choose(t.Context(), &at)
+			addr, err := l.Choose(t.Context(), &at)
 			if err != nil {
 				t.Fatal(err)
 			}
-			l.afterFailure(&at, addr, gulmerr.NotMaster("other", c.addr((i+1)%2)))
-			if !at.redirected {
+			l.AfterFailure(&at, addr, gulmerr.NotMaster("other", c.addr((i+1)%2)))
+			if !at.Redirected {
 				tries++
 			}
 		}

@@ -111,7 +111,7 @@ func (n *Node) isEnclosedBy(ctx context.Context, holders []*gulmv1.Holder) bool 
 		return false
 	}
 	var reply *gulmv1.EnclosingReply
-	_, err := n.servers.withMaster(ctx, "list enclosing jobs", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+	_, err := n.servers.WithMaster(ctx, "list enclosing jobs", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewLocalServiceClient(conn).Enclosing(ctx, &gulmv1.EnclosingRequest{LoginId: n.loginID})
 		return err
 	})

@@ -144,24 +144,3 @@ func TestTiming_ProbeDoubt(t *testing.T) {
 		wantErr(t, n.health.failure(), errBroken)
 	})
 }
-
-// TestTiming_Pauses: a pause is between half and all of a time that doubles from the shortest to
-// the longest.
-func TestTiming_Pauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := pauses{min: DefaultPauseMin, max: DefaultPauseMax}
-		for _, want := range []time.Duration{50, 100, 200, 400, 800, 1000, 1000} {
-			want *= time.Millisecond
-			began := time.Now()
-			p.wait(t.Context())
-			if took := time.Since(began); took < want/2 || took > want {
-				t.Errorf("waited %v, want %v to %v", took, want/2, want)
-			}
-		}
-		p.reset()
-		began := time.Now()
-		if p.wait(t.Context()); time.Since(began) > DefaultPauseMin {
-			t.Errorf("after a success %v", time.Since(began))
-		}
-	})
-}

@@ -1,14 +1,12 @@
 package client
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
@@ -33,59 +31,6 @@ func TLSFiles(cert, key, ca string) (*tls.Config, error) {
 	log, _ := logqueue.Wrap(slog.Default()) // it logs within the handshake of a reconnect
 	source.SetLog(log)
 	return identity.Dialing(source.Current, nil), nil
-}
-
-// certificatePeriod is how often a node looks for a renewed certificate.
-const certificatePeriod = time.Minute
-
-// showRenewed shows a renewed certificate to the lock servers on a connection of its own, until ctx ends. So they know
-// when it ends, and the log says it if they refuse it, while the present stream still goes on.
-func (n *Node) showRenewed(ctx context.Context) {
-	if n.cfg.TLS == nil || n.cfg.TLS.GetClientCertificate == nil {
-		return
-	}
-	request := &tls.CertificateRequestInfo{Version: tls.VersionTLS13}
-	shown, _ := n.cfg.TLS.GetClientCertificate(request)
-	ticker := time.NewTicker(certificatePeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		now, err := n.cfg.TLS.GetClientCertificate(request)
-		if err != nil || now == shown {
-			continue
-		}
-		shown = now
-		for _, addr := range n.servers.known() {
-			limited, cancel := context.WithTimeout(ctx, n.cfg.CallLimit)
-			err := n.servers.ask(limited, addr, false).err
-			cancel()
-			if err != nil && ctx.Err() == nil {
-				n.log.Warn("renewed certificate not shown to a lock server", "peer", addr, "err", err)
-			}
-		}
-	}
-}
-
-// withServerCheck replaces the check of host names in a tls.Config, which the certificates of lock servers do
-// not have, by that of the cluster and the role.
-func withServerCheck(c *tls.Config, cluster string) *tls.Config {
-	if c == nil || c.InsecureSkipVerify {
-		return c
-	}
-	servers := &identity.Credentials{ID: identity.ID{Cluster: cluster}, Authorities: &identity.Authorities{Roots: c.RootCAs}}
-	checked, more := c.Clone(), c.VerifyConnection
-	checked.InsecureSkipVerify = true // replaced by VerifyConnection
-	checked.VerifyConnection = func(state tls.ConnectionState) error {
-		if _, err := servers.VerifyServer(state); err != nil || more == nil {
-			return err
-		}
-		return more(state)
-	}
-	return checked
 }
 
 // TLSIdentity returns the cluster and the node that the certificate in a PEM file was issued for.

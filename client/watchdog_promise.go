@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -140,7 +141,7 @@ func (n *Node) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) err
 	}
 
 	var reply *gulmv1.NodesReply
-	_, err = n.servers.withMaster(ctx, n.cfg.loginCall(), func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+	_, err = n.servers.WithMaster(ctx, n.cfg.loginCall(), func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{})
 		return err
 	})
@@ -170,7 +171,7 @@ func (n *Node) keepPromise(ctx context.Context, p promise) (bool, error) {
 		term = 0
 	}
 	n.running.Go(func() {
-		for pause := (pauses{min: DefaultPauseMin, max: promisePeriod}); pause.wait(n.ctx); {
+		for pause := (route.Pauses{Min: DefaultPauseMin, Max: promisePeriod}); pause.Wait(n.ctx); {
 			if now := n.masterTerm(); now != term && n.repeatPromise(p) {
 				term = now
 			}
@@ -212,7 +213,7 @@ func (n *Node) announce(ctx context.Context, p promise) (recorded bool, err erro
 	req.WatchdogUse, req.WatchdogMs = p.use, p.ms
 	note := n.cfg.idle.expect()
 	var reply *gulmv1.LoginReply
-	_, err = n.servers.withMaster(ctx, n.cfg.loginCall(), func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+	_, err = n.servers.WithMaster(ctx, n.cfg.loginCall(), func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, req)
 		return err
 	})

@@ -34,6 +34,8 @@ func TestLayers_planted(t *testing.T) {
 		{"fence", modulePath + "/server/master", false},
 		{"client", modulePath + "/proto/timing", true},
 		{"client", modulePath + "/ccs", false},
+		{"client/kernel", modulePath + "/client", true},
+		{"client/internal/route", modulePath + "/client", false},
 		{simulator, modulePath + "/client", true},
 		{"server/rpc", modulePath + "/client", false},
 		{"cmd/gulm_tool", modulePath + "/" + simulator, false},
@@ -64,6 +66,8 @@ func refuseImport(pkg, imported string) string {
 		return "it is for tests only"
 	case layerOf(inner) > layerOf(pkg):
 		return "that directory comes later in " + strings.Join(topLevel, ", ")
+	case within(pkg, "client/internal") && inner == "client":
+		return "the parts of client name what they need from it"
 	case within(pkg, "client") && !within(inner, "client", "proto"), within(pkg, "server") && within(inner, "client"):
 		return "client and server share only proto"
 	}

@@ -1,4 +1,4 @@
-package client
+package route
 
 import (
 	"context"
@@ -15,19 +15,19 @@ import (
 const pathPeriod = time.Minute
 
 // inOrder puts the path first that is to be tried first.
-func (l *locator) inOrder(addr string) string {
+func (l *Locator) inOrder(addr string) string {
 	paths := endpoint.Split(addr)
 	first := int(l.network.Load()) % len(paths)
 	return strings.Join(slices.Concat(paths[first:], paths[:first]), ",")
 }
 
-// avoidNetwork makes new connections try another network first, after a server has not answered on the present one.
-func (l *locator) avoidNetwork() { l.network.Add(1) }
+// AvoidNetwork makes new connections try another network first, after a server has not answered on the present one.
+func (l *Locator) AvoidNetwork() { l.network.Add(1) }
 
-// watchPaths checks until ctx ends whether the lock servers answer on all their addresses. The log and the heartbeats say
+// WatchPaths checks until ctx ends whether the lock servers answer on all their addresses. The log and the heartbeats say
 // where one answers on some of them only: the loss of the others would cost the locks.
-func (n *Node) watchPaths(ctx context.Context) {
-	if n.cfg.local {
+func (l *Locator) WatchPaths(ctx context.Context) {
+	if l.cfg.Local {
 		return
 	}
 	ticker := time.NewTicker(pathPeriod)
@@ -40,25 +40,25 @@ func (n *Node) watchPaths(ctx context.Context) {
 			return
 		}
 		var silent []string
-		for _, addr := range n.servers.known() {
-			silent = append(silent, n.silentPaths(ctx, addr)...)
+		for _, addr := range l.Known() {
+			silent = append(silent, l.silentPaths(ctx, addr)...)
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		logNew(silent, before, func(addr string) {
-			n.log.Warn("lock server does not answer on one of its addresses", slog.String("peer", addr))
+			l.log.Warn("lock server does not answer on one of its addresses", slog.String("peer", addr))
 		})
-		logNew(before, silent, func(addr string) { n.log.Info("lock server answers on this address again", slog.String("peer", addr)) })
+		logNew(before, silent, func(addr string) { l.log.Info("lock server answers on this address again", slog.String("peer", addr)) })
 		before = silent
 
 		var report []*gulmv1.SilentPeer
 		if len(silent) > 0 {
 			report = []*gulmv1.SilentPeer{{Addresses: silent}}
 		}
-		n.mu.Lock()
-		n.silentServers = report
-		n.mu.Unlock()
+		l.mu.Lock()
+		l.silent = report
+		l.mu.Unlock()
 	}
 }
 
@@ -72,14 +72,14 @@ func logNew(now, before []string, log func(addr string)) {
 }
 
 // silentPaths returns the addresses on which a server does not answer, nil if it answers on none.
-func (n *Node) silentPaths(ctx context.Context, addr string) (silent []string) {
+func (l *Locator) silentPaths(ctx context.Context, addr string) (silent []string) {
 	paths := endpoint.Split(addr)
 	if len(paths) == 1 {
 		return nil
 	}
 	for _, path := range paths {
-		limited, cancel := context.WithTimeout(ctx, n.cfg.CallLimit)
-		if n.servers.ask(limited, path, false).err != nil {
+		limited, cancel := context.WithTimeout(ctx, l.cfg.CallLimit)
+		if l.ask(limited, path, false).err != nil {
 			silent = append(silent, path)
 		}
 		cancel()
@@ -88,4 +88,11 @@ func (n *Node) silentPaths(ctx context.Context, addr string) (silent []string) {
 		return nil
 	}
 	return silent
+}
+
+// Silent returns what the heartbeats say about the newest check of WatchPaths.
+func (l *Locator) Silent() []*gulmv1.SilentPeer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.silent
 }

@@ -1,4 +1,4 @@
-package client
+package route
 
 import (
 	"net/url"
@@ -29,12 +29,12 @@ const (
 	connectTimeout = 2 * time.Second
 )
 
-// connect returns a connection to one server. It connects when it is first used, and retries no calls:
+// Connect returns a connection to one server. It connects when it is first used, and retries no calls:
 // the numbers of the requests make that safe on a new stream.
-func (l *locator) connect(w way) (*grpc.ClientConn, error) {
-	cfg, addr := l.cfg, w.addr
-	if cfg.TLS == nil && !cfg.local && !endpoint.IsLoopback(addr) {
-		return nil, gulmerr.New(ErrInvalid, "server %s is not a loopback address, and Config.TLS is nil: set Config.TLS", addr)
+func (l *Locator) Connect(w Way) (*grpc.ClientConn, error) {
+	cfg, addr := l.cfg, w.Addr
+	if cfg.TLS == nil && !cfg.Local && !endpoint.IsLoopback(addr) {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "server %s is not a loopback address, and Config.TLS is nil: set Config.TLS", addr)
 	}
 	creds := insecure.NewCredentials()
 	if cfg.TLS != nil {
@@ -53,31 +53,13 @@ func (l *locator) connect(w way) (*grpc.ClientConn, error) {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: keepaliveTime, Timeout: keepaliveTimeout, PermitWithoutStream: true,
 		}),
-		dial.WithRetry(cfg.retry(time.Duration(l.expiry.Load()))),
+		dial.WithRetry(l.Retry()),
 	}
-	if w.forwards {
+	if w.Forwards {
 		options = append(options, forward.Allow()...)
 	}
-	if cfg.local {
+	if cfg.Local {
 		return grpc.NewClient("passthrough:///"+url.PathEscape(addr), options...)
 	}
 	return dial.NewClient(l.inOrder(addr), options...)
 }
-
-// Connect returns a connection to a lock server, with the settings of the node's own one, for calls that
-// this package does not make. The server may forward them to the master. The caller closes the connection.
-func (n *Node) Connect(addr string) (*grpc.ClientConn, error) {
-	return n.servers.connect(way{addr, true})
-}
-
-// ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
-func (n *Node) ConnectDirect(addr string) (*grpc.ClientConn, error) {
-	return n.servers.connect(way{addr, false})
-}
-
-// Servers returns the addresses of the lock servers that the node knows: those of Config.Servers, and those that servers
-// have named. Behind a node daemon it returns the socket.
-func (n *Node) Servers() []string { return n.servers.known() }
-
-// Cluster returns the name of the cluster.
-func (n *Node) Cluster() string { return n.cfg.Cluster }

@@ -1,4 +1,4 @@
-package client
+package route
 
 import (
 	"context"
@@ -17,43 +17,60 @@ import (
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // maxRedirects is how many redirects in a row are followed without a pause: two servers may each
 // take the other for the master.
 const maxRedirects = 3
 
-// locator knows the servers and finds the master among them.
-type locator struct {
+// Locator knows the servers and finds the master among them.
+type Locator struct {
 	cfg *Config
+	log *slog.Logger
 	// network is the number of the address of each server that is tried first.
 	network atomic.Uint32
 	// expiry is the expiry time of the session, also of one that is about to be taken over; 0 without one.
 	expiry atomic.Int64
 
 	mu      sync.Mutex
-	servers []string // the configured ones, then those that servers have named
+	servers []string             // the configured ones, then those that servers have named
+	silent  []*gulmv1.SilentPeer // see WatchPaths
 }
 
-// replace forgets the addresses that servers have named before, and takes the given ones, which
+// New returns a Locator that knows the configured servers.
+func New(cfg *Config) *Locator {
+	return &Locator{cfg: cfg, log: cfg.Log.With("node", cfg.Node), servers: cfg.Servers}
+}
+
+// SetExpiry sets the expiry time of the session, which bounds timeouts and pauses from then on.
+func (l *Locator) SetExpiry(expiry time.Duration) { l.expiry.Store(int64(expiry)) }
+
+// Expiry returns what SetExpiry has set, 0 before that.
+func (l *Locator) Expiry() time.Duration { return time.Duration(l.expiry.Load()) }
+
+// Retry returns the timeouts and the back-off for that expiry time.
+func (l *Locator) Retry() timing.Retry { return l.cfg.retry(l.Expiry()) }
+
+// Replace forgets the addresses that servers have named before, and takes the given ones, which
 // are those of all servers.
-func (l *locator) replace(servers []*gulmv1.ServerAddress) {
+func (l *Locator) Replace(servers []*gulmv1.ServerAddress) {
 	l.mu.Lock()
 	l.servers = slices.Clone(l.cfg.Servers)
 	l.add(servers)
 	l.mu.Unlock()
-	l.remember()
+	l.Remember()
 }
 
-// learn adds the addresses that a server has named.
-func (l *locator) learn(servers ...*gulmv1.ServerAddress) {
+// Learn adds the addresses that a server has named.
+func (l *Locator) Learn(servers ...*gulmv1.ServerAddress) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.add(servers)
 }
 
 // add takes addresses that are new. Without TLS only loopback addresses are used. The caller holds mu.
-func (l *locator) add(servers []*gulmv1.ServerAddress) {
+func (l *Locator) add(servers []*gulmv1.ServerAddress) {
 	for _, s := range servers {
 		addr := s.GetAddress()
 		if addr != "" && l.allowed(addr) && !slices.Contains(l.servers, addr) {
@@ -63,22 +80,22 @@ func (l *locator) add(servers []*gulmv1.ServerAddress) {
 }
 
 // allowed reports whether the node may connect to addr.
-func (l *locator) allowed(addr string) bool {
-	return !l.cfg.local && (l.cfg.TLS != nil || endpoint.IsLoopback(addr))
+func (l *Locator) allowed(addr string) bool {
+	return !l.cfg.Local && (l.cfg.TLS != nil || endpoint.IsLoopback(addr))
 }
 
-// known returns all servers.
-func (l *locator) known() []string {
+// Known returns all servers.
+func (l *Locator) Known() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.servers)
 }
 
-// way is how a node reaches the master.
-type way struct {
-	addr string
-	// forwards: the server at addr may forward to the master, which the node does not reach itself.
-	forwards bool
+// Way is how a node reaches the master.
+type Way struct {
+	Addr string
+	// Forwards: the server at Addr may forward to the master, which the node does not reach itself.
+	Forwards bool
 }
 
 // located is what one server answered about the master.
@@ -93,8 +110,8 @@ type located struct {
 // sure that the master lives, or wait a moment for the next one. If the master does not answer itself,
 // the way leads through a server that knows it. After the first answer the others have the time fresh: a server
 // that hangs must not keep the node from asking again.
-func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.Duration) (way, error) {
-	servers := l.known()
+func (l *Locator) find(ctx context.Context, avoid string, lost bool, fresh time.Duration) (Way, error) {
+	servers := l.Known()
 	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan located, len(servers))
 	var asking sync.WaitGroup
@@ -114,8 +131,8 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 	for range servers {
 		a := <-answers
 		if a.err != nil {
-			if errors.Is(a.err, ErrWrongCluster) && slices.Contains(l.cfg.Servers, a.addr) { // a learned address may be outdated
-				return way{}, a.err
+			if errors.Is(a.err, gulmerr.ErrWrongCluster) && slices.Contains(l.cfg.Servers, a.addr) { // a learned address may be outdated
+				return Way{}, a.err
 			}
 			results = append(results, fmt.Sprintf("%s: %v", a.addr, a.err))
 			continue
@@ -125,10 +142,10 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 			defer time.AfterFunc(fresh, cancel).Stop()
 		}
 		answered[a.addr] = true
-		l.learn(a.reply.GetServers()...)
+		l.Learn(a.reply.GetServers()...)
 		if a.isMaster() && a.addr != avoid {
 			// Behind another address than its own may be another server next time.
-			return way{a.addr, a.reply.GetMaster().GetAddress() != a.addr}, nil
+			return Way{a.addr, a.reply.GetMaster().GetAddress() != a.addr}, nil
 		}
 		results = append(results, a.addr+": "+roleName(a.reply.GetRole()))
 		if master := l.masterOf(a); master != "" {
@@ -139,53 +156,53 @@ func (l *locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 			}
 		}
 		if master := mostVotes(votes, ""); votes[master] > len(servers)/2 && !unheard(master) {
-			return way{addr: master}, nil // the other servers may not answer
+			return Way{Addr: master}, nil // the other servers may not answer
 		}
 	}
 
 	if addr := mostVotes(votes, avoid); addr != "" {
 		if unheard(addr) && len(reaching[addr]) > 0 {
-			return way{anyBut(reaching[addr], avoid), true}, nil
+			return Way{anyBut(reaching[addr], avoid), true}, nil
 		}
 		if unheard(addr) {
-			return way{anyBut(knowing[addr], avoid), true}, nil
+			return Way{anyBut(knowing[addr], avoid), true}, nil
 		}
-		return way{addr: addr}, nil
+		return Way{Addr: addr}, nil
 	}
 	slices.Sort(results)
 	if len(answered) > 0 {
-		return way{}, gulmerr.New(ErrNoQuorum, "no server knows a master (%s)", strings.Join(results, "; "))
+		return Way{}, gulmerr.New(gulmerr.ErrNoQuorum, "no server knows a master (%s)", strings.Join(results, "; "))
 	}
-	return way{}, gulmerr.New(ErrUnavailable, "no server answers (%s)", strings.Join(results, "; "))
+	return Way{}, gulmerr.New(gulmerr.ErrUnavailable, "no server answers (%s)", strings.Join(results, "; "))
 }
 
-// better returns a better way than the present one: one to another master, or one that leads to the master directly.
+// Better returns a better way than the present one: one to another master, or one that leads to the master directly.
 // With lost the present one leaves messages without an answer: if its standby does not answer either, another standby is better too.
 // Otherwise that standby is returned without isBetter, for the case that the present way fails.
-func (l *locator) better(ctx context.Context, present way, lost bool, limit time.Duration) (other way, isBetter bool) {
+func (l *Locator) Better(ctx context.Context, present Way, lost bool, limit time.Duration) (other Way, isBetter bool) {
 	probe, cancel := context.WithTimeout(ctx, limit)
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	defer cancel()
 	standbyFailed := false // else the master is slow, through any standby
-	if lost && present.forwards {
-		asking.Go(func() { standbyFailed = l.ask(probe, present.addr, false).err != nil })
+	if lost && present.Forwards {
+		asking.Go(func() { standbyFailed = l.ask(probe, present.Addr, false).err != nil })
 	}
-	w, err := l.find(probe, present.addr, lost, limit)
-	if err != nil || w.addr == present.addr {
-		return way{}, false
+	w, err := l.find(probe, present.Addr, lost, limit)
+	if err != nil || w.Addr == present.Addr {
+		return Way{}, false
 	}
-	if !present.forwards {
+	if !present.Forwards {
 		return w, true
 	}
-	if w.forwards {
+	if w.Forwards {
 		asking.Wait()
 		return w, standbyFailed
 	}
 	direct, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if !l.ask(direct, w.addr, false).isMaster() {
-		return way{}, false
+	if !l.ask(direct, w.Addr, false).isMaster() {
+		return Way{}, false
 	}
 	return w, true
 }
@@ -194,7 +211,7 @@ func (l *locator) better(ctx context.Context, present way, lost bool, limit time
 func (a located) isMaster() bool { return a.reply.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER }
 
 // masterOf returns the address of the master that a server has named, "" for none.
-func (l *locator) masterOf(a located) string {
+func (l *Locator) masterOf(a located) string {
 	if a.isMaster() {
 		return a.addr
 	}
@@ -225,8 +242,8 @@ func anyBut(addrs []string, avoid string) string {
 }
 
 // ask asks one server for the master.
-func (l *locator) ask(ctx context.Context, addr string, lost bool) located {
-	conn, err := l.connect(way{addr: addr})
+func (l *Locator) ask(ctx context.Context, addr string, lost bool) located {
+	conn, err := l.Connect(Way{Addr: addr})
 	if err != nil {
 		return located{addr: addr, err: err}
 	}
@@ -237,7 +254,7 @@ func (l *locator) ask(ctx context.Context, addr string, lost bool) located {
 		return located{addr: addr, err: gulmerr.FromStatus(err)}
 	}
 	if c := reply.GetCluster(); c != l.cfg.Cluster {
-		return located{addr: addr, err: gulmerr.New(ErrWrongCluster,
+		return located{addr: addr, err: gulmerr.New(gulmerr.ErrWrongCluster,
 			"server %s belongs to cluster %q, not %q: correct Config.Cluster or Config.Servers", addr, c, l.cfg.Cluster)}
 	}
 	return located{addr: addr, reply: reply}
@@ -248,67 +265,67 @@ func roleName(r gulmv1.ServerRole) string {
 	return strings.ToLower(strings.TrimPrefix(r.String(), "SERVER_ROLE_"))
 }
 
-// withMaster calls the master until the call succeeds, fails with a final error, or ctx ends. The
-// error then contains the last reason, too. withMaster returns the way to the master.
-func (l *locator) withMaster(ctx context.Context, operation string, call func(context.Context, *grpc.ClientConn) error) (way, error) {
-	return l.withMasterInTime(ctx, operation, 0, call)
+// WithMaster calls the master until the call succeeds, fails with a final error, or ctx ends. The
+// error then contains the last reason, too. WithMaster returns the way to the master.
+func (l *Locator) WithMaster(ctx context.Context, operation string, call func(context.Context, *grpc.ClientConn) error) (Way, error) {
+	return l.WithMasterInTime(ctx, operation, 0, call)
 }
 
-// withMasterInTime is withMaster for a call on which a session with this expiry time depends.
-func (l *locator) withMasterInTime(ctx context.Context, operation string, expiry time.Duration, call func(context.Context, *grpc.ClientConn) error) (way, error) {
-	route, retry := route{expiry: expiry}, l.cfg.retry(expiry)
-	pause := pauses{min: retry.PauseMin, max: retry.PauseMax}
-	waits := newWaitLog(l.cfg, operation)
+// WithMasterInTime is WithMaster for a call on which a session with this expiry time depends.
+func (l *Locator) WithMasterInTime(ctx context.Context, operation string, expiry time.Duration, call func(context.Context, *grpc.ClientConn) error) (Way, error) {
+	route, retry := Route{Expiry: expiry}, l.cfg.retry(expiry)
+	pause := Pauses{Min: retry.PauseMin, Max: retry.PauseMax}
+	waits := NewWaitLog(l.cfg, operation)
 	var reason error // of the newest attempt that ctx has not cut short
 	for {
-		w, err := l.choose(ctx, &route)
+		w, err := l.Choose(ctx, &route)
 		if err == nil {
 			if err = l.callOnce(ctx, w, &route, call); err == nil {
 				return w, nil
 			}
-			l.afterFailure(&route, w, err)
+			l.AfterFailure(&route, w, err)
 		}
 
-		if ctx.Err() == nil && !isTemporary(err) {
-			return way{}, fmt.Errorf("%s: %w", operation, err)
+		if ctx.Err() == nil && !IsTemporary(err) {
+			return Way{}, fmt.Errorf("%s: %w", operation, err)
 		}
 		if deadline, limited := ctx.Deadline(); reason == nil || ctx.Err() == nil && (!limited || time.Now().Before(deadline)) {
 			reason = err
 		}
-		waits.report(err)
-		if route.expiry == 0 {
-			pause.max = route.stretch(l.cfg.PauseMax)
+		waits.Report(err)
+		if route.Expiry == 0 {
+			pause.Max = route.Stretch(l.cfg.PauseMax)
 		}
-		if !route.redirected && !pause.wait(ctx) || ctx.Err() != nil {
-			return way{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), reason)
+		if !route.Redirected && !pause.Wait(ctx) || ctx.Err() != nil {
+			return Way{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), reason)
 		}
 	}
 }
 
 // callOnce runs call on a new connection, for at most Config.CallLimit at first.
-func (l *locator) callOnce(ctx context.Context, w way, r *route, call func(context.Context, *grpc.ClientConn) error) error {
-	conn, err := l.connect(w)
+func (l *Locator) callOnce(ctx context.Context, w Way, r *Route, call func(context.Context, *grpc.ClientConn) error) error {
+	conn, err := l.Connect(w)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, r.stretch(l.cfg.retry(r.expiry).Call))
+	ctx, cancel := context.WithTimeout(ctx, r.Stretch(l.cfg.retry(r.Expiry).Call))
 	defer cancel()
 	err = call(ctx, conn)
 	if err != nil && ctx.Err() != nil {
-		r.timeouts++
+		r.Timeouts++
 		if r.slowCalls++; r.slowCalls > maxStretch {
-			r.expiry = 0 // a master has had time to expire the session, and may need longer for any login
+			r.Expiry = 0 // a master has had time to expire the session, and may need longer for any login
 		}
 	}
 	return gulmerr.FromStatus(err)
 }
 
-// isTemporary reports whether another attempt may succeed after an error.
-func isTemporary(err error) bool {
+// IsTemporary reports whether another attempt may succeed after an error.
+func IsTemporary(err error) bool {
 	for _, e := range []error{
-		gulmerr.ErrNotMaster, ErrNoQuorum, ErrUnavailable, gulmerr.ErrShuttingDown, ErrNodeExpired, ErrNotFenced,
-		ErrStaleIncarnation, gulmerr.ErrStaleTerm, gulmerr.ErrSessionTaken, gulmerr.ErrOutOfOrder, gulmerr.ErrUnconfirmed,
+		gulmerr.ErrNotMaster, gulmerr.ErrNoQuorum, gulmerr.ErrUnavailable, gulmerr.ErrShuttingDown, gulmerr.ErrNodeExpired, gulmerr.ErrNotFenced,
+		gulmerr.ErrStaleIncarnation, gulmerr.ErrStaleTerm, gulmerr.ErrSessionTaken, gulmerr.ErrOutOfOrder, gulmerr.ErrUnconfirmed,
 		context.DeadlineExceeded, context.Canceled,
 		gulmerr.ErrInternal, // also what gRPC makes of a server that does not speak it yet
 	} {
@@ -326,19 +343,20 @@ const (
 	waitLogPeriod = time.Minute
 )
 
-// waitLog logs what a call waits for.
-type waitLog struct {
+// WaitLog logs what a call waits for.
+type WaitLog struct {
 	log           *slog.Logger
 	began, logged time.Time
 	reason        string // of the newest line
 }
 
-func newWaitLog(cfg *Config, operation string) *waitLog {
-	return &waitLog{log: cfg.Log.With("node", cfg.Node, "call", operation), began: time.Now()}
+// NewWaitLog begins the wait of an operation.
+func NewWaitLog(cfg *Config, operation string) *WaitLog {
+	return &WaitLog{log: cfg.Log.With("node", cfg.Node, "call", operation), began: time.Now()}
 }
 
-// report logs the error of an attempt that is repeated, unless it was logged lately.
-func (w *waitLog) report(err error) {
+// Report logs the error of an attempt that is repeated, unless it was logged lately.
+func (w *WaitLog) Report(err error) {
 	row, _ := gulmerr.Lookup(err) // texts differ from one attempt to the next
 	now := time.Now()
 	if now.Sub(w.began) < quietWait || row.Reason == w.reason && now.Sub(w.logged) < waitLogPeriod {
@@ -348,35 +366,35 @@ func (w *waitLog) report(err error) {
 	w.log.Warn("still waiting for the lock servers", "dur", now.Sub(w.began), "err", err)
 }
 
-// route says which server to try next.
-type route struct {
-	next  way    // to try, without an address to ask all servers
+// Route says which server to try next.
+type Route struct {
+	Next  Way    // to try, without an address to ask all servers
 	avoid string // the address of a master that failed last
 	lost  bool   // it does not answer
-	// redirected: a server has just named next, so no pause is needed.
-	redirected bool
-	redirects  int // in a row
-	timeouts   int // attempts in a row that took too long
+	// Redirected: a server has just named Next, so no pause is needed.
+	Redirected bool
+	Redirects  int // in a row
+	Timeouts   int // attempts in a row that took too long
 	slowCalls  int // calls to a master that did
-	// expiry is the expiry time of the session that depends on these attempts, 0 if none does.
-	expiry time.Duration
+	// Expiry is the expiry time of the session that depends on these attempts, 0 if none does.
+	Expiry time.Duration
 }
 
-// choose returns the way to try.
-func (l *locator) choose(ctx context.Context, r *route) (way, error) {
-	r.redirected = false
-	if l.cfg.local { // the node daemon knows the master
-		return way{addr: l.cfg.Socket}, nil
+// Choose returns the way to try.
+func (l *Locator) Choose(ctx context.Context, r *Route) (Way, error) {
+	r.Redirected = false
+	if l.cfg.Local { // the node daemon knows the master
+		return Way{Addr: l.cfg.Socket}, nil
 	}
-	if r.next.addr != "" {
-		return r.next, nil
+	if r.Next.Addr != "" {
+		return r.Next, nil
 	}
-	limit := l.cfg.retry(r.expiry).Locate
-	ctx, cancel := context.WithTimeout(ctx, r.stretch(limit))
+	limit := l.cfg.retry(r.Expiry).Locate
+	ctx, cancel := context.WithTimeout(ctx, r.Stretch(limit))
 	defer cancel()
 	w, err := l.find(ctx, r.avoid, r.lost, limit)
 	if err != nil && ctx.Err() != nil {
-		r.timeouts++
+		r.Timeouts++
 	}
 	return w, err
 }
@@ -384,36 +402,42 @@ func (l *locator) choose(ctx context.Context, r *route) (way, error) {
 // betterWay ends a stream when there is a better way to the master.
 type betterWay struct {
 	error
-	way way
+	next Way
 }
+
+// WithWay adds the way that AfterFailure is to take next to the error of a stream.
+func WithWay(err error, next Way) error { return &betterWay{err, next} }
 
 // Unwrap returns the error without the way.
 func (b *betterWay) Unwrap() error { return b.error }
 
-// afterFailure updates the route when a way has failed: to the better one or the master that its error
+// AfterFailure updates the route when a way has failed: to the better one or the master that its error
 // names, if any.
-func (l *locator) afterFailure(r *route, failed way, err error) {
-	r.next, r.lost = way{}, errors.Is(err, ErrUnavailable)
-	if !failed.forwards { // else the node still does not reach the master itself
-		r.avoid = failed.addr
+func (l *Locator) AfterFailure(r *Route, failed Way, err error) {
+	r.Next, r.lost = Way{}, errors.Is(err, gulmerr.ErrUnavailable)
+	if !failed.Forwards { // else the node still does not reach the master itself
+		r.avoid = failed.Addr
 	}
-	if errors.Is(err, errSilent) && len(endpoint.Split(failed.addr)) > 1 {
+	if errors.Is(err, ErrSilent) && len(endpoint.Split(failed.Addr)) > 1 {
 		r.avoid = "" // it may answer in another network
 	}
 
-	next := way{addr: gulmerr.Meta(err, gulmerr.MetaAddress)}
+	next := Way{Addr: gulmerr.Meta(err, gulmerr.MetaAddress)}
 	var better *betterWay
 	switch {
 	case errors.As(err, &better):
-		next = better.way
-	case !errors.Is(err, gulmerr.ErrNotMaster) || next.addr == "" || next.addr == failed.addr || !l.allowed(next.addr):
+		next = better.next
+	case !errors.Is(err, gulmerr.ErrNotMaster) || next.Addr == "" || next.Addr == failed.Addr || !l.allowed(next.Addr):
 		return
 	default:
-		l.learn(&gulmv1.ServerAddress{Address: next.addr})
+		l.Learn(&gulmv1.ServerAddress{Address: next.Addr})
 	}
-	if r.redirects++; r.redirects <= maxRedirects {
-		r.next, r.redirected = next, true
+	if r.Redirects++; r.Redirects <= maxRedirects {
+		r.Next, r.Redirected = next, true
 		return
 	}
-	r.redirects = 0
+	r.Redirects = 0
 }
+
+// ErrSilent ends a stream whose server does not acknowledge heartbeats.
+var ErrSilent = gulmerr.New(gulmerr.ErrUnavailable, "server has not acknowledged a heartbeat for too long")

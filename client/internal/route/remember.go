@@ -1,4 +1,4 @@
-package client
+package route
 
 import (
 	"bytes"
@@ -47,9 +47,9 @@ func readServersRecord(path string) (r serversRecord, err error) {
 	return r, err
 }
 
-// recall adds the servers that an earlier process of the node daemon knew, and returns the expiry time of its session,
+// Recall adds the servers that an earlier process of the node daemon knew, and returns the expiry time of its session,
 // 0 if that is not known. After a change of Config.Servers they count only if there is a session to take over: it lives on them.
-func (l *locator) recall(takesOver bool) (expiry time.Duration) {
+func (l *Locator) Recall(takesOver bool) (expiry time.Duration) {
 	r, err := readServersRecord(filepath.Join(l.cfg.RunDir, serversFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.cfg.Log.Warn("record of the lock servers is not used", "err", err)
@@ -58,18 +58,18 @@ func (l *locator) recall(takesOver bool) (expiry time.Duration) {
 		return 0
 	}
 	for _, addr := range r.Known {
-		l.learn(&gulmv1.ServerAddress{Address: addr})
+		l.Learn(&gulmv1.ServerAddress{Address: addr})
 	}
 	return time.Duration(r.ExpiryMs) * time.Millisecond
 }
 
-// remember records the known servers for the next process of the node daemon. The file is overwritten in place, which
+// Remember records the known servers for the next process of the node daemon. The file is overwritten in place, which
 // needs no free space.
-func (l *locator) remember() {
+func (l *Locator) Remember() {
 	if l.cfg.RunDir == "" {
 		return
 	}
-	body, err := json.Marshal(serversRecord{l.cfg.Cluster, l.cfg.Servers, l.known(), time.Duration(l.expiry.Load()).Milliseconds()})
+	body, err := json.Marshal(serversRecord{l.cfg.Cluster, l.cfg.Servers, l.Known(), l.Expiry().Milliseconds()})
 	var f *os.File
 	if err == nil {
 		f, err = os.OpenFile(filepath.Join(l.cfg.RunDir, serversFile), os.O_CREATE|os.O_WRONLY, 0o600)

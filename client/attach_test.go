@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/prototext"
 
+	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -47,11 +49,11 @@ func TestAttach_RejectsAReplacedMaster(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		s.hold(EX)
 		s.attach("term: 2 applied: 2 seen_index: 2", nil)
-		s.attach("term: 1 applied: 2 seen_index: 2", errBehind)
-		s.attach("term: 2 applied: 1 seen_index: 2", errBehind)
+		s.attach("term: 1 applied: 2 seen_index: 2", route.ErrBehind)
+		s.attach("term: 2 applied: 1 seen_index: 2", route.ErrBehind)
 		regain := loseLocks(t, s.ls.node)
-		wantErr(t, s.receive("index: 1"), errBehind)
-		wantErr(t, s.receive(fmt.Sprint("index: 1 beat: ", s.ls.node.live.nextBeat())), errBehind)
+		wantErr(t, s.receive("index: 1"), route.ErrBehind)
+		wantErr(t, s.receive(fmt.Sprint("index: 1 beat: ", s.ls.node.live.NextBeat())), route.ErrBehind)
 		wantErr(t, s.ls.node.Valid(), ErrLost)
 		regain()
 		s.accept("index: 2")
@@ -64,7 +66,7 @@ func TestAttach_TellsAllThatWasSeen(t *testing.T) {
 			l, attached := s.hold(EX), "term: 1 seen_index: 2 applied: "
 			wantErr(t, errors.Join(l.Weaken(PR, nil), l.Unlock()), nil)
 			told := s.attach(fmt.Sprint(attached, applied), nil)
-			wantEqual(t, "position", position{told.GetSeenTerm(), told.GetSeenIndex()}, position{1, 2})
+			wantEqual(t, "position", witness.Position{Term: told.GetSeenTerm(), Index: told.GetSeenIndex()}, witness.Position{Term: 1, Index: 2})
 			wantEqual(t, "has seen more", told.GetSeenMore(), false)
 			s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED}")
 			wantEqual(t, "has seen more", s.attach(attached+"4", nil).GetSeenMore(), true)
@@ -127,7 +129,7 @@ func TestHoldings_HaveThePositionOfOtherResults(t *testing.T) {
 				s.hold(EX)
 				wantEqual(t, "after a lock", index(), 1)
 				result(s)
-				wantEqual(t, "before the index", index(), unplaced)
+				wantEqual(t, "before the index", index(), witness.Unplaced)
 				s.accept("index: 9")
 				wantEqual(t, "after the index", index(), 9)
 			})

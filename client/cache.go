@@ -179,7 +179,7 @@ func (c *cache) take(ctx context.Context, name string, mode Mode, mayWait bool) 
 	}
 
 	// The node may have been stopped: what it holds counts once a master has confirmed that it is alive.
-	if err := n.live.wait(ctx); err != nil {
+	if err := n.live.Wait(ctx); err != nil {
 		_ = l.Unlock() // fails only when the session is over
 		return nil, l.wrap("lock", err)
 	}

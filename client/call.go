@@ -203,7 +203,7 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 
 	// If this process was stopped, the grant may be older than the failure of the node. It
 	// counts once a master has confirmed that the incarnation is alive.
-	err := l.space.node.live.wait(ctx)
+	err := l.space.node.live.Wait(ctx)
 	if err != nil && c.isLock() {
 		l.giveUp()
 	}

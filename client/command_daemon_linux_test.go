@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/family"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -33,8 +34,8 @@ type jobDaemon struct {
 func withJobDaemon(t *testing.T, test func(*testing.T, *jobDaemon)) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		d := &jobDaemon{fakeServer: c.servers[c.master], dir: t.TempDir(), onAdd: func(*gulmv1.AddJobRequest) error { return nil }}
-		daemonIn(t, d.dir, false)
-		wantErr(t, os.Mkdir(filepath.Join(d.dir, familyDir), 0o700), nil)
+		proveLife(t, d.dir)
+		wantErr(t, os.Mkdir(filepath.Join(d.dir, family.Dir), 0o700), nil)
 		d.config = Config{Socket: filepath.Join(d.dir, "node.sock"), Dialer: serveVariant(t, d), SinceBoot: func() time.Duration { return time.Minute }}
 		test(t, d)
 	})
@@ -50,7 +51,7 @@ func (d *jobDaemon) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		return nil, err
 	}
 	reply.Daemon, reply.Servers = 1, nil
-	return reply, os.WriteFile(filepath.Join(d.dir, familyDir, hex.EncodeToString(req.GetLoginId())), nil, 0o600)
+	return reply, os.WriteFile(filepath.Join(d.dir, family.Dir, hex.EncodeToString(req.GetLoginId())), nil, 0o600)
 }
 
 func (d *jobDaemon) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
@@ -141,9 +142,9 @@ func TestExec_OnlyAsAJobWithAValidLock(t *testing.T) {
 			}
 			wantErr(t, d.run(t.Context(), "a", func(ctx context.Context) error {
 				wantErr(t, Exec(context.WithoutCancel(ctx), path), x.want)
-				family := LockFrom(ctx).space.node.family
+				file := LockFrom(ctx).space.node.family.File()
 				if x.end == nil {
-					flags, _, _ := syscall.Syscall(syscall.SYS_FCNTL, family.Fd(), syscall.F_GETFD, 0)
+					flags, _, _ := syscall.Syscall(syscall.SYS_FCNTL, file.Fd(), syscall.F_GETFD, 0)
 					wantEqual(t, "close-on-exec of the lock descriptor", flags, 0)
 				}
 				return nil
@@ -161,9 +162,9 @@ func TestExec_NotWithoutADaemon(t *testing.T) {
 func TestFamily_IsLockedWhileTheProgramRuns(t *testing.T) {
 	withJobDaemon(t, func(t *testing.T, d *jobDaemon) {
 		wantErr(t, d.run(t.Context(), "a", func(ctx context.Context) error {
-			f, err := os.Open(LockFrom(ctx).space.node.family.Name())
+			f, err := os.Open(LockFrom(ctx).space.node.family.File().Name())
 			wantErr(t, err, nil)
-			wantErr(t, lockAlone(f), syscall.EWOULDBLOCK)
+			wantErr(t, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 			return f.Close()
 		}), nil)
 	})

@@ -255,7 +255,7 @@ func (j *jobs) end(ctx context.Context, cancel func()) {
 	}
 	if j.registered.Load() && j.lock.held.Load() {
 		n.jobs.awaited.Store(true)
-		_ = n.family.Close() // the daemon waits for all who have it open
+		_ = n.family.File().Close() // the daemon waits for all who have it open
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/rundir"
+	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
@@ -69,7 +72,7 @@ func checkDaemon(ctx context.Context, cfg *Config) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return gulmerr.New(gulmerr.ErrPermission, "this user may not use %s: add it to the group of the socket", cfg.Socket)
 	}
-	if _, statErr := os.Stat(filepath.Join(filepath.Dir(cfg.Socket), proofFile)); errors.Is(statErr, fs.ErrNotExist) {
+	if _, statErr := os.Stat(filepath.Join(filepath.Dir(cfg.Socket), live.ProofFile)); errors.Is(statErr, fs.ErrNotExist) {
 		return gulmerr.New(ErrUnavailable, "no node daemon listens at %s, and none has run since this machine booted: start it "+
 			"(systemctl start gulm_noded)", cfg.Socket)
 	}
@@ -95,10 +98,10 @@ func (n *Node) keepLogin() error {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if n.witnesses, err = openWitnesses(n.cfg.RunDir, n.takesOver); err != nil || n.takesOver {
+	if n.witnesses, err = witness.Open(n.cfg.RunDir, n.takesOver); err != nil || n.takesOver {
 		return err
 	}
-	return replaceFile(path, n.loginID)
+	return rundir.ReplaceFile(path, n.loginID)
 }
 
 // HasLogin reports whether the node daemon with this run folder is logged in, or has ended without a
@@ -110,48 +113,40 @@ func HasLogin(runDir string) bool {
 	})
 }
 
-// replaceFile replaces a file as a whole.
-func replaceFile(path string, data []byte) error {
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
-}
-
 // openProof opens the file with the proof of life, to write it as the node daemon, or to read it as a
 // program. A program learns the name of its node here.
 func (n *Node) openProof(reply *gulmv1.LoginReply) error {
 	if n.cfg.RunDir != "" {
-		w, err := newProofWriter(n.cfg.RunDir, n.session, n.cfg.SinceBoot)
+		w, err := live.NewProofWriter(n.cfg.RunDir, n.session, n.cfg.SinceBoot)
 		if err != nil {
 			return fmt.Errorf("client: local programs could not see that this node is alive: %w", err)
 		}
-		n.live.record = func(age time.Duration) {
-			if err := w.write(age); err != nil {
+		n.live.RecordWith(func(age time.Duration) {
+			if err := w.Write(age); err != nil {
 				n.log.Error("cannot prove to local programs that this node is alive", "err", err)
 			}
-		}
-		n.closeProof = w.file.Close
+		})
+		n.closeProof = w.Close
 		return nil
 	}
 	if !n.cfg.local {
 		return nil
 	}
 
-	r, err := newProofReader(n.cfg.Socket, reply.GetDaemon(), n.cfg.SinceBoot)
+	r, err := live.NewProofReader(n.cfg.Socket, reply.GetDaemon(), n.cfg.SinceBoot)
 	if err != nil {
 		return fmt.Errorf("client: the node daemon's proof of life is missing; mount the folder of the socket, not the socket alone: %w", err)
 	}
-	n.live.proof = r
-	n.closeProof = r.file.Close
+	n.live.RelyOn(r)
+	n.closeProof = r.Close
 	n.cfg.Node, n.cfg.Cluster = reply.GetNode(), reply.GetCluster()
 	n.log = n.cfg.Log.With("node", n.cfg.Node)
-	return n.openFamily()
+	return n.family.Open(n.cfg.Socket)
 }
 
 // forgetLogin is for a session that has ended: the next process starts a new one.
 func (n *Node) forgetLogin(loggedOut bool) {
-	if err := n.hideLogin(); err != nil {
+	if err := n.family.HideLogin(); err != nil {
 		n.log.Warn("login file of an ended session is not removed", "err", err)
 	}
 	if n.cfg.RunDir == "" {
@@ -247,3 +242,39 @@ func (n *Node) ProgramLogin(req *gulmv1.LoginRequest) *gulmv1.LoginRequest {
 	req.Program.Daemon, req.Program.DaemonLoginId = n.session, n.loginID
 	return req
 }
+
+// Silence returns the session of the node daemon with this run folder, and how long ago its newest
+// acknowledged heartbeat was sent, also while no daemon runs. It returns false if there is no proof of
+// life, as after a boot.
+func Silence(runDir string) (session uint64, silence time.Duration, known bool) {
+	return live.Silence(runDir)
+}
+
+// BeginProgram is for the node daemon, when a program has its session and cannot have attached yet.
+func (n *Node) BeginProgram(session uint64) {
+	if n.witnesses != nil {
+		n.witnesses.BeginProgram(session)
+	}
+}
+
+// WitnessProgram is for the node daemon, which calls the result with each message of one stream of a program's session
+// before it passes the message on. After an error it ends the stream instead. Then this node can vouch for the
+// program if the lock servers may have lost log entries, also after a restart of the daemon.
+func (n *Node) WitnessProgram(session uint64) func(*gulmv1.SessionReply) error {
+	if n.witnesses == nil {
+		return func(*gulmv1.SessionReply) error { return errNoDaemon }
+	}
+	return n.witnesses.WitnessProgram(session)
+}
+
+// ForgetProgram is for the node daemon, when the session of a program has ended and before Config.Programs omits it.
+// leavesLocks says that its locks stay with the machine. After an error the daemon repeats the call.
+func (n *Node) ForgetProgram(session uint64, leavesLocks bool) error {
+	if n.witnesses == nil {
+		return errNoDaemon
+	}
+	return n.witnesses.ForgetProgram(session, leavesLocks)
+}
+
+// errNoDaemon rejects calls that only the node daemon makes.
+var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.RunDir, has programs: %w", ErrInvalid)

@@ -101,7 +101,7 @@ func (k *partedKey) takeGuard(ctx context.Context) (*Lock, error) {
 		return nil, err
 	}
 	if err := k.announceGuard(ctx); err != nil {
-		_, alive := k.gulm.space.node.live.current()
+		_, alive := k.gulm.space.node.live.Current()
 		_ = k.dropGuard(alive, guard) // the requests go on
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (k *partedKey) releaseGuard() error {
 	if !due() {
 		return nil
 	}
-	_, ctx := k.gulm.space.node.live.current()
+	_, ctx := k.gulm.space.node.live.Current()
 	if err := k.awaitTurn(ctx); err != nil {
 		return err
 	}

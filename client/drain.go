@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -90,7 +91,7 @@ func (n *Node) unconfirmed() unconfirmed {
 
 // drain waits until no request needs a reply, for as long as Logout documents. It calls beforeReplies before each wait for replies.
 func (n *Node) drain(ctx context.Context, beforeReplies func()) {
-	patience, cancel := withMinimum(ctx, logoutMinimum)
+	patience, cancel := route.WithMinimum(ctx, logoutMinimum)
 	defer cancel()
 	var limit time.Time
 	for patience.Err() == nil {
@@ -105,7 +106,7 @@ func (n *Node) drain(ctx context.Context, beforeReplies func()) {
 			}
 			left := time.Until(limit)
 			if !n.cfg.local { // the rest of the expiry time is for the logout, which may work although the stream does not
-				left = min(left, n.live.untilJeopardy())
+				left = min(left, n.live.UntilJeopardy())
 			}
 			if left <= 0 {
 				return

@@ -14,7 +14,7 @@ var errForgotten = gulmerr.New(ErrDeadlock, "this process still holds a lock on 
 // waitsForForgotten reports whether a request for a new lock waits for a forgotten lock of this process.
 func (l *claim) waitsForForgotten(mode Mode) bool {
 	n := l.space.node
-	if losses := n.live.losses.Load(); losses != n.forgottenAt {
+	if losses := n.live.Losses(); losses != n.forgottenAt {
 		n.forgotten, n.forgottenAt = nil, losses
 		for _, o := range n.locks {
 			n.forgotten = append(n.forgotten, o)

@@ -1,8 +1,6 @@
 package client
 
 import (
-	"fmt"
-	"os"
 	"testing"
 	"testing/synctest"
 )
@@ -11,7 +9,7 @@ import (
 func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 	exits := func(t *testing.T, n *Node) {
 		wantErr(t, n.Close(), nil)
-		_ = n.family.Close() // it may have none
+		_ = n.family.File().Close() // it may have none
 	}
 	plain := func(*Config) {}
 	for name, x := range map[string]struct {
@@ -47,13 +45,5 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 				wantEqual(t, "logouts", c.logouts, x.logouts)
 			})
 		})
-	}
-}
-
-func TestFormer_LoginsStayOutOfSharedDirectories(t *testing.T) {
-	dir := t.TempDir()
-	for mode, want := range map[os.FileMode]bool{0o700: true, 0o770: false, 0o707: false} {
-		wantErr(t, os.Chmod(dir, mode), nil)
-		wantEqual(t, fmt.Sprint("uses a directory with mode ", mode), isOwnFolder(dir), want)
 	}
 }

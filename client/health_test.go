@@ -1,12 +1,8 @@
 package client
 
 import (
-	"errors"
-	"fmt"
-	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -56,8 +52,8 @@ func TestProbe_TroubleInHeartbeats(t *testing.T) {
 		// The heartbeats stop at the announced time, within the pause between two attempts.
 		end := first.Add(time.Duration(failing+stops) * time.Millisecond)
 		time.Sleep(time.Until(end.Add(2*time.Second + 10*time.Millisecond)))
-		if age := time.Since(c.newestBeat()); age < n.live.Beat/2 || n.health.failure() == nil {
-			t.Errorf("the newest beat came %v ago, stopped by: %v", age, n.health.failure())
+		if age := time.Since(c.newestBeat()); age < n.live.Beat/2 || n.health.Failure() == nil {
+			t.Errorf("the newest beat came %v ago, stopped by: %v", age, n.health.Failure())
 		}
 		b.broken.Store(false)
 		time.Sleep(5 * time.Second)
@@ -65,24 +61,4 @@ func TestProbe_TroubleInHeartbeats(t *testing.T) {
 			t.Errorf("after the end: %v, %v", troubles, n.State())
 		}
 	})
-}
-
-// TestHealth_BoundedTexts: a heartbeat has a few short texts in valid UTF-8, with any names and
-// errors of probes.
-func TestHealth_BoundedTexts(t *testing.T) {
-	h := newHealth()
-	now := time.Now()
-	for i := range 20 {
-		h.failing[fmt.Sprint(i, strings.Repeat("é", 100))] = probeFailure{cause: errors.New(strings.Repeat("\xff€", 300)), since: now, stopsAt: now.Add(-time.Second)}
-	}
-	troubles := h.troubles(now)
-	if len(troubles) != maxTroubles {
-		t.Fatalf("%d troubles", len(troubles))
-	}
-	for _, x := range troubles {
-		if len(x.GetProbe()) > maxTroubleName || len(x.GetError()) > maxTroubleText || !utf8.ValidString(x.GetProbe()) ||
-			!utf8.ValidString(x.GetError()) || x.GetError() == "" || x.GetStopsInMs() != 0 {
-			t.Errorf("troubles: %q, %q, stops in %d ms", x.GetProbe(), x.GetError(), x.GetStopsInMs())
-		}
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/client/internal/live"
 )
 
 // bubble runs a test with fake time and the given number of servers.
@@ -109,4 +111,19 @@ func shortly(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: %v, want %v", what, got, want)
+	}
+}
+
+// proveLife writes the proof of a node daemon with session 1, a minute after the boot.
+func proveLife(t *testing.T, dir string) {
+	t.Helper()
+	proof, err := live.NewProofWriter(dir, 1, func() time.Duration { return time.Minute })
+	wantErr(t, err, nil)
+	wantErr(t, errors.Join(proof.Write(0), proof.Close()), nil)
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -14,16 +15,13 @@ import (
 // node reports what it holds. It is expired if the servers do not know all of that. Otherwise it goes
 // on, and lets the servers know again how its locks are.
 
-// position is a place in the log, as far as a master has told of it.
-type position struct{ term, index uint64 }
-
 // othersSeen is the place in the log of the newest event, or answer other than a refusal, that is about
 // something else than locks: a lockspace, a mount, a byte range or a delegation of inodes. The number of the request would not
 // do: after a loss numbers are used again.
 type othersSeen struct {
 	// newest is that position, or a later one. fresh: something newer came, in a message without a
 	// position.
-	newest position
+	newest witness.Position
 	fresh  bool
 }
 
@@ -59,10 +57,10 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 	}
 	others := n.pipe.others.newest
 	if n.pipe.others.fresh {
-		others = position{n.seen.term, unplaced}
+		others = witness.Position{Term: n.seen.Term, Index: witness.Unplaced}
 	}
 	return append(parts, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{
-		Locks: locks, OthersTerm: others.term, OthersIndex: others.index, Doubts: n.doubts, Last: true,
+		Locks: locks, OthersTerm: others.Term, OthersIndex: others.Index, Doubts: n.doubts, Last: true,
 	}})
 }
 
@@ -70,16 +68,16 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 func (n *Node) resume(a *gulmv1.Attached) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.pipe.spoilLostWrites(n.seen.term, a.GetValuesLost())
-	n.seenMore = n.seenMore && n.seen.term == a.GetTerm()
-	n.seen = position{a.GetTerm(), a.GetSeenIndex()}
+	n.pipe.spoilLostWrites(n.seen.Term, a.GetValuesLost())
+	n.seenMore = n.seenMore && n.seen.Term == a.GetTerm()
+	n.seen = witness.Position{Term: a.GetTerm(), Index: a.GetSeenIndex()}
 	n.kernelLocks = nil // another stream has the question
 	newest := a.GetNewestDoubt()
 	earlier := slices.DeleteFunc(slices.Clone(n.doubts), func(d *gulmv1.Doubt) bool { return d.GetIndex() >= newest.GetIndex() })
 	n.doubts = append(earlier, newest)
 	if a.GetLost() {
 		n.pipe.goBack(a.GetApplied(), n.corrections(a))
-		n.events.put(Event{Kind: EventForgotten, At: time.Now()})
+		n.events.Put(Event{Kind: EventForgotten, At: time.Now()})
 		n.log.Warn("lock servers have lost their newest log entries; the locks of this node are still held")
 	}
 	n.takesOver = false

@@ -7,13 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
 func TestDeadlines_RefusesBadSettings(t *testing.T) {
 	for _, bad := range []*gulmv1.LoginReply{{}, {HeartbeatRateMs: 10}, {HeartbeatRateMs: -1, ExpiryMs: 5}, {HeartbeatRateMs: 10, ExpiryMs: 9}} {
-		_, err := deadlinesOf(bad)
+		_, err := live.DeadlinesOf(bad)
 		wantErr(t, err, gulmerr.ErrBadConfig)
 	}
 }
@@ -214,106 +215,11 @@ func TestNode_ExpiredWhileCutOff(t *testing.T) {
 	}
 }
 
-// lifeless returns a liveness without its goroutine, as in a process that was stopped.
-func lifeless(t *testing.T) (*liveness, *[]EventKind) {
-	t.Helper()
-	d, err := deadlinesOf(&gulmv1.LoginReply{HeartbeatRateMs: 2000, ExpiryMs: 6000})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var kinds []EventKind
-	return newLiveness(d, newClock(nil), func(e Event) { kinds = append(kinds, e.Kind) }), &kinds
-}
-
-func TestLiveness_NoTimerIsNeeded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, kinds := lifeless(t)
-		wantErr(t, l.check(), ErrLost)
-		l.acknowledge(l.nextBeat())
-		time.Sleep(5*time.Second - time.Nanosecond)
-		if err := l.check(); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Nanosecond)
-		wantErr(t, l.check(), ErrLost)
-		if want := []EventKind{EventSafe, EventJeopardy, EventLost}; !slices.Equal(*kinds, want) {
-			t.Fatalf("events are %v, want %v", *kinds, want)
-		}
-	})
-}
-
-// TestLiveness_OldAcknowledgement: after a stop the process reads an acknowledgement that arrived
-// before it.
-func TestLiveness_OldAcknowledgement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, kinds := lifeless(t)
-		l.acknowledge(l.nextBeat())
-		_, alive := l.current()
-		time.Sleep(time.Second)
-		old := l.nextBeat()
-		time.Sleep(time.Minute)
-		if !l.acknowledge(old) {
-			t.Fatal("the beat was not known")
-		}
-		wantErr(t, l.check(), ErrLost)
-		wantErr(t, context.Cause(alive), ErrLost)
-		first := l.nextBeat()
-		time.Sleep(time.Second)
-		l.nextBeat()
-		l.acknowledge(first)
-		if err := l.check(); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(4 * time.Second) // first is 5 s old, and the second beat is not acknowledged
-		wantErr(t, l.check(), ErrLost)
-		if l.acknowledge(first) || l.acknowledge(old) {
-			t.Fatal("a repeated acknowledgement counted again")
-		}
-		want := []EventKind{EventSafe, EventJeopardy, EventLost, EventSafe, EventJeopardy, EventLost}
-		if !slices.Equal(*kinds, want) {
-			t.Fatalf("events are %v, want %v", *kinds, want)
-		}
-	})
-}
-
-// TestLiveness_LateAcknowledgement: it comes in time to prolong the locks, but too late for safe.
-func TestLiveness_LateAcknowledgement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, kinds := lifeless(t)
-		l.acknowledge(l.nextBeat())
-		time.Sleep(time.Second)
-		late := l.nextBeat()
-		time.Sleep(3500 * time.Millisecond)
-		l.acknowledge(late) // 3.5 s old
-		if state, _ := l.current(); state != StateJeopardy {
-			t.Fatalf("state is %v", state)
-		}
-		time.Sleep(1499 * time.Millisecond)
-		if err := l.check(); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Millisecond)
-		wantErr(t, l.check(), ErrLost)
-		if want := []EventKind{EventSafe, EventJeopardy, EventLost}; !slices.Equal(*kinds, want) {
-			t.Fatalf("events are %v, want %v", *kinds, want)
-		}
-	})
-}
-
-func TestLiveness_ForgetsTheOldestBeats(t *testing.T) {
-	l, _ := lifeless(t)
-	for range 10 * maxBeats {
-		l.nextBeat()
-	}
-	if len(l.beats) != maxBeats || !l.acknowledge(10*maxBeats) || len(l.beats) != 0 {
-		t.Fatalf("%d beats are remembered", len(l.beats))
-	}
-}
-
 func TestNode_SlowEventReader(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
 		ls := joinSpace(t, n)
+		const kept = 64  // as Node.Events says
 		const cuts = 100 // each makes two events, which are not read
 		for range cuts {
 			c.cut(gulmerr.ErrUnavailable)
@@ -330,7 +236,7 @@ func TestNode_SlowEventReader(t *testing.T) {
 		for _, e := range events {
 			missed += e.Missed
 		}
-		if len(events) != eventBuffer || missed < cuts*2-eventBuffer || events[len(events)-1].Kind != EventDisconnected {
+		if len(events) != kept || missed < cuts*2-kept || events[len(events)-1].Kind != EventDisconnected {
 			t.Fatalf("%d events, %d missed, the last is %v", len(events), missed, events[len(events)-1].Kind)
 		}
 	})

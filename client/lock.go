@@ -242,7 +242,7 @@ func (l *Lock) Token() uint64 {
 // after Unlock, or what ended the session. It sends nothing: call it right before every write to
 // what the lock protects.
 func (l *Lock) Valid() error {
-	if err := l.space.node.live.check(); err != nil {
+	if err := l.space.node.live.Check(); err != nil {
 		return err
 	}
 	if !l.held.Load() {
@@ -258,7 +258,7 @@ func (l *Lock) Context() context.Context {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_, alive := n.live.current()
+	_, alive := n.live.Current()
 	if l.isKept() {
 		ended, cancel := context.WithCancelCause(alive)
 		cancel(ErrUnlocked)

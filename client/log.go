@@ -19,3 +19,13 @@ func (n *Node) withLogWarning(waits shownWaits) shownWaits {
 	}
 	return append(waits[:len(waits):len(waits)], NodeWait{Kind: WaitLog, Text: warning})
 }
+
+// withAlarm puts the alarm of the watchdog first among the waits of a heartbeat.
+func (n *Node) withAlarm(waits shownWaits) shownWaits {
+	a := n.guard.Alarm()
+	if a.Err == nil {
+		return waits
+	}
+	alarm := NodeWait{Kind: WaitWatchdog, Text: a.Err.Error(), Since: a.Since}
+	return append(shownWaits{alarm}, waits[:min(len(waits), maxShownWaits-1)]...)
+}

@@ -8,7 +8,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // logoutMinimum is how long Logout waits at least for each of its two steps, even if its context has ended.
@@ -72,7 +74,7 @@ func (n *Node) awaitFirstLogout(ctx context.Context) error {
 	n.mu.Lock()
 	n.noteProgress() // the caller may be a callback, behind which OnGiveBack waits
 	n.mu.Unlock()
-	ctx, cancel := withMinimum(ctx, logoutMinimum)
+	ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
 	defer cancel()
 	select {
 	case <-*n.firstLogout.Load():
@@ -105,7 +107,7 @@ func (n *Node) isLeaving() bool {
 
 // sendLogout tells the servers that the session has ended, and stops the node.
 func (n *Node) sendLogout(ctx context.Context) error {
-	ctx, cancel := withMinimum(ctx, logoutMinimum)
+	ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
 	defer cancel()
 	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{
@@ -113,9 +115,7 @@ func (n *Node) sendLogout(ctx context.Context) error {
 		})
 		return err
 	})
-	if n.feeder != nil {
-		n.feeder.end(err == nil)
-	}
+	n.guard.End(err == nil)
 	n.stop()
 	if err == nil {
 		n.forgetLogin(true)
@@ -124,20 +124,25 @@ func (n *Node) sendLogout(ctx context.Context) error {
 	return err
 }
 
-// withMinimum returns a context that ends with ctx, but not before d has passed.
-func withMinimum(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	minimum := time.NewTimer(d)
-	stop := context.AfterFunc(ctx, func() {
-		select {
-		case <-minimum.C:
-		case <-longer.Done():
+// logOutLogin logs out of the session with a login ID, if there is one. A login with the same ID finds
+// it, or starts one that ends at once. The node daemon finds it by itself, and records the logout even without servers.
+func (n *Node) logOutLogin(ctx context.Context, id []byte) error {
+	_, err := n.servers.WithMaster(ctx, "log out", func(ctx context.Context, conn *grpc.ClientConn) error {
+		core := gulmv1.NewCoreServiceClient(conn)
+		if n.cfg.local {
+			_, err := core.Logout(ctx, &gulmv1.LogoutRequest{LoginId: id})
+			if errors.Is(gulmerr.FromStatus(err), ErrNoSession) {
+				return nil
+			}
+			return err
 		}
-		cancel(context.Cause(ctx))
+		req := n.loginRequest()
+		req.LoginId = id
+		reply, err := core.Login(ctx, req)
+		if err == nil {
+			_, err = core.Logout(ctx, &gulmv1.LogoutRequest{Session: reply.GetSession(), LoginId: id})
+		}
+		return err
 	})
-	return longer, func() {
-		stop()
-		minimum.Stop()
-		cancel(nil)
-	}
+	return err
 }

@@ -87,7 +87,7 @@ type Mount struct {
 // gulmerr.ErrNoProof under PolicyLease; ErrNoLockspace; ctx's, after which the request is withdrawn;
 // what ended the session.
 func (ls *Lockspace) Mount(ctx context.Context, opts MountOptions) (*Mount, error) {
-	if err := ls.node.hideLogin(); err != nil {
+	if err := ls.node.family.HideLogin(); err != nil {
 		return nil, err
 	}
 	m, err := ls.startMount(ctx, opts)
@@ -245,12 +245,12 @@ func (m *Mount) replay(ctx context.Context, r Recovery) {
 	n := m.space.node
 	log := n.log.With("lockspace", m.space.name, "jid", r.JID, "failed", r.Node, "incarnation", r.Incarnation)
 	for {
-		if n.live.wait(ctx) != nil {
+		if n.live.Wait(ctx) != nil {
 			return
 		}
 
 		log.Info("journal recovery begins")
-		_, alive := n.live.current()
+		_, alive := n.live.Current()
 		running, cancel := context.WithCancelCause(ctx)
 		stop := context.AfterFunc(alive, func() { cancel(context.Cause(alive)) })
 		err := m.opts.OnRecover(running, r)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -15,8 +14,14 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/events"
+	"lock_gulmd/client/internal/family"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/probe"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/watchdog"
+	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -39,20 +44,17 @@ type Node struct {
 	incarnation uint64
 	expiry      time.Duration
 
-	live   *liveness
-	health *health
-	feeder *feeder // nil without a watchdog
+	live   *live.Liveness
+	health *probe.Health
+	guard  *watchdog.Guard
 	// closeProof closes the file with the proof of life, nil without one.
 	closeProof func() error
 	// witnesses is nil unless this is the node daemon.
-	witnesses *witnesses
-	// family is the file that child processes inherit, nil for none. For a process that logs in by itself
-	// loginDir is its folder; see former.go.
-	family   *os.File
-	loginDir string
+	witnesses *witness.Witnesses
+	family    *family.Family
 	// cut ends the present stream, nil without one.
 	cut    atomic.Pointer[context.CancelCauseFunc]
-	events *eventQueue
+	events *events.Queue[Event]
 	// master is nil while there is no stream.
 	master atomic.Pointer[masterConn]
 	// detour is the pause before a node with a forwarded stream tries to reach the master itself.
@@ -80,17 +82,16 @@ type Node struct {
 	stopped []uint64 // see ShowStopped
 	jobs    nodeJobs
 	// silentPeers: see ShowSilentPeers
-	silentPeers   []*gulmv1.SilentPeer
-	kernelUses    map[string]string     // see ShowKernelUses
-	kernelLocks   []*gulmv1.KernelLocks // not sent yet
-	shownWaits    shownWaits            // see ShowWaits
-	watchdogAlarm watchdogAlarm
-	pipe          pipeline
-	seen          position        // the greatest log index that a server has sent
-	seenMore      bool            // see gulmv1.Attach
-	doubts        []*gulmv1.Doubt // of which the servers have told, see gulmv1.Holdings
-	order         order.Stream
-	lastLock      uint64
+	silentPeers []*gulmv1.SilentPeer
+	kernelUses  map[string]string     // see ShowKernelUses
+	kernelLocks []*gulmv1.KernelLocks // not sent yet
+	shownWaits  shownWaits            // see ShowWaits
+	pipe        pipeline
+	seen        witness.Position // the greatest log index that a server has sent
+	seenMore    bool             // see gulmv1.Attach
+	doubts      []*gulmv1.Doubt  // of which the servers have told, see gulmv1.Holdings
+	order       order.Stream
+	lastLock    uint64
 	// firstLock is above the numbers of an earlier process of this session, 0 if there was none.
 	firstLock uint64
 	// takesOver: an earlier process has used the session, and no stream has begun since.
@@ -132,19 +133,19 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 			return nil, err
 		}
 	}
-	if cfg.idle, err = openIdleness(&cfg); err != nil {
+	guard, err := cfg.openGuard()
+	if err != nil {
 		return nil, err
 	}
-	cfg.early = feedBeforeLogin(&cfg)
-	defer cfg.early.close()
+	defer guard.EndLogin()
 	waits := route.NewWaitLog(cfg.route(), cfg.loginCall())
 	pause := route.Pauses{Min: cfg.PauseMin, Max: cfg.PauseMax}
 	for {
-		n, err := newNode(&cfg)
+		n, err := newNode(&cfg, guard)
 		if err != nil {
 			return nil, err
 		}
-		n.logOutFormer(ctx)
+		n.family.LogOutFormer(ctx, n.logOutLogin)
 		master, reply, err := n.login(ctx)
 		if err != nil {
 			n.closeFiles()
@@ -157,7 +158,7 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 		// The servers may have expired the node before it could send a heartbeat. Once it has armed a
 		// watchdog, that is about to reset the machine.
 		err = fmt.Errorf("node %s: %w", cfg.Node, err)
-		if armed := n.feeder != nil; armed || !endsSession(err) || ctx.Err() != nil {
+		if guard.Armed() || !endsSession(err) || ctx.Err() != nil {
 			return nil, err
 		}
 		waits.Report(err)
@@ -168,25 +169,26 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 }
 
 // newNode returns a node that is not logged in. cfg has its defaults.
-func newNode(cfg *Config) (*Node, error) {
+func newNode(cfg *Config, guard *watchdog.Guard) (*Node, error) {
 	n := &Node{
-		cfg: *cfg, log: cfg.Log.With("node", cfg.Node), servers: route.New(cfg.route()),
-		loginID: make([]byte, loginIDBytes), events: newEventQueue(), ended: make(chan struct{}), leaving: make(chan struct{}),
+		cfg: *cfg, guard: guard, log: cfg.Log.With("node", cfg.Node), servers: route.New(cfg.route()),
+		loginID: make([]byte, loginIDBytes), events: events.New(func(e *Event) *int { return &e.Missed }), ended: make(chan struct{}), leaving: make(chan struct{}),
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
-		callbacks: newCallbackQueue(), health: newHealth(), detour: route.Pauses{Min: detourMin, Max: detourMax},
+		callbacks: newCallbackQueue(), detour: route.Pauses{Min: detourMin, Max: detourMax},
 	}
 	_, _ = rand.Read(n.loginID) // never fails
+	var err error
 	if cfg.RunDir != "" {
-		err := n.keepLogin()
+		err = n.keepLogin()
 		if expiry := n.servers.Recall(n.takesOver); n.takesOver {
 			n.servers.SetExpiry(cmp.Or(expiry, timing.DefaultExpiry))
 		}
-		return n, err
 	}
+	n.family = family.New(n.loginID, n.log)
 	if cfg.replaceable {
-		n.showLogin()
+		n.family.ShowLogin(cfg.Cluster, cfg.Node, cfg.BootID)
 	}
-	return n, nil
+	return n, err
 }
 
 // loginCall names the login in errors and logs. A program does not know the name of its node, but where it looks for the
@@ -211,7 +213,7 @@ func (n *Node) login(ctx context.Context) (master route.Way, reply *gulmv1.Login
 	if err != nil && unsure {
 		n.abandonLogin(ctx)
 	} else if err != nil {
-		err = errors.Join(err, n.hideLogin())
+		err = errors.Join(err, n.family.HideLogin())
 	}
 	return master, reply, err
 }
@@ -226,7 +228,7 @@ func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	return &gulmv1.LoginRequest{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, BootId: n.cfg.BootID, LoginId: n.loginID, Process: n.cfg.Process,
 		Unimportant: n.cfg.Unimportant, Locked: n.cfg.Locked, Container: n.cfg.Container != nil && *n.cfg.Container,
-		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver, WatchdogUse: n.cfg.firstWatchdogUse(),
+		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver, WatchdogUse: n.guard.FirstUse(),
 	}
 }
 
@@ -247,7 +249,7 @@ func (n *Node) abandonLogin(ctx context.Context) {
 	defer cancel()
 	err := n.logOutLogin(ctx, n.loginID)
 	if err == nil {
-		err = n.hideLogin()
+		err = n.family.HideLogin()
 	}
 	if err != nil {
 		n.log.Warn("could not log out of a login that was given up", "err", err)
@@ -256,7 +258,7 @@ func (n *Node) abandonLogin(ctx context.Context) {
 
 // start starts the node's goroutines and waits for the first acknowledged heartbeat.
 func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginReply) error {
-	d, err := deadlinesOf(reply)
+	d, err := live.DeadlinesOf(reply)
 	if err != nil {
 		n.abandonLogin(ctx)
 		return err
@@ -272,30 +274,31 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 		inFlight = min(inFlight, int(most))
 	}
 	n.pipe = newPipeline(inFlight, n.cfg.BatchLimit)
-	n.live = newLiveness(d, newClock(n.cfg.suspended), n.reportState)
+	n.live = live.New(d, n.reportState)
 	if err := n.openProof(reply); err != nil {
 		n.closeFiles()
 		n.abandonLogin(ctx)
 		return err
 	}
 
+	n.health = probe.New(n.log, n.live, n.cutStream)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.running.Go(func() { n.live.run(n.ctx) })
+	n.running.Go(func() { n.live.Run(n.ctx) })
 	n.running.Go(func() { n.keepStream(n.ctx, master) })
 	n.running.Go(func() { n.servers.ShowRenewed(n.ctx) })
 	n.running.Go(func() { n.servers.WatchPaths(n.ctx) })
-	n.running.Go(func() { n.watchFormer(n.ctx) })
+	n.running.Go(func() { n.family.WatchFormer(n.ctx, n.expiry/4, n.logOutLogin) })
 	go n.runCallbacks(n.ctx, &n.callbacks) // a callback may wait for all others in Logout
-	probed, probes := n.startProbes()
+	awaitProbes := n.startProbes()
 
-	if err := n.live.wait(ctx); err != nil {
+	if err := n.live.Wait(ctx); err != nil {
 		if ctx.Err() != nil {
 			n.abandonLogin(ctx)
 		}
 		_ = n.Close()
 		return fmt.Errorf("logged in, but no heartbeat was acknowledged: %w", err)
 	}
-	err = awaitProbes(ctx, probed, probes)
+	err = awaitProbes(ctx)
 	if err == nil {
 		err = n.startWatchdog(ctx, reply.GetWatchdog())
 	}
@@ -308,9 +311,13 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 	return nil
 }
 
+// stateEvents has the event for each new state.
+var stateEvents = [...]EventKind{StateSafe: EventSafe, StateJeopardy: EventJeopardy, StateLost: EventLost, StateExpired: EventExpired}
+
 // reportState puts a change of the state into the channel of events and into the log.
-func (n *Node) reportState(e Event) {
-	n.events.put(e)
+func (n *Node) reportState(c live.Change) {
+	e := Event{Kind: stateEvents[c.To], At: c.At, Err: c.Err}
+	n.events.Put(e)
 	switch e.Kind {
 	case EventSafe:
 		n.log.Info("locks are safe")
@@ -350,8 +357,8 @@ func (n *Node) KernelDLM() KernelDLM { return KernelDLM(n.kernelDLM.Load()) }
 
 // State returns the node's state at this moment.
 func (n *Node) State() State {
-	state, _ := n.live.current()
-	return state
+	state, _ := n.live.Current()
+	return State(state)
 }
 
 // Err returns nil while the session lasts, in every state. After that it returns ErrClosed, or what
@@ -364,18 +371,18 @@ func (n *Node) Err() error {
 
 // Valid returns nil if the node's locks are held at this moment, ErrLost if they are in doubt, or
 // what ended the session. It sends nothing.
-func (n *Node) Valid() error { return n.live.check() }
+func (n *Node) Valid() error { return n.live.Check() }
 
 // Lost returns a channel that is closed when the locks are in doubt, or the session ends. After
 // EventSafe, Lost returns a new one.
 func (n *Node) Lost() <-chan struct{} {
-	_, alive := n.live.current()
+	_, alive := n.live.Current()
 	return alive.Done()
 }
 
 // Events returns the channel of the node's events, always the same one. Logout and Close close it.
 // It keeps 64 events; then the oldest ones are dropped.
-func (n *Node) Events() <-chan Event { return n.events.ch }
+func (n *Node) Events() <-chan Event { return n.events.Chan() }
 
 // Close ends the node without telling the servers, like a crash: they expire the node with all its
 // processes after its expiry time, retain its locks, and fence it. An Unlock without a reply may be lost. Use Logout to avoid that. Callbacks
@@ -395,12 +402,9 @@ func (n *Node) Close() error {
 func (n *Node) stop() {
 	n.cancel()
 	n.running.Wait()
-	if n.feeder != nil {
-		n.feeder.end(false) // changes nothing after a successful Logout
-		n.cfg.idle.close()
-	}
+	n.guard.Close()
 	n.closeFiles()
-	n.events.close()
+	n.events.Close()
 }
 
 // closeFiles closes the files that the node shares with the node daemon.
@@ -409,9 +413,9 @@ func (n *Node) closeFiles() {
 		_ = n.closeProof()
 	}
 	if n.witnesses != nil {
-		n.witnesses.close()
+		n.witnesses.Close()
 	}
-	n.closeFamily()
+	n.family.Close()
 }
 
 // expire ends the node when the servers have ended its session.
@@ -424,7 +428,7 @@ func (n *Node) expire(why error) {
 // end sets the final state and ends all requests, locks and lockspaces with the error why. It returns
 // the earlier error if the session had ended before.
 func (n *Node) end(state State, why error) error {
-	n.live.end(state, why)
+	n.live.End(live.State(state), why)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err != nil {

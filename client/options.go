@@ -12,7 +12,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/watchdog"
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -149,13 +151,9 @@ type Config struct {
 	replaceable bool
 	// hardware is what Machine stands for, as the servers compare it.
 	hardware string
-	// idle and early are set by Dial; they outlast its attempts. Both may be nil.
-	idle  *idleness
-	early *earlyFeeder
 
-	// suspended and armWatchdog are set by tests; see newClock and watchdogHost.arm.
-	suspended   func() time.Duration
-	armWatchdog func(path string, timeout time.Duration) (armedWatchdog, time.Duration, error)
+	// armWatchdog is set by tests; see watchdog.Config.
+	armWatchdog func(path string, timeout time.Duration) (watchdog.Device, time.Duration, error)
 }
 
 // JoinOptions has the settings for Node.Join. The zero value joins or creates a lockspace with the
@@ -225,7 +223,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 
 	if c.SinceBoot == nil {
-		c.SinceBoot = sinceBoot
+		c.SinceBoot = live.SinceBoot
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

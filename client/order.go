@@ -45,7 +45,7 @@ func (n receiver) View(e *gulmv1.ViewEvent) {
 }
 
 func (n receiver) Index(index uint64) {
-	n.seen.index, n.seenMore = index, false
+	n.seen.Index, n.seenMore = index, false
 	if n.pipe.others.fresh {
 		n.pipe.others.newest, n.pipe.others.fresh = n.seen, false
 	}

@@ -37,7 +37,7 @@ func withScript(t *testing.T, test func(t *testing.T, s *script)) {
 // resume begins a stream to a server of release 0.2.0, whose replies overtake its events.
 func (s *script) resume(applied uint64) {
 	synctest.Wait()
-	s.ls.node.resume(&gulmv1.Attached{Term: 1, Applied: applied, SeenIndex: s.ls.node.seen.index})
+	s.ls.node.resume(&gulmv1.Attached{Term: 1, Applied: applied, SeenIndex: s.ls.node.seen.Index})
 }
 
 // receive passes a message in text format, and returns the error that ends the stream. Events are for ownNumber.
@@ -83,7 +83,7 @@ func TestOlderServer_RepeatedGrantOfReusedNumber(t *testing.T) {
 		err = s.receive(grantsEX + "index: 4")
 		pending(t, s.results)
 		wantErr(t, err, ErrUnavailable)
-		if seen := s.ls.node.seen.index; seen != 2 {
+		if seen := s.ls.node.seen.Index; seen != 2 {
 			t.Errorf("resumes after index %d, and would miss a true grant", seen)
 		}
 
@@ -178,7 +178,7 @@ func TestResume_EventsWaitForRepeatedReplies(t *testing.T) {
 			s.resume(3)
 			s.accept(grantsEX + "index: 4")
 			pending(t, s.results)
-			if seen := s.ls.node.seen.index; seen != 2 {
+			if seen := s.ls.node.seen.Index; seen != 2 {
 				t.Fatalf("would resume after index %d", seen)
 			}
 		}

@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"os"
 	"time"
+
+	"lock_gulmd/client/internal/probe"
 )
 
 // Defaults of Probe.
@@ -13,12 +15,6 @@ const (
 	DefaultProbeTry   = 10 * time.Second
 	DefaultProbeBound = 30 * time.Second
 )
-
-// probeGrace is how long a probe may take to return after its context has ended.
-const probeGrace = time.Second
-
-// errHangs is the failure of a probe that does not return in time.
-var errHangs = errors.New("it does not end")
 
 // Probe checks regularly that the node can work. A node that answers but cannot work would keep its
 // locks, and block other nodes.
@@ -57,171 +53,56 @@ func (p Probe) withDefaults() (Probe, error) {
 	return p, nil
 }
 
-// probeRunner runs one probe again and again.
-type probeRunner struct {
-	Probe
-	node *Node
-	// result gets the result of the present attempt, nil without one. The attempt started at
-	// startedAt, and cancel ends it.
-	result    chan error
-	startedAt time.Time
-	cancel    context.CancelFunc
-	// failingSince is when the probe began to fail, and stoppedAt when the heartbeats stopped for it;
-	// the zero time if that is not so.
-	failingSince, stoppedAt time.Time
-	// first, unless nil, gets the result of the first attempt.
-	first chan<- error
+// DefaultProbes returns the probes for Config.Probes nil. Every 10 s the node starts a process, which may
+// fail for 30 s. Every 30 s it sends a request through the servers' log and waits for the reply, which may
+// fail for 2 min. A program whose work needs a directory adds a FileProbe for it.
+func DefaultProbes() []Probe {
+	return []Probe{ProcessProbe(""), RoundTripProbe()}
 }
 
-// errUnfit explains why Dial refuses to use a node.
-const errUnfit = "this machine would be fenced if that went on: correct it, or change Config.Probes"
+// ProcessProbe starts a process and waits for its end. That fails without free memory, or at the limit
+// of processes. command is a program without arguments that succeeds; "" means "true". On a machine
+// without "true" the kernel creates a process and then finds no program, which proves most of it.
+func ProcessProbe(command string) Probe {
+	start := probe.Process(command)
+	return Probe{Name: "start a process", Run: func(ctx context.Context, _ *Node) error { return start(ctx) }}
+}
 
-// startProbes starts the probes, and returns the channel of the results of their first attempts. Those
-// that also fail when the servers are at fault are not among them.
-func (n *Node) startProbes() (first <-chan error, count int) {
-	results := make(chan error, len(n.cfg.Probes))
+// FileProbe writes a small file into a directory, syncs and removes it. That fails if the disk is full,
+// read-only, or does not answer. "" means the directory for temporary files: any user who fills it can then get the
+// machine fenced.
+func FileProbe(dir string) Probe {
+	if dir == "" {
+		dir = os.TempDir()
+	}
+	return Probe{Name: "write a file", Run: func(context.Context, *Node) error { return probe.WriteFile(dir) }}
+}
+
+// RoundTripProbe sends a request that changes nothing through the servers' log, like all requests, and
+// waits for the reply. It fails only while heartbeats are acknowledged: the node is not at fault if
+// the servers do not answer, or have no quorum.
+func RoundTripProbe() Probe {
+	return Probe{
+		Name: "take a request through the lock servers", Run: func(ctx context.Context, n *Node) error { return n.checkRoundTrip(ctx) },
+		Every: 30 * time.Second, Limit: 30 * time.Second, Bound: 2 * time.Minute, Doubt: time.Second,
+	}
+}
+
+// Trouble returns the probes that fail at the moment, nil if there are none, whether the heartbeats
+// have stopped for them or not. While the heartbeats go on, the servers show them as well.
+func (n *Node) Trouble() error {
+	return n.health.Trouble()
+}
+
+// startProbes starts Config.Probes, and returns what waits for their first attempts.
+func (n *Node) startProbes() (await func(context.Context) error) {
+	var all []probe.Probe
 	for _, p := range n.cfg.Probes {
-		r := &probeRunner{Probe: p, node: n}
-		if p.Doubt == 0 {
-			r.first = results
-			count++
+		if p.Doubt != 0 {
+			p.Doubt = max(p.Doubt, 2*n.expiry)
 		}
-		n.running.Go(func() { r.run(n.ctx) })
+		run := func(ctx context.Context) error { return p.Run(ctx, n) }
+		all = append(all, probe.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt})
 	}
-	return results, count
-}
-
-// awaitProbes returns an error if the first attempt of a probe fails.
-func awaitProbes(ctx context.Context, first <-chan error, count int) error {
-	for range count {
-		select {
-		case err := <-first:
-			if err != nil {
-				return fmt.Errorf("%w; %s", err, errUnfit)
-			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return nil
-}
-
-// run runs the probe until ctx ends.
-func (r *probeRunner) run(ctx context.Context) {
-	if r.Doubt != 0 {
-		r.Doubt = max(r.Doubt, 2*r.node.expiry)
-	}
-	for ctx.Err() == nil {
-		r.attempt(ctx)
-		if r.result == nil {
-			r.pause(ctx)
-		}
-	}
-	r.end()
-}
-
-// attempt waits for the end of an attempt, and starts one unless an earlier one still hangs. One that
-// does not end in time counts as a failure.
-func (r *probeRunner) attempt(ctx context.Context) {
-	if r.result == nil {
-		limited, cancel := context.WithTimeout(ctx, r.Limit)
-		result := make(chan error, 1)
-		r.result, r.startedAt, r.cancel = result, time.Now(), cancel
-		go func() { result <- r.Run(limited, r.node) }() // may never end
-	}
-
-	timer := time.NewTimer(r.Limit + probeGrace)
-	defer timer.Stop()
-	select {
-	case err := <-r.result:
-		r.handleResult(err)
-	case <-ctx.Done():
-	case <-timer.C:
-		select {
-		case err := <-r.result: // in time, but this process was stopped
-			r.handleResult(err)
-		default:
-			r.fail(fmt.Errorf("%w since %v", errHangs, time.Since(r.startedAt).Round(time.Millisecond)))
-		}
-	}
-}
-
-// handleResult takes the result of an attempt that has ended.
-func (r *probeRunner) handleResult(err error) {
-	r.result = nil
-	r.cancel()
-	if err != nil {
-		r.fail(err)
-		return
-	}
-	r.reportFirst(nil)
-	if !r.failingSince.IsZero() {
-		r.node.log.Info("probe succeeds again", "probe", r.Name, "dur", time.Since(r.failingSince))
-		r.failingSince, r.stoppedAt = time.Time{}, time.Time{}
-		r.node.setFailure(r.Name, nil)
-	}
-}
-
-// reportFirst passes on the result of the first attempt.
-func (r *probeRunner) reportFirst(err error) {
-	if r.first != nil {
-		r.first <- err
-		r.first = nil
-	}
-}
-
-// fail records a failure, and stops the heartbeats if the probe has failed for Bound.
-func (r *probeRunner) fail(cause error) {
-	if r.node.ctx.Err() != nil {
-		return
-	}
-	now := time.Now()
-	if r.failingSince.IsZero() {
-		r.failingSince = r.startedAt
-		r.node.log.Warn("probe fails", "probe", r.Name, "limit", r.Bound, "err", cause)
-	}
-	err := fmt.Errorf("probe %q fails since %s: %w", r.Name, r.failingSince.UTC().Format(time.RFC3339), cause)
-	r.reportFirst(err)
-
-	stopped := !r.stoppedAt.IsZero()
-	switch {
-	case stopped && r.Doubt != 0 && now.Sub(r.stoppedAt) >= r.Doubt:
-		r.node.log.Warn("probe fails, but the servers have not expired the node: heartbeats go on", "probe", r.Name, "err", err)
-		r.failingSince, r.stoppedAt = now, time.Time{}
-	case !stopped && now.Sub(r.failingSince) >= r.Bound:
-		r.node.log.Error("probe has failed for too long: heartbeats stop", "probe", r.Name, "err", err)
-		r.stoppedAt = now
-	}
-	r.node.setFailure(r.Name, &probeFailure{
-		err: err, cause: cause, since: r.failingSince, stopsAt: r.failingSince.Add(r.Bound), stopped: !r.stoppedAt.IsZero(),
-	})
-}
-
-// pause waits until the next attempt. A failing probe is tried more often.
-func (r *probeRunner) pause(ctx context.Context) {
-	pause := r.Every
-	if !r.failingSince.IsZero() {
-		pause = min(pause, max(r.Bound/4, time.Second))
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
-// end ends the present attempt and waits a moment for it.
-func (r *probeRunner) end() {
-	if r.result == nil {
-		return
-	}
-	r.cancel()
-	timer := time.NewTimer(probeGrace)
-	defer timer.Stop()
-	select {
-	case <-r.result:
-	case <-timer.C:
-		r.node.log.Warn("probe does not end and is left behind", "probe", r.Name)
-	}
+	return n.health.Start(n.ctx, &n.running, all)
 }

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/watchdog"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -45,7 +46,7 @@ func (s *promiseServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*g
 	reply, err := s.fakeServer.Login(ctx, req)
 	if err == nil && req.GetWatchdogMs() > 0 {
 		s.promises.Add(1)
-		if s.level.Load() >= promiseLevel {
+		if s.level.Load() >= watchdog.PromiseLevel {
 			reply.Watchdog = &gulmv1.KnownWatchdog{Use: req.GetWatchdogUse(), WatchdogMs: req.GetWatchdogMs()}
 		}
 	}
@@ -79,11 +80,11 @@ func TestWatchdog_PromiseIsRepeatedUntilEachMasterHasIt(t *testing.T) {
 		defer n.Close()
 		wantPromises := func(when string, want uint32) {
 			t.Helper()
-			time.Sleep(3 * promisePeriod)
+			time.Sleep(3 * watchdog.PromisePeriod)
 			wantEqual(t, "promises "+when, s.promises.Swap(0), want)
 		}
 		wantPromises("below the level", 1)
-		s.level.Store(promiseLevel)
+		s.level.Store(watchdog.PromiseLevel)
 		wantPromises("after the upgrade", 1)
 		s.term.Add(1)
 		c.cut(ErrUnavailable)

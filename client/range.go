@@ -231,7 +231,7 @@ func (ls *Lockspace) rangeTest(ctx context.Context, name string, r Range, flags 
 		}
 	}
 	if err == nil {
-		err = ls.node.live.wait(ctx) // the answer may be that of this node
+		err = ls.node.live.Wait(ctx) // the answer may be that of this node
 	}
 	if err != nil {
 		return nil, ls.wrapRange("test", name, r, err)

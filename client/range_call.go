@@ -102,7 +102,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 	case <-c.ended:
 	case <-ctx.Done():
 		c.withdraw()
-		_, alive := c.space.node.live.current()
+		_, alive := c.space.node.live.Current()
 		select {
 		case <-c.ended:
 		case <-alive.Done():
@@ -115,7 +115,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 	if c.err != nil {
 		return c.err
 	}
-	return c.space.node.live.wait(ctx) // as in Lock.awaitCall
+	return c.space.node.live.Wait(ctx) // as in Lock.awaitCall
 }
 
 // withdraw removes the request if it was not sent, or asks the servers to withdraw it.

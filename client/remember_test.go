@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/internal/family"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -153,4 +154,18 @@ func TestRemember_TakeoverWithinGrace(t *testing.T) {
 			_ = n.Close()
 		}
 	})
+}
+
+// The lock server on the same machine must not take the node for idle between two sessions of the daemon.
+func TestHasLogin_UntilALogout(t *testing.T) {
+	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes), family: &family.Family{}}
+	for _, loggedOut := range []bool{false, true} {
+		if err := n.keepLogin(); err != nil || n.takesOver {
+			t.Fatalf("takes over: %v, %v", n.takesOver, err)
+		}
+		n.witnesses.Close()
+		if n.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
+			t.Errorf("logged out: %v, and HasLogin says the opposite", loggedOut)
+		}
+	}
 }

@@ -3,12 +3,12 @@ package client
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -133,23 +133,21 @@ func TestPipeline_AnswersOnceAndRepeatsTheRest(t *testing.T) {
 func TestStream_NoResultWithoutAWitness(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		synctest.Wait()
-		w := daemonIn(t, t.TempDir(), false).witnesses
+		dir := t.TempDir()
+		w, err := witness.Open(dir, false)
+		wantErr(t, err, nil)
+		proveLife(t, dir)
 		s.ls.node.witnesses = w
 		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
-		wantEqual(t, "recorded", loadWitness(w.own.path).at, position{1, 2})
-		w.close()
+		w.Close()
+		next, err := witness.Open(dir, true)
+		wantErr(t, err, nil)
+		defer next.Close()
+		left := next.Vouch(0, nil).GetLeft()
+		wantEqual(t, "recorded", [2]uint64{left.GetTerm(), left.GetIndex()}, [2]uint64{1, 2})
 		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
 		pending(t, s.results)
 	})
-}
-
-func TestWitness_NeverGoesBack(t *testing.T) {
-	w := &witness{path: filepath.Join(t.TempDir(), "own"), known: true}
-	defer w.close()
-	for _, at := range []position{{2, 5}, {2, 4}, {1, 9}} {
-		wantErr(t, w.advance(at), nil)
-		wantEqual(t, "recorded", loadWitness(w.path).at, position{2, 5})
-	}
 }
 
 func TestSettledLocks_ChangeDropsOnlyItsLock(t *testing.T) {

@@ -3,9 +3,12 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // runOn runs a job under the lock "backup" from a node.
@@ -128,5 +131,24 @@ func TestRunLocked_SessionEndsWhileItWaits(t *testing.T) {
 		_ = finish()
 		<-ran
 		pending(t, ran)
+	})
+}
+
+func TestJobs_ShortestLeaseCounts(t *testing.T) {
+	l := (&Lockspace{node: &Node{cfg: Config{local: true}}}).newClaim("a")
+	for _, leases := range [][2]time.Duration{{time.Second, time.Hour}, {time.Hour, time.Second}, {0, time.Second}, {time.Second, 0}} {
+		req := &gulmv1.AddJobRequest{}
+		(&jobs{lock: l, lease: leases[0], outer: &jobs{lock: l, lease: leases[1]}}).describe(req)
+		wantEqual(t, fmt.Sprint("milliseconds for ", leases), req.GetLeaseMs(), 1000)
+	}
+}
+
+func TestJobs_UnknownLeaseIsTheShortest(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		ls := joinSpace(t, dialNode(t, c, "n1"))
+		for given, want := range map[time.Duration]time.Duration{0: c.expiry, time.Hour: time.Hour} {
+			r := run{join: JoinOptions{Policy: PolicyLease, Lease: given}}
+			wantEqual(t, "lease", r.leaseOf(t.Context(), ls), want)
+		}
 	})
 }

@@ -175,7 +175,7 @@ func (l *claim) resultOf(ctx context.Context, c *call) error {
 	if c.err != nil || c.op == 0 {
 		return c.err
 	}
-	if err := l.space.node.live.wait(ctx); err != nil {
+	if err := l.space.node.live.Wait(ctx); err != nil {
 		return fmt.Errorf("granted, but not held any more: %w", err)
 	}
 	return nil

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"runtime"
 	"slices"
@@ -12,22 +13,21 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/probe"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 )
-
-// errBehind ends a stream to a replaced master that does not know yet that it was replaced.
-var errBehind = gulmerr.New(gulmerr.ErrNotMaster, "server knows less than the session has seen, so it is not the master any more")
 
 // keepStream keeps one stream to the master until ctx ends or the servers have ended the session.
 func (n *Node) keepStream(ctx context.Context, master route.Way) {
 	r, retry := route.Route{Next: master, Expiry: n.expiry}, n.servers.Retry()
 	pause := route.Pauses{Min: retry.PauseMin, Max: retry.PauseMax}
 	logged := ""
-	for n.health.waitHealthy(ctx) {
-		if n.live.safeFor() > 0 {
+	for n.health.WaitHealthy(ctx) {
+		if n.live.SafeFor() > 0 {
 			r.Timeouts = 0 // patience would cost the locks
 		}
 		began, useful := time.Now(), false
@@ -53,7 +53,7 @@ func (n *Node) keepStream(ctx context.Context, master route.Way) {
 		if ctx.Err() != nil {
 			return
 		}
-		n.live.setStreamError(err)
+		n.live.SetStreamError(err)
 		if !route.IsTemporary(err) && err.Error() != logged { // once, not after every attempt
 			logged = err.Error()
 			n.log.Warn("master refuses the stream", "peer", w.Addr, "err", err)
@@ -83,8 +83,8 @@ func (n *Node) runStream(ctx context.Context, w route.Way, r *route.Route) (usef
 
 	n.cut.Store(&cancel)
 	defer n.cut.Store(nil)
-	if n.health.failure() != nil { // a probe failed before it could cut this stream
-		return false, errProbeFailed
+	if n.health.Failure() != nil { // a probe failed before it could cut this stream
+		return false, probe.ErrFailed
 	}
 
 	silence := newSilenceTimer(r.Stretch(n.live.Attach), func() {
@@ -96,7 +96,7 @@ func (n *Node) runStream(ctx context.Context, w route.Way, r *route.Route) (usef
 	defer silence.stop()
 	s := &stream{
 		node: n, masterConn: masterConn{w, conn}, firstBeat: r.Stretch(n.live.Unanswered), silence: silence, late: make(chan struct{}, 1),
-		nextBeat: time.NewTimer(n.live.Beat), retry: n.servers.Retry(),
+		began: time.Now(), nextBeat: time.NewTimer(n.live.Beat), retry: n.servers.Retry(),
 	}
 	defer s.nextBeat.Stop()
 	s.answers = newSilenceTimer(r.Stretch(s.retry.Answer), func() { signal(s.late) })
@@ -127,7 +127,7 @@ func (n *Node) runStream(ctx context.Context, w route.Way, r *route.Route) (usef
 	}
 	if s.attached {
 		n.master.Store(nil)
-		n.events.put(Event{Kind: EventDisconnected, At: time.Now(), Server: w.Addr, Err: err})
+		n.events.Put(Event{Kind: EventDisconnected, At: time.Now(), Server: w.Addr, Err: err})
 		n.log.Info("stream to the master ended", "peer", w.Addr, "err", err)
 	}
 	return s.useful, err
@@ -162,7 +162,8 @@ type stream struct {
 	// forwarded: a standby forwards the stream.
 	forwarded atomic.Bool
 	useful    bool // a heartbeat was acknowledged
-	// nextBeat fires when a heartbeat is due. beatAt is when the newest one was sent, in nanoseconds since the node's clock began.
+	// nextBeat fires when a heartbeat is due. beatAt is when the newest one was sent, in nanoseconds since began.
+	began    time.Time
 	nextBeat *time.Timer
 	beatAt   atomic.Int64
 	grpc     grpc.BidiStreamingClient[gulmv1.SessionRequest, gulmv1.SessionReply]
@@ -212,7 +213,7 @@ func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc)
 			cancel(route.WithWay(gulmerr.New(gulmerr.ErrNotMaster, "server has left messages without an answer, %s leads to the master", w.Addr), w))
 			return found
 		}
-		if limit = min(2*limit, s.node.live.Unanswered); s.node.live.safeFor() > 0 {
+		if limit = min(2*limit, s.node.live.Unanswered); s.node.live.SafeFor() > 0 {
 			limit = s.retry.Answer
 		}
 		s.answers.reset(limit)
@@ -244,7 +245,7 @@ func (s *stream) attach() error {
 	n.mu.Unlock()
 
 	attach := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{
-		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.term, SeenIndex: seen.index, SeenMore: seenMore,
+		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.Term, SeenIndex: seen.Index, SeenMore: seenMore,
 		Confirmed: confirmed, ExpiryMs: n.expiry.Milliseconds(), ListSettled: listSettled,
 	}, Confirmed: confirmed}
 	n.addPrograms(attach, 0)
@@ -263,10 +264,10 @@ func (s *stream) attach() error {
 		return gulmerr.FromStatus(err)
 	case first.GetAttached() == nil:
 		return gulmerr.New(gulmerr.ErrVersion, "first message of server %s has no field attached", s.Addr)
-	case first.GetAttached().GetTerm() < seen.term:
-		return errBehind
+	case first.GetAttached().GetTerm() < seen.Term:
+		return route.ErrBehind
 	case first.GetAttached().GetApplied() < confirmed && !first.GetAttached().GetLost():
-		return errBehind
+		return route.ErrBehind
 	}
 
 	s.attached, s.useful = true, n.cfg.local // a program sends no heartbeats
@@ -274,7 +275,7 @@ func (s *stream) attach() error {
 	s.forwarded.Store(server != "")
 	n.resume(first.GetAttached())
 	n.master.Store(&s.masterConn)
-	n.events.put(Event{Kind: EventConnected, At: time.Now(), Server: s.Addr})
+	n.events.Put(Event{Kind: EventConnected, At: time.Now(), Server: s.Addr})
 	if server != "" && !n.cfg.local {
 		n.log.Warn("master does not answer, a standby forwards the stream to it", "peer", s.Addr, "server", server)
 	} else {
@@ -319,7 +320,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		s.silence.reset(s.firstBeat)
 	}
 	if message.GetIndex() != 0 && n.witnesses != nil && n.cfg.Programs != nil {
-		n.witnesses.boundPrograms(n.cfg.Programs)
+		n.witnesses.BoundPrograms(n.cfg.Programs)
 	}
 	if servers := message.GetServers(); len(servers) > 0 {
 		n.servers.Replace(servers)
@@ -333,12 +334,12 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		if n.cfg.OnShed != nil {
 			n.cfg.OnShed(message.GetShedAbove())
 		}
-		n.events.put(Event{Kind: EventShed, At: time.Now(), Server: s.Addr})
+		n.events.Put(Event{Kind: EventShed, At: time.Now(), Server: s.Addr})
 	}
-	if beat := message.GetBeat(); beat != 0 && n.live.acknowledge(beat) {
+	if beat := message.GetBeat(); beat != 0 && n.live.Acknowledge(beat) {
 		s.useful = true
 		s.silence.reset(n.live.Unanswered)
-		if time.Since(n.live.base)-time.Duration(s.beatAt.Load()) <= n.live.BeatShift {
+		if time.Since(s.began)-time.Duration(s.beatAt.Load()) <= n.live.BeatShift {
 			s.nextBeat.Reset(n.live.Beat)
 		}
 	}
@@ -348,14 +349,14 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 // handleReplies checks and records a message, and passes its results on.
 func (s *stream) handleReplies(message *gulmv1.SessionReply) error {
 	n := s.node
-	if index := message.GetIndex(); index != 0 && index < n.seen.index {
-		return errBehind
+	if index := message.GetIndex(); index != 0 && index < n.seen.Index {
+		return route.ErrBehind
 	}
 	if n.err != nil {
 		return nil
 	}
 	if w := n.witnesses; w != nil {
-		if err := w.note(w.own, n.seen.term, message); err != nil {
+		if err := w.Note(n.seen.Term, message); err != nil {
 			return err
 		}
 	}
@@ -384,9 +385,9 @@ func (s *stream) write(ctx context.Context) {
 		if beats {
 			due = now.Add(n.live.Beat)
 			s.nextBeat.Reset(n.live.Beat)
-			s.beatAt.Store(int64(now.Sub(n.live.base)))
-			if message.Beat = n.live.nextBeat(); message.Beat != 0 {
-				message.Troubles = n.health.troubles(now)
+			s.beatAt.Store(int64(now.Sub(s.began)))
+			if message.Beat = n.live.NextBeat(); message.Beat != 0 {
+				message.Troubles = n.health.Troubles(now)
 				if term := n.doubtTerm(); term != 0 {
 					n.addPrograms(message, term)
 				}
@@ -397,7 +398,7 @@ func (s *stream) write(ctx context.Context) {
 		message.Confirmed = n.pipe.confirmed
 		if message.Beat != 0 {
 			message.Stopped, message.KernelUses, message.Keepers = n.stopped, n.kernelUses, n.jobs.keepers
-			message.Waits = n.watchdogAlarm.before(n.withLogWarning(n.shownWaits)).toWire(now)
+			message.Waits = n.withAlarm(n.withLogWarning(n.shownWaits)).toWire(now)
 			message.SilentPeers = slices.Concat(n.silentPeers, n.servers.Silent())
 		}
 		if now := n.unusedLocks(); beats && (message.Beat != 0 || now != unused) {
@@ -424,4 +425,98 @@ func (s *stream) write(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// errNoAnswer ends a stream on which heartbeats are acknowledged, but requests are not answered.
+var errNoAnswer = gulmerr.New(ErrUnavailable, "heartbeats are acknowledged, but requests have no answer")
+
+// checkRoundTrip sends a request and waits for any answer.
+func (n *Node) checkRoundTrip(ctx context.Context) error {
+	start := time.Now()
+	select {
+	case <-n.startRoundTrip():
+		return nil
+	case <-ctx.Done():
+	}
+	n.mu.Lock()
+	paused := n.pipe.paused || n.pipe.resumed.After(start)
+	n.mu.Unlock()
+	if paused || n.live.SafeFor() < time.Since(start) || n.ctx.Err() != nil {
+		return nil // the servers may be at fault
+	}
+	n.cutStream(errNoAnswer) // a new stream sends lost requests again
+	return fmt.Errorf("no answer for %v: %w", time.Since(start).Round(time.Millisecond), errNoAnswer)
+}
+
+// startRoundTrip cancels a lock that does not exist, unless an earlier such request waits for its
+// answer. It returns what is closed with the answer.
+func (n *Node) startRoundTrip() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.roundTrip != nil {
+		return n.roundTrip
+	}
+	answered := make(chan struct{})
+	if n.err != nil {
+		return answered
+	}
+
+	n.roundTrip = answered
+	n.pipe.push(&request{
+		msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}, droppable: true,
+		done: func(*gulmv1.Reply, error) {
+			n.roundTrip = nil
+			close(answered)
+		},
+	})
+	return answered
+}
+
+// cutStream ends the present stream, if any.
+func (n *Node) cutStream(why error) {
+	if cut := n.cut.Load(); cut != nil {
+		(*cut)(why)
+	}
+}
+
+// addPrograms adds to a message what the node daemon knows of the other holders on its machine. term is that of the
+// master, 0 while the stream is not attached.
+func (n *Node) addPrograms(message *gulmv1.SessionRequest, term uint64) {
+	if n.cfg.Programs != nil { // first: a program that is not listed any more is in left by then
+		message.Programs = &gulmv1.Programs{Sessions: n.cfg.Programs()}
+	}
+	if n.witnesses == nil {
+		return
+	}
+	message.Vouch = n.witnesses.Vouch(term, message.GetPrograms().GetSessions())
+	if n.cfg.ProgramNames != nil && term != 0 {
+		names := n.cfg.ProgramNames()
+		for _, p := range message.GetVouch().GetPrograms() {
+			p.Name = text.Clip(names[p.GetSession()], maxProcess)
+		}
+	}
+}
+
+// doubtTerm returns the term of the master while it has a doubt open, 0 otherwise.
+func (n *Node) doubtTerm() uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.pipe.paused {
+		return n.seen.Term
+	}
+	return 0
+}
+
+func (n *Node) masterTerm() uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.seen.Term
+}
+
+// masterConn returns the connection of the present stream, nil without one.
+func (n *Node) masterConn() *grpc.ClientConn {
+	if m := n.master.Load(); m != nil {
+		return m.conn
+	}
+	return nil
 }

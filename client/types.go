@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -158,17 +159,17 @@ type State int32
 
 const (
 	// StateSafe: a master has acknowledged a heartbeat lately. The locks are held.
-	StateSafe State = iota
+	StateSafe = State(live.StateSafe)
 	// StateJeopardy: no heartbeat was acknowledged for half of the expiry time. The locks are still held, but
 	// start nothing new.
-	StateJeopardy
+	StateJeopardy = State(live.StateJeopardy)
 	// StateLost: the servers may expire the node soon, or have expired it. Touch nothing that a lock
 	// protects.
-	StateLost
+	StateLost = State(live.StateLost)
 	// StateExpired: the servers have ended this incarnation or this session. Final.
-	StateExpired
+	StateExpired = State(live.StateExpired)
 	// StateClosed: logged out or closed. Final.
-	StateClosed
+	StateClosed = State(live.StateClosed)
 )
 
 // stateNames is indexed by State.
@@ -261,9 +262,9 @@ func (d KernelDLM) String() string {
 var (
 	// ErrLost: no heartbeat was acknowledged for so long that the node's locks are in doubt. Touch nothing that
 	// they protect until EventSafe.
-	ErrLost = errors.New("locks are in doubt: no lock server has answered for too long")
+	ErrLost = live.ErrLost
 	// ErrClosed: this process has logged out or closed the node.
-	ErrClosed = errors.New("node is closed")
+	ErrClosed = live.ErrClosed
 	// ErrUnlocked is the cause when the context of a lock ends with Unlock.
 	ErrUnlocked = errors.New("lock was unlocked")
 )

@@ -1,26 +1,18 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"sync"
 	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/client/internal/watchdog"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // DefaultWatchdogTimeout is the default of Watchdog.Timeout.
 const DefaultWatchdogTimeout = 10 * time.Second
-
-const (
-	// feedsPerTimeout is how often the watchdog is fed in its timeout.
-	feedsPerTimeout = 4
-	// minWatchdogTimeout is the shortest timeout of common devices.
-	minWatchdogTimeout = time.Second
-	// maxWatchdogTimeout is half of the longest time that the servers accept.
-	maxWatchdogTimeout = 12 * time.Hour
-)
 
 // Watchdog says which watchdog resets the machine when the node's locks are lost. The zero value is
 // none.
@@ -64,144 +56,50 @@ func (w Watchdog) Inspect() (WatchdogInfo, error) {
 	if err := w.check(); err != nil {
 		return WatchdogInfo{}, err
 	}
-	return localHost(&Config{}).inspect(w.Path, w.Timeout)
+	info, err := watchdog.Inspect(w.Path, w.Timeout)
+	return WatchdogInfo(info), err
 }
 
 // check returns what is wrong with the settings.
 func (w *Watchdog) check() error {
-	if w.Path == "" || w.Timeout >= minWatchdogTimeout && w.Timeout <= maxWatchdogTimeout {
+	if w.Path == "" || w.Timeout >= watchdog.MinTimeout && w.Timeout <= watchdog.MaxTimeout {
 		return nil
 	}
 	return fmt.Errorf("client: Config.Watchdog.Timeout is %v, must be %v to %v: %w",
-		w.Timeout, minWatchdogTimeout, maxWatchdogTimeout, ErrInvalid)
+		w.Timeout, watchdog.MinTimeout, watchdog.MaxTimeout, ErrInvalid)
 }
 
-var (
-	// errNoMagicClose refuses a device that stops when this process dies, just when it is needed.
-	errNoMagicClose = errors.New("this watchdog is disarmed when its process dies, so it proves nothing; use one that knows magic close")
-	// errNoWatchdog is for a path with which the node runs unarmed.
-	errNoWatchdog = errors.New("not a usable watchdog")
-)
-
-// armedWatchdog is an open device.
-type armedWatchdog interface {
-	feed() error
-	// disarm stops the watchdog and closes the device; leaveArmed only closes it.
-	disarm() error
-	leaveArmed() error
+// WatchdogAlarm returns why the servers cannot fence this node by the watchdog of Config.Watchdog. It is nil if that is
+// armed and reported, or none is configured.
+func (n *Node) WatchdogAlarm() error {
+	return n.guard.Alarm().Err
 }
 
-// feeder feeds the node's watchdog.
-type feeder struct {
-	log     *slog.Logger
-	timeout time.Duration
-	idle    *idleness
-
-	mu       sync.Mutex
-	node     *Node         // nil before the login; see feedBeforeLogin
-	device   armedWatchdog // nil after the end
-	starving bool
+// WitnessLogout is for the node daemon, before it asks the servers to end the session of a program. It calls the result
+// with LogoutReply.no_orphans before Config.Holds omits the program. After an error it repeats the logout.
+func (n *Node) WitnessLogout() func(noOrphans bool) error {
+	return n.guard.WitnessLogout()
 }
 
-// newFeeder arms the watchdog. The error may wrap errNoWatchdog. With an error, failed is the device if that is open.
-func newFeeder(cfg *Config) (f *feeder, failed armedWatchdog, err error) {
-	w, log := cfg.Watchdog, cfg.Log.With("node", cfg.Node, "device", cfg.Watchdog.Path)
-	arm := cfg.armWatchdog
-	if arm == nil {
-		h := localHost(cfg)
-		if info, _ := h.inspect(w.Path, w.Timeout); info.Warning != "" {
-			log.Warn("watchdog cannot be verified", "reason", info.Warning)
-		}
-		arm = h.arm
-	}
-	device, timeout, err := arm(w.Path, w.Timeout)
-	if err != nil {
-		return nil, device, fmt.Errorf("watchdog %s: %w", w.Path, err)
-	}
-	log.Info("watchdog is armed", "dur", timeout)
-	return &feeder{log: log, timeout: timeout, idle: cfg.idle, device: device}, nil, nil
+// openGuard begins to look after the watchdog, if there is one.
+func (c *Config) openGuard() (*watchdog.Guard, error) {
+	return watchdog.Open(watchdog.Config{
+		Path: c.Watchdog.Path, Timeout: c.Watchdog.Timeout, RunDir: c.RunDir, Holds: c.Holds, SinceBoot: c.SinceBoot, Arm: c.armWatchdog,
+	}, c.Log.With("node", c.Node))
 }
 
-// mayFeed reports whether the watchdog may be fed at this moment. After the beginning of Logout that
-// depends on the deadline that the node had then.
-func (l *liveness) mayFeed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := l.now()
-	l.update(now)
-	until := l.validUntil.Load()
-	if l.state == StateClosed {
-		until = l.finalUntil
-	}
-	return l.probeErr == nil && until != 0 && int64(now.Sub(l.base)) < until
-}
-
-// run feeds the watchdog until ctx ends.
-func (f *feeder) run(ctx context.Context) {
-	ticker := time.NewTicker(f.timeout / feedsPerTimeout)
-	defer ticker.Stop()
-	for {
-		f.feed()
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// isIdle reports whether the machine need not be reset although it has no proof of life. The caller holds mu.
-func (f *feeder) isIdle() bool {
-	return (f.node == nil || f.node.health.failure() == nil) && f.idle.holdsNothing()
-}
-
-// feed feeds the watchdog if the node's locks are held or it is idle, and logs when that changes.
-func (f *feeder) feed() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.device == nil {
-		return
-	}
-	var err error
-	switch n := f.node; {
-	case n != nil && n.live.mayFeed(), f.isIdle():
-		err = f.device.feed()
-	case n != nil:
-		err = cmp.Or(n.health.failure(), n.live.check(), ErrLost)
-	default:
-		err = ErrLost
-	}
-
-	switch starving := err != nil; {
-	case starving == f.starving:
-	case starving:
-		f.log.Error("watchdog is not fed: it will reset this machine", "dur", f.timeout, "err", err)
-	default:
-		f.log.Warn("watchdog is fed again")
-	}
-	f.starving = err != nil
-}
-
-// end disarms the watchdog if the servers have confirmed the logout while the locks were held, or the node is idle.
-// Otherwise the watchdog stays armed.
-func (f *feeder) end(confirmed bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.device == nil {
-		return
-	}
-	device := f.device
-	f.device = nil
-	if inTime := confirmed && f.node.live.mayFeed(); !inTime && !f.isIdle() {
-		f.log.Error("watchdog stays armed: it will reset this machine", "dur", f.timeout, "err", device.leaveArmed())
-		return
-	}
-	if confirmed { // the logout may have left orphans
-		_ = f.idle.end() // a record that stays is used only by a process that logs in again at once
-	}
-	if err := device.disarm(); err != nil {
-		f.log.Error("cannot disarm the watchdog: it may reset this machine", "dur", f.timeout, "err", err)
-		return
-	}
-	f.log.Info("watchdog is disarmed")
+// startWatchdog gives the session to the guard. known is from the reply to the login.
+func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) error {
+	return n.guard.Start(ctx, known, &watchdog.Session{
+		Node: n.cfg.Node, Number: n.session, TookOver: n.firstLock != 0, Log: n.log, Live: n.live, Failure: n.health.Failure, Err: n.Err,
+		Context: n.ctx, Running: &n.running, CallLimit: n.cfg.CallLimit, Term: n.masterTerm, Conn: n.masterConn, LoginRequest: n.loginRequest,
+		Call: func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
+			_, err := n.servers.WithMaster(ctx, n.cfg.loginCall(), call)
+			return err
+		},
+		Replaced: func(ctx context.Context) {
+			n.abandonLogin(ctx)
+			n.expire(ErrNoSession)
+		},
+	})
 }

@@ -2,13 +2,12 @@ package client
 
 import (
 	"context"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/client/internal/watchdog"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -24,60 +23,11 @@ func (s *fakeServer) Nodes(context.Context, *gulmv1.NodesRequest) (*gulmv1.Nodes
 	return reply, nil
 }
 
-// watchedDriver calls stopped for the magic character.
-type watchedDriver struct {
-	*fakeDriver
-	stopped func()
-}
-
-func (d watchedDriver) Write(b []byte) (int, error) {
-	if string(b) == "V" {
-		d.stopped()
-	}
-	return d.fakeDriver.Write(b)
-}
-
-// TestWatchdog_FailedArmingWithdrawsFirst: the timer that an earlier process has started runs for as long as the servers rely on it.
-func TestWatchdog_FailedArmingWithdrawsFirst(t *testing.T) {
-	for name, driver := range map[string]fakeDriver{
-		"no timeout":    {identity: ipmiIdentity, setErr: unix.EIO},
-		"no first feed": {identity: ipmiIdentity, writeErr: unix.EIO},
-		"soft_noboot":   {identity: softdogIdentity},
-	} {
-		for _, withdrawn := range []bool{true, false} {
-			h := fakeHost(t, map[string]string{ipmiAction: "reset", "proc/cmdline": "softdog.soft_noboot=1"}, "")
-			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-				d, cfg := driver, c.config("n1")
-				cfg.Watchdog, cfg.armWatchdog = Watchdog{Path: os.DevNull}, h.arm
-				h.open = func(string) (watchdogFile, error) {
-					c.with(func(f *faults) {
-						if c.sessions[1].watchdog = 20_000; !withdrawn {
-							f.login = gulmerr.ErrLimit
-						}
-					})
-					return watchedDriver{&d, func() {
-						if known := c.watchdogTime(1); known != voidWatchdogMs*time.Millisecond {
-							t.Errorf("%s: disarmed while the servers rely on %v", name, known)
-						}
-					}}, nil
-				}
-				n, err := Dial(t.Context(), cfg)
-				if err == nil {
-					defer n.Close()
-				}
-				if runs := withdrawn && d.identity == softdogIdentity; runs != (err == nil) || strings.Contains(d.written, "V") != withdrawn || !d.closed {
-					t.Errorf("%s, withdrawn: %v: %v; the device has got %q, closed: %v", name, withdrawn, err, d.written, d.closed)
-				}
-			})
-		}
-	}
-}
-
 func TestWatchdog_NextProcessWithoutOneWithdrawsIt(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg, _ := guarded(c)
 		cfg.RunDir = t.TempDir()
-		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, voidWatchdogMs * time.Millisecond} {
+		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, watchdog.VoidMs * time.Millisecond} {
 			n, err := Dial(t.Context(), cfg)
 			wantErr(t, err, nil)
 			wantErr(t, n.Close(), nil)
@@ -85,4 +35,46 @@ func TestWatchdog_NextProcessWithoutOneWithdrawsIt(t *testing.T) {
 			cfg.Watchdog.Path = ""
 		}
 	})
+}
+
+// watchedDog calls stopped when it is disarmed.
+type watchedDog struct {
+	*fakeDog
+	stopped func()
+}
+
+func (d watchedDog) Disarm() error {
+	d.stopped()
+	return d.fakeDog.Disarm()
+}
+
+// TestWatchdog_FailedArmingWithdrawsFirst: the timer that an earlier process has started runs for as long as the servers rely on it.
+// TestArmWatchdog_Drivers shows which drivers fail in these ways and leave the device open.
+func TestWatchdog_FailedArmingWithdrawsFirst(t *testing.T) {
+	for why, goesOn := range map[error]bool{unix.EIO: false, watchdog.ErrNoWatchdog: true} {
+		for _, withdrawn := range []bool{true, false} {
+			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+				cfg, d := guarded(c)
+				cfg.armWatchdog = func(string, time.Duration) (watchdog.Device, time.Duration, error) {
+					c.with(func(f *faults) {
+						if c.sessions[1].watchdog = 20_000; !withdrawn {
+							f.login = gulmerr.ErrLimit
+						}
+					})
+					return watchedDog{d, func() {
+						if known := c.watchdogTime(1); known != watchdog.VoidMs*time.Millisecond {
+							t.Errorf("%v: disarmed while the servers rely on %v", why, known)
+						}
+					}}, 0, why
+				}
+				n, err := Dial(t.Context(), cfg)
+				if err == nil {
+					defer n.Close()
+				}
+				if runs := withdrawn && goesOn; runs != (err == nil) || d.disarmed.IsZero() == withdrawn || d.let.IsZero() != withdrawn {
+					t.Errorf("%v, withdrawn: %v: %v; disarmed at %v, left armed at %v", why, withdrawn, err, d.disarmed, d.let)
+				}
+			})
+		}
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/watchdog"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -30,9 +31,9 @@ func (d *fakeDog) note(add func(now time.Time)) error {
 	return nil
 }
 
-func (d *fakeDog) feed() error       { return d.note(func(now time.Time) { d.feeds = append(d.feeds, now) }) }
-func (d *fakeDog) disarm() error     { return d.note(func(now time.Time) { d.disarmed = now }) }
-func (d *fakeDog) leaveArmed() error { return d.note(func(now time.Time) { d.let = now }) }
+func (d *fakeDog) Feed() error       { return d.note(func(now time.Time) { d.feeds = append(d.feeds, now) }) }
+func (d *fakeDog) Disarm() error     { return d.note(func(now time.Time) { d.disarmed = now }) }
+func (d *fakeDog) LeaveArmed() error { return d.note(func(now time.Time) { d.let = now }) }
 
 // last returns when it was fed last.
 func (d *fakeDog) last() time.Time {
@@ -65,9 +66,9 @@ func guarded(c *fakeCluster) (Config, *fakeDog) {
 	d := &fakeDog{}
 	cfg := c.config("n1")
 	cfg.Watchdog = Watchdog{Path: "/dev/watchdog"}
-	cfg.armWatchdog = func(_ string, want time.Duration) (armedWatchdog, time.Duration, error) {
+	cfg.armWatchdog = func(_ string, want time.Duration) (watchdog.Device, time.Duration, error) {
 		d.timeout = want
-		return d, want, d.feed()
+		return d, want, d.Feed()
 	}
 	return cfg, d
 }
@@ -211,7 +212,7 @@ func TestWatchdog_FailedProbe(t *testing.T) {
 func TestWatchdog_DialFails(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg, _ := guarded(c)
-		cfg.armWatchdog = func(string, time.Duration) (armedWatchdog, time.Duration, error) { return nil, 0, os.ErrNotExist }
+		cfg.armWatchdog = func(string, time.Duration) (watchdog.Device, time.Duration, error) { return nil, 0, os.ErrNotExist }
 		_, err := Dial(t.Context(), cfg)
 		wantErr(t, err, os.ErrNotExist)
 		if c.logouts != 1 || c.watchdogTime(1) != 0 {
@@ -220,7 +221,7 @@ func TestWatchdog_DialFails(t *testing.T) {
 
 		cfg, d := guarded(c)
 		arm := cfg.armWatchdog
-		cfg.armWatchdog = func(path string, want time.Duration) (armedWatchdog, time.Duration, error) {
+		cfg.armWatchdog = func(path string, want time.Duration) (watchdog.Device, time.Duration, error) {
 			c.with(func(f *faults) { f.login = gulmerr.ErrLimit })
 			return arm(path, want)
 		}
@@ -242,7 +243,7 @@ func TestWatchdog_OtherSession(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg, d := guarded(c)
 		arm := cfg.armWatchdog
-		cfg.armWatchdog = func(path string, want time.Duration) (armedWatchdog, time.Duration, error) {
+		cfg.armWatchdog = func(path string, want time.Duration) (watchdog.Device, time.Duration, error) {
 			c.mu.Lock()
 			c.sessions[1].loginID = "fenced and forgotten"
 			c.mu.Unlock()
@@ -264,10 +265,13 @@ func TestWatchdog_LongerTimeoutIsAnnouncedFirst(t *testing.T) {
 		n, known := dialNode(t, c, "n1"), time.Duration(0)
 		synctest.Wait()
 		n.cfg.Watchdog = Watchdog{Path: "fake", Timeout: time.Minute}
-		n.cfg.armWatchdog = func(_ string, timeout time.Duration) (armedWatchdog, time.Duration, error) {
+		n.cfg.armWatchdog = func(_ string, timeout time.Duration) (watchdog.Device, time.Duration, error) {
 			known = c.watchdogTime(n.Session())
 			return &fakeDog{}, timeout, nil
 		}
+		var err error
+		n.guard, err = n.cfg.openGuard()
+		wantErr(t, err, nil)
 		wantErr(t, n.startWatchdog(t.Context(), &gulmv1.KnownWatchdog{WatchdogMs: 2000}), nil)
 		wantEqual(t, "known when it is armed", known, 2*time.Minute)
 	})

@@ -3,18 +3,21 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/client/internal/probe"
 )
 
 // loseLocks acts like a long suspend of the machine. The result acknowledges a new heartbeat.
 func loseLocks(t *testing.T, n *Node) (regain func()) {
 	t.Helper()
 	synctest.Wait()
-	n.live.suspendedSinceBase.Add(int64(time.Hour))
+	n.live.AddSuspend(time.Hour)
 	wantErr(t, n.Valid(), ErrLost)
-	return func() { n.live.acknowledge(n.live.nextBeat()) }
+	return func() { n.live.Acknowledge(n.live.NextBeat()) }
 }
 
 // wantOnlyAfter checks that a call succeeds, but not before release is called.
@@ -103,7 +106,11 @@ func TestProbe_FailureEndsTheStreamAtOnce(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
 		for _, stopped := range []bool{false, true} {
-			n.setFailure("disk", &probeFailure{err: errHangs, cause: errHangs, stopped: stopped})
+			p := probe.Probe{Name: fmt.Sprint(stopped), Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}
+			if !stopped {
+				p.Bound = time.Hour
+			}
+			n.health.Start(n.ctx, &n.running, []probe.Probe{p})
 			synctest.Wait()
 			wantEqual(t, "in jeopardy", n.State() == StateJeopardy, stopped)
 			wantEqual(t, "without a stream", n.Master() == "", stopped)

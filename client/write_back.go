@@ -31,5 +31,5 @@ func (ls *Lockspace) WriteBack(number uint64, mode Mode, flags Flag, value []byt
 func (ls *Lockspace) Term() uint64 {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
-	return ls.node.seen.term
+	return ls.node.seen.Term
 }

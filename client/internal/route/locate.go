@@ -441,3 +441,6 @@ func (l *Locator) AfterFailure(r *Route, failed Way, err error) {
 
 // ErrSilent ends a stream whose server does not acknowledge heartbeats.
 var ErrSilent = gulmerr.New(gulmerr.ErrUnavailable, "server has not acknowledged a heartbeat for too long")
+
+// ErrBehind ends a stream to a replaced master that does not know yet that it was replaced.
+var ErrBehind = gulmerr.New(gulmerr.ErrNotMaster, "server knows less than the session has seen, so it is not the master any more")

@@ -61,3 +61,21 @@ func (p *Pauses) Wait(ctx context.Context) bool {
 
 // Reset makes the next pause the shortest one.
 func (p *Pauses) Reset() { p.next = 0 }
+
+// WithMinimum returns a context that ends with ctx, but not before d has passed.
+func WithMinimum(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	minimum := time.NewTimer(d)
+	stop := context.AfterFunc(ctx, func() {
+		select {
+		case <-minimum.C:
+		case <-longer.Done():
+		}
+		cancel(context.Cause(ctx))
+	})
+	return longer, func() {
+		stop()
+		minimum.Stop()
+		cancel(nil)
+	}
+}

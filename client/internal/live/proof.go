@@ -1,0 +1,119 @@
+package live
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lock_gulmd/client/internal/rundir"
+	"lock_gulmd/proto/smallfile"
+)
+
+// ProofFile is the name of the file, beside the sockets of the node daemon, in which local programs
+// see when the newest acknowledged heartbeat of the node was sent. So they need no heartbeats of
+// their own, and a program that stood still knows at once whether its locks are held.
+const ProofFile = "proof"
+
+// proof is the content of that file: the session of the node daemon, and when the heartbeat was
+// sent, as time since the machine was started.
+type proof struct {
+	session uint64
+	sent    time.Duration
+}
+
+func (p proof) encode() []byte { return rundir.EncodePair(p.session, uint64(p.sent)) }
+
+func decodeProof(b []byte) (proof, bool) {
+	session, sent, ok := rundir.DecodePair(b)
+	return proof{session, time.Duration(sent)}, ok
+}
+
+// ProofWriter writes the file for a node daemon.
+type ProofWriter struct {
+	file      *os.File
+	session   uint64
+	sinceBoot func() time.Duration
+}
+
+// NewProofWriter creates the file in dir, and keeps the same one if it exists: programs have it open.
+func NewProofWriter(dir string, session uint64, sinceBoot func() time.Duration) (*ProofWriter, error) {
+	f, err := os.OpenFile(filepath.Join(dir, ProofFile), os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	return &ProofWriter{f, session, sinceBoot}, nil
+}
+
+// Write records a heartbeat that was sent at a time before now. See FormerDaemon for the second copy.
+func (w *ProofWriter) Write(age time.Duration) error {
+	_, err := w.file.WriteAt(bytes.Repeat(proof{w.session, w.sinceBoot() - age}.encode(), 2), 0)
+	return err
+}
+
+// Close closes the file.
+func (w *ProofWriter) Close() error { return w.file.Close() }
+
+// FormerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one has kept
+// witnesses. One of an older version, as after a rollback, leaves them outdated, and writes only the first copy of the proof.
+func FormerDaemon(dir string) (ran, keptWitnesses bool) {
+	b, err := smallfile.Read(filepath.Join(dir, ProofFile), smallfile.Line)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist), false
+	}
+	return true, len(b) == 0 || len(b) == 2*rundir.PairBytes && bytes.Equal(b[:rundir.PairBytes], b[rundir.PairBytes:])
+}
+
+// ProofReader reads the file for a local program.
+type ProofReader struct {
+	file      *os.File
+	session   uint64
+	sinceBoot func() time.Duration
+}
+
+// NewProofReader opens the file beside a socket.
+func NewProofReader(socket string, session uint64, sinceBoot func() time.Duration) (*ProofReader, error) {
+	f, err := os.Open(filepath.Join(filepath.Dir(socket), ProofFile))
+	if err != nil {
+		return nil, err
+	}
+	return &ProofReader{f, session, sinceBoot}, nil
+}
+
+// Close closes the file.
+func (r *ProofReader) Close() error { return r.file.Close() }
+
+// readProof reads the file.
+func readProof(f *os.File) (proof, bool) {
+	b := make([]byte, rundir.PairBytes)
+	for range 3 { // the daemon may be writing
+		if _, err := f.ReadAt(b, 0); err != nil {
+			return proof{}, false
+		}
+		if p, ok := decodeProof(b); ok {
+			return p, true
+		}
+	}
+	return proof{}, false
+}
+
+// age returns how long ago the newest acknowledged heartbeat was sent, false if the file says nothing
+// about the session of the node daemon that this program depends on.
+func (r *ProofReader) age() (time.Duration, bool) {
+	p, ok := readProof(r.file)
+	age := r.sinceBoot() - p.sent
+	return age, ok && p.session == r.session && age >= 0
+}
+
+// Silence implements client.Silence.
+func Silence(runDir string) (session uint64, silence time.Duration, known bool) {
+	f, err := os.Open(filepath.Join(runDir, ProofFile))
+	if err != nil {
+		return 0, 0, false
+	}
+	defer f.Close()
+	p, ok := readProof(f)
+	return p.session, SinceBoot() - p.sent, ok
+}

@@ -1,0 +1,33 @@
+// Package live knows whether a node's locks are held at this moment, from acknowledged heartbeats or the node daemon's proof of life.
+package live
+
+import (
+	"errors"
+	"time"
+)
+
+// State is client.State, which documents the values.
+type State int32
+
+// The states. The last two are final.
+const (
+	StateSafe State = iota
+	StateJeopardy
+	StateLost
+	StateExpired
+	StateClosed
+)
+
+// Change is a change of the state. That to StateClosed is not reported.
+type Change struct {
+	To State
+	At time.Time
+	// Err says why, nil for StateSafe.
+	Err error
+}
+
+// Package client exports and documents these errors.
+var (
+	ErrLost   = errors.New("locks are in doubt: no lock server has answered for too long")
+	ErrClosed = errors.New("node is closed")
+)

@@ -1,0 +1,138 @@
+package watchdog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"lock_gulmd/client/internal/live"
+)
+
+const (
+	// feedsPerTimeout is how often the watchdog is fed in its timeout.
+	feedsPerTimeout = 4
+	// MinTimeout is the shortest timeout of common devices.
+	MinTimeout = time.Second
+	// MaxTimeout is half of the longest time that the servers accept.
+	MaxTimeout = 12 * time.Hour
+)
+
+var (
+	// errNoMagicClose refuses a device that stops when this process dies, just when it is needed.
+	errNoMagicClose = errors.New("this watchdog is disarmed when its process dies, so it proves nothing; use one that knows magic close")
+	// ErrNoWatchdog is for a path with which the node runs unarmed.
+	ErrNoWatchdog = errors.New("not a usable watchdog")
+)
+
+// Device is an open device.
+type Device interface {
+	Feed() error
+	// Disarm stops the watchdog and closes the device; LeaveArmed only closes it.
+	Disarm() error
+	LeaveArmed() error
+}
+
+// feeder feeds the node's watchdog.
+type feeder struct {
+	log     *slog.Logger
+	timeout time.Duration
+	idle    *idleness
+
+	mu       sync.Mutex
+	node     *Session // nil before the login; see feedBeforeLogin
+	device   Device   // nil after the end
+	starving bool
+}
+
+// newFeeder arms the watchdog. The error may wrap ErrNoWatchdog. With an error, failed is the device if that is open.
+func newFeeder(cfg *Config, idle *idleness, log *slog.Logger) (f *feeder, failed Device, err error) {
+	log = log.With("device", cfg.Path)
+	arm := cfg.Arm
+	if arm == nil {
+		h := localHost(cfg)
+		if info, _ := h.inspect(cfg.Path, cfg.Timeout); info.Warning != "" {
+			log.Warn("watchdog cannot be verified", "reason", info.Warning)
+		}
+		arm = h.arm
+	}
+	device, timeout, err := arm(cfg.Path, cfg.Timeout)
+	if err != nil {
+		return nil, device, fmt.Errorf("watchdog %s: %w", cfg.Path, err)
+	}
+	log.Info("watchdog is armed", "dur", timeout)
+	return &feeder{log: log, timeout: timeout, idle: idle, device: device}, nil, nil
+}
+
+// run feeds the watchdog until ctx ends.
+func (f *feeder) run(ctx context.Context) {
+	ticker := time.NewTicker(f.timeout / feedsPerTimeout)
+	defer ticker.Stop()
+	for {
+		f.feed()
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// isIdle reports whether the machine need not be reset although it has no proof of life. The caller holds mu.
+func (f *feeder) isIdle() bool {
+	return (f.node == nil || f.node.Failure() == nil) && f.idle.holdsNothing()
+}
+
+// feed feeds the watchdog if the node's locks are held or it is idle, and logs when that changes.
+func (f *feeder) feed() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.device == nil {
+		return
+	}
+	var err error
+	switch n := f.node; {
+	case n != nil && n.Live.MayFeed(), f.isIdle():
+		err = f.device.Feed()
+	case n != nil:
+		err = cmp.Or(n.Failure(), n.Live.Check(), live.ErrLost)
+	default:
+		err = live.ErrLost
+	}
+
+	switch starving := err != nil; {
+	case starving == f.starving:
+	case starving:
+		f.log.Error("watchdog is not fed: it will reset this machine", "dur", f.timeout, "err", err)
+	default:
+		f.log.Warn("watchdog is fed again")
+	}
+	f.starving = err != nil
+}
+
+// end disarms the watchdog if the servers have confirmed the logout while the locks were held, or the node is idle.
+// Otherwise the watchdog stays armed.
+func (f *feeder) end(confirmed bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.device == nil {
+		return
+	}
+	device := f.device
+	f.device = nil
+	if inTime := confirmed && f.node.Live.MayFeed(); !inTime && !f.isIdle() {
+		f.log.Error("watchdog stays armed: it will reset this machine", "dur", f.timeout, "err", device.LeaveArmed())
+		return
+	}
+	if confirmed { // the logout may have left orphans
+		_ = f.idle.end() // a record that stays is used only by a process that logs in again at once
+	}
+	if err := device.Disarm(); err != nil {
+		f.log.Error("cannot disarm the watchdog: it may reset this machine", "dur", f.timeout, "err", err)
+		return
+	}
+	f.log.Info("watchdog is disarmed")
+}

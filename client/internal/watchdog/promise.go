@@ -1,0 +1,237 @@
+package watchdog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+const (
+	// PromiseLevel is the level from which the servers record a gulmv1.WatchdogUse.
+	PromiseLevel = 2
+	// VoidMs withdraws a watchdog below that level; see LoginRequest.watchdog_ms.
+	VoidMs = 86_399_999
+	// withdrawMinimum is how long a withdrawal is tried even if the context of the login has ended.
+	withdrawMinimum = 2 * time.Second
+	// firstLook is the shortest time after which a node looks whether its promise has to be repeated.
+	firstLook = 50 * time.Millisecond
+	// PromisePeriod is the longest time after which a node looks whether its promise has to be repeated.
+	PromisePeriod = 5 * time.Second
+)
+
+// promise is what a node tells the servers about its watchdog.
+type promise struct {
+	use gulmv1.WatchdogUse
+	// ms is how long the machine can outlive its locks, 0 without a watchdog.
+	ms int64
+}
+
+// promiseOf returns the promise for a watchdog with this timeout. One for the idle mode has an odd time, which servers of any
+// level record; see LoginRequest.watchdog_ms.
+func promiseOf(timeout time.Duration, idle bool) promise {
+	ms := 2 * timeout.Milliseconds()
+	if idle {
+		return promise{gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE, min(ms+1, VoidMs-2)}
+	}
+	return promise{gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS, ms}
+}
+
+// promiser makes the promises of one session.
+type promiser struct {
+	*Guard
+	*Session
+}
+
+// mayAskIdle reports whether the node asks for the idle mode. It does not if an earlier process of its session may have promised
+// a reset in any case: after a loss of log entries that promise might be all that the servers know.
+func (n promiser) mayAskIdle(known *gulmv1.KnownWatchdog) bool {
+	if n.idle == nil {
+		return false
+	}
+	if ms := known.GetWatchdogMs(); ms > 0 && ms%2 == 0 || known == nil && n.TookOver {
+		n.Log.Warn("watchdog also resets this machine while it is idle, until the node daemon is stopped and started")
+		return false
+	}
+	return true
+}
+
+// startWatchdog arms the watchdog of a node whose locks are safe, and then tells the servers, who may
+// rely on it from that moment. known is from the reply to the login.
+func (n promiser) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) error {
+	if n.cfg.Path == "" {
+		return n.withdrawInherited(ctx, known)
+	}
+	idle := n.mayAskIdle(known)
+	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
+	if p := promiseOf(n.cfg.Timeout, idle); known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
+		if _, err := n.announce(ctx, p); err != nil {
+			return err
+		}
+	}
+
+	f := n.early.take()
+	if f == nil {
+		armed, failed, err := newFeeder(&n.cfg, n.idle, n.Log)
+		if err != nil {
+			return n.giveUpWatchdog(ctx, known, failed, err)
+		}
+		f = armed
+	}
+	f.node, n.feeder = n.Session, f
+	n.Running.Go(func() { f.run(n.Context) })
+
+	p := promiseOf(f.timeout, idle)
+	recorded, err := n.keepPromise(ctx, p)
+	if err == nil && !recorded && idle {
+		f.log.Warn("watchdog also resets this machine while it is idle, until all lock servers are upgraded")
+	}
+	return err
+}
+
+// giveUpWatchdog withdraws earlier promises after the error why of newFeeder, and only then stops the device, if that is open.
+// It returns nil if the node goes on without a watchdog.
+func (n promiser) giveUpWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog, device Device, why error) error {
+	ctx, cancel := route.WithMinimum(ctx, withdrawMinimum)
+	defer cancel()
+	if errors.Is(why, ErrNoWatchdog) {
+		n.Log.Error("watchdog is not armed: waiting for it does not fence this node", "err", why)
+		n.setWatchdogAlarm(why)
+		why = nil
+	} else if device == nil { // another process of the node may have it open, and keep its own promise
+		return errors.Join(why, n.withdrawInherited(ctx, known))
+	}
+
+	err := n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_WITHDRAWN)
+	switch {
+	case device == nil:
+	case err != nil:
+		n.Log.Error("watchdog stays armed: it will reset this machine", "err", errors.Join(err, device.LeaveArmed()))
+	default:
+		if err := device.Disarm(); err != nil {
+			n.Log.Error("cannot disarm the watchdog: it may reset this machine", "err", err)
+		}
+	}
+	return errors.Join(why, err)
+}
+
+// withdrawInherited withdraws what an earlier process of this session has promised.
+func (n promiser) withdrawInherited(ctx context.Context, known *gulmv1.KnownWatchdog) error {
+	if !n.TookOver || known != nil && known.GetWatchdogMs() == 0 {
+		return nil
+	}
+	err := n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS)
+	if err != nil && known == nil && ctx.Err() == nil && n.Err() == nil { // most likely there was none
+		n.Log.Warn("cannot tell whether an earlier process has reported a watchdog", "err", err)
+		return nil
+	}
+	return err
+}
+
+// withdrawWatchdog makes sure that the servers do not rely on a watchdog that an earlier process has reported: in this
+// session, or with WATCHDOG_USE_WITHDRAWN in any of the incarnation.
+func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) error {
+	recorded, err := n.keepPromise(ctx, promise{use: use})
+	if err != nil || recorded {
+		return err
+	}
+
+	var reply *gulmv1.NodesReply
+	err = n.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("ask the servers for an earlier watchdog: %w", err)
+	}
+	promised := func(s *gulmv1.Session) bool {
+		return s.GetWatchdogMs() > 0 && (s.GetSession() == n.Number || use == gulmv1.WatchdogUse_WATCHDOG_USE_WITHDRAWN)
+	}
+	for _, node := range reply.GetNodes() {
+		if node.GetName() == n.Node && slices.ContainsFunc(node.GetSessions(), promised) {
+			_, err = n.announce(ctx, promise{ms: VoidMs})
+		}
+	}
+	return err
+}
+
+// keepPromise announces a promise, and reports whether the servers have recorded its use. It repeats the promise when
+// the cluster has reached the level for that, and for each new master, whose log may have lost it.
+func (n promiser) keepPromise(ctx context.Context, p promise) (bool, error) {
+	term := n.Term()
+	recorded, err := n.announce(ctx, p)
+	if err != nil {
+		return false, err
+	}
+	if !recorded {
+		term = 0
+	}
+	n.Running.Go(func() {
+		for pause := (route.Pauses{Min: firstLook, Max: PromisePeriod}); pause.Wait(n.Context); {
+			if now := n.Term(); now != term && n.repeatPromise(p) {
+				term = now
+			}
+		}
+	})
+	return recorded, nil
+}
+
+// repeatPromise reports whether the servers have recorded the promise. Below PromiseLevel it does not try: there a login that
+// arrives after the logout would start another session.
+func (n promiser) repeatPromise(p promise) bool {
+	master := n.Conn()
+	if master == nil || n.Err() != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(n.Context, n.CallLimit)
+	defer cancel()
+	reply, err := gulmv1.NewCoreServiceClient(master).Locate(ctx, &gulmv1.LocateRequest{})
+	if err != nil || reply.GetLevel() < PromiseLevel {
+		return false
+	}
+	recorded, _ := n.announce(ctx, p) // the caller tries again
+	return recorded
+}
+
+// errVoidWatchdog is the alarm of an armed watchdog that the servers cannot record.
+var errVoidWatchdog = errors.New("an earlier process has withdrawn its watchdog, which lasts until the node logs out or all lock servers are upgraded")
+
+// announce logs in again with a promise, and reports whether the servers have recorded its use. The same login
+// ID finds the session. Below PromiseLevel it starts a new one if the session has ended meanwhile.
+func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err error) {
+	req := n.LoginRequest()
+	req.WatchdogUse, req.WatchdogMs = p.use, p.ms
+	note := n.idle.expect()
+	var reply *gulmv1.LoginReply
+	err = n.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, req)
+		return err
+	})
+	if err == nil && reply.GetSession() != n.Number {
+		n.Replaced(ctx)
+		err = gulmerr.ErrNoSession
+	}
+	if err != nil {
+		return false, fmt.Errorf("tell the servers of the watchdog: %w", err)
+	}
+
+	known := reply.GetWatchdog()
+	if n.feeder != nil && known.GetWatchdogMs() == VoidMs {
+		n.setWatchdogAlarm(errVoidWatchdog)
+	} else if n.feeder != nil {
+		n.setWatchdogAlarm(nil)
+	}
+	if known.GetUse() == gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE {
+		err = note(true, reply.GetNoOrphans())
+	} else { // a cluster that was founded again may not know what the process before was told
+		err = n.idle.end()
+	}
+	return err == nil && known.GetUse() == p.use, err
+}

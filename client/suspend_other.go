@@ -1,9 +1,0 @@
-//go:build !linux
-
-package client
-
-import "time"
-
-// suspendedTime is not known on this system. If the machine is suspended, only fencing protects what
-// its locks protect.
-func suspendedTime() time.Duration { return 0 }

@@ -22,8 +22,9 @@
 #   packages     they install and upgrade beside pacemaker, sbd and fence-agents
 #   procedures   the commands for crm and pcs in deploy/docs/moving-from-pacemaker.md
 #   pacemaker    Pacemaker runs the node daemon and a file system
+#   migration    on machines of its own, from Pacemaker with dlm_controld and back, as on that page
 #
-# After either of the last two the machines belong to Pacemaker: only these can follow.
+# After procedures or pacemaker the machines belong to Pacemaker: only these can follow.
 #
 # It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, Go, current package lists (apt-get update), 5 GB of disk and
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
@@ -54,7 +55,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/guide.sh
 # shellcheck source=deploy/ci/boot/order.sh
 . deploy/ci/boot/order.sh
-stories=(guide restart crash home reboot shutdown alone outage agents softdog idle sbd packages procedures pacemaker)
+# shellcheck source=deploy/ci/boot/migration.sh
+. deploy/ci/boot/migration.sh
+stories=(guide restart crash home reboot shutdown alone outage agents softdog idle sbd packages procedures pacemaker migration)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"
@@ -67,10 +70,16 @@ net=gulm-${dir##*.} switch=''
 trap clean EXIT
 if [[ $* == guide ]]; then
 	guide
-else
-	[[ " $* " != *" guide "* ]] || DEBIAN=$DEBIAN EXPIRY=$EXPIRY deploy/ci/boot.sh guide
+elif [[ $* == migration ]]; then
 	cluster_up
 	install_volume
-	for story in "$@"; do [[ $story == guide ]] || "$story"; done
+	migration
+else
+	for story in guide migration; do
+		[[ " $* " != *" $story "* ]] || DEBIAN=$DEBIAN EXPIRY=$EXPIRY deploy/ci/boot.sh $story
+	done
+	cluster_up
+	install_volume
+	for story in "$@"; do [[ $story == guide || $story == migration ]] || "$story"; done
 fi
 step "passed"

@@ -51,7 +51,7 @@ debian() {
 	printf '#!/bin/sh\nexit 101\n' >"$DEBIAN.new/usr/sbin/policy-rc.d" # starts nothing
 	chmod +x "$DEBIAN.new/usr/sbin/policy-rc.d"
 	DEBIAN_FRONTEND=noninteractive chroot "$DEBIAN.new" apt-get install -qy --no-install-recommends \
-		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd resource-agents psmisc fence-agents ipmitool openipmi openssh-server libpam-systemd open-iscsi sg3-utils tgt nftables
+		corosync pacemaker pacemaker-cli-utils crmsh pcs sbd dlm-controld resource-agents psmisc fence-agents ipmitool openipmi openssh-server libpam-systemd open-iscsi sg3-utils tgt nftables
 	rm "$DEBIAN.new/usr/sbin/policy-rc.d"
 	mv "$DEBIAN.new" "$DEBIAN"
 }
@@ -77,7 +77,7 @@ image() {
 	mkdir "$root/etc/systemd/system/systemd-udev-trigger.service.d"
 	printf '[Service]\nExecStart=\nExecStart=udevadm trigger --action=add --subsystem-match=block --subsystem-match=misc --subsystem-match=net\n' \
 		>"$root/etc/systemd/system/systemd-udev-trigger.service.d/few.conf"
-	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker sbd sbd_remote pcsd pcsd-ruby logd tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
+	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker dlm sbd sbd_remote pcsd pcsd-ruby logd tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
 	chroot "$root" systemctl -q enable host systemd-networkd
 	chroot "$root" systemctl -q mask getty-static systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
 	chroot "$root" chpasswd <<<"root:$password"

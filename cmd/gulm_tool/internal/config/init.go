@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,6 +32,9 @@ type initOptions struct {
 
 	cluster, dir, admin, corosync, dlmMaster string
 	servers, serverOnly, settings            []string
+
+	// token is the timeout in the corosync.conf, 0 without one.
+	token time.Duration
 }
 
 // InitCommand builds "gulm_tool init".
@@ -62,7 +66,9 @@ Every machine is a node, except those of --server-only. The lock servers are tho
 without a fence method is a witness, and sets fence_servers = "no".
 
 With --corosync, names, addresses and node IDs come from a corosync.conf; host names are resolved.
-List its machines with NAME and --fence only; a machine with an ADDRESS may be a further one.`,
+List its machines with NAME and --fence only; a machine with an ADDRESS may be a further one. The
+expiry time covers corosync's token timeout, and fence_servers is "no" until you delete it at the
+cutover; see moving-from-pacemaker.md.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
 	})
@@ -123,6 +129,9 @@ func (o *initOptions) run(ctx context.Context, args []string) error {
 	}
 	for _, w := range config.Warnings() {
 		o.warn("%s", w)
+	}
+	if config.Expiry() < o.token {
+		o.warn("nodes expire after %v, but corosync's token timeout is %v", config.Expiry(), o.token)
 	}
 	bundles, err := o.write(config, machines)
 	if err != nil {
@@ -230,6 +239,9 @@ func (o *initOptions) print(bundles cert.Bundles) error {
 	}
 	w := o.env.Stdout
 	fmt.Fprintf(w, "Created cluster %s in %s. Keep that directory private: it has the CA key.\n", o.cluster, tool.Line(o.dir))
+	if o.corosync != "" {
+		fmt.Fprint(tool.Verbatim(w), migrationAdvice)
+	}
 	if err := bundles.Print(w); err != nil {
 		return err
 	}

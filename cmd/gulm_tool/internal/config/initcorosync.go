@@ -29,8 +29,9 @@ func (o *initOptions) fromCorosync(ctx context.Context, named []ccs.Node) ([]ccs
 		return nil, fmt.Errorf("%s: %w", o.corosync, err)
 	}
 	if conf.Name != "" && conf.Name != o.cluster {
-		o.warn("%s names the cluster %q: existing volumes carry that name, and must be changed to %q", o.corosync, conf.Name, o.cluster)
+		o.warn("%s names the cluster %.100q: existing volumes carry that name, and must be changed to %q", o.corosync, conf.Name, o.cluster)
 	}
+	o.token = conf.Token
 	var nodes []ccs.Node
 	for _, entry := range conf.Nodes {
 		links := slices.DeleteFunc(entry.Links[:], func(link string) bool { return link == "" })

@@ -132,7 +132,7 @@ func (o *initOptions) lockSettings(witness bool) (string, error) {
 		}
 	}
 	var b strings.Builder
-	for _, s := range list {
+	for _, s := range o.forMigration(list) {
 		if s.comment != "" {
 			fmt.Fprintf(&b, "    # %s\n", s.comment)
 		}

@@ -1,12 +1,16 @@
-// Package corosync reads the cluster name and the machines from a corosync.conf.
+// Package corosync reads the cluster name, the token timeout and the machines from a corosync.conf.
 package corosync
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 )
 
 // Config is what a corosync.conf says about the machines.
@@ -14,6 +18,8 @@ type Config struct {
 	// Name is totem.cluster_name, IPVersion totem.ip_version; empty if they are not set.
 	Name, IPVersion string
 	Nodes           []Node
+	// Token is the effective token timeout, as in runtime.config.totem.token.
+	Token time.Duration
 }
 
 // Node is one entry of the node list.
@@ -27,20 +33,25 @@ type Node struct {
 	Links [8]string
 }
 
-var (
-	lineEnd = regexp.MustCompile(`\r\n?|\n`)
-	comment = regexp.MustCompile(`(^|\s)#.*`)
-	linkKey = regexp.MustCompile(`^ring([0-7])_addr$`)
-	opening = regexp.MustCompile(`^([\w.-]+)\s*\{$`)
-	setting = regexp.MustCompile(`^([\w.-]+)\s*:\s*(.*)$`)
+const (
+	// defaultToken and defaultCoefficient are those of corosync.conf(5) in version 3.1, in milliseconds.
+	defaultToken, defaultCoefficient = 3000, 650
+	// maxNodes is far above what corosync supports. A Node is much larger than the shortest text for one.
+	maxNodes = 10_000
+	maxDepth = 16
 )
+
+// nodeKeys are the keys of a node that are read; first those of Links, in order.
+var nodeKeys = [...]string{"ring0_addr", "ring1_addr", "ring2_addr", "ring3_addr", "ring4_addr", "ring5_addr", "ring6_addr", "ring7_addr", "name", "nodeid"}
 
 // parser is a position in the file.
 type parser struct {
 	Config
+	token, coefficient uint32 // milliseconds
+
 	path []string // the open sections
 	line int
-	seen map[string]bool // the keys of the last node
+	seen [len(nodeKeys)]bool // the keys of the last node
 }
 
 // Parse reads a file. Errors name the line, and do not quote it: the file may have a key.
@@ -49,75 +60,107 @@ func Parse(data []byte) (*Config, error) {
 	if strings.Contains(text, "\x00") {
 		return nil, errors.New("it is binary or UTF-16: save it as UTF-8")
 	}
-	p := &parser{}
-	for _, line := range lineEnd.Split(text, -1) {
+	p := &parser{coefficient: defaultCoefficient}
+	for line := range strings.Lines(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")) {
 		p.line++
-		if err := p.read(strings.TrimSpace(comment.ReplaceAllString(line, ""))); err != nil {
+		if err := p.read(strings.TrimSpace(withoutComment(line))); err != nil {
 			return nil, fmt.Errorf("line %d: %w", p.line, err)
 		}
 	}
 	switch {
 	case len(p.path) > 0:
-		return nil, fmt.Errorf("the section %s is not closed", p.path[len(p.path)-1])
+		return nil, fmt.Errorf("the section %.100s is not closed", p.path[len(p.path)-1])
 	case len(p.Nodes) == 0:
 		return nil, errors.New("it has no nodelist with nodes: name the machines on the command line")
 	}
+	ms := int64(cmp.Or(p.token, defaultToken)) + int64(max(len(p.Nodes)-2, 0))*int64(p.coefficient)
+	p.Token = time.Duration(min(ms, math.MaxUint32)) * time.Millisecond
 	return &p.Config, nil
 }
 
-func (p *parser) read(line string) error {
-	const deepest = 16
-	if m := opening.FindStringSubmatch(line); m != nil && len(p.path) < deepest {
-		p.path = append(p.path, m[1])
-		if p.in("nodelist.node") {
-			p.Nodes, p.seen = append(p.Nodes, Node{Line: p.line}), map[string]bool{}
-		} else if m[1] == "node" {
-			return errors.New("this node is not directly in nodelist: is a } missing?")
+func withoutComment(line string) string {
+	for i := range len(line) {
+		if line[i] == '#' && (i == 0 || line[i-1] <= ' ') {
+			return line[:i]
 		}
+	}
+	return line
+}
+
+func (p *parser) read(line string) error {
+	if line == "" {
 		return nil
 	}
-	if m := setting.FindStringSubmatch(line); m != nil {
-		return p.set(m[1], strings.Trim(m[2], `"'`))
-	}
-	switch {
+	rest := strings.TrimLeftFunc(line, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("_.-", r) })
+	name := line[:len(line)-len(rest)]
+	switch rest = strings.TrimSpace(rest); {
+	case name != "" && rest == "{" && len(p.path) < maxDepth:
+		return p.open(name)
+	case name != "" && strings.HasPrefix(rest, ":"):
+		return p.set(name, strings.Trim(strings.TrimSpace(rest[1:]), `"'`))
 	case line == "}" && len(p.path) > 0:
 		p.path = p.path[:len(p.path)-1]
-	case line != "":
-		return errors.New(`want "section {", "key: value" or the "}" of an open section, each on a line of its own`)
+		return nil
 	}
-	return nil
+	return errors.New(`want "section {", "key: value" or the "}" of an open section, each on a line of its own`)
 }
 
-func (p *parser) in(section string) bool { return strings.Join(p.path, ".") == section }
-
-func (p *parser) set(key, value string) error {
+func (p *parser) open(section string) error {
+	p.path = append(p.path, section)
 	switch {
-	case p.in("totem") && key == "cluster_name":
-		p.Name = value
-	case p.in("totem") && key == "ip_version":
-		p.IPVersion = value
-	case p.in("nodelist.node"):
-		return p.setNode(&p.Nodes[len(p.Nodes)-1], key, value)
+	case section != "node":
+	case !p.in("nodelist", "node"):
+		return errors.New("this node is not directly in nodelist: is a } missing?")
+	case len(p.Nodes) == maxNodes:
+		return fmt.Errorf("there are more than %d nodes", maxNodes)
+	default:
+		p.Nodes = append(p.Nodes, Node{Line: p.line})
+		clear(p.seen[:])
 	}
 	return nil
 }
 
-func (p *parser) setNode(n *Node, key, value string) error {
-	if p.seen[key] {
-		return fmt.Errorf("the node has %s twice", key)
+func (p *parser) in(sections ...string) bool { return slices.Equal(p.path, sections) }
+
+func (p *parser) set(key, value string) (err error) {
+	switch {
+	case p.in("nodelist", "node"):
+		err = p.setNode(&p.Nodes[len(p.Nodes)-1], key, value)
+	case !p.in("totem"):
+	case key == "cluster_name":
+		p.Name = value
+	case key == "ip_version":
+		p.IPVersion = value
+	case key == "token":
+		p.token, err = number(key, value)
+	case key == "token_coefficient":
+		p.coefficient, err = number(key, value)
 	}
-	p.seen[key] = true
-	switch link := linkKey.FindStringSubmatch(key); {
-	case link != nil:
-		n.Links[link[1][0]-'0'] = value
+	return err
+}
+
+func (p *parser) setNode(n *Node, key, value string) (err error) {
+	at := slices.Index(nodeKeys[:], key)
+	switch {
+	case at < 0:
+		return nil
+	case p.seen[at]:
+		return fmt.Errorf("the node has %s twice", key)
 	case key == "name":
 		n.Name = value
 	case key == "nodeid":
-		id, err := strconv.ParseUint(value, 10, 32)
-		if err != nil {
-			return fmt.Errorf("nodeid %.20q is not a decimal number", value)
-		}
-		n.ID = uint32(id)
+		n.ID, err = number(key, value)
+	default:
+		n.Links[at] = value
 	}
-	return nil
+	p.seen[at] = true
+	return err
+}
+
+func number(key, value string) (uint32, error) {
+	n, err := strconv.ParseUint(value, 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("%s %.20q is not a decimal number", key, value)
+	}
+	return uint32(n), nil
 }

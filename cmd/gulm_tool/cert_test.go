@@ -62,7 +62,7 @@ func TestCert(t *testing.T) {
 		ca.run("renew.txt", 0, "renew") // the one that ends soon
 		ca.run("renew_unknown.txt", gulmerr.ExitUsage, "renew", "node/fs02")
 		ca.run("revoke.txt", 0, "revoke", "node/fs01")
-		ca.run("revoke_unknown.txt", gulmerr.ExitUsage, "revoke", "node/fs02")
+		ca.run("revoke_unknown.txt", 0, "revoke", "node/fs02")
 		ca.run("renew_revoked.txt", gulmerr.ExitUsage, "renew", "node/fs01")
 		ca.run("show.json", 0, "show", "--json")
 		if _, err := ca.files("server-lk1").Read(); err != nil {

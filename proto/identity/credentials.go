@@ -44,7 +44,8 @@ type Authorities struct {
 	// Lists are the revocation lists.
 	Lists []*x509.RevocationList
 
-	revoked map[string]bool // by issuer and serial number
+	revoked map[string]bool     // by issuer and serial number
+	names   map[string][]string // the citations that each revoked name needs, by nameKey
 }
 
 // Read reads the files. The error lists the faults of all of them.
@@ -111,7 +112,7 @@ func checkMode(path string) error {
 // ParseAuthorities reads a CA file. Each revocation list must be signed by one of the CAs. Its date does
 // not matter: an old list still applies, and locks no caller out.
 func ParseAuthorities(text []byte) (*Authorities, error) {
-	a := &Authorities{Roots: x509.NewCertPool(), revoked: map[string]bool{}}
+	a := &Authorities{Roots: x509.NewCertPool(), revoked: map[string]bool{}, names: map[string][]string{}}
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		switch block.Type {
 		case "CERTIFICATE":
@@ -138,7 +139,7 @@ func ParseAuthorities(text []byte) (*Authorities, error) {
 			return nil, fmt.Errorf("has a revocation list of %q that none of its CAs has signed", list.Issuer)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
-			a.revoked[string(list.RawIssuer)+entry.SerialNumber.String()] = true
+			a.addRevocation(list, entry.SerialNumber)
 		}
 	}
 	return a, nil
@@ -152,11 +153,6 @@ func (a *Authorities) signer(list *x509.RevocationList) *x509.Certificate {
 		}
 	}
 	return nil
-}
-
-// Revoked reports whether a certificate is in a revocation list of its CA.
-func (a *Authorities) Revoked(cert *x509.Certificate) bool {
-	return a.revoked[string(cert.RawIssuer)+cert.SerialNumber.String()]
 }
 
 // Identify returns whose certificate the other side of a connection has shown. The error says why it does

@@ -60,17 +60,17 @@ var mayCall = map[string]string{
 	"AdminService/Events":                   "node/n1 server/lk1 admin/alice observer/bob",
 	"TunnelService/Tunnel":                  everyone,
 	"PeerService/Settings":                  "server/lk1",
-	"PeerService/Enter":                     "server/lk1",
-	"PeerService/Leave":                     "server/lk1",
-	"PeerService/ReportFence":               "server/lk1",
-	"PeerService/ShareKey":                  "server/lk1",
+	"PeerService/Enter":                     "server/lk1 server/removed", // its handler rejects the latter
+	"PeerService/Leave":                     "server/lk1 server/removed", // its handler rejects the latter
+	"PeerService/ReportFence":               "server/lk1 server/removed", // its handler rejects the latter
+	"PeerService/ShareKey":                  "server/lk1 server/removed", // its handler rejects the latter
 	"Health/Check":                          everyone,
 	"Health/Watch":                          everyone,
 	"Health/List":                           everyone,
 	"ServerReflection/ServerReflectionInfo": everyone,
 }
 
-const everyone = "node/n1 node/web node/removed server/lk1 admin/alice observer/bob"
+const everyone = "node/n1 node/web node/removed server/lk1 server/removed admin/alice observer/bob"
 
 // methods returns the key in mayCall of each registered method, by its full name.
 func (r *rig) methods() map[string]string {

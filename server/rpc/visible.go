@@ -7,17 +7,23 @@ import (
 	"lock_gulmd/proto/identity"
 )
 
-// beyondLeases has the queries that nodes may make, except those for which leasesOnly is true.
+// beyondLeases has the queries that callers for which leasesOnly is true may not make, whatever their role permits.
 var beyondLeases = map[string]bool{
-	gulmv1.AdminService_Journals_FullMethodName: true,
-	gulmv1.AdminService_Fences_FullMethodName:   true,
-	gulmv1.AdminService_Upgrade_FullMethodName:  true,
-	gulmv1.AdminService_Events_FullMethodName:   true,
+	gulmv1.AdminService_Configuration_FullMethodName: true,
+	gulmv1.PeerService_Settings_FullMethodName:       true,
+	gulmv1.AdminService_Journals_FullMethodName:      true,
+	gulmv1.AdminService_Fences_FullMethodName:        true,
+	gulmv1.AdminService_Upgrade_FullMethodName:       true,
+	gulmv1.AdminService_Events_FullMethodName:        true,
 }
 
 // leasesOnly reports whether a caller sees only lockspaces with leases. A node sees what it could join, and a machine without
-// a fence device can join no others. Nor can one that was removed from nodes.ccs and has kept its certificate.
+// a fence device can join no others. Nor can one that was removed from nodes.ccs and has kept its certificate. A removed
+// lock server sees no more than that.
 func (e *Edge) leasesOnly(id identity.ID) bool {
+	if id.Role == identity.Server {
+		return !e.cfg.Cluster().IsServer(id.Name)
+	}
 	if id.Role != identity.Node {
 		return false
 	}

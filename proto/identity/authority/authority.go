@@ -162,14 +162,16 @@ func (a *Authority) Replace(valid time.Duration) error {
 	return nil
 }
 
-// DropEarlier removes all CAs but the newest, so that their certificates do not count any more.
+// DropEarlier removes all CAs but the newest, so that their certificates do not count any more. Their lists go too: keep
+// revoked names with MergeRevocations.
 func (a *Authority) DropEarlier() {
 	newest := a.cas[0].cert
 	a.cas = a.cas[:1]
 	a.lists = slices.DeleteFunc(a.lists, func(list *x509.RevocationList) bool { return list.CheckSignatureFrom(newest) != nil })
 }
 
-// Issue returns a certificate for a key. It does not outlive the CA.
+// Issue returns a certificate for a key. It does not outlive the CA. The revocations of its name so far do not apply to it, so
+// the key must not be that of a revoked certificate.
 func (a *Authority) Issue(id identity.ID, key crypto.PublicKey, valid time.Duration) (*x509.Certificate, error) {
 	uri, err := url.Parse(id.URI())
 	if err != nil {
@@ -183,12 +185,16 @@ func (a *Authority) Issue(id identity.ID, key crypto.PublicKey, valid time.Durat
 	if !ends.After(time.Now()) {
 		return nil, errors.New("the CA has expired: make a new one with gulm_tool cert renew ca")
 	}
+	known, err := identity.ParseAuthorities(a.CAFile())
+	if err != nil {
+		return nil, err
+	}
 	uses := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if id.Role == identity.Server {
 		uses = append(uses, x509.ExtKeyUsageServerAuth)
 	}
 	return sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: id.String()}, URIs: []*url.URL{uri}, NotAfter: ends,
+		Subject: pkix.Name{CommonName: id.String(), OrganizationalUnit: known.Citations(id)}, URIs: []*url.URL{uri}, NotAfter: ends,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: uses,
 	}, signer, key)
 }
@@ -221,23 +227,55 @@ func (a *Authority) Revoke(cert *x509.Certificate) error {
 		if c.key == nil {
 			return fmt.Errorf("the key of the CA that has signed the certificate of %s is not among the CA keys", cert.Subject.CommonName)
 		}
-		return a.revoke(c, cert)
+		return a.revoke(c, cert.SerialNumber)
 	}
 	return nil
 }
 
-func (a *Authority) revoke(c ca, cert *x509.Certificate) error {
+// RevokeName revokes every certificate of a name, also those that a copy of the authority issues later without knowing of this.
+func (a *Authority) RevokeName(id identity.ID) error {
+	return a.revoke(a.cas[0], identity.NewNameRevocation(id))
+}
+
+// MergeRevocations adds the revocations of a CA file to the list of the newest CA. The file must share a CA with the authority.
+func (a *Authority) MergeRevocations(caFile []byte) error {
+	other, err := identity.ParseAuthorities(caFile)
+	if err != nil {
+		return fmt.Errorf("the CA file %w", err)
+	}
+	if !slices.ContainsFunc(a.cas, func(c ca) bool { return slices.ContainsFunc(other.CAs, c.cert.Equal) }) {
+		return errors.New("the file has none of this cluster's CAs")
+	}
+	// All CAs of a cluster have the same subject, so the list of one applies to the certificates of all.
+	return a.revoke(a.cas[0], serials(other.Lists)...)
+}
+
+func serials(lists []*x509.RevocationList) (all []*big.Int) {
+	for _, list := range lists {
+		for _, entry := range list.RevokedCertificateEntries {
+			all = append(all, entry.SerialNumber)
+		}
+	}
+	return all
+}
+
+// revoke adds serial numbers to the list of a CA, unless it has them.
+func (a *Authority) revoke(c ca, numbers ...*big.Int) error {
 	next := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-clockSkew), NextUpdate: c.cert.NotAfter}
 	at := slices.IndexFunc(a.lists, func(list *x509.RevocationList) bool { return list.CheckSignatureFrom(c.cert) == nil })
 	if at >= 0 {
 		next.Number.Add(a.lists[at].Number, next.Number)
-		next.RevokedCertificateEntries = a.lists[at].RevokedCertificateEntries
+		next.RevokedCertificateEntries = slices.Clip(a.lists[at].RevokedCertificateEntries)
 	}
-	if slices.ContainsFunc(next.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(cert.SerialNumber) == 0 }) {
+	before := len(next.RevokedCertificateEntries)
+	for _, n := range numbers {
+		if !slices.ContainsFunc(next.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(n) == 0 }) {
+			next.RevokedCertificateEntries = append(next.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: n, RevocationTime: time.Now()})
+		}
+	}
+	if len(next.RevokedCertificateEntries) == before {
 		return nil
 	}
-	next.RevokedCertificateEntries = append(slices.Clip(next.RevokedCertificateEntries),
-		x509.RevocationListEntry{SerialNumber: cert.SerialNumber, RevocationTime: time.Now()})
 
 	der, err := x509.CreateRevocationList(rand.Reader, next, c.cert, c.key)
 	if err != nil {

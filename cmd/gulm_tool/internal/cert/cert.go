@@ -28,6 +28,7 @@ const (
 // certOptions are the flags of the commands below "cert".
 type certOptions struct {
 	dir     string
+	from    string
 	days    int
 	replace bool
 	force   bool
@@ -108,7 +109,8 @@ func (o *certOptions) renewCommand(env *tool.Env) *cobra.Command {
 		Long: `Issues new certificates for the existing keys. Install the updated bundles with "gulm_tool join", or
 copy each certificate, for example node-fs01.pem, over the old file on its host. New connections use
 it without a restart. Without arguments, renews every certificate that expires within 30 days or was
-signed by a previous CA; with --all, every one that is not revoked.
+signed by a previous CA; with --all, every one that is not revoked. Both skip machines and roles
+that the .ccs files in the directory no longer have.
 
 "cert renew ca" rotates the CA; ca.pem then contains both CAs. First copy it to every host, then
 renew and distribute the certificates, and finally remove the previous CA with "cert revoke ca".`,
@@ -156,17 +158,27 @@ func (o *certOptions) revokeCommand(env *tool.Env) *cobra.Command {
 effect when you copy that file to the lock servers: they close the affected connections, and a
 revoked node that uses locks is fenced.
 
+The name stays revoked even if another copy of this directory has issued or later renews its
+certificate. "cert issue --replace" issues a valid one, in a directory that has the revocation.
+Other copies get it with --from.
+
 "cert revoke ca" removes all but the newest CA from ca.pem, which invalidates their certificates.`,
-		Args: cobra.MinimumNArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if o.from != "" {
+				return nil
+			}
+			return cobra.MinimumNArgs(1)(cmd, args)
+		},
 		RunE: func(_ *cobra.Command, args []string) error {
 			return o.change(env, func(f *caFolder) (*certResult, error) {
-				if len(args) == 1 && args[0] == caName {
+				if len(args) == 1 && args[0] == caName && o.from == "" {
 					return f.dropCAs(o.force)
 				}
-				return f.revoke(args)
+				return f.revoke(args, o.from)
 			})
 		},
 	}
+	cmd.Flags().StringVar(&o.from, "from", "", "add the revocations in `FILE`, the ca.pem of a lock server or of another copy of the directory")
 	cmd.Flags().BoolVar(&o.force, "force", false, "remove previous CAs even if certificates still depend on them")
 	return cmd
 }

@@ -33,7 +33,7 @@ type caFolder struct {
 	dir    string
 	ca     *authority.Authority
 	issued []*x509.Certificate // in the order in which they were issued
-	// revoked are those of them that were revoked when a CA was last dropped.
+	// revoked are those of them that were revoked when an earlier release dropped a CA.
 	revoked []*x509.Certificate
 }
 
@@ -88,6 +88,9 @@ func (f *caFolder) load() error {
 		return err
 	}
 	keys, err := smallfile.Read(f.path(caKeyFile), smallfile.PEM)
+	if errors.Is(err, fs.ErrNotExist) {
+		return &tool.Advised{Err: err, Advice: "name the operator's directory with --dir; if it is lost, see certificates.md. With a CA of your own, use its tools"}
+	}
 	if err != nil {
 		return err
 	}
@@ -144,7 +147,7 @@ func (f *caFolder) save() error {
 }
 
 // record adds certificates to the issued ones. It comes before they are handed out: one that is not in the list
-// could not be revoked by its name.
+// could not be revoked by its serial number.
 func (f *caFolder) record(certs ...*x509.Certificate) error {
 	f.issued = append(f.issued, certs...)
 	var text []byte
@@ -268,6 +271,8 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 		return nil, err
 	}
 
+	r := &certResult{none: "nothing to renew: no certificate ends within 30 days or is signed by an earlier CA"}
+	removed := f.removed(r)
 	var old []*x509.Certificate
 	for _, cert := range f.newest() {
 		revoked, err := f.isRevoked(cert)
@@ -282,7 +287,7 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 		case at >= 0:
 			ids = slices.Delete(ids, at, at+1)
 			old = append(old, cert)
-		case len(args) == 0 && needed:
+		case len(args) == 0 && needed && !removed(cert):
 			old = append(old, cert)
 		}
 	}
@@ -290,7 +295,6 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 		return nil, &tool.Advised{Err: fmt.Errorf("no certificate of %s was issued here", ids[0]), Advice: "gulm_tool cert issue " + ids[0].String()}
 	}
 
-	r := &certResult{none: "nothing to renew: no certificate ends within 30 days or is signed by an earlier CA"}
 	for _, cert := range old {
 		if err := f.renewOne(r, cert, valid); err != nil {
 			return nil, err
@@ -339,77 +343,28 @@ func (f *caFolder) renewCA(valid time.Duration) (*certResult, error) {
 	), nil
 }
 
-// revoke revokes all certificates of each name.
-func (f *caFolder) revoke(args []string) (*certResult, error) {
-	if err := f.load(); err != nil {
-		return nil, err
-	}
-	ids, err := f.parseNames(args)
-	if err != nil {
-		return nil, err
-	}
-	r := &certResult{notes: []string{"copy " + f.path(caFile) + " to every lock server: from then on they are refused"}}
-	for _, id := range ids {
-		found := false
-		for _, cert := range f.issued {
-			if cert.Subject.CommonName != id.String() {
-				continue
-			}
-			if err := f.ca.Revoke(cert); err != nil {
-				return nil, err
-			}
-			found = true
-		}
-		if !found {
-			return nil, &tool.Advised{Err: fmt.Errorf("no certificate of %s was issued here", id), Advice: "gulm_tool cert show lists them"}
-		}
-	}
-	for _, cert := range f.newest() {
-		if id, err := identity.Of(cert); err == nil && slices.Contains(ids, id) {
-			r.certs = append(r.certs, certToJSON(cert, "revoked", f.path(caFile), ""))
-		}
-	}
-	return r, f.save()
-}
-
 // dropCAs removes all CAs but the newest. Unless forced, it refuses that while certificates need them.
 func (f *caFolder) dropCAs(force bool) (*certResult, error) {
 	if err := f.load(); err != nil {
 		return nil, err
 	}
+	r := f.newCA("copy " + f.path(caFile) + " to every machine")
+	removed := f.removed(r)
 	for _, cert := range f.newest() {
 		revoked, err := f.isRevoked(cert)
 		if err != nil {
 			return nil, err
 		}
-		if !force && !revoked && time.Until(cert.NotAfter) > 0 && cert.CheckSignatureFrom(f.ca.Newest()) != nil {
+		if !force && !revoked && time.Until(cert.NotAfter) > 0 && cert.CheckSignatureFrom(f.ca.Newest()) != nil && !removed(cert) {
 			return nil, &tool.Advised{
 				Err:    fmt.Errorf("the certificate of %s is signed by an earlier CA, and would be refused", cert.Subject.CommonName),
 				Advice: "gulm_tool cert renew, and copy the new certificates first; --force if the earlier CA is in wrong hands",
 			}
 		}
 	}
-	if err := f.keepRevocations(); err != nil {
+	if err := f.ca.MergeRevocations(f.ca.CAFile()); err != nil {
 		return nil, err
 	}
 	f.ca.DropEarlier()
-	return f.newCA("copy " + f.path(caFile) + " to every machine"), f.save()
-}
-
-// keepRevocations records the revoked certificates before their CAs are dropped with their lists. They would be renewed otherwise.
-func (f *caFolder) keepRevocations() error {
-	var text []byte
-	for _, cert := range f.issued {
-		revoked, err := f.isRevoked(cert)
-		if err != nil {
-			return err
-		}
-		if revoked {
-			text = append(text, authority.EncodeCertificate(cert)...)
-		}
-	}
-	if text == nil {
-		return nil
-	}
-	return tool.WriteFile(f.path(revokedFile), text, tool.PublicMode)
+	return r, f.save()
 }

@@ -69,26 +69,17 @@ func checkNotOlder(path string, offered, installed *x509.Certificate) error {
 		path, offered.NotBefore.UTC().Format(time.DateTime), installed.NotBefore.UTC().Format(time.DateTime))
 }
 
-// compareCAs rejects a CA file of another cluster, and one that would undo a rotation or a revocation. added is true if it
+// compareCAs rejects a CA file of another cluster, and one that would undo a rotation. added is true if it
 // has a new CA. The newest CA comes first in a file.
 func (h *host) compareCAs(path string, offered, installed *identity.Authorities) (added bool, err error) {
 	isInstalled := func(ca *x509.Certificate) bool { return slices.ContainsFunc(installed.CAs, ca.Equal) }
 	if !slices.ContainsFunc(offered.CAs, isInstalled) {
-		return false, reject(h.adviceLeave(), "the bundle is of another cluster, or of another step of a CA rotation: it shares no CA with %s", path)
+		return false, reject(`if the operator's directory was lost, follow "Recover from a lost directory" in certificates.md; `+h.adviceLeave(),
+			"the bundle is of another cluster, or of another step of a CA rotation: it shares no CA with %s", path)
 	}
 	added = !isInstalled(offered.CAs[0])
 	if !slices.ContainsFunc(offered.CAs, installed.CAs[0].Equal) || !added && slices.ContainsFunc(offered.CAs, func(ca *x509.Certificate) bool { return !isInstalled(ca) }) {
 		return false, reject(adviceNewest, "the bundle is older than %s: it would undo a CA rotation", path)
-	}
-	for _, list := range installed.Lists {
-		if !slices.ContainsFunc(offered.CAs, func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }) {
-			continue // its CA is dropped, with all its certificates
-		}
-		for _, entry := range list.RevokedCertificateEntries {
-			if !offered.Revoked(&x509.Certificate{RawIssuer: list.RawIssuer, SerialNumber: entry.SerialNumber}) {
-				return false, reject(adviceNewest, "the bundle is older than %s: it would undo a revocation", path)
-			}
-		}
 	}
 	return added, nil
 }
@@ -96,10 +87,10 @@ func (h *host) compareCAs(path string, offered, installed *identity.Authorities)
 // installCA writes ca.pem unless it has that content.
 func (p *plan) installCA(t *transaction) error {
 	path := p.file(bundle.CAFile)
-	if old, err := content(path); err != nil || bytes.Equal(old, p.bundle.Files[bundle.CAFile]) {
+	if old, err := content(path); err != nil || bytes.Equal(old, p.caFile) {
 		return err
 	}
-	return t.write(path, public(p.bundle.Files[bundle.CAFile]))
+	return t.write(path, public(p.caFile))
 }
 
 // installPair writes the certificate and key of a role, so that they match after every step, and so after a crash.

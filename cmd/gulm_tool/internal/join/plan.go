@@ -50,6 +50,8 @@ func (r *role) marker() string { return ".joining-" + r.name }
 type plan struct {
 	*host
 	bundle *bundle.Bundle
+	// caFile is the bundle's, with any installed revocation lists that are kept. cas is its content.
+	caFile []byte
 	cas    *identity.Authorities
 	// config is nil unless the bundle installs a lock server.
 	config *ccs.Config
@@ -62,9 +64,9 @@ type plan struct {
 }
 
 func (h *host) plan(b *bundle.Bundle) (*plan, error) {
-	p := &plan{host: h, bundle: b, newCA: true}
+	p := &plan{host: h, bundle: b, caFile: b.Files[bundle.CAFile], newCA: true}
 	var err error
-	if p.cas, err = identity.ParseAuthorities(b.Files[bundle.CAFile]); err != nil {
+	if p.cas, err = identity.ParseAuthorities(p.caFile); err != nil {
 		return nil, reject(adviceNewest, "the bundle's %s %v", bundle.CAFile, err)
 	}
 	if h.name != "" && h.name != b.Machine {
@@ -141,8 +143,10 @@ func (p *plan) checkIdentity() (known bool, err error) {
 	if err != nil {
 		return false, reject("move that file away", "%s %v", path, err)
 	}
-	p.newCA, err = p.compareCAs(path, p.cas, installed)
-	return known, err
+	if p.newCA, err = p.compareCAs(path, p.cas, installed); err != nil {
+		return false, err
+	}
+	return known, p.keepRevocations(path, installed)
 }
 
 // addRole adds a role to the plan if the bundle can renew or install it.
@@ -169,6 +173,9 @@ func (p *plan) addRole(r *role) error {
 	}
 	id := identity.ID{Cluster: p.bundle.Cluster, Role: r.role, Name: p.bundle.Machine}
 	offered, err := checkCredentials(id, r.cert, r.key, p.cas)
+	if err != nil && !r.offered && bytes.Equal(r.cert, oldCert) {
+		return nil // a removed role is no longer renewed, which must not hold up the other one
+	}
 	if err != nil {
 		return reject(adviceNewest, "the bundle's certificate for %s is unusable: %v", id, err)
 	}

@@ -1,0 +1,59 @@
+package cert
+
+import (
+	"fmt"
+
+	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/smallfile"
+)
+
+// revoke adds the revocations of the CA file from, unless that is empty, and revokes each name.
+func (f *caFolder) revoke(args []string, from string) (*certResult, error) {
+	if err := f.load(); err != nil {
+		return nil, err
+	}
+	ids, err := f.parseNames(args)
+	if err != nil {
+		return nil, err
+	}
+	r := &certResult{}
+	if from != "" {
+		text, err := smallfile.Read(from, smallfile.PEM)
+		if err != nil {
+			return nil, err
+		}
+		if err := f.ca.MergeRevocations(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", from, err)
+		}
+		r.none = f.path(caFile) + " has all revocations of " + from
+	}
+	for _, id := range ids {
+		if err := f.revokeName(r, id); err != nil {
+			return nil, err
+		}
+	}
+	r.notes = []string{"copy " + f.path(caFile) + " to every lock server: from then on they are refused"}
+	if len(ids) > 0 {
+		r.notes = append(r.notes, "Lock servers older than 0.3.0 still accept certificates that another copy of this directory issues or renews.")
+	}
+	return r, f.save()
+}
+
+// revokeName revokes a name and, for lock servers of earlier releases, its known serial numbers.
+func (f *caFolder) revokeName(r *certResult, id identity.ID) error {
+	shown := certJSON{Name: id.String(), Cluster: id.Cluster, Permits: permits[id.Role], State: "revoked", File: f.path(caFile)}
+	for _, cert := range f.issued {
+		if cert.Subject.CommonName != id.String() {
+			continue
+		}
+		if err := f.ca.Revoke(cert); err != nil {
+			return err
+		}
+		shown = certToJSON(cert, shown.State, shown.File, "")
+	}
+	if shown.Serial == "" {
+		r.warnings = append(r.warnings, fmt.Sprintf("no certificate of %s was issued here: check the spelling", id))
+	}
+	r.certs = append(r.certs, shown)
+	return f.ca.RevokeName(id)
+}

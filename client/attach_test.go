@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -39,9 +39,12 @@ func (s *script) attach(text string, want error) *gulmv1.Attach {
 	for _, d := range server.attached.GetDiffering() {
 		d.Lock = ownNumber
 	}
-	silence := newSilenceTimer(time.Hour, func() {})
-	defer silence.stop()
-	wantErr(s.t, (&stream{node: s.ls.node, grpc: server, silence: silence, firstBeat: time.Hour}).attach(), want)
+	session := streamSession{s.ls.node}
+	first, err := stream.Handshake(server, session, "script")
+	if err == nil {
+		err = session.Handle(first, "script")
+	}
+	wantErr(s.t, err, want)
 	return server.got
 }
 
@@ -51,11 +54,7 @@ func TestAttach_RejectsAReplacedMaster(t *testing.T) {
 		s.attach("term: 2 applied: 2 seen_index: 2", nil)
 		s.attach("term: 1 applied: 2 seen_index: 2", route.ErrBehind)
 		s.attach("term: 2 applied: 1 seen_index: 2", route.ErrBehind)
-		regain := loseLocks(t, s.ls.node)
 		wantErr(t, s.receive("index: 1"), route.ErrBehind)
-		wantErr(t, s.receive(fmt.Sprint("index: 1 beat: ", s.ls.node.live.NextBeat())), route.ErrBehind)
-		wantErr(t, s.ls.node.Valid(), ErrLost)
-		regain()
 		s.accept("index: 2")
 	})
 }

@@ -107,12 +107,21 @@ func (n *Node) listNodes(ctx context.Context, req *gulmv1.NodesRequest) (list []
 	return list, err
 }
 
+// askMembers returns all that the servers say about the members, nil if no master answers.
+func (ls *Lockspace) askMembers(ctx context.Context, what string) (reply *gulmv1.NodesReply) {
+	_ = ls.node.askMaster(ctx, what, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name)})
+		return err
+	})
+	return reply
+}
+
 // askMaster makes a call that only reads, on the session's connection if that works.
 func (n *Node) askMaster(ctx context.Context, what string, ask func(context.Context, *grpc.ClientConn) error) error {
-	if m := n.master.Load(); m != nil { // a new connection takes long while the machine is busy
+	if conn := n.stream.Conn(); conn != nil { // a new connection takes long while the machine is busy
 		limited, cancel := context.WithTimeout(ctx, n.cfg.CallLimit)
 		defer cancel()
-		if ask(limited, m.conn) == nil {
+		if ask(limited, conn) == nil {
 			return nil
 		}
 	}

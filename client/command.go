@@ -7,7 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"sync"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lock_gulmd/client/internal/jobctl"
 )
 
 // Command is exec.CommandContext for a job of RunLocked. The command and its descendants, except daemons, are killed when
@@ -18,19 +22,13 @@ import (
 // If the caller replaces Cancel, the descendants are killed when the command has exited, and WaitDelay has passed or the job of
 // RunLocked has returned. Start fails with ErrUnavailable if the node daemon is away for five seconds.
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	j := jobsFrom(ctx)
+	j := jobctl.From(ctx)
 	if j == nil {
 		return exec.CommandContext(ctx, name, args...)
 	}
-	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
-	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && !c.root.Alive() })
-	c.cmd = exec.CommandContext(c, name, args...)
-	c.cmd.Cancel = c.cancel
-	c.cmd.Env = withToken(c.cmd.Environ(), j.lock.Token())
-	if !j.only {
-		j.lock.space.node.Inherit(c.cmd)
-	}
-	return c.cmd
+	cmd := j.Command(ctx, name, args...)
+	cmd.Env = withToken(cmd.Environ(), LockFrom(ctx).Token())
+	return cmd
 }
 
 // Exec replaces this program by a command, within a job of RunLocked. The command and its descendants, except daemons, keep
@@ -42,19 +40,20 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		return err
 	}
 	env := os.Environ()
-	if j := jobsFrom(ctx); j != nil {
-		j.lock.space.node.drainForExec(ctx)
+	if j := jobctl.From(ctx); j != nil {
+		l := LockFrom(ctx)
+		l.space.node.drainForExec(ctx)
 		var undo func()
-		if env, undo, err = j.become(ctx, withToken(env, j.lock.Token())); err != nil {
+		if env, undo, err = j.Become(ctx, withToken(env, l.Token())); err != nil {
 			return err
 		}
 		defer undo()
-		j.lock.space.node.cfg.flushLog()
-		if err := j.lock.Valid(); err != nil { // the node daemon may have taken long
+		l.space.node.cfg.flushLog()
+		if err := l.Valid(); err != nil { // the node daemon may have taken long
 			return err
 		}
 	}
-	return &fs.PathError{Op: "execute", Path: path, Err: execFile(path, append([]string{name}, args...), env)}
+	return &fs.PathError{Op: "execute", Path: path, Err: jobctl.ExecFile(path, append([]string{name}, args...), env)}
 }
 
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
@@ -69,12 +68,19 @@ func (n *Node) drainForExec(ctx context.Context) {
 	}
 }
 
+// jobLock is a lock as a jobctl.Lock.
+type jobLock struct{ *Lock }
+
+func (l jobLock) Held() bool { return l.held.Load() }
+
+func (l jobLock) IsUnlock(cause error) bool { return errors.Is(cause, ErrUnlocked) && !l.Held() }
+
+func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operation, err) }
+
 // run calls job while the lock is held, and logs out.
 func (l *Lock) run(ctx context.Context, r *run, job func(context.Context) error) (err error) {
-	commands := &jobs{
-		lock: l, only: r.commandOnly, outer: jobsFrom(ctx), lease: r.leaseOf(ctx, l.space), ending: make(chan struct{}), started: map[*command]bool{},
-	}
-	running, cancel := context.WithCancelCause(context.WithValue(context.WithValue(ctx, lockKey{}, l), jobsKey{}, commands))
+	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, r.commandOnly, r.leaseOf(ctx, l.space))
+	running, cancel := context.WithCancelCause(context.WithValue(within, lockKey{}, l))
 	held := l.Context()
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer func() { // also after a panic
@@ -82,7 +88,7 @@ func (l *Lock) run(ctx context.Context, r *run, job func(context.Context) error)
 		if held.Err() != nil { // job may have noticed that before its context did
 			cancel(context.Cause(held))
 		}
-		commands.end(ctx, func() { cancel(nil) })
+		commands.End(ctx, func() { cancel(nil) })
 		if logoutErr := l.space.node.logoutOfRun(ctx); err == nil {
 			err = logoutErr
 		}
@@ -124,4 +130,14 @@ func (n *Node) briefIfLocal(ctx context.Context) (context.Context, context.Cance
 		return context.WithTimeout(ctx, logoutMinimum)
 	}
 	return context.WithCancel(ctx)
+}
+
+// WithCommandOnly lets only the process that Command or Exec starts keep the lock, like flock -o. Its descendants neither keep
+// the lock nor are killed with it.
+func WithCommandOnly() RunOption { return func(r *run) { r.commandOnly = true } }
+
+// withToken returns env with this token and no other: of two values, some programs read the first and some the last.
+func withToken(env []string, token uint64) []string {
+	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, TokenVariable+"=") })
+	return append(env, TokenVariable+"="+strconv.FormatUint(token, 10))
 }

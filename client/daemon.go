@@ -17,6 +17,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/text"
 )
 
 // DefaultSocket is where the node daemon listens.
@@ -165,13 +166,8 @@ func (n *Node) forgetLogin(loggedOut bool) {
 // ShowStopped says which programs of this node daemon are stopped, by their sessions, up to 1024. The
 // servers show them from the next heartbeat on.
 func (n *Node) ShowStopped(sessions []uint64) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.stopped = sessions[:min(len(sessions), maxStopped)]
+	n.reports.ShowStopped(sessions)
 }
-
-// maxStopped is the limit of the contract.
-const maxStopped = 1024
 
 // SilentPeer is another member of a lockspace of the kernel that has answered this node while both were members, and
 // does not any more.
@@ -194,26 +190,19 @@ type SilentPeer struct {
 // learn it. If the kernels of two nodes wait for each other for a full expiry time, they may fence one.
 func (n *Node) ShowSilentPeers(peers []SilentPeer) {
 	var out []*gulmv1.SilentPeer
-	for _, p := range peers[:min(len(peers), maxSilentPeers)] {
+	for _, p := range peers {
 		out = append(out, &gulmv1.SilentPeer{
 			Number: uint32(p.Number), Incarnation: p.Incarnation, SilentMs: p.Silent.Milliseconds(), Addresses: p.Addresses, Awaited: p.Awaited,
 			SlotUnknown: p.SlotUnknown,
 		})
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.silentPeers = out
+	n.reports.ShowSilentPeers(out)
 }
-
-// maxSilentPeers is the limit of the contract.
-const maxSilentPeers = 64
 
 // ShowKernelUses says for what this machine uses lockspaces of its kernel, by lockspace, up to 64. The servers show it
 // from the next heartbeat on. The caller does not change the map any more.
 func (n *Node) ShowKernelUses(uses map[string]string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.kernelUses = uses
+	n.reports.ShowKernelUses(uses)
 }
 
 // SendKernelLocks sends a part of the answer to a question of the servers for locks of the kernel. If the stream to
@@ -278,3 +267,27 @@ func (n *Node) ForgetProgram(session uint64, leavesLocks bool) error {
 
 // errNoDaemon rejects calls that only the node daemon makes.
 var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.RunDir, has programs: %w", ErrInvalid)
+
+// ShowKeepers says which processes keep the locks of this node daemon's finished applications, for up to 1024 sessions. The
+// servers show them from the next heartbeat on. The caller does not change them any more.
+func (n *Node) ShowKeepers(keepers []*gulmv1.Keepers) {
+	n.reports.ShowKeepers(keepers)
+}
+
+// addPrograms adds to a message what the node daemon knows of the other holders on its machine. term is that of the
+// master, 0 while the stream is not attached.
+func (n *Node) addPrograms(message *gulmv1.SessionRequest, term uint64) {
+	if n.cfg.Programs != nil { // first: a program that is not listed any more is in left by then
+		message.Programs = &gulmv1.Programs{Sessions: n.cfg.Programs()}
+	}
+	if n.witnesses == nil {
+		return
+	}
+	message.Vouch = n.witnesses.Vouch(term, message.GetPrograms().GetSessions())
+	if n.cfg.ProgramNames != nil && term != 0 {
+		names := n.cfg.ProgramNames()
+		for _, p := range message.GetVouch().GetPrograms() {
+			p.Name = text.Clip(names[p.GetSession()], maxProcess)
+		}
+	}
+}

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"google.golang.org/grpc"
-
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -34,7 +31,7 @@ func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error
 		defer l.dropUnusedHold(ctx)
 		asking, cancel := r.answerContext(running, 0)
 		defer cancel()
-		if err := n.setHold(asking, r.minHold); err != nil {
+		if err := n.jobs.SetHold(asking, r.minHold); err != nil {
 			_ = l.Unlock() // the daemon may have recorded the hold without an answer
 			return l.wrap("hold", err)
 		}
@@ -62,19 +59,7 @@ func (l *Lock) dropUnusedHold(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutMinimum)
 	defer cancel()
-	if err := l.space.node.setHold(ctx, 0); err != nil && !errors.Is(err, gulmerr.ErrVersion) {
+	if err := l.space.node.jobs.SetHold(ctx, 0); err != nil && !errors.Is(err, gulmerr.ErrVersion) {
 		l.space.node.log.Warn("minimum hold time is not cancelled", "err", err)
 	}
-}
-
-// setHold asks the node daemon to keep the session for d from now on.
-func (n *Node) setHold(ctx context.Context, d time.Duration) error {
-	_, err := n.servers.WithMaster(ctx, "set the minimum hold time", func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := gulmv1.NewLocalServiceClient(conn).Hold(ctx, &gulmv1.HoldRequest{LoginId: n.loginID, HoldMs: d.Milliseconds()})
-		return err
-	})
-	if errors.Is(err, gulmerr.ErrVersion) {
-		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old for a minimum hold time")
-	}
-	return err
 }

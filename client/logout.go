@@ -56,7 +56,7 @@ func (n *Node) logout(ctx context.Context, send func(context.Context) error) (un
 
 	n.giveCacheBack()
 	n.drain(ctx, sync.OnceFunc(n.beginLeaving))
-	n.jobs.loggedOut.Store(true)
+	n.jobs.NoteLogout()
 	err := n.end(StateClosed, ErrClosed)
 	if n.dropped.names != "" { // the result of a deferred Logout is seldom read
 		n.log.Warn("session ends although earlier calls are not confirmed", "reason", n.dropped.names)
@@ -111,7 +111,7 @@ func (n *Node) sendLogout(ctx context.Context) error {
 	defer cancel()
 	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{
-			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "", AfterJobs: n.jobs.awaited.Load(),
+			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "", AfterJobs: n.jobs.Awaited(),
 		})
 		return err
 	})

@@ -16,10 +16,13 @@ import (
 
 	"lock_gulmd/client/internal/events"
 	"lock_gulmd/client/internal/family"
+	"lock_gulmd/client/internal/jobctl"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/order"
 	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/report"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/client/internal/watchdog"
 	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -44,21 +47,18 @@ type Node struct {
 	incarnation uint64
 	expiry      time.Duration
 
-	live   *live.Liveness
-	health *probe.Health
-	guard  *watchdog.Guard
+	live    *live.Liveness
+	health  *probe.Health
+	guard   *watchdog.Guard
+	stream  *stream.Keeper
+	jobs    *jobctl.Session
+	reports report.Board
 	// closeProof closes the file with the proof of life, nil without one.
 	closeProof func() error
 	// witnesses is nil unless this is the node daemon.
 	witnesses *witness.Witnesses
 	family    *family.Family
-	// cut ends the present stream, nil without one.
-	cut    atomic.Pointer[context.CancelCauseFunc]
-	events *events.Queue[Event]
-	// master is nil while there is no stream.
-	master atomic.Pointer[masterConn]
-	// detour is the pause before a node with a forwarded stream tries to reach the master itself.
-	detour route.Pauses
+	events    *events.Queue[Event]
 	// kernelDLM: see KernelDLM.
 	kernelDLM atomic.Int32
 
@@ -77,15 +77,9 @@ type Node struct {
 	// dropped is set once, before ended is closed.
 	dropped unconfirmed
 
-	mu      sync.Mutex
-	err     error    // what ended the session
-	stopped []uint64 // see ShowStopped
-	jobs    nodeJobs
-	// silentPeers: see ShowSilentPeers
-	silentPeers []*gulmv1.SilentPeer
-	kernelUses  map[string]string     // see ShowKernelUses
+	mu          sync.Mutex
+	err         error                 // what ended the session
 	kernelLocks []*gulmv1.KernelLocks // not sent yet
-	shownWaits  shownWaits            // see ShowWaits
 	pipe        pipeline
 	seen        witness.Position // the greatest log index that a server has sent
 	seenMore    bool             // see gulmv1.Attach
@@ -158,7 +152,7 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 		// The servers may have expired the node before it could send a heartbeat. Once it has armed a
 		// watchdog, that is about to reset the machine.
 		err = fmt.Errorf("node %s: %w", cfg.Node, err)
-		if guard.Armed() || !endsSession(err) || ctx.Err() != nil {
+		if guard.Armed() || !stream.EndsSession(err) || ctx.Err() != nil {
 			return nil, err
 		}
 		waits.Report(err)
@@ -174,7 +168,7 @@ func newNode(cfg *Config, guard *watchdog.Guard) (*Node, error) {
 		cfg: *cfg, guard: guard, log: cfg.Log.With("node", cfg.Node), servers: route.New(cfg.route()),
 		loginID: make([]byte, loginIDBytes), events: events.New(func(e *Event) *int { return &e.Missed }), ended: make(chan struct{}), leaving: make(chan struct{}),
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
-		callbacks: newCallbackQueue(), detour: route.Pauses{Min: detourMin, Max: detourMax},
+		callbacks: newCallbackQueue(),
 	}
 	_, _ = rand.Read(n.loginID) // never fails
 	var err error
@@ -232,6 +226,15 @@ func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	}
 }
 
+// noteRejection acts on the result of one attempt to log in.
+func (n *Node) noteRejection(err error) {
+	n.replaces = blockingIncarnation(err)
+	err = gulmerr.FromStatus(err)
+	if n.cfg.OnExpired != nil && (errors.Is(err, ErrNodeExpired) || errors.Is(err, ErrNotFenced) || errors.Is(err, gulmerr.ErrFenceLied)) {
+		n.cfg.OnExpired()
+	}
+}
+
 // blockingIncarnation returns the earlier incarnation of this node that a refused login names, 0 for
 // none. The next login says that it has ended, since this process runs on the same machine after a
 // reboot. The number comes from the refusal, so an old message of another boot cannot contain it.
@@ -281,10 +284,14 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 		return err
 	}
 
-	n.health = probe.New(n.log, n.live, n.cutStream)
+	n.health = probe.New(n.log, n.live, func(why error) { n.stream.Cut(why) })
+	n.stream = stream.New(stream.Config{Session: streamSession{n}, Servers: n.servers, Live: n.live, Health: n.health, Log: n.log, Local: n.cfg.local})
+	n.jobs = &jobctl.Session{
+		Node: n.cfg.Node, LoginID: n.loginID, Local: n.cfg.local, Socket: n.cfg.Socket, Servers: n.servers, Family: n.family, Log: n.log,
+	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(func() { n.live.Run(n.ctx) })
-	n.running.Go(func() { n.keepStream(n.ctx, master) })
+	n.running.Go(func() { n.stream.Run(n.ctx, master) })
 	n.running.Go(func() { n.servers.ShowRenewed(n.ctx) })
 	n.running.Go(func() { n.servers.WatchPaths(n.ctx) })
 	n.running.Go(func() { n.family.WatchFormer(n.ctx, n.expiry/4, n.logOutLogin) })
@@ -345,10 +352,7 @@ func (n *Node) Expiry() time.Duration { return n.expiry }
 // Master returns the address of the server with the stream, or "" if there is no stream at the
 // moment.
 func (n *Node) Master() string {
-	if m := n.master.Load(); m != nil {
-		return m.Addr
-	}
-	return ""
+	return n.stream.Master()
 }
 
 // KernelDLM returns how the kernels of the cluster share the locks of their file systems, 0 while that is not

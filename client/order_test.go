@@ -50,7 +50,7 @@ func (s *script) receive(text string) error {
 	for _, e := range m.GetEvents() {
 		e.Lock = ownNumber
 	}
-	return (&stream{node: s.ls.node}).handleMessage(m)
+	return streamSession{s.ls.node}.Handle(m, "script")
 }
 
 func (s *script) accept(text string) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/probe"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // Defaults of Probe.
@@ -105,4 +107,49 @@ func (n *Node) startProbes() (await func(context.Context) error) {
 		all = append(all, probe.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt})
 	}
 	return n.health.Start(n.ctx, &n.running, all)
+}
+
+// errNoAnswer ends a stream on which heartbeats are acknowledged, but requests are not answered.
+var errNoAnswer = gulmerr.New(ErrUnavailable, "heartbeats are acknowledged, but requests have no answer")
+
+// checkRoundTrip sends a request and waits for any answer.
+func (n *Node) checkRoundTrip(ctx context.Context) error {
+	start := time.Now()
+	select {
+	case <-n.startRoundTrip():
+		return nil
+	case <-ctx.Done():
+	}
+	n.mu.Lock()
+	paused := n.pipe.paused || n.pipe.resumed.After(start)
+	n.mu.Unlock()
+	if paused || n.live.SafeFor() < time.Since(start) || n.ctx.Err() != nil {
+		return nil // the servers may be at fault
+	}
+	n.stream.Cut(errNoAnswer) // a new stream sends lost requests again
+	return fmt.Errorf("no answer for %v: %w", time.Since(start).Round(time.Millisecond), errNoAnswer)
+}
+
+// startRoundTrip cancels a lock that does not exist, unless an earlier such request waits for its
+// answer. It returns what is closed with the answer.
+func (n *Node) startRoundTrip() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.roundTrip != nil {
+		return n.roundTrip
+	}
+	answered := make(chan struct{})
+	if n.err != nil {
+		return answered
+	}
+
+	n.roundTrip = answered
+	n.pipe.push(&request{
+		msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}, droppable: true,
+		done: func(*gulmv1.Reply, error) {
+			n.roundTrip = nil
+			close(answered)
+		},
+	})
+	return answered
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -14,10 +17,6 @@ const DefaultLockspace = "jobs"
 
 // TokenVariable is the environment variable in which a command under a lock finds Lock.Token.
 const TokenVariable = "GULM_TOKEN"
-
-// answerTimeout is how long the node daemon and the lock servers have to answer, however short the wait for the lock is. It
-// covers an election, or a restart of the daemon.
-const answerTimeout = 5 * time.Second
 
 // run is how RunLocked takes its lock.
 type run struct {
@@ -126,7 +125,7 @@ func (r *run) lock(ctx context.Context, name string) (*Lock, error) {
 		if err == nil {
 			return l, nil
 		}
-		ended := endsSession(n.Err())
+		ended := stream.EndsSession(n.Err())
 		brief, cancel := n.briefIfLocal(leave)
 		_ = n.logoutOfRun(brief) // err says more
 		cancel()
@@ -136,12 +135,12 @@ func (r *run) lock(ctx context.Context, name string) (*Lock, error) {
 	}
 }
 
-// answerContext bounds a step that needs an answer by d, or answerTimeout if that is longer, unless RunLocked may wait for any time.
+// answerContext bounds a step that needs an answer by d, or jobctl.AnswerTimeout if that is longer, unless RunLocked may wait for any time.
 func (r *run) answerContext(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if r.wait < 0 {
 		return context.WithCancel(ctx)
 	}
-	d = max(d, answerTimeout)
+	d = max(d, jobctl.AnswerTimeout)
 	return context.WithTimeoutCause(ctx, d, noAnswer{within: d, waited: r.wait > 0})
 }
 
@@ -181,9 +180,42 @@ func (r *run) await(ctx context.Context, deadline time.Time, space *Lockspace, n
 	asking, cancel := r.answerContext(ctx, 0)
 	defer cancel()
 	l, err = tryLock(asking, space, name, r.mode, true)
-	if taken := (*takenError)(nil); errors.As(err, &taken) {
-		late := &takenError{ErrTimedOut, fmt.Sprintf("not obtained within %v", r.wait), taken.holders, taken.processes}
+	if taken := (*jobctl.TakenError)(nil); errors.As(err, &taken) {
+		late := &jobctl.TakenError{Kind: ErrTimedOut, What: fmt.Sprintf("not obtained within %v", r.wait), Holders: taken.Holders, Processes: taken.Processes}
 		return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, late)
 	}
 	return l, err
+}
+
+// tryLock is TryLock for a job. If the lock is not free the error is a *jobctl.TakenError, or wraps ErrDeadlock if waiting cannot help.
+// With shown, the error will be read, which is worth one more call for the names of the processes.
+func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, shown bool) (*Lock, error) {
+	l, err := space.TryLock(ctx, name, mode)
+	if !errors.Is(err, ErrTryFailed) {
+		return l, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, jobctl.ExplainTimeout)
+	defer cancel()
+	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
+	reply, _ := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil) // it is an error that there are holders
+	if space.node.jobs.IsEnclosedBy(ctx, reply.GetHolders()) {
+		err = gulmerr.New(ErrDeadlock, "this process belongs to the job that holds it")
+	} else {
+		taken := &jobctl.TakenError{Kind: ErrTryFailed, What: "not free", Holders: reply.GetHolders()}
+		if shown && len(taken.Holders) > 0 {
+			taken.Processes = jobctl.Processes(space.askMembers(ctx, "list processes"))
+		}
+		err = taken
+	}
+	return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, space.name, err)
+}
+
+// leaseOf returns the lease of the lockspace that was joined, 0 for none.
+func (r *run) leaseOf(ctx context.Context, ls *Lockspace) time.Duration {
+	if r.join.Policy != PolicyLease || r.join.Lease != 0 {
+		return r.join.Lease
+	}
+	ctx, cancel := context.WithTimeout(ctx, logoutMinimum)
+	defer cancel()
+	return jobctl.Lease(ls.askMembers(ctx, "ask for the lease"), ls.name, ls.node.Expiry())
 }

@@ -3,12 +3,9 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // runOn runs a job under the lock "backup" from a node.
@@ -132,15 +129,6 @@ func TestRunLocked_SessionEndsWhileItWaits(t *testing.T) {
 		<-ran
 		pending(t, ran)
 	})
-}
-
-func TestJobs_ShortestLeaseCounts(t *testing.T) {
-	l := (&Lockspace{node: &Node{cfg: Config{local: true}}}).newClaim("a")
-	for _, leases := range [][2]time.Duration{{time.Second, time.Hour}, {time.Hour, time.Second}, {0, time.Second}, {time.Second, 0}} {
-		req := &gulmv1.AddJobRequest{}
-		(&jobs{lock: l, lease: leases[0], outer: &jobs{lock: l, lease: leases[1]}}).describe(req)
-		wantEqual(t, fmt.Sprint("milliseconds for ", leases), req.GetLeaseMs(), 1000)
-	}
 }
 
 func TestJobs_UnknownLeaseIsTheShortest(t *testing.T) {

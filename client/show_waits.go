@@ -1,11 +1,11 @@
 package client
 
 import (
-	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/report"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/logqueue"
 )
 
 // WaitKind says what a NodeWait is about. The lock servers derive severity and remedy from it; they show a
@@ -44,34 +44,22 @@ type NodeWait struct {
 	Since time.Time
 }
 
-// Limits of the protocol. They also keep a heartbeat far below the size limit of a message.
-const (
-	maxShownWaits = 16
-	maxWaitText   = 256
-)
-
 // ShowWaits replaces the list of what this node waits for; only the first 16 count. The list is sent with
 // every heartbeat, so "gulm_tool status" shows it from the next one on, also after a failover. Call it
 // again without a wait when that has ended. It has no effect in an application behind a node daemon.
 func (n *Node) ShowWaits(waits []NodeWait) {
-	shown := slices.Clone(waits[:min(len(waits), maxShownWaits)])
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.shownWaits = shown
+	var shown []report.Wait
+	for _, w := range waits {
+		shown = append(shown, report.Wait{Kind: string(w.Kind), Lockspace: w.Lockspace, Text: w.Text, Since: w.Since})
+	}
+	n.reports.ShowWaits(shown)
 }
 
-type shownWaits []NodeWait
-
-func (all shownWaits) toWire(now time.Time) (out []*gulmv1.Wait) {
-	for _, w := range all {
-		// Invalid UTF-8 would make the whole heartbeat fail.
-		x := &gulmv1.Wait{
-			Kind: text.Clip(string(w.Kind), maxWaitText), Lockspace: text.Clip(w.Lockspace, maxWaitText), Text: text.Clip(w.Text, maxWaitText),
-		}
-		if !w.Since.IsZero() {
-			x.AgeMs = now.Sub(w.Since).Milliseconds()
-		}
-		out = append(out, x)
+// addReports adds all that is shown to a heartbeat, and the waits that the library reports by itself.
+func (n *Node) addReports(beat *gulmv1.SessionRequest, now time.Time) {
+	var first report.Wait
+	if alarm := n.guard.Alarm(); alarm.Err != nil {
+		first = report.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	return out
+	n.reports.AddTo(beat, now, first, report.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()})
 }

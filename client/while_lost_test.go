@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/jobctl"
 	"lock_gulmd/client/internal/probe"
 )
 
@@ -66,7 +67,7 @@ func TestLost_ContextsEnd(t *testing.T) {
 			loseLocks(t, l.space.node)
 			synctest.Wait()
 			wantErr(t, context.Cause(ctx), ErrLost)
-			_, _, err := jobsFrom(ctx).become(ctx, nil)
+			_, _, err := jobctl.From(ctx).Become(ctx, nil)
 			wantErr(t, err, ErrLost)
 			return nil
 		}), ErrLost)

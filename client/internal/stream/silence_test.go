@@ -1,4 +1,4 @@
-package client
+package stream
 
 import (
 	"sync/atomic"

@@ -1,23 +1,14 @@
-package client
+package jobctl
 
 import (
 	"bytes"
 	"errors"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 )
 
-// withToken returns env with this token and no other: of two values, some programs read the first and some the last.
-func withToken(env []string, token uint64) []string {
-	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, TokenVariable+"=") })
-	return append(env, TokenVariable+"="+strconv.FormatUint(token, 10))
-}
-
-// execFile is syscall.Exec, but runs a script without "#!" with sh, as execvp(3) does.
-func execFile(path string, argv, env []string) error {
+// ExecFile is syscall.Exec, but runs a script without "#!" with sh, as execvp(3) does.
+func ExecFile(path string, argv, env []string) error {
 	err := syscall.Exec(path, argv, env)
 	if !errors.Is(err, syscall.ENOEXEC) || !isText(path) {
 		return err

@@ -1,4 +1,4 @@
-package client
+package jobctl
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 type command struct {
 	context.Context
 	cmd  *exec.Cmd
-	jobs *jobs
+	jobs *Jobs
 
 	preparing, starting sync.Once
 	// The fields down to mu are set during Start.
@@ -62,6 +63,18 @@ type command struct {
 	reaped chan struct{}
 }
 
+// Command implements client.Command.
+func (j *Jobs) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
+	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && !c.root.Alive() })
+	c.cmd = exec.CommandContext(c, name, args...)
+	c.cmd.Cancel = c.cancel
+	if !j.only {
+		j.session.Family.Inherit(c.cmd)
+	}
+	return c.cmd
+}
+
 // Done implements context.Context.
 func (c *command) Done() <-chan struct{} {
 	if c.cmd.Process != nil {
@@ -90,15 +103,15 @@ func (c *command) prepare() error {
 	cmd, l := c.cmd, c.jobs.lock
 	self, err := jobtree.Self()
 	if err != nil {
-		l.space.node.log.Warn("only the lock descriptor tracks the processes of a command", "err", err)
+		c.jobs.session.Log.Warn("only the lock descriptor tracks the processes of a command", "err", err)
 	}
-	if err != nil || c.Context.Err() != nil || !l.held.Load() {
+	if err != nil || c.Context.Err() != nil || !l.Held() {
 		c.inheritAnyway()
 		return nil
 	}
 	tree := c.jobs.newTree(self, cmd)
 	if err := c.register(tree); err != nil {
-		return l.wrap("start a command under lock", err)
+		return l.Wrap("start a command under lock", err)
 	}
 	if c.id == "" {
 		c.inheritAnyway()
@@ -127,7 +140,7 @@ func (c *command) prepare() error {
 // inheritAnyway passes on the descriptor despite WithCommandOnly: nothing else keeps the lock if this process is killed.
 func (c *command) inheritAnyway() {
 	if c.jobs.only {
-		c.jobs.lock.space.node.Inherit(c.cmd)
+		c.jobs.session.Family.Inherit(c.cmd)
 	}
 }
 
@@ -167,7 +180,7 @@ func (c *command) started() {
 	c.tree.Started(c.cmd.Process.Pid)
 	c.root = c.tree.Root
 	if c.id != "" {
-		ctx, cancel := context.WithTimeout(c.Context, logoutMinimum)
+		ctx, cancel := context.WithTimeout(c.Context, briefTimeout)
 		defer cancel()
 		c.rootUnknown = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error { return c.tellRoot(ctx, daemon) }) != nil
 	}
@@ -269,7 +282,7 @@ func (c *command) askKill(patience time.Duration) bool {
 		_, err := daemon.KillJob(ctx, &gulmv1.KillJobRequest{Job: c.id})
 		return err
 	})
-	if err == nil || errors.Is(err, ErrInvalid) {
+	if err == nil || errors.Is(err, gulmerr.ErrInvalid) {
 		c.killed.Store(true)
 	}
 	return c.killed.Load()

@@ -1,0 +1,89 @@
+package jobctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/proto/escape"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+const (
+	// ExplainTimeout bounds the questions about a lock that is not free. They only improve the error.
+	ExplainTimeout = 2 * time.Second
+	// maxNamedHolders keeps the error short if many readers hold the lock.
+	maxNamedHolders = 3
+)
+
+// TakenError says that the lock of a job is not free, and who has it.
+type TakenError struct {
+	// Kind is ErrTryFailed or ErrTimedOut, and What says the same in words.
+	Kind error
+	What string
+	// Holders is empty if they are not known, or if earlier requests wait.
+	Holders []*gulmv1.Holder
+	// Processes describes those of the holders' sessions that are known.
+	Processes map[uint64]string
+}
+
+func (e *TakenError) Unwrap() error { return e.Kind }
+
+func (e *TakenError) Error() string {
+	var names []string
+	for _, h := range e.Holders {
+		name := "held by node " + h.GetNode()
+		if h.GetRetained() {
+			name = "retained for failed node " + h.GetNode()
+		} else if process := e.Processes[h.GetSession()]; process != "" {
+			name += " (" + process + ")"
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) > maxNamedHolders {
+		names = append(names[:maxNamedHolders], "and others")
+	}
+	if len(names) == 0 {
+		return e.What
+	}
+	return e.What + ": " + strings.Join(names, ", ")
+}
+
+// Processes describes the processes of some nodes by session, each in one line.
+func Processes(reply *gulmv1.NodesReply) map[uint64]string {
+	processes := map[uint64]string{}
+	for _, node := range reply.GetNodes() {
+		for _, s := range node.GetSessions() {
+			words := s.GetProcess()
+			if p := s.GetProgram(); p != nil {
+				words = fmt.Sprintf("%s[%d] of %s", words, p.GetPid(), p.GetUser())
+			}
+			if s.GetStopped() {
+				words += ", stopped"
+			} else if s.GetKeepers().GetCount() > 0 || s.GetKeepers().GetHoldUntilMs() != 0 {
+				words += ", finished"
+			}
+			processes[s.GetSession()] = escape.Line(words)
+		}
+	}
+	return processes
+}
+
+// IsEnclosedBy reports whether the node daemon knows that one of the holders is a job to which this process belongs.
+func (s *Session) IsEnclosedBy(ctx context.Context, holders []*gulmv1.Holder) bool {
+	if !s.Local || !slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return h.GetNode() == s.Node }) {
+		return false
+	}
+	var reply *gulmv1.EnclosingReply
+	_, err := s.Servers.WithMaster(ctx, "list enclosing jobs", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewLocalServiceClient(conn).Enclosing(ctx, &gulmv1.EnclosingRequest{LoginId: s.LoginID})
+		return err
+	})
+	return err == nil && slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return slices.Contains(reply.GetSessions(), h.GetSession()) })
+}

@@ -1,0 +1,88 @@
+// Package stream keeps a session's stream to the master: it attaches, sends heartbeats and requests, and leaves a server that is silent.
+package stream
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// Session is what the streams carry. None of its methods may wait for the servers.
+type Session interface {
+	// Attach returns the first message of a stream, and Holdings the answer if the server then asks for a report.
+	Attach() *gulmv1.SessionRequest
+	Holdings() []*gulmv1.SessionRequest
+	// Resume is called when a server has attached the stream, and again when it takes requests after a doubt.
+	Resume(*gulmv1.Attached)
+	// Handle takes each message of the server at addr. An error ends the stream, and the message acknowledges no heartbeat.
+	Handle(message *gulmv1.SessionReply, addr string) error
+
+	// Fill adds what the session has to send to a message, which may be a heartbeat. Wake gets a value when there is more.
+	Fill(message *gulmv1.SessionRequest, now time.Time)
+	Wake() <-chan struct{}
+	// UnusedLocks returns how many locks are only cached.
+	UnusedLocks() uint64
+
+	Connected(addr string)
+	Disconnected(addr string, why error)
+	// Expire is the last call if the servers have ended the session.
+	Expire(why error)
+}
+
+// Config is what a Keeper works with.
+type Config struct {
+	Session Session
+	Servers *route.Locator
+	Live    *live.Liveness
+	Health  *probe.Health
+	Log     *slog.Logger
+	// Local: the stream leads to the node daemon, which watches the servers.
+	Local bool
+}
+
+// Keeper has the present stream of a session.
+type Keeper struct {
+	Config
+	// cut ends the present stream, nil without one.
+	cut atomic.Pointer[context.CancelCauseFunc]
+	// master is nil while there is no stream.
+	master atomic.Pointer[masterConn]
+	// detour is the pause before a node with a forwarded stream tries to reach the master itself.
+	detour route.Pauses
+}
+
+// New returns a Keeper that has no stream before Run.
+func New(cfg Config) *Keeper {
+	return &Keeper{Config: cfg, detour: route.Pauses{Min: detourMin, Max: detourMax}}
+}
+
+// Master returns the address of the server with the stream, "" without one.
+func (k *Keeper) Master() string {
+	if m := k.master.Load(); m != nil {
+		return m.Addr
+	}
+	return ""
+}
+
+// Conn returns the connection of the present stream, nil without one.
+func (k *Keeper) Conn() *grpc.ClientConn {
+	if m := k.master.Load(); m != nil {
+		return m.conn
+	}
+	return nil
+}
+
+// Cut ends the present stream, if any.
+func (k *Keeper) Cut(why error) {
+	if cut := k.cut.Load(); cut != nil {
+		(*cut)(why)
+	}
+}

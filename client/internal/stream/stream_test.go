@@ -1,0 +1,35 @@
+package stream
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/client/internal/checktest"
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+)
+
+// judge is a session that gives each message the same result.
+type judge struct {
+	Session
+	err error
+}
+
+func (j judge) Handle(*gulmv1.SessionReply, string) error { return j.err }
+
+func TestStream_RejectedMessageAcknowledgesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, err := timing.ForNode(2*time.Second, 6*time.Second)
+		checktest.Err(t, err, nil)
+		for result, want := range map[error]error{nil: nil, route.ErrBehind: live.ErrLost} {
+			l := live.New(d, func(live.Change) {})
+			s := &stream{keeper: New(Config{Session: judge{err: result}, Live: l}), silence: newSilenceTimer(time.Hour, func() {})}
+			checktest.Err(t, s.handleMessage(&gulmv1.SessionReply{Beat: l.NextBeat()}), result)
+			checktest.Err(t, l.Check(), want)
+			s.silence.stop()
+		}
+	})
+}

@@ -1,0 +1,199 @@
+package client
+
+import (
+	"time"
+
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// streamSession is the node as a stream.Session.
+type streamSession struct{ *Node }
+
+func (n streamSession) Attach() *gulmv1.SessionRequest {
+	n.mu.Lock()
+	seen, seenMore, confirmed := n.seen, n.seenMore, n.pipe.confirmed
+	listSettled := n.awaitsTakeover()
+	if listSettled {
+		n.pipe.settled.spaces = nil
+	}
+	n.mu.Unlock()
+
+	attach := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{
+		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.Term, SeenIndex: seen.Index, SeenMore: seenMore,
+		Confirmed: confirmed, ExpiryMs: n.expiry.Milliseconds(), ListSettled: listSettled,
+	}, Confirmed: confirmed}
+	n.addPrograms(attach, 0)
+	return attach
+}
+
+func (n streamSession) Holdings() []*gulmv1.SessionRequest { return n.holdings() }
+
+func (n streamSession) Resume(a *gulmv1.Attached) { n.resume(a) }
+
+func (n streamSession) Connected(addr string) {
+	n.events.Put(Event{Kind: EventConnected, At: time.Now(), Server: addr})
+}
+
+func (n streamSession) Disconnected(addr string, why error) {
+	n.events.Put(Event{Kind: EventDisconnected, At: time.Now(), Server: addr, Err: why})
+}
+
+func (n streamSession) Expire(why error) { n.expire(why) }
+
+func (n streamSession) Wake() <-chan struct{} { return n.pipe.wake }
+
+func (n streamSession) Fill(message *gulmv1.SessionRequest, now time.Time) {
+	if message.GetBeat() != 0 {
+		n.addReports(message, now)
+		if term := n.doubtTerm(); term != 0 {
+			n.addPrograms(message, term)
+		}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	message.Requests = n.pipe.nextBatch()
+	message.Confirmed = n.pipe.confirmed
+	message.KernelLocks = n.nextKernelLocks()
+}
+
+func (n streamSession) UnusedLocks() uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.unusedLocks()
+}
+
+func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
+	n.mu.Lock()
+	err := n.handleReplies(message, addr)
+	n.noteProgress()
+	n.mu.Unlock()
+	if err != nil {
+		return err
+	}
+
+	if message.GetIndex() != 0 && n.witnesses != nil && n.cfg.Programs != nil {
+		n.witnesses.BoundPrograms(n.cfg.Programs)
+	}
+	if servers := message.GetServers(); len(servers) > 0 {
+		n.servers.Replace(servers)
+		n.kernelDLM.Store(int32(message.GetKernelDlm()))
+	}
+	if q := message.GetKernelLocks(); q != nil && n.cfg.OnKernelLocks != nil {
+		n.cfg.OnKernelLocks(q)
+	}
+	if message.GetShed() {
+		n.shedCaches()
+		if n.cfg.OnShed != nil {
+			n.cfg.OnShed(message.GetShedAbove())
+		}
+		n.events.Put(Event{Kind: EventShed, At: time.Now(), Server: addr})
+	}
+	return nil
+}
+
+// handleReplies checks and records a message, and passes its results on.
+func (n *Node) handleReplies(message *gulmv1.SessionReply, addr string) error {
+	if index := message.GetIndex(); index != 0 && index < n.seen.Index {
+		return route.ErrBehind
+	}
+	if n.err != nil {
+		return nil
+	}
+	if w := n.witnesses; w != nil {
+		if err := w.Note(n.seen.Term, message); err != nil {
+			return err
+		}
+	}
+	for _, r := range message.GetReplies() {
+		if r.GetReason() == reasonOutOfOrder {
+			return gulmerr.New(gulmerr.ErrOutOfOrder, "server %s misses a request before number %d", addr, r.GetSeq())
+		}
+	}
+	n.pipe.settled.note(message)
+	return n.handleInOrder(message)
+}
+
+// reasonOutOfOrder is the only reason that does not answer a request.
+const reasonOutOfOrder = "OUT_OF_ORDER"
+
+// errOvertaken ends a stream before its index advances. The next one tells the present state, after all replies that led to it.
+var errOvertaken = gulmerr.New(ErrUnavailable, "lock server of an older version may have sent results out of order: upgrade it")
+
+// handleInOrder takes the results of a message, now or after the repeated replies.
+func (n *Node) handleInOrder(message *gulmv1.SessionReply) error {
+	if !n.order.Handle(message, receiver{n}) {
+		return errOvertaken
+	}
+	return nil
+}
+
+// receiver is the node as an order.Receiver. The node's lock is held.
+type receiver struct{ *Node }
+
+func (n receiver) Confirmed() uint64 { return n.pipe.confirmed }
+
+func (n receiver) Unanswered(seq uint64) (*gulmv1.Request, bool) {
+	if r := n.pipe.unanswered(seq); r != nil {
+		return r.msg, r.recalls
+	}
+	return nil, false
+}
+
+func (n receiver) Unplaced() { n.seenMore = true }
+
+func (n receiver) Reply(r *gulmv1.Reply) { n.pipe.handleReply(r) }
+
+func (n receiver) Event(e *gulmv1.Event) { n.handleEvent(e) }
+
+func (n receiver) Journal(e *gulmv1.JournalEvent) {
+	n.pipe.others.fresh = true
+	n.handleJournalEvent(e)
+}
+
+func (n receiver) View(e *gulmv1.ViewEvent) {
+	n.pipe.others.fresh = true
+	n.handleViewEvent(e)
+}
+
+func (n receiver) Index(index uint64) {
+	n.seen.Index, n.seenMore = index, false
+	if n.pipe.others.fresh {
+		n.pipe.others.newest, n.pipe.others.fresh = n.seen, false
+	}
+}
+
+// handleEvent passes an event to its lock or range. A denied lock that was left with its lockspace
+// is not known any more: the denial is acknowledged here. One with a token is that of a conversion: the lock may be
+// one of an earlier process and still in use, and the acknowledgement would unlock it.
+func (n *Node) handleEvent(e *gulmv1.Event) {
+	if l := n.locks[e.GetLock()]; l != nil {
+		l.handleEvent(e)
+		return
+	}
+	if c := n.ranges[e.GetLock()]; c != nil {
+		n.pipe.others.fresh = true
+		c.handleEvent(e)
+		return
+	}
+	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && e.GetToken() == 0 {
+		n.acknowledgeEnd(e.GetLock())
+	}
+}
+
+// doubtTerm returns the term of the master while it has a doubt open, 0 otherwise.
+func (n *Node) doubtTerm() uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.pipe.paused {
+		return n.seen.Term
+	}
+	return 0
+}
+
+func (n *Node) masterTerm() uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.seen.Term
+}

@@ -31,7 +31,7 @@ func FuzzSessionRequest(f *testing.F) {
 		if proto.Unmarshal(b, m) != nil {
 			return
 		}
-		requests := requestsFromWire(m.GetRequests())
+		requests := RequestsFromWire(m.GetRequests())
 		if len(requests) != len(m.GetRequests()) {
 			t.Fatalf("%d requests became %d", len(m.GetRequests()), len(requests))
 		}
@@ -94,10 +94,10 @@ func corpus() []*gulmv1.SessionRequest {
 // become one that nothing knows, and a name that is too long gets no room in the
 // log.
 func TestRequestsFromWire_WhatIsTooBigIsNotCarried(t *testing.T) {
-	got := requestsFromWire([]*gulmv1.Request{{
+	got := RequestsFromWire([]*gulmv1.Request{{
 		Op: gulmv1.Op(256 + int32(gulmv1.Op_OP_LOCK)), Mode: gulmv1.Mode(-3), Policy: gulmv1.Policy(1 << 20), Name: make([]byte, lock.MaxName+1),
 	}})[0]
-	long := requestsFromWire([]*gulmv1.Request{{Op: gulmv1.Op_OP_RANGE_CLOSE, Name: make([]byte, lock.MaxName+1)}})[0]
+	long := RequestsFromWire([]*gulmv1.Request{{Op: gulmv1.Op_OP_RANGE_CLOSE, Name: make([]byte, lock.MaxName+1)}})[0]
 	if long.Op != unknownOp || long.Name != nil {
 		t.Errorf("to close a name that is too long became %+v", long)
 	}

@@ -120,7 +120,7 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: seen})
 			return
 		}
-		box = e.cfg.Hub.Attach(found.Number, missed(s, a, attached))
+		box = e.cfg.Hub.Attach(found.Number, Missed(s, a, attached))
 	})
 	if lost != "" {
 		return nil, nil, e.refuseNode(ctx, a, lost)
@@ -139,8 +139,8 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 	return box, attached, nil
 }
 
-// missed returns what a session has to be told first on a new stream.
-func missed(s *state.State, a *gulmv1.Attach, attached *gulmv1.Attached) session.Message {
+// Missed returns what a session has to be told first on a new stream.
+func Missed(s *state.State, a *gulmv1.Attach, attached *gulmv1.Attached) session.Message {
 	number, seen := a.GetSession(), attached.GetSeenIndex()
 	m := session.Message{Index: s.Index(), Journals: s.Journals().Changed(number, seen, nil), Views: s.Views().Changed(number, seen)}
 	if listsSettled(a, attached) {
@@ -225,7 +225,7 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		}
 		if len(message.GetRequests()) > 0 || message.GetConfirmed() > confirmed {
 			confirmed = max(confirmed, message.GetConfirmed())
-			group := state.Group{Session: number, Confirmed: confirmed, Requests: requestsFromWire(message.GetRequests())}
+			group := state.Group{Session: number, Confirmed: confirmed, Requests: RequestsFromWire(message.GetRequests())}
 			if err := e.cfg.Master.Submit(ctx, a.GetNode(), group); err != nil {
 				return err
 			}
@@ -250,7 +250,7 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 		if err != nil {
 			return err
 		}
-		for reply := range messageToWire(&m, e.nodeNames) {
+		for reply := range MessageToWire(&m, e.nodeNames) {
 			if present := e.cfg.Cluster(); present != told {
 				reply.Servers, reply.KernelDlm, told = e.servers(), gulmv1.KernelDLM(present.KernelDLM()), present
 			}
@@ -269,8 +269,8 @@ func streamEnd(ctx context.Context) error {
 	return nil
 }
 
-// messageToWire returns the messages that tell what an outbox held, in log order.
-func messageToWire(m *session.Message, nodes func() map[uint64]string) iter.Seq[*gulmv1.SessionReply] {
+// MessageToWire returns the messages that tell what an outbox held, in log order. nodes returns the node of each session.
+func MessageToWire(m *session.Message, nodes func() map[uint64]string) iter.Seq[*gulmv1.SessionReply] {
 	return func(yield func(*gulmv1.SessionReply) bool) {
 		for part := range m.Parts {
 			for more := true; more; {
@@ -314,7 +314,8 @@ const maxNodeName = 255
 // unknownOp is the number of no operation.
 const unknownOp = state.Op(255)
 
-func requestsFromWire(in []*gulmv1.Request) []state.Request {
+// RequestsFromWire returns requests as they go into the log. What is too long for that is cut so that the state rejects it.
+func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 	out := make([]state.Request, len(in))
 	for i, r := range in {
 		name := r.GetName()

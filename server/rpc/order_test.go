@@ -69,7 +69,7 @@ func (d *delivery) receive() (items []string) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	for reply := range messageToWire(&m, noNames) {
+	for reply := range MessageToWire(&m, noNames) {
 		for _, r := range reply.GetReplies() {
 			items = append(items, r.GetOutcome().String())
 		}

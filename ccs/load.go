@@ -33,7 +33,7 @@ type Source struct {
 	// no node, which may run where there is neither the key nor such a file.
 	Closed bool
 	// Accepted: the servers use these texts already. A file with a secret that this machine
-	// lacks is a warning then, not a fault.
+	// lacks is a warning then, not a fault, as is a secret that Key does not open.
 	Accepted bool
 }
 

@@ -56,16 +56,17 @@ func Seal(src Source, key []byte) (Source, error) {
 type placedSecret struct {
 	value
 	place string
+	name  string // see Source.Sealed
 }
 
 // secretsOf returns the secrets of a file in their order: parameters of fence devices, and
 // of their use by nodes.
 func secretsOf(root *section) []placedSecret {
 	var list []placedSecret
-	add := func(device *section) {
+	add := func(user string, device *section) {
 		for _, it := range device.items {
 			if isSecretParam(it) && it.val.kind == kindString {
-				list = append(list, placedSecret{it.val, sealPlace(device, it.key)})
+				list = append(list, placedSecret{it.val, sealPlace(device, it.key), user + device.name + "/" + sameKey(it.key)})
 			}
 		}
 	}
@@ -75,7 +76,7 @@ func secretsOf(root *section) []placedSecret {
 			switch {
 			case it.sec == nil:
 			case root.file == FenceFile:
-				add(it.sec)
+				add("", it.sec)
 			case root.file == NodesFile:
 				for _, methods := range it.sec.sections("fence") {
 					for _, method := range methods.items {
@@ -84,7 +85,7 @@ func secretsOf(root *section) []placedSecret {
 						}
 						for _, use := range method.sec.items {
 							if use.sec != nil {
-								add(use.sec)
+								add(it.key+"/"+method.key+"/", use.sec)
 							}
 						}
 					}
@@ -161,6 +162,10 @@ func (l *loader) open(s *section, it item) (secret string, ok bool) {
 		return "", false
 	}
 	secret, err = box.open(it.val.text, sealPlace(s, it.key))
+	if err != nil && l.accepted {
+		l.warn(s.file, it.line, fmt.Sprintf("the value of %q is sealed with a key that is lost, so fencing with it fails", it.key), cure)
+		return "", true
+	}
 	if err != nil {
 		l.fault(s.file, it.line, fmt.Sprintf("the value of %q %v", it.key, err), cure)
 	}

@@ -53,6 +53,7 @@ type configuration struct {
 	newest   state.Configuration // that was read, successfully or not
 	askAgain time.Time           // when other servers are asked for a missing key again
 	keyless  uint64              // the version whose missing key was logged
+	borrowed uint64              // the version that useWithoutKey has read last
 	unstored *unstored           // the version in use until it is on the disk, then nil
 }
 
@@ -73,7 +74,7 @@ type version struct {
 func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
 	c := &configuration{opt: opt, log: log, disk: replica.NewFiles(opt.Dir, opt.Memory)}
 	var err error
-	if c.keys, err = openKeyring(c.disk); err != nil {
+	if c.keys, err = openKeyring(c.disk, opt.Cluster.Source().Dir); err != nil {
 		return nil, err
 	}
 	c.current.Store(&version{Config: opt.Cluster})
@@ -116,20 +117,23 @@ func readVersion(v *state.Configuration, key []byte, dir string) (*ccs.Config, e
 }
 
 // ReadFiles returns what the configuration files in dir say. Their secrets may be sealed with a key
-// in the data folder of this machine's server.
+// in dir or in the data folder of this machine's server. Without it they are left out, with a warning.
 func ReadFiles(dir, dataDir string) (*ccs.Config, error) {
-	keys, err := openKeyring(replica.NewFiles(dataDir, nil))
-	if err != nil {
-		return ccs.LoadSealed(dir, nil)
+	if keys, err := openKeyring(replica.NewFiles(dataDir, nil), dir); err == nil {
+		for _, key := range slices.Backward(keys.all()) {
+			if config, err := ccs.LoadSealed(dir, key); err == nil {
+				return config, nil
+			}
+		}
 	}
-	return ccs.LoadSealed(dir, keys.newest())
+	return ccs.LoadSealed(dir, nil)
 }
 
 // ReadAccepted returns the configuration that the server with this data folder used last, nil if there
 // is none or if it cannot be read. Files with secrets are looked for in dir.
 func ReadAccepted(dir, dataDir string) (*ccs.Config, error) {
 	disk := replica.NewFiles(dataDir, nil)
-	keys, err := openKeyring(disk)
+	keys, err := openKeyring(disk, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -157,6 +161,7 @@ func (c *configuration) follow(ctx context.Context, complete bool) {
 	key := c.keys.find(newest.Key)
 	if key == nil {
 		if key = c.askForKey(ctx, &newest); key == nil {
+			c.useWithoutKey(&newest)
 			return
 		}
 	}
@@ -174,6 +179,34 @@ func (c *configuration) follow(ctx context.Context, complete bool) {
 	if config.IsServer(c.opt.Name) { // until it is removed, this server starts with the version that names it
 		c.unstored = &unstored{version: newest, key: key}
 	}
+}
+
+// useWithoutKey uses the nodes and outlets of a version with the passwords that were in use before: a fence may then fail,
+// but does not hit another machine. The version does not count as being in use. The caller holds mu.
+func (c *configuration) useWithoutKey(v *state.Configuration) {
+	if c.borrowed == v.Version {
+		return
+	}
+	c.borrowed = v.Version
+	source, err := ccs.Unpack(v.Files)
+	if err != nil {
+		return // follow reports it once it has the key
+	}
+	before := c.current.Load()
+	source = source.Borrow(before.Source().Unseal(nil))
+	source.Dir, source.Key, source.Accepted = c.opt.Cluster.Source().Dir, newestOrRandom(nil), true
+	if config, err := ccs.Parse(source); err == nil {
+		c.changed(config)
+		c.current.Store(&version{config, min(before.number, v.Version-1)})
+	}
+}
+
+// keyID names the key of the version in use, "" before the first.
+func (c *configuration) keyID() string {
+	if now := c.current.Load(); now.number > 0 {
+		return keyID(now.Source().Key)
+	}
+	return ""
 }
 
 // store writes the unstored version, if there is one, after its key. The caller holds mu.

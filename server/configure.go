@@ -121,14 +121,16 @@ func wrongBase(base, present uint64) error {
 // propose commits a configuration as the given version. It returns when this server uses it.
 func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Configuration) error {
 	// A majority of the servers has the key of the newest version already, if that is in use here.
-	key, inUse := config.Source().Key, s.configuration.current.Load().number
+	source := config.Source()
+	key, inUse := source.Key, s.configuration.current.Load().number
 	if key == nil || inUse == 0 || inUse != next.Version-1 {
+		source = source.Unseal(s.configuration.keys.all())
 		var err error
 		if key, err = s.drawKey(ctx); err != nil {
 			return gulmerr.New(gulmerr.ErrUnavailable, "%v", err)
 		}
 	}
-	sealed, err := ccs.Seal(config.Source(), key)
+	sealed, err := ccs.Seal(source, key)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
@@ -139,7 +141,7 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 			len(next.Files), maxConfiguration)
 	}
 	if _, err := readVersion(&next, key, config.Source().Dir); err != nil {
-		return gulmerr.New(gulmerr.ErrInvalid, "%v", err) // such as secrets that another cluster has sealed
+		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
 	result, err := s.master.Do(ctx, state.Configure{Term: s.master.Term(), Configuration: next, Limits: master.LimitsOf(config)})
 	if err != nil {

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,7 +18,7 @@ import (
 const (
 	// KeyFile is the file in the data folder with the keys that seal the secrets in the
 	// configuration, one after the other.
-	KeyFile = "config.key"
+	KeyFile = ccs.KeyFile
 	// maxKeys bounds the keys that servers give to each other before one is in use.
 	maxKeys = 16
 )
@@ -29,12 +27,14 @@ const (
 // nor in snapshots. There is one, except while the first configuration is being written.
 type keyring struct {
 	files replica.Files
+	// dir has the configuration files, and perhaps the keys of the operator's directory. It is only read; "" for none.
+	dir string
 
 	mu   sync.Mutex
 	keys [][]byte
 }
 
-func openKeyring(files replica.Files) (*keyring, error) {
+func openKeyring(files replica.Files, dir string) (*keyring, error) {
 	data, err := files.Load(KeyFile)
 	if err == nil && len(data)%ccs.KeySize != 0 {
 		err = fmt.Errorf("it has %d bytes", len(data))
@@ -43,33 +43,33 @@ func openKeyring(files replica.Files) (*keyring, error) {
 		return nil, fmt.Errorf("%s in the data folder, with the key for the secrets in the configuration, cannot be read: %w; "+
 			"remove it, another server has the key too", KeyFile, err)
 	}
-	return &keyring{files: files, keys: slices.Collect(slices.Chunk(data, ccs.KeySize))}, nil
+	return &keyring{files: files, dir: dir, keys: slices.Collect(slices.Chunk(data, ccs.KeySize))}, nil
 }
 
 // keyID names a key without showing it.
-func keyID(key []byte) string {
-	sum := sha256.Sum256(append([]byte("lock_gulmd configuration key "), key...))
-	return hex.EncodeToString(sum[:8])
-}
+func keyID(key []byte) string { return ccs.KeyID(key) }
 
-// newest returns the key that came last, nil if there is none.
-func (k *keyring) newest() []byte {
+// all returns the keys beside the configuration files, then those of the data folder, the newest last.
+func (k *keyring) all() (keys [][]byte) {
+	if k.dir != "" {
+		keys, _ = ccs.ReadKeys(k.dir) // the warnings name the passwords that this leaves sealed
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.keys) == 0 {
-		return nil
-	}
-	return k.keys[len(k.keys)-1]
+	return append(keys, k.keys...)
 }
 
 // find returns a key, nil if this server does not have it.
-func (k *keyring) find(id string) []byte {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if i := slices.IndexFunc(k.keys, func(key []byte) bool { return keyID(key) == id }); i >= 0 {
-		return k.keys[i]
+func (k *keyring) find(id string) []byte { return ccs.FindKey(k.all(), id) }
+
+// newestOrRandom returns the last key, or a new one if there is none.
+func newestOrRandom(keys [][]byte) []byte {
+	if len(keys) > 0 {
+		return keys[len(keys)-1]
 	}
-	return nil
+	key := make([]byte, ccs.KeySize)
+	_, _ = rand.Read(key) // never fails
+	return key
 }
 
 // add keeps one more key. It returns when that is durable.
@@ -118,13 +118,10 @@ func (k *keyring) shareKey(id string, key []byte) ([]byte, error) {
 
 // drawKey returns a new key that a majority of the servers keeps: any later master can get it.
 func (s *Server) drawKey(ctx context.Context) ([]byte, error) {
-	key := s.configuration.keys.newest() // drawn before, if it did not reach a majority then
-	if key == nil {
-		key = make([]byte, ccs.KeySize)
-		_, _ = rand.Read(key) // never fails
-		if err := s.configuration.keys.add(key); err != nil {
-			return nil, err
-		}
+	// That of the operator's directory, or one that was drawn before and did not reach a majority.
+	key := newestOrRandom(s.configuration.keys.all())
+	if err := s.configuration.keys.add(key); err != nil {
+		return nil, err
 	}
 
 	cluster := s.configuration.now()

@@ -32,6 +32,8 @@ type Options struct {
 	// MembershipDir is the folder that remembers that this server belongs to a cluster, if
 	// Dir is lost; see replica.Config. Empty for none.
 	MembershipDir string
+	// Marked reports whether the cluster is known to have run, so that it is not bootstrapped automatically; may be nil.
+	Marked func() bool
 	// Core accepts nodes and tools, Raft carries connections between the servers.
 	// Both are required and are closed by Close.
 	Core net.Listener

@@ -63,8 +63,16 @@ func (s *Server) firstState(r rpc.Recovery, b *replica.Beginning) (*state.State,
 		return nil, fmt.Errorf("there is no state of a cluster to begin with")
 	}
 
+	config, err := s.restoreConfiguration(st, r)
+	if err != nil {
+		return nil, err
+	}
+	if r.Restored != nil {
+		r.Restored(b.Roster.Cluster, st.Configurations(), config)
+	}
+
 	b.Term, b.Index = st.RecoveryTerm(b.Term), max(b.Index, st.Index()+1)
-	if why := st.Recover(b.Index, time.Now().UnixMilli(), s.recovery(r, b, s.newestConfiguration(st))); why != reason.None {
+	if why := st.Recover(b.Index, time.Now().UnixMilli(), s.recovery(r, b, config)); why != reason.None {
 		return nil, fmt.Errorf("the state refuses the new cluster: %v", why)
 	}
 	return st, st.Check()
@@ -84,7 +92,9 @@ func (s *Server) recovery(r rpc.Recovery, b *replica.Beginning, cluster *ccs.Con
 	}
 	for _, p := range b.Present {
 		disk := state.Disk{Server: p.Name, Generation: p.Generation}
-		c.Disks.Replacements = append(c.Disks.Replacements, state.Replacement{Disk: disk, Operator: r.Operator})
+		if cluster.IsServer(p.Name) { // this server's files may list former ones
+			c.Disks.Replacements = append(c.Disks.Replacements, state.Replacement{Disk: disk, Operator: r.Operator})
+		}
 		if p.Unused {
 			c.Unused = append(c.Unused, p.Name)
 		}
@@ -96,16 +106,8 @@ func (s *Server) recovery(r rpc.Recovery, b *replica.Beginning, cluster *ccs.Con
 			c.Nodes = append(c.Nodes, state.RecoveredNode{Name: n.Name, Number: number})
 		}
 	}
-	return c
-}
-
-// newestConfiguration returns the configuration that a state has, and the one in use if there is none that
-// can be read. A node that is missing there is expired by the master, which reads it later.
-func (s *Server) newestConfiguration(st *state.State) *ccs.Config {
-	if newest := st.Configuration(); newest.Version > 0 {
-		if c, err := readVersion(&newest, s.configuration.keys.find(newest.Key), s.opt.Cluster.Source().Dir); err == nil {
-			return c
-		}
+	for _, name := range r.Absent {
+		c.Nodes = append(c.Nodes, state.RecoveredNode{Name: name, Number: member.Numbering{Greatest: uint32(cluster.GreatestID())}})
 	}
-	return s.configuration.now()
+	return c
 }

@@ -177,7 +177,7 @@ func (s *Server) replicaConfig() replica.Config {
 		s.machine.View(func(st *state.State) { open = st.Doubt().Open() && !st.Doubt().Former })
 		return open
 	}
-	cfg.MembershipDir = s.opt.MembershipDir
+	cfg.MembershipDir, cfg.Marked = s.opt.MembershipDir, s.opt.Marked
 	cfg.Roster = s.roster
 	cfg.Servers = replicaPeers(s.configuration.now())
 	if s.opt.Credentials != nil {
@@ -236,7 +236,7 @@ func (s *Server) masterConfig() master.Config {
 
 func (s *Server) edgeConfig() rpc.Config {
 	return rpc.Config{
-		Configure: s.configure, ShareKey: s.configuration.keys.shareKey, Dial: s.opt.Dial,
+		Configure: s.configure, KeyID: s.configuration.keyID, ShareKey: s.configuration.keys.shareKey, Dial: s.opt.Dial,
 		Warnings: func() []ccs.Fault {
 			all, _ := s.warnings()
 			return all

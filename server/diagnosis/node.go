@@ -47,6 +47,9 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.kind = KindOperator
 	case n.GetNoAgents():
 		x.kind = KindLease
+	case n.GetNoFenceMethod():
+		x.kind, x.harmless = KindFenceManual, x.harmless && !n.GetUnaccounted()
+		x.details = []string{"The configuration has no fence method for it, and it may hold locks"}
 	case c.Best.GetBreaker().GetPaused() && f.GetOperator() == "":
 		x.kind = KindFencePaused
 	case n.GetNeededForQuorum():

@@ -88,7 +88,7 @@ var rules = map[Kind]rule{
 	},
 	KindNoCluster: {
 		level: Stopped, service: NotServing, what: "No locks are granted, since the data directory of {servers} is empty",
-		remedy: "mount the right disk, or do what is said below", explains: []Kind{KindQuorum, KindEmptyDirectory}, steps: serverLogs,
+		remedy: "{remedy}", explains: []Kind{KindQuorum, KindEmptyDirectory}, steps: serverLogs,
 	},
 	KindRefusedQuorum: {
 		level: Stopped, service: NotServing, what: "No locks are granted, since the lock servers refuse each other",

@@ -47,10 +47,15 @@ func (c *Cluster) noMaster() finding {
 	}
 
 	answering, quorum := len(c.Answers)-len(silent), c.Quorum()
+	remedy := "mount the right disk, or do what is said below"
+	lost := len(empty) == answering && slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Status.GetDataLost() })
+	if lost {
+		remedy = "bring the data back, or restore a backup with gulm_tool recover"
+	}
 	switch {
 	case answering == 0:
 		return finding{kind: KindNoAnswer, values: []string{"{start}", some(silent, len(silent)/2+1) + network}}
-	case answering < quorum:
+	case answering < quorum && !lost:
 		f := finding{
 			kind: KindNoQuorum, values: []string{"{start}", some(silent, quorum-answering) + network},
 			details: []string{fmt.Sprintf("%d of %d lock servers must reach each other; %s", quorum, len(c.Answers), Count(answering, "answers", "answer"))},
@@ -62,8 +67,8 @@ func (c *Cluster) noMaster() finding {
 			f.details = append(f.details, "A fence has switched off "+list(off, "and")+": without a master, switch "+itOrThem(off)+" on by hand")
 		}
 		return f
-	case answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
-		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
+	case lost, answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
+		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and"), "{remedy}", remedy}}
 		for _, w := range ofKind(c.Waits(), KindEmptyDirectory) {
 			if !slices.Contains(f.details, w.GetText()) {
 				f.details = append(f.details, w.GetText())

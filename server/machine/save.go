@@ -20,10 +20,9 @@ func (m *Machine) Copy() (*state.State, error) {
 	return codec.ReadSnapshot(r)
 }
 
-// Save writes a copy of the state for Load. It drops the configuration, which has passwords: the
-// servers have that in their files.
+// Save writes a copy of the state for Load. The passwords of its configuration are sealed, and their key is no
+// part of it.
 func Save(w io.Writer, own *state.State) error {
-	own.ForgetConfigurations()
 	return replica.WriteImage(w, ImageOf(own))
 }
 

@@ -73,6 +73,9 @@ type Config struct {
 	// empty because its disk is missing does not pass for that of a new server. Memory
 	// remembers it by itself. Without either nothing is remembered.
 	MembershipDir string
+	// Marked reports whether the cluster is known to have run, even if not on this machine. That counts like a record
+	// in MembershipDir. It may be nil.
+	Marked func() bool
 	// Stream is taken over by Open and closed by Close, or when Open fails.
 	Stream StreamLayer
 	Log    *slog.Logger // default: discard

@@ -46,7 +46,8 @@ type FormerClusterError struct {
 
 // Error implements error.
 func (e *FormerClusterError) Error() string {
-	return fmt.Sprintf("the data folder is empty, but cluster %s had data there, on %s: mount the right disk and restart the server; if all data are lost, found the cluster with gulm_tool found",
+	return fmt.Sprintf("cluster %s has run before, but the data directory is empty on %s: mount the right disk and restart the server; "+
+		"if all data is lost, restore a backup with gulm_tool recover --from-file FILE; without one, stop every node and reinitialize with gulm_tool found",
 		e.Cluster, strings.Join(e.Servers, ", "))
 }
 
@@ -233,7 +234,7 @@ func (r *registry) allEmpty() bool {
 			return false
 		}
 	}
-	return r.record == nil
+	return !r.hasRun()
 }
 
 // waits says, in sentences for operators, what this server waits for while it belongs to
@@ -246,7 +247,7 @@ func (r *registry) waits() []string {
 	}
 
 	var out, former []string
-	if r.record != nil {
+	if r.hasRun() {
 		former = append(former, r.cfg.Server)
 	}
 
@@ -255,6 +256,8 @@ func (r *registry) waits() []string {
 		switch {
 		case known && s.hello.Roster.Cluster != "":
 			return []string{Roster(s.hello.Roster).newDiskText(r.cfg.Server)}
+		case len(former) > 0 && (!known || s.err != nil):
+			out = append(out, fmt.Sprintf("server %s to answer: it may still have the data", p.Name))
 		case !known:
 			out = append(out, fmt.Sprintf("server %s to answer: a cluster is founded when all servers show an empty data folder", p.Name))
 		case s.err != nil:
@@ -267,7 +270,8 @@ func (r *registry) waits() []string {
 	}
 
 	if len(former) > 0 {
-		out = append(out, (&FormerClusterError{Cluster: r.cfg.Cluster, Servers: former}).Error())
+		slices.Sort(former) // so that all servers say the same
+		out = slices.Insert(out, 0, (&FormerClusterError{Cluster: r.cfg.Cluster, Servers: former}).Error())
 	}
 	return out
 }

@@ -136,7 +136,8 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 		case s.hello.Roster.Cluster != "":
 			refused = append(refused, fmt.Errorf("server %s answers and has data: start the others, or, if a majority is lost, stop it and name it with --off", server))
 			continue
-		case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictUnfounded:
+		case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictUnfounded &&
+			s.refusal.Code != handshake.VerdictConfig: // the new cluster has its own configuration
 			refused = append(refused, errors.New(s.refusal.Text))
 			continue
 		case s.hello.Former != "":

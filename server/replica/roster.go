@@ -121,10 +121,20 @@ func (r *registry) hello(target string) handshake.Hello {
 	if h.Roster.Cluster == "" {
 		h.Unused = r.cfg.Node == nil || !r.cfg.Node()
 	}
-	if h.Roster.Cluster == "" && r.record != nil {
-		h.Former = r.record.Cluster
+	if h.Roster.Cluster == "" && r.hasRun() {
+		h.Former = r.cfg.Cluster
 	}
 	return h
+}
+
+// hasRun reports whether the cluster is known to have had data. The caller holds mu.
+func (r *registry) hasRun() bool { return r.record != nil || r.cfg.Marked != nil && r.cfg.Marked() }
+
+// dataLost reports whether this disk is empty although the cluster has had data.
+func (r *registry) dataLost() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.isMember() && r.hasRun()
 }
 
 // learn takes over a roster that another server, or this server's machine, knows: a

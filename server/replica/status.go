@@ -44,6 +44,8 @@ type Status struct {
 	// Cluster is the ID that was drawn when the cluster was founded; "" if this server's
 	// disk is empty and belongs to none.
 	Cluster string
+	// DataLost: the disk is empty, although the cluster is known to have run.
+	DataLost bool
 	// Waits says in sentences, for operators, which paths to other servers are broken, and what a server without a cluster waits for,
 	// and what to do.
 	Waits []string
@@ -182,6 +184,7 @@ func (r *Replica) Status() Status {
 		LastContact:  -1,
 		InFlight:     r.inflight.commandCount(),
 		Cluster:      r.registry.roster().Cluster,
+		DataLost:     r.registry.dataLost(),
 		Waits:        append(r.registry.waits(), r.layer.brokenPaths()...),
 	}
 

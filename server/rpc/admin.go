@@ -42,7 +42,7 @@ func (e *Edge) Status(ctx context.Context, req *gulmv1.StatusRequest) (*gulmv1.S
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Term: s.Term, Master: s.Leader,
 		Quorate: s.Quorate, Quorum: e.quorum(s), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
 		UptimeMs: time.Since(e.started).Milliseconds(), Version: e.cfg.Version, Durability: e.cfg.Cluster().Lock.Durability,
-		Refusals: e.cfg.Refusals(), Level: e.cfg.Machine.Level,
+		Refusals: e.cfg.Refusals(), Level: e.cfg.Machine.Level, ClusterId: s.Cluster, KeyId: e.keyID(), DataLost: s.DataLost,
 	}
 	reply.Configuration, reply.DifferingFiles = e.cfg.Configured()
 	if !e.leasesOnly(caller(ctx)) { // they name fence devices

@@ -47,13 +47,23 @@ func (e *Edge) Configuration(ctx context.Context, req *gulmv1.ConfigurationReque
 		}
 		wanted = versions[i]
 	}
+	return configurationToWire(&wanted, versions)
+}
 
+func (e *Edge) keyID() string {
+	if e.cfg.KeyID == nil {
+		return ""
+	}
+	return e.cfg.KeyID()
+}
+
+func configurationToWire(wanted *state.Configuration, versions []state.Configuration) (*gulmv1.ConfigurationReply, error) {
 	source, err := ccs.Unpack(wanted.Files)
 	if err != nil {
 		return nil, err
 	}
 	reply := &gulmv1.ConfigurationReply{
-		Version: versionToWire(&wanted),
+		Version: versionToWire(wanted),
 		Files:   &gulmv1.ConfigurationFiles{Cluster: string(source.Cluster), Nodes: string(source.Nodes), Fence: string(source.Fence)},
 	}
 	for _, v := range slices.Backward(versions) {

@@ -33,6 +33,7 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 	reply := &gulmv1.LocateReply{
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Servers: e.servers(),
 		Level: e.cfg.Machine.ClusterLevel(), CannotForward: e.cfg.Replica.CannotReach(s.Leader),
+		ClusterId: s.Cluster, KeyId: e.keyID(),
 	}
 	for _, server := range reply.Servers {
 		if server.GetName() == s.Leader && (!s.Leading || e.cfg.Master.Serving()) {

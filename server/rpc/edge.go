@@ -80,6 +80,8 @@ type Config struct {
 	Configure func(context.Context, Proposal) (version uint64, changes []ccs.Change, err error)
 	// ShareKey takes a key for secrets from another server, or returns the one with this ID.
 	ShareKey func(id string, key []byte) ([]byte, error)
+	// KeyID names the key of the configuration in use; may be nil.
+	KeyID func() string
 	// Configured returns the version of the configuration that this server uses, and the
 	// settings in which the files of its machine differ.
 	Configured func() (version uint64, differing []string)

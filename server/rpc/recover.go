@@ -7,10 +7,12 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/state"
 )
 
 // Recovery is what an operator says about a new cluster that begins with one server.
@@ -20,6 +22,14 @@ type Recovery struct {
 	Operator string
 	// Saved is a saved state, nil for the data of this server.
 	Saved io.Reader
+	// These describe the caller's copy of the configuration; see gulmv1.RecoverClusterRequest.
+	Files            ccs.Source
+	Version          uint64
+	UseFiles, Chosen bool
+	Keys             [][]byte
+	Absent           []string
+	// Restored takes the ID and the versions with which the new cluster begins, and the last of them as read; may be nil.
+	Restored func(id string, versions []state.Configuration, last *ccs.Config)
 }
 
 // savedPart is the size of one message with a part of a saved state.
@@ -34,8 +44,15 @@ func (e *Edge) mayServe() error {
 	return nil
 }
 
-// SaveState streams everything that this server knows about nodes and locks.
-func (e *Edge) SaveState(_ *gulmv1.SaveStateRequest, stream grpc.ServerStreamingServer[gulmv1.SaveStateReply]) error {
+// SaveState streams everything that this server knows about nodes, locks and the configuration, or only a key.
+func (e *Edge) SaveState(req *gulmv1.SaveStateRequest, stream grpc.ServerStreamingServer[gulmv1.SaveStateReply]) error {
+	if req.GetKeyId() != "" {
+		key, err := e.cfg.ShareKey(req.GetKeyId(), nil)
+		if err != nil {
+			return err
+		}
+		return stream.Send(&gulmv1.SaveStateReply{Key: key})
+	}
 	s, err := e.cfg.KnownState()
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrWrongState, "%v", err)
@@ -68,13 +85,16 @@ func (e *Edge) RecoverCluster(stream grpc.ClientStreamingServer[gulmv1.RecoverCl
 	if err != nil {
 		return err
 	}
-	r := Recovery{Off: req.GetOff()}
+	r := Recovery{Off: req.GetOff(), Version: req.GetVersion(), UseFiles: req.GetUseFiles(), Chosen: req.GetChosen(), Keys: req.GetKeys(), Absent: req.GetAbsent()}
+	if r.Files, err = sourceFromWire(req.GetFiles()); err != nil {
+		return err
+	}
 	if r.Operator, err = operator(stream.Context(), req.GetOperator()); err != nil {
 		return err
 	}
 	cluster := e.cfg.Cluster()
 	for _, name := range r.Off {
-		if !cluster.IsServer(name) {
+		if !cluster.IsServer(name) && !slices.Contains(req.GetServers(), name) {
 			return gulmerr.New(gulmerr.ErrUnknownNode, "%q is not a lock server of cluster %q%s", clip(name), cluster.Name, cluster.DidYouMean(name))
 		}
 	}
@@ -82,7 +102,13 @@ func (e *Edge) RecoverCluster(stream grpc.ClientStreamingServer[gulmv1.RecoverCl
 		r.Saved = &partReader{stream: stream}
 	}
 
-	fenced, err := e.cfg.Recover(r)
+	reply := &gulmv1.RecoverClusterReply{}
+	r.Restored = func(id string, versions []state.Configuration, c *ccs.Config) {
+		reply.ClusterId = id
+		reply.Configuration, _ = configurationToWire(&versions[len(versions)-1], versions) // it was just read
+		reply.Key, reply.Warnings = c.Source().Key, warningsToWire(c.Warnings(), len(c.Warnings()))
+	}
+	reply.Fenced, err = e.cfg.Recover(r)
 	var unconfirmed *replica.UnconfirmedError
 	switch {
 	case errors.As(err, &unconfirmed):
@@ -91,7 +117,7 @@ func (e *Edge) RecoverCluster(stream grpc.ClientStreamingServer[gulmv1.RecoverCl
 		return gulmerr.New(gulmerr.ErrWrongState, "%v", err)
 	}
 	e.log.Warn("cluster recovered by an operator", "server", e.cfg.Server, "operator", r.Operator)
-	return stream.SendAndClose(&gulmv1.RecoverClusterReply{Fenced: fenced})
+	return stream.SendAndClose(reply)
 }
 
 // partReader reads the parts of a saved state.

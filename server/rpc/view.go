@@ -75,6 +75,10 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 	out.PowerOnOwed = n.PowerOnDue()
 	out.Awaiting, out.AwaitsBoot = s.RetainedBy(name, retained.Operator), s.RetainedBy(name, retained.Boot)
 	out.NoAgents = n.State == member.Expired && !s.NeedsAgents(name)
+	if n.State == member.Expired {
+		_, planned := e.cfg.Cluster().FencePlan(name)
+		out.NoFenceMethod = !planned
+	}
 	if n.Fence.State != member.FenceNone {
 		out.Fence = fenceToWire(&n)
 	}

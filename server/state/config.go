@@ -75,8 +75,15 @@ func (s *State) Configuration() Configuration {
 // Configurations returns the versions that are kept, the oldest first, for reading only.
 func (s *State) Configurations() []Configuration { return s.configs }
 
-// ForgetConfigurations drops all versions: the first master then writes down that of its files.
+// ForgetConfigurations drops all versions, as in the backups of earlier releases.
 func (s *State) ForgetConfigurations() { s.configs = nil }
+
+// RestoreConfiguration replaces the present version, or adds a later one. It is no command, and only precedes Recover.
+// Versions are kept without gaps, so the earlier ones go if v does not follow them.
+func (s *State) RestoreConfiguration(v Configuration) {
+	n := slices.IndexFunc(s.configs, func(x Configuration) bool { return x.Version+1 == v.Version }) + 1
+	s.configs = append(slices.Clone(s.configs[max(0, n-maxVersions+1):n]), v)
+}
 
 func (s *State) configure(c Configure, stamp int64) Result {
 	switch {

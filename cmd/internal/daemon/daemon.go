@@ -263,6 +263,7 @@ func (d *daemon) options() server.Options {
 	}
 	if !s.Development {
 		opt.MembershipDir = s.MembershipDir
+		opt.Marked = func() bool { return isMarked(d.dir) }
 		opt.Node = func() bool { return !d.simulated && client.HasLogin(filepath.Dir(client.DefaultSocket)) }
 	}
 	if d.certs != nil {

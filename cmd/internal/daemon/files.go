@@ -22,7 +22,7 @@ func (r *fileReader) read() (*ccs.Config, error) {
 	stamp := ""
 	for _, path := range []string{
 		filepath.Join(r.dir, ccs.ClusterFile), filepath.Join(r.dir, ccs.NodesFile), filepath.Join(r.dir, ccs.FenceFile),
-		filepath.Join(r.dataDir, server.KeyFile), // opens the secrets in them
+		filepath.Join(r.dataDir, server.KeyFile), filepath.Join(r.dir, ccs.KeyFile), // open the secrets in them
 	} {
 		if info, err := os.Stat(path); err == nil {
 			stamp += fmt.Sprintln(info.Size(), info.ModTime().UnixNano())
@@ -35,4 +35,10 @@ func (r *fileReader) read() (*ccs.Config, error) {
 		r.config, r.err = server.ReadFiles(r.dir, r.dataDir)
 	}
 	return r.config, r.err
+}
+
+// isMarked reports whether the files in dir were made after the cluster had run.
+func isMarked(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, ccs.MarkFile))
+	return err == nil
 }

@@ -230,8 +230,14 @@ type StatusReply struct {
 	KernelLockspaces []*LockspaceInfo `protobuf:"bytes,101,rep,name=kernel_lockspaces,json=kernelLockspaces,proto3" json:"kernel_lockspaces,omitempty"`
 	// Warnings about the configuration in use, also those that depend on this server's machine.
 	ConfigurationWarnings []string `protobuf:"bytes,150,rep,name=configuration_warnings,json=configurationWarnings,proto3" json:"configuration_warnings,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// The ID that was drawn at the bootstrap or the last recovery; empty if the data directory is.
+	ClusterId string `protobuf:"bytes,160,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Names the key that seals the fence passwords, if this server has it.
+	KeyId string `protobuf:"bytes,161,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// The data directory is empty, although this server knows that the cluster has run.
+	DataLost      bool `protobuf:"varint,162,opt,name=data_lost,json=dataLost,proto3" json:"data_lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -535,6 +541,27 @@ func (x *StatusReply) GetConfigurationWarnings() []string {
 		return x.ConfigurationWarnings
 	}
 	return nil
+}
+
+func (x *StatusReply) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *StatusReply) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
+func (x *StatusReply) GetDataLost() bool {
+	if x != nil {
+		return x.DataLost
+	}
+	return false
 }
 
 type ServerStatus struct {
@@ -3038,7 +3065,9 @@ func (x *FoundClusterReply) GetFormerServers() []string {
 }
 
 type SaveStateRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, the reply has only this key for fence passwords, and no state. See StatusReply.key_id.
+	KeyId         string `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3073,13 +3102,22 @@ func (*SaveStateRequest) Descriptor() ([]byte, []int) {
 	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
+func (x *SaveStateRequest) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
 type SaveStateReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next part of the file.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// Only in the first part: the cluster's ID, and the log index of the last change.
-	ClusterId     string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Index     uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	// The key that was asked for, empty if this server lacks it. It must not be stored with a backup.
+	Key           []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3135,6 +3173,13 @@ func (x *SaveStateReply) GetIndex() uint64 {
 	return 0
 }
 
+func (x *SaveStateReply) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
 type RecoverClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Servers that are off for good, or at least the disks that they had. Only the first message
@@ -3143,8 +3188,22 @@ type RecoverClusterRequest struct {
 	// Ignored if the caller has a certificate.
 	Operator string `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"`
 	// A saved state follows, in as many messages as it takes.
-	Saved         bool   `protobuf:"varint,3,opt,name=saved,proto3" json:"saved,omitempty"`
-	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	Saved bool   `protobuf:"varint,3,opt,name=saved,proto3" json:"saved,omitempty"`
+	Data  []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	// The rest is optional, and only in the first message.
+	// The caller's copy of the configuration, and the version that it names. With use_files it replaces that of the state.
+	// Otherwise it only supplies passwords whose key is lost.
+	Files    *ConfigurationFiles `protobuf:"bytes,5,opt,name=files,proto3" json:"files,omitempty"`
+	Version  uint64              `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
+	UseFiles bool                `protobuf:"varint,7,opt,name=use_files,json=useFiles,proto3" json:"use_files,omitempty"`
+	// An operator has chosen the copy, so the server's own files may name a later version.
+	Chosen bool `protobuf:"varint,8,opt,name=chosen,proto3" json:"chosen,omitempty"`
+	// Keys for the sealed passwords of both copies, the newest last.
+	Keys [][]byte `protobuf:"bytes,9,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Nodes that only the other copy has. They are expired too.
+	Absent []string `protobuf:"bytes,10,rep,name=absent,proto3" json:"absent,omitempty"`
+	// The lock servers of both copies, which `off` may name.
+	Servers       []string `protobuf:"bytes,11,rep,name=servers,proto3" json:"servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3207,6 +3266,55 @@ func (x *RecoverClusterRequest) GetData() []byte {
 	return nil
 }
 
+func (x *RecoverClusterRequest) GetFiles() *ConfigurationFiles {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *RecoverClusterRequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RecoverClusterRequest) GetUseFiles() bool {
+	if x != nil {
+		return x.UseFiles
+	}
+	return false
+}
+
+func (x *RecoverClusterRequest) GetChosen() bool {
+	if x != nil {
+		return x.Chosen
+	}
+	return false
+}
+
+func (x *RecoverClusterRequest) GetKeys() [][]byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *RecoverClusterRequest) GetAbsent() []string {
+	if x != nil {
+		return x.Absent
+	}
+	return nil
+}
+
+func (x *RecoverClusterRequest) GetServers() []string {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
 type RecoverClusterReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If not empty, nothing was done: an operator has to confirm by name that these servers are
@@ -3215,7 +3323,14 @@ type RecoverClusterReply struct {
 	// Why, one sentence for each.
 	Reasons []string `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// The nodes that are to be fenced, by name.
-	Fenced        []string `protobuf:"bytes,3,rep,name=fenced,proto3" json:"fenced,omitempty"`
+	Fenced []string `protobuf:"bytes,3,rep,name=fenced,proto3" json:"fenced,omitempty"`
+	// The configuration of the new cluster, the key of its passwords, and its warnings on this server. Servers of
+	// earlier releases send none of them.
+	Configuration *ConfigurationReply `protobuf:"bytes,4,opt,name=configuration,proto3" json:"configuration,omitempty"`
+	Key           []byte              `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
+	Warnings      []string            `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The ID of the new cluster.
+	ClusterId     string `protobuf:"bytes,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3269,6 +3384,34 @@ func (x *RecoverClusterReply) GetFenced() []string {
 		return x.Fenced
 	}
 	return nil
+}
+
+func (x *RecoverClusterReply) GetConfiguration() *ConfigurationReply {
+	if x != nil {
+		return x.Configuration
+	}
+	return nil
+}
+
+func (x *RecoverClusterReply) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *RecoverClusterReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RecoverClusterReply) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
 }
 
 // The texts of the configuration files. Secrets that servers return are sealed; they
@@ -4675,7 +4818,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb1\v\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x87\f\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -4722,7 +4865,11 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x05level\x18d \x01(\rR\x05level\x12<\n" +
 	"\x0edirty_journals\x18x \x03(\v2\x15.gulm.v1.JournalSpaceR\rdirtyJournals\x12C\n" +
 	"\x11kernel_lockspaces\x18e \x03(\v2\x16.gulm.v1.LockspaceInfoR\x10kernelLockspaces\x126\n" +
-	"\x16configuration_warnings\x18\x96\x01 \x03(\tR\x15configurationWarnings\x1a;\n" +
+	"\x16configuration_warnings\x18\x96\x01 \x03(\tR\x15configurationWarnings\x12\x1e\n" +
+	"\n" +
+	"cluster_id\x18\xa0\x01 \x01(\tR\tclusterId\x12\x16\n" +
+	"\x06key_id\x18\xa1\x01 \x01(\tR\x05keyId\x12\x1c\n" +
+	"\tdata_lost\x18\xa2\x01 \x01(\bR\bdataLost\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xba\x01\n" +
@@ -4912,22 +5059,37 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x03 \x01(\tR\boperator\"R\n" +
 	"\x11FoundClusterReply\x12\x16\n" +
 	"\x06former\x18\x01 \x01(\tR\x06former\x12%\n" +
-	"\x0eformer_servers\x18\x02 \x03(\tR\rformerServers\"\x12\n" +
-	"\x10SaveStateRequest\"Y\n" +
+	"\x0eformer_servers\x18\x02 \x03(\tR\rformerServers\")\n" +
+	"\x10SaveStateRequest\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\tR\x05keyId\"k\n" +
 	"\x0eSaveStateReply\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"o\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\fR\x03key\"\xb7\x02\n" +
 	"\x15RecoverClusterRequest\x12\x10\n" +
 	"\x03off\x18\x01 \x03(\tR\x03off\x12\x1a\n" +
 	"\boperator\x18\x02 \x01(\tR\boperator\x12\x14\n" +
 	"\x05saved\x18\x03 \x01(\bR\x05saved\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"i\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x121\n" +
+	"\x05files\x18\x05 \x01(\v2\x1b.gulm.v1.ConfigurationFilesR\x05files\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x1b\n" +
+	"\tuse_files\x18\a \x01(\bR\buseFiles\x12\x16\n" +
+	"\x06chosen\x18\b \x01(\bR\x06chosen\x12\x12\n" +
+	"\x04keys\x18\t \x03(\fR\x04keys\x12\x16\n" +
+	"\x06absent\x18\n" +
+	" \x03(\tR\x06absent\x12\x18\n" +
+	"\aservers\x18\v \x03(\tR\aservers\"\xf9\x01\n" +
 	"\x13RecoverClusterReply\x12 \n" +
 	"\vunconfirmed\x18\x01 \x03(\tR\vunconfirmed\x12\x18\n" +
 	"\areasons\x18\x02 \x03(\tR\areasons\x12\x16\n" +
-	"\x06fenced\x18\x03 \x03(\tR\x06fenced\"r\n" +
+	"\x06fenced\x18\x03 \x03(\tR\x06fenced\x12A\n" +
+	"\rconfiguration\x18\x04 \x01(\v2\x1b.gulm.v1.ConfigurationReplyR\rconfiguration\x12\x10\n" +
+	"\x03key\x18\x05 \x01(\fR\x03key\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\a \x01(\tR\tclusterId\"r\n" +
 	"\x12ConfigurationFiles\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\tR\x05nodes\x12\x14\n" +
@@ -5191,72 +5353,74 @@ var file_gulm_v1_admin_proto_depIdxs = []int32{
 	35, // 28: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
 	31, // 29: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
 	32, // 30: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	47, // 31: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	46, // 32: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	47, // 33: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	46, // 34: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	52, // 35: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	55, // 36: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	62, // 37: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	75, // 38: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	63, // 39: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	78, // 40: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	79, // 41: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	79, // 42: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	66, // 43: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	2,  // 44: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	5,  // 45: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	80, // 46: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	9,  // 47: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	14, // 48: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	16, // 49: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	19, // 50: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	21, // 51: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	23, // 52: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	28, // 53: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	33, // 54: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	36, // 55: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	38, // 56: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	40, // 57: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	48, // 58: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	50, // 59: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	42, // 60: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	44, // 61: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	53, // 62: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	56, // 63: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	58, // 64: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	60, // 65: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	64, // 66: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	67, // 67: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 68: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	6,  // 69: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	7,  // 70: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	10, // 71: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	15, // 72: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	17, // 73: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	20, // 74: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	22, // 75: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	24, // 76: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	29, // 77: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	34, // 78: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	37, // 79: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	39, // 80: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	41, // 81: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	49, // 82: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	51, // 83: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	43, // 84: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	45, // 85: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	54, // 86: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	57, // 87: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	59, // 88: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	61, // 89: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	65, // 90: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	67, // 91: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	68, // [68:92] is the sub-list for method output_type
-	44, // [44:68] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	46, // 31: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	49, // 32: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	47, // 33: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	46, // 34: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	47, // 35: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	46, // 36: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	52, // 37: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	55, // 38: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	62, // 39: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	75, // 40: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	63, // 41: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	78, // 42: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	79, // 43: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	79, // 44: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	66, // 45: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	2,  // 46: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
+	5,  // 47: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	80, // 48: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	9,  // 49: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	14, // 50: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	16, // 51: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	19, // 52: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	21, // 53: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	23, // 54: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	28, // 55: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	33, // 56: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	36, // 57: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	38, // 58: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	40, // 59: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	48, // 60: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	50, // 61: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	42, // 62: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	44, // 63: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	53, // 64: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	56, // 65: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	58, // 66: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	60, // 67: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	64, // 68: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	67, // 69: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 70: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	6,  // 71: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	7,  // 72: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	10, // 73: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	15, // 74: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	17, // 75: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	20, // 76: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	22, // 77: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	24, // 78: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	29, // 79: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	34, // 80: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	37, // 81: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	39, // 82: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	41, // 83: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	49, // 84: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	51, // 85: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	43, // 86: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	45, // 87: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	54, // 88: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	57, // 89: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	59, // 90: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	61, // 91: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	65, // 92: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	67, // 93: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	70, // [70:94] is the sub-list for method output_type
+	46, // [46:70] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_admin_proto_init() }

@@ -308,6 +308,9 @@ type LocateReply struct {
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	// This standby cannot connect to the master's client port, so another one is the better way to the master.
 	CannotForward bool `protobuf:"varint,7,opt,name=cannot_forward,json=cannotForward,proto3" json:"cannot_forward,omitempty"`
+	// As in StatusReply.
+	ClusterId     string `protobuf:"bytes,20,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	KeyId         string `protobuf:"bytes,21,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +392,20 @@ func (x *LocateReply) GetCannotForward() bool {
 		return x.CannotForward
 	}
 	return false
+}
+
+func (x *LocateReply) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *LocateReply) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
 }
 
 type LoginRequest struct {
@@ -1156,8 +1173,10 @@ type Node struct {
 	// True while it is expired and not fenced, since the quorum needs its lock server.
 	NeededForQuorum bool `protobuf:"varint,76,opt,name=needed_for_quorum,json=neededForQuorum,proto3" json:"needed_for_quorum,omitempty"`
 	// True while the master is to switch it on after a fence. An acknowledgement cancels that.
-	PowerOnOwed   bool      `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
-	Departure     Departure `protobuf:"varint,150,opt,name=departure,proto3,enum=gulm.v1.Departure" json:"departure,omitempty"`
+	PowerOnOwed bool      `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
+	Departure   Departure `protobuf:"varint,150,opt,name=departure,proto3,enum=gulm.v1.Departure" json:"departure,omitempty"`
+	// It is expired, and the configuration has no fence method for it.
+	NoFenceMethod bool `protobuf:"varint,160,opt,name=no_fence_method,json=noFenceMethod,proto3" json:"no_fence_method,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1351,6 +1370,13 @@ func (x *Node) GetDeparture() Departure {
 		return x.Departure
 	}
 	return Departure_DEPARTURE_NONE
+}
+
+func (x *Node) GetNoFenceMethod() bool {
+	if x != nil {
+		return x.NoFenceMethod
+	}
+	return false
 }
 
 // Lease is the time-to-live of a node's locks in a lockspace under POLICY_LEASE.
@@ -1966,7 +1992,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"#\n" +
 	"\rLocateRequest\x12\x12\n" +
-	"\x04lost\x18\x01 \x01(\bR\x04lost\"\x87\x02\n" +
+	"\x04lost\x18\x01 \x01(\bR\x04lost\"\xbd\x02\n" +
 	"\vLocateReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -1974,7 +2000,10 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x06master\x18\x04 \x01(\v2\x16.gulm.v1.ServerAddressR\x06master\x120\n" +
 	"\aservers\x18\x05 \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12%\n" +
-	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\"\xbf\x03\n" +
+	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xbf\x03\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2040,7 +2069,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\x84\x06\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\xad\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2067,7 +2096,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x13certificate_ends_ms\x18K \x01(\x03R\x11certificateEndsMs\x12*\n" +
 	"\x11needed_for_quorum\x18L \x01(\bR\x0fneededForQuorum\x12\"\n" +
 	"\rpower_on_owed\x18Z \x01(\bR\vpowerOnOwed\x121\n" +
-	"\tdeparture\x18\x96\x01 \x01(\x0e2\x12.gulm.v1.DepartureR\tdeparture\"m\n" +
+	"\tdeparture\x18\x96\x01 \x01(\x0e2\x12.gulm.v1.DepartureR\tdeparture\x12'\n" +
+	"\x0fno_fence_method\x18\xa0\x01 \x01(\bR\rnoFenceMethod\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +

@@ -29,9 +29,9 @@ const (
 	// NodeSettings is in the bundles of nodes.
 	NodeSettings = "gulm_noded.toml"
 	// KeyFile, in the bundles of lock servers, has the keys that seal fence passwords. Only the lock server may read it.
-	KeyFile = "config.key"
+	KeyFile = ccs.KeyFile
 	// MarkFile is in the bundles of lock servers once the cluster has run. It keeps them from bootstrapping another one.
-	MarkFile = "bootstrapped"
+	MarkFile = ccs.MarkFile
 
 	manifestFile = "manifest.json"
 	format       = 1

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lock_gulmd/cmd/gulm_tool/internal/config"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -22,9 +23,11 @@ func foundCommand(env *tool.Env) *cobra.Command {
 		Aliases: []string{"bootstrap"},
 		Example: "  gulm_tool found --without lk3",
 		Short:   "Bootstrap the cluster without waiting for every lock server",
-		Long: `The cluster bootstraps automatically once every lock server is running with an empty data directory.
-Use this command if a server cannot be started, or if all data of a previous cluster is lost. In
-that case its locks, failed nodes and pending fences are forgotten.
+		Long: `The cluster bootstraps automatically once every lock server is running with an empty data directory,
+unless it is known to have run before. Use this command if a server cannot be started, or if all
+data of a previous cluster is lost and there is no backup for "gulm_tool recover". In that case its
+locks, failed nodes and pending fences are forgotten. The configuration in the operator's directory
+is applied unless the servers' files are newer.
 
 The command is rejected if any server has data. To admit a server that was left out, run "gulm_tool
 server replace" later.`,
@@ -60,6 +63,9 @@ func found(ctx context.Context, env *tool.Env, without []string, former string) 
 	}
 	if err != nil {
 		return fmt.Errorf("found the cluster: %w", err)
+	}
+	if err := config.AfterBootstrap(ctx, env, c); err != nil {
+		warn(env, fmt.Sprintf(`the cluster has the configuration of the servers' files, which may be outdated: %v; correct that, and run "gulm_tool config apply ." before you start the nodes`, err))
 	}
 
 	if env.JSON {

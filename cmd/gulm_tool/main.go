@@ -63,6 +63,7 @@ func sections() []section {
 
 func rootCommand(env *tool.Env) *cobra.Command {
 	env.Discover = true
+	cert.MarkOnContact(env)
 	root := &cobra.Command{
 		Use:   "gulm_tool",
 		Short: "Query and control the lock servers",

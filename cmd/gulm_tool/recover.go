@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -27,9 +27,13 @@ const (
 
 // recovery is what the operator has asked for.
 type recovery struct {
-	from string   // the server that begins the new cluster
-	file string   // with a saved state, "" for the data of the server
-	off  []string // servers that are off for good, or their disks
+	from    string   // the server that begins the new cluster
+	file    string   // with a saved state, "" for the data of the server
+	off     []string // servers that are off for good, or their disks
+	use     string   // the copy of the configuration that the operator has chosen, "" for the newer one
+	prepare bool     // only the operator's directory is written
+
+	plan *restore.Plan // see choose
 }
 
 func recoverCommand(env *tool.Env) *cobra.Command {
@@ -47,11 +51,22 @@ command is rejected while one of them responds.
 The lost servers may have known of more locks and nodes. Therefore every node is fenced before any
 lock is granted, even one that appears to be logged out. The only exceptions are hosts that run a
 lock server of the new cluster and no node daemon. Fencing begins once the new cluster has quorum,
-so start the other lock servers with empty data directories.`,
+so start the other lock servers with empty data directories.
+
+Run it in the operator's directory, which has the key for the fence passwords. The new cluster gets
+the newer of two configurations: the directory's, or that of the backup or survivor. Its nodes and
+outlets are shown first, and the command stops if the copies have diverged. A node that only the
+other copy has is not fenced, and must be acknowledged with "gulm_tool ack".`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (r.from == "") == (r.file == "") || on != "" && r.file == "" {
 				return tool.Usage("name a lock server that has data with --from, or a saved state with --from-file")
+			}
+			if r.use != "" && r.use != restore.UseBackup && r.use != restore.UseDirectory {
+				return tool.Usage("--use %q: want backup or directory", r.use)
+			}
+			if r.prepare && r.file == "" {
+				return tool.Usage("--prepare needs --from-file")
 			}
 			r.from += on
 			return r.run(cmd.Context(), env)
@@ -61,6 +76,8 @@ so start the other lock servers with empty data directories.`,
 	cmd.Flags().StringVar(&r.file, "from-file", "", "restore the backup `FILE`")
 	cmd.Flags().StringVar(&on, "on", "", "restore on the empty lock server `NAME` (default: the first one)")
 	cmd.Flags().StringSliceVar(&r.off, "off", nil, "confirm that the lock server `NAME`, or its old disk, is permanently gone; repeatable")
+	cmd.Flags().StringVar(&r.use, "use", "", "take the configuration of `COPY`: backup (also for a survivor) or directory")
+	cmd.Flags().BoolVar(&r.prepare, "prepare", false, "only show the plan, and update the directory and its bundles; needs no lock server")
 	return cmd
 }
 
@@ -69,15 +86,21 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 	if err != nil {
 		return err
 	}
-	server := slices.IndexFunc(c.Servers, func(s tool.Server) bool { return r.from == "" || s.Name == r.from })
-	if server < 0 {
-		return tool.Usage("%q is not a lock server of the configuration", r.from)
+	if err := r.choose(ctx, env, c); err != nil {
+		return fmt.Errorf("recover the cluster: %w", err)
+	}
+	server, err := r.server(env, c)
+	if err != nil {
+		return err
+	}
+	if r.prepare {
+		return r.prepareDirectory(env, c, server)
 	}
 
-	reply, err := r.ask(ctx, env, c, c.Servers[server])
+	reply, err := r.ask(ctx, env, c, server)
 	if err == nil && len(reply.GetUnconfirmed()) > 0 {
 		if r.off, err = confirmOff(env, r.off, reply); err == nil {
-			reply, err = r.ask(ctx, env, c, c.Servers[server])
+			reply, err = r.ask(ctx, env, c, server)
 		}
 	}
 	if err == nil && len(reply.GetUnconfirmed()) > 0 {
@@ -86,12 +109,13 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 	if err != nil {
 		return fmt.Errorf("recover the cluster: %w", err)
 	}
+	r.updateDirectory(env, c, reply)
 
 	if env.JSON {
-		return env.PrintJSON(recoveredJSON{c.Servers[server].Name, append([]string{}, reply.GetFenced()...)})
+		return env.PrintJSON(recoveredJSON{server.Name, append([]string{}, reply.GetFenced()...)})
 	}
 	_, err = fmt.Fprintf(env.Stdout, "lock server %s begins a new cluster; to be fenced: %s\ngulm_tool status shows what it waits for\n",
-		c.Servers[server], tool.Line(strings.Join(reply.GetFenced(), ", ")))
+		server, tool.Line(strings.Join(reply.GetFenced(), ", ")))
 	return err
 }
 
@@ -99,11 +123,7 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 func (r *recovery) ask(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Server) (reply *gulmv1.RecoverClusterReply, err error) {
 	var file io.Reader
 	if r.file != "" {
-		// It is sent once for the question and once more after the answer, and opening a FIFO would block.
-		if info, err := os.Stat(r.file); err == nil && !info.Mode().IsRegular() {
-			return nil, tool.Usage("%s is not a regular file: name a saved state", r.file)
-		}
-		f, err := os.Open(r.file)
+		f, _, err := openBackup(r.file)
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +138,11 @@ func (r *recovery) ask(ctx context.Context, env *tool.Env, c *tool.Cluster, s to
 		if err != nil {
 			return err
 		}
-		err = stream.Send(&gulmv1.RecoverClusterRequest{Off: r.off, Operator: tool.Operator(), Saved: file != nil})
+		first := &gulmv1.RecoverClusterRequest{Off: r.off, Operator: tool.Operator(), Saved: file != nil}
+		if r.plan != nil {
+			r.plan.Fill(first)
+		}
+		err = stream.Send(first)
 		if err == nil && file != nil {
 			err = sendState(stream, file)
 		}

@@ -35,8 +35,8 @@ func saveCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool state save /backup/farm.state",
 		Short:   "Save nodes, locks, fences and journals to a file",
 		Long: `Writes a checksummed backup from the most up-to-date lock server to FILE. No master is needed. The
-backup contains neither the configuration nor its passwords. To restore it, run "gulm_tool recover
---from-file FILE".`,
+backup includes the configuration. Its passwords are encrypted with a key that is in the operator's
+directory, and not in the backup. To restore it, run "gulm_tool recover --from-file FILE" there.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return saveState(cmd.Context(), env, args[0]) },
 	}
@@ -57,6 +57,7 @@ func saveState(ctx context.Context, env *tool.Env, path string) error {
 			errs = append(errs, err)
 			continue
 		}
+		env.OnContact(ctx, c, tool.Contact{Server: s, ClusterID: first.GetClusterId()}) // earlier releases give the ID only here
 		if env.JSON {
 			return env.PrintJSON(savedJSON{s.Name, first.GetClusterId(), first.GetIndex()})
 		}
@@ -91,7 +92,16 @@ func newestFirst(ctx context.Context, c *tool.Cluster) []tool.Server {
 // saveFrom writes what a server knows to a file, which is replaced when all has arrived. It returns the
 // first message.
 func saveFrom(ctx context.Context, c *tool.Cluster, s tool.Server, path string) (first *gulmv1.SaveStateReply, err error) {
-	receive := func(ctx context.Context, conn *grpc.ClientConn, w io.Writer) error {
+	err = tool.ReplaceFile(path, tool.SecretMode, func(w io.Writer) (err error) {
+		first, err = receiveState(ctx, c, s, w)
+		return err
+	})
+	return first, err
+}
+
+// receiveState writes what a server knows to w, and returns the first message.
+func receiveState(ctx context.Context, c *tool.Cluster, s tool.Server, w io.Writer) (first *gulmv1.SaveStateReply, err error) {
+	err = c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) error {
 		stream, err := gulmv1.NewAdminServiceClient(conn).SaveState(ctx, &gulmv1.SaveStateRequest{})
 		for err == nil {
 			var part *gulmv1.SaveStateReply
@@ -107,9 +117,6 @@ func saveFrom(ctx context.Context, c *tool.Cluster, s tool.Server, path string) 
 			return nil
 		}
 		return err
-	}
-	err = tool.ReplaceFile(path, tool.SecretMode, func(w io.Writer) error {
-		return c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) error { return receive(ctx, conn, w) })
 	})
 	return first, err
 }

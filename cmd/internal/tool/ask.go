@@ -79,7 +79,7 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 	}
 	conn, err := dial.NewClient(paths,
 		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(d.dial),
-		grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(), grpc.WithUnaryInterceptor(repairRequest),
+		grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(), grpc.WithChainUnaryInterceptor(repairRequest, c.watchContact(s)),
 	)
 	if err != nil {
 		return fmt.Errorf("lock server %s: %w", s.described(), err)

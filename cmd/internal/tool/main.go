@@ -49,6 +49,8 @@ type Env struct {
 	Cert, Key, CA string
 	// Discover lets Cluster look for a certificate or a node daemon if none is named.
 	Discover bool
+	// OnContact is called, perhaps concurrently, with each answer that shows a bootstrapped cluster; may be nil.
+	OnContact func(context.Context, *Cluster, Contact)
 
 	machineDir string   // replaces /etc/gulm in tests of the search
 	found      string   // the certificate or socket that the search has chosen

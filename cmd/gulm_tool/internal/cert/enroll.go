@@ -32,6 +32,9 @@ func Create(dir, cluster, admin string, machines []Machine) (Bundles, error) {
 	if _, err := (&caFolder{dir: dir}).issue([]string{"admin/" + admin}, certDays*day, false); err != nil {
 		return nil, certFault(err)
 	}
+	if err := createKey(dir); err != nil {
+		return nil, err
+	}
 	return Enroll(dir, machines, io.Discard)
 }
 
@@ -64,6 +67,30 @@ func Enroll(dir string, machines []Machine, warnings io.Writer) (Bundles, error)
 	}
 	r.warn(warnings)
 	return r.bundles, nil
+}
+
+// EnrollServers is Enroll for the lock servers of the directory's configuration, which another copy may have added. A
+// revoked one stays revoked.
+func EnrollServers(dir string, warnings io.Writer) (Bundles, error) {
+	f := &caFolder{dir: dir}
+	if err := f.load(); err != nil {
+		return nil, certFault(err)
+	}
+	config, err := ccs.LoadWithoutSecrets(dir)
+	if err != nil {
+		return nil, err
+	}
+	var machines []Machine
+	for _, name := range config.Lock.Servers {
+		m := Machine{Name: name}
+		if !slices.ContainsFunc(f.issued, func(c *x509.Certificate) bool { return c.Subject.CommonName == "server/"+name }) {
+			if m, err = f.rolesOf(name, config); err != nil {
+				return nil, err
+			}
+		}
+		machines = append(machines, m)
+	}
+	return Enroll(dir, machines, warnings)
 }
 
 func (f *caFolder) enroll(config *ccs.Config, machines []Machine) (*certResult, error) {

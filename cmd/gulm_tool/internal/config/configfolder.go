@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -129,6 +130,11 @@ func (c *configurer) pull(ctx context.Context, dir string) error {
 	f := &configFolder{dir: dir, files: now.GetFiles()}
 	if err := f.write(version); err != nil {
 		return err
+	}
+	if own, _ := c.isOperators(dir); own {
+		if err := restore.WriteHistory(dir, now, nil); err != nil {
+			return err
+		}
 	}
 	if c.env.JSON {
 		return c.env.PrintJSON(PulledJSON{version, dir})

@@ -34,6 +34,8 @@ type configurer struct {
 	added []cert.Machine
 
 	cluster *tool.Cluster
+	// needsMaster: fetch waits for an election instead of asking a standby.
+	needsMaster bool
 	// warned are the warnings that were printed.
 	warned []string
 }
@@ -56,7 +58,7 @@ func (c *configurer) fetch(ctx context.Context, version uint64) (*gulmv1.Configu
 	ctx, cancel := c.env.Limit(ctx)
 	defer cancel()
 	var reply *gulmv1.ConfigurationReply
-	err := c.cluster.Master(ctx, tool.Call{Again: true, Standby: true, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+	err := c.cluster.Master(ctx, tool.Call{Again: true, Standby: !c.needsMaster, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewAdminServiceClient(conn).Configuration(ctx, &gulmv1.ConfigurationRequest{Version: version})
 		return err
 	}})

@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/smallfile"
@@ -116,6 +117,9 @@ func (c *configurer) writeVersion(ctx context.Context, d *directory) error {
 		return err
 	}
 	version := now.GetVersion().GetVersion()
+	if err := restore.WriteHistory(d.path, now, nil); err != nil {
+		return err
+	}
 	if c.hasVersion(ctx, d.path, now) { // as after "config apply ."
 		f, err := readFolder(d.path)
 		if err != nil {

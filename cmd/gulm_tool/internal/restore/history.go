@@ -1,0 +1,93 @@
+package restore
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"strings"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/tool"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/smallfile"
+)
+
+// HistoryFile is the file of the History in the operator's directory.
+const HistoryFile = "history.json"
+
+// History says where the files of the operator's directory came from. It is empty until a command has written them.
+type History struct {
+	// Version is the one that was written, and Settings a hash of it that shows later edits.
+	Version  uint64 `json:"version"`
+	Settings string `json:"settings"`
+	// Applied has Version and the versions before it.
+	Applied lineage `json:"applied_ms"`
+	// Absent are nodes that a prepared restore has dropped from the files, and must still account for.
+	Absent []string `json:"absent,omitempty"`
+}
+
+// lineage has the time at which each version was applied, in unix milliseconds. A recovery or a bootstrap may use a number
+// again, so only both together identify a version.
+type lineage map[uint64]int64
+
+// compare reports whether two lineages have a version in common, and whether they contradict each other.
+func (a lineage) compare(b lineage) (related, forked bool) {
+	for version, at := range a {
+		if other, ok := b[version]; ok {
+			related, forked = related || at == other, forked || at != other
+		}
+	}
+	return related, forked
+}
+
+// ReadHistory returns the history of a directory. A damaged one counts as none, which a restore reports.
+func ReadHistory(dir string) (h History) {
+	data, err := smallfile.Read(filepath.Join(dir, HistoryFile), smallfile.Text)
+	if err != nil || json.Unmarshal(data, &h) != nil {
+		return History{}
+	}
+	return h
+}
+
+// WriteHistory records that a directory has got a version.
+func WriteHistory(dir string, now *gulmv1.ConfigurationReply, absent []string) error {
+	h := History{Version: now.GetVersion().GetVersion(), Applied: lineage{}, Absent: absent}
+	files := now.GetFiles()
+	config, err := parse(ccs.Source{Cluster: []byte(files.GetCluster()), Nodes: []byte(files.GetNodes()), Fence: []byte(files.GetFence())})
+	if err != nil {
+		return nil // it needs a newer release; the old history names another version, and is ignored
+	}
+	h.Settings = settingsHash(config)
+	for _, v := range now.GetHistory() {
+		h.Applied[v.GetVersion()] = v.GetAtMs()
+	}
+	// The cluster keeps only its last versions, and a backup may be older.
+	before := ReadHistory(dir)
+	if related, forked := h.Applied.compare(before.Applied); related && !forked && before.Version <= h.Version {
+		maps.Copy(h.Applied, before.Applied)
+	}
+	data, err := json.MarshalIndent(h, "", "  ")
+	if err != nil {
+		return err
+	}
+	return tool.WriteFile(filepath.Join(dir, HistoryFile), append(data, '\n'), tool.PublicMode)
+}
+
+// settingsHash covers neither comments nor passwords, which may be sealed or not.
+func settingsHash(c *ccs.Config) string {
+	h := sha256.New()
+	for _, s := range c.Settings() {
+		if !strings.HasPrefix(s.Value, "secret:") {
+			fmt.Fprintf(h, "%q=%q\n", s.Key, s.Value)
+		}
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
+}
+
+// parse reads texts whose password files are on other machines.
+func parse(source ccs.Source) (*ccs.Config, error) {
+	source.Closed = true
+	return ccs.Parse(source)
+}

@@ -1,0 +1,110 @@
+package restore
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/tool"
+)
+
+// maxListed is how many items a message lists.
+const maxListed = 50
+
+// Print shows the age of both copies, and the nodes and outlets of the chosen one.
+func (p *Plan) Print(w io.Writer) error {
+	from := p.backup.Name
+	if p.FromDirectory {
+		from = "the directory"
+	}
+	fmt.Fprintf(w, "%s\nThe configuration of %s is used; later changes are lost:\n", p.ages(), from)
+	rows := nodeRows(p.Config)
+	for _, name := range p.Absent {
+		rows = append(rows, []string{tool.Line(name), "-", "none: it is only in the other copy"})
+	}
+	if err := tool.Table(w, "  ", rows); err != nil {
+		return err
+	}
+	if len(p.removed) > 0 {
+		fmt.Fprintf(w, "Removed from the cluster while holding nothing, and not fenced: %s\n", some(p.removed, ", "))
+	}
+	for _, name := range p.Absent {
+		fmt.Fprintf(w, "Nothing is granted until you have verified that %s is off or retired, and run: gulm_tool ack %[1]s\n", tool.Line(name))
+	}
+	_, err := fmt.Fprintln(w)
+	return err
+}
+
+// ages has a line for each copy.
+func (p *Plan) ages() string {
+	text := p.backup.Name + ": no configuration"
+	if last := p.backup.last(); last.Version > 0 {
+		text = fmt.Sprintf("%s: version %d, applied %s", p.backup.Name, last.Version, when(last.At))
+	}
+	if p.backup.Written != 0 {
+		text += "; file written " + when(p.backup.Written)
+	}
+	switch d := p.dir; {
+	case p.files == nil:
+	case d.History.Version > 0:
+		text += fmt.Sprintf("\nthe directory: version %d, applied %s", d.Version, when(d.History.Applied[d.Version]))
+	case d.Version > 0:
+		text += fmt.Sprintf("\nthe directory: version %d, written %s", d.Version, when(d.Written))
+	default:
+		text += "\nthe directory: no version, as after init; written " + when(d.Written)
+	}
+	return text + "\n"
+}
+
+func when(ms int64) string {
+	age := time.Now().UnixMilli() - ms
+	if age < 0 {
+		return tool.Stamp(ms) + " (in the future: check the clocks)"
+	}
+	return tool.Stamp(ms) + " (" + tool.Ago(age) + " ago)"
+}
+
+// nodeRows lists each node with the devices that fence it, and what it tells them apart from passwords.
+func nodeRows(c *ccs.Config) [][]string {
+	rows := [][]string{{"NODE", "ADDRESS", "OUTLETS"}}
+	for _, n := range c.Nodes {
+		var outlets []string
+		for _, m := range n.Methods {
+			for _, use := range m.Uses {
+				outlets = append(outlets, outlet(c, use))
+			}
+		}
+		if c.Lock.FenceCommand != "" {
+			outlets = []string{c.Lock.FenceCommand}
+		}
+		if len(outlets) == 0 {
+			outlets = []string{"-"}
+		}
+		rows = append(rows, []string{n.Name, n.Address(), tool.Line(strings.Join(outlets, "; "))})
+	}
+	return rows
+}
+
+func outlet(c *ccs.Config, use ccs.Use) string {
+	text, params := use.Device, use.Params
+	if d, ok := c.Device(use.Device); ok && len(params) == 0 { // a device of its own, such as a BMC
+		params = d.Params
+	}
+	for _, p := range params {
+		if !p.Hidden {
+			text += " " + p.Key + "=" + p.Value
+		}
+	}
+	return text
+}
+
+// some joins the first items of a list.
+func some(items []string, separator string) string {
+	if more := len(items) - maxListed; more > 0 {
+		items = append(slices.Clone(items[:maxListed]), fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(items, separator)
+}

@@ -193,7 +193,8 @@ func TestWriteBack_SpoilsWhatMayBeReplaced(t *testing.T) {
 func TestHoldings_LongReportIsComplete(t *testing.T) {
 	n := &Node{locks: map[uint64]*claim{}, doubts: []*gulmv1.Doubt{{Index: 7}}}
 	for i := range uint64(locksPerReport + 1) {
-		n.locks[i] = &claim{space: &Lockspace{}, number: i, phase: lockHeld}
+		n.locks[i] = &claim{space: &Lockspace{}, number: i}
+		n.locks[i].state.Adopt(0, nil)
 	}
 	parts := n.holdings()
 	wantEqual(t, "messages", len(parts), 2)

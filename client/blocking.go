@@ -15,7 +15,7 @@ type callback struct {
 	// held and left are the arguments of Cache.OnGiveBack; held is NL for others.
 	held, left Mode
 	// number is that of a call of OnBlocking.
-	number uint64
+	number uint32
 }
 
 // isBlocking reports whether OnBlocking is to be called.
@@ -25,7 +25,7 @@ func (c *callback) isBlocking() bool { return c.result == nil && c.held == NL &&
 // lock, and after its results. The node's lock protects it.
 type callbackQueue struct {
 	calls []callback
-	last  uint64 // number of a callback
+	last  uint32 // number of a callback
 	wake  chan struct{}
 	// inOther: a callback other than OnGiveBack runs.
 	inOther bool
@@ -44,7 +44,7 @@ func (q *callbackQueue) push(c callback) {
 		return
 	}
 	if c.isBlocking() {
-		q.last++
+		q.last = max(q.last+1, 1) // it wraps around
 		c.number, c.lock.inCallbacks = q.last, q.last
 	}
 	q.calls = append(q.calls, c)
@@ -139,7 +139,7 @@ func (l *claim) addBlocked(mode Mode) {
 // takeBlocked returns and forgets the mode that others wait for. It returns false if there is
 // none, or the lock is not held any more.
 func (l *claim) takeBlocked() (Mode, bool) {
-	if !l.blocks || l.phase != lockHeld {
+	if !l.blocks || !l.isHeld() {
 		return NL, false
 	}
 	wanted := l.blockedMode
@@ -151,7 +151,7 @@ func (l *claim) takeBlocked() (Mode, bool) {
 // Without either, and while its set is not complete, the lock keeps it.
 func (l *claim) passBlocked() {
 	switch {
-	case !l.blocks || l.phase != lockHeld || l.partial || l.file != nil:
+	case !l.blocks || !l.isHeld() || l.partial || l.file != nil:
 	case l.space.onBlocking != nil:
 		if l.inCallbacks == 0 {
 			l.space.node.callbacks.push(callback{lock: l.user()})

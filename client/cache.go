@@ -36,7 +36,7 @@ type Cache struct {
 	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Logout, other requests for the resource, and
 	// conversions of the lock that strengthen it or read the value block; so callbacks must not wait for those. The exception is
 	// Logout in OnBlocking or OnResult: if it begins while one of them runs, another goroutine makes the remaining calls. There is no
-	// call when the servers end the session, or for LeaveForce and Withdraw. A caller that weakens its lock with Convert, or
+	// call when the servers end the session, or for LeaveForce and Withdraw. A caller that weakens its lock with Convert or Weaken, or
 	// unlocks it with flags, writes its own changes before that.
 	OnGiveBack func(name string, held, left Mode)
 }
@@ -121,10 +121,6 @@ type cachedLock struct {
 	until time.Duration
 	// round of the cache in which it became unused.
 	round uint32
-	// valueStatus adds to the status of the newest grant; see askValueStatus.
-	valueStatus Status
-	// used is the mode of its caller, NL while it has none; see callerMode.
-	used Mode
 	// owed covers the modes in which callers have unlocked it since the last OnGiveBack. The servers' mode always covers it. It is NL
 	// without an OnGiveBack.
 	owed Mode
@@ -133,7 +129,7 @@ type cachedLock struct {
 	// returning: OnGiveBack is being called for it, or the ranges of its file are being told. returned, if not nil, is closed after OnGiveBack.
 	returning bool
 	returned  chan struct{}
-	// writing: a value that its caller has left at Unlock is without an answer. awaitsWrite: only that keeps it returning.
+	// writing: a value that its caller has left at Unlock or Weaken is without an answer. awaitsWrite: only that keeps it returning.
 	writing, awaitsWrite bool
 	// toldInUse: the servers know that it is in use, and expect its UNLOCK.
 	toldInUse bool
@@ -193,7 +189,7 @@ func (c *cache) find(name string, mode Mode, mayWait bool) (*Lock, *localWait) {
 		return nil, nil
 	}
 	for i := len(in.unused) - 1; i >= 0; i-- {
-		if l := in.unused[i]; covers(l.mode, mode) {
+		if l := in.unused[i]; covers(l.mode(), mode) {
 			c.unlist(l)
 			return c.pass(l, mode), nil
 		}
@@ -210,7 +206,7 @@ func (c *cache) find(name string, mode Mode, mayWait bool) (*Lock, *localWait) {
 // mayPassOn reports whether a request of another caller can wait for this lock: it gets all that it wants with it,
 // and could not have it before.
 func (l *claim) mayPassOn(mode Mode) bool {
-	held, used := l.mode, l.callerMode()
+	held, used := l.mode(), l.callerMode()
 	if l.call != nil {
 		held, used = l.call.mode, l.call.mode
 	}

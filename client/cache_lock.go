@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -21,13 +22,11 @@ func (c *cache) begin(l *claim) {
 }
 
 // granted notes a grant by the servers.
-func (c *cache) granted(l *claim, request *call) {
-	l.used, l.in.passed, l.valueStatus = l.mode, 0, request.valueStatus
-	if request.leavesSurplus {
-		l.used = request.mode
+func (c *cache) granted(l *claim, leavesSurplus bool) {
+	if l.in.passed = 0; leavesSurplus {
 		c.answerLater(l, 0)
 	}
-	if !l.mode.conflicts(l.wanted) {
+	if !l.mode().conflicts(l.wanted) {
 		l.wanted = NL
 	}
 	if c.Hold > 0 {
@@ -78,9 +77,10 @@ func (c *cache) pass(l *claim, mode Mode) *Lock {
 	c.spares--
 	to := &c.spare[c.spares]
 	to.claim, to.reused = l, true
-	to.held.Store(true)
+	to.held.v.Store(heldAsGranted)
 
-	l.later, l.phase, l.used = to, lockHeld, mode
+	l.later = to
+	l.state.Pass(lockstate.Mode(mode))
 	c.space.locks++
 	l.in.first = l
 	if l.wanted != NL && mode.conflicts(l.wanted) {
@@ -93,10 +93,10 @@ func (c *cache) pass(l *claim, mode Mode) *Lock {
 // endUse takes the lock from its caller, whose Lock stays unlocked.
 func (l *claim) endUse() {
 	user := l.user()
-	user.held.Store(false)
-	user.lastToken = l.token
+	user.held.v.Store(notHeld)
+	user.lastToken = l.state.Token()
 	l.blocks, l.blockedMode = false, NL
-	if !l.final { // else no caller follows, and this one may still read its value block
+	if !l.final { // else no caller follows
 		l.lockExtras = &noExtras
 	}
 }
@@ -107,7 +107,7 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 	if flags == 0 && c.OnGiveBack != nil {
 		l.owed = join(l.owed, l.callerMode())
 	}
-	l.final = l.final || flags != 0 || l.mode == NL
+	l.final = l.final || flags != 0 || l.mode() == NL
 	if !l.final && !l.returning && c.passOn(l) {
 		answerUnlock(done)
 		return true
@@ -122,7 +122,7 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 		c.revokeInUse(l, nil)
 		left := l.owed
 		if l.returning {
-			left = l.mode
+			left = l.mode()
 		}
 		c.writeAhead(l, left, flags, value, unlocked)
 	case !c.revokeInUse(l, unlocked):
@@ -131,7 +131,7 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 	l.endUse()
 	l.in.end(l)
 	if l.returning { // finishGiveBack goes on
-		l.phase, l.used = lockUnused, NL
+		l.state.Keep()
 		c.unlink(l)
 		return true
 	}
@@ -147,7 +147,7 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 // passOn gives a lock to the next caller that waits for it, and reports false if there is none, or others come first.
 func (c *cache) passOn(l *claim) bool {
 	in := l.in
-	if in.first != l || len(in.waiters) == 0 || in.passed >= maxPassed || !covers(l.mode, in.waiters[0].mode) {
+	if in.first != l || len(in.waiters) == 0 || in.passed >= maxPassed || !covers(l.mode(), in.waiters[0].mode) {
 		return false
 	}
 	if l.wanted != NL {
@@ -193,7 +193,8 @@ func (in *cachedName) sendOn() {
 
 // list adds a lock to those that are not used.
 func (c *cache) list(l *claim) {
-	l.phase, l.used, l.round = lockUnused, NL, c.round
+	l.state.Keep()
+	l.round = c.round
 	l.in.unused = append(l.in.unused, l)
 	c.unused++
 	if l == c.newest {
@@ -239,7 +240,7 @@ func (c *cache) unlink(l *claim) {
 
 // oldestUnused returns the lock that was not used for the longest time, nil if all are in use.
 func (c *cache) oldestUnused() *claim {
-	for c.oldest != nil && c.oldest.phase != lockUnused {
+	for c.oldest != nil && !c.oldest.isUnused() {
 		c.unlink(c.oldest)
 	}
 	return c.oldest

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -13,26 +14,18 @@ import (
 // covers reports whether mode a allows all that b does.
 func covers(a, b Mode) bool { return join(a, b) == a }
 
-// callerMode returns the mode in which a caller has the lock, NL if it is unused.
-func (l *claim) callerMode() Mode {
-	if l.in == nil {
-		return l.mode
-	}
-	return meet(l.used, l.mode)
-}
-
-func (l *claim) hasSurplus() bool { return l.callerMode() != l.mode }
+func (l *claim) hasSurplus() bool { return l.callerMode() != l.mode() }
 
 // askFor notes that others want the lock in a mode, and reports whether its caller has to know that.
 func (c *cache) askFor(l *claim, mode Mode) bool {
-	if l.call == nil && !l.mode.conflicts(mode) {
+	if l.call == nil && !l.mode().conflicts(mode) {
 		return false // it was weakened meanwhile
 	}
 	l.wanted = join(l.wanted, mode)
 	inTheWay := l.callerMode().conflicts(mode) || l.call != nil && l.call.mode.conflicts(mode)
 	switch {
 	case l.returning: // the servers ask again after the conversion
-	case inTheWay || l.call != nil || l.phase == lockUnused && l.until != 0:
+	case inTheWay || l.call != nil || l.isUnused() && l.until != 0:
 		c.answerLater(l, max(answerDelay, l.until-time.Since(c.began)))
 	default:
 		c.answer(l)
@@ -49,7 +42,7 @@ func (c *cache) answerLater(l *claim, delay time.Duration) {
 func (c *cache) answer(l *claim) {
 	switch {
 	case l.in == nil || l.returning || l.wanted == NL && !l.final:
-	case l.phase == lockUnused:
+	case l.isUnused():
 		c.giveBack(l, l.leaves())
 	case l.hasSurplus() && l.call != nil:
 		c.answerLater(l, answerDelay) // the conversion's grant would overwrite the weaker mode
@@ -74,8 +67,8 @@ func (c *cache) revokeInUse(l *claim, done func(*gulmv1.Reply, error)) bool {
 
 // leaves returns the strongest mode that the node can keep beside what others want.
 func (l *claim) leaves() Mode {
-	for m := l.mode; m > NL; m-- {
-		if covers(l.mode, m) && !m.conflicts(l.wanted) {
+	for m := l.mode(); m > NL; m-- {
+		if covers(l.mode(), m) && !m.conflicts(l.wanted) {
 			return m
 		}
 	}
@@ -84,7 +77,7 @@ func (l *claim) leaves() Mode {
 
 // giveBack keeps a lock in the mode left only, or in that of its caller. The lock is not returning.
 func (c *cache) giveBack(l *claim, left Mode) {
-	if l.phase == lockUnused {
+	if l.isUnused() {
 		c.unlist(l)
 		c.unlink(l)
 	}
@@ -112,7 +105,7 @@ func (c *cache) callGiveBack(l *claim, held, left Mode) {
 	}
 }
 
-// writeAhead writes the value block for an unlock that OnGiveBack delays. The lock stays with the node until the answer: if the servers
+// writeAhead writes the value block for an unlock or a weakening that OnGiveBack delays. The lock stays with the node until the answer: if the servers
 // refuse the value, pushWrite needs it to invalidate the block.
 func (c *cache) writeAhead(l *claim, left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.writing = len(value) > 0
@@ -145,9 +138,9 @@ func (c *cache) finishGiveBack(l *claim, left Mode) {
 	left = join(join(left, l.owed), l.callerMode())
 	switch {
 	case l.in == nil: // it was forgotten meanwhile
-	case l.phase != lockUnused && (l.call != nil || left == l.mode):
+	case !l.isUnused() && (l.call != nil || left == l.mode()):
 		c.answerLater(l, answerDelay)
-	case l.phase != lockUnused:
+	case !l.isUnused():
 		l.weakenCached(left, 0, nil, answered)
 		return
 	case l.owed == NL && (left == NL || l.final):
@@ -167,28 +160,29 @@ func (c *cache) finishGiveBack(l *claim, left Mode) {
 // weakenCached converts a lock to a mode that it covers, without a new token for its caller. The servers ask again for requests that
 // still wait.
 func (l *claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
-	l.mode, l.wanted = left, NL
+	l.state.Lower(lockstate.Mode(left))
+	l.wanted = NL
 	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left)}, flags, value, done)
 }
 
-// prepareConversion makes a conversion mean to the servers what it means to its caller, and returns the mode to request. While OnGiveBack
+// prepareConversion makes a conversion mean to the servers what it means to its caller. While OnGiveBack
 // has to return first, it returns what is closed then.
-func (c *cache) prepareConversion(l *claim, conversion *call) (mode Mode, busy <-chan struct{}) {
+func (c *cache) prepareConversion(l *claim, conversion *call, ask *lockstate.Ask) (busy <-chan struct{}) {
 	used := l.callerMode()
-	least := conversion.weakestResult(used)
-	onlyServersWrite := used < PW && l.mode >= PW
-	reads := conversion.mode == used && conversion.flags&Value != 0
+	least := Mode(ask.Least(l.state.Used()))
+	onlyServersWrite := used < PW && l.mode() >= PW
+	reads := conversion.mode == used && Flag(ask.Flags)&Value != 0
 	if covers(used, conversion.mode) && (l.returning || !covers(least, l.owed)) && (!reads || !onlyServersWrite) {
 		// OnBlocking may weaken a lock, and must not wait for OnGiveBack, which its own goroutine calls. So the servers keep their mode.
 		if onlyServersWrite {
-			if conversion.flags&Value != 0 {
+			if ask.AwaitsStatus = Flag(ask.Flags)&Value != 0; ask.AwaitsStatus {
 				c.askValueStatus(l, conversion)
 			}
-			conversion.flags &^= Value | SpoilValue
+			ask.Flags &^= uint32(Value | SpoilValue)
 		}
-		conversion.leavesSurplus = true
+		ask.Surplus = true
 		c.revokeInUse(l, nil)
-		return l.mode, nil
+		return nil
 	}
 
 	if !l.returning && (l.hasSurplus() || !covers(least, l.owed)) {
@@ -197,7 +191,22 @@ func (c *cache) prepareConversion(l *claim, conversion *call) (mode Mode, busy <
 	if l.returning && l.returned == nil {
 		l.returned = make(chan struct{})
 	}
-	return conversion.mode, l.returned
+	return l.returned
+}
+
+// prepareWeakening is for a lock that its caller has weakened with these flags, and returns the mode to request. As for a conversion, the servers
+// keep theirs until OnGiveBack.
+func (c *cache) prepareWeakening(l *claim, flags Flag) Mode {
+	l.final = l.final || flags != 0
+	if l.returning || !covers(l.callerMode(), l.owed) {
+		c.revokeInUse(l, nil)
+		c.answerLater(l, 0)
+		return l.mode()
+	}
+	if !l.callerMode().conflicts(l.wanted) {
+		l.wanted = NL
+	}
+	return l.callerMode()
 }
 
 // askValueStatus is for a conversion that cannot ask whether the value block is valid, since the servers would take that for a write. An NL
@@ -205,11 +214,10 @@ func (c *cache) prepareConversion(l *claim, conversion *call) (mode Mode, busy <
 func (c *cache) askValueStatus(l *claim, conversion *call) {
 	n := c.space.node
 	n.lastLock++
-	conversion.valueStatus = ValueNotValid
 	ask := &gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: n.lastLock, Lockspace: c.space.number, Name: []byte(l.name), Flags: uint32(Value | Expedite)}
 	n.pipe.push(&request{msg: ask, done: func(reply *gulmv1.Reply, _ error) {
-		if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED {
-			conversion.valueStatus = Status(reply.GetStatus())
+		if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.call == conversion {
+			l.state.ValueStatus(lockstate.Status(reply.GetStatus()))
 		}
 	}})
 	n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: n.lastLock, Flags: uint32(forceUnlock)}})
@@ -243,7 +251,7 @@ func (n *Node) giveCacheBack() {
 			continue
 		}
 		l.final = true // its caller may unlock it while Logout waits
-		if !l.returning && (l.owed != NL || l.mode >= PW && l.callerMode() < PW) {
+		if !l.returning && (l.owed != NL || l.mode() >= PW && l.callerMode() < PW) {
 			l.space.cache.giveBack(l, NL)
 		}
 	}

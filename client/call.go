@@ -2,63 +2,52 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"time"
 
-	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
-// call is a LOCK or CONVERT request from when it is queued until it is granted, refused or
-// withdrawn.
+// call connects a LOCK or CONVERT request with its caller, from when it is queued until it is granted, refused or
+// withdrawn. Its state is in the lock's lockstate.Lock.
 type call struct {
 	op   gulmv1.Op
 	mode Mode
+	// from is the caller's mode before the call.
+	from lockstate.Mode
 	// passesOn: OnResult gets the result, and with tellsWait also ErrWaits.
 	passesOn, tellsWait bool
 	flags               Flag
-	req                 *request
-	// queued: the servers have answered that the request waits.
-	queued bool
 	// sharesPlace: see places.go.
 	sharesPlace bool
-	// leavesSurplus: only the caller's mode changes, and the request is for the mode that the servers have; see prepareConversion.
-	leavesSurplus bool
-	// valueStatus is what the grant cannot tell of the value block; see askValueStatus.
-	valueStatus Status
-	// abandoned: its caller has returned, and the request is being withdrawn.
+	// abandoned: its caller gets no result. Unlike the lock's state it outlasts the call.
 	abandoned bool
-	// canceledLate: its CANCEL has found nothing to withdraw, so the event with the result is on its way.
-	canceledLate bool
-	// formerMode is what an earlier process may have requested instead of mode, NL for nothing else; see Recall.
-	formerMode Mode
-	// hopeless gets an error if the request could only wait for a lock that this process has forgotten.
-	hopeless chan error
+	req       *request
+	// unwanted is closed when the context of a caller that blocks has ended.
+	unwanted <-chan struct{}
 	// ended is closed at the end; err is set before.
 	ended chan struct{}
 	err   error
 }
 
 func newCall(op gulmv1.Op, mode Mode) *call {
-	return &call{op: op, mode: mode, ended: make(chan struct{}), hopeless: make(chan error, 1)}
+	return &call{op: op, mode: mode, ended: make(chan struct{})}
 }
 
 // isLock reports whether the call is for a new lock, and not for a conversion.
 func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
 
-// weakestResult returns the mode that a lock in mode held has at least, however the conversion
-// ends.
-func (c *call) weakestResult(held Mode) Mode {
-	if c.flags&DemoteOnDeadlock != 0 {
-		return NL
+// isClosed reports whether a channel on which nothing is sent is closed.
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
 	}
-	weakest := meet(held, c.mode)
-	if c.flags&OrShared != 0 || c.formerMode == PR {
-		weakest = meet(weakest, PR)
-	}
-	if c.flags&OrDeferred != 0 || c.formerMode == CW {
-		weakest = meet(weakest, CW)
-	}
-	return weakest
 }
 
 // request sends a LOCK or CONVERT request, and waits until it is granted or refused, or ctx
@@ -101,25 +90,28 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 		return nil, nil, err
 	}
 	defer slot.releaseUnused()
+	c = newCall(op, mode)
+	if c.passesOn, c.tellsWait = ask.passesOn, ask.tellsWait; !c.passesOn {
+		c.unwanted = ctx.Done()
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	c = newCall(op, mode)
-	c.passesOn, c.tellsWait = ask.passesOn, ask.tellsWait
-	if busy, err := l.checkReady(c); busy != nil || err != nil {
+	if busy, err := l.checkReady(c.isLock()); busy != nil || err != nil {
 		return nil, busy, err
 	}
 	l.noteGulmHold()
 	ask.flags |= l.gulmValueFlag(mode)
-	c.flags = ask.flags
+	input := lockstate.Ask{Mode: lockstate.Mode(mode), Write: lockstate.Write{Flags: uint32(ask.flags)}}
 	if l.in != nil {
-		if mode, busy = l.space.cache.prepareConversion(l.claim, c); busy != nil {
+		if busy = l.space.cache.prepareConversion(l.claim, c, &input); busy != nil {
 			return nil, busy, nil
 		}
 		l.final = l.final || ask.flags&^noQueue != 0 || ask.owner != 0
-		ask.flags = c.flags
+		ask.flags = Flag(input.Flags)
 	}
-	msg := &gulmv1.Request{Op: op, Mode: gulmv1.Mode(mode)}
+	c.flags, c.from = ask.flags, l.state.Used()
+	msg := &gulmv1.Request{Op: op}
 	if err := ask.write(msg); err != nil {
 		return nil, nil, err
 	}
@@ -130,13 +122,12 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 			l.space.cache.begin(l.claim)
 		}
 		c.sharesPlace = l.sharesPlace(ask)
-	} else if msg.Value, err = l.valueToSend(ask.flags); err != nil {
+	} else if input.Write, err = l.toWrite(ask.flags, mode); err != nil {
 		return nil, nil, err
 	}
-	msg.Lock = l.number
+	msg.Lock, msg.Mode, msg.Value = l.number, gulmv1.Mode(l.state.Begin(input)), input.Value
 
-	c.req = &request{msg: msg, of: l.claim, droppable: !c.passesOn, hasSlot: slot.use()}
-	c.req.done = func(reply *gulmv1.Reply, err error) { l.handleReply(c, reply, err) }
+	c.req = &request{msg: msg, of: l.claim, droppable: !c.passesOn, hasSlot: slot.use(), done: l.handleReply}
 	l.call = c
 	n.pipe.push(c.req)
 	return c, nil, nil
@@ -144,26 +135,30 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 
 // checkReady returns nothing if a call can start now, what to wait for if an abandoned one is
 // being withdrawn, or why the call cannot start.
-func (l *Lock) checkReady(c *call) (busy <-chan struct{}, err error) {
+func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 	switch {
 	case l.space.node.err != nil:
 		return nil, l.space.node.err
-	case c.isLock() && l.space.phase != spaceJoined:
+	case isLock && l.space.phase != spaceJoined:
 		return nil, ErrNoLockspace
-	case !c.isLock() && (l.phase != lockHeld || l.isKept()):
+	case !isLock && (!l.isHeld() || l.isKept()):
 		return nil, ErrNotHeld
 	}
 
 	other := l // whose call must have ended
-	if c.isLock() {
+	if isLock {
 		other = l.space.gulm.lockOf(l.holder)
 	}
-	switch {
-	case other == nil:
+	if other == nil {
 		return nil, nil
+	}
+	if !isLock {
+		l.abandonUnwanted()
+	}
+	switch {
 	case other.call != nil && other.call.abandoned:
 		return other.call.ended, nil
-	case other.call != nil || c.isLock():
+	case other.call != nil || isLock:
 		return nil, ErrBusy
 	}
 	return nil, nil
@@ -185,29 +180,45 @@ func (l *Lock) add() {
 
 // awaitCall waits for the end of a call, and withdraws it if ctx ends first.
 func (l *Lock) awaitCall(ctx context.Context, c *call) error {
-	var givenUp error
+	var err error
 	select {
 	case <-c.ended:
-	case givenUp = <-c.hopeless:
+		if err = c.err; c.abandoned { // see abandonUnwanted
+			err = l.leaveCall(c, context.Cause(ctx))
+		}
 	case <-l.space.node.leaving:
-		givenUp = ErrClosed
+		err = l.leaveCall(c, ErrClosed)
 	case <-ctx.Done():
-		givenUp = context.Cause(ctx)
+		err = l.leaveCall(c, context.Cause(ctx))
 	}
-	if givenUp != nil && l.abandonCall(c) {
-		return givenUp
-	}
-	if c.err != nil {
-		return c.err
+	if err != nil {
+		return err
 	}
 
 	// If this process was stopped, the grant may be older than the failure of the node. It
 	// counts once a master has confirmed that the incarnation is alive.
-	err := l.space.node.live.Wait(ctx)
-	if err != nil && c.isLock() {
+	err = l.space.node.live.Wait(ctx)
+	switch {
+	case err == nil:
+	case c.isLock():
 		l.giveUp()
+	default:
+		return l.withhold(c, err)
 	}
 	return err
+}
+
+// withhold is for a conversion that was granted, but fails for its caller with err.
+func (l *Lock) withhold(c *call, err error) error {
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if l.isKept() {
+		return err
+	}
+	l.state.Withhold(c.from)
+	l.publish()
+	return l.withDemotion(err)
 }
 
 // giveUp releases a lock that was granted after its caller has stopped waiting.
@@ -215,7 +226,7 @@ func (l *Lock) giveUp() {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.err != nil || l.phase != lockHeld || l.call != nil || l.isKept() {
+	if n.err != nil || !l.isHeld() || l.call != nil || l.isKept() {
 		return
 	}
 	l.space.locks--
@@ -229,129 +240,139 @@ func (l *claim) releaseUnused() {
 	l.release(AdoptOrphan, nil, func(*gulmv1.Reply, error) { l.space.removeAbandoned() })
 }
 
-// abandonCall starts to withdraw a call whose caller returns. It returns false if the call has
-// ended already.
-func (l *claim) abandonCall(c *call) bool {
+// verdictLimit is how long a conversion whose context has ended waits to learn whether it has cost the lock its mode.
+const verdictLimit = 100 * time.Millisecond
+
+// awaitVerdict withdraws a queued conversion that may have cost the lock its mode, and waits briefly for the answer. Few have, but without the answer
+// the lock counts as demoted, which ends the work under its context.
+func (l *claim) awaitVerdict(c *call) {
+	n := l.space.node
+	n.mu.Lock()
+	inDoubt := l.call == c && l.state.Queued() && l.state.Relied() != l.state.Used()
+	if inDoubt {
+		l.withdraw()
+	}
+	n.mu.Unlock()
+	if inDoubt {
+		select {
+		case <-c.ended:
+		case <-time.After(verdictLimit):
+		}
+	}
+}
+
+// leaveCall is for a caller that stops waiting. It returns the call's result, which is why unless the call has ended by itself.
+func (l *claim) leaveCall(c *call, why error) error {
+	l.awaitVerdict(c)
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l.call != c {
-		return false
+	if l.call == c {
+		l.abandon()
 	}
+	if c.abandoned || errors.Is(c.err, ErrCanceled) {
+		return l.withDemotion(why)
+	}
+	return c.err
+}
 
+// abandonUnwanted abandons a call whose context has ended, so that what follows a cancel does not depend on when that caller wakes up.
+func (l *claim) abandonUnwanted() {
+	if l.call != nil && isClosed(l.call.unwanted) {
+		l.abandon()
+	}
+}
+
+// abandon starts to withdraw the call, whose caller gets no result.
+func (l *claim) abandon() {
+	c := l.call
+	if c.abandoned {
+		return
+	}
 	l.passPlace(c)
 	c.abandoned = true
 	if c.isLock() {
 		l.space.locks--
 		l.space.abandoned++
 	}
-	l.withdraw(c)
-	return true
+	l.follow(l.state.Abandon(l.retract()), nil)
+	l.publish()
 }
 
-// withdraw cancels a call: it fails with gulmerr.ErrCanceled unless it is granted before.
-func (l *claim) withdraw(c *call) {
-	n := l.space.node
-	if !c.req.recalls && n.pipe.removeUnsent(c.req) {
-		l.failCall(c, gulmerr.ErrCanceled)
-		return
-	}
-	n.pipe.push(l.cancelRequest(c))
+// withdraw cancels the call: it fails with ErrCanceled unless it is granted before.
+func (l *claim) withdraw() { l.follow(l.state.Cancel(l.retract()), nil) }
+
+// retract takes the call's request back if the servers cannot know it.
+func (l *claim) retract() bool {
+	return l.state.MayRetract() && l.space.node.pipe.removeUnsent(l.call.req)
 }
 
-func (l *claim) cancelRequest(c *call) *request {
+func (l *claim) cancelRequest() *request {
 	return &request{
 		msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
 		of:   l,
-		done: func(reply *gulmv1.Reply, _ error) { l.handleCancelReply(c, reply) },
+		done: func(reply *gulmv1.Reply, _ error) { l.follow(l.state.CancelReply(reply), nil) },
 	}
 }
 
 // handleReply takes the reply to the call's request.
-func (l *claim) handleReply(c *call, reply *gulmv1.Reply, err error) {
-	if l.call != c {
-		return // the lock is gone
+func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
+	out := l.state.Reply(reply)
+	switch {
+	case out.Result == lockstate.Failed:
+		err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
+	case out.Result == lockstate.Granted && l.call.flags&DelegateInodes != 0:
+		l.readInodeTerms(reply)
 	}
-	if order.Waits(reply, c.req.recalls) {
-		c.queued = true
+	l.follow(out, err)
+}
+
+// handleEvent takes an event of the lock.
+func (l *claim) handleEvent(e *gulmv1.Event) {
+	switch out := l.state.Event(e); out.Result {
+	case lockstate.Blocks:
+		l.addBlocked(Mode(e.GetMode()))
+	case lockstate.Failed:
+		l.follow(out, denialError(e))
+	default:
+		l.follow(out, nil)
+	}
+}
+
+// follow does what the lock's state machine asks for. failure is the error for lockstate.Failed.
+func (l *claim) follow(out lockstate.Output, failure error) {
+	n, c := l.space.node, l.call
+	if out.Result.Ends() && c.isLock() {
+		l.lockedBy = c.req.msg.GetSeq()
+	}
+	switch out.Send {
+	case lockstate.SendCancel:
+		n.pipe.push(l.cancelRequest())
+	case lockstate.SendAcknowledge:
+		n.acknowledgeEnd(l.number)
+	case lockstate.SendRelease:
+		l.space.abandoned++ // the call counts until failCall, and this until its reply
+		l.releaseUnused()
+	}
+
+	switch out.Result {
+	case lockstate.Waits:
 		l.enterQueue()
 		if c.tellsWait {
-			l.space.node.callbacks.push(callback{lock: l.user(), result: &call{err: ErrWaits}})
+			n.callbacks.push(callback{lock: l.user(), result: &call{err: ErrWaits}})
 		}
-		if c.isLock() && l.waitsForForgotten(c.mode) {
-			select {
-			case c.hopeless <- errForgotten:
-			default: // the caller is about to read the first one
-			}
-		}
-		return // an event follows
+		l.warnOfForgotten()
+	case lockstate.OldToken:
+		n.log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
+	case lockstate.Granted:
+		l.grantCall(c, out)
+	case lockstate.Failed:
+		l.failCall(c, failure)
+	case lockstate.Canceled:
+		l.failCall(c, ErrCanceled)
+	case lockstate.OtherMode:
+		l.failCall(c, gulmerr.New(ErrBusy, "an earlier process has requested %v", l.mode()))
 	}
-	if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
-		l.failCall(c, err)
-		return
-	}
-	l.grantCall(c, Mode(reply.GetMode()), reply.GetToken())
-	if c.flags&DelegateInodes != 0 {
-		l.readInodeTerms(reply)
-	} else {
-		l.readGrant(reply.GetStatus(), reply.GetValue())
-	}
-}
-
-// handleCancelReply ends a call whose request the servers have withdrawn. After any other reply, the one to the request or an event
-// ends it. That includes GRANTED, which only says that nothing waits: it is also the reply after a denied conversion, and it has neither
-// the status nor the value block of a grant.
-func (l *claim) handleCancelReply(c *call, reply *gulmv1.Reply) {
-	if l.call != c {
-		return
-	}
-	if reply.GetOutcome() != gulmv1.Outcome_OUTCOME_CANCELLED {
-		c.canceledLate = true
-		return
-	}
-	if !c.isLock() {
-		l.setRemainingMode(Mode(reply.GetMode()))
-	}
-	l.failCall(c, gulmerr.ErrCanceled)
-}
-
-// handleEvent takes an event of the lock. A grant or denial ends the present call if, and only if, that is queued. Otherwise it
-// is about an earlier request, or describes the lock to a new stream, and changes nothing.
-func (l *claim) handleEvent(e *gulmv1.Event) {
-	c, mode := l.call, Mode(e.GetMode())
-	switch kind := e.GetKind(); {
-	case c != nil && c.isLock() && !c.queued: // it is about an earlier lock with this number; see WithNumber
-	case kind == gulmv1.EventKind_EVENT_KIND_BLOCKING:
-		l.addBlocked(mode)
-	case c == nil || !c.queued:
-	case kind == gulmv1.EventKind_EVENT_KIND_GRANTED:
-		l.handleGrant(c, e)
-	case kind != gulmv1.EventKind_EVENT_KIND_DENIED:
-	case c.isLock():
-		l.failCall(c, denialError(e))
-		l.space.node.acknowledgeEnd(l.number)
-	default:
-		l.setRemainingMode(mode)
-		l.failCall(c, denialError(e))
-	}
-}
-
-// handleGrant ends a queued call.
-func (l *claim) handleGrant(c *call, e *gulmv1.Event) {
-	mode, value := Mode(e.GetMode()), e.GetValue()
-	switch {
-	case e.GetToken() <= l.token: // no server that keeps the protocol sends this
-		l.space.node.log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
-		return
-	case c.req.recalls && !c.wants(mode):
-		l.mode, l.token = mode, e.GetToken()
-		l.failCall(c, gulmerr.New(ErrBusy, "an earlier process has requested %v", mode))
-		return
-	case mode < l.mode && Status(e.GetStatus())&Demoted == 0:
-		value = nil // such a grant reads no block, but its repetition has one
-	}
-	l.grantCall(c, mode, e.GetToken())
-	l.readGrant(e.GetStatus(), value)
 }
 
 // acknowledgeEnd lets the servers forget how a queued request ended.
@@ -359,37 +380,24 @@ func (n *Node) acknowledgeEnd(number uint64) {
 	n.pipe.push(&request{droppable: true, msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
 }
 
-// setRemainingMode sets the mode that a failed conversion has left.
-func (l *claim) setRemainingMode(mode Mode) {
-	if mode != l.mode {
-		l.mode = mode
-		l.status |= Demoted
-	}
-}
-
-// grantCall ends a call with success. A new lock whose call was abandoned is unlocked again.
-func (l *claim) grantCall(c *call, mode Mode, token uint64) {
-	l.storeWritten(c, mode)
-	l.mode, l.token, l.phase, l.status = mode, token, lockHeld, 0
-	if c.isLock() {
-		l.lockedBy = c.req.msg.GetSeq()
+// grantCall ends a call with success.
+func (l *claim) grantCall(c *call, out lockstate.Output) {
+	if out.Read > 0 {
+		l.space.valueLen = out.Read
+		l.noteGulmRead()
 	}
 	if l.in != nil {
-		l.space.cache.granted(l, c)
+		l.space.cache.granted(l, out.Surplus)
 	}
-	l.user().held.Store(true) // before endCall: the caller continues without the node's lock
+	l.publish() // before endCall: the caller continues without the node's lock
 	l.endCall(c, nil)
-
-	if c.abandoned && c.isLock() {
-		l.releaseUnused()
-		return
-	}
 	l.passBlocked()
 }
 
 // failCall ends a call without success. A new lock is gone, a converted one stays.
 func (l *claim) failCall(c *call, err error) {
-	l.endCall(c, err)
+	l.publish()
+	l.endCall(c, l.withDemotion(err))
 	if !c.isLock() {
 		return
 	}
@@ -399,6 +407,14 @@ func (l *claim) failCall(c *call, err error) {
 	} else {
 		l.space.locks--
 	}
+}
+
+// withDemotion adds ErrDemoted to the error of a conversion, if Valid reports it.
+func (l *claim) withDemotion(err error) error {
+	if l.state.Demoted() {
+		return fmt.Errorf("%w; %w", err, ErrDemoted)
+	}
+	return err
 }
 
 // endCall lets the caller return err.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -93,10 +94,14 @@ func TestCancel_LostWithTheResult(t *testing.T) {
 	}{{false, 1, "[]"}, {true, 1, "[OP_CANCEL]"}, {false, 0, "[OP_CONVERT]"}, {true, 0, "[OP_CONVERT OP_CANCEL]"}} {
 		n := &Node{pipe: newPipeline(16, 16)}
 		l, c := (&Lockspace{node: n}).newClaim("r"), newCall(gulmv1.Op_OP_CONVERT, EX)
-		c.queued, c.req = true, &request{sent: true, msg: &gulmv1.Request{Op: c.op, Lock: 5, Seq: 1}}
+		l.state.Adopt(lockstate.NL, nil)
+		l.state.Begin(lockstate.Ask{Mode: lockstate.EX})
+		l.state.Reply(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED})
+		c.req = &request{sent: true, msg: &gulmv1.Request{Op: c.op, Lock: 5, Seq: 1}}
 		l.number, l.call, n.locks = 5, c, map[uint64]*claim{5: l.claim}
 		if test.cancels {
-			l.handleCancelReply(c, &gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED})
+			l.state.Cancel(false)
+			l.state.CancelReply(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED})
 		}
 
 		var sent []gulmv1.Op

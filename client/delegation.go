@@ -177,7 +177,7 @@ func (f *file) request(ctx context.Context) {
 	close(f.asked)
 	f.asked = nil
 	switch {
-	case n.err != nil || held && l.phase != lockHeld:
+	case n.err != nil || held && !l.isHeld():
 	case err == nil && !l.blocks:
 		f.lock, f.round = l.claim, ls.delegations.round
 		ls.delegations.room = room
@@ -238,7 +238,7 @@ func (f *file) giveBackThen(done func()) {
 		if left--; left > 0 {
 			return
 		}
-		if !refused && l.phase == lockHeld {
+		if !refused && l.isHeld() {
 			l.releaseUnused()
 		}
 		done()
@@ -329,7 +329,7 @@ func (ls *Lockspace) ServedRanges(wanted func(name string) bool) (found []*gulmv
 			for _, s := range held {
 				file.Ranges = append(file.Ranges, &gulmv1.RangeLock{
 					Node: n.cfg.Node, Session: n.session, Owner: uint64(owner), Start: s.Start, End: s.End,
-					Mode: rangeOf(owner, s).Kind.mode(), Token: f.lock.token, AgeMs: -1,
+					Mode: rangeOf(owner, s).Kind.mode(), Token: f.lock.state.Token(), AgeMs: -1,
 				})
 			}
 		}

@@ -164,7 +164,7 @@ func (g *Gulm) heldLock(key string, sub uint64) *Lock {
 	n := g.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l := g.locks[gulmHolder{key: key, sub: sub}]; l != nil && l.phase == lockHeld {
+	if l := g.locks[gulmHolder{key: key, sub: sub}]; l != nil && l.isHeld() {
 		return l
 	}
 	return nil

@@ -90,7 +90,7 @@ func (f *file) start(c *rangeCall) {
 
 func (f *file) grant(c *rangeCall) {
 	f.set(c.wanted.Owner, spanOf(c.wanted))
-	c.end(f.lock.token, nil)
+	c.end(f.lock.state.Token(), nil)
 }
 
 func (f *file) set(owner RangeOwner, to spans.Span) {

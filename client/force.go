@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -52,14 +53,14 @@ func (ls *Lockspace) removeLocks(mask []byte, err error) (ends []context.CancelC
 		if l.in != nil && l.hasSurplus() && l.owed == NL && !l.returning {
 			ls.cache.giveBack(l, NL) // or the servers would invalidate its value block, or retain it
 		}
-		if l.phase == lockUnused {
+		if l.isUnused() {
 			ls.cache.forget(l)
 		}
-		if l.phase == lockGone {
+		if l.state.Phase() == lockstate.Gone {
 			continue
 		}
 
-		abandoned := l.file != nil && l.returning || l.phase == lockRequested && l.call.abandoned
+		abandoned := l.file != nil && l.returning || l.state.Phase() == lockstate.Requested && l.call.abandoned
 		if l.call != nil {
 			l.endCall(l.call, err)
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestLock_AgainAfterADoubt: a process that takes its lock again, since the context has ended, learns at
-// once that it still holds it. The lock can be used again.
+// TestLock_AgainAfterADoubt: a process that takes its lock again, since the context has ended, waits for
+// itself; see TestTrap_LockDuringARollback. The lock can be used again.
 func TestLock_AgainAfterADoubt(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		ls := joinSpace(t, dialNode(t, c, "n1"))
@@ -17,8 +17,8 @@ func TestLock_AgainAfterADoubt(t *testing.T) {
 		c.with(func(f *faults) { f.mute = true })
 		<-l.Context().Done()
 		time.AfterFunc(time.Second, func() { c.with(func(f *faults) { f.mute = false }) })
-		_, err := ls.Lock(t.Context(), "scheduler", EX)
-		wantErr(t, err, ErrDeadlock)
+		_, err := ls.Lock(shortly(t, 10*time.Second), "scheduler", EX)
+		wantErr(t, err, context.DeadlineExceeded)
 		time.Sleep(5 * time.Second)
 		if l.Valid() != nil || l.Context().Err() != nil {
 			t.Fatalf("the lock is not held any more: %v", l.Valid())

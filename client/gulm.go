@@ -62,9 +62,14 @@ type Gulm struct {
 	// node's lock protects it and busy.
 	locks map[gulmHolder]*Lock
 	// busy has the holders that wait in State or Hold, also for what comes before their request.
-	busy map[gulmHolder]bool
+	busy map[gulmHolder]*gulmCall
 	// parted has the keys about whose parts calls are in progress.
 	parted map[string]*partedKey
+}
+
+// gulmCall is a call of State or Hold in progress.
+type gulmCall struct {
+	unwanted <-chan struct{} // see call
 }
 
 // gulmHolder is a sub-id on a key, or, with block, the node that holds the value block.
@@ -80,7 +85,7 @@ func (ls *Lockspace) Gulm() *Gulm {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ls.gulm == nil {
-		ls.gulm = &Gulm{space: ls, locks: map[gulmHolder]*Lock{}, busy: map[gulmHolder]bool{}}
+		ls.gulm = &Gulm{space: ls, locks: map[gulmHolder]*Lock{}, busy: map[gulmHolder]*gulmCall{}}
 	}
 	return ls.gulm
 }
@@ -92,7 +97,8 @@ func (ls *Lockspace) Gulm() *Gulm {
 // Lock.Status has Demoted if the holder lost its former state while it waited: what it
 // has cached is not valid any more. No request fails with ErrDeadlock.
 //
-// Errors leave the holder's state as it was: ErrTryFailed; ErrBusy while another call of
+// An error that also matches ErrDemoted has cost the holder its former state; it still has to unlock the key.
+// Other errors leave the state as it was: ErrTryFailed; ErrBusy while another call of
 // the holder waits; ErrInvalid; gulmerr.ErrNotRecovering for GulmNoExp; and those of Lock
 // and Convert. ErrInUse if the key is used in parts (see Part); a holder that was demoted is Unlocked then.
 func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, flags ...GulmFlag) (*Lock, error) {
@@ -118,15 +124,15 @@ func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, fl
 
 // lock converts the holder's lock to a mode, or takes one if the holder has none.
 func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms) (*Lock, error) {
-	n := g.space.node
+	n, own := g.space.node, &gulmCall{ctx.Done()}
 	n.mu.Lock()
-	if g.busy[holder] {
+	if g.busy[holder] != nil {
 		n.mu.Unlock()
 		return nil, fmt.Errorf("lock %q in lockspace %q: %w", holder.key, g.space.name, ErrBusy)
 	}
-	g.busy[holder] = true
+	g.busy[holder] = own
 	l := g.locks[holder]
-	held := l != nil && l.phase == lockHeld
+	held := l != nil && l.isHeld()
 	n.mu.Unlock()
 	defer func() {
 		n.mu.Lock()
@@ -171,7 +177,7 @@ func (g *Gulm) find(operation string, holder gulmHolder) (*Lock, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	err := ErrNotHeld
-	if g.busy[holder] {
+	if c := g.busy[holder]; c != nil && !isClosed(c.unwanted) {
 		err = ErrBusy
 	} else if l := g.lockOf(&holder); l != nil {
 		return l, nil
@@ -243,7 +249,7 @@ func (g *Gulm) Sync(ctx context.Context, key string, sub uint64, value []byte) e
 	}
 	n := g.space.node
 	n.mu.Lock()
-	writes := l.mode == EX && g.holdsBlock(key)
+	writes := l.mode() == EX && g.holdsBlock(key)
 	n.mu.Unlock()
 	if !writes {
 		return fmt.Errorf("sync %q in lockspace %q: %w", key, g.space.name, ErrNotHeld)
@@ -259,14 +265,14 @@ func (l *claim) gulmValueFlag(next Mode) Flag {
 	switch {
 	case l.holder == nil:
 		return 0
-	case l.phase != lockHeld || l.mode != EX:
+	case !l.isHeld() || l.mode() != EX:
 		return Value
 	case next == EX:
 		return 0 // Sync sets the flag itself
 	case !l.space.gulm.holdsBlock(l.name):
-		l.ownExtras().toWrite = nil
+		l.state.DropUnwritten()
 	}
-	if l.toWrite == nil {
+	if !l.state.Unwritten() {
 		return 0
 	}
 	return Value
@@ -291,13 +297,25 @@ func (l *claim) gulmHasValue() bool {
 	case l.hold != nil:
 		return false // Unhold has ended it
 	}
-	return l.status&ValueNotValid != 0 && !l.blank || slices.ContainsFunc(l.value, func(b byte) bool { return b != 0 })
+	return Status(l.state.Status())&ValueNotValid != 0 && !l.blank || !isBlank(l.state.Value())
+}
+
+// noteGulmRead follows a grant that has read the value block.
+func (l *claim) noteGulmRead() {
+	if l.holder != nil {
+		l.blank = isBlank(l.state.Value())
+		l.state.ZeroInvalid()
+	}
+}
+
+func isBlank(value []byte) bool {
+	return !slices.ContainsFunc(value, func(b byte) bool { return b != 0 })
 }
 
 // holdsBlock reports whether the node holds the value block of a key.
 func (g *Gulm) holdsBlock(key string) bool {
 	l := g.locks[gulmHolder{key: key, block: true}]
-	return l != nil && l.phase == lockHeld
+	return l != nil && l.isHeld()
 }
 
 // GulmHolder is another holder of a key.

@@ -42,10 +42,10 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 	var locks []*gulmv1.HeldLock
 	for _, l := range n.locks {
 		// A conversion is left out, so that the servers list theirs as differing: it may be an earlier one.
-		waits := l.call != nil && l.call.queued && l.call.isLock()
-		if waits || l.phase == lockHeld && !l.unreported || l.phase == lockUnused {
+		waits := l.state.Queued() && l.call.isLock()
+		if waits || l.isHeld() && !l.unreported || l.isUnused() {
 			locks = append(locks, &gulmv1.HeldLock{
-				Lock: l.number, Mode: gulmv1.Mode(l.mode), Waits: waits, Lockspace: l.space.number, Name: []byte(l.name),
+				Lock: l.number, Mode: gulmv1.Mode(l.mode()), Waits: waits, Lockspace: l.space.number, Name: []byte(l.name),
 			})
 		}
 	}
@@ -122,12 +122,12 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 			c = l.call
 		}
 		switch {
-		case r != nil && r.isForNewLock(applied), c != nil && c.isLock() && c.isLost(applied):
+		case r != nil && r.isForNewLock(applied), c != nil && c.isLock() && l.isLost(applied):
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL) // the servers have an earlier lock with this number
 		case r != nil && (!r.isNew(applied) || r.mayRepeat):
 		case r != nil && r.msg.GetOp() == gulmv1.Op_OP_UNLOCK:
 			r.barrier = r.barrier || d.GetWaits() // it is the correction
-		case c != nil && c.queued && !c.isLost(applied):
+		case c != nil && l.state.Queued() && !l.isLost(applied):
 			// An event follows.
 		case l == nil && r == nil:
 			if !n.mayBeEarlier(d) {
@@ -138,8 +138,8 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 				add(gulmv1.Op_OP_CANCEL, d.GetLock(), NL)
 			}
 			// Also if the modes are equal: another node's repeated unlock may grant the conversion before the cancel arrives.
-			if l != nil && !lowered[l.number] && (d.GetWaits() || Mode(d.GetMode()) != l.mode) {
-				add(gulmv1.Op_OP_CONVERT, l.number, meet(l.mode, Mode(d.GetMode())))
+			if l != nil && !lowered[l.number] && (d.GetWaits() || Mode(d.GetMode()) != l.mode()) {
+				add(gulmv1.Op_OP_CONVERT, l.number, meet(l.mode(), Mode(d.GetMode())))
 			}
 		}
 	}
@@ -157,14 +157,13 @@ func (n *Node) repeatCalls(applied uint64) (requests []*request) {
 		if c == nil {
 			continue
 		}
-		if c.isLost(applied) {
-			c.queued = false
+		askAgain, cancelAgain := l.state.EntriesLost(l.isLost(applied))
+		if askAgain {
 			c.req = &request{msg: c.req.msg, done: c.req.done, of: l, droppable: c.req.droppable, recalls: c.req.recalls}
 			requests = append(requests, c.req)
 		}
-		if c.canceledLate { // the result may be lost, and the request wait again
-			c.canceledLate = false
-			requests = append(requests, l.cancelRequest(c))
+		if cancelAgain {
+			requests = append(requests, l.cancelRequest())
 		}
 	}
 	return requests
@@ -183,7 +182,7 @@ func (n *Node) limitWeakenings(a *gulmv1.Attached) (lowered map[uint64]bool) {
 		l := n.locks[number]
 		theirs, listed := modes[number]
 		if !listed && l != nil {
-			theirs = l.mode
+			theirs = l.mode()
 		}
 		switch {
 		case !r.isNew(a.GetApplied()), l != nil && l.call != nil && l.call.req == r:
@@ -228,4 +227,6 @@ func (n *Node) mayBeEarlier(d *gulmv1.HeldLock) bool {
 
 // isLost reports whether the servers have queued the call's request and lost it since; applied is the
 // newest request that they know.
-func (c *call) isLost(applied uint64) bool { return c.queued && c.req.msg.GetSeq() > applied }
+func (l *claim) isLost(applied uint64) bool {
+	return l.state.Queued() && l.call.req.msg.GetSeq() > applied
+}

@@ -3,6 +3,7 @@ package client
 import (
 	"slices"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/inoderange"
 )
@@ -64,31 +65,33 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 	defer n.mu.Unlock()
 	l := ls.newClaim(x.Name)
 	if err := ls.checkJoined(); err != nil {
-		l.phase = lockGone
+		l.state.End()
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 		return l
 	}
 	ls.forget(x.Number)
-	l.number, l.phase, l.mode, l.unreported = x.Number, lockHeld, x.Mode, true
-	l.held.Store(true)
+	l.number, l.unreported = x.Number, true
+	value := slices.Clone(x.Value)
+	l.state.Adopt(lockstate.Mode(x.Mode), value)
+	l.publish()
 	l.add()
 
 	flags := reported
 	if x.Value != nil {
 		flags |= Value
-		l.ownExtras().value = slices.Clone(x.Value)
 	}
 	if x.ValueInvalid {
 		flags |= SpoilValue
 	}
 	r := &request{mayRepeat: x.MayRepeat, msg: &gulmv1.Request{
-		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: l.value,
+		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: value,
 	}}
 	r.done = func(reply *gulmv1.Reply, err error) {
 		if err != nil || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_NOTED {
 			err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
 		}
-		l.token, l.lockedBy = max(l.token, reply.GetToken()), r.msg.GetSeq()
+		l.state.Confirm(reply.GetToken())
+		l.lockedBy = r.msg.GetSeq()
 		if present := n.locks[x.Number]; present != nil { // Recall may have replaced it
 			present.unreported = false
 		}

@@ -6,19 +6,22 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
-// lockPhase is the state of a Lock.
-type lockPhase uint8
+// standing is what Valid knows of a Lock without the node's lock.
+type standing struct{ v atomic.Uint32 }
 
 const (
-	lockRequested lockPhase = iota // the first request has no final answer
-	lockHeld
-	lockUnused // the node holds it, and no caller; see Cache
-	lockGone
+	notHeld = iota
+	heldAsGranted
+	heldDemoted
 )
+
+// Load reports whether the lock is held, in whatever mode.
+func (s *standing) Load() bool { return s.v.Load() != notHeld }
 
 // Lock is a lock on a resource.
 type Lock struct {
@@ -26,7 +29,7 @@ type Lock struct {
 	// lastToken is the token at Unlock, if the node has kept the lock.
 	lastToken uint64
 	// held is true from the grant until Unlock or the end of the session.
-	held   atomic.Bool
+	held   standing
 	reused bool // the node has held the lock since a caller unlocked it
 }
 
@@ -38,22 +41,19 @@ type claim struct {
 	number uint64
 
 	// The node's lock protects the rest.
-	token    uint64
+	state    lockstate.Lock
 	lockedBy uint64 // see request
-	call     *call  // the request that has no final answer, nil for none
+	call     *call  // nil unless state.Calling
 	*lockExtras
 	*cachedLock
-	status Status // of the newest grant
-	phase  lockPhase
-	mode   Mode
 
 	// blockedMode is the mode that other requests wait for, if blocks is true, until the
 	// holder learns of it.
 	blockedMode Mode
 	blocks      bool
-	inCallbacks uint64 // number of the call of OnBlocking in the node's callbackQueue, 0 for none
 	partial     bool   // other locks of its set are still missing
 	unreported  bool   // its Report has no answer, so the delegation stands for it
+	inCallbacks uint32 // number of the call of OnBlocking in the node's callbackQueue, 0 for none
 
 	// first is the Lock of the first caller.
 	first Lock
@@ -61,15 +61,13 @@ type claim struct {
 
 // lockExtras is what few locks have. Change it after ownExtras only.
 type lockExtras struct {
-	holder *gulmHolder // nil unless a Gulm keeps the lock
-	hold   *claim      // with which the node held the value block at the holder's last request, nil for none
-	file   *file       // whose delegation it is, nil for others
-	inodes *InodeTerms // nil unless it is a delegation of inodes
-	// value comes with grants. toWrite is from SetValue, nil unless SetValue was called since the last write.
-	value, toWrite []byte
-	blocking       chan Mode
-	ctx            context.Context
-	cancel         context.CancelCauseFunc
+	holder   *gulmHolder // nil unless a Gulm keeps the lock
+	hold     *claim      // with which the node held the value block at the holder's last request, nil for none
+	file     *file       // whose delegation it is, nil for others
+	inodes   *InodeTerms // nil unless it is a delegation of inodes
+	blocking chan Mode
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
 	// blank: the block that a holder read last was all zeros at the servers.
 	blank bool
 }
@@ -100,8 +98,36 @@ func (l *claim) user() *Lock {
 	return &l.first
 }
 
+// mode returns the mode in which the node has the lock.
+func (l *claim) mode() Mode { return Mode(l.state.Mode()) }
+
+// callerMode returns the mode in which a caller has the lock, NL if it is unused.
+func (l *claim) callerMode() Mode { return Mode(l.state.Used()) }
+
+// isHeld reports whether a caller holds the lock.
+func (l *claim) isHeld() bool { return l.state.Phase() == lockstate.Held }
+
+// isUnused reports whether the node holds the lock, and no caller; see Cache.
+func (l *claim) isUnused() bool { return l.state.Phase() == lockstate.Unused }
+
+// publish shows the lock's state to Valid and to the lock's context.
+func (l *claim) publish() {
+	switch held := &l.user().held.v; {
+	case !l.isHeld():
+		held.Store(notHeld)
+	case l.state.Demoted():
+		held.Store(heldDemoted)
+		if l.cancel != nil {
+			l.cancel(ErrDemoted)
+			l.ctx, l.cancel = nil, nil
+		}
+	default:
+		held.Store(heldAsGranted)
+	}
+}
+
 // isKept reports whether the caller has unlocked the lock and the node has kept it: it may be another caller's by now.
-func (l *Lock) isKept() bool { return l.phase == lockUnused || l.user() != l }
+func (l *Lock) isKept() bool { return l.isUnused() || l.user() != l }
 
 // lockOrTake takes a lock that the node has kept, or a new one.
 func (ls *Lockspace) lockOrTake(ctx context.Context, name string, mode Mode, flags Flag, options []Option) (*Lock, error) {
@@ -154,11 +180,13 @@ func (ls *Lockspace) newLock(name string, ask terms) (*Lock, error) {
 //
 // Errors leave the lock held: ErrTryFailed; ErrDeadlock; ErrTimedOut; ErrBusy while another
 // call converts it; ErrInvalid; ctx's; ErrNotHeld if it was unlocked; what ended the session.
-// With DemoteOnDeadlock an error may leave it in NL.
+// With DemoteOnDeadlock an error may leave it in NL, and then also matches ErrDemoted.
 //
 // If ctx ends first, Convert returns at once and the conversion is withdrawn in the background.
 // If it was granted before that, the lock keeps the new mode. Until the servers have answered,
-// Mode returns what both modes cover, and the next Convert waits.
+// Mode returns what both modes cover, and the next Convert waits. If that is less than the old mode,
+// the error also matches ErrDemoted; to avoid a false alarm, a queued conversion first waits up to
+// 100 ms for the answer.
 func (l *Lock) Convert(ctx context.Context, mode Mode, options ...Option) error {
 	return l.convert(ctx, mode, gather(options))
 }
@@ -178,13 +206,13 @@ func (l *Lock) convert(ctx context.Context, mode Mode, ask terms) error {
 
 // wrap adds the operation and the lock to an error.
 func (l *claim) wrap(operation string, err error) error {
-	return fmt.Errorf("%s %q in lockspace %q: %w", operation, l.name, l.space.name, err)
+	return fmt.Errorf("%s %q in lockspace %q: %w", operation, l.name, l.space.name, asDeadline(err))
 }
 
 // remove takes the lock out of the tables of the node. It is not held any more.
 func (l *claim) remove() {
-	l.phase, l.mode = lockGone, NL
-	l.user().held.Store(false)
+	l.state.End()
+	l.publish()
 	delete(l.space.node.locks, l.number)
 	if l.holder != nil {
 		delete(l.space.gulm.locks, *l.holder)
@@ -199,8 +227,8 @@ func (l *claim) endWithSession(err error) {
 	if l.call != nil {
 		l.endCall(l.call, err)
 	}
-	l.phase, l.mode = lockGone, NL
-	l.user().held.Store(false)
+	l.state.End()
+	l.publish()
 }
 
 // Name returns the resource's name.
@@ -215,14 +243,10 @@ func (l *Lock) Mode() Mode {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	held := l.callerMode()
-	switch {
-	case l.isKept():
+	if l.isKept() {
 		return NL
-	case l.call != nil && l.phase == lockHeld:
-		return l.call.weakestResult(held)
 	}
-	return held
+	return Mode(l.state.Relied())
 }
 
 // Token returns the number of the newest grant. Every grant in the cluster has a greater one
@@ -235,41 +259,52 @@ func (l *Lock) Token() uint64 {
 	if l.isKept() {
 		return l.lastToken
 	}
-	return l.token
+	return l.state.Token()
 }
 
 // Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld
-// after Unlock, or what ended the session. It sends nothing: call it right before every write to
-// what the lock protects.
+// after Unlock, ErrDemoted after a failed conversion that has cost it its mode, or what ended the
+// session. It sends nothing: call it right before every write to what the lock protects. While a
+// conversion is in progress, only Mode says what the lock allows.
 func (l *Lock) Valid() error {
 	if err := l.space.node.live.Check(); err != nil {
 		return err
 	}
-	if !l.held.Load() {
+	switch l.held.v.Load() {
+	case notHeld:
 		return ErrNotHeld
+	case heldDemoted:
+		return ErrDemoted
 	}
 	return nil
 }
 
 // Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when
-// the lock is unlocked (ErrUnlocked), or when the session ends (its error). After EventSafe,
-// Context returns a new one.
+// the lock is unlocked (ErrUnlocked) or demoted (ErrDemoted), or when the session ends (its error).
+// When Valid returns nil again, as after EventSafe, Context returns a new one.
 func (l *Lock) Context() context.Context {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	_, alive := n.live.Current()
-	if l.isKept() {
-		ended, cancel := context.WithCancelCause(alive)
-		cancel(ErrUnlocked)
-		return ended
+	switch {
+	case l.isKept():
+		return endedContext(alive, ErrUnlocked)
+	case l.state.Demoted():
+		return endedContext(alive, ErrDemoted)
 	}
-	if l.ctx == nil || l.phase == lockHeld && l.ctx.Err() != nil {
+	if l.ctx == nil || l.isHeld() && l.ctx.Err() != nil {
 		x := l.ownExtras()
 		x.ctx, x.cancel = context.WithCancelCause(alive)
-		if l.phase == lockGone {
+		if l.state.Phase() == lockstate.Gone {
 			l.cancel(ErrUnlocked)
 		}
 	}
 	return l.ctx
+}
+
+func endedContext(parent context.Context, cause error) context.Context {
+	ended, cancel := context.WithCancelCause(parent)
+	cancel(cause)
+	return ended
 }

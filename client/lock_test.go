@@ -284,7 +284,7 @@ func TestConvert_CancelAfterGrant(t *testing.T) {
 		wantErr(t, l.Convert(shortly(t, time.Millisecond), EX), context.DeadlineExceeded) // waits for the verdict
 		c.with(func(f *faults) { f.holdReplies = false })
 		synctest.Wait()
-		if l.Mode() != CW || l.Valid() != nil {
+		if l.Mode() != CW || !errors.Is(l.Valid(), ErrDemoted) {
 			t.Fatalf("lock is in %v, valid: %v", l.Mode(), l.Valid())
 		}
 		if err := l.Convert(t.Context(), EX); err != nil || l.Mode() != EX {

@@ -111,7 +111,7 @@ func (ls *Lockspace) completeSet(locks []*Lock) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range locks {
-		if l.phase != lockHeld {
+		if !l.isHeld() {
 			return l.wrap("lock", cmp.Or(n.err, ErrUnlocked))
 		}
 	}

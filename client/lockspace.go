@@ -54,6 +54,7 @@ type Lockspace struct {
 	delegations   delegations
 	membership    *membership
 	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
+	warned        trap                // those of which the log has told
 }
 
 // Join joins the lockspace of this name, 1 to 64 bytes, and creates it if it does not exist.

@@ -389,13 +389,15 @@ func (n *Node) Lost() <-chan struct{} {
 func (n *Node) Events() <-chan Event { return n.events.Chan() }
 
 // Close ends the node without telling the servers, like a crash: they expire the node with all its
-// processes after its expiry time, retain its locks, and fence it. An Unlock without a reply may be lost. Use Logout to avoid that. Callbacks
+// processes after its expiry time, retain its locks, and fence it. An Unlock without a reply may be lost. Behind a node daemon the
+// locks stay until the process exits. Config.Log gets a warning: most programs want Logout. Callbacks
 // may call Close, and may still run when it returns. It always returns nil and may be repeated.
 // While a Logout waits for earlier calls, Close leaves the end of the node to that.
 func (n *Node) Close() error {
 	if n.isLeaving() && n.Err() == nil {
 		return nil
 	}
+	n.warnOfClose()
 	_ = n.end(StateClosed, ErrClosed)
 	n.stop()
 	n.cfg.flushLog()

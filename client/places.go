@@ -36,13 +36,13 @@ func (l *claim) leaveQueue(c *call) {
 func (l *claim) passPlace(c *call) {
 	queue := l.space.queued[l.name]
 	own := slices.Index(queue, l)
-	if !c.queued || own < 0 || l.blocks {
+	if !l.state.Queued() || own < 0 || l.blocks {
 		return
 	}
 	for i := own + 1; i < len(queue); i++ {
 		o := queue[i]
 		d := o.call
-		if d.abandoned || !d.queued || d.mode != c.mode || d.flags != c.flags || o.blocks {
+		if d.abandoned || !o.state.Queued() || d.mode != c.mode || d.flags != c.flags || o.blocks {
 			continue
 		}
 		queue[own], queue[i] = o, l

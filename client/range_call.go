@@ -59,7 +59,7 @@ func (ls *Lockspace) rangeLockOnce(ctx context.Context, name string, r Range, fl
 		}
 	}
 	if err != nil {
-		return 0, ls.wrapRange("lock", name, r, err)
+		return 0, ls.wrapRange("lock", name, r, asDeadline(err))
 	}
 	return c.token, nil
 }
@@ -102,6 +102,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 	case <-c.ended:
 	case <-ctx.Done():
 		c.withdraw()
+		defer time.AfterFunc(overdueLimit, c.warnOverdue).Stop()
 		_, alive := c.space.node.live.Current()
 		select {
 		case <-c.ended:

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -19,8 +20,9 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	l := ls.newClaim(name)
 	l.unreported = n.locks[number] != nil && n.locks[number].unreported
 	ls.forget(number)
-	l.number, l.phase, l.mode = number, lockHeld, held
-	l.held.Store(true)
+	l.number = number
+	cancelFirst := l.state.Recall(lockstate.Mode(held), lockstate.Ask{Mode: lockstate.Mode(wanted), Write: lockstate.Write{Flags: uint32(flags)}})
+	l.publish()
 	n.locks[number] = l.claim
 	ls.locks++
 
@@ -28,33 +30,17 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	c.flags, c.passesOn = flags, true
 	l.call = c
 	if token, ok := n.pipe.settled.take(ls.number, number, name, held); ok && wanted == held && flags == 0 && n.err == nil {
-		l.grantCall(c, held, token)
+		l.follow(l.state.Settled(token), nil)
 		return l
 	}
 
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
-	c.req = &request{msg: msg, recalls: true, done: func(reply *gulmv1.Reply, err error) {
-		if reply.GetReason() == "BUSY" { // the former request waits still
-			// An older release has requested PR or CW itself.
-			switch {
-			case wanted == PW && held == PR:
-				c.formerMode = CW
-			case wanted == PW && held == CW:
-				c.formerMode = PR
-			}
-		}
-		l.handleReply(c, reply, err)
-	}}
-	if join(held, wanted) == held {
+	c.req = &request{msg: msg, recalls: true, done: l.handleReply}
+	if cancelFirst {
 		n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	}
 	n.pipe.push(c.req)
 	return l
-}
-
-// wants reports whether a recalled conversion succeeds if the request of the earlier process is granted in a mode.
-func (c *call) wants(mode Mode) bool {
-	return mode == c.mode || mode == c.formerMode && mode != NL || mode == PR && c.flags&OrShared != 0 || mode == CW && c.flags&OrDeferred != 0
 }
 
 // forget ends the Lock that this process has with a number, if any, and leaves the servers' lock as it is. So Recall and Release also work

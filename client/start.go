@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -38,7 +39,7 @@ func (l *Lock) StartConvert(ctx context.Context, mode Mode, options ...Option) e
 
 // Weaken changes the lock to a mode that the present one covers. As Unlock it does not wait for the servers; all later
 // requests reach them after it. flags may be Value and SpoilValue, which mean the same as for Unlock. The goroutine of
-// OnResult calls done, unless it is nil, when the servers have the new mode.
+// OnResult calls done, unless it is nil, when the servers have the new mode. With a Cache they may keep the old one until OnGiveBack.
 //
 // A value that is too long is ErrInvalid if the length is known, from JoinOptions.ValueLen or a block that was read. Otherwise
 // the lock is weakened without it and Config.Log gets a warning; if the new mode is below PW, the block is marked as not valid.
@@ -55,58 +56,71 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	c := newCall(gulmv1.Op_OP_CONVERT, mode)
-	c.flags = flags
-	switch busy, err := l.checkReady(c); {
+	switch busy, err := l.checkReady(false); {
 	case err != nil:
 		return err
 	case busy != nil:
 		return ErrBusy
-	case !mode.valid() || join(l.mode, mode) != l.mode || flags&^unlockFlags != 0 || l.in != nil:
-		return gulmerr.New(ErrInvalid, "from %v to %v with flags %#x", l.mode, mode, uint32(flags))
+	case flags&^unlockFlags != 0:
+		return gulmerr.New(ErrInvalid, "flags %#x are not for weaken; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
-	value, err := l.valueToSend(flags)
+	asked, err := l.toWrite(flags, mode)
 	if err != nil {
 		return err
 	}
-	if l.mode < PW { // as for Unlock
-		flags, value = 0, nil
+	write, ok := l.state.Weaken(lockstate.Mode(mode), asked)
+	if !ok {
+		return gulmerr.New(ErrInvalid, "%v does not cover %v", l.callerMode(), mode)
 	}
-	if len(value) == 0 || l.space.valueLen != 0 {
-		c.req = l.pushWeaken(mode, flags, value, done)
-	} else {
+	l.publish()
+
+	left := mode
+	if l.in != nil {
+		left = l.space.cache.prepareWeakening(l.claim, flags)
+	}
+	l.state.Lower(lockstate.Mode(left))
+	switch {
+	case len(write.Value) == 0 || l.space.valueLen != 0:
+		l.pushWeaken(write, done)
+	case mode < PW && left >= PW:
+		l.space.cache.writeAhead(l.claim, left, flags, write.Value, l.weakened(nil))
+		l.pushWeaken(lockstate.Write{}, done)
+	default:
 		// The servers may refuse the value. A repetition after their reply could undo a later conversion, so it follows at
 		// once. If the first request succeeds, the second changes nothing: below PW a lock cannot spoil the block.
-		c.req = l.pushWeaken(mode, flags, value, nil)
-		spoil := SpoilValue
-		if mode >= PW {
-			spoil = 0
+		l.pushWeaken(write, nil)
+		var spoil lockstate.Write
+		if mode < PW {
+			spoil.Flags = uint32(SpoilValue)
 		}
-		l.pushWeaken(mode, spoil, nil, done)
+		l.pushWeaken(spoil, done)
 	}
-	l.storeWritten(c, mode)
-	l.mode = mode
 	return nil
 }
 
-// pushWeaken queues a conversion that is granted at once, unless its value is too long.
-func (l *Lock) pushWeaken(mode Mode, flags Flag, value []byte, done func()) *request {
+// pushWeaken queues a conversion to the lock's new mode. It is granted at once, unless its value is too long.
+func (l *Lock) pushWeaken(w lockstate.Write, done func()) {
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: w.Flags, Value: w.Value}
+	l.space.node.pipe.push(&request{of: l.claim, msg: msg, done: l.weakened(done)})
+}
+
+// weakened returns what takes the reply to such a conversion.
+func (l *Lock) weakened(done func()) func(*gulmv1.Reply, error) {
 	n := l.space.node
-	r := &request{of: l.claim, msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(mode), Flags: uint32(flags), Value: value}}
-	r.done = func(reply *gulmv1.Reply, err error) {
+	return func(reply *gulmv1.Reply, err error) {
 		if err := checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
 			if reply.GetReason() == reasonInvalid {
 				n.log.Warn("value is too long for the lockspace and is not written", "err", l.wrap("weaken", err))
 			}
 			return
 		}
-		l.token = reply.GetToken()
+		if l.user() == l { // the token of a later caller stays as it is
+			l.state.Confirm(reply.GetToken())
+		}
 		if done != nil {
 			n.callbacks.push(callback{lock: l, done: done})
 		}
 	}
-	n.pipe.push(r)
-	return r
 }
 
 // Unused, with StartLock, is for a lock that its caller may not need. A TryLock of another node does not fail because of it, but waits for
@@ -118,7 +132,7 @@ func (l *Lock) InUse() {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.err == nil && l.phase == lockHeld {
+	if n.err == nil && l.isHeld() {
 		n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
 	}
 }
@@ -139,7 +153,7 @@ func (l *Lock) StartUnlock(flags ...Flag) error {
 }
 
 // Cancel withdraws the request that StartLock or StartConvert has started. Its result is
-// gulmerr.ErrCanceled, unless it was granted or refused before. ErrNotHeld if no such request waits.
+// ErrCanceled, unless it was granted or refused before. ErrNotHeld if no such request waits.
 func (l *Lock) Cancel() error {
 	n := l.space.node
 	n.mu.Lock()
@@ -147,7 +161,7 @@ func (l *Lock) Cancel() error {
 	if l.call == nil || !l.call.passesOn || l.isKept() {
 		return l.wrap("cancel", ErrNotHeld)
 	}
-	l.withdraw(l.call)
+	l.withdraw()
 	return nil
 }
 
@@ -173,7 +187,7 @@ func (l *Lock) checkResults() error {
 // that the incarnation is alive.
 func (l *claim) resultOf(ctx context.Context, c *call) error {
 	if c.err != nil || c.op == 0 {
-		return c.err
+		return asDeadline(c.err)
 	}
 	if err := l.space.node.live.Wait(ctx); err != nil {
 		return fmt.Errorf("granted, but not held any more: %w", err)

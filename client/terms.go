@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -66,9 +67,12 @@ type timeoutOption time.Duration
 func (d timeoutOption) apply(t *terms) { t.timeout, t.hasTimeout = time.Duration(d), true }
 
 // WithTimeout limits how long the request waits: after 1 ms to about 49 days it fails with
-// ErrTimedOut, and a conversion leaves the lock as it was. The servers measure the time from when
+// ErrTimedOut, and a conversion leaves the lock as it was, but see ErrDemoted. The servers measure the time from when
 // the request is queued, and a new master starts again from 0. So this process measures it as well,
 // and gives up a second later, except for StartLock and StartConvert.
+//
+// The error also matches context.DeadlineExceeded. With less than 1 ms, such as the time until a deadline
+// that has passed, no request is made and the error matches ErrInvalid as well.
 func WithTimeout(d time.Duration) Option { return timeoutOption(d) }
 
 // timeoutMargin is how long the servers have to say themselves that a request has timed out: they
@@ -81,6 +85,20 @@ func (t terms) limit(ctx context.Context) (context.Context, context.CancelFunc) 
 		return ctx, func() {}
 	}
 	return context.WithTimeoutCause(ctx, t.timeout+timeoutMargin, ErrTimedOut)
+}
+
+// timedOut is an error that matches both ErrTimedOut and context.DeadlineExceeded, as the timeouts of package net do. The end of a
+// context never becomes one: a caller that retries after ErrTimedOut would spin.
+type timedOut struct{ error }
+
+func (e timedOut) Unwrap() []error { return []error{e.error, ErrTimedOut, context.DeadlineExceeded} }
+
+// asDeadline lets ErrTimedOut match context.DeadlineExceeded.
+func asDeadline(err error) error {
+	if errors.Is(err, ErrTimedOut) {
+		return timedOut{err}
+	}
+	return err
 }
 
 // gather combines options.
@@ -119,7 +137,11 @@ func (t terms) write(msg *gulmv1.Request) error {
 	if t.hasTimeout {
 		ms := t.timeout.Milliseconds()
 		if ms < 1 || ms > math.MaxUint32 {
-			return gulmerr.New(ErrInvalid, "timeout is %v, must be 1 ms to about 49 days", t.timeout)
+			err := gulmerr.New(ErrInvalid, "timeout is %v, must be 1 ms to about 49 days", t.timeout)
+			if ms < 1 {
+				return timedOut{err}
+			}
+			return err
 		}
 		msg.Flags |= uint32(gulmv1.Flag_FLAG_TIMEOUT)
 		msg.TimeoutMs = uint32(ms)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -64,20 +65,10 @@ var conflicting = [...][]Mode{
 func (m Mode) conflicts(o Mode) bool { return m.valid() && slices.Contains(conflicting[m], o) }
 
 // meet returns the strongest mode that both a and b cover.
-func meet(a, b Mode) Mode {
-	if (a == CW && b == PR) || (a == PR && b == CW) {
-		return CR
-	}
-	return min(a, b)
-}
+func meet(a, b Mode) Mode { return Mode(lockstate.Meet(lockstate.Mode(a), lockstate.Mode(b))) }
 
 // join returns the weakest mode that covers both a and b.
-func join(a, b Mode) Mode {
-	if (a == CW && b == PR) || (a == PR && b == CW) {
-		return PW
-	}
-	return max(a, b)
-}
+func join(a, b Mode) Mode { return Mode(lockstate.Join(lockstate.Mode(a), lockstate.Mode(b))) }
 
 // Flag modifies a request for a lock or a conversion. Flags may be combined with | or given one by
 // one. The names in parentheses are those of the DLM and of GULM.
@@ -99,7 +90,7 @@ const (
 	// even if it could be granted.
 	QueueBehind = Flag(gulmv1.Flag_FLAG_QUECVT)
 	// DemoteOnDeadlock (CONVDEADLK), with Convert: instead of failing with ErrDeadlock the lock loses its
-	// mode while it waits. Status has Demoted then.
+	// mode while it waits. Status has Demoted then, and an error matches ErrDemoted.
 	DemoteOnDeadlock = Flag(gulmv1.Flag_FLAG_CONVDEADLK)
 	// Persistent (PERSISTENT): if the process logs out with the lock, the lock stays with the node as an
 	// orphan; see AdoptOrphan and Node.Purge.
@@ -267,6 +258,10 @@ var (
 	ErrClosed = live.ErrClosed
 	// ErrUnlocked is the cause when the context of a lock ends with Unlock.
 	ErrUnlocked = errors.New("lock was unlocked")
+	// ErrDemoted: a conversion has failed, and the lock has lost its former mode or may have; Lock.Mode returns what is left. The
+	// conversion's error matches it as well as its own reason. Lock.Valid and Lock.Context report it until a conversion or Weaken
+	// succeeds, or the servers answer that the mode was kept. The lock still has to be unlocked.
+	ErrDemoted = errors.New("lock was demoted by a failed conversion")
 )
 
 // ErrWaits is no result: a request waits for other holders. See TellWait.
@@ -281,6 +276,8 @@ var (
 	ErrDeadlock = gulmerr.ErrDeadlock
 	// ErrTimedOut: the request has waited for as long as WithTimeout allows.
 	ErrTimedOut = gulmerr.ErrTimedOut
+	// ErrCanceled: the request was withdrawn, as by Lock.Cancel.
+	ErrCanceled = gulmerr.ErrCanceled
 	// ErrExists: the lockspace exists, and JoinOptions.Exclusive is set.
 	ErrExists = gulmerr.ErrExists
 	// ErrBusy: another call for the same lock has not ended.

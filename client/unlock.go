@@ -17,8 +17,8 @@ const forceUnlock = Flag(gulmv1.Flag_FLAG_FORCEUNLOCK)
 // after it, and so does Logout. A process that exits without Logout needs UnlockWait. With Value, a lock in PW or EX writes the value block (see SetValue), with
 // SpoilValue it marks the block as not valid. Other flags are ErrInvalid.
 //
-// Other errors: ErrNotHeld if it was unlocked before; ErrBusy while another call converts it;
-// ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid
+// Other errors: ErrNotHeld if it was unlocked before; ErrBusy while another call converts it, unless
+// the context of that call has ended; ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid
 // the lock is still held.
 func (l *Lock) Unlock(flags ...Flag) error {
 	if err := l.unlock(union(flags), false, nil); err != nil {
@@ -63,47 +63,49 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	l.abandonUnwanted()
 	switch {
 	case n.err != nil:
 		return nil, n.err
 	case l.isKept():
 		return nil, ErrNotHeld
 	case l.call != nil && !l.call.abandoned:
+		l.warn(trapBusy)
 		return nil, ErrBusy
-	case l.phase != lockHeld:
+	case !l.isHeld():
 		return nil, ErrNotHeld
 	case flags&^unlockFlags != 0:
 		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
 
-	if l.mode == EX {
+	if l.mode() == EX {
 		flags |= l.gulmValueFlag(NL)
 	}
-	value, err := l.valueToSend(flags)
+	asked, err := l.toWrite(flags, NL)
 	if err != nil {
 		return nil, err
 	}
+	if flags == 0 && l.state.Unwritten() {
+		l.warn(trapUnwritten)
+	}
 
-	// The reply for the next lock with this number must not overtake the event of an abandoned conversion.
-	barrier := l.call != nil && l.number >= FirstOwnNumber
+	write, eventMayFollow := l.state.Unlock(asked)
+	barrier := eventMayFollow && l.number >= FirstOwnNumber
 	if l.call != nil { // the servers get its CANCEL before the UNLOCK
-		l.endCall(l.call, gulmerr.ErrCanceled)
+		l.endCall(l.call, ErrCanceled)
 		if l.in != nil {
 			l.final = true
 		}
 	}
 	endContext := l.cancel
 	l.space.locks--
-	if l.in != nil && l.space.cache.unlock(l.claim, flags, value, done) {
+	if l.in != nil && l.space.cache.unlock(l.claim, flags, write.Value, done) {
 		return endContext, nil
 	}
-	if l.callerMode() < PW {
-		flags, value = 0, nil // the servers may have a writer's mode: from the cache, or after a loss of entries
-	}
-	if (awaited || barrier) && l.mode == NL {
+	if flags = Flag(write.Flags); (awaited || barrier) && l.mode() == NL {
 		flags |= forceUnlock
 	}
-	l.release(flags, value, done)
+	l.release(flags, write.Value, done)
 	if barrier {
 		n.pipe.queue[len(n.pipe.queue)-1].barrier = true
 	}

@@ -1,9 +1,10 @@
 package client
 
 import (
-	"slices"
+	"cmp"
 	"strings"
 
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -53,9 +54,9 @@ func (l *Lock) Status() Status {
 		return 0
 	}
 	if l.blank && !l.gulmHasValue() {
-		return l.status &^ ValueNotValid // a Gulm reads blocks unasked, also for programs that use none
+		return Status(l.state.Status()) &^ ValueNotValid // a Gulm reads blocks unasked, also for programs that use none
 	}
-	return l.status | l.valueStatus
+	return Status(l.state.Status())
 }
 
 // Value returns a copy of the resource's value block as this lock has read or written it last,
@@ -68,60 +69,36 @@ func (l *Lock) Value() []byte {
 	if l.user() != l || l.holder != nil && !l.gulmHasValue() {
 		return nil
 	}
-	return slices.Clone(l.value)
+	return l.state.Value()
 }
 
 // SetValue sets what the next Convert or Unlock with Value writes to the value block, if it
 // writes. By default that is what the method Value returns. Shorter values are padded with
 // zeros. If the value is longer than the lockspace's blocks, Convert and Unlock return
 // ErrInvalid. value is copied.
+//
+// Config.Log gets a warning if Unlock without Value drops the value, or if Value writes zeros because
+// the block was neither read nor set.
 func (l *Lock) SetValue(value []byte) {
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !l.isKept() {
-		l.ownExtras().toWrite = append([]byte{}, value...)
+		l.state.SetValue(value)
 	}
 }
 
-// valueToSend returns the value for a request with these flags, nil without Value.
-func (l *claim) valueToSend(flags Flag) ([]byte, error) {
-	if flags&Value == 0 {
-		return nil, nil
+// toWrite returns what a request with these flags carries that takes the lock to mode next, NL for an unlock.
+func (l *claim) toWrite(flags Flag, next Mode) (lockstate.Write, error) {
+	if flags == 0 {
+		return lockstate.Write{}, nil
 	}
-	value := l.toWrite
-	if value == nil {
-		value = l.value
+	w := l.state.ToWrite(uint32(flags))
+	if limit := cmp.Or(l.space.valueLen, maxValueLen); len(w.Value) > limit {
+		return w, gulmerr.New(ErrInvalid, "value has %d bytes, at most %d", len(w.Value), limit)
 	}
-	limit := maxValueLen
-	if l.space.valueLen != 0 {
-		limit = l.space.valueLen
+	if w.Value == nil && w.Stores() && lockstate.Writes(l.state.Used(), lockstate.Mode(next)) {
+		l.warn(trapZeros)
 	}
-	if len(value) > limit {
-		return nil, gulmerr.New(ErrInvalid, "value has %d bytes, at most %d", len(value), limit)
-	}
-	return slices.Clone(value), nil
-}
-
-// storeWritten updates the value if the conversion c, which is granted now, has written it.
-func (l *claim) storeWritten(c *call, granted Mode) {
-	writes := l.mode == EX || l.mode == PW && granted < EX
-	if writes && !c.isLock() && c.flags&(Value|SpoilValue) == Value {
-		x := l.ownExtras()
-		x.value, x.toWrite = slices.Clone(c.req.msg.GetValue()), nil
-	}
-}
-
-// readGrant takes the status and the value block of the newest grant.
-func (l *claim) readGrant(status uint32, value []byte) {
-	l.status = Status(status)
-	if len(value) == 0 {
-		return
-	}
-	l.ownExtras().value = slices.Clone(value)
-	l.space.valueLen = len(value)
-	l.blank = l.holder != nil && !slices.ContainsFunc(value, func(b byte) bool { return b != 0 })
-	if l.holder != nil && l.status&ValueNotValid != 0 {
-		clear(l.value) // as in GULM
-	}
+	return w, nil
 }

@@ -118,3 +118,17 @@ func TestProbe_FailureEndsTheStreamAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// The conversion is granted, but its caller is not told so.
+func TestLost_FailedDowngradeIsADemotion(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		l := s.hold(EX)
+		ctx, cancel := context.WithCancel(t.Context())
+		converted := later(func() error { return l.Convert(ctx, PR) })
+		s.wantSent("CONVERT PR")
+		loseLocks(t, s.ls.node)
+		s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_PR token: 2}")
+		cancel()
+		wantErr(t, <-converted, ErrDemoted)
+	})
+}

@@ -113,7 +113,8 @@ func ToStatus(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return status.Error(codes.Canceled, "cancelled")
 	}
-	if errors.Is(err, context.DeadlineExceeded) {
+	contention := errors.Is(err, ErrTimedOut) && !errors.Is(err, ErrUnavailable)
+	if errors.Is(err, context.DeadlineExceeded) && !contention {
 		err = &Error{Sentinel: ErrUnavailable, Message: "no answer within the time limit"}
 	}
 

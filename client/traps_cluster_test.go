@@ -1,0 +1,250 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/gulmtest"
+)
+
+// warnings collects the log of a node.
+type warnings struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (w *warnings) Write(line []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.text.Write(line)
+}
+
+func (w *warnings) want(t *testing.T, count int, part string) {
+	t.Helper()
+	synctest.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if strings.Count(w.text.String(), part) != count {
+		t.Errorf("want %q %d times in the log:\n%s", part, count, &w.text)
+	}
+}
+
+func withWarnings(t *testing.T, test func(*testing.T, pair, *warnings)) {
+	inClusterWith(t, oneServer, func(t *testing.T, c *gulmtest.Cluster) {
+		log := &warnings{}
+		u := boot(t, c, "n1", func(cfg *client.Config) {
+			cfg.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		})
+		test(t, pair{user: u, c: c, own: u.ls, other: boot(t, c, "n2").ls}, log)
+	})
+}
+
+// matches checks that err matches all targets.
+func (p pair) matches(err error, targets ...error) {
+	p.t.Helper()
+	for _, target := range targets {
+		if !errors.Is(err, target) {
+			p.t.Errorf("error is %v, want %v", err, target)
+		}
+	}
+}
+
+// inBackground starts a call, and returns when the servers have its request.
+func inBackground(call func() error) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- call() }()
+	time.Sleep(100 * time.Millisecond)
+	return result
+}
+
+func TestTrap_Close(t *testing.T) {
+	for count, end := range []func(pair){func(p pair) { p.must(p.node.Logout(p.t.Context())) }, func(pair) {}} {
+		withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+			p.must(p.lock(p.own, client.EX).Unlock())
+			end(p)
+			p.must(errors.Join(p.node.Close(), p.node.Close()))
+			log.want(t, count, "Close releases nothing")
+		})
+	}
+}
+
+func TestTrap_CancelThenUnlock(t *testing.T) {
+	withAndWithout(t, oneServer, func(t *testing.T, p pair) {
+		for range 20 { // the converting goroutine may wake up for either reason
+			theirs, l := p.lock(p.other, client.PR), p.lock(p.own, client.PR)
+			ctx, cancel := context.WithCancel(t.Context())
+			converted := inBackground(func() error { return l.Convert(ctx, client.EX) })
+			cancel()
+			p.must(l.Unlock())
+			p.matches(<-converted, context.Canceled)
+			p.matches(l.Valid(), client.ErrNotHeld)
+			time.Sleep(100 * time.Millisecond)
+			p.must(theirs.Convert(p.within(time.Minute), client.EX))
+			p.must(theirs.Unlock())
+		}
+	})
+}
+
+func TestTrap_CancelThenOtherCalls(t *testing.T) {
+	for name, next := range map[string]func(pair, *client.Lock) error{
+		"Gulm.Unlock": func(p pair, _ *client.Lock) error { return p.own.Gulm().Unlock("r", 0, nil) },
+		"UnlockWait":  func(p pair, l *client.Lock) error { return l.UnlockWait(p.t.Context()) },
+		"Convert":     func(p pair, l *client.Lock) error { return l.Convert(p.t.Context(), client.NL) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPair(t, oneServer, client.JoinOptions{}, func(t *testing.T, p pair) {
+				theirs := p.lock(p.other, client.PR)
+				l, err := p.own.Gulm().State(t.Context(), "r", 0, client.PR)
+				p.must(err)
+				ctx, cancel := context.WithCancel(t.Context())
+				converted := inBackground(func() error { _, err := p.own.Gulm().State(ctx, "r", 0, client.EX); return err })
+				p.matches(next(p, l), client.ErrBusy)
+				cancel()
+				p.must(next(p, l))
+				p.matches(<-converted, context.Canceled)
+				time.Sleep(100 * time.Millisecond)
+				p.must(theirs.Convert(p.within(time.Minute), client.EX))
+			})
+		})
+	}
+}
+
+func TestTrap_UnlockBeforeCancel(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		theirs, l := p.lock(p.other, client.PR), p.lock(p.own, client.PR)
+		converted := inBackground(func() error { return l.Convert(t.Context(), client.EX) })
+		p.matches(l.Unlock(), client.ErrBusy)
+		log.want(t, 1, "lock stays held")
+		p.must(theirs.Unlock())
+		p.must(<-converted)
+	})
+}
+
+func TestTrap_LockDuringARollback(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		l := p.lock(p.own, client.EX)
+		p.c.KillServer(p.c.Master())
+		<-l.Context().Done()
+		p.c.StartAll()
+		second := inBackground(func() error { _, err := p.own.Lock(t.Context(), "r", client.EX); return err })
+		time.Sleep(30 * time.Second)
+		log.want(t, 1, "whose context has ended")
+		p.must(l.Unlock())
+		p.must(<-second)
+	})
+}
+
+func TestTrap_RangeLockDuringAnOutage(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		r := client.Range{Owner: 1, End: 9, Kind: client.RangeWrite}
+		_, err := p.other.RangeLock(t.Context(), "f", r)
+		p.must(err)
+		lock := func() error { _, err := p.own.RangeLock(p.within(time.Second), "f", r); return err }
+		p.matches(lock(), context.DeadlineExceeded)
+		time.Sleep(5 * time.Second)
+		log.want(t, 0, "outlasts its context")
+
+		result := inBackground(lock)
+		p.c.KillServer(p.c.Master())
+		p.matches(<-result, context.DeadlineExceeded, client.ErrLost)
+		log.want(t, 1, "outlasts its context")
+	})
+}
+
+func TestTrap_Values(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		set := func() *client.Lock {
+			l := p.lock(p.own, client.EX)
+			l.SetValue([]byte{7})
+			return l
+		}
+		p.must(set().Unlock(client.Value))
+		p.must(set().Unlock(client.SpoilValue))
+		l := set()
+		p.must(errors.Join(l.Convert(t.Context(), client.PR, client.Value), l.Unlock()))
+		p.must(p.lock(p.own, client.EX, client.Value).Unlock(client.Value))
+		p.must(p.lock(p.own, client.PR).Unlock(client.Value))
+		log.want(t, 0, "value")
+
+		for range 2 {
+			p.must(set().Unlock())
+			log.want(t, 1, "SetValue is dropped")
+			p.must(p.lock(p.own, client.EX).Unlock(client.Value))
+			log.want(t, 1, "overwritten with zeros")
+		}
+	})
+}
+
+// A cache changes no result of Weaken, also while it owes OnGiveBack for an earlier caller.
+func TestTrap_WeakenWithACache(t *testing.T) {
+	var dirty atomic.Bool
+	flushes := &client.Cache{OnGiveBack: func(string, client.Mode, client.Mode) { time.Sleep(time.Second); dirty.Store(false) }}
+	for _, cache := range []*client.Cache{nil, {}, flushes} {
+		for value, want := range map[string]client.Status{"": 0, "new": 0, strings.Repeat("x", 33): client.ValueNotValid} {
+			withPair(t, oneServer, client.JoinOptions{Cache: cache}, func(t *testing.T, p pair) {
+				p.must(p.lock(p.own, client.EX).Unlock())
+				dirty.Store(cache == flushes)
+				l := p.lock(p.own, client.PR)
+				p.matches(l.Weaken(client.EX, nil), client.ErrInvalid)
+				p.must(l.Unlock())
+
+				l = p.lock(p.own, client.EX)
+				done, flag := make(chan struct{}), client.Flag(0)
+				if value != "" {
+					l.SetValue([]byte(value))
+					flag = client.Value
+				}
+				p.must(l.Weaken(client.PR, func() { close(done) }, flag))
+				<-done
+				reader := p.lock(p.other, client.PR, client.Value)
+				if l.Mode() != client.PR || dirty.Load() || reader.Status() != want || want == 0 && !bytes.HasPrefix(reader.Value(), []byte(value)) {
+					t.Errorf("cache %v: in %v, dirty %v; the reader has %q, %v", cache, l.Mode(), dirty.Load(), reader.Value(), reader.Status())
+				}
+				p.matches(reader.TryConvert(t.Context(), client.EX), client.ErrTryFailed)
+				p.must(l.Unlock())
+				p.must(reader.Convert(p.within(time.Minute), client.EX))
+			})
+		}
+	}
+}
+
+func TestTrap_Timeouts(t *testing.T) {
+	results := make(chan error, 1)
+	withPair(t, oneServer, client.JoinOptions{OnResult: func(_ *client.Lock, err error) { results <- err }}, func(t *testing.T, p pair) {
+		ctx, second, r := t.Context(), client.WithTimeout(time.Second), client.Range{Owner: 1, Kind: client.RangeWrite}
+		errOf := func(_ any, err error) error { return err }
+		p.lock(p.other, client.PR)
+		p.must(errOf(p.other.RangeLock(ctx, "f", r)))
+		p.must(errOf(p.own.StartLock(ctx, "r", client.EX, second)))
+		for _, err := range []error{
+			<-results,
+			errOf(p.own.Lock(ctx, "r", client.EX, second)),
+			errOf(p.own.Lock(ctx, "r", client.EX, client.WithTimeout(0))),
+			errOf(p.own.LockSet(ctx, []client.SetEntry{{Name: "r", Mode: client.EX}}, second)),
+			errOf(p.own.RangeLock(ctx, "f", r, second)),
+			p.lock(p.own, client.PR).Convert(ctx, client.EX, second),
+		} {
+			p.matches(err, client.ErrTimedOut, context.DeadlineExceeded)
+			if errors.Is(err, client.ErrUnavailable) || errors.Is(gulmerr.FromStatus(gulmerr.ToStatus(err)), client.ErrUnavailable) {
+				t.Errorf("contention counts as an outage: %v", err)
+			}
+		}
+		if _, err := p.own.Lock(p.within(time.Second), "r", client.EX); errors.Is(err, client.ErrTimedOut) {
+			t.Error("a loop that retries after ErrTimedOut would spin when its context has ended")
+		}
+
+		l, err := p.own.StartLock(ctx, "r", client.EX)
+		p.must(errors.Join(err, l.Cancel()))
+		p.matches(<-results, client.ErrCanceled)
+	})
+}

@@ -219,8 +219,9 @@ func TestTrap_WeakenWithACache(t *testing.T) {
 }
 
 func TestTrap_Timeouts(t *testing.T) {
-	results := make(chan error, 1)
+	var results chan error
 	withPair(t, oneServer, client.JoinOptions{OnResult: func(_ *client.Lock, err error) { results <- err }}, func(t *testing.T, p pair) {
+		results = make(chan error, 1) // of the bubble, or its time would stand still
 		ctx, second, r := t.Context(), client.WithTimeout(time.Second), client.Range{Owner: 1, Kind: client.RangeWrite}
 		errOf := func(_ any, err error) error { return err }
 		p.lock(p.other, client.PR)

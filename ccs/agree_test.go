@@ -76,6 +76,9 @@ func TestDigestAllLockSettings(t *testing.T) {
 			replace = s.key + " = 1000"
 		}
 		other := mustBase(t, "heartbeat_rate = 2.0", replace)
+		if s.key == clusterLeaseKey { // its default is 0, and files with fence methods can have no other value
+			other.Lock.ClusterLease = other.Expiry()
+		}
 		if other.Digest() == plain.Digest() {
 			t.Errorf("the digest does not depend on %s", s.key)
 		}

@@ -170,6 +170,8 @@ func (d *differ) clusterEffect(key string) (effect, refusal string) {
 	switch key {
 	case "name":
 		return "", refusedName
+	case clusterLeaseKey:
+		return "", refusedLease
 	case "servers":
 		return d.serversEffect()
 	case corePortKey, raftPortKey:

@@ -16,7 +16,11 @@ import (
 // values are at fault, so that one run reports everything.
 func (l *loader) crossCheck() {
 	l.checkServers()
-	l.checkFenceMethods()
+	if l.cfg.LeasesOnly() {
+		l.checkLeasesOnly()
+	} else {
+		l.checkFenceMethods()
+	}
 	l.checkPorts()
 	l.checkAddresses()
 	l.checkIDs()

@@ -145,6 +145,11 @@ var lockSettings = append([]lockSetting{
 		def: 30, low: 0.1, high: 3600,
 		seconds: func(g *LockGulm) *time.Duration { return &g.FenceSettleTime },
 	},
+	{
+		key: clusterLeaseKey, doc: "seconds of the longest lease in a cluster that has leases only and fences no machine; 0 for a cluster with fencing",
+		def: 0, low: 0, high: 3600, since: 3,
+		seconds: func(g *LockGulm) *time.Duration { return &g.ClusterLease },
+	},
 }, nextSettings...)
 
 // Key describes one key of the section lock_gulm, for manual pages and help.

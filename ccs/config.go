@@ -77,6 +77,9 @@ type LockGulm struct {
 	FenceCommand string
 	// FenceServers: lock servers that vanish are expired and fenced like nodes.
 	FenceServers bool
+	// ClusterLease is 0 unless the cluster has leases only. Then it is the longest lease, and at least the expiry time; no
+	// node has fence methods, and FenceServers is false.
+	ClusterLease time.Duration
 	// ManageDLM: the lock servers manage the locks of the kernels' DLM.
 	ManageDLM bool
 	// ReplaceServers: the lost disk of a lock server is replaced without an operator.
@@ -224,8 +227,8 @@ func (c *Config) Node(name string) (*Node, bool) {
 
 // IsUnfenced reports whether a machine of this name may log in without fence methods.
 func (c *Config) IsUnfenced(name string) bool {
-	if n, ok := c.Node(name); ok && len(n.Methods) > 0 {
-		return false
+	if n, ok := c.Node(name); ok && (len(n.Methods) > 0 || c.LeasesOnly()) {
+		return c.LeasesOnly()
 	}
 	return slices.ContainsFunc(c.Unfenced, func(pattern string) bool {
 		matches, err := path.Match(pattern, name)

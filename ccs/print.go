@@ -40,7 +40,9 @@ func (c *Config) tree(file string) *section {
 			lock.set(commandKey, stringValue(c.Lock.FenceCommand))
 		}
 		for _, s := range lockSettings {
-			lock.set(s.key, s.value(&c.Lock))
+			if s.key != clusterLeaseKey || c.LeasesOnly() { // older servers could not read the key
+				lock.set(s.key, s.value(&c.Lock))
+			}
 		}
 		for _, s := range switchSettings {
 			lock.set(s.key, stringValue(s.word(*s.to(&c.Lock))))

@@ -46,6 +46,7 @@ type Node struct {
 	replaces    uint64 // during login: see blockingIncarnation
 	incarnation uint64
 	expiry      time.Duration
+	lease       time.Duration // see ClusterLease
 
 	live    *live.Liveness
 	health  *probe.Health
@@ -268,6 +269,7 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 	}
 	n.session, n.incarnation = reply.GetSession(), reply.GetIncarnation()
 	n.expiry = time.Duration(reply.GetExpiryMs()) * time.Millisecond
+	n.lease = time.Duration(reply.GetClusterLeaseMs()) * time.Millisecond
 	n.servers.SetExpiry(n.expiry)
 	n.servers.Learn(reply.GetServers()...)
 	n.servers.Remember()
@@ -348,6 +350,10 @@ func (n *Node) Incarnation() uint64 { return n.incarnation }
 
 // Expiry returns the time after which the servers expire a silent node.
 func (n *Node) Expiry() time.Duration { return n.expiry }
+
+// ClusterLease returns the longest JoinOptions.Lease that a leases-only cluster permits, and 0 in a cluster that fences. A
+// leases-only cluster rejects every policy but PolicyLease with gulmerr.ErrNoFence.
+func (n *Node) ClusterLease() time.Duration { return n.lease }
 
 // Master returns the address of the server with the stream, or "" if there is no stream at the
 // moment.

@@ -143,7 +143,9 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 	if _, err := readVersion(&next, key, config.Source().Dir); err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
-	result, err := s.master.Do(ctx, state.Configure{Term: s.master.Term(), Configuration: next, Limits: master.LimitsOf(config)})
+	result, err := s.master.Do(ctx, state.Configure{
+		Term: s.master.Term(), Configuration: next, Limits: master.LimitsOf(config), ClusterLease: uint32(config.Lock.ClusterLease.Milliseconds()),
+	})
 	if err != nil {
 		return err
 	}

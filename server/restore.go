@@ -45,6 +45,9 @@ func (s *Server) restoreConfiguration(st *state.State, r rpc.Recovery) (*ccs.Con
 		return nil, fmt.Errorf("the configuration has %d bytes when it is compressed, at most %d are possible", len(v.Files), maxConfiguration)
 	case config.Name != s.opt.Cluster.Name:
 		return nil, fmt.Errorf("the configuration to restore is that of cluster %q, not %q", config.Name, s.opt.Cluster.Name)
+	case config.Lock.ClusterLease.Milliseconds() != int64(st.ClusterLease()):
+		return nil, fmt.Errorf("the configuration to restore has a cluster_lease of %v, but the cluster had %v, which cannot change: correct cluster.ccs",
+			config.Lock.ClusterLease, time.Duration(st.ClusterLease())*time.Millisecond)
 	case !config.IsServer(s.opt.Name):
 		return nil, fmt.Errorf("%s is not among the lock servers of the configuration to restore: recover on one of %v", s.opt.Name, config.Lock.Servers)
 	}

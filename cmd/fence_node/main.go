@@ -130,6 +130,10 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		fmt.Fprintf(stderr, "fence_node: %v\n", err)
 		return exitUsage
 	}
+	if cfg.LeasesOnly() {
+		fmt.Fprintln(stderr, "fence_node: this cluster has leases only and fences no machine")
+		return exitUsage
+	}
 	plan, ok := cfg.FencePlan(o.node)
 	if !ok {
 		fmt.Fprintf(stderr, "fence_node: nodes.ccs has no node %q%s\n", o.node, cfg.DidYouMean(o.node))

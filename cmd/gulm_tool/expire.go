@@ -24,7 +24,8 @@ func expireCommand(env *tool.Env) *cobra.Command {
 		Aliases: []string{"forceexpire"},
 		Short:   "Declare a logged-in node failed, so that it is fenced",
 		Long: `Expires NODE even though it still sends heartbeats, for example because it hangs. Its locks are
-retained until it has been fenced. You are asked to type the node's name unless --yes is given.`,
+retained until it has been fenced. You are asked to type the node's name unless --yes is given.
+In a leases-only cluster, its jobs are killed and the end of its leases takes the place of the fence.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(reason) == "" {

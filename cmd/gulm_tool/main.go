@@ -56,7 +56,7 @@ func sections() []section {
 		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},
 		{"Configuration", builders{config.Command, config.NodeCommand, cert.Command, config.ConvertCommand}},
 		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
-		{"Locking", builders{runcmd.Command, runcmd.CTDBCommand}},
+		{"Locking", builders{runcmd.Command, locks.EndHoldCommand, runcmd.CTDBCommand}},
 		{"Other", builders{dev.Command, demoCommand, getstatsCommand, versionCommand}},
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,7 +116,7 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 		return env.PrintJSON(recoveredJSON{server.Name, append([]string{}, reply.GetFenced()...)})
 	}
 	_, err = fmt.Fprintf(env.Stdout, "lock server %s begins a new cluster; to be fenced: %s\ngulm_tool status shows what it waits for\n",
-		server, tool.Line(strings.Join(reply.GetFenced(), ", ")))
+		server, tool.Line(cmp.Or(strings.Join(reply.GetFenced(), ", "), "none")))
 	return err
 }
 
@@ -187,7 +188,7 @@ func confirmOff(env *tool.Env, off []string, reply *gulmv1.RecoverClusterReply) 
 	fmt.Fprint(w, tool.Paragraphs(`
 If a disk is only not mounted, or a machine only off, bring it back instead. By confirming
 you say that each of them is off for good, or at least the disk that it had. All nodes
-will be fenced.
+will be fenced, unless the cluster has leases only.
 
 `))
 	answer, err := tool.AskLine(env.Stdin, w, "Type the names of these lock servers to confirm: ")

@@ -50,6 +50,7 @@ var outputs = []struct {
 	{"config rollback", config.ChangesJSON{}, "config rollback 1 --yes"},
 	{"config show", config.JSON{}, "config show"},
 	{"convert", config.ConvertedJSON{}, "convert cluster.conf CONVERTED"},
+	{"end-hold", locks.EndHoldJSON{}, "end-hold report"},
 	{"events", eventsJSON{}, "events"},
 	{"expire", expiredJSON{}, "expire fs02 --yes --reason test"},
 	{"fence list", ledgersJSON{}, "fence list"},

@@ -25,6 +25,8 @@ const (
 	// MetaIncarnation is the incarnation of the node that blocks a login, with
 	// ErrStaleIncarnation and ErrNotFenced.
 	MetaIncarnation = "incarnation"
+	// MetaClusterLease is the lease of a leases-only cluster, such as "30s", with the ErrNoFence of client.RunLocked.
+	MetaClusterLease = "cluster_lease"
 	// MetaCatchingUp names the lock servers that are catching up, with an ErrLastQuorum that ends when
 	// they have.
 	MetaCatchingUp = "catching_up"

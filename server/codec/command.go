@@ -51,6 +51,7 @@ var commands = [...]commandType{
 	45: since(2, typeOf[state.PowerOnStarted]()),
 	46: since(2, typeOf[state.PowerOnEnded]()),
 	47: since(2, typeOf[state.PowerOnSettled]()),
+	55: since(3, typeOf[state.EndHolds]()),
 	99: since(1000, nextCommand()),
 }
 

@@ -76,6 +76,10 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent) In
 		failed = "Lock server " + node + " failed"
 	}
 
+	if f.GetSettledMs() == 0 && n.GetNoAgents() && !n.GetAwaitsOperator() {
+		x.Open, x.Title = true, failed+", and its leases end soon"
+		return x
+	}
 	if f.GetSettledMs() == 0 {
 		x.Open, x.Bad = true, f.GetRounds() > 1
 		x.Title = failed + " and is being fenced"
@@ -89,7 +93,9 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent) In
 	}
 	x.Steps = append(x.Steps, Event{AtMs: f.GetSettledMs(), Text: settled(f)})
 	x.Story = "Fenced after " + span(f.GetSettledMs()-f.GetWantedMs())
-	if f.GetSettledMs()-f.GetWantedMs() < 100 {
+	if f.GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED {
+		x.Story = "Its leases ended without a fence"
+	} else if f.GetSettledMs()-f.GetWantedMs() < 100 {
 		x.Story = "Fenced at once"
 	}
 

@@ -44,6 +44,8 @@ type Picture struct {
 	Incidents []Incident `json:"incidents"`
 	Locks     uint64     `json:"locks"`
 	Spaces    uint64     `json:"lockspaces"`
+	// LeaseMs is set in a leases-only cluster.
+	LeaseMs int64 `json:"cluster_lease_ms,omitempty"`
 
 	took time.Duration // to draw it, without the wait for other servers
 }
@@ -117,6 +119,7 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 		NowMs: now.UnixMilli(), Cluster: best.GetCluster(), Server: c.Server, View: best.GetServer(), Master: cluster.Serving.GetServer(),
 		Term: best.GetTerm(), Quorum: cluster.Quorum(), Spare: cluster.Spare(), Problems: cluster.Problems(now),
 		Locks: best.GetLocks() + best.GetRanges(), Spaces: best.GetLockspaces(), Notices: cluster.Notices(), Unreached: cluster.UnreachedMaster(),
+		LeaseMs: best.GetClusterLeaseMs(),
 	}
 	resources, files := c.Contended(maxContended)
 	scene := newScene(best, resources, files, p.NowMs)

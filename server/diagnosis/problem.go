@@ -172,6 +172,9 @@ func (c *Cluster) well() Problem {
 	default:
 		spare += fmt.Sprintf("%d lock servers may fail.", n)
 	}
+	if lease := time.Duration(c.Serving.GetClusterLeaseMs()) * time.Millisecond; lease > 0 {
+		spare += fmt.Sprintf(" The cluster has leases only, of up to %v: no machine is fenced.", lease)
+	}
 	p := Problem{Level: Well, What: "All is well", Remedy: "there is nothing to do", Effect: spare}
 	if absent := nodes.absent(); absent > 0 {
 		p.What = "The cluster works, but " + Count(absent, "node is", "nodes are") + " absent"

@@ -47,6 +47,8 @@ type ClusterOptions struct {
 	// FenceServers lets servers be expired and fenced like nodes. By default they
 	// are not, as most tests kill servers and count fences.
 	FenceServers bool
+	// ClusterLease, if set, gives a leases-only cluster.
+	ClusterLease time.Duration
 	// Settings are further lines of the section lock_gulm.
 	Settings string
 	// Proves is what the fence device's success proves, "" for the default.

@@ -53,7 +53,11 @@ func (c *Cluster) writeConfig() ccs.Source {
 			c.hosts[other] = name
 			second = fmt.Sprintf(" eth1 = %q", other)
 		}
-		fmt.Fprintf(&nodes, "  %s { ip_interfaces { eth0 = %q%s } fence { power { switch { port = %q } } } }\n", name, address, second, name)
+		methods := ""
+		if c.opt.ClusterLease == 0 {
+			methods = fmt.Sprintf("power { switch { port = %q } }", name)
+		}
+		fmt.Fprintf(&nodes, "  %s { ip_interfaces { eth0 = %q%s } fence { %s } }\n", name, address, second, methods)
 	}
 
 	for i := range c.opt.Servers + c.opt.Spares {
@@ -77,8 +81,12 @@ func (c *Cluster) writeConfig() ccs.Source {
 		fenceServers = "yes"
 	}
 
+	settings := c.opt.Settings
+	if c.opt.ClusterLease > 0 {
+		settings += fmt.Sprintf(" cluster_lease = %.1f", c.opt.ClusterLease.Seconds())
+	}
 	cluster := fmt.Sprintf("cluster { name = \"sim\" lock_gulm { servers = [%s] heartbeat_rate = %.3f allowed_misses = %d fence_servers = %q\n%s\n} }\n",
-		strings.Join(servers, ", "), c.opt.HeartbeatRate.Seconds(), c.opt.AllowedMisses, fenceServers, c.opt.Settings)
+		strings.Join(servers, ", "), c.opt.HeartbeatRate.Seconds(), c.opt.AllowedMisses, fenceServers, settings)
 	return ccs.Source{
 		Cluster: []byte(cluster), Nodes: []byte("nodes {\n" + nodes.String() + "}\n"),
 		Fence: []byte("fence_devices { switch { agent = \"" + cmp.Or(c.opt.Agent, "fence_sim") + "\"" + proves + " } }\n"),

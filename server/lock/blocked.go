@@ -258,7 +258,8 @@ func (t *Table) Query(s Session, req QueryRequest) Reply {
 			reply.More = true
 			return false
 		}
-		reply.Holders = append(reply.Holders, Holder{l.session, l.id, owner, l.granted, l.entry != 0})
+		left := l.entry != 0 && t.retained.Get(l.entry).HoldUntil == 0 // clients take a retained lock for that of a failed node
+		reply.Holders = append(reply.Holders, Holder{l.session, l.id, owner, l.granted, left})
 		return true
 	})
 	if len(reply.Holders) == 0 {

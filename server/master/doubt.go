@@ -24,6 +24,8 @@ type doubt struct {
 	over  chan struct{} // closed when no doubt is open
 	// suspected are the nodes that were refused only because their holders stayed unknown. Only resolveDoubt uses it.
 	suspected []string
+	// attached is when refuseRenewals first found each node. Only it uses this.
+	attached map[string]time.Time
 
 	mu sync.Mutex
 	// cleared are the holders that have nothing which this log lacks, and accounted the nodes that had only such
@@ -44,6 +46,10 @@ type doubt struct {
 	answering, daemons map[string]bool
 	// majority is when a majority of the servers first took part, as of the last look.
 	majority time.Time
+	// leasesFrom is the running time after which no lost lease was renewed, as of the last look, and renewed the newest
+	// message that may have renewed one; see outwaitLeases.
+	leasesFrom time.Duration
+	renewed    time.Time
 }
 
 // maxToldExpiry bounds what a node can say about its expiry time.
@@ -66,7 +72,7 @@ func (r *refusal) isOver(longest time.Duration) bool {
 func newDoubt() *doubt {
 	return &doubt{
 		began: time.Now(), over: make(chan struct{}), cleared: map[holder]bool{}, accounted: map[string]bool{}, refused: map[string]refusal{},
-		programs: map[uint64][]uint64{}, names: map[holder]string{}, leftUnknown: map[uint64]bool{},
+		programs: map[uint64][]uint64{}, names: map[holder]string{}, leftUnknown: map[uint64]bool{}, attached: map[string]time.Time{},
 	}
 }
 
@@ -102,14 +108,20 @@ func (t *term) resolveDoubt(ctx context.Context) error {
 		return nil
 	}
 
-	t.log.Error("committed entries may be lost: nothing is granted until every node has attached, rebooted, or is fenced",
-		"index", d.BeforeIndex, "servers", d.Absent)
+	if log := t.log.With("index", d.BeforeIndex, "servers", d.Absent); t.cluster().LeasesOnly() {
+		log.Error("committed entries may be lost: nothing is granted until every machine has reported, or the cluster's lease has passed")
+	} else {
+		log.Error("committed entries may be lost: nothing is granted until every node has attached, rebooted, or is fenced")
+	}
 	for sleep(ctx, t.lookPeriod()) {
 		t.noteServers()
 		if err := t.spareServers(ctx); err != nil {
 			return err
 		}
 		if err := t.repeatLogouts(ctx); err != nil {
+			return err
+		}
+		if err := t.outwaitLeases(ctx); err != nil {
 			return err
 		}
 		why := t.nothingLost(&d)
@@ -156,6 +168,9 @@ func (t *term) nothingLost(d *state.Doubt) string {
 	if time.Since(t.doubt.began) <= t.longestExpiry() {
 		return ""
 	}
+	if t.cluster().LeasesOnly() {
+		return t.leasesOver()
+	}
 	waits := false
 	t.m.cfg.Machine.View(func(s *state.State) { waits = t.isIncomplete(s) || len(t.unaccounted(s)) > 0 })
 	if waits {
@@ -198,6 +213,9 @@ func (t *term) noteServers() {
 // has not come since the cluster started: its login may be lost. It refuses nodes with holders that have stayed unknown
 // for too long. The breaker limits how many of the latter two are fenced at a time.
 func (t *term) expireForgotten(ctx context.Context) error {
+	if t.cluster().LeasesOnly() {
+		return nil
+	}
 	due, unknown := map[string]string{}, map[string]string{} // with the reason
 	t.m.cfg.Machine.View(func(s *state.State) {
 		if s.Breaker().Paused || t.isIncomplete(s) {
@@ -276,7 +294,7 @@ func (t *term) expireUnheard(ctx context.Context, node, why string) (reason.Reas
 	if n, _ := t.m.node(node); n.State == member.LoggedIn {
 		id.Incarnation = n.Incarnation
 	}
-	result, err := t.do(ctx, state.Expire{Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: why, Unknown: t.m.feedsIdle(id)})
+	result, err := t.do(ctx, state.Expire{Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: why, Unknown: t.m.feedsIdle(id), Heard: t.clock()})
 	if err == nil && result.Reason == reason.None {
 		t.m.counters.expired.Add(1)
 		t.log.Warn("node expired", "node", node, "reason", why)
@@ -364,6 +382,9 @@ func (m *Master) WaitingForDoubt(s *state.State) string {
 		text += fmt.Sprintf("; without an answer: lock server %s", strings.Join(absent, ", "))
 	}
 
+	if leases := t.waitingForLeases(s); leases != "" {
+		return text + leases
+	}
 	nodes := t.unaccounted(s)
 	if len(nodes) == 0 {
 		left := m.longestExpiry(s) - time.Since(t.doubt.began)

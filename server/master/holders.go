@@ -84,10 +84,11 @@ func (m *Master) Vouch(s *state.State, daemon *member.Session, left *Position, p
 	d := t.doubt
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.leftUnknown[daemon.Number] = !isKnown(left)
+	d.leftUnknown[daemon.Number] = !isKnown(left) && s.ClusterLease() == 0 // with leases only, nothing is held without a process
 	for _, p := range programs {
 		h := holder{daemon.Node, p.Session}
-		if isKnown(p.Seen) {
+		// With leases only, the job of an ended session was not fenced: it counts until the daemon has killed it.
+		if _, lives := s.Members().Session(p.Session); isKnown(p.Seen) && (lives || s.ClusterLease() == 0) {
 			d.cleared[h] = true
 		} else {
 			d.names[h] = member.Clip(p.Name)

@@ -123,6 +123,9 @@ func (e *expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) 
 	e.view(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		expired := n.Incarnation == l.Incarnation && n.State == member.Expired
+		if expired && s.ClusterLease() > 0 && len(s.LeasesJoined(l.Node)) == 0 {
+			waits = waitsForLease // of length 0, which ends at the expiry time
+		}
 		if !expired || len(s.LeasesJoined(l.Node)) == 0 {
 			return
 		}

@@ -91,6 +91,9 @@ func loggedIn(s *state.State) []member.NodeID {
 // rehearseNode asks all outlets of a node for their state, and records the answers in
 // the ledger. It returns them also if that fails.
 func (f *fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
+	if f.cluster().LeasesOnly() {
+		return nil, nil
+	}
 	plan, ok := f.cluster().RehearsalPlan(l.Node)
 	if !ok {
 		f.log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)

@@ -52,6 +52,9 @@ func (t *tenure) lookPeriod() time.Duration { return timing.LookPeriod(t.setting
 
 // breakerLimits returns when automatic fencing is paused.
 func (r reader) breakerLimits() Breaker {
+	if r.cluster().LeasesOnly() {
+		return Breaker{} // there is no fence to pause
+	}
 	lock := &r.cluster().Lock
 	return Breaker{Nodes: lock.BreakerNodes, Percent: lock.BreakerPercent, Window: lock.BreakerWindow}
 }
@@ -73,10 +76,10 @@ func (f *fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.C
 	}
 }
 
-// fencedNodes returns the names of the nodes that may log in and can be fenced.
+// fencedNodes returns the names of the nodes that may log in and can be fenced, or all of a leases-only cluster.
 func (m *Master) fencedNodes() (names []string) {
 	for _, n := range m.cfg.Cluster().Nodes {
-		if len(n.Methods) > 0 {
+		if len(n.Methods) > 0 || m.cfg.Cluster().LeasesOnly() {
 			names = append(names, n.Name)
 		}
 	}

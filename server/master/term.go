@@ -107,7 +107,7 @@ func (t *term) run() error {
 		t.expiry.acknowledge, t.expiry.watchStalls, t.expiry.expireLate, t.expiry.endLeases,
 		t.fencing.fenceExpired, t.fencing.unblockLogins, t.fencing.rehearseNodes, t.fencing.powerOnNodes,
 		t.watchAgreement, t.denyTimedOut, t.denyDeadlocks, t.continueReleases, t.shedLocks, t.enterWhenAllowed,
-		t.writeClock, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
+		t.writeClock, t.endHolds, t.resolveDoubt, t.invalidateAfterLosses, t.arrangeServers, t.raiseLevel, t.next,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}

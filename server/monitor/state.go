@@ -269,7 +269,7 @@ func (q queue) with(o queue) queue {
 func (r *reader) causeOf(entry uint32) string {
 	e := r.state.Retained().Get(entry)
 	switch {
-	case e == nil, e.Until == retained.Adoption:
+	case e == nil, e.Until == retained.Adoption, e.Until == retained.Hold:
 		return "holder"
 	case e.Until&retained.Fence != 0 && e.Policy == retained.PolicyLease:
 		return "lease"

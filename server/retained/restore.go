@@ -31,7 +31,9 @@ func (e *Entry) check() error {
 		return fmt.Errorf("lockspace %d, node %q, incarnation %d or session %d is missing", e.Lockspace, e.Node, e.Incarnation, e.Session)
 	case e.Policy >= Policies:
 		return fmt.Errorf("policy %d is unknown", e.Policy)
-	case e.Until&^every != 0:
+	case (e.Until == Hold) != (e.HoldUntil > 0):
+		return fmt.Errorf("it waits for %#x, and its hold ends at %d", e.Until, e.HoldUntil)
+	case e.Until&^every != 0 && e.Until != Hold:
 		return fmt.Errorf("it waits for %#x, which is unknown", e.Until)
 	case e.Until&Blocked&^e.Policy.OnFailure() != 0:
 		return fmt.Errorf("it waits for %#x under policy %d, whose failures wait for %#x", e.Until, e.Policy, e.Policy.OnFailure())

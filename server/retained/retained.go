@@ -12,6 +12,8 @@
 //	session withdrew from a mount              new entry: Journal
 //	session withdrew without a journal         new entry: Drop
 //	process ended and left persistent locks    new entry: Adoption
+//	job finished in a leases-only cluster      new entry: Hold, which no other event changes
+//	its minimum hold time is over or ended     clears Hold
 //	machine of the node shuts down             Boot in place of Adoption
 //	node logs in again without a boot          Adoption in place of Boot
 //	machine of the node has booted             clears Adoption and Boot of the node's entries
@@ -60,7 +62,10 @@ const (
 	Boot
 	// View: the other members of the lockspace must have stopped for the first view without the session.
 	View
+	// Hold: the minimum hold time of a finished job must end. It is never combined with another condition.
+	Hold
 
+	// every has the conditions that depend on the node.
 	every = Fence | Operator | Journal | Drop | Adoption | Boot | View
 )
 
@@ -121,6 +126,8 @@ type Entry struct {
 	Lost bool
 	// Unseen: the session left the locks as orphans, and the node daemon was not told. Never set below level 2.
 	Unseen bool
+	// HoldUntil is the clock of the state at which Hold ends. It is positive with Hold, and 0 without. Never set below level 3.
+	HoldUntil int64
 }
 
 // Fields lists the fields for snapshots.
@@ -138,6 +145,8 @@ func (e *Entry) Fields(c *record.Coder) {
 	record.Bool(c, 11, &e.Lost)
 	c.Since(2)
 	record.Bool(c, 12, &e.Unseen)
+	c.Since(3)
+	record.Int(c, 13, &e.HoldUntil)
 }
 
 // Passable reports whether requests for the sake of a recovery are granted in spite of
@@ -255,7 +264,7 @@ func (t *Table) Add(e Entry) uint32 {
 func (t *Table) Fail(node string, journalOf func(lockspace uint32) int) {
 	for i := range t.entries {
 		e := &t.entries[i]
-		if e.Node != node || e.Until == 0 {
+		if e.Node != node || e.Until == 0 || e.Until == Hold {
 			continue
 		}
 
@@ -321,6 +330,15 @@ func (t *Table) Acknowledged(node string) {
 // LeaseEnded is for a failed node whose lease in a lockspace has ended.
 func (t *Table) LeaseEnded(node string, lockspace uint32) {
 	t.clear(every, func(e *Entry) bool { return e.Node == node && e.Lockspace == lockspace })
+}
+
+// EndHolds ends the minimum holds that match.
+func (t *Table) EndHolds(match func(*Entry) bool) {
+	for i := range t.entries {
+		if e := &t.entries[i]; e.Until == Hold && match(e) {
+			e.Until, e.HoldUntil = 0, 0
+		}
+	}
 }
 
 // JournalReplayed is for a journal that was replayed.

@@ -42,6 +42,7 @@ var mayCall = map[string]string{
 	"AdminService/Timeouts":                 everyone,
 	"AdminService/Shutdown":                 "admin/alice",
 	"AdminService/ForceExpire":              "admin/alice",
+	"AdminService/EndHold":                  "admin/alice",
 	"AdminService/AcknowledgeFence":         "admin/alice",
 	"AdminService/Fences":                   "node/n1 server/lk1 admin/alice observer/bob",
 	"AdminService/RehearseFence":            "admin/alice",

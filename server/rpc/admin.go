@@ -43,6 +43,7 @@ func (e *Edge) Status(ctx context.Context, req *gulmv1.StatusRequest) (*gulmv1.S
 		Quorate: s.Quorate, Quorum: e.quorum(s), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
 		UptimeMs: time.Since(e.started).Milliseconds(), Version: e.cfg.Version, Durability: e.cfg.Cluster().Lock.Durability,
 		Refusals: e.cfg.Refusals(), Level: e.cfg.Machine.Level, ClusterId: s.Cluster, KeyId: e.keyID(), DataLost: s.DataLost,
+		ClusterLeaseMs: e.cfg.Cluster().Lock.ClusterLease.Milliseconds(),
 	}
 	reply.Configuration, reply.DifferingFiles = e.cfg.Configured()
 	if !e.leasesOnly(caller(ctx)) { // they name fence devices
@@ -320,7 +321,7 @@ func (w *lockLister) add(r *lock.View) bool {
 		out.Locks = append(out.Locks, &gulmv1.Lock{
 			Node: w.nodes[uint64(l.Session)], Session: uint64(l.Session), Lock: uint64(l.ID), Queue: gulmv1.Queue(l.Queue),
 			Granted: gulmv1.Mode(l.Granted), Requested: gulmv1.Mode(l.Requested), Token: l.Token,
-			AgeMs: max(0, w.now-l.Stamp), Retained: w.isRetained(l.Entry), HeldFor: w.edge.entryWaits(w.state, l.Entry),
+			AgeMs: max(0, w.now-l.Stamp), Retained: w.isRetained(l.Entry), HeldFor: w.edge.entryWaits(w.state, l.Entry), Hold: isHold(w.state.Retained().Get(l.Entry)),
 			Owner: l.Owner, TimeoutMs: l.Timeout, Cached: l.Queue == lock.QueueGranted && l.Flags&lock.Cached != 0,
 		})
 	}

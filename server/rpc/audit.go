@@ -67,6 +67,9 @@ func detailsOf(req any) (d details) {
 	if r, ok := req.(interface{ GetComment() string }); ok {
 		d.reason = r.GetComment()
 	}
+	if r, ok := req.(*gulmv1.EndHoldRequest); ok {
+		d.reason = heldLock(r)
+	}
 	if r, ok := req.(interface{ GetForce() bool }); ok {
 		d.force = r.GetForce()
 	}

@@ -75,6 +75,9 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	if err := e.setProgram(ctx, req, &login.LoginRequest); err != nil {
 		return nil, err
 	}
+	if err := e.checkLeasesOnly(&login.Program); err != nil {
+		return nil, err
+	}
 	login.Replaces = e.cfg.Master.Replaces(login.LoginRequest, callerAddress(ctx))
 
 	earlier := e.nodeState(req.GetNode())
@@ -94,7 +97,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		Session: result.Login.Number, Incarnation: result.Login.Incarnation,
 		HeartbeatRateMs: min(cluster.Lock.HeartbeatRate.Milliseconds(), result.Login.Expiry), ExpiryMs: result.Login.Expiry,
 		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.servers(),
-		Cluster: cluster.Name, Node: req.GetNode(),
+		Cluster: cluster.Name, Node: req.GetNode(), ClusterLeaseMs: cluster.Lock.ClusterLease.Milliseconds(),
 		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse)},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
 	}, nil
@@ -194,10 +197,16 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 		return nil, e.confirmed(ctx, err)
 	}
 
+	logout := state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()}
+	if req.GetHoldMs() > 0 {
+		if err := e.cfg.Master.AddHold(&logout, req.GetHoldMs()); err != nil {
+			return nil, err
+		}
+	}
 	if !req.GetEnded() || found.Program.OnEnd != member.KeepLocks {
 		e.cfg.Master.Judged(found.Number) // it gives up all that it holds
 	}
-	result, err := e.cfg.Master.Do(ctx, state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()})
+	result, err := e.cfg.Master.Do(ctx, logout)
 	if err != nil {
 		return nil, err
 	}

@@ -136,7 +136,7 @@ func (e *Edge) refuseNode(ctx context.Context, a *gulmv1.Attach, lost string) er
 			node = x.Node
 		}
 		_, settled := slices.BinarySearch(s.Doubt().Settled, node)
-		over = !known && (settled || !s.Doubt().Open())
+		over = !known && (settled || !s.Doubt().Open() || s.ClusterLease() > 0) // no fence follows, so the node may as well stop its jobs now
 	})
 	if _, configured := e.cfg.Cluster().Node(node); !configured || over {
 		return e.confirmed(ctx, gulmerr.New(gulmerr.ErrNodeExpired, "session %d of node %s has ended: stop all I/O", a.GetSession(), node))

@@ -5,11 +5,28 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
+
+// checkLeasesOnly rejects a login to a leases-only cluster that relies on a fence, or comes before the state enforces the lease.
+func (e *Edge) checkLeasesOnly(p *member.Program) (err error) {
+	if !e.cfg.Cluster().LeasesOnly() {
+		return nil
+	}
+	if p.OnEnd != member.ReleaseLocks {
+		return gulmerr.New(gulmerr.ErrNoFence, "this cluster has leases only: an application cannot ask that its exit fences the machine or leaves its locks held")
+	}
+	e.cfg.Machine.View(func(s *state.State) {
+		if s.ClusterLease() == 0 {
+			err = gulmerr.New(gulmerr.ErrUnavailable, "the cluster has no configuration yet, its master is about to write it: try again")
+		}
+	})
+	return err
+}
 
 // addLeases adds the leases of a node: of an expired one those that have not ended.
 func (e *Edge) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/journal"
@@ -42,6 +43,8 @@ func (e *Edge) entryWaits(s *state.State, number uint32) string {
 	switch {
 	case entry.Until == 0:
 		return "its turn, since many locks are being released"
+	case isHold(entry):
+		return fmt.Sprintf("the minimum hold of a finished job, %v left", e.cfg.Master.HoldLeft(s, entry.HoldUntil).Round(time.Second))
 	case entry.Until&retained.Journal != 0:
 		p, _ := s.Journals().Space(entry.Lockspace)
 		dirty := s.Journals().Dirty(&p)

@@ -39,7 +39,7 @@ func timeoutsOf(
 	reply := &gulmv1.TimeoutsReply{
 		Cluster: c.Name, Servers: uint32(len(c.Lock.Servers)), HeartbeatRateMs: rate.Milliseconds(), ExpiryMs: c.Expiry().Milliseconds(),
 		LookMs: timing.LookPeriod(rate).Milliseconds(), LatenessMs: timing.Lateness(rate).Milliseconds(),
-		MasterSilenceMs: silence.Milliseconds(), ElectionMs: election.Milliseconds(),
+		MasterSilenceMs: silence.Milliseconds(), ElectionMs: election.Milliseconds(), ClusterLeaseMs: c.Lock.ClusterLease.Milliseconds(),
 		FencePauseMs: c.Lock.FenceRetryPause.Milliseconds(), FencePauseMaxMs: c.Lock.FenceRetryPauseMax.Milliseconds(),
 	}
 	for _, n := range c.Nodes {

@@ -29,7 +29,7 @@ func (e *Edge) leasesOnly(id identity.ID) bool {
 	}
 	cluster := e.cfg.Cluster()
 	_, listed := cluster.Node(id.Name)
-	return !listed || cluster.IsUnfenced(id.Name)
+	return !listed || cluster.IsUnfenced(id.Name) && !cluster.LeasesOnly()
 }
 
 // keepLeases hides all lockspaces without leases from the list.

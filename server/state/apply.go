@@ -197,6 +197,7 @@ func (s *State) logout(c Logout, stamp int64) Result {
 		s.locks.SetSuccessor(lock.Session(c.Session), "")
 	}
 	s.views.End(c.Session)
+	s.beginHold(c)
 	s.endSessionLocks(lock.Session(c.Session))
 	s.markUnseen(&session)
 	s.noteDeparture(&session, member.CleanDeparture)

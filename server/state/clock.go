@@ -55,6 +55,8 @@ func (s *State) NextDeadline() (next int64) {
 	}
 
 	consider(s.returnBy)
+	_, holdEnd := s.Holds()
+	consider(holdEnd)
 	for _, p := range s.disks.Pauses {
 		consider(p.Until)
 	}

@@ -80,6 +80,10 @@ type Logout struct {
 	Shutdown bool
 	// Ended: the program has ended without a logout, so that Program.OnEnd counts.
 	Ended bool
+	// HoldUntil is the Clock until which the locks of a finished job are retained, 0 for no minimum hold.
+	HoldUntil int64
+	// Clock is as in ClockAdvanced, and set with HoldUntil.
+	Clock int64
 }
 
 // Fields lists the command.
@@ -87,6 +91,9 @@ func (l *Logout) Fields(c *record.Coder) {
 	record.Uint(c, 1, &l.Session)
 	record.Bool(c, 2, &l.Shutdown)
 	record.Bool(c, 3, &l.Ended)
+	c.Since(3)
+	record.Int(c, 4, &l.HoldUntil)
+	record.Int(c, 5, &l.Clock)
 }
 
 // Expire declares that a node has failed: its locks are retained and its fence is wanted.

@@ -52,6 +52,8 @@ type Configure struct {
 	Configuration
 	// Limits come into force at once.
 	Limits Limits
+	// ClusterLease counts only in the first version; see State.ClusterLease.
+	ClusterLease uint32
 }
 
 // Fields lists the command.
@@ -59,6 +61,8 @@ func (f *Configure) Fields(c *record.Coder) {
 	record.Uint(c, 1, &f.Term)
 	record.Nested(c, 2, &f.Configuration)
 	record.Nested(c, 3, &f.Limits)
+	c.Since(3)
+	record.Uint(c, 4, &f.ClusterLease)
 }
 
 func (Configure) command() {}
@@ -109,6 +113,9 @@ func (s *State) configure(c Configure, stamp int64) Result {
 	kept := s.configs[max(0, len(s.configs)-maxVersions+1):]
 	s.configs = append(slices.Clone(kept), version)
 	s.setLimits(c.Limits)
+	if c.Version == 1 {
+		s.lease = max(s.lease, c.ClusterLease)
+	}
 	return Result{}
 }
 

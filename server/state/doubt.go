@@ -106,6 +106,9 @@ const numbersPerTerm = 1 << 12
 // term won in doubt is at least the time in milliseconds, and 1,000 above all known terms.
 func (d *Doubt) firstNumber() uint64 { return d.Term * numbersPerTerm }
 
+// Predates reports whether a session logged in before the newest doubt was opened.
+func (d *Doubt) Predates(session uint64) bool { return session <= d.firstNumber() }
+
 // Doubt returns what is known of entries that may have been lost, for reading only.
 func (s *State) Doubt() *Doubt { return &s.doubt }
 

@@ -102,7 +102,7 @@ func (s *State) LeasesJoined(node string) []Lease {
 		}
 	}
 	for i := range s.retained.All() {
-		if e := &s.retained.All()[i]; e.Node == node && e.Policy == retained.PolicyLease {
+		if e := &s.retained.All()[i]; e.Node == node && e.Policy == retained.PolicyLease && e.Until != retained.Hold {
 			sp := s.locks.Space(e.Lockspace)
 			add(&sp, s.locks.HeldByEntry(e.Number))
 		}
@@ -130,9 +130,9 @@ func (s *State) LeasesOf(node string) []Lease {
 // LeaseExpired returns the incarnations that are expired and in lockspaces under
 // retained.PolicyLease, by node name, also those whose leases there are over: a journal that
 // another node replays may be the last that such an incarnation is fenced for, and then its
-// leases settle it.
+// leases settle it. In a leases-only cluster they are all that are expired.
 func (s *State) LeaseExpired() []member.NodeID {
-	return slices.DeleteFunc(s.members.Pending(), func(l member.NodeID) bool { return len(s.LeasesJoined(l.Node)) == 0 })
+	return slices.DeleteFunc(s.members.Pending(), func(l member.NodeID) bool { return len(s.LeasesJoined(l.Node)) == 0 && s.lease == 0 })
 }
 
 // leastLease returns the shortest time-to-live, milliseconds, that a session may have:

@@ -82,6 +82,8 @@ func (s *State) applyLevel(c Command) Result {
 		}
 		s.upgrade.Held = c.Operator
 		return Result{}
+	case EndHolds:
+		return s.endHolds(c)
 	case InvalidateValues:
 		return s.invalidateValues(c)
 	case PowerOnStarted, PowerOnEnded, PowerOnSettled:

@@ -43,12 +43,15 @@ func (s *State) policiesOf(node string) policies {
 // paused.
 func (s *State) Unfenced(node string) bool {
 	p := s.policiesOf(node)
-	return p.leaseOnly()
+	return s.lease > 0 || p.leaseOnly()
 }
 
 // NeedsAgents reports whether a node, if it is expired, is to be fenced by agents:
 // not if all that it took part in waits for something else.
 func (s *State) NeedsAgents(node string) bool {
+	if s.lease > 0 {
+		return false
+	}
 	p := s.policiesOf(node)
 	return p.under[retained.PolicyFence] || p.server || !p.under[retained.PolicyManual] && !p.under[retained.PolicyLease]
 }

@@ -73,6 +73,10 @@ func (s *State) recover(c Recovery, index uint64, stamp int64) {
 	s.doubt.FormerServers = slices.Compact(s.doubt.FormerServers)
 	s.disks = c.Disks.Clone()
 	s.left = nil
+	if s.lease > 0 {
+		s.recoverLeases(&c, index, stamp)
+		return
+	}
 
 	nodes := slices.Clone(c.Nodes)
 	for _, n := range s.members.Nodes() {

@@ -171,6 +171,9 @@ func (s *State) request(session lock.Session, req *Request) lock.Reply {
 	if why := s.checkMounted(session, req); why != reason.None {
 		return lock.Reply{Reason: why}
 	}
+	if why := s.checkLeasesOnly(req); why != reason.None {
+		return lock.Reply{Reason: why}
+	}
 
 	switch req.Op {
 	case OpLock:

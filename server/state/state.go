@@ -31,8 +31,9 @@ type State struct {
 	breaker  Breaker
 	vanished []member.NodeID // see Vanished
 	doubt    Doubt
-	clock    int64 // see Clock
-	returnBy int64 // see ReturnBy
+	clock    int64  // see Clock
+	returnBy int64  // see ReturnBy
+	lease    uint32 // see ClusterLease
 	disks    Disks
 	configs  []Configuration // see Configurations
 	upgrade  Upgrade

@@ -220,7 +220,7 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 	}
 	noteOrphans := f.node.WitnessLogout()
 	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name()})
+		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.holdForServers(r)})
 		if err != nil {
 			return err
 		}

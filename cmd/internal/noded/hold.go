@@ -76,10 +76,18 @@ func (p *programs) holdLeft(r *record) time.Duration {
 	return r.Hold.left()
 }
 
+// holdForServers returns the milliseconds for which the servers are to retain the locks of a program after its logout.
+func (p *programs) holdForServers(r *record) int64 {
+	if !p.serversHold {
+		return 0
+	}
+	return p.holdLeft(r).Milliseconds()
+}
+
 // awaitHold waits until the hold of a finished job is over. It returns false if the daemon ends meanwhile.
 func (p *programs) awaitHold(r *record) bool {
 	left := p.holdLeft(r)
-	if left == 0 {
+	if left == 0 || p.serversHold {
 		return true
 	}
 	if daemon, _, known := client.Silence(p.dir); known && daemon != r.Daemon {

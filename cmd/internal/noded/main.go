@@ -274,6 +274,7 @@ const lastReplies = 100 * time.Millisecond
 // serve serves the sockets until the daemon is to end.
 func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	node := d.forwarder.node
+	d.programs.serversHold = node.ClusterLease() > 0
 	d.programs.restore()
 	var running sync.WaitGroup
 	running.Go(d.forwarder.followMaster)

@@ -115,6 +115,8 @@ type programs struct {
 	jobs    *jobtree.Registry
 	// noCgroup says why no job gets a cgroup, "" if they do.
 	noCgroup string
+	// serversHold: the lock servers keep the minimum holds of finished jobs, as in a leases-only cluster. It is set before restore.
+	serversHold bool
 
 	ctx      context.Context
 	cancel   context.CancelFunc

@@ -49,10 +49,11 @@ Before it waits for the lock, it names the holder on standard error if that is a
 
 For a cron job on several hosts give --wait 0 and a --min-hold that is longer than their clocks
 differ and shorter than the job's period. gulm_noded keeps the lock for that time after the
-command's start; the command's exit is not delayed.
+command's start; the command's exit is not delayed. "gulm_tool end-hold" ends the hold early.
 
 With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is cut off,
 gulm_noded ends the command before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
+In a leases-only cluster every job has the cluster's lease, unless --lease gives a shorter one.
 
 Exit status:
   124  another job still has the lock after --wait; the command was not started
@@ -155,7 +156,7 @@ func (j *job) run(ctx context.Context, args []string) error {
 	case j.lease < 0:
 		return usage("--lease %v is negative", j.lease)
 	case j.lease > 0 && j.lockspace == client.DefaultLockspace:
-		return usage("--lease needs a --lockspace of its own: the nodes of %s are fenced", client.DefaultLockspace)
+		return usage("--lease needs a --lockspace of its own: the nodes of %s are fenced, or have the lease of a leases-only cluster", client.DefaultLockspace)
 	}
 	if _, err := exec.LookPath(args[0]); err != nil { // before it waits for the lock
 		return cannotRun(err)
@@ -164,12 +165,23 @@ func (j *job) run(ctx context.Context, args []string) error {
 		j.lock = filepath.Base(args[0])
 	}
 
-	err = client.RunLocked(ctx, j.lock, func(ctx context.Context) error {
+	began := time.Now()
+	err = j.exec(ctx, mode, args)
+	// The servers never turn the policy fence into a lease. A new session asks for it, so that the node daemon ends the job in time.
+	if lease, _ := time.ParseDuration(gulmerr.Meta(err, gulmerr.MetaClusterLease)); lease > 0 {
+		j.lease, j.wait = lease, max(j.wait-time.Since(began).Truncate(time.Second), 0)
+		err = j.exec(ctx, mode, args)
+	}
+	return j.explain(err)
+}
+
+// exec is one attempt of run.
+func (j *job) exec(ctx context.Context, mode client.Mode, args []string) error {
+	return client.RunLocked(ctx, j.lock, func(ctx context.Context) error {
 		err := client.Exec(ctx, args[0], args[1:]...)
 		_ = client.LockFrom(ctx).Unlock() // the command has not started, so --min-hold must not keep other hosts from it
 		return cannotRun(err)
 	}, j.options(mode, filepath.Base(args[0]))...)
-	return j.explain(err)
 }
 
 // explain gives an error of RunLocked its exit status and its remedy.

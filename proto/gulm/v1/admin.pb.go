@@ -235,9 +235,11 @@ type StatusReply struct {
 	// Names the key that seals the fence passwords, if this server has it.
 	KeyId string `protobuf:"bytes,161,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	// The data directory is empty, although this server knows that the cluster has run.
-	DataLost      bool `protobuf:"varint,162,opt,name=data_lost,json=dataLost,proto3" json:"data_lost,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DataLost bool `protobuf:"varint,162,opt,name=data_lost,json=dataLost,proto3" json:"data_lost,omitempty"`
+	// See LoginReply.cluster_lease_ms.
+	ClusterLeaseMs int64 `protobuf:"varint,180,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -564,6 +566,13 @@ func (x *StatusReply) GetDataLost() bool {
 	return false
 }
 
+func (x *StatusReply) GetClusterLeaseMs() int64 {
+	if x != nil {
+		return x.ClusterLeaseMs
+	}
+	return 0
+}
+
 type ServerStatus struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -653,6 +662,120 @@ func (x *ServerStatus) GetNoVote() bool {
 	return false
 }
 
+type EndHoldRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lockspace     []byte                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Name          []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Operator      string                 `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndHoldRequest) Reset() {
+	*x = EndHoldRequest{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndHoldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndHoldRequest) ProtoMessage() {}
+
+func (x *EndHoldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndHoldRequest.ProtoReflect.Descriptor instead.
+func (*EndHoldRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *EndHoldRequest) GetLockspace() []byte {
+	if x != nil {
+		return x.Lockspace
+	}
+	return nil
+}
+
+func (x *EndHoldRequest) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *EndHoldRequest) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+type EndHoldReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The nodes whose holds have ended.
+	Nodes []string `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Why each other holder keeps its lock.
+	Kept          []string `protobuf:"bytes,2,rep,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndHoldReply) Reset() {
+	*x = EndHoldReply{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndHoldReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndHoldReply) ProtoMessage() {}
+
+func (x *EndHoldReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndHoldReply.ProtoReflect.Descriptor instead.
+func (*EndHoldReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *EndHoldReply) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *EndHoldReply) GetKept() []string {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 type ShutdownRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
@@ -662,7 +785,7 @@ type ShutdownRequest struct {
 
 func (x *ShutdownRequest) Reset() {
 	*x = ShutdownRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[3]
+	mi := &file_gulm_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +797,7 @@ func (x *ShutdownRequest) String() string {
 func (*ShutdownRequest) ProtoMessage() {}
 
 func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[3]
+	mi := &file_gulm_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +810,7 @@ func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownRequest.ProtoReflect.Descriptor instead.
 func (*ShutdownRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ShutdownRequest) GetForce() bool {
@@ -705,7 +828,7 @@ type ShutdownReply struct {
 
 func (x *ShutdownReply) Reset() {
 	*x = ShutdownReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	mi := &file_gulm_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +840,7 @@ func (x *ShutdownReply) String() string {
 func (*ShutdownReply) ProtoMessage() {}
 
 func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	mi := &file_gulm_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +853,7 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 type LocksReply struct {
@@ -754,7 +877,7 @@ type LocksReply struct {
 
 func (x *LocksReply) Reset() {
 	*x = LocksReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	mi := &file_gulm_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +889,7 @@ func (x *LocksReply) String() string {
 func (*LocksReply) ProtoMessage() {}
 
 func (x *LocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	mi := &file_gulm_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +902,7 @@ func (x *LocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksReply.ProtoReflect.Descriptor instead.
 func (*LocksReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LocksReply) GetResources() []*Resource {
@@ -847,7 +970,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	mi := &file_gulm_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +982,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	mi := &file_gulm_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,7 +995,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Deadlock) GetText() string {
@@ -913,7 +1036,7 @@ type JournalsRequest struct {
 
 func (x *JournalsRequest) Reset() {
 	*x = JournalsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[7]
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1048,7 @@ func (x *JournalsRequest) String() string {
 func (*JournalsRequest) ProtoMessage() {}
 
 func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[7]
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1061,7 @@ func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsRequest.ProtoReflect.Descriptor instead.
 func (*JournalsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JournalsRequest) GetLockspace() string {
@@ -957,7 +1080,7 @@ type JournalsReply struct {
 
 func (x *JournalsReply) Reset() {
 	*x = JournalsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[8]
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1092,7 @@ func (x *JournalsReply) String() string {
 func (*JournalsReply) ProtoMessage() {}
 
 func (x *JournalsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[8]
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1105,7 @@ func (x *JournalsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsReply.ProtoReflect.Descriptor instead.
 func (*JournalsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JournalsReply) GetLockspaces() []*JournalSpace {
@@ -1008,7 +1131,7 @@ type JournalSpace struct {
 
 func (x *JournalSpace) Reset() {
 	*x = JournalSpace{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1143,7 @@ func (x *JournalSpace) String() string {
 func (*JournalSpace) ProtoMessage() {}
 
 func (x *JournalSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1156,7 @@ func (x *JournalSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalSpace.ProtoReflect.Descriptor instead.
 func (*JournalSpace) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JournalSpace) GetLockspace() string {
@@ -1086,7 +1209,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1221,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1234,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JournalInfo) GetJid() uint32 {
@@ -1195,7 +1318,7 @@ type MountInfo struct {
 
 func (x *MountInfo) Reset() {
 	*x = MountInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1330,7 @@ func (x *MountInfo) String() string {
 func (*MountInfo) ProtoMessage() {}
 
 func (x *MountInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1343,7 @@ func (x *MountInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountInfo.ProtoReflect.Descriptor instead.
 func (*MountInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MountInfo) GetNode() string {
@@ -1292,7 +1415,7 @@ type ForceExpireRequest struct {
 
 func (x *ForceExpireRequest) Reset() {
 	*x = ForceExpireRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1427,7 @@ func (x *ForceExpireRequest) String() string {
 func (*ForceExpireRequest) ProtoMessage() {}
 
 func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1440,7 @@ func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireRequest.ProtoReflect.Descriptor instead.
 func (*ForceExpireRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ForceExpireRequest) GetNode() string {
@@ -1349,7 +1472,7 @@ type ForceExpireReply struct {
 
 func (x *ForceExpireReply) Reset() {
 	*x = ForceExpireReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1484,7 @@ func (x *ForceExpireReply) String() string {
 func (*ForceExpireReply) ProtoMessage() {}
 
 func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1497,7 @@ func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireReply.ProtoReflect.Descriptor instead.
 func (*ForceExpireReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 type AcknowledgeFenceRequest struct {
@@ -1391,7 +1514,7 @@ type AcknowledgeFenceRequest struct {
 
 func (x *AcknowledgeFenceRequest) Reset() {
 	*x = AcknowledgeFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +1526,7 @@ func (x *AcknowledgeFenceRequest) String() string {
 func (*AcknowledgeFenceRequest) ProtoMessage() {}
 
 func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +1539,7 @@ func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AcknowledgeFenceRequest) GetNode() string {
@@ -1448,7 +1571,7 @@ type AcknowledgeFenceReply struct {
 
 func (x *AcknowledgeFenceReply) Reset() {
 	*x = AcknowledgeFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1583,7 @@ func (x *AcknowledgeFenceReply) String() string {
 func (*AcknowledgeFenceReply) ProtoMessage() {}
 
 func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1596,7 @@ func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceReply.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 // Breaker says whether automatic fencing is paused, and why.
@@ -1503,7 +1626,7 @@ type Breaker struct {
 
 func (x *Breaker) Reset() {
 	*x = Breaker{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1638,7 @@ func (x *Breaker) String() string {
 func (*Breaker) ProtoMessage() {}
 
 func (x *Breaker) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1651,7 @@ func (x *Breaker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Breaker.ProtoReflect.Descriptor instead.
 func (*Breaker) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Breaker) GetPaused() bool {
@@ -1612,7 +1735,7 @@ type PauseFencingRequest struct {
 
 func (x *PauseFencingRequest) Reset() {
 	*x = PauseFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1747,7 @@ func (x *PauseFencingRequest) String() string {
 func (*PauseFencingRequest) ProtoMessage() {}
 
 func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1760,7 @@ func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingRequest.ProtoReflect.Descriptor instead.
 func (*PauseFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PauseFencingRequest) GetReason() string {
@@ -1662,7 +1785,7 @@ type PauseFencingReply struct {
 
 func (x *PauseFencingReply) Reset() {
 	*x = PauseFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1797,7 @@ func (x *PauseFencingReply) String() string {
 func (*PauseFencingReply) ProtoMessage() {}
 
 func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1810,7 @@ func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingReply.ProtoReflect.Descriptor instead.
 func (*PauseFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 type ResumeFencingRequest struct {
@@ -1699,7 +1822,7 @@ type ResumeFencingRequest struct {
 
 func (x *ResumeFencingRequest) Reset() {
 	*x = ResumeFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1711,7 +1834,7 @@ func (x *ResumeFencingRequest) String() string {
 func (*ResumeFencingRequest) ProtoMessage() {}
 
 func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1724,7 +1847,7 @@ func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeFencingRequest) GetOperator() string {
@@ -1742,7 +1865,7 @@ type ResumeFencingReply struct {
 
 func (x *ResumeFencingReply) Reset() {
 	*x = ResumeFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1877,7 @@ func (x *ResumeFencingReply) String() string {
 func (*ResumeFencingReply) ProtoMessage() {}
 
 func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1890,7 @@ func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingReply.ProtoReflect.Descriptor instead.
 func (*ResumeFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 type TimeoutsRequest struct {
@@ -1778,7 +1901,7 @@ type TimeoutsRequest struct {
 
 func (x *TimeoutsRequest) Reset() {
 	*x = TimeoutsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1790,7 +1913,7 @@ func (x *TimeoutsRequest) String() string {
 func (*TimeoutsRequest) ProtoMessage() {}
 
 func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1803,7 +1926,7 @@ func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 // TimeoutsReply has the settings of the answering server.
@@ -1831,14 +1954,16 @@ type TimeoutsReply struct {
 	Nodes           []*NodeTimeouts `protobuf:"bytes,12,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The slowest recent round to a majority, a commit or a confirmation of the
 	// master, milliseconds; 0 without a measurement.
-	RoundMs       int64 `protobuf:"varint,65,opt,name=round_ms,json=roundMs,proto3" json:"round_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RoundMs int64 `protobuf:"varint,65,opt,name=round_ms,json=roundMs,proto3" json:"round_ms,omitempty"`
+	// See LoginReply.cluster_lease_ms.
+	ClusterLeaseMs int64 `protobuf:"varint,180,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TimeoutsReply) Reset() {
 	*x = TimeoutsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1850,7 +1975,7 @@ func (x *TimeoutsReply) String() string {
 func (*TimeoutsReply) ProtoMessage() {}
 
 func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1863,7 +1988,7 @@ func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsReply.ProtoReflect.Descriptor instead.
 func (*TimeoutsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TimeoutsReply) GetCluster() string {
@@ -1957,6 +2082,13 @@ func (x *TimeoutsReply) GetRoundMs() int64 {
 	return 0
 }
 
+func (x *TimeoutsReply) GetClusterLeaseMs() int64 {
+	if x != nil {
+		return x.ClusterLeaseMs
+	}
+	return 0
+}
+
 // NodeTimeouts has the fence methods of a node.
 type NodeTimeouts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1968,7 +2100,7 @@ type NodeTimeouts struct {
 
 func (x *NodeTimeouts) Reset() {
 	*x = NodeTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2112,7 @@ func (x *NodeTimeouts) String() string {
 func (*NodeTimeouts) ProtoMessage() {}
 
 func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2125,7 @@ func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTimeouts.ProtoReflect.Descriptor instead.
 func (*NodeTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NodeTimeouts) GetNode() string {
@@ -2020,7 +2152,7 @@ type MethodTimeouts struct {
 
 func (x *MethodTimeouts) Reset() {
 	*x = MethodTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2164,7 @@ func (x *MethodTimeouts) String() string {
 func (*MethodTimeouts) ProtoMessage() {}
 
 func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2177,7 @@ func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodTimeouts.ProtoReflect.Descriptor instead.
 func (*MethodTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MethodTimeouts) GetMethod() string {
@@ -2079,7 +2211,7 @@ type StepTimeouts struct {
 
 func (x *StepTimeouts) Reset() {
 	*x = StepTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2223,7 @@ func (x *StepTimeouts) String() string {
 func (*StepTimeouts) ProtoMessage() {}
 
 func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2236,7 @@ func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTimeouts.ProtoReflect.Descriptor instead.
 func (*StepTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StepTimeouts) GetDevice() string {
@@ -2159,7 +2291,7 @@ type FencesRequest struct {
 
 func (x *FencesRequest) Reset() {
 	*x = FencesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2303,7 @@ func (x *FencesRequest) String() string {
 func (*FencesRequest) ProtoMessage() {}
 
 func (x *FencesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2316,7 @@ func (x *FencesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
 func (*FencesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FencesRequest) GetNode() string {
@@ -2203,7 +2335,7 @@ type FencesReply struct {
 
 func (x *FencesReply) Reset() {
 	*x = FencesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2347,7 @@ func (x *FencesReply) String() string {
 func (*FencesReply) ProtoMessage() {}
 
 func (x *FencesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2360,7 @@ func (x *FencesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
 func (*FencesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FencesReply) GetNodes() []*FenceLedger {
@@ -2264,7 +2396,7 @@ type FenceLedger struct {
 
 func (x *FenceLedger) Reset() {
 	*x = FenceLedger{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2408,7 @@ func (x *FenceLedger) String() string {
 func (*FenceLedger) ProtoMessage() {}
 
 func (x *FenceLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2421,7 @@ func (x *FenceLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLedger.ProtoReflect.Descriptor instead.
 func (*FenceLedger) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FenceLedger) GetNode() string {
@@ -2380,7 +2512,7 @@ type FenceOutlet struct {
 
 func (x *FenceOutlet) Reset() {
 	*x = FenceOutlet{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2524,7 @@ func (x *FenceOutlet) String() string {
 func (*FenceOutlet) ProtoMessage() {}
 
 func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2537,7 @@ func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceOutlet.ProtoReflect.Descriptor instead.
 func (*FenceOutlet) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FenceOutlet) GetDevice() string {
@@ -2471,7 +2603,7 @@ type ManualFence struct {
 
 func (x *ManualFence) Reset() {
 	*x = ManualFence{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2615,7 @@ func (x *ManualFence) String() string {
 func (*ManualFence) ProtoMessage() {}
 
 func (x *ManualFence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2628,7 @@ func (x *ManualFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualFence.ProtoReflect.Descriptor instead.
 func (*ManualFence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ManualFence) GetOperator() string {
@@ -2551,7 +2683,7 @@ type RehearseFenceRequest struct {
 
 func (x *RehearseFenceRequest) Reset() {
 	*x = RehearseFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2695,7 @@ func (x *RehearseFenceRequest) String() string {
 func (*RehearseFenceRequest) ProtoMessage() {}
 
 func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2708,7 @@ func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceRequest.ProtoReflect.Descriptor instead.
 func (*RehearseFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RehearseFenceRequest) GetNode() string {
@@ -2595,7 +2727,7 @@ type RehearseFenceReply struct {
 
 func (x *RehearseFenceReply) Reset() {
 	*x = RehearseFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2739,7 @@ func (x *RehearseFenceReply) String() string {
 func (*RehearseFenceReply) ProtoMessage() {}
 
 func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2752,7 @@ func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceReply.ProtoReflect.Descriptor instead.
 func (*RehearseFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RehearseFenceReply) GetOutlets() []*FenceRehearsal {
@@ -2648,7 +2780,7 @@ type FenceRehearsal struct {
 
 func (x *FenceRehearsal) Reset() {
 	*x = FenceRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2792,7 @@ func (x *FenceRehearsal) String() string {
 func (*FenceRehearsal) ProtoMessage() {}
 
 func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2805,7 @@ func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRehearsal.ProtoReflect.Descriptor instead.
 func (*FenceRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FenceRehearsal) GetNode() string {
@@ -2737,7 +2869,7 @@ type RecordFenceRequest struct {
 
 func (x *RecordFenceRequest) Reset() {
 	*x = RecordFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2749,7 +2881,7 @@ func (x *RecordFenceRequest) String() string {
 func (*RecordFenceRequest) ProtoMessage() {}
 
 func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2762,7 +2894,7 @@ func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceRequest.ProtoReflect.Descriptor instead.
 func (*RecordFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RecordFenceRequest) GetNode() string {
@@ -2794,7 +2926,7 @@ type RecordFenceReply struct {
 
 func (x *RecordFenceReply) Reset() {
 	*x = RecordFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2938,7 @@ func (x *RecordFenceReply) String() string {
 func (*RecordFenceReply) ProtoMessage() {}
 
 func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2951,7 @@ func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceReply.ProtoReflect.Descriptor instead.
 func (*RecordFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 type ReplaceServerRequest struct {
@@ -2835,7 +2967,7 @@ type ReplaceServerRequest struct {
 
 func (x *ReplaceServerRequest) Reset() {
 	*x = ReplaceServerRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +2979,7 @@ func (x *ReplaceServerRequest) String() string {
 func (*ReplaceServerRequest) ProtoMessage() {}
 
 func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +2992,7 @@ func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceServerRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReplaceServerRequest) GetServer() string {
@@ -2898,7 +3030,7 @@ type ReplaceServerReply struct {
 
 func (x *ReplaceServerReply) Reset() {
 	*x = ReplaceServerReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +3042,7 @@ func (x *ReplaceServerReply) String() string {
 func (*ReplaceServerReply) ProtoMessage() {}
 
 func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +3055,7 @@ func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerReply.ProtoReflect.Descriptor instead.
 func (*ReplaceServerReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReplaceServerReply) GetGeneration() string {
@@ -2961,7 +3093,7 @@ type FoundClusterRequest struct {
 
 func (x *FoundClusterRequest) Reset() {
 	*x = FoundClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3105,7 @@ func (x *FoundClusterRequest) String() string {
 func (*FoundClusterRequest) ProtoMessage() {}
 
 func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3118,7 @@ func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterRequest.ProtoReflect.Descriptor instead.
 func (*FoundClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FoundClusterRequest) GetWithout() []string {
@@ -3022,7 +3154,7 @@ type FoundClusterReply struct {
 
 func (x *FoundClusterReply) Reset() {
 	*x = FoundClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3034,7 +3166,7 @@ func (x *FoundClusterReply) String() string {
 func (*FoundClusterReply) ProtoMessage() {}
 
 func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3047,7 +3179,7 @@ func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterReply.ProtoReflect.Descriptor instead.
 func (*FoundClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FoundClusterReply) GetFormer() string {
@@ -3074,7 +3206,7 @@ type SaveStateRequest struct {
 
 func (x *SaveStateRequest) Reset() {
 	*x = SaveStateRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3218,7 @@ func (x *SaveStateRequest) String() string {
 func (*SaveStateRequest) ProtoMessage() {}
 
 func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3231,7 @@ func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateRequest.ProtoReflect.Descriptor instead.
 func (*SaveStateRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SaveStateRequest) GetKeyId() string {
@@ -3124,7 +3256,7 @@ type SaveStateReply struct {
 
 func (x *SaveStateReply) Reset() {
 	*x = SaveStateReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3268,7 @@ func (x *SaveStateReply) String() string {
 func (*SaveStateReply) ProtoMessage() {}
 
 func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3281,7 @@ func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateReply.ProtoReflect.Descriptor instead.
 func (*SaveStateReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SaveStateReply) GetData() []byte {
@@ -3210,7 +3342,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3354,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3367,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RecoverClusterRequest) GetOff() []string {
@@ -3337,7 +3469,7 @@ type RecoverClusterReply struct {
 
 func (x *RecoverClusterReply) Reset() {
 	*x = RecoverClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3481,7 @@ func (x *RecoverClusterReply) String() string {
 func (*RecoverClusterReply) ProtoMessage() {}
 
 func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3494,7 @@ func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterReply.ProtoReflect.Descriptor instead.
 func (*RecoverClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecoverClusterReply) GetUnconfirmed() []string {
@@ -3431,7 +3563,7 @@ type ConfigurationFiles struct {
 
 func (x *ConfigurationFiles) Reset() {
 	*x = ConfigurationFiles{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3575,7 @@ func (x *ConfigurationFiles) String() string {
 func (*ConfigurationFiles) ProtoMessage() {}
 
 func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3588,7 @@ func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationFiles.ProtoReflect.Descriptor instead.
 func (*ConfigurationFiles) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ConfigurationFiles) GetCluster() string {
@@ -3501,7 +3633,7 @@ type ConfigurationVersion struct {
 
 func (x *ConfigurationVersion) Reset() {
 	*x = ConfigurationVersion{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3645,7 @@ func (x *ConfigurationVersion) String() string {
 func (*ConfigurationVersion) ProtoMessage() {}
 
 func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3658,7 @@ func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationVersion.ProtoReflect.Descriptor instead.
 func (*ConfigurationVersion) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ConfigurationVersion) GetVersion() uint64 {
@@ -3567,7 +3699,7 @@ type ConfigurationRequest struct {
 
 func (x *ConfigurationRequest) Reset() {
 	*x = ConfigurationRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +3711,7 @@ func (x *ConfigurationRequest) String() string {
 func (*ConfigurationRequest) ProtoMessage() {}
 
 func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3592,7 +3724,7 @@ func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurationRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ConfigurationRequest) GetVersion() uint64 {
@@ -3614,7 +3746,7 @@ type ConfigurationReply struct {
 
 func (x *ConfigurationReply) Reset() {
 	*x = ConfigurationReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3758,7 @@ func (x *ConfigurationReply) String() string {
 func (*ConfigurationReply) ProtoMessage() {}
 
 func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3771,7 @@ func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationReply.ProtoReflect.Descriptor instead.
 func (*ConfigurationReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ConfigurationReply) GetVersion() *ConfigurationVersion {
@@ -3682,7 +3814,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3694,7 +3826,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3707,7 +3839,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ConfigureRequest) GetBase() uint64 {
@@ -3765,7 +3897,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3909,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3922,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConfigureReply) GetVersion() uint64 {
@@ -3832,7 +3964,7 @@ type ConfigurationChange struct {
 
 func (x *ConfigurationChange) Reset() {
 	*x = ConfigurationChange{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3976,7 @@ func (x *ConfigurationChange) String() string {
 func (*ConfigurationChange) ProtoMessage() {}
 
 func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +3989,7 @@ func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationChange.ProtoReflect.Descriptor instead.
 func (*ConfigurationChange) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConfigurationChange) GetKey() string {
@@ -3903,7 +4035,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3915,7 +4047,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3928,7 +4060,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 type UpgradeReply struct {
@@ -3954,7 +4086,7 @@ type UpgradeReply struct {
 
 func (x *UpgradeReply) Reset() {
 	*x = UpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4098,7 @@ func (x *UpgradeReply) String() string {
 func (*UpgradeReply) ProtoMessage() {}
 
 func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4111,7 @@ func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeReply.ProtoReflect.Descriptor instead.
 func (*UpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *UpgradeReply) GetLevel() uint32 {
@@ -4050,7 +4182,7 @@ type ServerProgram struct {
 
 func (x *ServerProgram) Reset() {
 	*x = ServerProgram{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4062,7 +4194,7 @@ func (x *ServerProgram) String() string {
 func (*ServerProgram) ProtoMessage() {}
 
 func (x *ServerProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4075,7 +4207,7 @@ func (x *ServerProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerProgram.ProtoReflect.Descriptor instead.
 func (*ServerProgram) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ServerProgram) GetName() string {
@@ -4109,7 +4241,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4253,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4266,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HoldUpgradeRequest) GetOperator() string {
@@ -4152,7 +4284,7 @@ type HoldUpgradeReply struct {
 
 func (x *HoldUpgradeReply) Reset() {
 	*x = HoldUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4296,7 @@ func (x *HoldUpgradeReply) String() string {
 func (*HoldUpgradeReply) ProtoMessage() {}
 
 func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4309,7 @@ func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeReply.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 type FinishUpgradeRequest struct {
@@ -4192,7 +4324,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4204,7 +4336,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4217,7 +4349,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FinishUpgradeRequest) GetOperator() string {
@@ -4242,7 +4374,7 @@ type FinishUpgradeReply struct {
 
 func (x *FinishUpgradeReply) Reset() {
 	*x = FinishUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4386,7 @@ func (x *FinishUpgradeReply) String() string {
 func (*FinishUpgradeReply) ProtoMessage() {}
 
 func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4399,7 @@ func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeReply.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 type LockspacesRequest struct {
@@ -4280,7 +4412,7 @@ type LockspacesRequest struct {
 
 func (x *LockspacesRequest) Reset() {
 	*x = LockspacesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4424,7 @@ func (x *LockspacesRequest) String() string {
 func (*LockspacesRequest) ProtoMessage() {}
 
 func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4437,7 @@ func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesRequest.ProtoReflect.Descriptor instead.
 func (*LockspacesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LockspacesRequest) GetLockspace() string {
@@ -4324,7 +4456,7 @@ type LockspacesReply struct {
 
 func (x *LockspacesReply) Reset() {
 	*x = LockspacesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4336,7 +4468,7 @@ func (x *LockspacesReply) String() string {
 func (*LockspacesReply) ProtoMessage() {}
 
 func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4349,7 +4481,7 @@ func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesReply.ProtoReflect.Descriptor instead.
 func (*LockspacesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LockspacesReply) GetLockspaces() []*LockspaceInfo {
@@ -4376,7 +4508,7 @@ type LockspaceInfo struct {
 
 func (x *LockspaceInfo) Reset() {
 	*x = LockspaceInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4388,7 +4520,7 @@ func (x *LockspaceInfo) String() string {
 func (*LockspaceInfo) ProtoMessage() {}
 
 func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4401,7 +4533,7 @@ func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspaceInfo.ProtoReflect.Descriptor instead.
 func (*LockspaceInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LockspaceInfo) GetLockspace() string {
@@ -4456,7 +4588,7 @@ type ViewInfo struct {
 
 func (x *ViewInfo) Reset() {
 	*x = ViewInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4468,7 +4600,7 @@ func (x *ViewInfo) String() string {
 func (*ViewInfo) ProtoMessage() {}
 
 func (x *ViewInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4481,7 +4613,7 @@ func (x *ViewInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewInfo.ProtoReflect.Descriptor instead.
 func (*ViewInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ViewInfo) GetNumber() uint64 {
@@ -4538,7 +4670,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4682,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4695,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *EventsRequest) GetAfterIndex() uint64 {
@@ -4589,7 +4721,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4601,7 +4733,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4614,7 +4746,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *EventsReply) GetEvents() []*ClusterEvent {
@@ -4651,7 +4783,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4663,7 +4795,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4676,7 +4808,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ClusterEvent) GetIndex() uint64 {
@@ -4763,7 +4895,7 @@ type TunnelFrame struct {
 
 func (x *TunnelFrame) Reset() {
 	*x = TunnelFrame{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4907,7 @@ func (x *TunnelFrame) String() string {
 func (*TunnelFrame) ProtoMessage() {}
 
 func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4920,7 @@ func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
 func (*TunnelFrame) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *TunnelFrame) GetServer() string {
@@ -4818,7 +4950,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x87\f\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb2\f\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -4869,7 +5001,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\xa0\x01 \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06key_id\x18\xa1\x01 \x01(\tR\x05keyId\x12\x1c\n" +
-	"\tdata_lost\x18\xa2\x01 \x01(\bR\bdataLost\x1a;\n" +
+	"\tdata_lost\x18\xa2\x01 \x01(\bR\bdataLost\x12)\n" +
+	"\x10cluster_lease_ms\x18\xb4\x01 \x01(\x03R\x0eclusterLeaseMs\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xba\x01\n" +
@@ -4880,7 +5013,14 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"logged_out\x18\x04 \x01(\bR\tloggedOut\x12&\n" +
 	"\x0flast_contact_ms\x18\x05 \x01(\x03R\rlastContactMs\x12\x17\n" +
-	"\ano_vote\x18\x06 \x01(\bR\x06noVote\"'\n" +
+	"\ano_vote\x18\x06 \x01(\bR\x06noVote\"^\n" +
+	"\x0eEndHoldRequest\x12\x1c\n" +
+	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\x12\x1a\n" +
+	"\boperator\x18\x03 \x01(\tR\boperator\"8\n" +
+	"\fEndHoldReply\x12\x14\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"'\n" +
 	"\x0fShutdownRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"\x0f\n" +
 	"\rShutdownReply\"\x9d\x02\n" +
@@ -4960,7 +5100,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x14ResumeFencingRequest\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\"\x14\n" +
 	"\x12ResumeFencingReply\"\x11\n" +
-	"\x0fTimeoutsRequest\"\xc6\x03\n" +
+	"\x0fTimeoutsRequest\"\xf1\x03\n" +
 	"\rTimeoutsReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x18\n" +
@@ -4977,7 +5117,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	" \x01(\x03R\ffencePauseMs\x12+\n" +
 	"\x12fence_pause_max_ms\x18\v \x01(\x03R\x0ffencePauseMaxMs\x12+\n" +
 	"\x05nodes\x18\f \x03(\v2\x15.gulm.v1.NodeTimeoutsR\x05nodes\x12\x19\n" +
-	"\bround_ms\x18A \x01(\x03R\aroundMs\"U\n" +
+	"\bround_ms\x18A \x01(\x03R\aroundMs\x12)\n" +
+	"\x10cluster_lease_ms\x18\xb4\x01 \x01(\x03R\x0eclusterLeaseMs\"U\n" +
 	"\fNodeTimeouts\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
 	"\amethods\x18\x02 \x03(\v2\x17.gulm.v1.MethodTimeoutsR\amethods\"U\n" +
@@ -5195,14 +5336,15 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"MountState\x12\x17\n" +
 	"\x13MOUNT_STATE_WAITING\x10\x00\x12\x15\n" +
 	"\x11MOUNT_STATE_FIRST\x10\x01\x12\x17\n" +
-	"\x13MOUNT_STATE_MOUNTED\x10\x022\xbe\f\n" +
+	"\x13MOUNT_STATE_MOUNTED\x10\x022\xf9\f\n" +
 	"\fAdminService\x126\n" +
 	"\x06Status\x12\x16.gulm.v1.StatusRequest\x1a\x14.gulm.v1.StatusReply\x12<\n" +
 	"\bShutdown\x12\x18.gulm.v1.ShutdownRequest\x1a\x16.gulm.v1.ShutdownReply\x125\n" +
 	"\x05Locks\x12\x15.gulm.v1.LocksRequest\x1a\x13.gulm.v1.LocksReply0\x01\x12<\n" +
 	"\bJournals\x12\x18.gulm.v1.JournalsRequest\x1a\x16.gulm.v1.JournalsReply\x12E\n" +
 	"\vForceExpire\x12\x1b.gulm.v1.ForceExpireRequest\x1a\x19.gulm.v1.ForceExpireReply\x12T\n" +
-	"\x10AcknowledgeFence\x12 .gulm.v1.AcknowledgeFenceRequest\x1a\x1e.gulm.v1.AcknowledgeFenceReply\x12H\n" +
+	"\x10AcknowledgeFence\x12 .gulm.v1.AcknowledgeFenceRequest\x1a\x1e.gulm.v1.AcknowledgeFenceReply\x129\n" +
+	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x12H\n" +
 	"\fPauseFencing\x12\x1c.gulm.v1.PauseFencingRequest\x1a\x1a.gulm.v1.PauseFencingReply\x12K\n" +
 	"\rResumeFencing\x12\x1d.gulm.v1.ResumeFencingRequest\x1a\x1b.gulm.v1.ResumeFencingReply\x12<\n" +
 	"\bTimeouts\x12\x18.gulm.v1.TimeoutsRequest\x1a\x16.gulm.v1.TimeoutsReply\x126\n" +
@@ -5237,187 +5379,191 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
 	(*StatusRequest)(nil),           // 2: gulm.v1.StatusRequest
 	(*StatusReply)(nil),             // 3: gulm.v1.StatusReply
 	(*ServerStatus)(nil),            // 4: gulm.v1.ServerStatus
-	(*ShutdownRequest)(nil),         // 5: gulm.v1.ShutdownRequest
-	(*ShutdownReply)(nil),           // 6: gulm.v1.ShutdownReply
-	(*LocksReply)(nil),              // 7: gulm.v1.LocksReply
-	(*Deadlock)(nil),                // 8: gulm.v1.Deadlock
-	(*JournalsRequest)(nil),         // 9: gulm.v1.JournalsRequest
-	(*JournalsReply)(nil),           // 10: gulm.v1.JournalsReply
-	(*JournalSpace)(nil),            // 11: gulm.v1.JournalSpace
-	(*JournalInfo)(nil),             // 12: gulm.v1.JournalInfo
-	(*MountInfo)(nil),               // 13: gulm.v1.MountInfo
-	(*ForceExpireRequest)(nil),      // 14: gulm.v1.ForceExpireRequest
-	(*ForceExpireReply)(nil),        // 15: gulm.v1.ForceExpireReply
-	(*AcknowledgeFenceRequest)(nil), // 16: gulm.v1.AcknowledgeFenceRequest
-	(*AcknowledgeFenceReply)(nil),   // 17: gulm.v1.AcknowledgeFenceReply
-	(*Breaker)(nil),                 // 18: gulm.v1.Breaker
-	(*PauseFencingRequest)(nil),     // 19: gulm.v1.PauseFencingRequest
-	(*PauseFencingReply)(nil),       // 20: gulm.v1.PauseFencingReply
-	(*ResumeFencingRequest)(nil),    // 21: gulm.v1.ResumeFencingRequest
-	(*ResumeFencingReply)(nil),      // 22: gulm.v1.ResumeFencingReply
-	(*TimeoutsRequest)(nil),         // 23: gulm.v1.TimeoutsRequest
-	(*TimeoutsReply)(nil),           // 24: gulm.v1.TimeoutsReply
-	(*NodeTimeouts)(nil),            // 25: gulm.v1.NodeTimeouts
-	(*MethodTimeouts)(nil),          // 26: gulm.v1.MethodTimeouts
-	(*StepTimeouts)(nil),            // 27: gulm.v1.StepTimeouts
-	(*FencesRequest)(nil),           // 28: gulm.v1.FencesRequest
-	(*FencesReply)(nil),             // 29: gulm.v1.FencesReply
-	(*FenceLedger)(nil),             // 30: gulm.v1.FenceLedger
-	(*FenceOutlet)(nil),             // 31: gulm.v1.FenceOutlet
-	(*ManualFence)(nil),             // 32: gulm.v1.ManualFence
-	(*RehearseFenceRequest)(nil),    // 33: gulm.v1.RehearseFenceRequest
-	(*RehearseFenceReply)(nil),      // 34: gulm.v1.RehearseFenceReply
-	(*FenceRehearsal)(nil),          // 35: gulm.v1.FenceRehearsal
-	(*RecordFenceRequest)(nil),      // 36: gulm.v1.RecordFenceRequest
-	(*RecordFenceReply)(nil),        // 37: gulm.v1.RecordFenceReply
-	(*ReplaceServerRequest)(nil),    // 38: gulm.v1.ReplaceServerRequest
-	(*ReplaceServerReply)(nil),      // 39: gulm.v1.ReplaceServerReply
-	(*FoundClusterRequest)(nil),     // 40: gulm.v1.FoundClusterRequest
-	(*FoundClusterReply)(nil),       // 41: gulm.v1.FoundClusterReply
-	(*SaveStateRequest)(nil),        // 42: gulm.v1.SaveStateRequest
-	(*SaveStateReply)(nil),          // 43: gulm.v1.SaveStateReply
-	(*RecoverClusterRequest)(nil),   // 44: gulm.v1.RecoverClusterRequest
-	(*RecoverClusterReply)(nil),     // 45: gulm.v1.RecoverClusterReply
-	(*ConfigurationFiles)(nil),      // 46: gulm.v1.ConfigurationFiles
-	(*ConfigurationVersion)(nil),    // 47: gulm.v1.ConfigurationVersion
-	(*ConfigurationRequest)(nil),    // 48: gulm.v1.ConfigurationRequest
-	(*ConfigurationReply)(nil),      // 49: gulm.v1.ConfigurationReply
-	(*ConfigureRequest)(nil),        // 50: gulm.v1.ConfigureRequest
-	(*ConfigureReply)(nil),          // 51: gulm.v1.ConfigureReply
-	(*ConfigurationChange)(nil),     // 52: gulm.v1.ConfigurationChange
-	(*UpgradeRequest)(nil),          // 53: gulm.v1.UpgradeRequest
-	(*UpgradeReply)(nil),            // 54: gulm.v1.UpgradeReply
-	(*ServerProgram)(nil),           // 55: gulm.v1.ServerProgram
-	(*HoldUpgradeRequest)(nil),      // 56: gulm.v1.HoldUpgradeRequest
-	(*HoldUpgradeReply)(nil),        // 57: gulm.v1.HoldUpgradeReply
-	(*FinishUpgradeRequest)(nil),    // 58: gulm.v1.FinishUpgradeRequest
-	(*FinishUpgradeReply)(nil),      // 59: gulm.v1.FinishUpgradeReply
-	(*LockspacesRequest)(nil),       // 60: gulm.v1.LockspacesRequest
-	(*LockspacesReply)(nil),         // 61: gulm.v1.LockspacesReply
-	(*LockspaceInfo)(nil),           // 62: gulm.v1.LockspaceInfo
-	(*ViewInfo)(nil),                // 63: gulm.v1.ViewInfo
-	(*EventsRequest)(nil),           // 64: gulm.v1.EventsRequest
-	(*EventsReply)(nil),             // 65: gulm.v1.EventsReply
-	(*ClusterEvent)(nil),            // 66: gulm.v1.ClusterEvent
-	(*TunnelFrame)(nil),             // 67: gulm.v1.TunnelFrame
-	nil,                             // 68: gulm.v1.StatusReply.CountersEntry
-	(ServerRole)(0),                 // 69: gulm.v1.ServerRole
-	(*Node)(nil),                    // 70: gulm.v1.Node
-	(*Fence)(nil),                   // 71: gulm.v1.Fence
-	(*Wait)(nil),                    // 72: gulm.v1.Wait
-	(*Resource)(nil),                // 73: gulm.v1.Resource
-	(*RangeFile)(nil),               // 74: gulm.v1.RangeFile
-	(Policy)(0),                     // 75: gulm.v1.Policy
-	(NodeState)(0),                  // 76: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 77: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 78: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 79: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 80: gulm.v1.LocksRequest
+	(*EndHoldRequest)(nil),          // 5: gulm.v1.EndHoldRequest
+	(*EndHoldReply)(nil),            // 6: gulm.v1.EndHoldReply
+	(*ShutdownRequest)(nil),         // 7: gulm.v1.ShutdownRequest
+	(*ShutdownReply)(nil),           // 8: gulm.v1.ShutdownReply
+	(*LocksReply)(nil),              // 9: gulm.v1.LocksReply
+	(*Deadlock)(nil),                // 10: gulm.v1.Deadlock
+	(*JournalsRequest)(nil),         // 11: gulm.v1.JournalsRequest
+	(*JournalsReply)(nil),           // 12: gulm.v1.JournalsReply
+	(*JournalSpace)(nil),            // 13: gulm.v1.JournalSpace
+	(*JournalInfo)(nil),             // 14: gulm.v1.JournalInfo
+	(*MountInfo)(nil),               // 15: gulm.v1.MountInfo
+	(*ForceExpireRequest)(nil),      // 16: gulm.v1.ForceExpireRequest
+	(*ForceExpireReply)(nil),        // 17: gulm.v1.ForceExpireReply
+	(*AcknowledgeFenceRequest)(nil), // 18: gulm.v1.AcknowledgeFenceRequest
+	(*AcknowledgeFenceReply)(nil),   // 19: gulm.v1.AcknowledgeFenceReply
+	(*Breaker)(nil),                 // 20: gulm.v1.Breaker
+	(*PauseFencingRequest)(nil),     // 21: gulm.v1.PauseFencingRequest
+	(*PauseFencingReply)(nil),       // 22: gulm.v1.PauseFencingReply
+	(*ResumeFencingRequest)(nil),    // 23: gulm.v1.ResumeFencingRequest
+	(*ResumeFencingReply)(nil),      // 24: gulm.v1.ResumeFencingReply
+	(*TimeoutsRequest)(nil),         // 25: gulm.v1.TimeoutsRequest
+	(*TimeoutsReply)(nil),           // 26: gulm.v1.TimeoutsReply
+	(*NodeTimeouts)(nil),            // 27: gulm.v1.NodeTimeouts
+	(*MethodTimeouts)(nil),          // 28: gulm.v1.MethodTimeouts
+	(*StepTimeouts)(nil),            // 29: gulm.v1.StepTimeouts
+	(*FencesRequest)(nil),           // 30: gulm.v1.FencesRequest
+	(*FencesReply)(nil),             // 31: gulm.v1.FencesReply
+	(*FenceLedger)(nil),             // 32: gulm.v1.FenceLedger
+	(*FenceOutlet)(nil),             // 33: gulm.v1.FenceOutlet
+	(*ManualFence)(nil),             // 34: gulm.v1.ManualFence
+	(*RehearseFenceRequest)(nil),    // 35: gulm.v1.RehearseFenceRequest
+	(*RehearseFenceReply)(nil),      // 36: gulm.v1.RehearseFenceReply
+	(*FenceRehearsal)(nil),          // 37: gulm.v1.FenceRehearsal
+	(*RecordFenceRequest)(nil),      // 38: gulm.v1.RecordFenceRequest
+	(*RecordFenceReply)(nil),        // 39: gulm.v1.RecordFenceReply
+	(*ReplaceServerRequest)(nil),    // 40: gulm.v1.ReplaceServerRequest
+	(*ReplaceServerReply)(nil),      // 41: gulm.v1.ReplaceServerReply
+	(*FoundClusterRequest)(nil),     // 42: gulm.v1.FoundClusterRequest
+	(*FoundClusterReply)(nil),       // 43: gulm.v1.FoundClusterReply
+	(*SaveStateRequest)(nil),        // 44: gulm.v1.SaveStateRequest
+	(*SaveStateReply)(nil),          // 45: gulm.v1.SaveStateReply
+	(*RecoverClusterRequest)(nil),   // 46: gulm.v1.RecoverClusterRequest
+	(*RecoverClusterReply)(nil),     // 47: gulm.v1.RecoverClusterReply
+	(*ConfigurationFiles)(nil),      // 48: gulm.v1.ConfigurationFiles
+	(*ConfigurationVersion)(nil),    // 49: gulm.v1.ConfigurationVersion
+	(*ConfigurationRequest)(nil),    // 50: gulm.v1.ConfigurationRequest
+	(*ConfigurationReply)(nil),      // 51: gulm.v1.ConfigurationReply
+	(*ConfigureRequest)(nil),        // 52: gulm.v1.ConfigureRequest
+	(*ConfigureReply)(nil),          // 53: gulm.v1.ConfigureReply
+	(*ConfigurationChange)(nil),     // 54: gulm.v1.ConfigurationChange
+	(*UpgradeRequest)(nil),          // 55: gulm.v1.UpgradeRequest
+	(*UpgradeReply)(nil),            // 56: gulm.v1.UpgradeReply
+	(*ServerProgram)(nil),           // 57: gulm.v1.ServerProgram
+	(*HoldUpgradeRequest)(nil),      // 58: gulm.v1.HoldUpgradeRequest
+	(*HoldUpgradeReply)(nil),        // 59: gulm.v1.HoldUpgradeReply
+	(*FinishUpgradeRequest)(nil),    // 60: gulm.v1.FinishUpgradeRequest
+	(*FinishUpgradeReply)(nil),      // 61: gulm.v1.FinishUpgradeReply
+	(*LockspacesRequest)(nil),       // 62: gulm.v1.LockspacesRequest
+	(*LockspacesReply)(nil),         // 63: gulm.v1.LockspacesReply
+	(*LockspaceInfo)(nil),           // 64: gulm.v1.LockspaceInfo
+	(*ViewInfo)(nil),                // 65: gulm.v1.ViewInfo
+	(*EventsRequest)(nil),           // 66: gulm.v1.EventsRequest
+	(*EventsReply)(nil),             // 67: gulm.v1.EventsReply
+	(*ClusterEvent)(nil),            // 68: gulm.v1.ClusterEvent
+	(*TunnelFrame)(nil),             // 69: gulm.v1.TunnelFrame
+	nil,                             // 70: gulm.v1.StatusReply.CountersEntry
+	(ServerRole)(0),                 // 71: gulm.v1.ServerRole
+	(*Node)(nil),                    // 72: gulm.v1.Node
+	(*Fence)(nil),                   // 73: gulm.v1.Fence
+	(*Wait)(nil),                    // 74: gulm.v1.Wait
+	(*Resource)(nil),                // 75: gulm.v1.Resource
+	(*RangeFile)(nil),               // 76: gulm.v1.RangeFile
+	(Policy)(0),                     // 77: gulm.v1.Policy
+	(NodeState)(0),                  // 78: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 79: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 80: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 81: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 82: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	69, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	71, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	4,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	70, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	71, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	72, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
-	18, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	68, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	11, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	62, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
-	73, // 9: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	74, // 10: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	8,  // 11: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	11, // 12: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	12, // 13: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	13, // 14: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	75, // 15: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	72, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	73, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	74, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	20, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	70, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	13, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	64, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	75, // 9: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	76, // 10: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	10, // 11: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	13, // 12: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	14, // 13: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	15, // 14: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	77, // 15: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 16: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 17: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	25, // 18: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	26, // 19: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	27, // 20: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	30, // 21: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	76, // 22: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	71, // 23: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	71, // 24: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	31, // 25: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	32, // 26: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	77, // 27: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	35, // 28: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	31, // 29: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	32, // 30: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	46, // 31: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	49, // 32: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	47, // 33: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	46, // 34: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	47, // 35: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	46, // 36: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	52, // 37: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	55, // 38: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	62, // 39: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	75, // 40: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	63, // 41: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	78, // 42: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	79, // 43: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	79, // 44: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	66, // 45: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	27, // 18: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	28, // 19: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	29, // 20: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	32, // 21: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	78, // 22: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	73, // 23: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	73, // 24: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	33, // 25: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	34, // 26: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	79, // 27: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	37, // 28: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	33, // 29: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	34, // 30: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	48, // 31: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	51, // 32: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	49, // 33: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	48, // 34: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	49, // 35: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	48, // 36: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	54, // 37: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	57, // 38: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	64, // 39: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	77, // 40: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	65, // 41: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	80, // 42: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	81, // 43: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	81, // 44: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	68, // 45: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
 	2,  // 46: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	5,  // 47: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	80, // 48: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	9,  // 49: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	14, // 50: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	16, // 51: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	19, // 52: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	21, // 53: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	23, // 54: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	28, // 55: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	33, // 56: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	36, // 57: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	38, // 58: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	40, // 59: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	48, // 60: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	50, // 61: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	42, // 62: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	44, // 63: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	53, // 64: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	56, // 65: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	58, // 66: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	60, // 67: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	64, // 68: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	67, // 69: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 70: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	6,  // 71: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	7,  // 72: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	10, // 73: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	15, // 74: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	17, // 75: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	20, // 76: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	22, // 77: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	24, // 78: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	29, // 79: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	34, // 80: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	37, // 81: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	39, // 82: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	41, // 83: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	49, // 84: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	51, // 85: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	43, // 86: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	45, // 87: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	54, // 88: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	57, // 89: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	59, // 90: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	61, // 91: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	65, // 92: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	67, // 93: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	70, // [70:94] is the sub-list for method output_type
-	46, // [46:70] is the sub-list for method input_type
+	7,  // 47: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	82, // 48: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	11, // 49: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	16, // 50: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	18, // 51: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	5,  // 52: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
+	21, // 53: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	23, // 54: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	25, // 55: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	30, // 56: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	35, // 57: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	38, // 58: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	40, // 59: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	42, // 60: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	50, // 61: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	52, // 62: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	44, // 63: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	46, // 64: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	55, // 65: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	58, // 66: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	60, // 67: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	62, // 68: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	66, // 69: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	69, // 70: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 71: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	8,  // 72: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	9,  // 73: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	12, // 74: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	17, // 75: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	19, // 76: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	6,  // 77: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	22, // 78: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	24, // 79: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	26, // 80: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	31, // 81: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	36, // 82: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	39, // 83: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	41, // 84: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	43, // 85: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	51, // 86: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	53, // 87: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	45, // 88: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	47, // 89: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	56, // 90: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	59, // 91: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	61, // 92: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	63, // 93: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	67, // 94: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	69, // 95: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	71, // [71:96] is the sub-list for method output_type
+	46, // [46:71] is the sub-list for method input_type
 	46, // [46:46] is the sub-list for extension type_name
 	46, // [46:46] is the sub-list for extension extendee
 	0,  // [0:46] is the sub-list for field type_name
@@ -5437,7 +5583,7 @@ func file_gulm_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   67,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

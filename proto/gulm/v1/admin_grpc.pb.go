@@ -27,6 +27,7 @@ const (
 	AdminService_Journals_FullMethodName         = "/gulm.v1.AdminService/Journals"
 	AdminService_ForceExpire_FullMethodName      = "/gulm.v1.AdminService/ForceExpire"
 	AdminService_AcknowledgeFence_FullMethodName = "/gulm.v1.AdminService/AcknowledgeFence"
+	AdminService_EndHold_FullMethodName          = "/gulm.v1.AdminService/EndHold"
 	AdminService_PauseFencing_FullMethodName     = "/gulm.v1.AdminService/PauseFencing"
 	AdminService_ResumeFencing_FullMethodName    = "/gulm.v1.AdminService/ResumeFencing"
 	AdminService_Timeouts_FullMethodName         = "/gulm.v1.AdminService/Timeouts"
@@ -69,6 +70,9 @@ type AdminServiceClient interface {
 	// write any more. It ends the pending fence of the node. Errors:
 	// NOT_MASTER, UNKNOWN_NODE, NOT_PENDING.
 	AcknowledgeFence(ctx context.Context, in *AcknowledgeFenceRequest, opts ...grpc.CallOption) (*AcknowledgeFenceReply, error)
+	// EndHold ends the minimum hold time of the finished jobs that have a lock. Errors: NOT_MASTER, NOT_PENDING if
+	// the lock is free, IN_USE if all its holders run or may run.
+	EndHold(ctx context.Context, in *EndHoldRequest, opts ...grpc.CallOption) (*EndHoldReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
 	// of failed nodes stay held. Errors: NOT_MASTER.
 	PauseFencing(ctx context.Context, in *PauseFencingRequest, opts ...grpc.CallOption) (*PauseFencingReply, error)
@@ -196,6 +200,16 @@ func (c *adminServiceClient) AcknowledgeFence(ctx context.Context, in *Acknowled
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AcknowledgeFenceReply)
 	err := c.cc.Invoke(ctx, AdminService_AcknowledgeFence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) EndHold(ctx context.Context, in *EndHoldRequest, opts ...grpc.CallOption) (*EndHoldReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndHoldReply)
+	err := c.cc.Invoke(ctx, AdminService_EndHold_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -416,6 +430,9 @@ type AdminServiceServer interface {
 	// write any more. It ends the pending fence of the node. Errors:
 	// NOT_MASTER, UNKNOWN_NODE, NOT_PENDING.
 	AcknowledgeFence(context.Context, *AcknowledgeFenceRequest) (*AcknowledgeFenceReply, error)
+	// EndHold ends the minimum hold time of the finished jobs that have a lock. Errors: NOT_MASTER, NOT_PENDING if
+	// the lock is free, IN_USE if all its holders run or may run.
+	EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
 	// of failed nodes stay held. Errors: NOT_MASTER.
 	PauseFencing(context.Context, *PauseFencingRequest) (*PauseFencingReply, error)
@@ -497,6 +514,9 @@ func (UnimplementedAdminServiceServer) ForceExpire(context.Context, *ForceExpire
 }
 func (UnimplementedAdminServiceServer) AcknowledgeFence(context.Context, *AcknowledgeFenceRequest) (*AcknowledgeFenceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AcknowledgeFence not implemented")
+}
+func (UnimplementedAdminServiceServer) EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndHold not implemented")
 }
 func (UnimplementedAdminServiceServer) PauseFencing(context.Context, *PauseFencingRequest) (*PauseFencingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseFencing not implemented")
@@ -667,6 +687,24 @@ func _AdminService_AcknowledgeFence_Handler(srv interface{}, ctx context.Context
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).AcknowledgeFence(ctx, req.(*AcknowledgeFenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_EndHold_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndHoldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).EndHold(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_EndHold_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).EndHold(ctx, req.(*EndHoldRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -978,6 +1016,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AcknowledgeFence",
 			Handler:    _AdminService_AcknowledgeFence_Handler,
+		},
+		{
+			MethodName: "EndHold",
+			Handler:    _AdminService_EndHold_Handler,
 		},
 		{
 			MethodName: "PauseFencing",

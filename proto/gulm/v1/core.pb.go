@@ -760,9 +760,11 @@ type LoginReply struct {
 	// Not set by servers of release 0.1.0.
 	Watchdog *KnownWatchdog `protobuf:"bytes,10,opt,name=watchdog,proto3" json:"watchdog,omitempty"`
 	// As in LogoutReply. Set only for WATCHDOG_USE_FEED_IDLE.
-	NoOrphans     bool `protobuf:"varint,11,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NoOrphans bool `protobuf:"varint,11,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
+	// Set in a leases-only cluster: the longest lease that a lockspace may have, and the one that gulm_tool run requests.
+	ClusterLeaseMs int64 `protobuf:"varint,160,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LoginReply) Reset() {
@@ -872,6 +874,13 @@ func (x *LoginReply) GetNoOrphans() bool {
 	return false
 }
 
+func (x *LoginReply) GetClusterLeaseMs() int64 {
+	if x != nil {
+		return x.ClusterLeaseMs
+	}
+	return 0
+}
+
 type LogoutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -888,7 +897,10 @@ type LogoutRequest struct {
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	// For the node daemon: the session lasts until the caller's jobs, and all processes with its lock descriptor, have exited.
 	// The reply does not wait for that.
-	AfterJobs     bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
+	AfterJobs bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
+	// From the node daemon, and only in a leases-only cluster: the rest of a finished job's minimum hold time, for which
+	// the servers retain its locks. MAX_SESSIONS while they keep that many holds.
+	HoldMs        int64 `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -963,6 +975,13 @@ func (x *LogoutRequest) GetAfterJobs() bool {
 		return x.AfterJobs
 	}
 	return false
+}
+
+func (x *LogoutRequest) GetHoldMs() int64 {
+	if x != nil {
+		return x.HoldMs
+	}
+	return 0
 }
 
 type LogoutReply struct {
@@ -2034,7 +2053,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"lockspaces\x18\x06 \x03(\tR\n" +
 	"lockspaces\x12\x19\n" +
-	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\x80\x03\n" +
+	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\xab\x03\n" +
 	"\n" +
 	"LoginReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -2049,7 +2068,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\bwatchdog\x18\n" +
 	" \x01(\v2\x16.gulm.v1.KnownWatchdogR\bwatchdog\x12\x1d\n" +
 	"\n" +
-	"no_orphans\x18\v \x01(\bR\tnoOrphans\"\xa9\x01\n" +
+	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
+	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\"\xc3\x01\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2057,7 +2077,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
-	"after_jobs\x18\x06 \x01(\bR\tafterJobs\",\n" +
+	"after_jobs\x18\x06 \x01(\bR\tafterJobs\x12\x18\n" +
+	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\",\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"G\n" +

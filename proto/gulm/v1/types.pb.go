@@ -1300,7 +1300,9 @@ type Lock struct {
 	// True for a lock that its session may keep without a use (FLAG_CACHED), until it says that it is in use.
 	Cached bool `protobuf:"varint,41,opt,name=cached,proto3" json:"cached,omitempty"`
 	// Of a lock of the kernel's DLM: the process that has requested it last.
-	Pid           uint32 `protobuf:"varint,45,opt,name=pid,proto3" json:"pid,omitempty"`
+	Pid uint32 `protobuf:"varint,45,opt,name=pid,proto3" json:"pid,omitempty"`
+	// It is retained only for the minimum hold time of a finished job.
+	Hold          bool `protobuf:"varint,160,opt,name=hold,proto3" json:"hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1445,6 +1447,13 @@ func (x *Lock) GetPid() uint32 {
 		return x.Pid
 	}
 	return 0
+}
+
+func (x *Lock) GetHold() bool {
+	if x != nil {
+		return x.Hold
+	}
+	return false
 }
 
 // LockBlocker is a lock or an earlier request that blocks a request for the same resource.
@@ -2145,7 +2154,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x06policy\x18< \x01(\x0e2\x0f.gulm.v1.PolicyR\x06policy\x12\x19\n" +
 	"\blease_ms\x18= \x01(\rR\aleaseMs\x12\x1d\n" +
 	"\n" +
-	"stands_for\x18- \x01(\tR\tstandsFor\"\xde\x03\n" +
+	"stands_for\x18- \x01(\tR\tstandsFor\"\xf3\x03\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +
@@ -2163,7 +2172,8 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"timeout_ms\x18& \x01(\rR\ttimeoutMs\x12\x16\n" +
 	"\x06cached\x18) \x01(\bR\x06cached\x12\x10\n" +
-	"\x03pid\x18- \x01(\rR\x03pid\"g\n" +
+	"\x03pid\x18- \x01(\rR\x03pid\x12\x13\n" +
+	"\x04hold\x18\xa0\x01 \x01(\bR\x04hold\"g\n" +
 	"\vLockBlocker\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +

@@ -203,8 +203,10 @@ function drawNodes(p) {
   const expiry = Math.max(0, ...p.nodes.map(n => n.expiry_ms));
   const beat = n => n.beat_ms < 0 ? '–' : [add('svg:svg', {class: 'beat', viewBox: '0 0 60 8', 'aria-hidden': 'true'}, add('svg:rect', {class: 'track', width: 60, height: 8}),
     add('svg:rect', {class: n.beat_ms > n.expiry_ms / 2 ? 'late' : 'early', width: Math.min(60, Math.ceil(60 * n.beat_ms / (n.expiry_ms || 1))), height: 8})), ` ${(n.beat_ms / 1000).toFixed(1)} s ago`];
+  const onSilence = p.cluster_lease_ms ? `No node is fenced: a silent one loses its locks when its lease of up to ${span(p.cluster_lease_ms)} expires.` :
+    `A node that is silent for ${span(expiry)} has failed: its locks are retained, and it is fenced.`;
   show($('nodes').lastElementChild,
-    add('p', {class: 'quiet'}, !here.length ? 'No node is logged in.' : p.master ? `A node that is silent for ${span(expiry)} has failed: its locks are retained, and it is fenced.` : `This is what ${p.view} knew last.`),
+    add('p', {class: 'quiet'}, !here.length ? 'No node is logged in.' : p.master ? onSilence : `This is what ${p.view} knew last.`),
     here.length ? table(['Node', 'State', 'Last heartbeat', '#Locks', '#Waits'], nodes.map(n => add('tr', {},
       add('th', {scope: 'row'}, nodeLink(n.name)),
       add('td', {}, add('span', {class: n.state === 'expired' ? 'bad' : undefined}, n.state === 'expired' ? 'failed' : n.state),

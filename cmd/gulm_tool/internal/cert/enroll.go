@@ -228,5 +228,5 @@ func (f *caFolder) rolesOf(name string, config *ccs.Config) (Machine, error) {
 		return Machine{}, fmt.Errorf("%s has no node %q%s", f.path(ccs.NodesFile), name, config.DidYouMean(name))
 	}
 	server := config.IsServer(name)
-	return Machine{name, server, !server || had["node/"+name] || !had["server/"+name] && len(node.Methods) > 0}, nil
+	return Machine{name, server, !server || had["node/"+name] || !had["server/"+name] && (len(node.Methods) > 0 || config.LeasesOnly())}, nil
 }

@@ -100,6 +100,9 @@ func (c *configurer) editTo(ctx context.Context, comment string, edit func(ccs.S
 	if err != nil {
 		return 0, err
 	}
+	if config, err := ccs.Parse(sourceOf(now.GetFiles())); err == nil && config.LeasesOnly() {
+		c.cure = "correct the command; the configuration of the cluster stays as it is" // the usual advice asks for --fence
+	}
 	edited, err := edit(sourceOf(now.GetFiles()))
 	if err != nil {
 		return 0, &tool.Advised{Err: gulmerr.New(gulmerr.ErrInvalid, "%v", err)}

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,12 @@ import (
 // stagingDir is where init assembles its files, inside the new directory. The next run removes one that is left over.
 const stagingDir = ".gulm-init"
 
+// leasesGiveUp is in the help and the output of "init --leases-only".
+const leasesGiveUp = `No machine is fenced: others get the locks of a machine that was silent for the lease, and its node
+daemon kills its jobs before that. If the machine is paused or that daemon does not run, two jobs can
+overlap. Cluster file systems, CTDB and applications that ask for fencing are rejected. Neither this
+mode nor the lease can be changed after the bootstrap.`
+
 // initOptions is the command line of "gulm_tool init".
 type initOptions struct {
 	env      *tool.Env
@@ -32,6 +39,7 @@ type initOptions struct {
 
 	cluster, dir, admin, corosync, dlmMaster string
 	servers, serverOnly, settings            []string
+	leasesOnly                               bool
 
 	// token is the timeout in the corosync.conf, 0 without one.
 	token time.Duration
@@ -65,6 +73,13 @@ Every machine is a node, except those of --server-only. The lock servers are tho
 --lock-servers; by default, the first machines fill the list up to three. A server-only machine
 without a fence method is a witness, and sets fence_servers = "no".
 
+Machines without a fence device can run jobs in a cluster with leases only:
+
+  gulm_tool init farm --leases-only vm1 192.0.2.1 vm2 192.0.2.2 vm3 192.0.2.3
+
+Its lease is 30 s, or that of --set cluster_lease=SECONDS.
+` + leasesGiveUp + `
+
 With --corosync, names, addresses and node IDs come from a corosync.conf; host names are resolved.
 List its machines with NAME and --fence only; a machine with an ADDRESS may be a further one. The
 expiry time covers corosync's token timeout, and fence_servers is "no" until you delete it at the
@@ -74,6 +89,7 @@ cutover; see moving-from-pacemaker.md.`,
 	})
 	flags := cmd.Flags()
 	flags.Var(deviceFlag{o.machines}, "device", "define the fence device `DEVICE`, followed by agent=PROGRAM and its parameters as key=value")
+	flags.BoolVar(&o.leasesOnly, "leases-only", false, "no fencing: for jobs on machines without a fence device, not for shared storage")
 	flags.StringVar(&o.dir, "dir", "", "directory `DIR` to write to (default ./CLUSTER)")
 	flags.StringVar(&o.admin, "admin", "admin", "`NAME` in your admin certificate")
 	flags.StringVar(&o.corosync, "corosync", "", "take the machines from the corosync.conf `FILE`")
@@ -108,6 +124,9 @@ func (o *initOptions) run(ctx context.Context, args []string) error {
 	if len(o.env.Hosts) > 0 {
 		return tool.Usage("init contacts no --server: name the lock servers with --lock-servers")
 	}
+	if o.leasesOnly && len(o.machines.fences) > 0 {
+		return tool.Usage("a cluster with --leases-only fences no machine: leave out that option, or --fence and --device")
+	}
 	// Before any prompt for a password.
 	if err := o.mustBeFree(ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile, "ca.key"); err != nil {
 		return err
@@ -137,7 +156,7 @@ func (o *initOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return o.print(bundles)
+	return o.print(config, bundles)
 }
 
 // invalid gives an error the exit status of a mistake in the input.
@@ -233,18 +252,23 @@ type InitJSON struct {
 	Bundles cert.Bundles `json:"bundles"`
 }
 
-func (o *initOptions) print(bundles cert.Bundles) error {
+func (o *initOptions) print(config *ccs.Config, bundles cert.Bundles) error {
 	if o.env.JSON {
 		return o.env.PrintJSON(InitJSON{o.cluster, o.dir, bundles})
 	}
 	w := o.env.Stdout
 	fmt.Fprintf(w, "Created cluster %s in %s. Keep that directory private: it has the CA key.\n", o.cluster, tool.Line(o.dir))
-	if o.corosync != "" {
+	if o.corosync != "" && !config.LeasesOnly() {
 		fmt.Fprint(tool.Verbatim(w), migrationAdvice)
+	}
+	check := "Then check the cluster and its fence devices:\n  cd %s\n  gulm_tool status\n  gulm_tool fence rehearse\n"
+	if config.LeasesOnly() {
+		check = "Then check the cluster:\n  cd %s\n  gulm_tool status\n"
+		fmt.Fprintf(w, "The cluster has leases only, of up to %v. %s\n", config.Lock.ClusterLease, strings.ReplaceAll(leasesGiveUp, "\n", " "))
 	}
 	if err := bundles.Print(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(tool.Verbatim(w), "Then check the cluster and its fence devices:\n  cd %s\n  gulm_tool status\n  gulm_tool fence rehearse\n", escape.Operands(o.dir))
+	_, err := fmt.Fprintf(tool.Verbatim(w), check, escape.Operands(o.dir))
 	return err
 }

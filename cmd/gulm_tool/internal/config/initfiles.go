@@ -117,7 +117,9 @@ func (o *initOptions) lockSettings(witness bool) (string, error) {
 		{"heartbeat_rate", "2.0", "Seconds between heartbeats. A node expires after allowed_misses + 1 of them."},
 		{"dlm_master", o.dlmMaster, `Where the locks of GFS2, OCFS2, Cluster MD and Cluster LVM are managed: "nodes" or "servers".`},
 	}
-	if witness {
+	if o.leasesOnly {
+		list = append(list, setting{"cluster_lease", "30.0", "Leases only: no machine is fenced. Seconds of the longest lease, fixed at the bootstrap."})
+	} else if witness {
 		list = append(list, setting{"fence_servers", "no", "The witness has no fence method. Nodes are still fenced."})
 	}
 	for _, text := range o.settings {
@@ -164,8 +166,9 @@ func (o *initOptions) addMachine(src ccs.Source, n *ccs.Node) (ccs.Source, error
 	switch {
 	case len(n.Interfaces) == 0:
 		return src, tool.Usage("%q is not followed by an IP address", n.Name)
-	case len(n.Methods) == 0 && !scripted && !slices.Contains(o.serverOnly, n.Name):
-		return src, tool.Usage("%s has no fence method: write --fence DEVICE after its name and address", n.Name)
+	case len(n.Methods) == 0 && !scripted && !o.leasesOnly && !slices.Contains(o.serverOnly, n.Name):
+		return src, tool.Usage("%s has no fence method: write --fence DEVICE after its name and address; "+
+			"if the machines have no fence device and only run jobs, give --leases-only", n.Name)
 	}
 	for _, m := range n.Methods {
 		use := m.Uses[0]

@@ -28,8 +28,8 @@ func ServerAddCommand(env *tool.Env) *cobra.Command {
 once it has caught up. A host that is already a node needs neither ADDRESS nor --fence.
 
 In the directory of the cluster's CA, or with --config naming it, the command also issues the
-certificates and writes NAME.bundle for "gulm_tool join". A new host with a fence method also runs
-the node daemon, unless --server-only is given.
+certificates and writes NAME.bundle for "gulm_tool join". A new host with a fence method, or in a
+leases-only cluster, also runs the node daemon, unless --server-only is given.
 
 A cluster has 1, 3, 4 or 5 lock servers, so to grow from one to three, name both new servers in one
 command.`,
@@ -42,10 +42,10 @@ command.`,
 			var names []string
 			for i := range nodes {
 				names = append(names, nodes[i].Name)
-				c.added = append(c.added, cert.Machine{Name: nodes[i].Name, Server: true, Node: !serverOnly && len(nodes[i].Methods) > 0})
 			}
 			return c.edit(cmd.Context(), comment("add lock server", names), func(src ccs.Source) (ccs.Source, error) {
-				return addServers(src, nodes)
+				src, c.added, err = addServers(src, nodes, serverOnly)
+				return src, err
 			})
 		},
 	}))
@@ -53,30 +53,33 @@ command.`,
 	return cmd
 }
 
-// addServers adds machines to the lock servers, and to the nodes if they are none yet.
-func addServers(src ccs.Source, machines []ccs.Node) (ccs.Source, error) {
+// addServers adds machines to the lock servers, and to the nodes if they are none yet. It also returns their new roles.
+func addServers(src ccs.Source, machines []ccs.Node, serverOnly bool) (_ ccs.Source, roles []cert.Machine, _ error) {
 	src.Closed = true
 	config, err := ccs.Parse(src)
 	if err != nil {
-		return src, err
+		return src, nil, err
 	}
 	var names []string
 	for i := range machines {
 		x := &machines[i]
 		names = append(names, x.Name)
 		n, known := config.Node(x.Name)
+		mayLock := len(x.Methods) > 0 || !known && config.LeasesOnly()
+		roles = append(roles, cert.Machine{Name: x.Name, Server: true, Node: !serverOnly && mayLock})
 		switch {
 		case !known && len(x.Interfaces) == 0:
-			return src, fmt.Errorf("%s is no node, so its address is needed, too%s", x.Name, config.DidYouMean(x.Name))
+			return src, nil, fmt.Errorf("%s is no node, so its address is needed, too%s", x.Name, config.DidYouMean(x.Name))
 		case !known:
 			if src, err = ccs.AddNode(src, *x); err != nil {
-				return src, err
+				return src, nil, err
 			}
 		case len(x.Methods) > 0 || len(x.Interfaces) > 0 && !slices.Contains(n.Addrs, x.Interfaces[0].Addr):
-			return src, fmt.Errorf("%s is a node already, with the address %s and its own fence methods: leave out --fence and the address", x.Name, n.Address())
+			return src, nil, fmt.Errorf("%s is a node already, with the address %s and its own fence methods: leave out --fence and the address", x.Name, n.Address())
 		}
 	}
-	return ccs.AddServers(src, names...)
+	src, err = ccs.AddServers(src, names...)
+	return src, roles, err
 }
 
 // ServerRemoveCommand builds "gulm_tool server remove".

@@ -154,6 +154,7 @@ func printLocks(w io.Writer, list *List) error {
 		if err := tool.Table(w, "  ", rows, "TOKEN"); err != nil {
 			return err
 		}
+		list.printEndHold(w, r)
 		fmt.Fprintln(w)
 	}
 	if err := printRanges(w, list.files); err != nil {

@@ -31,6 +31,10 @@ func (p *Plan) Print(w io.Writer) error {
 	if len(p.removed) > 0 {
 		fmt.Fprintf(w, "Removed from the cluster while holding nothing, and not fenced: %s\n", some(p.removed, ", "))
 	}
+	if p.Config.LeasesOnly() {
+		_, err := fmt.Fprintf(w, "The cluster has leases only: grants wait for %v, unless every machine reports earlier.\n\n", p.Config.Lock.ClusterLease)
+		return err
+	}
 	for _, name := range p.Absent {
 		fmt.Fprintf(w, "Nothing is granted until you have verified that %s is off or retired, and run: gulm_tool ack %[1]s\n", tool.Line(name))
 	}

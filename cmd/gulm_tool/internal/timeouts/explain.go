@@ -112,10 +112,14 @@ func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, 
 	x.slow = cmp.Or(tool.Millis(s.GetRoundMs()), roundLimit)
 	x.limit = max(roundLimit, x.slow)
 
+	settings := settingExpiry
+	if lease := tool.Millis(s.GetClusterLeaseMs()); lease > 0 {
+		x.expiry, settings = lease, "cluster_lease" // the silence that a node with a job is allowed
+	}
 	e := &explanation{nodes: []string{n.GetNode()}}
 	silence := term{
 		"silence", "until the node was silent for so long, from its last heartbeat: that may be just about to be followed by another one, " +
-			"or still on its way", settingExpiry, expiry - own.Beat, expiry + x.slow/2, expiry + x.limit/2,
+			"or still on its way", settings, x.expiry - own.Beat, x.expiry + x.slow/2, x.expiry + x.limit/2,
 	}
 	e.grant = append([]term{silence}, x.afterSilence(n)...)
 	e.sum = add(e.grant)
@@ -173,16 +177,18 @@ func (x *explainer) afterSilence(n *gulmv1.NodeTimeouts) []term {
 	terms := []term{
 		{"look", "until the master looks for late nodes", settingRate, 0, look, look},
 		x.rounds("expire", "a majority confirms the master, and the expiry is committed", 2),
-		x.rounds("intent", "the begin of the fence is committed, and the master confirmed once more", 2),
 	}
+	tell := term{"tell", "the grant reaches the node that waits", settingRounds, 0, x.slow / 2, x.limit / 2}
+	if x.settings.GetClusterLeaseMs() > 0 {
+		return append(terms, tell)
+	}
+	terms = append(terms, x.rounds("intent", "the begin of the fence is committed, and the master confirmed once more", 2))
 	if len(n.GetMethods()) > 0 {
 		first := n.GetMethods()[0]
 		terms = append(terms, x.method(first)...)
 		terms = append(terms, x.ledger(first))
 	}
-	return append(terms,
-		x.rounds("proof", "the proof is committed: that releases the locks", 1),
-		term{"tell", "the grant reaches the node that waits", settingRounds, 0, x.slow / 2, x.limit / 2})
+	return append(terms, x.rounds("proof", "the proof is committed: that releases the locks", 1), tell)
 }
 
 // ledger returns the term for what the master commits and confirms for the steps of a

@@ -1,0 +1,148 @@
+package master
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// A leases-only cluster cannot fence a machine that may hold a lost lock. It waits until that lock's lease has
+// run out instead. Each master waits for the whole lease, since its predecessor may have renewed it.
+
+// outwaitLeases restarts that wait while a lost lease may still be renewed: by the old cluster after a recovery, or by
+// the heartbeats of a node that is not accounted for. Such a node is expired, which ends its jobs. A session that is
+// newer than the doubt renews nothing, since a node daemon kills the jobs of its earlier sessions.
+func (t *term) outwaitLeases(ctx context.Context) error {
+	if !t.cluster().LeasesOnly() {
+		return nil
+	}
+	var old []member.Session
+	incomplete := false
+	t.view(func(s *state.State) {
+		incomplete = t.isIncomplete(s)
+		nodes := t.unaccounted(s)
+		for _, x := range s.Members().Sessions() {
+			if s.Doubt().Predates(x.Number) && slices.Contains(nodes, x.Node) {
+				old = append(old, x)
+			}
+		}
+	})
+
+	d, heard, now := t.doubt, t.beats.lastMessage(old), t.beats.runningTime()
+	d.mu.Lock()
+	if incomplete || d.leasesFrom == 0 || heard.After(d.renewed) {
+		d.leasesFrom, d.renewed = now, heard
+	}
+	d.mu.Unlock()
+
+	t.refuseRenewals(old)
+	return t.expireRefused(ctx)
+}
+
+// refuseRenewals stops acknowledging the nodes of these sessions once they have had an expiry time to report.
+func (t *term) refuseRenewals(sessions []member.Session) {
+	const why = "it has not shown what it holds since entries were lost"
+	d := t.doubt
+	for _, x := range sessions {
+		if x.Expired || !t.beats.isHeard(x.Number) {
+			continue
+		}
+		if d.attached[x.Node].IsZero() {
+			d.attached[x.Node] = time.Now()
+		}
+		if time.Since(d.attached[x.Node]) <= t.longestExpiry() {
+			continue
+		}
+		if _, first := t.refuse(x.Node, why, 0); first {
+			d.suspected = append(d.suspected, x.Node)
+			t.log.Error("locks of a node are still unknown, it is expired soon", "node", x.Node, "reason", why)
+		}
+	}
+}
+
+// expireRefused expires the refused nodes that know that their locks are lost. Their next incarnations report anew.
+func (t *term) expireRefused(ctx context.Context) error {
+	var nodes []member.Node
+	t.view(func(s *state.State) { nodes = slices.Clone(s.Members().Nodes()) })
+	for _, n := range nodes {
+		switch r, refused := t.refusalOf(n.Name); {
+		case !refused:
+		case n.State != member.LoggedIn:
+			t.doubt.mu.Lock()
+			delete(t.doubt.refused, n.Name)
+			delete(t.doubt.accounted, n.Name)
+			t.doubt.mu.Unlock()
+		case r.isOver(t.longestExpiry()):
+			if _, err := t.expireUnheard(ctx, n.Name, r.why); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// leasesLeft returns how long a lost lease may still last. A message may be one look newer than is known.
+func (t *term) leasesLeft() time.Duration {
+	now := t.beats.runningTime()
+	t.doubt.mu.Lock()
+	defer t.doubt.mu.Unlock()
+	return max(t.doubt.leasesFrom+t.cluster().Lock.ClusterLease+t.lookPeriod()-now, 0)
+}
+
+// leasesOver is nothingLost for a leases-only cluster.
+func (t *term) leasesOver() (why string) {
+	t.view(func(s *state.State) {
+		switch {
+		case t.isIncomplete(s):
+		case len(t.unreported(s)) == 0:
+			why = "every machine has reported"
+		case t.leasesLeft() == 0:
+			why = "the cluster's lease has passed"
+		}
+	})
+	return why
+}
+
+// unreported names the machines that may still run a job under a lost lock. Those that only match a pattern cannot be counted.
+func (t *term) unreported(s *state.State) []string {
+	names := append(t.unaccounted(s), t.cluster().Unfenced...)
+	for _, n := range s.Members().Nodes() {
+		if !slices.Contains(s.Doubt().Settled, n.Name) && !t.speaksForJobs(s, &n) {
+			names = append(names, n.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// speaksForJobs reports whether the report of a node covers its jobs. It must come from a node daemon, and after a recovery from
+// the machine that the old cluster knew: a replacement knows nothing of a predecessor that is only cut off.
+func (t *term) speaksForJobs(s *state.State, n *member.Node) bool {
+	if s.Doubt().Former && n.BootID != n.Fence.BootID && !member.SameMachine(n.Fence.Hardware, n.Hardware) {
+		return false
+	}
+	t.doubt.mu.Lock()
+	defer t.doubt.mu.Unlock()
+	return slices.ContainsFunc(s.Members().Sessions(), func(x member.Session) bool {
+		_, isDaemon := t.doubt.programs[x.Number]
+		return isDaemon && x.Node == n.Name
+	})
+}
+
+// waitingForLeases ends the sentence of WaitingForDoubt. It is "" unless the doubt waits for the cluster's lease.
+func (t *term) waitingForLeases(s *state.State) string {
+	if !t.cluster().LeasesOnly() {
+		return ""
+	}
+	names := t.unreported(s)
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the jobs of %s are unknown, so grants resume by themselves when the cluster's lease has passed, in %v",
+		strings.Join(names, ", "), t.leasesLeft().Round(time.Second))
+}

@@ -10,15 +10,18 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// overtake sends the events that f causes after its replies, as a master does whose outbox has both. A grant has a value block that is not valid.
+// overtake sends the events that f causes after its replies, as a master of release 0.2.0 does whose outbox has both. A grant has a value block that is not valid.
 func (c *fakeCluster) overtake(f func()) {
 	var late []func()
 	c.mu.Lock()
-	c.divert = func(s *fakeSession, e *gulmv1.Event) {
-		if e.GetKind() == gulmv1.EventKind_EVENT_KIND_GRANTED {
-			e.Value, e.Status = []byte("block"), uint32(ValueNotValid)
+	c.faults.rewrite = func(s *fakeSession, m *gulmv1.SessionReply) {
+		for _, e := range m.GetEvents() {
+			if e.GetKind() == gulmv1.EventKind_EVENT_KIND_GRANTED {
+				e.Value, e.Status = []byte("block"), uint32(ValueNotValid)
+			}
+			late = append(late, func() { c.send(s, e) })
 		}
-		late = append(late, func() { c.send(s, e) })
+		m.Events = nil
 	}
 	c.mu.Unlock()
 
@@ -27,7 +30,7 @@ func (c *fakeCluster) overtake(f func()) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.divert = nil
+	c.faults.rewrite = nil
 	for _, send := range late {
 		send()
 	}

@@ -3,47 +3,13 @@ package client
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
-
-// deny denies all queued requests for a resource of the first lockspace.
-func (c *fakeCluster) deny(name string, why error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.index++
-	q := c.queue("1/" + name)
-	for _, l := range q.waiting {
-		l.session.ended[l.number] = why
-		delete(l.session.locks, l.number)
-		c.send(l.session, l.deniedEvent(why))
-	}
-	for _, l := range q.converting {
-		l.want, l.denied, l.changed = l.mode, why, c.index
-		c.send(l.session, l.deniedEvent(why))
-	}
-	q.waiting, q.converting = nil, nil
-}
-
-func (l *fakeLock) deniedEvent(why error) *gulmv1.Event {
-	e := l.event(gulmv1.EventKind_EVENT_KIND_DENIED, l.mode)
-	e.Reason = refused(why).GetReason()
-	return e
-}
-
-// ended returns how many denials are not acknowledged.
-func (c *fakeCluster) ended() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := 0
-	for _, s := range c.sessions {
-		n += len(s.ended)
-	}
-	return n
-}
 
 func lastRequest(c *fakeCluster, op gulmv1.Op) *gulmv1.Request {
 	synctest.Wait()
@@ -136,13 +102,7 @@ func TestDenied_Conversion(t *testing.T) {
 		c.with(func(f *faults) { f.attach = gulmerr.ErrUnavailable })
 		c.cut(gulmerr.ErrUnavailable)
 		synctest.Wait()
-		c.mu.Lock()
-		for _, s := range c.sessions {
-			for _, lock := range s.locks {
-				lock.changed = c.index + 1 // the denial is repeated
-			}
-		}
-		c.mu.Unlock()
+		c.with(func(f *faults) { f.repeat = true })
 		done = later(func() error { return l.Convert(t.Context(), NL) })
 		c.with(func(f *faults) { f.attach = nil })
 		if err := <-done; err != nil || l.Mode() != NL {
@@ -154,16 +114,13 @@ func TestDenied_Conversion(t *testing.T) {
 func TestDenied_DemotedConversion(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		l := mustLock(t, joinSpace(t, dialNode(t, c, "n1")), "r", PR)
-		mustLock(t, joinSpace(t, dialNode(t, c, "n2")), "r", PR)
+		rival := mustLock(t, joinSpace(t, dialNode(t, c, "n2")), "r", PR)
+		converted := later(func() error { return rival.Convert(t.Context(), EX) })
 		done := later(func() error { return l.Convert(t.Context(), EX, DemoteOnDeadlock) })
 		if l.Mode() != NL { // it may have been demoted already
 			t.Fatalf("the holder relies on %v", l.Mode())
 		}
-		c.mu.Lock()
-		for _, lock := range c.queue("1/r").converting {
-			lock.mode = NL
-		}
-		c.mu.Unlock()
+		wantErr(t, <-converted, nil)
 		c.deny("r", ErrTimedOut)
 		wantErr(t, <-done, ErrTimedOut)
 		if l.Mode() != NL || l.Status() != Demoted {
@@ -199,13 +156,21 @@ func TestJoin_OptionsReachTheServers(t *testing.T) {
 		n := dialNode(t, c, "n1")
 		_, err := n.Join(t.Context(), "x", JoinOptions{ValueLen: 256})
 		wantErr(t, err, ErrInvalid)
-		if _, err := n.Join(t.Context(), "x", JoinOptions{Exclusive: true, Existing: true, KeepValues: true, ValueLen: 8}); err != nil {
-			t.Fatal(err)
-		}
+		_, err = n.Join(t.Context(), "x", JoinOptions{Exclusive: true, Existing: true, KeepValues: true, ValueLen: 8})
+		wantErr(t, err, ErrInvalid)
 		if join := lastRequest(c, gulmv1.Op_OP_JOIN); join.GetFlags() != 7 || join.GetValueLen() != 8 {
 			t.Fatalf("servers got %v", join)
 		}
-		if orphans, err := n.Purge(t.Context(), 5); err != nil || orphans != 5 {
+		earlier := joinSpace(t, dialNode(t, c, "n1"))
+		for i := range 5 {
+			_, err := earlier.Lock(t.Context(), fmt.Sprint(i), EX, Persistent)
+			wantErr(t, err, nil)
+		}
+		wantErr(t, earlier.node.Logout(t.Context()), nil)
+		if orphans, err := n.Purge(t.Context(), n.Session()); err != nil || orphans != 0 {
+			t.Fatalf("purged %d of another session: %v", orphans, err)
+		}
+		if orphans, err := n.Purge(t.Context(), earlier.node.Session()); err != nil || orphans != 5 {
 			t.Fatalf("purged %d: %v", orphans, err)
 		}
 	})

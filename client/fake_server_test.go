@@ -1,20 +1,22 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
 )
 
 func (s *fakeServer) check() error {
 	s.cluster.mu.Lock()
-	master := s.cluster.master == s.addr
+	leads := s.cluster.master == s.addr
 	s.cluster.mu.Unlock()
-	if !master {
+	if !leads {
 		return gulmerr.ToStatus(s.cluster.notMaster())
 	}
 	return nil
@@ -66,23 +68,21 @@ func (s *fakeServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulm
 		c.mu.Unlock()
 		return nil, gulmerr.ToStatus(err)
 	}
-	var session *fakeSession
-	for _, old := range c.sessions {
-		if old.loginID == string(req.GetLoginId()) {
-			session = old
-		}
+	// A program of the node daemon names neither its node nor the boot.
+	result := c.commit(state.Login{TakesOver: req.GetTakesOver(), LoginRequest: member.LoginRequest{
+		Node: cmp.Or(req.GetNode(), "local"), BootID: cmp.Or(req.GetBootId(), "boot"), LoginID: member.LoginID(req.GetLoginId()),
+		Process: req.GetProcess(), Expiry: c.expiry.Milliseconds(),
+	}})
+	if err := master.Refused(result.Reason, "login"); err != nil {
+		c.mu.Unlock()
+		return nil, gulmerr.ToStatus(err)
 	}
-	if session == nil {
-		session = &fakeSession{
-			number: uint64(len(c.sessions) + 1), loginID: string(req.GetLoginId()), node: req.GetNode(),
-			replies: map[uint64]*gulmv1.Reply{}, locks: map[uint64]*fakeLock{}, spaces: map[uint32]bool{}, ended: map[uint64]error{},
-		}
-		c.sessions[session.number] = session
-	}
+	session := cmp.Or(c.sessions[result.Login.Number], &fakeSession{number: result.Login.Number, node: result.Login.Node})
+	c.sessions[session.number] = session
 	session.watchdog = max(session.watchdog, req.GetWatchdogMs())
 	reply := &gulmv1.LoginReply{
-		Session: session.number, Incarnation: session.number, HeartbeatRateMs: c.rate.Milliseconds(),
-		ExpiryMs: c.expiry.Milliseconds(), MaxInFlight: c.inFlight,
+		Session: session.number, Incarnation: result.Login.Incarnation, HeartbeatRateMs: c.rate.Milliseconds(),
+		ExpiryMs: c.expiry.Milliseconds(), MaxInFlight: uint32(c.state.Limits().InFlight),
 	}
 	for addr := range c.servers {
 		reply.Servers = append(reply.Servers, &gulmv1.ServerAddress{Name: "lk" + addr, Address: addr})
@@ -105,73 +105,6 @@ func (s *fakeServer) Logout(_ context.Context, req *gulmv1.LogoutRequest) (*gulm
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.logouts++
-	session := c.sessions[req.GetSession()]
-	if session == nil || session.over != nil {
-		return &gulmv1.LogoutReply{}, nil
-	}
-	session.over = gulmerr.ErrNoSession
-	session.end(session.over)
-	for _, l := range session.locks {
-		c.drop(l)
-	}
+	c.commit(state.Logout{Session: req.GetSession()})
 	return &gulmv1.LogoutReply{}, nil
-}
-
-// Session serves one stream.
-func (s *fakeServer) Session(stream grpc.BidiStreamingServer[gulmv1.SessionRequest, gulmv1.SessionReply]) error {
-	first, err := stream.Recv()
-	if err != nil {
-		return err
-	}
-	s.delay(stream.Context())
-	if err := s.check(); err != nil {
-		return err
-	}
-	session, out, err := s.cluster.attach(first.GetAttach())
-	if err != nil {
-		return gulmerr.ToStatus(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		for {
-			msg, err := stream.Recv()
-			if err != nil || !s.cluster.receive(session, out, msg) {
-				return
-			}
-		}
-	}()
-	defer s.cluster.detach(session, out)
-	for {
-		s.cluster.mu.Lock()
-		var send *gulmv1.SessionReply
-		err := out.err
-		if out.full && !s.cluster.faults.holdReplies && err == nil {
-			send = &gulmv1.SessionReply{
-				Replies: out.out.Replies, Events: out.out.Events, Index: s.cluster.index, Beat: out.out.Beat, Attached: out.out.Attached,
-			}
-			out.out.Reset()
-			out.full = false
-		}
-		s.cluster.mu.Unlock()
-		if err != nil {
-			return gulmerr.ToStatus(err)
-		}
-		if send != nil {
-			if err := stream.Send(send); err != nil {
-				return err
-			}
-			continue
-		}
-		select {
-		case <-out.wake:
-		case <-ended:
-			s.cluster.mu.Lock()
-			err := out.err
-			s.cluster.mu.Unlock()
-			return gulmerr.ToStatus(err)
-		case <-stream.Context().Done():
-			return nil
-		}
-	}
 }

@@ -15,10 +15,13 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/codec"
+	"lock_gulmd/server/session"
+	"lock_gulmd/server/state"
 )
 
-// fakeCluster is a small set of lock servers in memory. All share one state, and one of them is the
-// master. Its queues are strictly first come, first served.
+// fakeCluster puts the lock servers' real state and outboxes behind gRPC servers that fail on demand. All share one log, which commits at
+// once. The test takes the master's decisions: no election, expiry, fence or timeout happens by itself.
 type fakeCluster struct {
 	tb testing.TB
 
@@ -27,12 +30,9 @@ type fakeCluster struct {
 	master   string // address
 	rate     time.Duration
 	expiry   time.Duration
-	inFlight uint32
-	index    uint64
-	token    uint64
-	spaces   map[string]uint32
+	state    *state.State
+	hub      *session.Hub
 	sessions map[uint64]*fakeSession
-	queues   map[string]*fakeQueue
 	faults   faults
 
 	messages, requests int // that came, with at least one request
@@ -40,21 +40,21 @@ type fakeCluster struct {
 	applied            map[string]int
 	last               map[gulmv1.Op]*gulmv1.Request
 	logouts            int
-	// divert, unless nil, gets the events instead of the streams.
-	divert func(*fakeSession, *gulmv1.Event)
 }
 
 // faults are errors to inject. The cluster's mutex protects them.
 type faults struct {
-	login       error                                 // refuses logins
-	loginLost   bool                                  // logs in but does not answer
-	attach      error                                 // refuses streams
-	mute        bool                                  // no beat is acknowledged
-	slow        time.Duration                         // how long each call takes, and each new stream
-	cutAfter    func(*gulmv1.Request) bool            // the stream ends after this request is applied, without the replies
-	deaf        bool                                  // beats are acknowledged, requests are thrown away
-	holdReplies bool                                  // replies and events stay in the outbox
-	locate      func(addr string) *gulmv1.LocateReply // another answer
+	login       error                                    // refuses logins
+	loginLost   bool                                     // logs in but does not answer
+	attach      error                                    // refuses streams
+	mute        bool                                     // no beat is acknowledged
+	slow        time.Duration                            // how long each call takes, and each new stream
+	cutAfter    func(*gulmv1.Request) bool               // the stream ends after this request is applied, without the replies
+	deaf        bool                                     // beats are acknowledged, requests are thrown away
+	holdReplies bool                                     // replies and events stay in the outbox
+	locate      func(addr string) *gulmv1.LocateReply    // another answer
+	repeat      bool                                     // a new stream also repeats the events that the session has seen
+	rewrite     func(*fakeSession, *gulmv1.SessionReply) // changes each message of a stream
 }
 
 // fakeServer is one server of the cluster.
@@ -68,30 +68,27 @@ type fakeServer struct {
 	hang    bool // connections are neither made nor refused
 }
 
+// fakeSession is what the servers have seen of a session. It outlasts that.
 type fakeSession struct {
-	number  uint64
-	loginID string
-	node    string
-	over    error
-	applied uint64
-	seen    uint64 // confirmed
-	replies map[uint64]*gulmv1.Reply
-	locks   map[uint64]*fakeLock
-	ended   map[uint64]error // waiting requests that were denied and not acknowledged
-	spaces  map[uint32]bool
-	stream  *fakeStream
-	beat    time.Time // receipt of the newest
+	number    uint64
+	node      string
+	confirmed uint64
+	stream    *fakeStream // nil for none
+	beat      time.Time   // receipt of the newest
 	// troubles are what it said of the probes.
 	troubles []*gulmv1.ProbeTrouble
-
+	// watchdog is the longest time that it has promised, as a server of level 1 knows it.
 	watchdog int64
 }
 
-// fakeStream is the outbox of one stream.
+// fakeStream is one stream, between its outbox and the node.
 type fakeStream struct {
-	out  gulmv1.SessionReply
-	err  error
-	full bool // there is something to send
+	box *session.Outbox
+	// forged are sent before what the outbox has.
+	forged []*gulmv1.SessionReply
+	// err ends the stream, and drops what is not sent.
+	err error
+	// wake says that one of these, or a fault, has changed.
 	wake chan struct{}
 }
 
@@ -100,10 +97,12 @@ const fakeClusterName = "alpha"
 // newFake starts the servers; the first is the master. They stop when the test ends.
 func newFake(tb testing.TB, servers int) *fakeCluster {
 	c := &fakeCluster{
-		tb: tb, servers: map[string]*fakeServer{}, rate: 2 * time.Second, expiry: 6 * time.Second, inFlight: 1024,
-		spaces: map[string]uint32{}, sessions: map[uint64]*fakeSession{}, queues: map[string]*fakeQueue{}, applied: map[string]int{},
+		tb: tb, servers: map[string]*fakeServer{}, rate: 2 * time.Second, expiry: 6 * time.Second,
+		state: state.New(), hub: session.NewHub(0), sessions: map[uint64]*fakeSession{}, applied: map[string]int{},
 		last: map[gulmv1.Op]*gulmv1.Request{},
 	}
+	c.limitInFlight(1024)
+	c.mustCommit(state.RaiseLevel{Term: fakeTerm, Level: codec.Newest})
 	for i := range servers {
 		c.start(fmt.Sprintf("127.0.0.%d:40040", i+1))
 	}
@@ -212,31 +211,6 @@ func (c *fakeCluster) cut(err error) {
 	}
 }
 
-// expireNode expires a node.
-func (c *fakeCluster) expireNode(node string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, s := range c.sessions {
-		if s.node == node && s.over == nil {
-			s.over = gulmerr.ErrNodeExpired
-			s.end(s.over)
-		}
-	}
-}
-
-// fence releases the locks of an expired node.
-func (c *fakeCluster) fence(node string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, s := range c.sessions {
-		if s.node == node && s.over != nil {
-			for _, l := range s.locks {
-				c.drop(l)
-			}
-		}
-	}
-}
-
 func (s *fakeSession) end(err error) {
 	if s.stream != nil {
 		s.stream.err = err
@@ -252,131 +226,8 @@ func (st *fakeStream) signal() {
 	}
 }
 
-func (c *fakeCluster) attach(a *gulmv1.Attach) (*fakeSession, *fakeStream, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.faults.attach != nil {
-		return nil, nil, c.faults.attach
-	}
-	session := c.sessions[a.GetSession()]
-	switch {
-	case session == nil || session.loginID != string(a.GetLoginId()):
-		return nil, nil, gulmerr.ErrNoSession
-	case session.over != nil:
-		return nil, nil, session.over
-	}
-	session.end(gulmerr.ErrSessionTaken)
-	out := &fakeStream{wake: make(chan struct{}, 1), full: true}
-	out.out.Attached = &gulmv1.Attached{Applied: session.applied, Term: 1, SeenIndex: a.GetSeenIndex()}
-	session.confirm(a.GetConfirmed())
-	for _, l := range session.locks {
-		if l.changed <= a.GetSeenIndex() {
-			continue
-		}
-		if l.denied != nil {
-			out.out.Events = append(out.out.Events, l.deniedEvent(l.denied))
-		} else if l.held && l.mode == l.want {
-			out.out.Events = append(out.out.Events, l.event(gulmv1.EventKind_EVENT_KIND_GRANTED, l.mode))
-		}
-		if l.blocked {
-			out.out.Events = append(out.out.Events, l.event(gulmv1.EventKind_EVENT_KIND_BLOCKING, l.blocking))
-		}
-	}
-	for number, why := range session.ended {
-		out.out.Events = append(out.out.Events, (&fakeLock{number: number}).deniedEvent(why))
-	}
-	session.stream = out
-	out.signal()
-	return session, out, nil
-}
-
-func (c *fakeCluster) detach(session *fakeSession, out *fakeStream) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if session.stream == out {
-		session.stream = nil
-	}
-}
-
-func (s *fakeSession) confirm(seq uint64) {
-	for ; s.seen < min(seq, s.applied); s.seen++ {
-		delete(s.replies, s.seen+1)
-	}
-}
-
-// receive applies one message. It returns false if the stream has ended.
-func (c *fakeCluster) receive(session *fakeSession, out *fakeStream, msg *gulmv1.SessionRequest) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if session.stream != out {
-		return false
-	}
-	if msg.GetBeat() != 0 && !c.faults.mute {
-		session.beat, session.troubles = time.Now(), msg.GetTroubles()
-		out.out.Beat = msg.GetBeat()
-		out.full = true
-		out.signal()
-	}
-	session.confirm(msg.GetConfirmed())
-	if c.faults.deaf {
-		return true
-	}
-	if n := len(msg.GetRequests()); n > 0 {
-		c.messages++
-		c.requests += n
-		c.largest = max(c.largest, n)
-		c.index++
-	}
-	for _, req := range msg.GetRequests() {
-		reply := c.once(session, req)
-		if session.stream != out {
-			return false
-		}
-		out.out.Replies = append(out.out.Replies, reply)
-		out.full = true
-		if cut := c.faults.cutAfter; cut != nil && cut(req) {
-			session.end(gulmerr.ErrUnavailable)
-			return false
-		}
-	}
-	out.signal()
-	return true
-}
-
-// once applies a request unless it was applied before.
-func (c *fakeCluster) once(session *fakeSession, req *gulmv1.Request) *gulmv1.Reply {
-	seq := req.GetSeq()
-	switch {
-	case seq <= session.seen:
-		c.tb.Errorf("session %d sent request %d again after it confirmed %d", session.number, seq, session.seen)
-		return &gulmv1.Reply{Seq: seq, Reason: "INVALID"}
-	case seq <= session.applied:
-		return session.replies[seq]
-	case seq != session.applied+1:
-		c.tb.Errorf("session %d sent request %d after %d", session.number, seq, session.applied)
-		return &gulmv1.Reply{Seq: seq, Reason: reasonOutOfOrder}
-	case uint32(len(session.replies)) >= c.inFlight:
-		c.tb.Errorf("session %d has %d unconfirmed requests", session.number, len(session.replies)+1)
-	}
-	reply := c.apply(session, req)
-	reply.Seq = seq
-	session.applied = seq
-	session.replies[seq] = reply
-	return reply
-}
-
-func refused(err error) *gulmv1.Reply {
-	row, _ := gulmerr.Lookup(err)
-	return &gulmv1.Reply{Reason: row.Reason}
-}
-
-// left returns how many locks the servers have, in all queues.
-func (c *fakeCluster) left() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := 0
-	for _, s := range c.sessions {
-		n += len(s.locks)
-	}
-	return n
+// send forges an event. The caller holds mu.
+func (c *fakeCluster) send(s *fakeSession, e *gulmv1.Event) {
+	s.stream.forged = append(s.stream.forged, &gulmv1.SessionReply{Events: []*gulmv1.Event{e}})
+	s.stream.signal()
 }

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 )
 
 // TestGulmState_Flags: GULM's flags become those of new locks and of conversions.
@@ -90,7 +89,7 @@ func TestGulm_BusyHolder(t *testing.T) {
 // says so; it does not say that the holder has nothing, and then it gets a lock.
 func TestGulmUnlock_BeforeTheRequestIsSent(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		c.inFlight = 1
+		c.limitInFlight(1)
 		g := joinSpace(t, dialNode(t, c, "n1")).Gulm()
 		c.with(func(f *faults) { f.holdReplies = true })
 		other := later(func() error { _, err := g.State(t.Context(), "other", 1, EX); return err })
@@ -235,7 +234,7 @@ func TestGulmWithdraw_EndsMatchingLocks(t *testing.T) {
 		set := setLater(t.Context(), ls, setOf(EX, "fs1 c", "fs1 b", "fs0"))
 		pending(t, set)
 		_, err := ls.Gulm().Withdraw(t.Context(), []byte("fs1"))
-		wantErr(t, err, gulmerr.ErrNotHeld) // these servers know no withdrawal
+		wantErr(t, err, nil)
 		wantErr(t, context.Cause(ctx), ErrUnlocked)
 		wantErr(t, gone.Valid(), ErrNotHeld)
 		wantErr(t, (<-set).err, ErrUnlocked)

@@ -127,3 +127,13 @@ func proveLife(t *testing.T, dir string) {
 	wantErr(t, err, nil)
 	wantErr(t, errors.Join(proof.Write(0), proof.Close()), nil)
 }
+
+// compatible says which modes can be held together.
+var compatible = [6][6]bool{
+	NL: {true, true, true, true, true, true},
+	CR: {true, true, true, true, true, false},
+	CW: {true, true, true, false, false, false},
+	PR: {true, true, false, true, false, false},
+	PW: {true, true, false, false, false, false},
+	EX: {true, false, false, false, false, false},
+}

@@ -187,7 +187,7 @@ func TestDial_AbandonedLogin(t *testing.T) {
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				for _, s := range c.sessions {
-					if s.over == nil {
+					if _, lives := c.state.Members().Session(s.number); lives {
 						t.Fatalf("session %d is still logged in", s.number)
 					}
 				}

@@ -22,9 +22,18 @@ type script struct {
 
 const ownNumber uint64 = FirstOwnNumber
 
+// beginScript makes the first stream that of a server of release 0.2.0, whose log ends at index 1.
+func beginScript(_ *fakeSession, m *gulmv1.SessionReply) {
+	m.Index = min(m.GetIndex(), 1)
+	if a := m.GetAttached(); a != nil {
+		a.Ordered = false
+	}
+}
+
 func withScript(t *testing.T, test func(t *testing.T, s *script)) {
 	t.Helper()
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.with(func(f *faults) { f.rewrite = beginScript })
 		s := &script{t: t, results: make(chan error, 8)}
 		var err error
 		s.ls, err = dialNode(t, c, "n1").Join(t.Context(), "gfs01", JoinOptions{OnResult: func(_ *Lock, err error) { s.results <- err }})

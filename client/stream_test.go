@@ -175,33 +175,29 @@ func TestStream_ReplacedMaster(t *testing.T) {
 		n := dialNode(t, c, "n1")
 		ls := joinSpace(t, n)
 		mustLock(t, ls, "r", EX)
-		c.mu.Lock()
-		session := c.sessions[n.Session()]
-		applied := session.applied
-		session.applied = 0
-		c.mu.Unlock()
+		c.with(func(f *faults) {
+			f.rewrite = func(_ *fakeSession, m *gulmv1.SessionReply) {
+				if a := m.GetAttached(); a != nil {
+					a.Applied = 0
+				}
+			}
+		})
 		c.cut(gulmerr.ErrUnavailable)
 		time.Sleep(time.Minute)
 		if n.Master() != "" || n.State() != StateLost || n.Err() != nil {
 			t.Fatalf("master is %q, state %v, err %v", n.Master(), n.State(), n.Err())
 		}
-		c.mu.Lock()
-		session.applied = applied
-		c.mu.Unlock()
+		c.with(func(f *faults) { f.rewrite = nil })
 		mustLock(t, ls, "s", EX)
 
-		c.mu.Lock() // now it knows the requests, but not the newest index
-		index := c.index
-		c.index = 1
-		c.mu.Unlock()
+		// now it knows the requests, but not the newest index
+		c.with(func(f *faults) { f.rewrite = func(_ *fakeSession, m *gulmv1.SessionReply) { m.Index = 1 } })
 		c.cut(gulmerr.ErrUnavailable)
 		time.Sleep(time.Minute)
 		if n.State() != StateLost || n.Err() != nil {
 			t.Fatalf("state is %v, err %v", n.State(), n.Err())
 		}
-		c.mu.Lock()
-		c.index = index
-		c.mu.Unlock()
+		c.with(func(f *faults) { f.rewrite = nil })
 		mustLock(t, ls, "t", EX)
 	})
 }
@@ -294,7 +290,7 @@ func TestStream_BatchesWhatIsQueued(t *testing.T) {
 // fake reports one too many.
 func TestStream_ServersLimit(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		c.inFlight = 7
+		c.limitInFlight(7)
 		ls := joinSpace(t, dialNode(t, c, "n1"))
 		var asked sync.WaitGroup
 		for i := range 200 {

@@ -244,9 +244,7 @@ func TestWatchdog_OtherSession(t *testing.T) {
 		cfg, d := guarded(c)
 		arm := cfg.armWatchdog
 		cfg.armWatchdog = func(path string, want time.Duration) (watchdog.Device, time.Duration, error) {
-			c.mu.Lock()
-			c.sessions[1].loginID = "fenced and forgotten"
-			c.mu.Unlock()
+			c.endUnnoticed(1)
 			return arm(path, want)
 		}
 		_, err := Dial(t.Context(), cfg)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -25,7 +26,7 @@ type call struct {
 	sharesPlace bool
 	// abandoned: its caller gets no result. Unlike the lock's state it outlasts the call.
 	abandoned bool
-	req       *request
+	req       *pipeline.Request
 	// unwanted is closed when the context of a caller that blocks has ended.
 	unwanted <-chan struct{}
 	// ended is closed at the end; err is set before.
@@ -127,9 +128,9 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	}
 	msg.Lock, msg.Mode, msg.Value = l.number, gulmv1.Mode(l.state.Begin(input)), input.Value
 
-	c.req = &request{msg: msg, of: l.claim, droppable: !c.passesOn, hasSlot: slot.use(), done: l.handleReply}
+	c.req = &pipeline.Request{Msg: msg, Of: l.claim, Droppable: !c.passesOn, HasSlot: slot.use(), Done: l.handleReply}
 	l.call = c
-	n.pipe.push(c.req)
+	n.pipe.Push(c.req)
 	return c, nil, nil
 }
 
@@ -304,14 +305,14 @@ func (l *claim) withdraw() { l.follow(l.state.Cancel(l.retract()), nil) }
 
 // retract takes the call's request back if the servers cannot know it.
 func (l *claim) retract() bool {
-	return l.state.MayRetract() && l.space.node.pipe.removeUnsent(l.call.req)
+	return l.state.MayRetract() && l.space.node.pipe.RemoveUnsent(l.call.req)
 }
 
-func (l *claim) cancelRequest() *request {
-	return &request{
-		msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
-		of:   l,
-		done: func(reply *gulmv1.Reply, _ error) { l.follow(l.state.CancelReply(reply), nil) },
+func (l *claim) cancelRequest() *pipeline.Request {
+	return &pipeline.Request{
+		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
+		Of:   l,
+		Done: func(reply *gulmv1.Reply, _ error) { l.follow(l.state.CancelReply(reply), nil) },
 	}
 }
 
@@ -343,11 +344,11 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 func (l *claim) follow(out lockstate.Output, failure error) {
 	n, c := l.space.node, l.call
 	if out.Result.Ends() && c.isLock() {
-		l.lockedBy = c.req.msg.GetSeq()
+		l.lockedBy = c.req.Msg.GetSeq()
 	}
 	switch out.Send {
 	case lockstate.SendCancel:
-		n.pipe.push(l.cancelRequest())
+		n.pipe.Push(l.cancelRequest())
 	case lockstate.SendAcknowledge:
 		n.acknowledgeEnd(l.number)
 	case lockstate.SendRelease:
@@ -377,7 +378,7 @@ func (l *claim) follow(out lockstate.Output, failure error) {
 
 // acknowledgeEnd lets the servers forget how a queued request ended.
 func (n *Node) acknowledgeEnd(number uint64) {
-	n.pipe.push(&request{droppable: true, msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
+	n.pipe.Push(&pipeline.Request{Droppable: true, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
 }
 
 // grantCall ends a call with success.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -95,12 +96,12 @@ func TestCancel_LostWithTheResult(t *testing.T) {
 		applied uint64
 		want    string
 	}{{false, 1, "[]"}, {true, 1, "[OP_CANCEL]"}, {false, 0, "[OP_CONVERT]"}, {true, 0, "[OP_CONVERT OP_CANCEL]"}} {
-		n := &Node{pipe: newPipeline(16, 16)}
+		n := &Node{pipe: pipeline.New(16, 16)}
 		l, c := (&Lockspace{node: n}).newClaim("r"), newCall(gulmv1.Op_OP_CONVERT, EX)
 		l.state.Adopt(lockstate.NL, nil)
 		l.state.Begin(lockstate.Ask{Mode: lockstate.EX})
 		l.state.Reply(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED})
-		c.req = &request{sent: true, msg: &gulmv1.Request{Op: c.op, Lock: 5, Seq: 1}}
+		c.req = &pipeline.Request{Msg: &gulmv1.Request{Op: c.op, Lock: 5, Seq: 1}}
 		l.number, l.call, n.locks = 5, c, map[uint64]*claim{5: l.claim}
 		if test.cancels {
 			l.state.Cancel(false)
@@ -109,7 +110,7 @@ func TestCancel_LostWithTheResult(t *testing.T) {
 
 		var sent []gulmv1.Op
 		for _, r := range n.corrections(&gulmv1.Attached{Applied: test.applied}) {
-			sent = append(sent, r.msg.GetOp())
+			sent = append(sent, r.Msg.GetOp())
 		}
 		if fmt.Sprint(sent) != test.want {
 			t.Errorf("%+v: sent %v", test, sent)

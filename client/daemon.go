@@ -211,7 +211,7 @@ func (n *Node) SendKernelLocks(part *gulmv1.KernelLocks) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.kernelLocks = append(n.kernelLocks, part)
-	signal(n.pipe.wake)
+	n.pipe.WakeWriter()
 }
 
 // nextKernelLocks takes the next part of an answer, nil if there is none. The caller holds mu.

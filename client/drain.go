@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/route"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // Some calls return before their reply. This file waits for those replies before the process gives up its stream.
@@ -18,33 +18,6 @@ const (
 	// namedRequests is how many unconfirmed requests an error names.
 	namedRequests = 5
 )
-
-// needsReply reports whether dropping the request could lose something without its caller knowing.
-func (r *request) needsReply() bool {
-	switch op := r.msg.GetOp(); {
-	case r.answered, reads(op), op == gulmv1.Op_OP_JOIN, op == gulmv1.Op_OP_IN_USE, op == gulmv1.Op_OP_RANGE_LOCK:
-		return false
-	}
-	return !r.droppable
-}
-
-// needingReply yields the requests that need a reply, oldest first.
-func (p *pipeline) needingReply(yield func(*request) bool) {
-	for _, list := range [...][]*request{p.window, p.queue} {
-		for _, r := range list {
-			if r.needsReply() && !yield(r) {
-				return
-			}
-		}
-	}
-}
-
-func (p *pipeline) hasUnconfirmed() bool {
-	for range p.needingReply {
-		return true
-	}
-	return false
-}
 
 // unconfirmed describes calls that have returned and may have had no effect.
 type unconfirmed struct {
@@ -72,14 +45,14 @@ func (n *Node) unconfirmed() unconfirmed {
 	if writes {
 		names = append(names, "unlocks that wait for OnGiveBack")
 	}
-	for r := range n.pipe.needingReply {
-		writes = writes || aboutLock(r.msg.GetOp()) && Flag(r.msg.GetFlags())&Value != 0
+	for r := range n.pipe.NeedingReply {
+		writes = writes || pipeline.AboutLock(r.Msg.GetOp()) && Flag(r.Msg.GetFlags())&Value != 0
 		if count++; count > namedRequests {
 			continue
 		}
-		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(r.msg.GetOp().String(), "OP_"), "_", " "))
-		if r.of != nil {
-			name = fmt.Sprintf("%s %q in lockspace %q", name, r.of.name, r.of.space.name)
+		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(r.Msg.GetOp().String(), "OP_"), "_", " "))
+		if l, ok := r.Of.(*claim); ok {
+			name = fmt.Sprintf("%s %q in lockspace %q", name, l.name, l.space.name)
 		}
 		names = append(names, name)
 	}
@@ -144,7 +117,7 @@ func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
 		abandoned = abandoned || ls.abandoned > 0
 	}
 	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.isLeaving()
-	if n.err != nil || !protects && !abandoned && !n.pipe.hasUnconfirmed() {
+	if n.err != nil || !protects && !abandoned && !n.pipe.HasUnconfirmed() {
 		return nil, false
 	}
 	if n.progress == nil {

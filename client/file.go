@@ -177,7 +177,7 @@ func (f *file) conflicts(r Range) (found []RangeConflict) {
 func (c *rangeCall) leaveFile() {
 	c.timer.Stop()
 	c.file = nil
-	if m := c.req.msg; m.GetFlags()&uint32(gulmv1.Flag_FLAG_TIMEOUT) != 0 {
+	if m := c.req.Msg; m.GetFlags()&uint32(gulmv1.Flag_FLAG_TIMEOUT) != 0 {
 		passed := time.Since(c.since).Milliseconds()
 		m.TimeoutMs = uint32(max(1, int64(m.GetTimeoutMs())-passed))
 	}

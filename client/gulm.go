@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -427,7 +428,7 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []contex
 
 	ls.delegations.giveBack(true)
 	ends = ls.removeLocks(mask, ErrUnlocked)
-	r := &request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
+	r := &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
 	answered = n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		if err == nil {
 			ls.endCallsBefore(r, func(c *rangeCall) bool { return matches(mask, c.name) })

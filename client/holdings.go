@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -15,22 +16,6 @@ import (
 // node reports what it holds. It is expired if the servers do not know all of that. Otherwise it goes
 // on, and lets the servers know again how its locks are.
 
-// othersSeen is the place in the log of the newest event, or answer other than a refusal, that is about
-// something else than locks: a lockspace, a mount, a byte range or a delegation of inodes. The number of the request would not
-// do: after a loss numbers are used again.
-type othersSeen struct {
-	// newest is that position, or a later one. fresh: something newer came, in a message without a
-	// position.
-	newest witness.Position
-	fresh  bool
-}
-
-// aboutLock reports whether a request changes a lock.
-func aboutLock(op gulmv1.Op) bool { return op >= gulmv1.Op_OP_LOCK && op <= gulmv1.Op_OP_CANCEL }
-
-// reads reports whether a request changes nothing.
-func reads(op gulmv1.Op) bool { return op == gulmv1.Op_OP_QUERY || op == gulmv1.Op_OP_RANGE_TEST }
-
 // locksPerReport keeps a message with holdings below the servers' limit of 1 MiB, also with the longest names.
 const locksPerReport = 2048
 
@@ -38,7 +23,7 @@ const locksPerReport = 2048
 func (n *Node) holdings() []*gulmv1.SessionRequest {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.pipe.settled.spaces = nil // these are not reported, so nothing would notice that one is lost
+	n.pipe.Settled.DropAll() // these are not reported, so nothing would notice that one is lost
 	var locks []*gulmv1.HeldLock
 	for _, l := range n.locks {
 		// A conversion is left out, so that the servers list theirs as differing: it may be an earlier one.
@@ -55,10 +40,7 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 		parts = append(parts, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{Locks: locks[:locksPerReport]}})
 		locks = locks[locksPerReport:]
 	}
-	others := n.pipe.others.newest
-	if n.pipe.others.fresh {
-		others = witness.Position{Term: n.seen.Term, Index: witness.Unplaced}
-	}
+	others := n.pipe.Others.Position(n.seen.Term)
 	return append(parts, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{
 		Locks: locks, OthersTerm: others.Term, OthersIndex: others.Index, Doubts: n.doubts, Last: true,
 	}})
@@ -68,7 +50,7 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 func (n *Node) resume(a *gulmv1.Attached) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.pipe.spoilLostWrites(n.seen.Term, a.GetValuesLost())
+	n.pipe.SpoilLostWrites(n.seen.Term, a.GetValuesLost())
 	n.seenMore = n.seenMore && n.seen.Term == a.GetTerm()
 	n.seen = witness.Position{Term: a.GetTerm(), Index: a.GetSeenIndex()}
 	n.kernelLocks = nil // another stream has the question
@@ -76,43 +58,39 @@ func (n *Node) resume(a *gulmv1.Attached) {
 	earlier := slices.DeleteFunc(slices.Clone(n.doubts), func(d *gulmv1.Doubt) bool { return d.GetIndex() >= newest.GetIndex() })
 	n.doubts = append(earlier, newest)
 	if a.GetLost() {
-		n.pipe.goBack(a.GetApplied(), n.corrections(a))
+		n.pipe.GoBack(a.GetApplied(), n.corrections(a))
 		n.events.Put(Event{Kind: EventForgotten, At: time.Now()})
 		n.log.Warn("lock servers have lost their newest log entries; the locks of this node are still held")
 	}
 	n.takesOver = false
 	if n.awaitsTakeover() {
-		n.pipe.startAfter(a.GetApplied()) // an earlier process has sent them
+		n.pipe.StartAfter(a.GetApplied()) // an earlier process has sent them
 	}
 	for _, ls := range n.spaces {
 		if ls.membership != nil {
 			signal(ls.membership.resumed)
 		}
 	}
-	n.pipe.restart()
-	n.order = order.New(a, n.pipe.confirmed+uint64(len(n.pipe.window)))
-	if n.pipe.paused {
-		n.pipe.resumed = time.Now()
-	}
-	n.pipe.paused = a.GetDoubt()
-	signal(n.pipe.wake)
+	n.pipe.Restart()
+	n.order = order.New(a, n.pipe.Numbered())
+	n.pipe.SetPaused(a.GetDoubt())
 }
 
 // corrections returns the requests after which the servers have all locks as this node has them, or had them before its
 // unanswered requests.
-func (n *Node) corrections(a *gulmv1.Attached) []*request {
+func (n *Node) corrections(a *gulmv1.Attached) []*pipeline.Request {
 	applied := a.GetApplied()
-	asked := map[uint64]*request{} // for each lock the first request that the servers get again
-	for _, r := range slices.Backward(slices.Concat(n.pipe.window, n.pipe.queue)) {
-		if aboutLock(r.msg.GetOp()) {
-			asked[r.msg.GetLock()] = r
+	asked := map[uint64]*pipeline.Request{} // for each lock the first request that the servers get again
+	for _, r := range slices.Backward(n.pipe.Pending()) {
+		if pipeline.AboutLock(r.Msg.GetOp()) {
+			asked[r.Msg.GetLock()] = r
 		}
-		r.grantLost = r.grantLost || r.lockedBy > applied
+		r.GrantLost = r.GrantLost || r.LockedBy > applied
 	}
 	lowered := n.limitWeakenings(a)
-	var requests []*request
+	var requests []*pipeline.Request
 	add := func(op gulmv1.Op, lock uint64, mode Mode) {
-		requests = append(requests, &request{msg: &gulmv1.Request{Op: op, Lock: lock, Mode: gulmv1.Mode(mode)}})
+		requests = append(requests, &pipeline.Request{Msg: &gulmv1.Request{Op: op, Lock: lock, Mode: gulmv1.Mode(mode)}})
 	}
 
 	for _, d := range a.GetDiffering() {
@@ -122,11 +100,11 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 			c = l.call
 		}
 		switch {
-		case r != nil && r.isForNewLock(applied), c != nil && c.isLock() && l.isLost(applied):
+		case r != nil && r.IsForNewLock(applied), c != nil && c.isLock() && l.isLost(applied):
 			add(gulmv1.Op_OP_UNLOCK, d.GetLock(), NL) // the servers have an earlier lock with this number
-		case r != nil && (!r.isNew(applied) || r.mayRepeat):
-		case r != nil && r.msg.GetOp() == gulmv1.Op_OP_UNLOCK:
-			r.barrier = r.barrier || d.GetWaits() // it is the correction
+		case r != nil && (!r.IsNew(applied) || r.MayRepeat):
+		case r != nil && r.Msg.GetOp() == gulmv1.Op_OP_UNLOCK:
+			r.Barrier = r.Barrier || d.GetWaits() // it is the correction
 		case c != nil && l.state.Queued() && !l.isLost(applied):
 			// An event follows.
 		case l == nil && r == nil:
@@ -145,13 +123,13 @@ func (n *Node) corrections(a *gulmv1.Attached) []*request {
 	}
 	// The grant or denial of a request that is corrected must not be taken for that of the next one.
 	if len(requests) > 0 {
-		requests[len(requests)-1].barrier = true
+		requests[len(requests)-1].Barrier = true
 	}
 	return append(requests, n.repeatCalls(applied)...)
 }
 
 // repeatCalls returns the answered requests of unfinished calls that the servers need again.
-func (n *Node) repeatCalls(applied uint64) (requests []*request) {
+func (n *Node) repeatCalls(applied uint64) (requests []*pipeline.Request) {
 	for _, l := range n.locks {
 		c := l.call
 		if c == nil {
@@ -159,7 +137,7 @@ func (n *Node) repeatCalls(applied uint64) (requests []*request) {
 		}
 		askAgain, cancelAgain := l.state.EntriesLost(l.isLost(applied))
 		if askAgain {
-			c.req = &request{msg: c.req.msg, done: c.req.done, of: l, droppable: c.req.droppable, recalls: c.req.recalls}
+			c.req = &pipeline.Request{Msg: c.req.Msg, Done: c.req.Done, Of: l, Droppable: c.req.Droppable, Recalls: c.req.Recalls}
 			requests = append(requests, c.req)
 		}
 		if cancelAgain {
@@ -177,38 +155,30 @@ func (n *Node) limitWeakenings(a *gulmv1.Attached) (lowered map[uint64]bool) {
 		modes[d.GetLock()] = Mode(d.GetMode())
 	}
 	lowered = map[uint64]bool{}
-	for _, r := range slices.Concat(n.pipe.window, n.pipe.queue) {
-		op, number := r.msg.GetOp(), r.msg.GetLock()
+	for _, r := range n.pipe.Pending() {
+		op, number := r.Msg.GetOp(), r.Msg.GetLock()
 		l := n.locks[number]
 		theirs, listed := modes[number]
 		if !listed && l != nil {
 			theirs = l.mode()
 		}
 		switch {
-		case !r.isNew(a.GetApplied()), l != nil && l.call != nil && l.call.req == r:
-		case op == gulmv1.Op_OP_LOCK && (!r.mayRepeat || !listed):
-			modes[number] = Mode(r.msg.GetMode())
+		case !r.IsNew(a.GetApplied()), l != nil && l.call != nil && l.call.req == r:
+		case op == gulmv1.Op_OP_LOCK && (!r.MayRepeat || !listed):
+			modes[number] = Mode(r.Msg.GetMode())
 		case op == gulmv1.Op_OP_UNLOCK:
 			lowered[number] = true
 			delete(modes, number)
 		case op == gulmv1.Op_OP_CONVERT:
 			lowered[number] = true
-			r.msg = proto.CloneOf(r.msg) // the previous stream may still read it
-			r.msg.Mode = gulmv1.Mode(meet(Mode(r.msg.GetMode()), theirs))
-			if theirs < PW && Flag(r.msg.GetFlags())&Value != 0 {
-				r.msg.Flags |= uint32(SpoilValue) // of several writes, only an early one might count
+			r.Msg = proto.CloneOf(r.Msg) // the previous stream may still read it
+			r.Msg.Mode = gulmv1.Mode(meet(Mode(r.Msg.GetMode()), theirs))
+			if theirs < PW && Flag(r.Msg.GetFlags())&Value != 0 {
+				r.Msg.Flags |= uint32(SpoilValue) // of several writes, only an early one might count
 			}
 		}
 	}
 	return lowered
-}
-
-// isNew reports whether the servers have not heard of the request; applied is the newest request that they know.
-func (r *request) isNew(applied uint64) bool { return !r.sent || r.msg.GetSeq() > applied }
-
-// isForNewLock reports whether the request is about a lock of which the servers have not heard.
-func (r *request) isForNewLock(applied uint64) bool {
-	return r.grantLost || r.msg.GetOp() == gulmv1.Op_OP_LOCK && !r.mayRepeat && r.isNew(applied)
 }
 
 // mayBeEarlier reports whether a lock that this process does not know may be one of an earlier process, and still in use.
@@ -228,5 +198,5 @@ func (n *Node) mayBeEarlier(d *gulmv1.HeldLock) bool {
 // isLost reports whether the servers have queued the call's request and lost it since; applied is the
 // newest request that they know.
 func (l *claim) isLost(applied uint64) bool {
-	return l.state.Queued() && l.call.req.msg.GetSeq() > applied
+	return l.state.Queued() && l.call.req.Msg.GetSeq() > applied
 }

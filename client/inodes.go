@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/inoderange"
 )
@@ -83,20 +84,20 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 	if x.ValueInvalid {
 		flags |= SpoilValue
 	}
-	r := &request{mayRepeat: x.MayRepeat, msg: &gulmv1.Request{
+	r := &pipeline.Request{MayRepeat: x.MayRepeat, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: value,
 	}}
-	r.done = func(reply *gulmv1.Reply, err error) {
+	r.Done = func(reply *gulmv1.Reply, err error) {
 		if err != nil || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_NOTED {
 			err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
 		}
 		l.state.Confirm(reply.GetToken())
-		l.lockedBy = r.msg.GetSeq()
+		l.lockedBy = r.Msg.GetSeq()
 		if present := n.locks[x.Number]; present != nil { // Recall may have replaced it
 			present.unreported = false
 		}
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 	}
-	n.pipe.push(r)
+	n.pipe.Push(r)
 	return l
 }

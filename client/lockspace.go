@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -134,7 +135,7 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 		}
 		n.running.Go(func() { ls.cache.run(n.ctx) })
 	}
-	n.pipe.push(&request{hasSlot: slot.use(), done: ls.handleJoinReply, msg: &gulmv1.Request{
+	n.pipe.Push(&pipeline.Request{HasSlot: slot.use(), Done: ls.handleJoinReply, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(opts.Policy),
 		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
 		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
@@ -207,7 +208,7 @@ func (ls *Lockspace) pushLeave(flags gulmv1.LeaveFlag) <-chan struct{} {
 
 func (ls *Lockspace) sendLeave(flags gulmv1.LeaveFlag) {
 	ls.phase = spaceLeaving
-	ls.node.pipe.push(&request{done: ls.handleLeaveReply, msg: &gulmv1.Request{
+	ls.node.pipe.Push(&pipeline.Request{Done: ls.handleLeaveReply, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_LEAVE, Lockspace: ls.number, Flags: uint32(flags),
 	}})
 }
@@ -403,7 +404,7 @@ func (ls *Lockspace) lockWith(slot *slot) (*slot, error) {
 // nil if the reply has the wanted outcome. onSuccess, unless nil, is called with the request then,
 // the node's lock held.
 func (ls *Lockspace) ask(
-	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*request),
+	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*pipeline.Request),
 ) (*gulmv1.Reply, error) {
 	slot, err := ls.lockForRequest(ctx)
 	if err != nil {
@@ -413,10 +414,10 @@ func (ls *Lockspace) ask(
 }
 
 // submit queues a request about the lockspace, and unlocks the node.
-func (ls *Lockspace) submit(slot *slot, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*request)) <-chan answer {
+func (ls *Lockspace) submit(slot *slot, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*pipeline.Request)) <-chan answer {
 	defer slot.unlock()
 	msg.Lockspace = ls.number
-	r := &request{hasSlot: slot.use(), msg: msg}
+	r := &pipeline.Request{HasSlot: slot.use(), Msg: msg}
 	return ls.node.submit(r, want, func(err error) {
 		if err == nil && onSuccess != nil {
 			onSuccess(r)

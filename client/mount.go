@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -66,7 +67,7 @@ type Mount struct {
 
 	// The node's lock protects the rest.
 	phase mountPhase
-	req   *request
+	req   *pipeline.Request
 	// queued: the servers have answered that the request waits.
 	queued bool
 	jid    int
@@ -133,11 +134,11 @@ func (ls *Lockspace) startMount(ctx context.Context, opts MountOptions) (*Mount,
 	if opts.Spectator {
 		flags = gulmv1.MountFlag_MOUNT_FLAG_SPECTATOR
 	}
-	m.req = &request{droppable: true, hasSlot: slot.use(), done: m.handleReply, msg: &gulmv1.Request{
+	m.req = &pipeline.Request{Droppable: true, HasSlot: slot.use(), Done: m.handleReply, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_MOUNT, Lockspace: ls.number, Flags: uint32(flags), Journals: uint32(opts.Journals),
 	}}
 	ls.mount = m
-	n.pipe.push(m.req)
+	n.pipe.Push(m.req)
 	return m, nil
 }
 
@@ -187,8 +188,8 @@ func (m *Mount) abandon() bool {
 	if m.phase != mountRequested {
 		return false
 	}
-	if !n.pipe.removeUnsent(m.req) {
-		n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT, Lockspace: m.space.number}})
+	if !n.pipe.RemoveUnsent(m.req) {
+		n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT, Lockspace: m.space.number}})
 	}
 	m.remove(gulmerr.ErrCanceled)
 	return true
@@ -394,7 +395,7 @@ func (m *Mount) ask(ctx context.Context, msg *gulmv1.Request, onAnswer func(erro
 		return ErrNotMounted
 	}
 	msg.Lockspace = m.space.number
-	answered := n.submit(&request{msg: msg}, gulmv1.Outcome_OUTCOME_NOTED, onAnswer)
+	answered := n.submit(&pipeline.Request{Msg: msg}, gulmv1.Outcome_OUTCOME_NOTED, onAnswer)
 	n.mu.Unlock()
 	_, err := awaitAnswer(ctx, answered)
 	return err

@@ -19,6 +19,7 @@ import (
 	"lock_gulmd/client/internal/jobctl"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/probe"
 	"lock_gulmd/client/internal/report"
 	"lock_gulmd/client/internal/route"
@@ -81,7 +82,7 @@ type Node struct {
 	mu          sync.Mutex
 	err         error                 // what ended the session
 	kernelLocks []*gulmv1.KernelLocks // not sent yet
-	pipe        pipeline
+	pipe        pipeline.Pipeline
 	seen        witness.Position // the greatest log index that a server has sent
 	seenMore    bool             // see gulmv1.Attach
 	doubts      []*gulmv1.Doubt  // of which the servers have told, see gulmv1.Holdings
@@ -278,7 +279,7 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 	if most := reply.GetMaxInFlight(); most > 0 {
 		inFlight = min(inFlight, int(most))
 	}
-	n.pipe = newPipeline(inFlight, n.cfg.BatchLimit)
+	n.pipe = pipeline.New(inFlight, n.cfg.BatchLimit)
 	n.live = live.New(d, n.reportState)
 	if err := n.openProof(reply); err != nil {
 		n.closeFiles()
@@ -449,7 +450,7 @@ func (n *Node) end(state State, why error) error {
 	n.err, n.dropped = why, n.unconfirmed()
 	close(n.ended)
 
-	n.pipe.failAll(why)
+	n.pipe.FailAll(why)
 	for _, l := range n.locks {
 		l.endWithSession(why)
 	}

@@ -49,7 +49,7 @@ func (l *claim) passPlace(c *call) {
 		l.number, o.number = o.number, l.number
 		l.space.node.locks[l.number], l.space.node.locks[o.number] = l, o
 		c.req, d.req = d.req, c.req
-		c.req.done, d.req.done = d.req.done, c.req.done
+		c.req.Done, d.req.Done = d.req.Done, c.req.Done
 		return
 	}
 }

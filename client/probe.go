@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/probe"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -121,7 +122,7 @@ func (n *Node) checkRoundTrip(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	n.mu.Lock()
-	paused := n.pipe.paused || n.pipe.resumed.After(start)
+	paused := n.pipe.Paused() || n.pipe.ResumedAfter(start)
 	n.mu.Unlock()
 	if paused || n.live.SafeFor() < time.Since(start) || n.ctx.Err() != nil {
 		return nil // the servers may be at fault
@@ -144,9 +145,9 @@ func (n *Node) startRoundTrip() <-chan struct{} {
 	}
 
 	n.roundTrip = answered
-	n.pipe.push(&request{
-		msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}, droppable: true,
-		done: func(*gulmv1.Reply, error) {
+	n.pipe.Push(&pipeline.Request{
+		Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}, Droppable: true,
+		Done: func(*gulmv1.Reply, error) {
 			n.roundTrip = nil
 			close(answered)
 		},

@@ -3,17 +3,19 @@ package client
 import (
 	"testing"
 	"time"
+
+	"lock_gulmd/client/internal/pipeline"
 )
 
 func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
 	for name, x := range map[string]struct {
-		change func(*fakeCluster, *pipeline)
+		change func(*fakeCluster, *pipeline.Pipeline)
 		want   error
 	}{
-		"working":   {func(*fakeCluster, *pipeline) {}, errNoAnswer},
-		"no quorum": {func(c *fakeCluster, _ *pipeline) { c.with(func(f *faults) { f.mute = true }) }, nil},
-		"paused":    {func(_ *fakeCluster, p *pipeline) { p.paused = true }, nil},
-		"resumed":   {func(_ *fakeCluster, p *pipeline) { p.resumed = time.Now() }, nil},
+		"working":   {func(*fakeCluster, *pipeline.Pipeline) {}, errNoAnswer},
+		"no quorum": {func(c *fakeCluster, _ *pipeline.Pipeline) { c.with(func(f *faults) { f.mute = true }) }, nil},
+		"paused":    {func(_ *fakeCluster, p *pipeline.Pipeline) { p.SetPaused(true) }, nil},
+		"resumed":   {func(_ *fakeCluster, p *pipeline.Pipeline) { p.SetPaused(true); p.SetPaused(false) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, c *fakeCluster) {

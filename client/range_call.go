@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -18,7 +19,7 @@ type rangeCall struct {
 	name   string
 	wanted Range
 	flags  Flag
-	req    *request
+	req    *pipeline.Request
 	// file is that in which the request waits on this node since some time, nil if it does not. Then timer tells
 	// the servers.
 	file  *file
@@ -83,14 +84,14 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 	n.lastLock++
 	msg.Lock, msg.Lockspace = n.lastLock, ls.number
 	c := &rangeCall{space: ls, number: n.lastLock, name: name, wanted: r, flags: Flag(msg.GetFlags()), ended: make(chan struct{})}
-	c.req = &request{msg: msg, done: c.handleReply}
+	c.req = &pipeline.Request{Msg: msg, Done: c.handleReply}
 	n.ranges[c.number] = c
 	if f != nil {
 		f.start(c)
 		return c, nil
 	}
-	c.req.hasSlot = slot.use()
-	n.pipe.push(c.req)
+	c.req.HasSlot = slot.use()
+	n.pipe.Push(c.req)
 	return c, nil
 }
 
@@ -128,12 +129,12 @@ func (c *rangeCall) withdraw() {
 	case n.ranges[c.number] != c:
 	case c.file != nil:
 		c.file.withdraw(c)
-	case n.pipe.removeUnsent(c.req):
+	case n.pipe.RemoveUnsent(c.req):
 		c.end(0, gulmerr.ErrCanceled)
 	case c.flags&noQueue == 0:
-		n.pipe.push(&request{
-			msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: c.number},
-			done: func(reply *gulmv1.Reply, _ error) { c.handleCancelReply(reply) },
+		n.pipe.Push(&pipeline.Request{
+			Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: c.number},
+			Done: func(reply *gulmv1.Reply, _ error) { c.handleCancelReply(reply) },
 		})
 	}
 }
@@ -199,9 +200,9 @@ func (ls *Lockspace) endRangeCalls() {
 
 // endCallsBefore ends the matching calls whose requests the servers got before r: r has withdrawn
 // them without an event.
-func (ls *Lockspace) endCallsBefore(r *request, matching func(*rangeCall) bool) {
+func (ls *Lockspace) endCallsBefore(r *pipeline.Request, matching func(*rangeCall) bool) {
 	for _, c := range ls.node.ranges {
-		if c.space == ls && matching(c) && c.req.sent && c.req.msg.GetSeq() < r.msg.GetSeq() {
+		if c.space == ls && matching(c) && c.req.Sent() && c.req.Msg.GetSeq() < r.Msg.GetSeq() {
 			c.endAcknowledged(0, gulmerr.ErrCanceled)
 		}
 	}
@@ -213,7 +214,7 @@ func (ls *Lockspace) rangeClose(ctx context.Context, name string, owner RangeOwn
 	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_CLOSE, name, Range{Owner: owner}, 0)
 	if err == nil {
 		msg.RangeEnd = 0
-		_, err = ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(f *file) { f.closeOwner(owner) }, func(r *request) {
+		_, err = ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(f *file) { f.closeOwner(owner) }, func(r *pipeline.Request) {
 			ls.endCallsBefore(r, func(c *rangeCall) bool {
 				return c.wanted.Owner == owner && (name == "" || name == c.name && c.flags&rangeFlock == 0)
 			})

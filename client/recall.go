@@ -2,6 +2,7 @@ package client
 
 import (
 	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -29,17 +30,17 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	c := newCall(gulmv1.Op_OP_CONVERT, wanted)
 	c.flags, c.passesOn = flags, true
 	l.call = c
-	if token, ok := n.pipe.settled.take(ls.number, number, name, held); ok && wanted == held && flags == 0 && n.err == nil {
+	if token, ok := n.pipe.Settled.Take(ls.number, number, name, gulmv1.Mode(held)); ok && wanted == held && flags == 0 && n.err == nil {
 		l.follow(l.state.Settled(token), nil)
 		return l
 	}
 
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
-	c.req = &request{msg: msg, recalls: true, done: l.handleReply}
+	c.req = &pipeline.Request{Msg: msg, Recalls: true, Done: l.handleReply}
 	if cancelFirst {
-		n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
+		n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	}
-	n.pipe.push(c.req)
+	n.pipe.Push(c.req)
 	return l
 }
 
@@ -63,7 +64,7 @@ func (ls *Lockspace) Recalled() {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
 	ls.recalled = true
-	delete(ls.node.pipe.settled.spaces, ls.number)
+	ls.node.pipe.Settled.DropSpace(ls.number)
 }
 
 // Release ends a lock, or a request for one, that an earlier process has left; see Recall. Its value block becomes not valid if
@@ -74,10 +75,10 @@ func (ls *Lockspace) Release(number uint64) <-chan struct{} {
 	defer n.mu.Unlock()
 	ls.forget(number)
 	released := make(chan struct{})
-	n.pipe.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
-	n.pipe.push(&request{
-		msg:  &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number, Flags: uint32(Value | SpoilValue)},
-		done: func(*gulmv1.Reply, error) { close(released) },
+	n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
+	n.pipe.Push(&pipeline.Request{
+		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number, Flags: uint32(Value | SpoilValue)},
+		Done: func(*gulmv1.Reply, error) { close(released) },
 	})
 	return released
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/witness"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -18,12 +17,13 @@ func (s *script) wantSent(want string) {
 	s.t.Helper()
 	synctest.Wait()
 	var sent []string
-	for _, r := range s.ls.node.pipe.window {
-		text := strings.TrimPrefix(r.msg.GetOp().String(), "OP_")
-		if mode := Mode(r.msg.GetMode()); mode != NL {
+	p := &s.ls.node.pipe
+	for _, r := range p.Pending()[:p.Numbered()-p.Confirmed()] {
+		text := strings.TrimPrefix(r.Msg.GetOp().String(), "OP_")
+		if mode := Mode(r.Msg.GetMode()); mode != NL {
 			text += " " + mode.String()
 		}
-		switch flags := Flag(r.msg.GetFlags()); {
+		switch flags := Flag(r.Msg.GetFlags()); {
 		case flags&SpoilValue != 0:
 			text += " spoils"
 		case flags&Value != 0:
@@ -114,22 +114,6 @@ func TestStream_GapIsNoAnswer(t *testing.T) {
 	})
 }
 
-func TestPipeline_AnswersOnceAndRepeatsTheRest(t *testing.T) {
-	p, answers := newPipeline(4, 4), 0
-	for range 2 {
-		p.push(&request{msg: &gulmv1.Request{}, done: func(*gulmv1.Reply, error) { answers++ }})
-	}
-	for range 2 {
-		wantEqual(t, "requests", len(p.nextBatch()), 2)
-		p.handleReply(&gulmv1.Reply{Seq: 2})
-		p.restart()
-	}
-	wantEqual(t, "confirmed", p.confirmed, 0)
-	p.handleReply(&gulmv1.Reply{Seq: 1})
-	wantEqual(t, "confirmed", p.confirmed, 2)
-	wantEqual(t, "answers", answers, 2)
-}
-
 func TestStream_NoResultWithoutAWitness(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		synctest.Wait()
@@ -148,19 +132,6 @@ func TestStream_NoResultWithoutAWitness(t *testing.T) {
 		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
 		pending(t, s.results)
 	})
-}
-
-func TestSettledLocks_ChangeDropsOnlyItsLock(t *testing.T) {
-	var p pipeline
-	for i := range uint64(3) {
-		p.settled.add(&gulmv1.HeldLock{Lock: ownNumber + i})
-	}
-	p.settled.note(&gulmv1.SessionReply{Events: []*gulmv1.Event{{Lock: ownNumber + 1}}})
-	p.push(&request{msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: ownNumber + 2}})
-	for i := range uint64(3) {
-		_, listed := p.settled.take(0, ownNumber+i, "", NL)
-		wantEqual(t, fmt.Sprint("lock ", i, " is listed"), listed, i == 0)
-	}
 }
 
 // The request may have adopted a lock of an earlier process, which a logout would release.

@@ -13,10 +13,10 @@ type streamSession struct{ *Node }
 
 func (n streamSession) Attach() *gulmv1.SessionRequest {
 	n.mu.Lock()
-	seen, seenMore, confirmed := n.seen, n.seenMore, n.pipe.confirmed
+	seen, seenMore, confirmed := n.seen, n.seenMore, n.pipe.Confirmed()
 	listSettled := n.awaitsTakeover()
 	if listSettled {
-		n.pipe.settled.spaces = nil
+		n.pipe.Settled.DropAll()
 	}
 	n.mu.Unlock()
 
@@ -42,7 +42,7 @@ func (n streamSession) Disconnected(addr string, why error) {
 
 func (n streamSession) Expire(why error) { n.expire(why) }
 
-func (n streamSession) Wake() <-chan struct{} { return n.pipe.wake }
+func (n streamSession) Wake() <-chan struct{} { return n.pipe.Wake() }
 
 func (n streamSession) Fill(message *gulmv1.SessionRequest, now time.Time) {
 	if message.GetBeat() != 0 {
@@ -53,8 +53,8 @@ func (n streamSession) Fill(message *gulmv1.SessionRequest, now time.Time) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	message.Requests = n.pipe.nextBatch()
-	message.Confirmed = n.pipe.confirmed
+	message.Requests = n.pipe.NextBatch()
+	message.Confirmed = n.pipe.Confirmed()
 	message.KernelLocks = n.nextKernelLocks()
 }
 
@@ -111,7 +111,7 @@ func (n *Node) handleReplies(message *gulmv1.SessionReply, addr string) error {
 			return gulmerr.New(gulmerr.ErrOutOfOrder, "server %s misses a request before number %d", addr, r.GetSeq())
 		}
 	}
-	n.pipe.settled.note(message)
+	n.pipe.Settled.Note(message)
 	return n.handleInOrder(message)
 }
 
@@ -132,36 +132,34 @@ func (n *Node) handleInOrder(message *gulmv1.SessionReply) error {
 // receiver is the node as an order.Receiver. The node's lock is held.
 type receiver struct{ *Node }
 
-func (n receiver) Confirmed() uint64 { return n.pipe.confirmed }
+func (n receiver) Confirmed() uint64 { return n.pipe.Confirmed() }
 
 func (n receiver) Unanswered(seq uint64) (*gulmv1.Request, bool) {
-	if r := n.pipe.unanswered(seq); r != nil {
-		return r.msg, r.recalls
+	if r := n.pipe.Unanswered(seq); r != nil {
+		return r.Msg, r.Recalls
 	}
 	return nil, false
 }
 
 func (n receiver) Unplaced() { n.seenMore = true }
 
-func (n receiver) Reply(r *gulmv1.Reply) { n.pipe.handleReply(r) }
+func (n receiver) Reply(r *gulmv1.Reply) { n.pipe.HandleReply(r) }
 
 func (n receiver) Event(e *gulmv1.Event) { n.handleEvent(e) }
 
 func (n receiver) Journal(e *gulmv1.JournalEvent) {
-	n.pipe.others.fresh = true
+	n.pipe.Others.Note()
 	n.handleJournalEvent(e)
 }
 
 func (n receiver) View(e *gulmv1.ViewEvent) {
-	n.pipe.others.fresh = true
+	n.pipe.Others.Note()
 	n.handleViewEvent(e)
 }
 
 func (n receiver) Index(index uint64) {
 	n.seen.Index, n.seenMore = index, false
-	if n.pipe.others.fresh {
-		n.pipe.others.newest, n.pipe.others.fresh = n.seen, false
-	}
+	n.pipe.Others.Place(n.seen)
 }
 
 // handleEvent passes an event to its lock or range. A denied lock that was left with its lockspace
@@ -173,7 +171,7 @@ func (n *Node) handleEvent(e *gulmv1.Event) {
 		return
 	}
 	if c := n.ranges[e.GetLock()]; c != nil {
-		n.pipe.others.fresh = true
+		n.pipe.Others.Note()
 		c.handleEvent(e)
 		return
 	}
@@ -186,7 +184,7 @@ func (n *Node) handleEvent(e *gulmv1.Event) {
 func (n *Node) doubtTerm() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.pipe.paused {
+	if n.pipe.Paused() {
 		return n.seen.Term
 	}
 	return 0
@@ -197,3 +195,7 @@ func (n *Node) masterTerm() uint64 {
 	defer n.mu.Unlock()
 	return n.seen.Term
 }
+
+// awaitsTakeover reports whether this process continues a session, and no heartbeat was acknowledged yet. Until then a stream may
+// lead to a replaced master that has missed the login and requests before it, so the next stream replaces all that it has told.
+func (n *Node) awaitsTakeover() bool { return n.firstLock != 0 && !n.pipe.Settled.IsConfirmed() }

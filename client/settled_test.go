@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -78,22 +79,22 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 		after func(n *Node)
 		kept  bool
 	}{
-		"not in time":        {func(*Node) { time.Sleep(settledLifetime) }, true},
-		"after a long time":  {func(*Node) { time.Sleep(settledLifetime + time.Second) }, false},
+		"not in time":        {func(*Node) { time.Sleep(pipeline.SettledLifetime) }, true},
+		"after a long time":  {func(*Node) { time.Sleep(pipeline.SettledLifetime + time.Second) }, false},
 		"with a report":      {func(n *Node) { n.holdings() }, false},
-		"in a doubt":         {func(n *Node) { n.pipe.settled.note(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Doubt: true}}) }, false},
+		"in a doubt":         {func(n *Node) { n.pipe.Settled.Note(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Doubt: true}}) }, false},
 		"not for a view":     {pushing(gulmv1.Op_OP_CONFIRM_VIEW, 1), true},
 		"with a withdrawal":  {pushing(gulmv1.Op_OP_WITHDRAW, 1), false},
 		"not with any other": {pushing(gulmv1.Op_OP_WITHDRAW, 2), true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &Node{}
-			s := &n.pipe.settled
-			s.note(&gulmv1.SessionReply{Settled: []*gulmv1.HeldLock{{Lock: FirstOwnNumber, Lockspace: 1, Name: []byte("r")}}})
-			s.note(&gulmv1.SessionReply{Beat: 1})
+			s := &n.pipe.Settled
+			s.Note(&gulmv1.SessionReply{Settled: []*gulmv1.HeldLock{{Lock: FirstOwnNumber, Lockspace: 1, Name: []byte("r")}}})
+			s.Note(&gulmv1.SessionReply{Beat: 1})
 			x.after(n)
-			s.note(&gulmv1.SessionReply{Beat: 2})
-			if _, kept := s.take(1, FirstOwnNumber, "r", NL); kept != x.kept {
+			s.Note(&gulmv1.SessionReply{Beat: 2})
+			if _, kept := s.Take(1, FirstOwnNumber, "r", gulmv1.Mode_MODE_NL); kept != x.kept {
 				t.Errorf("%s: the lock is listed: %v", name, kept)
 			}
 		})
@@ -101,5 +102,5 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 }
 
 func pushing(op gulmv1.Op, space uint32) func(*Node) {
-	return func(n *Node) { n.pipe.push(&request{msg: &gulmv1.Request{Op: op, Lockspace: space}}) }
+	return func(n *Node) { n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: op, Lockspace: space}}) }
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -59,8 +60,8 @@ func (o numberOption) apply(t *terms) { t.number = uint64(o) }
 // StartUnlock returns.
 func WithNumber(number uint64) Option { return numberOption(number) }
 
-// FirstOwnNumber is the least that WithNumber takes.
-const FirstOwnNumber = 1 << 63
+// FirstOwnNumber is the least that WithNumber takes, 1 << 63.
+const FirstOwnNumber = pipeline.FirstOwnNumber
 
 type timeoutOption time.Duration
 

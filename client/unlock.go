@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -107,7 +108,7 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	}
 	l.release(flags, write.Value, done)
 	if barrier {
-		n.pipe.queue[len(n.pipe.queue)-1].barrier = true
+		n.pipe.Newest().Barrier = true
 	}
 	return endContext, nil
 }
@@ -123,12 +124,12 @@ func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error
 // value, which is marked as not valid.
 func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
-	r := &request{msg: msg, of: l, done: done}
+	r := &pipeline.Request{Msg: msg, Of: l, Done: done}
 	if msg.GetOp() == gulmv1.Op_OP_UNLOCK {
-		r.lockedBy = l.lockedBy
+		r.LockedBy = l.lockedBy
 	}
 	if len(value) > 0 {
-		r.done = func(reply *gulmv1.Reply, err error) {
+		r.Done = func(reply *gulmv1.Reply, err error) {
 			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {
 				l.pushWrite(&gulmv1.Request{Op: msg.GetOp(), Mode: msg.GetMode()}, SpoilValue, nil, nil)
 			}
@@ -137,7 +138,7 @@ func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done fu
 			}
 		}
 	}
-	l.space.node.pipe.push(r)
+	l.space.node.pipe.Push(r)
 }
 
 // reasonInvalid is the reason that refuses an UNLOCK for its value.

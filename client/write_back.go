@@ -3,6 +3,7 @@ package client
 import (
 	"slices"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -16,13 +17,13 @@ func (ls *Lockspace) WriteBack(number uint64, mode Mode, flags Flag, value []byt
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l, listed := n.pipe.settled.spaces[ls.number][number]; listed && l.mode == mode {
+	if n.pipe.Settled.Has(ls.number, number, gulmv1.Mode(mode)) {
 		return // the conversion was not lost
 	}
-	if flags&Value != 0 && term < n.pipe.valuesLost { // see spoilLostWrites
+	if flags&Value != 0 && term < n.pipe.ValuesLost() { // see Pipeline.SpoilLostWrites
 		flags |= SpoilValue
 	}
-	n.pipe.push(&request{firstTerm: term, msg: &gulmv1.Request{
+	n.pipe.Push(&pipeline.Request{FirstTerm: term, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_CONVERT, Lock: number, Mode: gulmv1.Mode(mode), Flags: uint32(flags & unlockFlags), Value: slices.Clone(value),
 	}})
 }

@@ -65,7 +65,7 @@ func found(ctx context.Context, env *tool.Env, without []string, former string) 
 		return fmt.Errorf("found the cluster: %w", err)
 	}
 	if err := config.AfterBootstrap(ctx, env, c); err != nil {
-		warn(env, fmt.Sprintf(`the cluster has the configuration of the servers' files, which may be outdated: %v; correct that, and run "gulm_tool config apply ." before you start the nodes`, err))
+		warn(env, fmt.Sprintf(`the cluster has the configuration of the servers' files, which may be outdated: %v; correct that, and run "gulm_tool config apply ./" before you start the nodes`, err))
 	}
 
 	if env.JSON {

@@ -50,7 +50,7 @@ func (c *Cluster) noMaster() finding {
 	remedy := "mount the right disk, or do what is said below"
 	lost := len(empty) == answering && slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Status.GetDataLost() })
 	if lost {
-		remedy = "bring the data back, or restore a backup with gulm_tool recover"
+		remedy = "bring the data back, or restore a backup with gulm_tool recover --from-file FILE"
 	}
 	switch {
 	case answering == 0:

@@ -74,7 +74,7 @@ func (d *disk) damaged(format string, args ...any) error {
 // remedy says what to do after a damaged data folder has been moved away.
 func (c Config) remedy() string {
 	if len(c.Servers) == 1 {
-		return "and put a whole copy in its place, or restore a backup with gulm_tool recover --from-file; without one, begin a new cluster with an empty folder and gulm_tool found"
+		return "and put a whole copy in its place, or restore a backup with gulm_tool recover --from-file FILE; without one, begin a new cluster with an empty folder and gulm_tool found"
 	}
 	return "start it with an empty folder and let that in with gulm_tool server replace " + escape.Operands(c.Server)
 }

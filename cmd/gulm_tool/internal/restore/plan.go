@@ -134,7 +134,8 @@ func (p *Plan) isForeign() bool {
 	if p.backup.Written == 0 || slices.Contains(d.Clusters, p.backup.ClusterID) || ccs.FindKey(d.Keys, key) != nil {
 		return false // a survivor has shown its certificate
 	}
-	return len(d.Clusters) > 0 || key != "" && len(d.Keys) > 0
+	strangers := len(p.backup.Nodes) > 0 && !slices.ContainsFunc(p.files.Nodes, func(n ccs.Node) bool { return slices.Contains(p.backup.Nodes, n.Name) })
+	return strangers || len(d.Clusters) > 0 || key != "" && len(d.Keys) > 0
 }
 
 // backupHasFiles reports whether the directory has the settings of the version that it names, or of a later one.
@@ -189,7 +190,7 @@ func (p *Plan) nameWhatLacks() {
 		p.warn("the directory lacks the key (%s) of these passwords, so those of the other copy are used, which may be outdated: %s", ccs.KeyFile, some(borrowed, ", "))
 	}
 	if len(lost) > 0 {
-		p.warn(`the directory lacks the key (%s) of these sealed passwords: %s. If fencing fails, write them into the files and run "gulm_tool config apply ."`, ccs.KeyFile, some(lost, ", "))
+		p.warn(`the directory lacks the key (%s) of these sealed passwords: %s. If fencing fails, write them into the files and run "gulm_tool config apply ./"`, ccs.KeyFile, some(lost, ", "))
 	}
 	for _, text := range [][]byte{source.Nodes, source.Fence} {
 		if files, commands := ccs.SecretSources(text); len(files)+len(commands) > 0 {

@@ -78,7 +78,7 @@ func (t *term) mayEnter() (may bool) {
 		fenceLied := n.State == member.Fenced && n.Fence.Power && n.BootID == t.m.cfg.BootID
 		leaving := slices.Contains(s.ServersLeft(), self)
 		inTheWay := loggedIn || fencePending || n.Ledger.Held || fenceLied
-		may = !leaving && (replaces || !inTheWay)
+		may = !leaving && (replaces || !inTheWay || s.ReturnEndsLogin(self, t.m.cfg.BootID))
 	})
 	return may
 }

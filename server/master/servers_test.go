@@ -173,3 +173,18 @@ func TestServers_LostDiskIsReplacedOnlyAloneAndAsShown(t *testing.T) {
 		r.must(r.carryOut(r.ctx, &l, shown))
 	})
 }
+
+// TestServers_MasterEntersAfterAnUnprovenReboot: it hears itself, so the login of its earlier boot would never expire.
+func TestServers_MasterEntersAfterAnUnprovenReboot(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		self := r.m.cfg.Server
+		r.enter(self)
+		daemon := r.login(self)
+		r.m.cfg.BootID, r.m.cfg.Hardware = "next", ""
+		r.want("beside a session of the earlier boot", r.mayEnter(), false)
+		r.apply(state.Logout{Session: daemon})
+		r.want("after its end", r.mayEnter(), true)
+		r.must(r.enterSelf())
+		r.want("entered", r.isEntered(), true)
+	})
+}

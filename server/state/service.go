@@ -174,6 +174,12 @@ func (s *State) ReturnEndsFence(node string) bool {
 	return n.State == member.Expired && n.Fence.Operator == "" && s.isOnlyServer(node) && !s.doubt.Open()
 }
 
+// ReturnEndsLogin reports whether all that is left of a lock server's earlier boot is its own login, which ServerEntered ends.
+func (s *State) ReturnEndsLogin(server, bootID string) bool {
+	n, _ := s.members.Node(server)
+	return n.State == member.LoggedIn && n.BootID != bootID && s.isOnlyServer(server)
+}
+
 // isOnlyServer reports whether a node is a lock server and nothing else, and has left nothing that
 // waits for a fence.
 func (s *State) isOnlyServer(node string) bool {

@@ -32,7 +32,7 @@ const (
 	refusedName   = "the name is in all certificates and on the disks of the servers; found another cluster under the new name"
 	refusedLeave  = "none of the present servers would be left to hand the locks over; keep one of them, and remove it afterwards"
 	effectMount   = "from the next mount on"
-	refusedMoving = "%s would move at the same time, and the cluster would stand still; move one server and restart it, then the next one"
+	refusedMoving = "%s would move at the same time, and the cluster would stand still; move one server and restart it, then the next one. To move all at once, first install the new addresses with gulm_tool cert bundle and join, restart the servers there, and apply the files afterwards"
 )
 
 // What stands for the values of secrets that differ.
@@ -45,7 +45,13 @@ const (
 // cluster runs. It is empty if the configurations mean the same. Whether a node may be removed
 // depends on its locks too, which are not known here.
 func Changes(before, after *Config) []Change {
-	d := differ{before: before, after: after, moved: movedServers(before, after)}
+	return ChangesAfterMove(before, after, func(Server) bool { return false })
+}
+
+// ChangesAfterMove is Changes for a cluster in which some servers may already run at their new addresses. arrived reports
+// whether a server of after does.
+func ChangesAfterMove(before, after *Config, arrived func(Server) bool) []Change {
+	d := differ{before: before, after: after, moved: movedServers(before, after, arrived)}
 	was, is := map[string]setValue{}, map[string]setValue{}
 	for _, v := range before.values() {
 		was[v.key] = v
@@ -243,11 +249,11 @@ func (d *differ) moveEffect() (effect, refusal string) {
 }
 
 // movedServers returns the servers that stay, and cannot be reached at an old address until they are restarted.
-func movedServers(before, after *Config) []string {
+func movedServers(before, after *Config, arrived func(Server) bool) []string {
 	var moved []string
 	for _, was := range before.Servers() {
 		for _, is := range after.Servers() {
-			if was.Name == is.Name && !(endpoint.Overlap(was.CoreAddr, is.CoreAddr) && endpoint.Overlap(was.RaftAddr, is.RaftAddr)) {
+			if was.Name == is.Name && !(endpoint.Overlap(was.CoreAddr, is.CoreAddr) && endpoint.Overlap(was.RaftAddr, is.RaftAddr)) && !arrived(is) {
 				moved = append(moved, was.Name)
 			}
 		}

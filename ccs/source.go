@@ -7,24 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
-	"strconv"
 )
 
 // Source returns what the configuration was read from, with its secrets and the key that
 // opened them.
 func (c *Config) Source() Source { return *c.source }
-
-// versionComment ends the files that "gulm_tool config pull" has written.
-var versionComment = regexp.MustCompile(`(?:^|\n)# version ([0-9]+) of the cluster's configuration\s*$`)
-
-// Version returns the version of the cluster's configuration that the last line of cluster.ccs names, 0 for none.
-func (s Source) Version() (version uint64) {
-	if m := versionComment.FindSubmatch(s.Cluster); m != nil {
-		version, _ = strconv.ParseUint(string(m[1]), 10, 64) // too great a number becomes the greatest
-	}
-	return version
-}
 
 // Pack returns the three texts as one compressed value, without Dir and Key.
 func (s Source) Pack() []byte {

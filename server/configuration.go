@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/record"
@@ -21,13 +22,15 @@ const (
 	// configurationPeriod is how often a server checks whether the state has a newer configuration.
 	configurationPeriod = 100 * time.Millisecond
 	// filesPeriod is how often it compares the files of its machine with the configuration.
-	filesPeriod = 30 * time.Second
+	filesPeriod = 2 * time.Second
 	// keyPeriod is the pause before a server asks the others again for a key that it lacks.
 	keyPeriod = time.Second
 	// storePeriod is the pause before a server tries again to store a version, as on a full disk.
 	storePeriod = time.Second
 	// acceptedFile is the file in the data folder with the version that was in use last.
 	acceptedFile = "config"
+	// AcceptedFile is its name for other packages.
+	AcceptedFile = acceptedFile
 )
 
 // configuration holds the cluster's configuration as this server uses it: the newest version in
@@ -42,6 +45,8 @@ type configuration struct {
 	fetchKey func(ctx context.Context, id string) ([]byte, error)
 	// changed is called with each new configuration before it is in use.
 	changed func(*ccs.Config)
+	// addresses has where its servers answer.
+	addresses *addresses.Book
 
 	current atomic.Pointer[version]
 	// differing are the settings in which the files of this machine differ. compared are the files and
@@ -87,6 +92,8 @@ func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
 		c.newest = accepted
 		c.current.Store(&version{config, accepted.Version})
 	}
+	c.addresses = addresses.New(c.now().Servers())
+	c.addresses.SetLocal(opt.Cluster.Servers())
 	return c, nil
 }
 
@@ -261,14 +268,15 @@ func (c *configuration) keepFollowing(ctx context.Context) {
 	for wait(ctx, configurationPeriod) {
 		c.follow(ctx, false)
 		now := c.current.Load()
-		if now.number > 0 && (now != with || c.opt.Files != nil && time.Since(compared) > filesPeriod) {
+		if now.number > 0 && (now != with || time.Since(compared) > filesPeriod) {
 			c.compareFiles(now)
 			compared, with = time.Now(), now
 		}
 	}
 }
 
-// compareFiles records and logs in which settings the files of this machine differ.
+// compareFiles records and logs in which settings the files of this machine differ, unless they are merely
+// an earlier version.
 func (c *configuration) compareFiles(now *version) {
 	files := c.opt.Cluster
 	if c.opt.Files != nil {
@@ -281,20 +289,37 @@ func (c *configuration) compareFiles(now *version) {
 	if c.compared == [2]*ccs.Config{files, now.Config} {
 		return
 	}
+	c.addresses.SetLocal(files.Servers())
+	var history []state.Configuration
+	c.machine.View(func(s *state.State) { history = slices.Clone(s.Configurations()) })
+	if len(history) == 0 || history[len(history)-1].Version < now.number {
+		return // the log is not applied yet
+	}
 	c.compared = [2]*ccs.Config{files, now.Config}
 
-	var keys []string
-	for _, change := range ccs.Changes(files, now.Config) {
-		keys = append(keys, change.Key)
+	keys := changedKeys(files, now.Config)
+	base := max(1, files.Source().Version())
+	if i := slices.IndexFunc(history, func(v state.Configuration) bool { return v.Version == base }); i >= 0 && len(keys) > 0 {
+		origin, err := readVersion(&history[i], c.keys.find(history[i].Key), files.Source().Dir)
+		if err == nil && len(ccs.Changes(files, origin)) == 0 {
+			keys = nil
+		}
 	}
 	c.setDiffering(now, keys)
+}
+
+func changedKeys(a, b *ccs.Config) (keys []string) {
+	for _, change := range ccs.Changes(a, b) {
+		keys = append(keys, change.Key)
+	}
+	return keys
 }
 
 func (c *configuration) setDiffering(now *version, keys []string) {
 	before := c.differing.Swap(&keys)
 	if len(keys) > 0 && !slices.Equal(*before, keys) {
-		c.log.Warn("configuration files of this machine are ignored where they differ from the cluster's configuration: "+
-			"apply them with gulm_tool config apply <dir>, or replace them with gulm_tool config pull <dir>",
+		c.log.Warn("configuration files of this machine are ignored where they differ from the cluster's configuration, except as further addresses of lock servers: "+
+			"make changes in the operator's directory with gulm_tool config apply <dir>, and update the files with gulm_tool join <bundle>",
 			"server", c.opt.Name, "version", now.number, "keys", keys)
 	}
 }

@@ -75,7 +75,7 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 		return 0, nil, wrongBase(p.Base, newest)
 	}
 
-	changes, removed := ccs.Changes(present.Config, wanted), removedNodes(present.Config, wanted)
+	changes, removed := ccs.ChangesAfterMove(present.Config, wanted, s.hasArrived), removedNodes(present.Config, wanted)
 	for _, node := range p.Forget {
 		change, err := s.forgetNode(wanted, node)
 		if err != nil {

@@ -15,8 +15,8 @@ import (
 
 // Options configure a Server.
 type Options struct {
-	// Cluster is what the configuration files of this machine say; required. It counts in a new
-	// cluster only.
+	// Cluster is what the configuration files of this machine say; required. Once the cluster has
+	// a configuration, it only gives further addresses at which to look for its servers.
 	Cluster *ccs.Config
 	// Files reads them again, so that status can say whether they differ, and returns the same as
 	// before while they have not changed; nil if they never do.

@@ -65,13 +65,14 @@ func (s *Server) statuses(ctx context.Context) []diagnosis.Answer {
 	out := make([]diagnosis.Answer, len(servers))
 	var asked sync.WaitGroup
 	for i, server := range servers {
-		out[i] = diagnosis.Answer{Name: server.Name, Address: server.CoreAddr, Status: own}
+		address, _ := s.configuration.addresses.Core(server)
+		out[i] = diagnosis.Answer{Name: server.Name, Address: address, Status: own}
 		if server.Name == s.opt.Name {
 			continue
 		}
 		asked.Go(func() {
 			brief := own.GetMaster() != "" && own.GetMaster() != server.Name
-			out[i].Status, out[i].Err = s.peers.status(ctx, server.Name, server.CoreAddr, brief)
+			out[i].Status, out[i].Err = s.peers.status(ctx, server.Name, address, brief)
 		})
 	}
 	asked.Wait()

@@ -24,6 +24,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/rpc"
@@ -52,6 +53,7 @@ const (
 type peers struct {
 	opt        *Options
 	cluster    func() *ccs.Config
+	addresses  *addresses.Book
 	mismatches chan replica.Mismatch
 
 	mu    sync.Mutex
@@ -95,8 +97,8 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 		if server.Name != name {
 			continue
 		}
-		before := p.conns[name]
-		if before.ClientConn != nil && before.address == server.CoreAddr {
+		before, paths := p.conns[name], p.addresses.Paths(server)
+		if before.ClientConn != nil && before.address == paths {
 			return before.ClientConn, nil
 		}
 		if before.ClientConn != nil {
@@ -106,7 +108,7 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.conns[name] = connection{conn, server.CoreAddr}
+		p.conns[name] = connection{conn, paths}
 		return conn, nil
 	}
 	return nil, fmt.Errorf("%q is not a lock server", name)
@@ -116,7 +118,7 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 func (p *peers) connect(name string) (*grpc.ClientConn, error) {
 	for _, server := range p.cluster().Servers() {
 		if server.Name == name {
-			return dial.NewClient(server.CoreAddr, p.dialOptions(name)...)
+			return dial.NewClient(p.addresses.Paths(server), p.dialOptions(name)...)
 		}
 	}
 	return nil, fmt.Errorf("%q is not a lock server", name)

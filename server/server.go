@@ -102,6 +102,7 @@ func Open(opt Options) (*Server, error) {
 
 	s.configuration.machine, s.configuration.fetchKey = s.machine, s.fetchKey
 	s.peers = newPeers(&s.opt, s.configuration.now)
+	s.peers.addresses = s.configuration.addresses
 
 	// The replica applies its log as soon as it is open.
 	if s.replica, err = replica.Open(s.replicaConfig(), s.machine); err != nil {
@@ -129,6 +130,7 @@ func (s *Server) start() {
 	s.wg.Go(func() { s.watchRole(ctx) })
 	s.wg.Go(func() { s.configuration.keepFollowing(ctx) })
 	s.wg.Go(func() { s.writeFirstConfiguration(ctx) })
+	s.wg.Go(func() { s.followMoves(ctx) })
 	s.wg.Go(func() { s.announceStart(ctx) })
 	s.wg.Go(func() { s.logMismatches(ctx) })
 	if s.opt.CheckAgents != nil {
@@ -154,6 +156,7 @@ func (s *Server) start() {
 
 // useConfiguration is called with each new configuration.
 func (s *Server) useConfiguration(c *ccs.Config) {
+	s.configuration.addresses.SetMembers(c.Servers())
 	s.replica.SetServers(replicaPeers(c))
 	if s.opt.Configured != nil {
 		s.opt.Configured(c)
@@ -246,7 +249,7 @@ func (s *Server) edgeConfig() rpc.Config {
 		},
 		Cluster: s.configuration.now, Server: s.opt.Name, Version: s.opt.Version, Replica: s.replica, Machine: s.machine, Hub: s.hub,
 		Master: s.master, Leave: s.Leave, KnownState: s.knownState, Recover: s.recover, Connect: s.peers.connect, Refusals: s.peers.currentRefusals, Credentials: s.opt.Credentials, Reflection: s.opt.Reflection, Log: s.log,
-		Metrics: s.metrics, LogQueues: s.opt.LogQueues,
+		Metrics: s.metrics, LogQueues: s.opt.LogQueues, Addresses: s.configuration.addresses,
 	}
 }
 

@@ -29,6 +29,7 @@ const (
 	KindLogSize          Kind = "log_size"
 	KindLogDropped       Kind = "log_dropped"
 	KindServerChange     Kind = "server_change"
+	KindServerAddress    Kind = "server_address"
 	KindClientPort       Kind = "client_port_unreachable"
 	KindPathDown         Kind = "network_path_down"
 	KindPaused           Kind = "fencing_paused"

@@ -180,6 +180,10 @@ var rules = map[Kind]rule{
 		level: Handled, what: "The set of lock servers is changing", remedy: "wait",
 		rise: &rise{longCatchUp, Warning, "A change of the lock servers is not complete after {age}", "do what it waits for"},
 	},
+	KindServerAddress: {
+		level: Warning, what: "Lock server {server} is not at its configured address", remedy: "restart it there, or configure the address that it has",
+		steps: []Step{{Text: "To keep the present addresses, put them in nodes.ccs in the operator's directory and run", Command: "gulm_tool config apply ./"}},
+	},
 	KindClientPort: {
 		level: Warning, what: "The client port of lock server {server} is unreachable", remedy: "check the firewalls and the network between the lock servers",
 	},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -68,12 +69,17 @@ func (c *Cluster) noMaster() finding {
 		}
 		return f
 	case lost, answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
-		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and"), "{remedy}", remedy}}
+		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
 		for _, w := range ofKind(c.Waits(), KindEmptyDirectory) {
 			if !slices.Contains(f.details, w.GetText()) {
 				f.details = append(f.details, w.GetText())
 			}
 		}
+		if !lost && len(empty) == answering && !slices.ContainsFunc(f.details, func(text string) bool { return !strings.Contains(text, " to answer") }) {
+			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
+			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
+		}
+		f.values = append(f.values, "{remedy}", remedy)
 		return f
 	case len(full) > 0 && answering-len(empty)-len(full) < quorum:
 		return c.fullDisks()

@@ -36,11 +36,6 @@ func (m *Master) ServerSteps() []string {
 		}
 		out = append(out, text)
 	}
-	if t != nil {
-		for _, p := range m.cfg.Replica.Moving() {
-			out = append(out, fmt.Sprintf("server %s at its new address %s: restart it there", p.Name, p.RaftAddr))
-		}
-	}
 	return out
 }
 

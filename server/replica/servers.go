@@ -101,6 +101,17 @@ func (c Config) others() []Peer {
 // moved is looked for at its old address, too, until it answers at the new one.
 func (r *Replica) SetServers(servers []Peer) { r.cfg.servers.set(servers) }
 
-// Moving returns the servers that have another address since this server was started, and have not
-// answered there yet.
+// FoundServer says where a configured server answers. That address is dialled before the configured one. Other names are ignored.
+func (r *Replica) FoundServer(found Peer) {
+	d := r.cfg.servers
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, p := range d.peers {
+		if p.Name == found.Name {
+			d.addresses[p.Name] = slices.Compact([]string{found.RaftAddr, p.RaftAddr})
+		}
+	}
+}
+
+// Moving returns the servers that were last known at another address than their configured one.
 func (r *Replica) Moving() []Peer { return r.cfg.servers.moving() }

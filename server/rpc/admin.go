@@ -146,7 +146,8 @@ func (e *Edge) serverStatus(s replica.Status, left []string) []*gulmv1.ServerSta
 
 	var out []*gulmv1.ServerStatus
 	for _, server := range e.cfg.Cluster().Servers() {
-		x := &gulmv1.ServerStatus{Name: server.Name, Address: server.CoreAddr, LastContactMs: -1, NoVote: s.Leading && !votes[server.Name]}
+		address, _ := e.cfg.Addresses.Core(server)
+		x := &gulmv1.ServerStatus{Name: server.Name, Address: address, LastContactMs: -1, NoVote: s.Leading && !votes[server.Name]}
 
 		// Only the master hears of all servers; a standby hears of the master.
 		contact, known := contacts[server.Name]

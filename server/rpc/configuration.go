@@ -34,6 +34,10 @@ func (e *Edge) Configuration(ctx context.Context, req *gulmv1.ConfigurationReque
 	}
 	var versions []state.Configuration
 	e.cfg.Machine.View(func(s *state.State) { versions = slices.Clone(s.Configurations()) })
+	if len(versions) == 0 && e.cfg.Replica.Status().Cluster == "" {
+		return nil, gulmerr.New(gulmerr.ErrUnavailable, "lock server %s belongs to no cluster yet: before the bootstrap, edit the files in the operator's directory, "+
+			"run gulm_tool cert bundle, and join each machine again", e.cfg.Server)
+	}
 	if len(versions) == 0 {
 		return nil, gulmerr.New(gulmerr.ErrUnavailable, "the cluster has no configuration yet, its master is about to write it: try again")
 	}

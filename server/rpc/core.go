@@ -43,14 +43,6 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 	return reply, nil
 }
 
-func (e *Edge) servers() []*gulmv1.ServerAddress {
-	var out []*gulmv1.ServerAddress
-	for _, s := range e.cfg.Cluster().Servers() {
-		out = append(out, &gulmv1.ServerAddress{Name: s.Name, Address: s.CoreAddr})
-	}
-	return out
-}
-
 // Login starts a session of a configured node.
 func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
 	version, _ := e.cfg.Configured() // before the node is looked for: it may be removed meanwhile
@@ -96,7 +88,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	return &gulmv1.LoginReply{
 		Session: result.Login.Number, Incarnation: result.Login.Incarnation,
 		HeartbeatRateMs: min(cluster.Lock.HeartbeatRate.Milliseconds(), result.Login.Expiry), ExpiryMs: result.Login.Expiry,
-		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.servers(),
+		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.serversForNodes(),
 		Cluster: cluster.Name, Node: req.GetNode(), ClusterLeaseMs: cluster.Lock.ClusterLease.Milliseconds(),
 		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse)},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),

@@ -28,6 +28,7 @@ import (
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/server/admission"
+	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/metrics"
@@ -53,7 +54,7 @@ const (
 	requestsPerStream = 4096 // of one message
 )
 
-// Config has the parts of a server that an Edge uses. All fields except Log, Warnings, Dial, Credentials and
+// Config has the parts of a server that an Edge uses. All fields except Log, Warnings, Addresses, Dial, Credentials and
 // Reflection are required.
 type Config struct {
 	// Cluster returns the configuration that this server uses at present.
@@ -87,6 +88,8 @@ type Config struct {
 	Configured func() (version uint64, differing []string)
 	// Warnings returns those of the configuration in use.
 	Warnings func() []ccs.Fault
+	// Addresses has where the servers answer.
+	Addresses *addresses.Book
 	// Dial connects a tunnel to an address of another server; nil uses TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Connect returns a new connection to another server. The caller closes it.
@@ -133,7 +136,8 @@ type Edge struct {
 
 // New returns an Edge that is ready to serve.
 func New(cfg Config) *Edge {
-	e := &Edge{cfg: cfg, log: cfg.Log, health: health.NewServer(), started: time.Now(), certificates: newCertificates(), forwarder: forward.New(cfg.Connect)}
+	e := &Edge{cfg: cfg, log: cfg.Log, health: health.NewServer(), started: time.Now(), certificates: newCertificates()}
+	e.forwarder = forward.New(e.connectTarget)
 	e.closing, e.end = context.WithCancel(context.Background())
 	e.listings.all = semaphore.NewWeighted(maxListings)
 	if e.log == nil {
@@ -254,7 +258,8 @@ func (e *Edge) notMaster() error {
 	}
 	for _, server := range e.cfg.Cluster().Servers() {
 		if server.Name == cmp.Or(s.Leader, s.Successor) {
-			return gulmerr.NotMaster(server.Name, server.CoreAddr)
+			address, _ := e.cfg.Addresses.Core(server)
+			return gulmerr.NotMaster(server.Name, address)
 		}
 	}
 	return gulmerr.NotMaster("", "")

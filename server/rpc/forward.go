@@ -83,7 +83,7 @@ func (e *Edge) origin(ctx context.Context) forward.Origin {
 // forwardCall forwards a call with one request and one reply to the master.
 func (e *Edge) forwardCall(ctx context.Context, master, method string, req any) (any, error) {
 	reply := &forward.Frame{}
-	err := e.forwarder.Call(e.origin(ctx).Add(ctx), master, func(ctx context.Context, conn *grpc.ClientConn) error {
+	err := e.forwarder.Call(e.origin(ctx).Add(ctx), e.target(master), func(ctx context.Context, conn *grpc.ClientConn) error {
 		return conn.Invoke(ctx, method, req, reply, grpc.ForceCodecV2(forward.Codec()))
 	})
 	return reply, forwardError(err)
@@ -91,7 +91,7 @@ func (e *Edge) forwardCall(ctx context.Context, master, method string, req any) 
 
 // forwardStream forwards a stream to the master.
 func (e *Edge) forwardStream(ctx context.Context, master, method string, stream grpc.ServerStream) error {
-	return forwardError(e.forwarder.Stream(e.origin(ctx).Add(ctx), master, method, stream, nil))
+	return forwardError(e.forwarder.Stream(e.origin(ctx).Add(ctx), e.target(master), method, stream, nil))
 }
 
 // forwardError removes the address of the master from a refusal, since the caller does not reach it.
@@ -103,4 +103,4 @@ func forwardError(err error) error {
 }
 
 // FollowMaster ends the streams that are forwarded to another server than the present master.
-func (e *Edge) FollowMaster(master string) { e.forwarder.Cut(errNoMaster, master) }
+func (e *Edge) FollowMaster(master string) { e.forwarder.Cut(errNoMaster, e.target(master)) }

@@ -240,6 +240,7 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 // send sends what the outbox holds until it is closed or the reader gave up.
 func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outbox) error {
 	var told *ccs.Config // whose servers the session knows
+	var toldMoves uint64
 	for {
 		select {
 		case <-ctx.Done():
@@ -251,8 +252,8 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 			return err
 		}
 		for reply := range MessageToWire(&m, e.nodeNames) {
-			if present := e.cfg.Cluster(); present != told {
-				reply.Servers, reply.KernelDlm, told = e.servers(), gulmv1.KernelDLM(present.KernelDLM()), present
+			if present, moves := e.cfg.Cluster(), e.cfg.Addresses.Changes(); present != told || moves != toldMoves {
+				reply.Servers, reply.KernelDlm, told, toldMoves = e.serversForNodes(), gulmv1.KernelDLM(present.KernelDLM()), present, moves
 			}
 			if err := stream.Send(reply); err != nil {
 				return err

@@ -57,6 +57,7 @@ func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
 	for _, text := range e.cfg.Master.ServerSteps() {
 		out = append(out, diagnosis.KindServerChange.Wait(text, 0))
 	}
+	out = append(out, e.waitForMoves()...)
 	out = append(out, e.rejections.waits(s.Server)...)
 	for _, q := range e.cfg.LogQueues {
 		if warning := q.Warning(); warning != "" {

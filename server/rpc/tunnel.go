@@ -74,7 +74,7 @@ func (e *Edge) dialServer(ctx context.Context, name string) (conn net.Conn, err 
 	if i < 0 {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "%q is not a lock server", clip(name))
 	}
-	for _, address := range endpoint.Split(servers[i].CoreAddr) {
+	for _, address := range endpoint.Split(e.cfg.Addresses.Paths(servers[i])) {
 		ctx, cancel := context.WithTimeout(ctx, tunnelDialTimeout)
 		if e.cfg.Dial != nil {
 			conn, err = e.cfg.Dial(ctx, address)

@@ -20,8 +20,9 @@ func (c *configuration) check(stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "lock_gulmd: %v\n", err)
 		return ExitFailed
 	}
-	agents := c.cluster.CheckAgents(context.Background(), c.settings.runner(nil))
-	for _, w := range append(c.cluster.Warnings(), agents...) {
+	c.warnOfFiles(stderr)
+	agents := c.files.CheckAgents(context.Background(), c.settings.runner(nil))
+	for _, w := range append(c.files.Warnings(), agents...) {
 		fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
 	}
 	m := locateSecrets(c.dir)

@@ -152,11 +152,10 @@ func configure(cmd *commandLine) (*configuration, settings.Problems) {
 			c.settings.validate(l)
 		}
 	}
-	if !cmd.check {
-		c.cluster, _ = server.ReadAccepted(c.dir, c.settings.DataDir) // the start of the server says why not
-	}
+	c.cluster, _ = server.ReadAccepted(c.dir, c.settings.DataDir) // the start of the server says why not
 	c.files, err = server.ReadFiles(c.dir, c.settings.DataDir)
-	if c.cluster == nil {
+	// --check also rejects faulty files that a start would ignore, and may be given those of another cluster.
+	if c.cluster == nil || cmd.check && (c.files == nil || c.files.Name != c.cluster.Name) {
 		c.cluster = c.files
 		for _, fault := range ccsFaults(err) {
 			l.Add(settings.Fatal, "%s", fault)
@@ -206,19 +205,6 @@ func (c *configuration) configureSelf() {
 			l.Add(settings.Fatal, "make certificates, see gulm_tool help cert; or, to try things out on loopback addresses only, use --development")
 		}
 	}
-}
-
-// listenAs returns this server with the addresses to listen at. One that was moved while it was down
-// knows the new ones from its files only.
-func (c *configuration) listenAs() ccs.Server {
-	if c.files == nil {
-		return c.self
-	}
-	moved, err := findServer(c.files, c.self.Name)
-	if err != nil || hasAddress(c.self.CoreAddr) || !hasAddress(moved.CoreAddr) {
-		return c.self
-	}
-	return moved
 }
 
 // hasAddress reports whether this machine has one of a server's addresses.

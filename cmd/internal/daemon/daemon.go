@@ -277,15 +277,14 @@ func (d *daemon) options() server.Options {
 // listen opens the ports and starts the server. After an error none of it is left.
 func (d *daemon) listen(opt server.Options) error {
 	s := &d.settings
-	var err error
-	core, err := listen(d.log, s.CoreListen)
+	core, err := d.openPort("core_listen", &s.CoreListen, func(s ccs.Server) string { return s.CoreAddr })
 	if err != nil {
-		return explainListen("core_listen", err)
+		return err
 	}
-	raft, err := listen(d.log, s.RaftListen)
+	raft, err := d.openPort("raft_listen", &s.RaftListen, func(s ccs.Server) string { return s.RaftAddr })
 	if err != nil {
 		_ = core.Close()
-		return explainListen("raft_listen", err)
+		return err
 	}
 	listening, dialing := d.raftTLS()
 	opt.Core, opt.Raft = core, replica.OverTCP(raft, listening, dialing)
@@ -326,7 +325,8 @@ func explainListen(key string, err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%w: is lock_gulmd running already? Otherwise choose another port in nodes.ccs or %s", err, key)
 	case addressMissing(err):
-		return fmt.Errorf("%w: this machine does not have the address yet; if it never will, correct nodes.ccs, or set %s", err, key)
+		return fmt.Errorf("%w: this machine does not have the address yet; if it never will, correct nodes.ccs in the operator's directory, "+
+			"run gulm_tool cert bundle, join the machines again and restart this server, or set %s", err, key)
 	}
 	return err
 }

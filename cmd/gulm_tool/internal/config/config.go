@@ -84,7 +84,7 @@ func configHistoryCommand(env *tool.Env) *cobra.Command {
 func configDiffCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "diff DIR",
-		Example: "  gulm_tool config diff /etc/gulm",
+		Example: "  gulm_tool config diff ./",
 		Short:   "Compare a directory with the current configuration",
 		Long: `Shows how the files in DIR differ from the current configuration, and when each change would take
 effect. Nothing is applied.`,
@@ -117,7 +117,7 @@ func configApplyCommand(env *tool.Env) *cobra.Command {
 	c := &configurer{env: env}
 	return c.addFlags(&cobra.Command{
 		Use:     "apply DIR",
-		Example: "  gulm_tool config apply /etc/gulm -m \"new password of rackpdu\"",
+		Example: "  gulm_tool config apply ./ -m \"new password of rackpdu\"",
 		Short:   "Apply the configuration files in a directory",
 		Long: `Shows each change and its effect, then applies the files in DIR to all lock servers. Either all
 changes are applied or none. Passwords may be encrypted or in plain text.
@@ -182,7 +182,7 @@ func configPullCommand(env *tool.Env) *cobra.Command {
 	yes := false
 	cmd := &cobra.Command{
 		Use:     "pull DIR",
-		Example: "  gulm_tool config pull /etc/gulm",
+		Example: "  gulm_tool config pull ./",
 		Short:   "Write the current configuration to a directory",
 		Long: `Writes the three configuration files to DIR. The last line of each records the version. New files
 get mode 0600; existing files keep their owner and group. You are asked for confirmation before

@@ -3,6 +3,7 @@ package config
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/endpoint"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // ServerAddCommand builds "gulm_tool server add".
@@ -111,8 +114,8 @@ func ServerMoveCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool server move lk2 192.0.2.42",
 		Short:   "Change the address of a lock server",
 		Long: `Changes a lock server's address and waits until that server has received the change. Then restart it
-at the new address. If it is down, run "gulm_tool config pull /etc/gulm" on its host before you
-start it.`,
+at the new address; until then it keeps serving at the old one. If it is down, or already has the new
+address, first install its updated bundle with "gulm_tool join".`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.moveServer(cmd.Context(), args[0], args[1])
@@ -125,7 +128,8 @@ func (c *configurer) moveServer(ctx context.Context, name, address string) error
 	if err != nil {
 		return tool.Usage("%q is not an IP address%s", address, portHint(address))
 	}
-	var server tool.Server // as it answers until it is restarted
+	var server tool.Server // at either address
+	var notice time.Duration
 	version, err := c.editTo(ctx, fmt.Sprintf("move lock server %s to %s", name, to), func(src ccs.Source) (ccs.Source, error) {
 		src.Closed = true
 		config, err := ccs.Parse(src)
@@ -134,8 +138,12 @@ func (c *configurer) moveServer(ctx context.Context, name, address string) error
 		}
 		for _, s := range config.Servers() {
 			if s.Name == name {
-				server = tool.Server{Name: name, Address: s.CoreAddr}
+				_, port, _ := net.SplitHostPort(s.CoreAddr)
+				server = tool.Server{Name: name, Address: s.CoreAddr + "," + net.JoinHostPort(to.String(), port)}
 			}
+		}
+		if len(config.Lock.Servers) == 1 { // nodes learn the address with their next heartbeat, or never
+			notice = config.Lock.HeartbeatRate * 3 / 2
 		}
 		return ccs.MoveServer(src, name, to)
 	})
@@ -143,30 +151,46 @@ func (c *configurer) moveServer(ctx context.Context, name, address string) error
 		return err
 	}
 
-	next := "restart lock server %s at its new address now\n"
-	if !c.learned(ctx, server, version) {
-		next = "lock server %s does not know it: run gulm_tool config pull /etc/gulm there, then start it at its new address\n"
+	var next string
+	switch status := c.learned(ctx, server, version); {
+	case status == nil:
+		next = "lock server %s does not know it: join it with its updated bundle, then start it at its new address\n"
+	case runsAt(status, to):
+		next = "lock server %s already runs at its new address\n"
+	default:
+		select {
+		case <-ctx.Done():
+		case <-time.After(notice):
+		}
+		next = "restart lock server %s at its new address now\n"
 	}
 	_, err = fmt.Fprintf(c.messages(), next, name)
 	return err
 }
 
 // learned waits until a lock server uses a version of the configuration: restarted earlier, it would listen at
-// its old address again. It returns false if the server does not answer.
-func (c *configurer) learned(ctx context.Context, server tool.Server, version uint64) bool {
+// its old address again. It returns its status, nil if the server does not answer.
+func (c *configurer) learned(ctx context.Context, server tool.Server, version uint64) *gulmv1.StatusReply {
 	ctx, cancel := c.env.Limit(ctx)
 	defer cancel()
 	for {
 		status, err := c.cluster.Status(ctx, server)
 		if err != nil || status.GetConfiguration() >= version {
-			return err == nil
+			return status
 		}
 		select {
 		case <-ctx.Done():
-			return false
+			return nil
 		case <-time.After(learnPause):
 		}
 	}
+}
+
+// runsAt reports whether the server that gave a status answers at an address. Releases before level 3 list the configured one.
+func runsAt(status *gulmv1.StatusReply, address netip.Addr) bool {
+	return status.GetLevel() >= 3 && slices.ContainsFunc(status.GetServers(), func(s *gulmv1.ServerStatus) bool {
+		return s.GetName() == status.GetServer() && slices.Contains(endpoint.Hosts(s.GetAddress()), address.String())
+	})
 }
 
 // learnPause is the time between two questions whether a server knows a new version.

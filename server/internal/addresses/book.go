@@ -1,0 +1,204 @@
+// Package addresses tracks where the lock servers answer. The replicated configuration says who is a member and where it
+// should be. Until a move is complete a server may be elsewhere: where it answered last, or where the local files put it.
+package addresses
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/proto/endpoint"
+)
+
+// recheckPeriod is how often a server is asked that answers at its configured address although the local files have another.
+const recheckPeriod = 5 * time.Second
+
+// Place is the two ports of a server, each a list as in package endpoint.
+type Place struct {
+	Core string `json:"core"`
+	Raft string `json:"raft"`
+}
+
+// PlaceOf returns where a configuration puts a server.
+func PlaceOf(s ccs.Server) Place { return Place{s.CoreAddr, s.RaftAddr} }
+
+// entry is what is known of one member.
+type entry struct {
+	configured Place
+	// last is where it answered last, or was first expected. It is configured, or shares no core address with it.
+	last Place
+	// absent: the newest search has not found it.
+	absent   bool
+	searched time.Time
+	// also has the places other than configured at which it answered when they were last tried.
+	also []Place
+}
+
+// Book has the addresses of all members, this server included. Use New. It is safe for concurrent use.
+type Book struct {
+	changes atomic.Uint64
+
+	mu      sync.Mutex
+	members map[string]entry
+	local   map[string]Place // may name any servers
+}
+
+// New returns a book that expects all members at their configured addresses.
+func New(members []ccs.Server) *Book {
+	b := &Book{}
+	b.SetMembers(members)
+	return b
+}
+
+// Recall takes what Displaced returned before a restart.
+func (b *Book) Recall(displaced map[string]Place) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for name, p := range displaced {
+		if e, known := b.members[name]; known && !endpoint.Overlap(p.Core, e.configured.Core) {
+			b.members[name] = entry{configured: e.configured, last: p, absent: true}
+		}
+	}
+}
+
+// SetMembers takes the servers of a new configuration.
+func (b *Book) SetMembers(servers []ccs.Server) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	next := map[string]entry{}
+	for _, s := range servers {
+		e, known := b.members[s.Name]
+		if e.configured = PlaceOf(s); !known || endpoint.Overlap(e.last.Core, s.CoreAddr) {
+			e.last = e.configured
+		}
+		next[s.Name] = e
+	}
+	b.members = next
+}
+
+// SetLocal takes the servers of the local files. It adds and removes no member.
+func (b *Book) SetLocal(servers []ccs.Server) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.local = map[string]Place{}
+	for _, s := range servers {
+		b.local[s.Name] = PlaceOf(s)
+	}
+}
+
+// Core returns a server's address for clients: where it answers, or else the configured one. During a move other is the
+// second of the two, and otherwise empty. A nil Book knows only configured addresses.
+func (b *Book) Core(s ccs.Server) (address, other string) {
+	if b == nil {
+		return s.CoreAddr, ""
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch e, known := b.members[s.Name]; {
+	case !known || endpoint.Overlap(e.last.Core, s.CoreAddr):
+		return s.CoreAddr, ""
+	case e.absent:
+		return s.CoreAddr, e.last.Core
+	default:
+		return e.last.Core, s.CoreAddr
+	}
+}
+
+// Paths returns both results of Core as one list, for a caller that checks the name in the certificate.
+func (b *Book) Paths(s ccs.Server) string {
+	address, other := b.Core(s)
+	if other == "" {
+		return address
+	}
+	return address + "," + other
+}
+
+// IsAt reports whether a server answers at a place that is not its configured one.
+func (b *Book) IsAt(server string, p Place) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Contains(b.members[server].also, p)
+}
+
+// Changes counts how often a search has found a server at another place. It is 0 for a nil Book.
+func (b *Book) Changes() uint64 {
+	if b == nil {
+		return 0
+	}
+	return b.changes.Load()
+}
+
+// Displaced returns where those members answered last that have not answered at their configured address since.
+func (b *Book) Displaced() map[string]Place {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	out := map[string]Place{}
+	for name, e := range b.members {
+		if e.last != e.configured {
+			out[name] = e.last
+		}
+	}
+	return out
+}
+
+// Search looks for the members that may be at several places, and returns where it has found them. The configured
+// place wins. answers must verify who answers, and is called concurrently.
+func (b *Book) Search(ctx context.Context, answers func(ctx context.Context, server, address string) bool) map[string]Place {
+	candidates, answered := b.candidates(), map[string][]bool{}
+	var asking sync.WaitGroup
+	for name, places := range candidates {
+		results := make([]bool, len(places))
+		answered[name] = results
+		for i, p := range places {
+			asking.Go(func() { results[i] = answers(ctx, name, p.Core) })
+		}
+	}
+	asking.Wait()
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	found := map[string]Place{}
+	for name, places := range candidates {
+		e, i := b.members[name], slices.Index(answered[name], true)
+		if e.configured != places[0] {
+			continue // the configuration has changed meanwhile
+		}
+		if e.absent, e.searched = i < 0, time.Now(); !e.absent {
+			if e.last != places[i] {
+				b.changes.Add(1)
+			}
+			e.last, found[name] = places[i], places[i]
+		}
+		if len(places) > 1 {
+			e.also = slices.DeleteFunc(slices.Clone(places[1:]), func(p Place) bool { return !answered[name][slices.Index(places, p)] })
+		}
+		b.members[name] = e
+	}
+	return found
+}
+
+// candidates returns the places that are to be tried now for each member, the configured one first.
+func (b *Book) candidates() map[string][]Place {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := map[string][]Place{}
+	for name, e := range b.members {
+		places := []Place{e.configured}
+		for _, p := range []Place{b.local[name], e.last} {
+			if p.Core != "" && !endpoint.Overlap(p.Core, e.configured.Core) && !slices.Contains(places, p) {
+				places = append(places, p)
+			}
+		}
+		switch {
+		case len(places) == 1:
+		case e.last != e.configured || e.absent || e.searched.IsZero():
+			all[name] = places
+		case time.Since(e.searched) >= recheckPeriod:
+			all[name] = places[:1] // the address in outdated files may belong to another machine by now
+		}
+	}
+	return all
+}

@@ -26,6 +26,7 @@ import (
 	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/client/internal/watchdog"
 	"lock_gulmd/client/internal/witness"
+	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -141,6 +142,7 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 		if err != nil {
 			return nil, err
 		}
+		n.servers.UseMemory(dial.MemoryOf(ctx))
 		n.family.LogOutFormer(ctx, n.logOutLogin)
 		master, reply, err := n.login(ctx)
 		if err != nil {

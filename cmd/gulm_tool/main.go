@@ -20,6 +20,7 @@ import (
 	"lock_gulmd/cmd/internal/devcluster"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/server"
 )
 
 func main() {
@@ -62,8 +63,8 @@ func sections() []section {
 }
 
 func rootCommand(env *tool.Env) *cobra.Command {
-	env.Discover = true
 	cert.MarkOnContact(env)
+	env.Discover, env.Accepted = true, server.ReadAccepted
 	root := &cobra.Command{
 		Use:   "gulm_tool",
 		Short: "Query and control the lock servers",

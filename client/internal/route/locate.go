@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/proto/dial"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -32,10 +33,13 @@ type Locator struct {
 	network atomic.Uint32
 	// expiry is the expiry time of the session, also of one that is about to be taken over; 0 without one.
 	expiry atomic.Int64
+	// memory is nil except in the node daemon.
+	memory dial.Memory
 
 	mu      sync.Mutex
 	servers []string             // the configured ones, then those that servers have named
 	silent  []*gulmv1.SilentPeer // see WatchPaths
+	ids     clusterIDs
 }
 
 // New returns a Locator that knows the configured servers.
@@ -60,6 +64,7 @@ func (l *Locator) Replace(servers []*gulmv1.ServerAddress) {
 	l.add(servers)
 	l.mu.Unlock()
 	l.Remember()
+	l.keepForReboot(servers)
 }
 
 // Learn adds the addresses that a server has named.
@@ -142,6 +147,7 @@ func (l *Locator) find(ctx context.Context, avoid string, lost bool, fresh time.
 			defer time.AfterFunc(fresh, cancel).Stop()
 		}
 		answered[a.addr] = true
+		l.noteCluster(a.reply)
 		l.Learn(a.reply.GetServers()...)
 		if a.isMaster() && a.addr != avoid {
 			// Behind another address than its own may be another server next time.
@@ -390,11 +396,14 @@ func (l *Locator) Choose(ctx context.Context, r *Route) (Way, error) {
 		return r.Next, nil
 	}
 	limit := l.cfg.retry(r.Expiry).Locate
-	ctx, cancel := context.WithTimeout(ctx, r.Stretch(limit))
+	search, cancel := context.WithTimeout(ctx, r.Stretch(limit))
 	defer cancel()
-	w, err := l.find(ctx, r.avoid, r.lost, limit)
-	if err != nil && ctx.Err() != nil {
+	w, err := l.find(search, r.avoid, r.lost, limit)
+	if err != nil && search.Err() != nil {
 		r.Timeouts++
+	}
+	if err != nil {
+		l.askRemembered(ctx, r.Stretch(limit))
 	}
 	return w, err
 }

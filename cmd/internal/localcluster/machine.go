@@ -78,7 +78,7 @@ func (m *Machine) Socket() string { return filepath.Join(m.RunDir, "node.sock") 
 // Command returns a command that finds this machine's node daemon. For binary see Cluster.Binary.
 func (m *Machine) Command(binary string, args ...string) *exec.Cmd {
 	cmd := exec.Command(m.c.Binary(binary), args...)
-	cmd.Env = slices.Concat(os.Environ(), []string{"GULM_SOCKET=" + m.Socket()}, m.c.Env)
+	cmd.Env = slices.Concat(os.Environ(), []string{"GULM_SOCKET=" + m.Socket(), "GULM_STATE_DIR=" + m.DataDir + "-node"}, m.c.Env)
 	return cmd
 }
 

@@ -21,10 +21,12 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
+	"lock_gulmd/proto/dial"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/smallfile"
@@ -246,6 +248,9 @@ func (d *nodeDaemon) login(signals <-chan os.Signal) error {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	if s.StateDir != "" && s.simulatedBoot == "" {
+		ctx = dial.WithMemory(ctx, knownservers.Open(d.programs.ctx, s.StateDir, s.Cluster, s.Servers, d.log))
+	}
 	var waiting sync.WaitGroup
 	stopped := false
 	over := make(chan struct{})

@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/settings"
 )
 
@@ -40,6 +41,8 @@ type Settings struct {
 	Name        string
 	// RunDir is a folder that is emptied by a boot. The sockets are there.
 	RunDir string
+	// StateDir keeps the lock servers' addresses across reboots; empty for none.
+	StateDir string
 	// Group may use the socket node.sock.
 	Group string
 	// SessionsPerUser is how many programs of one user may be logged in.
@@ -78,7 +81,7 @@ const defaultMode = 0o660
 func defaults() *Settings {
 	return &Settings{
 		RunDir: filepath.Dir(client.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: client.DefaultWatchdogTimeout,
-		KernelDLM: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text",
+		KernelDLM: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text", StateDir: knownservers.DefaultDir,
 	}
 }
 
@@ -93,6 +96,7 @@ func (s *Settings) keys() []settings.Key {
 		{Name: "cluster", To: &s.Cluster, Usage: "`NAME` of the cluster, if no certificate has it"},
 		{Name: "name", To: &s.Name, Usage: "`NAME` of this node in nodes.ccs, if no certificate has it"},
 		{Name: "run_dir", To: &s.RunDir, Usage: "`DIRECTORY` for the sockets; must be empty after a boot"},
+		{Name: "state_dir", To: &s.StateDir, Usage: "`DIRECTORY` that keeps the lock servers' addresses across reboots"},
 		{Name: "group", To: &s.Group, Usage: "`GROUP` that may use the socket"},
 		{Name: "sessions_per_user", To: &s.SessionsPerUser, Usage: "`NUMBER` of programs that one user may have"},
 		{Name: "watchdog", To: &s.Watchdog, Usage: "`DEVICE` that resets the machine when its locks are lost"},
@@ -130,6 +134,8 @@ func readSettings(flags *pflag.FlagSet) (*Settings, *settings.Loader) {
 		s.TLSCert = cmp.Or(s.TLSCert, filepath.Join(dir, "node.pem"))
 		s.TLSKey = cmp.Or(s.TLSKey, filepath.Join(dir, "node.key"))
 		s.TLSCA = cmp.Or(s.TLSCA, filepath.Join(dir, "ca.pem"))
+	} else if l.Source("state_dir") == settings.Default { // that belongs to the machine's real daemon
+		s.StateDir = ""
 	}
 	if !l.Has(settings.Fatal) { // otherwise values are missing
 		s.validate(l)

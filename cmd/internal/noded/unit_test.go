@@ -38,6 +38,7 @@ func TestUnit(t *testing.T) {
 		"Environment":              "GOTRACEBACK=crash", // else a panic ends with ExitConfig
 		"FileDescriptorStoreMax":   "1",                 // for watchdog-mux
 		"ProtectControlGroups":     "",                  // it makes the cgroups of jobs
+		"StateDirectory":           "",                  // a start would wait for it
 		"KillMode":                 "process",
 		"TimeoutStopSec":           "infinity", // see wait
 		"OOMScoreAdjust":           "-1000",

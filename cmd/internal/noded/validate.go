@@ -59,6 +59,10 @@ func (s *Settings) validate(l *settings.Loader) {
 	}
 	s.validateWatchdog(l)
 	s.validateRunDir(l)
+	if s.StateDir != "" && !filepath.IsAbs(s.StateDir) { // it is not examined, since it may hang
+		l.Blame(settings.Mistake, "state_dir = %q is not an absolute path, so none is used", s.StateDir)
+		s.StateDir = ""
+	}
 	// The default group is missing wherever no package is installed; print says so.
 	if _, err := groupID(s.Group); err != nil && s.Group != "" && l.Source("group") != settings.Default {
 		l.Blame(settings.Mistake, "group = %q: %v, so only the owner may use %s: create it or correct the name", s.Group, err, nodeSocket)

@@ -54,7 +54,7 @@ type Cluster struct {
 	config     *ccs.Config           // nil if there is none
 	credential *identity.Credentials // nil for plain text
 	learns     bool                  // the operator named servers, which name the others
-	// listed are the servers as a node knows them, in place of a configuration.
+	// listed are the servers as one of them lists them, in place of a missing or outdated configuration.
 	listed []Server
 	// entrances are the addresses that the operator or the node's settings gave. They may be those of a load balancer.
 	entrances []Server
@@ -187,7 +187,7 @@ func (e *Env) readConfig(dir string, optional bool) (*ccs.Config, error) {
 
 // configured returns the servers of the configuration in rank order.
 func (c *Cluster) configured() []Server {
-	if c.config == nil {
+	if c.config == nil || c.listed != nil {
 		return slices.Clone(c.listed)
 	}
 	var list []Server

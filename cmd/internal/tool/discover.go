@@ -281,6 +281,9 @@ func (s *search) direct() (c *Cluster, err error) {
 			"name the configuration with --config, and the certificate with --tls-cert, --tls-key and --tls-ca",
 		}
 	}
+	if c.config != nil {
+		c.followDaemons(s.dirs[first])
+	}
 	return c, c.choose(s.hosts)
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
@@ -51,6 +52,8 @@ type Env struct {
 	Discover bool
 	// OnContact is called, perhaps concurrently, with each answer that shows a bootstrapped cluster; may be nil.
 	OnContact func(context.Context, *Cluster, Contact)
+	// Accepted is server.ReadAccepted, or nil. With it Cluster finds servers that have moved since the local files were written.
+	Accepted func(dir, dataDir string) (*ccs.Config, error)
 
 	machineDir string   // replaces /etc/gulm in tests of the search
 	found      string   // the certificate or socket that the search has chosen

@@ -126,6 +126,8 @@ func (c *Cluster) listAsNode(dir string) error {
 	}
 	if reply, err := c.daemonServers(socket); err == nil && reply.GetCluster() == c.Name && !slices.Equal(reply.GetAddresses(), addresses) {
 		c.listFrom(reply.GetAddresses()) // it has learned of others
+	} else {
+		c.listRemembered(Remembered(dir, c.Name))
 	}
 	return nil
 }
@@ -133,6 +135,11 @@ func (c *Cluster) listAsNode(dir string) error {
 // listFrom takes the list of lock servers from the first of some addresses that answers, because a node need not know all
 // servers, and knows no names. If none answers, the addresses are the list, and it returns false.
 func (c *Cluster) listFrom(addresses []string) bool {
+	return c.listIf(addresses, func(*gulmv1.LocateReply) bool { return true })
+}
+
+// listIf is listFrom with a condition for answers.
+func (c *Cluster) listIf(addresses []string, accept func(*gulmv1.LocateReply) bool) bool {
 	c.listed = nil
 	for _, address := range addresses[:min(len(addresses), maxServers)] {
 		c.listed = append(c.listed, Server{Address: address})
@@ -143,7 +150,7 @@ func (c *Cluster) listFrom(addresses []string) bool {
 	var entrance Server
 	var first atomic.Pointer[gulmv1.LocateReply]
 	c.Each(ctx, c.listed, func(ctx context.Context, _ int, s Server) {
-		if reply, err := c.locate(ctx, s); err == nil && len(reply.GetServers()) > 0 && first.CompareAndSwap(nil, reply) {
+		if reply, err := c.locate(ctx, s); err == nil && len(reply.GetServers()) > 0 && accept(reply) && first.CompareAndSwap(nil, reply) {
 			entrance = s
 			cancel()
 		}

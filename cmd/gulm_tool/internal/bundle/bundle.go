@@ -54,6 +54,8 @@ type Bundle struct {
 	Machine string `json:"machine"`
 	// Addresses are the machine's in nodes.ccs; none if the configuration was not at hand.
 	Addresses []netip.Addr `json:"addresses"`
+	// Revision is zero in bundles of releases before 0.3.0.
+	Revision Revision `json:"revision,omitzero"`
 	// Files has the content of each file by its name.
 	Files map[string][]byte `json:"-"`
 }

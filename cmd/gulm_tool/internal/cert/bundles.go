@@ -2,6 +2,7 @@ package cert
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
@@ -171,7 +173,19 @@ func (f *caFolder) encodeBundle(name string, certs map[identity.ID]*x509.Certifi
 	if err := addMark(f.dir, b); err != nil {
 		return nil, err
 	}
+	f.setRevision(b, config)
 	return b.Encode()
+}
+
+// setRevision places a bundle after the one that it replaces. A missing or damaged file counts as none.
+func (f *caFolder) setRevision(b *bundle.Bundle, config *ccs.Config) {
+	data, _ := smallfile.Read(f.path(b.Machine+bundle.Suffix), bundle.MaxSize)
+	previous, _ := bundle.Decode(data)
+	from := bundle.Origin{ClusterID: cmp.Or(Clusters(f.dir)...), Current: f.current}
+	if config != nil {
+		from.Version = config.Source().Version()
+	}
+	b.Succeed(previous, from, time.Now())
 }
 
 // addConfiguration adds what the roles of a bundle need. Only lock servers get the .ccs files, which have passwords.

@@ -30,9 +30,11 @@ const (
 
 // caFolder is the folder of a CA. Its methods need the lock of LockDirectory.
 type caFolder struct {
-	dir    string
-	ca     *authority.Authority
-	issued []*x509.Certificate // in the order in which they were issued
+	// current: the .ccs files have just been written from the cluster's configuration.
+	current bool
+	dir     string
+	ca      *authority.Authority
+	issued  []*x509.Certificate // in the order in which they were issued
 	// revoked are those of them that were revoked when an earlier release dropped a CA.
 	revoked []*x509.Certificate
 }

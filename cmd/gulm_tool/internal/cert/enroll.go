@@ -53,7 +53,7 @@ func ClusterOf(dir string) (string, error) {
 // Enroll issues the certificates that the machines lack, updates all bundles from the configuration in the directory,
 // and returns those of the machines. The caller has the lock of LockDirectory.
 func Enroll(dir string, machines []Machine, warnings io.Writer) (Bundles, error) {
-	f := &caFolder{dir: dir}
+	f := &caFolder{dir: dir, current: true}
 	if err := f.load(); err != nil {
 		return nil, certFault(err)
 	}

@@ -28,6 +28,7 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 	t := &transaction{step: h.step}
 	result, err := p.apply(t)
 	if err == nil {
+		p.reportItems(result)
 		p.warnDisabled()
 		return result, nil
 	}
@@ -52,9 +53,12 @@ func (p *plan) apply(t *transaction) (*JSON, error) {
 			continue
 		}
 		fresh, units, result.Installed = append(fresh, r), append(units, r.unit), append(result.Installed, r.name)
-		if err := p.installSettings(t, r); err != nil {
+		if err := p.beginRole(t, r); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.installSettings(t); err != nil {
+		return nil, err
 	}
 	if err := p.installCredentials(t); err != nil {
 		return nil, err
@@ -90,21 +94,25 @@ func (p *plan) apply(t *transaction) (*JSON, error) {
 	return result, nil
 }
 
-// installSettings marks a role as being installed, and writes its files other than credentials.
-func (p *plan) installSettings(t *transaction, r *role) error {
+// beginRole marks a role as being installed.
+func (p *plan) beginRole(t *transaction, r *role) error {
 	_, unmarked := os.Lstat(p.file(r.marker()))
 	if r.role == identity.Server && unmarked != nil { // otherwise the files are those of an interrupted run
 		if err := p.checkNoOtherConfiguration(); err != nil {
 			return err
 		}
 	}
-	if err := t.put(p.file(r.marker()), public([]byte("interrupted: run gulm_tool join BUNDLE again\n"))); err != nil {
-		return err
+	return t.put(p.file(r.marker()), public([]byte("interrupted: run gulm_tool join BUNDLE again\n")))
+}
+
+// installSettings writes the files other than credentials.
+func (p *plan) installSettings(t *transaction) error {
+	for _, r := range p.roles {
+		if err := p.installMark(t, r); err != nil {
+			return err
+		}
 	}
-	if r.role == identity.Server {
-		return p.installServer(t, r)
-	}
-	return addSettings(t, p.file(bundle.NodeSettings), p.bundle.Files[bundle.NodeSettings])
+	return p.installItems(t)
 }
 
 func (p *plan) installCredentials(t *transaction) error {

@@ -27,7 +27,7 @@ func Command(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "join BUNDLE",
 		Example: "  gulm_tool join lk1.bundle",
-		Short:   "Install this machine's bundle, or renew its credentials",
+		Short:   "Install this machine's bundle, or update its files",
 		Long: `Installs the bundle that "gulm_tool init", "node add", "server add" or "cert renew" wrote for this
 machine. Run it as root, after installing the packages. With - it reads standard input:
 
@@ -36,8 +36,9 @@ machine. Run it as root, after installing the packages. With - it reads standard
 It writes the files to /etc/gulm, checks them with the daemons' --check, and enables and starts the
 services without waiting for other machines. Settings in an existing gulm_noded.toml are kept.
 
-On a machine that has already joined, it replaces only certificates, keys and ca.pem, never with older
-ones, and restarts nothing. If the bundle has a further role, it installs and starts that one.
+On a machine that has already joined, it updates the credentials and the configuration that it wrote,
+never to older ones. Local edits are kept and reported. It restarts nothing, but says if you have to.
+If the bundle has a further role, it installs and starts that one.
 It also restricts existing passwords and keys to root and the lock server's user.
 
 The bundle must be for this machine's host name or one of its addresses; otherwise confirm its name
@@ -107,9 +108,15 @@ type JSON struct {
 	// Enabled and Started are systemd units.
 	Enabled []string `json:"enabled"`
 	Started []string `json:"started"`
+	// Kept are files with local edits that differ from the bundle.
+	Kept []string `json:"kept"`
+	// Restart are the units that must be restarted, if they run, for the new files to take effect.
+	Restart []string `json:"restart"`
 
 	// Files is the union of written and restricted.
 	written, restricted []string
+	// updated: the configuration of a joined role has changed.
+	updated bool
 }
 
 func (r *JSON) print(env *tool.Env) error {
@@ -124,12 +131,21 @@ func (r *JSON) print(env *tool.Env) error {
 		text = fmt.Sprintf("joined cluster %s; enabled %s", r.Cluster, strings.Join(r.Enabled, " and "))
 	case len(r.Installed) > 0:
 		text = fmt.Sprintf("has the files of a %s of cluster %s; no service was started", strings.Join(r.Installed, " and "), r.Cluster)
+	case len(r.Restart) > 0:
+		text = "has updated " + strings.Join(r.written, ", ")
+	case r.updated:
+		text = fmt.Sprintf("has updated %s; no restart is needed", strings.Join(r.written, ", "))
 	case len(r.written) > 0:
 		text = fmt.Sprintf("has new credentials in %s; no restart is needed", strings.Join(r.written, ", "))
+	case len(r.Kept) > 0:
+		text = "already has the credentials of this bundle, and keeps its local edits"
 	default:
 		text = "already has the credentials of this bundle"
 	}
 	_, err := fmt.Fprintln(env.Stdout, tool.Line(r.Machine+" "+text))
+	if err == nil && len(r.Restart) > 0 { // the units are ready only when the other machines are
+		_, err = fmt.Fprintf(tool.Verbatim(env.Stdout), "Running daemons need a restart. On %s:\n  systemctl restart --no-block %s\n", tool.Line(r.Machine), strings.Join(r.Restart, " "))
+	}
 	if err == nil && len(r.restricted) > 0 {
 		_, err = fmt.Fprintf(env.Stdout, "corrected the permissions of %s\n%s\n", tool.Line(strings.Join(r.restricted, ", ")), secrets.AdviceReplace)
 	}

@@ -20,7 +20,7 @@ func TestJoin_InstallsChecksAndStarts(t *testing.T) {
 		own := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
 		secret := fmt.Sprintf("600 %d:%d", uid, gid)
 		files := map[string]string{
-			"ca.pem": "644 " + own, "cluster.ccs": "644 " + own, "nodes.ccs": secret, "fence.ccs": secret, "gulm_noded.toml": "644 " + own,
+			"ca.pem": "644 " + own, "config.key": secret, "cluster.ccs": "644 " + own, "nodes.ccs": secret, "fence.ccs": secret, "gulm_noded.toml": "644 " + own,
 			"server.pem": "644 " + own, "server.key": fmt.Sprintf("600 %d:%d", uid, gid), "node.pem": "644 " + own, "node.key": "600 " + own,
 		}
 		state := s.state()
@@ -29,7 +29,7 @@ func TestJoin_InstallsChecksAndStarts(t *testing.T) {
 				t.Errorf("%s is %.40q, want %s", name, got, access)
 			}
 		}
-		if entries := must(os.ReadDir(s.host.file(""))); len(entries) != len(files) || state["/etc/default"] != "" {
+		if entries := must(os.ReadDir(s.host.file(""))); len(entries) != len(files)+1 || !strings.HasPrefix(state["/etc/gulm/"+recordFile], "600 ") || state["/etc/default"] != "" {
 			t.Errorf("/etc/gulm has %v", entries)
 		}
 		const want = `lock_gulmd --check --config /etc/gulm --name lk1
@@ -124,8 +124,8 @@ func TestJoin_ChangesNothingAfterAnError(t *testing.T) {
 		}
 		s.write(s.bin+"/fail", "nothing\n")
 
-		// Each change fails in turn: 14 of a first join, then the 11 that replace both keys and ca.pem.
-		for _, changes := range []int{14, 11} {
+		// Each change fails in turn: 16 of a first join, then the 11 that replace both keys and ca.pem.
+		for _, changes := range []int{16, 11} {
 			for n := range changes {
 				s.host.step = func() error {
 					if n--; n < 0 {

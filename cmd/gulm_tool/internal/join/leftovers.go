@@ -1,7 +1,6 @@
 package join
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/endpoint"
@@ -25,6 +23,8 @@ import (
 type localSettings struct {
 	DataDir       string `toml:"data_dir"`
 	MembershipDir string `toml:"membership_dir"`
+	CoreListen    string `toml:"core_listen"`
+	RaftListen    string `toml:"raft_listen"`
 	// Servers is a list, a string with commas, or nil.
 	Servers any `toml:"servers"`
 }
@@ -34,7 +34,7 @@ func (h *host) readSettings(name string) (localSettings, error) {
 	var s localSettings
 	text, err := content(h.file(name))
 	if err == nil {
-		err = toml.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &s)
+		err = toml.Unmarshal(withoutBOM(text), &s)
 	}
 	s.DataDir, s.MembershipDir = h.path(cmp.Or(s.DataDir, "/var/lib/gulm")), h.path(cmp.Or(s.MembershipDir, "/var/lib/gulm-membership"))
 	return s, err
@@ -55,8 +55,10 @@ func (h *host) adviceLeave() string {
 // up a renewal.
 func (h *host) configured(r *role) bool {
 	if r.role == identity.Server {
-		_, err := os.Lstat(h.file(ccs.ClusterFile))
-		return err == nil
+		return slices.ContainsFunc(ccsFiles, func(name string) bool {
+			_, err := os.Lstat(h.file(name))
+			return err == nil
+		})
 	}
 	s, err := h.readSettings(bundle.NodeSettings)
 	return err != nil || s.Servers != nil

@@ -3,14 +3,15 @@ package join
 import (
 	"bytes"
 	"errors"
-	"fmt"
+	"net/netip"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
+	"strings"
+	"syscall"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/identity"
 )
 
@@ -27,11 +28,11 @@ type role struct {
 	cert, key []byte
 	// offered: the bundle has the configuration of the role.
 	offered bool
-	// joined: the role is completely installed, so only its credentials change.
+	// joined: the role is completely installed, so its files are updated and its service is left alone.
 	joined bool
 	// resumed: an interrupted join of this cluster has installed the certificate.
 	resumed bool
-	// program, uid and gid are the daemon and the owner of its key, if it is not joined.
+	// program, uid and gid are the daemon and the owner of its secrets.
 	program  string
 	uid, gid int
 }
@@ -46,6 +47,11 @@ func roles() []*role {
 // marker is the file that exists from the first change for a role until its service is started.
 func (r *role) marker() string { return ".joining-" + r.name }
 
+// secret returns a file that only the role's daemon may read.
+func (r *role) secret(data []byte) *file {
+	return &file{data: data, mode: 0o600, uid: r.uid, gid: r.gid}
+}
+
 // plan is a bundle that was checked against a host. Making one changes nothing.
 type plan struct {
 	*host
@@ -53,9 +59,15 @@ type plan struct {
 	// caFile is the bundle's, with any installed revocation lists that are kept. cas is its content.
 	caFile []byte
 	cas    *identity.Authorities
-	// config is nil unless the bundle installs a lock server.
-	config *ccs.Config
-	roles  []*role
+	// config is the bundle's, and before the machine's. Each is nil if it is missing or faulty.
+	config, before *ccs.Config
+	// remembered are the lock servers that the node daemon has recorded.
+	remembered []netip.AddrPort
+	record     record
+	items      []*item
+	// outdated: the machine has a newer configuration than the bundle.
+	outdated bool
+	roles    []*role
 	// newCA: the certificates may depend on the new ca.pem, so it comes first. Otherwise it comes last, since it may drop
 	// the CA of the old ones.
 	newCA bool
@@ -91,6 +103,13 @@ func (h *host) plan(b *bundle.Bundle) (*plan, error) {
 		}
 	}
 	if err := p.checkLeftovers(); err != nil {
+		return nil, err
+	}
+	p.before, _ = ccs.LoadWithoutSecrets(p.file(""))
+	if h.root == "/" {
+		p.remembered, _ = serverAddresses(strings.Join(tool.Remembered(p.file(""), b.Cluster).Servers, ","))
+	}
+	if err := p.planItems(); err != nil {
 		return nil, err
 	}
 	return p, p.findPrograms()
@@ -185,11 +204,13 @@ func (p *plan) addRole(r *role) error {
 		}
 	}
 	p.roles = append(p.roles, r)
-	if r.joined || r.role != identity.Server {
+	if !r.offered || r.role != identity.Server {
 		return nil
 	}
-	p.config, err = ccs.Parse(ccs.Source{Cluster: files[ccs.ClusterFile], Nodes: files[ccs.NodesFile], Fence: files[ccs.FenceFile], Closed: true})
-	if err != nil {
+	if p.config, err = ccs.Parse(p.bundle.Source()); err != nil && r.joined { // it must not hold up a renewal
+		r.offered = false
+		p.warn("the .ccs files stay as they are, since this version cannot read the bundle's: %v", err)
+	} else if err != nil {
 		return reject("install the version of the packages that the workstation has", "the bundle's configuration: %v", err)
 	}
 	return nil
@@ -199,6 +220,7 @@ func (p *plan) addRole(r *role) error {
 func (p *plan) findPrograms() (err error) {
 	for _, r := range p.roles {
 		if r.joined {
+			p.findOwner(r)
 			continue
 		}
 		if r.program, err = findProgram(r.unit, "install the package "+r.pkg); err != nil {
@@ -218,6 +240,19 @@ func (p *plan) findPrograms() (err error) {
 	return nil
 }
 
+// findOwner sets the owner of a joined lock server's secrets: that of its key, since the site may have chosen another account.
+func (p *plan) findOwner(r *role) {
+	info, err := os.Stat(p.file(r.name + ".key"))
+	if err != nil || r.role != identity.Server {
+		return
+	}
+	stat := info.Sys().(*syscall.Stat_t)
+	r.uid, r.gid = int(stat.Uid), int(stat.Gid)
+	if uid, gid, err := p.owner(); err == nil && r.uid == 0 { // it reads the key through its group
+		r.uid, r.gid = uid, gid
+	}
+}
+
 // checkNoOtherConfiguration keeps a new lock server from overwriting .ccs files that join has not written.
 func (p *plan) checkNoOtherConfiguration() error {
 	for _, name := range ccsFiles {
@@ -225,61 +260,9 @@ func (p *plan) checkNoOtherConfiguration() error {
 		if err != nil {
 			return err
 		}
-		if old != nil && !bytes.Equal(old, p.bundle.Files[name]) {
+		if old != nil && !bytes.Equal(old, p.bundle.Files[name]) && !slices.Contains(p.record.Written[name], checksum(old)) {
 			return reject("move the .ccs files away", "%s exists, and differs from the bundle's", p.file(name))
 		}
 	}
 	return nil
-}
-
-// installServer writes the configuration of a new lock server.
-func (p *plan) installServer(t *transaction, r *role) error {
-	for _, name := range append([]string{bundle.MarkFile, bundle.KeyFile}, ccsFiles...) {
-		f := public(p.bundle.Files[name])
-		if f.data == nil {
-			continue
-		}
-		if name != ccs.ClusterFile && name != bundle.MarkFile || ccs.HasSecrets(f.data) {
-			f.mode, f.uid, f.gid = 0o600, r.uid, r.gid
-		}
-		if err := t.write(p.file(name), f); err != nil {
-			return err
-		}
-	}
-	if n, ok := p.config.NodeOf(p.hostname); ok && n.Name == p.bundle.Machine {
-		return nil
-	}
-	if err := t.mkdir(p.path("/etc/default")); err != nil {
-		return err
-	}
-	return addSettings(t, p.path("/etc/default/lock_gulmd"), fmt.Appendf(nil, "GULM_NAME=%s\n", p.bundle.Machine))
-}
-
-// addSettings puts those lines KEY=VALUE at the top of a file whose keys it does not set, and creates it if needed.
-func addSettings(t *transaction, path string, lines []byte) error {
-	old, err := content(path)
-	if err != nil {
-		return err
-	}
-	old = bytes.TrimPrefix(old, []byte("\ufeff"))
-	var added []byte
-	for line := range bytes.Lines(lines) {
-		key, _, _ := bytes.Cut(line, []byte("="))
-		set, err := regexp.Compile(`(?m)^\s*["']?` + regexp.QuoteMeta(string(bytes.TrimSpace(key))) + `["']?\s*=`)
-		if err != nil {
-			return err
-		}
-		if !set.Match(old) {
-			added = append(added, line...)
-		}
-	}
-	if added == nil {
-		return nil
-	}
-	f := public(append(added, old...))
-	target, _ := filepath.EvalSymlinks(path) // the copy of a private file must be private too
-	if before, err := load(target); err == nil && before != nil {
-		f.mode, f.uid, f.gid = before.mode, before.uid, before.gid
-	}
-	return t.write(path, f)
 }

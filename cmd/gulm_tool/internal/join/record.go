@@ -1,0 +1,69 @@
+package join
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+)
+
+// recordFile, in /etc/gulm, has a record as JSON. Only root may read it: a checksum would let others guess passwords.
+const recordFile = ".joined.json"
+
+// record tells what join has written from local edits.
+type record struct {
+	Revision bundle.Revision `json:"revision"`
+	// Written has, for each item, the checksums of the values that join may replace: two while it is being written, and none if
+	// it has always been local. Items from releases before 0.3.0 are missing.
+	Written map[string][]string `json:"written"`
+}
+
+func checksum(value []byte) string {
+	value, _ = ccs.CutVersion(value)
+	return fmt.Sprintf("%x", sha256.Sum256(value))
+}
+
+// readRecord returns the machine's record, or what its .ccs files tell if it has none.
+func (h *host) readRecord() (r record, err error) {
+	data, err := content(h.file(recordFile))
+	if err != nil {
+		return r, err
+	}
+	if json.Unmarshal(data, &r) == nil && r.Written != nil {
+		return r, nil
+	}
+	if data != nil {
+		h.warn("%s is damaged, and is ignored", h.file(recordFile))
+	}
+	installed := &bundle.Bundle{Files: map[string][]byte{}}
+	for _, name := range ccsFiles {
+		installed.Files[name], _ = content(h.file(name)) // reported if the bundle has that file
+	}
+	return record{installed.Order(), map[string][]string{}}, nil
+}
+
+func (p *plan) writeRecord(t *transaction) error {
+	data, err := json.MarshalIndent(p.record, "", "  ")
+	if old, _ := content(p.file(recordFile)); err != nil || bytes.Equal(old, data) {
+		return err
+	}
+	return t.put(p.file(recordFile), private(data))
+}
+
+func private(data []byte) *file { return &file{data: data, mode: 0o600, uid: -1, gid: -1} }
+
+// predatesCredentials reports whether a file is unchanged since the credentials of a role were installed. Releases without a
+// record wrote those last.
+func (h *host) predatesCredentials(path string, r *role) bool {
+	info, err := os.Stat(path)
+	for _, suffix := range []string{".key", ".pem"} {
+		if other, otherErr := os.Stat(h.file(r.name + suffix)); err != nil || otherErr != nil || info.ModTime().After(other.ModTime()) {
+			return false
+		}
+	}
+	return true
+}

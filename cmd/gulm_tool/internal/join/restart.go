@@ -1,0 +1,82 @@
+package join
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/identity"
+	"lock_gulmd/server"
+)
+
+// needsRestart reports whether the running daemon of a role would miss what join has just written.
+func (p *plan) needsRestart(r *role) bool {
+	if r.role == identity.Server {
+		return p.serverNeedsRestart()
+	}
+	return slices.ContainsFunc(p.items, func(it *item) bool {
+		if it.role != r || it.action < replace {
+			return false
+		}
+		// One lock server that the daemon knows tells it of the others.
+		configured, _ := serverAddresses(valueOf(it.local, keyServers))
+		wanted, _ := serverAddresses(valueOf(it.wanted, keyServers))
+		return it.key != keyServers || !overlap(wanted, append(configured, p.remembered...))
+	})
+}
+
+func (p *plan) serverNeedsRestart() bool {
+	now, err := ccs.LoadWithoutSecrets(p.file(""))
+	if err != nil {
+		return false // --check has reported it
+	}
+	local, _ := p.readSettings("lock_gulmd.toml") // likewise
+	accepted, _ := server.ReadAccepted(p.file(""), local.DataDir)
+	if accepted == nil && (p.before == nil || len(ccs.Changes(p.before, now)) > 0) {
+		return true // until it has the replicated configuration, it uses the files that it read at its start
+	}
+	self, was := p.self(now), p.self(p.before)
+	named := slices.ContainsFunc(p.items, func(it *item) bool { return it.key == keyName && it.action >= replace })
+	misses := func(setting, address, former string) bool {
+		return setting == "" && (named || address != former) && !isListening(address)
+	}
+	return misses(local.CoreListen, self.CoreAddr, was.CoreAddr) || misses(local.RaftListen, self.RaftAddr, was.RaftAddr)
+}
+
+// self returns this machine's lock server in a configuration, which may be nil.
+func (p *plan) self(config *ccs.Config) ccs.Server {
+	if config != nil {
+		for _, s := range config.Servers() {
+			if s.Name == p.bundle.Machine {
+				return s
+			}
+		}
+	}
+	return ccs.Server{}
+}
+
+// coreAddresses returns those of all lock servers in a configuration, which may be nil.
+func coreAddresses(config *ccs.Config) (all []netip.AddrPort) {
+	if config != nil {
+		for _, s := range config.Servers() {
+			own, _ := serverAddresses(s.CoreAddr)
+			all = append(all, own...)
+		}
+	}
+	return all
+}
+
+// isListening reports whether a process on this machine listens on an address of a list.
+func isListening(list string) bool {
+	return list != "" && slices.ContainsFunc(endpoint.Split(list), func(address string) bool {
+		l, err := net.Listen("tcp", address)
+		if err == nil {
+			_ = l.Close()
+		}
+		return errors.Is(err, syscall.EADDRINUSE)
+	})
+}

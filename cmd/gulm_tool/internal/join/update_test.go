@@ -1,0 +1,128 @@
+package join
+
+import (
+	"bytes"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+)
+
+func (s *site) replace(path, old, with string) {
+	s.write(path, strings.ReplaceAll(string(must(os.ReadFile(path))), old, with))
+}
+
+// correct edits a file in the operator's directory, and returns the new bundle of lk1.
+func (s *site) correct(name, old, with string) *bundle.Bundle {
+	s.replace(s.dir+"/"+name, old, with)
+	s.cert("bundle")
+	return s.bundle("lk1")
+}
+
+func (s *site) contains(name, text string, want bool) {
+	s.t.Helper()
+	if got := must(content(s.host.file(name))); bytes.Contains(got, []byte(text)) != want {
+		s.t.Errorf("%s has %q: %v, want %v\n%s", name, text, !want, want, got)
+	}
+}
+
+func TestUpdate_CorrectsAndSaysWhenToRestart(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.join(s.bundle("lk1"))
+		for _, x := range []struct{ file, old, with, restart string }{
+			{"nodes.ccs", "nodes {", "nodes { # comment", ""},
+			{"nodes.ccs", `2.2"`, `2.7"`, "lock_gulmd"},
+			{"nodes.ccs", "2.1", "2.9", "lock_gulmd gulm_noded"},
+			{"fence.ccs", "fence_manual", "fence_watchdog", "lock_gulmd gulm_noded"},
+			{"fence.ccs", "fence_watchdog", "fence_manual", "lock_gulmd gulm_noded"},
+		} {
+			old, b := s.bundle("lk1"), s.correct(x.file, x.old, x.with)
+			if r := s.join(b); strings.Join(r.Restart, " ") != x.restart || len(r.Kept) > 0 {
+				t.Errorf("%s: %+v", x.with, r)
+			}
+			s.contains(x.file, x.with, true)
+			s.contains(bundle.NodeSettings, string(findLine(b.Files[bundle.NodeSettings], keyServers)), true)
+			s.contains(bundle.NodeSettings, keyWatchdog, x.with == "fence_watchdog")
+			s.rejects(old, "the bundle is older")
+		}
+		s.host.hostname = "vm-17"
+		s.join(s.bundle("lk1"))
+		s.contains("../default/lock_gulmd", "GULM_NAME=lk1\n", true)
+	})
+}
+
+func TestUpdate_KeepsLocalEdits(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.join(s.correct("fence.ccs", "fence_manual", "fence_watchdog"))
+		settings := s.host.file(bundle.NodeSettings)
+		s.replace(settings, `watchdog = "/dev/watchdog"`, `group = "app"`)
+		s.replace(s.host.file("cluster.ccs"), "cluster {", "# mine\ncluster {")
+		for _, to := range []string{"2.11", "2.1"} {
+			if r := s.join(s.correct("nodes.ccs", "2.1", to)); len(r.Kept) != 2 {
+				t.Errorf("%+v", r)
+			}
+			s.warned("cluster.ccs has local edits")
+			s.contains(bundle.NodeSettings, "servers = [\"192.0.2.11\"]\ngroup = \"app\"\n", true)
+			s.contains(bundle.NodeSettings, keyWatchdog, false)
+			s.contains("cluster.ccs", "# mine", true)
+		}
+		s.replace(settings, "192.0.2.11", "192.0.2.200")
+		s.remove(s.host.file("cluster.ccs"))
+		s.join(s.correct("nodes.ccs", "2.11", "2.12"))
+		s.warned(`the bundle has servers = ["192.0.2.12"]`)
+		s.contains(bundle.NodeSettings, "192.0.2.200", true)
+		s.contains("cluster.ccs", "farm", true)
+	})
+}
+
+func TestUpdate_OutdatedDirectoryOnlyRenews(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		copied := t.TempDir()
+		must(0, os.CopyFS(copied, os.DirFS(s.dir)))
+		s.join(s.correct("nodes.ccs", "2.1", "2.9"))
+		time.Sleep(time.Hour)
+		s.dir = copied
+		s.cert("renew --all")
+		b := s.bundle("lk1")
+		s.join(b)
+		s.warned("only its credentials are installed")
+		s.contains("nodes.ccs", "2.9", true)
+		s.contains("node.pem", string(b.Files["node.pem"]), true)
+	})
+}
+
+func TestUpdate_WithoutARecord(t *testing.T) {
+	withSite(t, func(_ *testing.T, s *site) {
+		s.join(s.bundle("lk1"))
+		s.remove(s.host.file(recordFile))
+		later := must(os.Stat(s.host.file("node.pem"))).ModTime().Add(time.Hour)
+		for _, name := range []string{"fence.ccs", bundle.NodeSettings} {
+			s.write(s.host.file(name), "# mine\n"+string(must(content(s.host.file(name)))))
+			must(0, os.Chtimes(s.host.file(name), later, later))
+		}
+		s.join(s.correct("nodes.ccs", "2.1", "2.9"))
+		s.warned("fence.ccs has local edits")
+		s.contains("nodes.ccs", "2.9", true)
+		s.contains("nodes.ccs"+backupSuffix, "2.1", true)
+		s.contains("fence.ccs", "# mine", true)
+		s.contains(bundle.NodeSettings, "# mine\nservers = [\"192.0.2.9\"]", true)
+	})
+}
+
+func TestUpdate_InterruptionLeavesNoEdits(t *testing.T) {
+	withSite(t, func(_ *testing.T, s *site) {
+		first, second, third := s.bundle("lk1"), s.correct("nodes.ccs", "2.1", "2.8"), s.correct("nodes.ccs", "2.8", "2.9")
+		s.join(third)
+		want := s.state()
+		for n, more := 0, true; more; n++ {
+			s.newMachine("lk1", netip.MustParseAddr("192.0.2.1"))
+			s.join(first)
+			more = s.interrupted(second, n)
+			s.join(third)
+			s.hasState(want)
+		}
+	})
+}

@@ -1,0 +1,270 @@
+package lockstate
+
+import (
+	"slices"
+
+	"lock_gulmd/client/internal/order"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/lock"
+	"lock_gulmd/server/state"
+)
+
+// process is the client of the search: the product's Lock and order.Stream, a list of requests, and what the application was told.
+type process struct {
+	scalars
+	stream order.Stream
+	// window has the unanswered requests. The first has the number confirmed+1.
+	window []pending
+}
+
+type scalars struct {
+	lock Lock
+	// sent is the greatest request that a stream has carried, and seen the greatest log index.
+	confirmed, sent, seen uint64
+
+	// asked is the application's newest call, and blocked says that it waits for the result.
+	asked   request
+	blocked bool
+	// told is the mode of its last successful call.
+	told Mode
+	// expects is the value that its last successful call has read or written, if knows.
+	expects byte
+	knows   bool
+	// from is the mode in which it made the call, and token its greatest token.
+	from  Mode
+	token uint64
+	// inexact: after Recall or the cache's Lower, the servers may have a stronger mode or a newer token.
+	inexact bool
+	// wrong describes a result that must not be.
+	wrong string
+}
+
+// route is the input for which a reply is.
+type route uint8
+
+const (
+	toNothing route = iota
+	toReply
+	toCancelReply
+	toConfirm
+	toRelease // the number is in use until then
+)
+
+type pending struct {
+	request
+	route            route
+	recalls, barrier bool
+}
+
+func (p *process) clone() *process {
+	c := &process{scalars: p.scalars, stream: p.stream.Clone(), window: slices.Clone(p.window)}
+	if b := p.lock.block; b != nil {
+		c.lock.block = new(*b)
+	}
+	return c
+}
+
+func (p *process) sum() uint64 {
+	s := p.scalars
+	h := sum(p.stream)
+	if s.lock.block != nil {
+		h, s.lock.block = addWord(h, sum(*s.lock.block)), nil
+	}
+	for _, r := range p.window {
+		h = addWord(h, shallowSum(r))
+	}
+	return addWord(h, shallowSum(s))
+}
+
+func (p *process) push(op state.Op, mode Mode, w Write, to route) *pending {
+	p.window = append(p.window, pending{request: request{op, mode, lock.Flags(w.Flags), firstByte(w.Value)}, route: to})
+	return &p.window[len(p.window)-1]
+}
+
+// send sends the requests up to the first barrier.
+func (p *process) send() {
+	n := slices.IndexFunc(p.window, func(r pending) bool { return r.barrier }) + 1
+	if n == 0 {
+		n = len(p.window)
+	}
+	p.sent = p.confirmed + uint64(n)
+}
+
+// mayLock reports whether the number is free.
+func (p *process) mayLock() bool {
+	return p.lock.Phase() == Gone && !slices.ContainsFunc(p.window, func(r pending) bool { return r.route == toRelease })
+}
+
+// forget follows the end of a lock. In the product its replies go to a Lock that is Gone, and the next one has its own.
+func (p *process) forget() {
+	p.scalars = scalars{confirmed: p.confirmed, sent: p.sent, seen: p.seen, token: p.token, wrong: p.wrong}
+	p.lock.End()
+	for i := range p.window {
+		p.window[i].route = toNothing
+	}
+}
+
+// toWrite sets a value that differs from the present one, if the request may write.
+func (p *process) toWrite(flags lock.Flags) Write {
+	if flags&lock.ValBlk != 0 && p.lock.Used() >= PW {
+		p.lock.SetValue([]byte{firstByte(p.lock.Value()) + 1})
+	}
+	return p.lock.ToWrite(uint32(flags))
+}
+
+func (p *process) begin(r request) {
+	if r.op == state.OpLock {
+		p.lock = Lock{}
+	}
+	w := p.toWrite(r.flags)
+	p.from, p.blocked = p.lock.Used(), true
+	p.asked = p.push(r.op, p.lock.Begin(Ask{Mode: r.mode, Write: w}), w, toReply).request
+}
+
+// retract drops the call's request, which is the last one, if no stream has carried it.
+func (p *process) retract() bool {
+	if !p.lock.MayRetract() || p.confirmed+uint64(len(p.window)) <= p.sent {
+		return false
+	}
+	p.window = p.window[:len(p.window)-1]
+	return true
+}
+
+func (p *process) cancel() { p.follow(p.lock.Cancel(p.retract())) }
+
+func (p *process) abandon() {
+	p.blocked = false
+	p.follow(p.lock.Abandon(p.retract()))
+}
+
+func (p *process) weaken(r request) {
+	w, _ := p.lock.Weaken(r.mode, p.toWrite(r.flags))
+	p.lock.Lower(r.mode)
+	p.push(state.OpConvert, r.mode, w, toConfirm)
+	if p.told = r.mode; w.Stores() {
+		p.expects, p.knows = firstByte(w.Value), true
+	}
+}
+
+func (p *process) unlock(flags lock.Flags) {
+	w, eventMayFollow := p.lock.Unlock(p.toWrite(flags))
+	p.push(state.OpUnlock, NL, w, toNothing).barrier = eventMayFollow
+	p.forget()
+}
+
+// passOn unlocks into the cache. The next caller takes a weaker mode, and the cache gives back the rest.
+func (p *process) passOn(mode Mode) {
+	p.lock.Unlock(Write{})
+	p.lock.Keep()
+	p.lock.Pass(mode)
+	p.lock.Lower(mode)
+	p.push(state.OpConvert, mode, Write{}, toNothing)
+	p.told, p.knows, p.inexact = mode, false, true
+}
+
+// restart replaces the process by one that knows only what the application can rely on, and with keepsWaiting what it has requested.
+func (p *process) restart(r *replica, keepsWaiting bool) {
+	phase, held, wanted := p.lock.Phase(), p.lock.Relied(), p.asked.mode
+	*p = process{scalars: scalars{confirmed: r.applied, sent: r.applied}}
+	if phase != Held { // Lockspace.Release
+		p.forget()
+		p.push(state.OpCancel, NL, Write{}, toNothing)
+		p.push(state.OpUnlock, NL, Write{Flags: uint32(lock.ValBlk | lock.IvValBlk)}, toRelease)
+		return
+	}
+	if !keepsWaiting {
+		wanted = held
+	}
+	p.asked, p.blocked, p.told, p.inexact = request{mode: wanted}, true, held, true
+	cancelFirst := p.lock.Recall(held, Ask{Mode: wanted})
+	if r.settled && r.own.mode == held && wanted == held {
+		p.follow(p.lock.Settled(r.own.token))
+		return
+	}
+	if cancelFirst {
+		p.push(state.OpCancel, NL, Write{}, toNothing)
+	}
+	p.push(state.OpConvert, wanted, Write{}, toReply).recalls = true
+}
+
+func (p *process) follow(out Output) {
+	switch out.Send {
+	case SendCancel:
+		p.push(state.OpCancel, NL, Write{}, toCancelReply)
+	case SendAcknowledge, SendRelease:
+		p.push(state.OpUnlock, NL, Write{}, toNothing)
+	}
+	switch out.Result {
+	case OldToken:
+		p.wrong = "an old grant reaches a queued call"
+	case Granted:
+		p.granted(out)
+	}
+	if !out.Result.Ends() {
+		return
+	}
+	if p.asked, p.from, p.blocked = (request{}), NL, false; p.lock.Phase() == Gone {
+		p.forget()
+	}
+}
+
+func (p *process) granted(out Output) {
+	mode, flags := p.lock.Relied(), p.asked.flags
+	switch {
+	case mode != p.asked.mode && (mode != PR || flags&lock.AltPR == 0) && (mode != CW || flags&lock.AltCW == 0):
+		p.wrong = "a call succeeds in a mode that it has not requested"
+	case p.lock.Token() <= p.token:
+		p.wrong = "a grant has no new token"
+	case p.blocked && p.lock.Demoted():
+		p.wrong = "the lock counts as demoted after a successful call"
+	}
+	if p.token = p.lock.Token(); p.blocked {
+		p.told = mode
+	}
+	switch p.knows = flags&lock.ValBlk != 0; {
+	case !p.knows:
+	case p.from == EX:
+		p.expects = p.asked.value
+	case mode >= p.from && out.Read == 0:
+		p.wrong = "a grant lacks its value block"
+	case mode >= p.from:
+		p.expects = firstByte(p.lock.Value())
+	}
+}
+
+// The methods of order.Receiver.
+
+func (p *process) Confirmed() uint64            { return p.confirmed }
+func (p *process) Unplaced()                    {}
+func (p *process) Journal(*gulmv1.JournalEvent) {}
+func (p *process) View(*gulmv1.ViewEvent)       {}
+func (p *process) Index(index uint64)           { p.seen = index }
+
+func (p *process) Unanswered(seq uint64) (*gulmv1.Request, bool) {
+	if seq <= p.confirmed {
+		return nil, false
+	}
+	r := p.window[seq-p.confirmed-1]
+	return &gulmv1.Request{Op: gulmv1.Op(r.op), Lock: number}, r.recalls
+}
+
+func (p *process) Reply(r *gulmv1.Reply) {
+	if r.GetSeq() > p.confirmed+1 {
+		p.wrong = "a reply overtakes another"
+	}
+	if r.GetSeq() != p.confirmed+1 {
+		return
+	}
+	to := p.window[0].route
+	p.window, p.confirmed = p.window[1:], r.GetSeq()
+	switch to {
+	case toReply:
+		p.follow(p.lock.Reply(r))
+	case toCancelReply:
+		p.follow(p.lock.CancelReply(r))
+	case toConfirm:
+		p.lock.Confirm(r.GetToken())
+	}
+}
+
+func (p *process) Event(e *gulmv1.Event) { p.follow(p.lock.Event(e)) }

@@ -153,7 +153,7 @@ func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 	if other == nil {
 		return nil, nil
 	}
-	if !isLock {
+	if l.call != nil {
 		l.abandonUnwanted()
 	}
 	switch {
@@ -277,9 +277,9 @@ func (l *claim) leaveCall(c *call, why error) error {
 	return c.err
 }
 
-// abandonUnwanted abandons a call whose context has ended, so that what follows a cancel does not depend on when that caller wakes up.
+// abandonUnwanted abandons the call if its context has ended, so that what follows a cancel does not depend on when that caller wakes up.
 func (l *claim) abandonUnwanted() {
-	if l.call != nil && isClosed(l.call.unwanted) {
+	if isClosed(l.call.unwanted) {
 		l.abandon()
 	}
 }

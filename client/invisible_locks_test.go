@@ -86,6 +86,8 @@ type lockCaller struct {
 	holds, asks *period
 	// sure is the mode that the caller can rely on.
 	sure client.Mode
+	// valid is what Valid has to return.
+	valid error
 	// shown is the value and status of the lock at its newest grant.
 	shown string
 }
@@ -156,6 +158,7 @@ func (c *caller) ended(err error, began time.Duration, over, try bool) bool {
 	case err == nil && over:
 		c.fail("context: %s got a lock after its context had ended", c.name)
 	case err == nil:
+		c.valid = nil
 	case isCancelled(err):
 		c.asks.until += c.lag
 	case try && errors.Is(err, client.ErrTryFailed):
@@ -199,7 +202,7 @@ func (c *caller) granted(mode client.Mode, reads bool, began time.Duration) {
 	}
 	c.holds, c.asks, c.sure = c.open(name, mode, false, false), nil, mode
 	c.shown = valueAndStatus(c.lock)
-	if c.lock.Mode() != mode || c.lock.Valid() != nil {
+	if c.lock.Mode() != mode || !errors.Is(c.lock.Valid(), c.valid) {
 		c.fail("mode: %s has %v, want %v; %v", c.name, c.lock.Mode(), mode, c.lock.Valid())
 	}
 	for _, o := range c.callers {
@@ -275,6 +278,9 @@ func (c *caller) convert(ctx context.Context, mode client.Mode, flags client.Fla
 		c.sleep(c.lag)
 		if c.asks = asked; l.Mode() != mode {
 			mode = from
+		}
+		if !atMost(from, mode) {
+			c.valid = client.ErrDemoted
 		}
 		c.granted(mode, false, began)
 	}

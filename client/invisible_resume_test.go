@@ -167,6 +167,13 @@ func (c *caller) callConvert(ctx context.Context, l *client.Lock, mode client.Mo
 	case c.number != 0:
 		_, err := c.request(ctx, try, func(option client.Option) (*client.Lock, error) { return l, l.StartConvert(ctx, mode, flags, option) })
 		return err
+	case try && mode != from && mode != client.NL && atMost(mode, from) && ctx.Err() == nil: // the lock may be cached
+		done := make(chan struct{})
+		err := l.Weaken(mode, func() { close(done) }, flags)
+		if err == nil {
+			<-done
+		}
+		return err
 	case try:
 		return l.TryConvert(ctx, mode, flags)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -64,7 +65,9 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	n := l.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	l.abandonUnwanted()
+	if l.call != nil {
+		l.abandonUnwanted()
+	}
 	switch {
 	case n.err != nil:
 		return nil, n.err
@@ -79,14 +82,16 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
 
-	if l.mode() == EX {
+	if l.holder != nil && l.mode() == EX {
 		flags |= l.gulmValueFlag(NL)
 	}
-	asked, err := l.toWrite(flags, NL)
-	if err != nil {
-		return nil, err
-	}
-	if flags == 0 && l.state.Unwritten() {
+	var asked lockstate.Write
+	if flags != 0 {
+		var err error
+		if asked, err = l.toWrite(flags, NL); err != nil {
+			return nil, err
+		}
+	} else if l.state.Unwritten() {
 		l.warn(trapUnwritten)
 	}
 

@@ -90,9 +90,6 @@ func (l *Lock) SetValue(value []byte) {
 
 // toWrite returns what a request with these flags carries that takes the lock to mode next, NL for an unlock.
 func (l *claim) toWrite(flags Flag, next Mode) (lockstate.Write, error) {
-	if flags == 0 {
-		return lockstate.Write{}, nil
-	}
 	w := l.state.ToWrite(uint32(flags))
 	if limit := cmp.Or(l.space.valueLen, maxValueLen); len(w.Value) > limit {
 		return w, gulmerr.New(ErrInvalid, "value has %d bytes, at most %d", len(w.Value), limit)

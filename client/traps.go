@@ -25,11 +25,11 @@ func (l *claim) warn(t trap) {
 	l.space.warned |= t
 	switch log := l.space.node.log.With("lockspace", l.space.name, "resource", l.name); t {
 	case trapBusy:
-		log.Warn("lock stays held: Unlock was called during another call for it; cancel that call first")
+		log.Warn("lock stays held: unlock came during another call for it", "remedy", "cancel that call before Unlock")
 	case trapUnwritten:
-		log.Warn("value of SetValue is dropped: pass client.Value to Unlock to write it")
+		log.Warn("value is dropped: it was set but not written", "remedy", "after SetValue, call Unlock(client.Value)")
 	case trapZeros:
-		log.Warn("value block is overwritten with zeros: lock with client.Value to read it, or call SetValue")
+		log.Warn("value block is overwritten with zeros: it was neither read nor set", "remedy", "Lock with client.Value, or call SetValue")
 	}
 }
 
@@ -51,8 +51,8 @@ func (l *claim) warnOfForgotten() {
 	})
 	if i >= 0 {
 		n.forgotten = slices.Delete(n.forgotten, i, i+1)
-		n.log.Warn("request waits for a lock of this process whose context has ended: unlock that one, or continue with a new Lock.Context",
-			"lockspace", l.space.name, "resource", l.name)
+		n.log.Warn("request waits for a lock of this process whose context has ended",
+			"lockspace", l.space.name, "resource", l.name, "remedy", "Unlock that one, or continue with a new Lock.Context")
 	}
 }
 
@@ -71,8 +71,8 @@ func (n *Node) warnOfClose() {
 	switch {
 	case n.err != nil || len(n.spaces) == 0 || n.cfg.RunDir != "":
 	case n.cfg.local:
-		n.log.Warn("Close releases nothing: locks stay held until this process exits, even after an Unlock without a reply; use Logout")
+		n.log.Warn("close releases nothing: locks stay held until this process exits, even after an unlock without a reply", "remedy", "call Logout instead of Close")
 	default:
-		n.log.Warn("Close releases nothing: the lock servers take it for a crash, and may fence this machine; use Logout")
+		n.log.Warn("close releases nothing: the lock servers take it for a crash, and may fence this machine", "remedy", "call Logout instead of Close")
 	}
 }

@@ -73,7 +73,7 @@ func TestTrap_Close(t *testing.T) {
 			p.must(p.lock(p.own, client.EX).Unlock())
 			end(p)
 			p.must(errors.Join(p.node.Close(), p.node.Close()))
-			log.want(t, count, "Close releases nothing")
+			log.want(t, count, "close releases nothing")
 		})
 	}
 }
@@ -178,7 +178,7 @@ func TestTrap_Values(t *testing.T) {
 
 		for range 2 {
 			p.must(set().Unlock())
-			log.want(t, 1, "SetValue is dropped")
+			log.want(t, 1, "value is dropped")
 			p.must(p.lock(p.own, client.EX).Unlock(client.Value))
 			log.want(t, 1, "overwritten with zeros")
 		}

@@ -86,7 +86,7 @@ func (s *Server) checkNoLaterFiles(r rpc.Recovery, version uint64, config *ccs.C
 		}
 	}
 	if named := files.Source().Version(); !r.Chosen && named > version && len(ccs.Changes(files, config)) > 0 {
-		return fmt.Errorf("server %s has version %d of the configuration in %s, which is later than the one to restore: "+
+		return fmt.Errorf("server %s has version %d of the configuration in %s, which is later than the one to restore unless the cluster was reinitialized since: "+
 			"repeat this in a directory with those files, or overrule them with --use", s.opt.Name, named, files.Source().Dir)
 	}
 	return nil

@@ -27,7 +27,7 @@ func foundCommand(env *tool.Env) *cobra.Command {
 unless it is known to have run before. Use this command if a server cannot be started, or if all
 data of a previous cluster is lost and there is no backup for "gulm_tool recover". In that case its
 locks, failed nodes and pending fences are forgotten. The configuration in the operator's directory
-is applied unless the servers' files are newer.
+is applied if it is newer than the servers' files.
 
 The command is rejected if any server has data. To admit a server that was left out, run "gulm_tool
 server replace" later.`,
@@ -65,7 +65,8 @@ func found(ctx context.Context, env *tool.Env, without []string, former string) 
 		return fmt.Errorf("found the cluster: %w", err)
 	}
 	if err := config.AfterBootstrap(ctx, env, c); err != nil {
-		warn(env, fmt.Sprintf(`the cluster has the configuration of the servers' files, which may be outdated: %v; correct that, and run "gulm_tool config apply ./" before you start the nodes`, err))
+		warn(env, fmt.Sprintf(`the cluster has the configuration of the servers' files, which may be outdated: %v. Before you start the nodes, `+
+			`accept it with "gulm_tool config pull ./", or delete the last line of each .ccs file and run "gulm_tool config apply ./"`, err))
 	}
 
 	if env.JSON {

@@ -66,9 +66,6 @@ other copy has is not fenced, and must be acknowledged with "gulm_tool ack".`,
 			if r.use != "" && r.use != restore.UseBackup && r.use != restore.UseDirectory {
 				return tool.Usage("--use %q: want backup or directory", r.use)
 			}
-			if r.prepare && r.file == "" {
-				return tool.Usage("--prepare needs --from-file")
-			}
 			r.from += on
 			return r.run(cmd.Context(), env)
 		},
@@ -78,7 +75,7 @@ other copy has is not fenced, and must be acknowledged with "gulm_tool ack".`,
 	cmd.Flags().StringVar(&on, "on", "", "restore on the empty lock server `NAME` (default: the first one)")
 	cmd.Flags().StringSliceVar(&r.off, "off", nil, "confirm that the lock server `NAME`, or its old disk, is permanently gone; repeatable")
 	cmd.Flags().StringVar(&r.use, "use", "", "take the configuration of `COPY`: backup (also for a survivor) or directory")
-	cmd.Flags().BoolVar(&r.prepare, "prepare", false, "only show the plan, and update the directory and its bundles; needs no lock server")
+	cmd.Flags().BoolVar(&r.prepare, "prepare", false, "only show the plan, and update the directory and its bundles from the backup")
 	return cmd
 }
 
@@ -93,6 +90,14 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 	server, err := r.server(env, c)
 	if err != nil {
 		return err
+	}
+	if r.plan != nil {
+		if err = r.checkOtherServers(ctx, c, server); err == nil && !r.prepare {
+			err = r.checkRelease(ctx, env, c, server)
+		}
+		if err != nil {
+			return fmt.Errorf("recover the cluster: %w", err)
+		}
 	}
 	if r.prepare {
 		return r.prepareDirectory(env, c, server)
@@ -111,12 +116,17 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 		return fmt.Errorf("recover the cluster: %w", err)
 	}
 	r.updateDirectory(env, c, reply)
+	if id := reply.GetClusterId(); id != "" {
+		env.OnContact = nil // until it has restarted, a survivor may answer with its old ID
+		awaitMaster(ctx, env, c, server, id)
+	}
 
 	if env.JSON {
 		return env.PrintJSON(recoveredJSON{server.Name, append([]string{}, reply.GetFenced()...)})
 	}
+	fenced := slices.DeleteFunc(reply.GetFenced(), func(node string) bool { return r.plan != nil && slices.Contains(r.plan.Absent, node) })
 	_, err = fmt.Fprintf(env.Stdout, "lock server %s begins a new cluster; to be fenced: %s\ngulm_tool status shows what it waits for\n",
-		server, tool.Line(cmp.Or(strings.Join(reply.GetFenced(), ", "), "none")))
+		server, tool.Line(cmp.Or(strings.Join(fenced, ", "), "none")))
 	return err
 }
 

@@ -26,8 +26,7 @@ func (r *recovery) choose(ctx context.Context, env *tool.Env, c *tool.Cluster) e
 	b, err := r.readBackup(ctx, env, c)
 	switch {
 	case errors.Is(err, errOldSurvivor):
-		warn(env, err.Error())
-		return nil
+		return r.checkOldSurvivor(ctx, env, c, dir.Version)
 	case err != nil && optional: // the server says what is wrong, or is of a later release and can read it
 		return nil
 	case err != nil:
@@ -110,7 +109,7 @@ func (r *recovery) readSurvivor(ctx context.Context, env *tool.Env, c *tool.Clus
 }
 
 // errOldSurvivor: the server neither shows its configuration with its state, nor takes another one.
-var errOldSurvivor = errors.New("the server is of an earlier release, and keeps its own configuration: compare it with gulm_tool config diff ./ before the nodes are fenced")
+var errOldSurvivor = errors.New("the server is of an earlier release, and keeps its own configuration")
 
 // openBackup opens a file that can be read several times. Opening a FIFO would block.
 func openBackup(path string) (*os.File, os.FileInfo, error) {
@@ -147,23 +146,30 @@ func (r *recovery) server(env *tool.Env, c *tool.Cluster) (tool.Server, error) {
 
 // prepareDirectory writes the chosen configuration and marked bundles, for servers that have yet to be installed.
 func (r *recovery) prepareDirectory(env *tool.Env, c *tool.Cluster, s tool.Server) error {
-	dir := config.OwnDirectory(c)
-	if dir == "" {
-		return tool.Usage("--prepare writes bundles: run it in the operator's directory")
-	}
-	var a config.Adoption
-	if !r.plan.FromDirectory {
-		a = config.Adoption{Version: r.plan.Saved(), KeepOld: r.plan.Replaces(), Absent: r.plan.Absent}
-	}
-	bundles, err := a.Write(env, dir)
-	if err != nil {
-		return err
+	var bundles cert.Bundles
+	if dir := config.OwnDirectory(c); dir != "" && r.file != "" {
+		var a config.Adoption
+		if !r.plan.FromDirectory {
+			a = config.Adoption{Version: r.plan.Saved(), KeepOld: r.plan.Replaces(), Absent: r.plan.AbsentRecord()}
+		}
+		all, err := a.Write(env, dir)
+		if err != nil {
+			return err
+		}
+		for _, b := range all {
+			if b.Machine == s.Name {
+				bundles = append(bundles, b)
+			}
+		}
 	}
 	if env.JSON {
 		return env.PrintJSON(recoveredJSON{s.Name, []string{}})
 	}
-	fmt.Fprintf(env.Stdout, "The directory is ready. Join %s, repeat this command without --prepare, then join the others.\n", s)
-	return bundles.Print(env.Stdout)
+	if err := bundles.Print(env.Stdout); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(env.Stdout, "Nothing is recovered yet. With %s running, repeat this command without --prepare.\n", s)
+	return err
 }
 
 // updateDirectory lets the operator's directory follow the new cluster. That has begun, so a failure is only a warning.
@@ -177,7 +183,7 @@ func (r *recovery) updateDirectory(env *tool.Env, c *tool.Cluster, reply *gulmv1
 	}
 	err := cert.Mark(c.OperatorDir(), reply.GetClusterId(), reply.GetKey())
 	if dir := config.OwnDirectory(c); dir != "" && err == nil && reply.GetConfiguration() != nil {
-		_, err = config.Adoption{Version: reply.GetConfiguration(), KeepOld: r.plan.Replaces()}.Write(env, dir)
+		_, err = config.Adoption{Version: reply.GetConfiguration(), KeepOld: r.plan.Replaces(), Absent: r.plan.AbsentRecord()}.Write(env, dir)
 	}
 	if err != nil {
 		warn(env, fmt.Sprintf(`the directory is not up to date: %v; correct that, then run "gulm_tool config pull ./" and "gulm_tool cert bundle" there`, err))

@@ -46,7 +46,7 @@ type FormerClusterError struct {
 
 // Error implements error.
 func (e *FormerClusterError) Error() string {
-	return fmt.Sprintf("cluster %s has run before, but the data directory is empty on %s: mount the right disk and restart the server; "+
+	return fmt.Sprintf("the data directory is empty, but cluster %s had data there, on %s: mount the right disk and restart the server; "+
 		"if all data is lost, restore a backup with gulm_tool recover --from-file FILE; without one, stop every node and reinitialize with gulm_tool found",
 		e.Cluster, strings.Join(e.Servers, ", "))
 }

@@ -51,6 +51,7 @@ func (e *Edge) SaveState(req *gulmv1.SaveStateRequest, stream grpc.ServerStreami
 		if err != nil {
 			return err
 		}
+		e.log.Warn("key for fence passwords given to an operator", "audit", true, "server", e.cfg.Server, "caller", caller(stream.Context()).String())
 		return stream.Send(&gulmv1.SaveStateReply{Key: key})
 	}
 	s, err := e.cfg.KnownState()

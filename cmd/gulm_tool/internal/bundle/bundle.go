@@ -32,6 +32,8 @@ const (
 	KeyFile = ccs.KeyFile
 	// MarkFile is in the bundles of lock servers once the cluster has run. It keeps them from bootstrapping another one.
 	MarkFile = ccs.MarkFile
+	// MarkText is its content.
+	MarkText = "# This cluster has run. Lock servers that have this file do not bootstrap by themselves.\n"
 
 	manifestFile = "manifest.json"
 	format       = 1

@@ -23,7 +23,7 @@ import (
 
 const (
 	// markText begins the mark. In the operator's directory the cluster IDs follow, one on each line.
-	markText = "# This cluster has run. Lock servers that have this file do not bootstrap by themselves.\n"
+	markText = bundle.MarkText
 	// markWait is how long a command waits for another one before it leaves the marking to the next.
 	markWait = 2 * time.Second
 )

@@ -137,6 +137,12 @@ func (c *configurer) writeVersion(ctx context.Context, d *directory) error {
 
 // keepEdits copies the configuration files of a directory to names with a suffix.
 func (c *configurer) keepEdits(dir, suffix string) error {
+	for base, n := suffix, 2; ; n++ { // a restore may write the same version again
+		if _, err := os.Lstat(filepath.Join(dir, ccs.NodesFile+suffix)); err != nil {
+			break
+		}
+		suffix = fmt.Sprintf("%s.%d", base, n)
+	}
 	kept := false
 	for _, file := range configFiles {
 		path := filepath.Join(dir, file.name)

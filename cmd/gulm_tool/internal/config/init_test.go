@@ -61,7 +61,7 @@ func TestInit_GivesEachMachineOnlyItsOwn(t *testing.T) {
 	if l := config.Lock; !slices.Equal(l.Servers, []string{"a", "b", "w"}) || !l.ManageDLM || l.FenceServers || l.AllowedMisses != 4 {
 		t.Errorf("settings: %+v", l)
 	}
-	const server, node = "cluster.ccs fence.ccs nodes.ccs server.key server.pem", "gulm_noded.toml node.key node.pem"
+	const server, node = "cluster.ccs config.key fence.ccs nodes.ccs server.key server.pem", "gulm_noded.toml node.key node.pem"
 	for name, files := range map[string]string{"a": server + " " + node, "c": node, "w": server} {
 		got, want := slices.Sorted(maps.Keys(bundleOf(name).Files)), slices.Sorted(strings.FieldsSeq("ca.pem "+files))
 		if !slices.Equal(got, want) {

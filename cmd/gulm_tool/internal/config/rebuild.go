@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,12 +29,12 @@ func ReadCopy(cluster *tool.Cluster) (*restore.Directory, error) {
 		return d, err
 	}
 	f, err := readFolder(dir)
-	if err != nil {
-		return nil, err
+	if err != nil { // as after an interrupted write; there is no cluster to pull from
+		return nil, &tool.Advised{Err: err, Advice: `delete the line "# version" at the end of each file, and repeat with --use backup`}
 	}
 	d.Source, d.Version = sourceOf(f.files), f.version
-	if h := restore.ReadHistory(dir); h.Version == f.version {
-		d.History = h
+	if d.History = restore.ReadHistory(dir); d.History.Version != f.version {
+		d.History = restore.History{Absent: d.History.Absent}
 	}
 	for _, file := range configFiles {
 		if info, err := os.Stat(filepath.Join(dir, file.name)); err == nil {
@@ -64,7 +65,7 @@ type Adoption struct {
 	// KeepOld saves the present files under other names.
 	KeepOld bool
 	// Absent is for restore.History.
-	Absent []string
+	Absent map[string][]string
 }
 
 // Write updates the files and the bundles of the operator's directory, and returns the bundles of the lock servers.
@@ -113,27 +114,47 @@ func AfterBootstrap(ctx context.Context, env *tool.Env, cluster *tool.Cluster) e
 		return nil
 	}
 
-	files := filesOf(d.Source.Unseal(d.Keys))
-	if d.Version < installed.Version() {
-		files = now.GetFiles()
-		for _, file := range configFiles {
-			*file.text(files) = versionLine.ReplaceAllString(*file.text(files), "$2")
+	if d.Version > 0 {
+		if err := c.carryOver(ctx, d, now); err != nil {
+			return err
 		}
-	}
-	base := now.GetVersion().GetVersion()
-	done, err := c.ask(ctx, &gulmv1.ConfigureRequest{Base: base, Files: files, Operator: tool.Operator(), Comment: "carried over from the previous cluster"})
-	if err != nil {
-		// Otherwise "config apply" would reject the corrected files as outdated.
-		return cmp.Or((&configFolder{dir: dir, files: filesOf(d.Source)}).write(base), err)
-	}
-	if len(done.GetChanges()) > 0 {
-		fmt.Fprintln(c.messages(), "The servers' files were older than this directory. These changes are applied:")
-		if err := printChanges(c.messages(), done.GetChanges()); err != nil {
+	} else { // the files of init are older than any that name a version
+		for _, file := range configFiles {
+			*file.text(now.GetFiles()) = versionLine.ReplaceAllString(*file.text(now.GetFiles()), "$2")
+		}
+		if _, err := c.ask(ctx, carriedOver(now, now.GetFiles())); err != nil {
 			return err
 		}
 	}
 	if now, err = c.fetch(ctx, 0); err == nil {
-		_, err = Adoption{Version: now, KeepOld: d.Version < installed.Version()}.Write(env, dir)
+		_, err = Adoption{Version: now, KeepOld: d.Version == 0}.Write(env, dir)
 	}
+	return err
+}
+
+func carriedOver(now *gulmv1.ConfigurationReply, files *gulmv1.ConfigurationFiles) *gulmv1.ConfigureRequest {
+	return &gulmv1.ConfigureRequest{Base: now.GetVersion().GetVersion(), Files: files, Operator: tool.Operator(), Comment: "carried over from the previous cluster"}
+}
+
+// carryOver applies the directory to a new cluster, unless it differs without being a later version. A higher number in the
+// servers' files proves nothing either: it may be from before an earlier bootstrap.
+func (c *configurer) carryOver(ctx context.Context, d *restore.Directory, now *gulmv1.ConfigurationReply) error {
+	request := carriedOver(now, filesOf(d.Source.Unseal(d.Keys)))
+	request.DryRun = true
+	plan, err := c.ask(ctx, request)
+	if err != nil {
+		return err
+	}
+	if len(plan.GetChanges()) > 0 {
+		fmt.Fprintln(c.messages(), "This directory changes what the servers' files say:")
+		if err := printChanges(c.messages(), plan.GetChanges()); err != nil {
+			return err
+		}
+		if d.Edited() || d.Version <= sourceOf(now.GetFiles()).Version() {
+			return errors.New("these changes are not applied, since the directory is edited or not newer")
+		}
+	}
+	request.DryRun = false
+	_, err = c.ask(ctx, request)
 	return err
 }

@@ -76,6 +76,9 @@ type plan struct {
 }
 
 func (h *host) plan(b *bundle.Bundle) (*plan, error) {
+	if b.Files[bundle.MarkFile] == nil && b.Source().Version() > 0 { // an earlier release wrote it for a running cluster
+		b.Files[bundle.MarkFile] = []byte(bundle.MarkText)
+	}
 	p := &plan{host: h, bundle: b, caFile: b.Files[bundle.CAFile], newCA: true}
 	var err error
 	if p.cas, err = identity.ParseAuthorities(p.caFile); err != nil {

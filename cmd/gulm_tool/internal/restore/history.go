@@ -24,8 +24,9 @@ type History struct {
 	Settings string `json:"settings"`
 	// Applied has Version and the versions before it.
 	Applied lineage `json:"applied_ms"`
-	// Absent are nodes that a prepared restore has dropped from the files, and must still account for.
-	Absent []string `json:"absent,omitempty"`
+	// Absent are nodes that a restore has dropped from the files, by the cluster ID of its backup. Each further restore of that
+	// cluster must account for them again, whatever Version is by then.
+	Absent map[string][]string `json:"absent,omitempty"`
 }
 
 // lineage has the time at which each version was applied, in unix milliseconds. A recovery or a bootstrap may use a number
@@ -52,8 +53,8 @@ func ReadHistory(dir string) (h History) {
 }
 
 // WriteHistory records that a directory has got a version.
-func WriteHistory(dir string, now *gulmv1.ConfigurationReply, absent []string) error {
-	h := History{Version: now.GetVersion().GetVersion(), Applied: lineage{}, Absent: absent}
+func WriteHistory(dir string, now *gulmv1.ConfigurationReply, absent map[string][]string) error {
+	h := History{Version: now.GetVersion().GetVersion(), Applied: lineage{}, Absent: map[string][]string{}}
 	files := now.GetFiles()
 	config, err := parse(ccs.Source{Cluster: []byte(files.GetCluster()), Nodes: []byte(files.GetNodes()), Fence: []byte(files.GetFence())})
 	if err != nil {
@@ -68,11 +69,19 @@ func WriteHistory(dir string, now *gulmv1.ConfigurationReply, absent []string) e
 	if related, forked := h.Applied.compare(before.Applied); related && !forked && before.Version <= h.Version {
 		maps.Copy(h.Applied, before.Applied)
 	}
+	maps.Copy(h.Absent, before.Absent)
+	maps.Copy(h.Absent, absent)
 	data, err := json.MarshalIndent(h, "", "  ")
 	if err != nil {
 		return err
 	}
 	return tool.WriteFile(filepath.Join(dir, HistoryFile), append(data, '\n'), tool.PublicMode)
+}
+
+// Edited reports whether the settings are known to have been changed since a command wrote the files.
+func (d *Directory) Edited() bool {
+	config, err := parse(d.Source)
+	return d.History.Version > 0 && (err != nil || d.History.Settings != settingsHash(config))
 }
 
 // settingsHash covers neither comments nor passwords, which may be sealed or not.

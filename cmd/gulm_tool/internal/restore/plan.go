@@ -3,7 +3,6 @@
 package restore
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,7 +25,7 @@ type Directory struct {
 	Version uint64
 	// Written is the time of the newest file, in unix milliseconds.
 	Written int64
-	// History is empty unless it is that of Version.
+	// History has only Absent unless it is that of Version.
 	History History
 	// Operators: commands keep these files current, so without a version they are the first one.
 	Operators bool
@@ -40,8 +39,8 @@ type Plan struct {
 	// Config is that of the directory if FromDirectory, else that of the backup. Its passwords are plain where they are known.
 	Config        *ccs.Config
 	FromDirectory bool
-	// Absent are the nodes of the other copy that Config lacks, sorted. They are never fenced, since their outlets may
-	// power other machines by now: an operator acknowledges them.
+	// Absent are the nodes of the other copy for which Config has no fence method, sorted. They are never fenced, since their
+	// outlets may power other machines by now: an operator acknowledges them.
 	Absent []string
 	// Warnings name what the copies lack.
 	Warnings []string
@@ -77,6 +76,9 @@ func Choose(b *Backup, dir *Directory, use string) (p *Plan, err error) {
 	p.Config = p.saved
 	if p.FromDirectory {
 		p.Config = p.files
+	}
+	if saved, own := max(b.last().Version, b.LastChange), max(dir.Version, 1); use == UseDirectory && own < saved || use == UseBackup && own > saved {
+		p.warn("the chosen copy has the lower version, so it may undo changes of nodes and outlets")
 	}
 	p.findAbsent()
 	p.nameWhatLacks()
@@ -116,12 +118,12 @@ func (p *Plan) findNewer() (why string) {
 		return "their histories differ, as after an earlier restore or bootstrap"
 	case !p.FromDirectory && p.backupHasFiles():
 		return ""
-	case recorded && d.History.Settings != settingsHash(p.files), !p.FromDirectory && applied[max(d.Version, 1)] != 0:
+	case d.Edited(), !p.FromDirectory && applied[max(d.Version, 1)] != 0:
 		return "the files have edits that the cluster is not known to have applied"
 	case p.saved == nil && p.backup.LastChange > max(d.Version, 1):
 		return fmt.Sprintf("the cluster had version %d, which backups of earlier releases lack, so the nodes and outlets in the files may be outdated", p.backup.LastChange)
-	case !p.FromDirectory && d.Version == 0 && !d.Operators:
-		return "the files name no version, and match none"
+	case p.saved != nil && !recorded && (!d.Operators || p.FromDirectory && d.Written < last.At):
+		return "the files match none of its versions, and their origin is unknown"
 	case !related && p.saved != nil:
 		p.warn("the copies have no common history on record, so the higher version is taken without a check for divergence: verify the nodes and outlets")
 	}
@@ -150,7 +152,12 @@ func (p *Plan) backupHasFiles() bool {
 }
 
 func (p *Plan) findAbsent() {
-	names := slices.Concat(p.backup.Nodes, p.dir.History.Absent)
+	// A record alone does not say that a node needs a fence; a fence method in either copy does.
+	names := slices.DeleteFunc(slices.Clone(p.backup.Nodes), func(name string) bool {
+		_, listed := p.Config.Node(name)
+		return listed || p.Config.IsUnfenced(name)
+	})
+	names = append(names, p.dir.History.Absent[p.backup.ClusterID]...)
 	for _, c := range []*ccs.Config{p.saved, p.files} {
 		if c == nil {
 			continue
@@ -168,9 +175,32 @@ func (p *Plan) findAbsent() {
 	}
 	slices.Sort(names)
 	p.Absent = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
-		_, listed := p.Config.Node(name)
-		return listed || p.Config.IsUnfenced(name)
+		n, listed := p.Config.Node(name)
+		return listed && len(n.Methods) > 0
 	})
+}
+
+// AbsentRecord returns Absent for the directory's History.
+func (p *Plan) AbsentRecord() map[string][]string {
+	if len(p.Absent) == 0 {
+		return nil
+	}
+	return map[string][]string{p.backup.ClusterID: p.Absent}
+}
+
+// UnsharedServers returns the lock servers that the other copy lacks, or has at another address.
+func (p *Plan) UnsharedServers() (servers []tool.Server) {
+	if p.saved == nil || p.files == nil {
+		return nil
+	}
+	for _, pair := range [][2]*ccs.Config{{p.saved, p.files}, {p.files, p.saved}} {
+		for _, s := range pair[0].Servers() {
+			if !slices.ContainsFunc(pair[1].Servers(), func(x ccs.Server) bool { return x.Name == s.Name && x.CoreAddr == s.CoreAddr }) {
+				servers = append(servers, tool.Server{Name: s.Name, Address: s.CoreAddr})
+			}
+		}
+	}
+	return servers
 }
 
 func (p *Plan) nameWhatLacks() {
@@ -212,12 +242,8 @@ func (p *Plan) diverged(why string) error {
 		text += table.String()
 		return &tool.Advised{Err: fmt.Errorf("%s", strings.TrimSpace(text)), Advice: "check the backup, correct the files to match the machines, and repeat with --use directory"}
 	}
-	var lines []string
-	for _, c := range ccs.Changes(p.saved, p.files) {
-		lines = append(lines, fmt.Sprintf("  %s: %s in %s, %s in the directory", c.Key, cmp.Or(c.Before, "none"), p.backup.Name, cmp.Or(c.After, "none")))
-	}
 	return &tool.Advised{
-		Err:    fmt.Errorf("%s", strings.TrimSpace(text+some(lines, "\n"))),
+		Err:    fmt.Errorf("%s", strings.TrimSpace(text+p.differences())),
 		Advice: "check which copy matches the machines, and repeat with --use backup or --use directory; to combine them, edit the files and use the directory",
 	}
 }
@@ -225,6 +251,7 @@ func (p *Plan) diverged(why string) error {
 // Fill adds the plan to the first message of a recovery.
 func (p *Plan) Fill(r *gulmv1.RecoverClusterRequest) {
 	r.Files, r.Version, r.Keys = &gulmv1.ConfigurationFiles{Packed: p.dir.Source.Pack()}, p.dir.Version, p.dir.Keys
+	r.Version = max(r.Version, p.backup.LastChange) // so that no number is used again
 	r.UseFiles, r.Chosen, r.Absent = p.FromDirectory, p.chosen, p.Absent
 	for _, c := range []*ccs.Config{p.saved, p.files} {
 		if c != nil {
@@ -248,5 +275,5 @@ func (p *Plan) Saved() *gulmv1.ConfigurationReply {
 	return reply
 }
 
-// Replaces reports whether the directory has settings that the plan discards.
-func (p *Plan) Replaces() bool { return p.files != nil && len(ccs.Changes(p.files, p.Config)) > 0 }
+// Replaces reports whether the directory has settings or comments that the plan discards.
+func (p *Plan) Replaces() bool { return p.files != nil && !p.files.SameTexts(p.Config) }

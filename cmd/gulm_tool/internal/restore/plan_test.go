@@ -46,7 +46,7 @@ func backupAt(t *testing.T, version int) *Backup {
 // directoryAt returns the operator's directory of that cluster, as init leaves it for version 0.
 func directoryAt(t *testing.T, version int) *Directory {
 	t.Helper()
-	d := &Directory{Source: farm("first"), Operators: true, Keys: [][]byte{key}}
+	d := &Directory{Source: farm("first"), Operators: true, Written: 9000, Keys: [][]byte{key}}
 	if version > 0 {
 		p, path := &Plan{backup: backupAt(t, version), dir: d}, t.TempDir()
 		if err := WriteHistory(path, p.Saved(), nil); err != nil {
@@ -80,11 +80,16 @@ func TestChoose(t *testing.T) {
 		"edited and newer":         {2, 3, edit(farm("second", "fs5=6")), "", "have edits"},
 		"backup chosen":            {2, 2, edit(farm("first", "fs7=5")), UseBackup, "backup first [fs7] []"},
 		"directory chosen":         {2, 2, edit(farm("first", "fs7=5")), UseDirectory, "directory first [fs5] []"},
-		"prepared":                 {2, 2, func(_ *Backup, d *Directory) { d.History.Absent = []string{"fs7"} }, "", "backup first [fs7] []"},
-		"fork":                     {2, 4, func(b *Backup, _ *Directory) { b.Versions[1].At++ }, "", "histories differ"},
-		"history trimmed":          {3, 1, trimmed, "", "backup second [] [the copies have no common history"},
-		"reinitialized":            {3, 1, func(b *Backup, d *Directory) { trimmed(b, d); d.History.Applied[1] = 9000 }, "", "histories differ"},
-		"other cluster":            {1, 0, func(b *Backup, _ *Directory) { b.Versions[0].Key = "other" }, "", "another cluster"},
+		"prepared":                 {2, 2, func(_ *Backup, d *Directory) { d.History.Absent = map[string][]string{"id": {"fs7"}, "other": {"fs8"}} }, "", "backup first [fs7] []"},
+		"unfenced in the chosen copy": {2, 2, func(_ *Backup, d *Directory) {
+			d.Source.Nodes = bytes.Replace(farm("").Nodes, []byte("{"), []byte(`{ unfenced = ["fs*"]`), 1)
+		}, UseDirectory, "directory first [fs5] []"},
+		"older copy chosen":       {3, 2, nil, UseDirectory, "has the lower version"},
+		"files of unknown origin": {2, 4, func(_ *Backup, d *Directory) { d.Operators, d.History = false, History{} }, "", "origin is unknown"},
+		"fork":                    {2, 4, func(b *Backup, _ *Directory) { b.Versions[1].At++ }, "", "histories differ"},
+		"history trimmed":         {3, 1, trimmed, "", "backup second [] [the copies have no common history"},
+		"reinitialized":           {3, 1, func(b *Backup, d *Directory) { trimmed(b, d); d.History.Applied[1] = 9000 }, "", "histories differ"},
+		"other cluster":           {1, 0, func(b *Backup, _ *Directory) { b.Versions[0].Key = "other" }, "", "another cluster"},
 		"other name": {1, 1, func(_ *Backup, d *Directory) {
 			d.Source.Cluster = bytes.ReplaceAll(d.Source.Cluster, []byte("farm"), []byte("barn"))
 		}, UseBackup, "another cluster"},
@@ -110,6 +115,16 @@ func TestChoose(t *testing.T) {
 				t.Errorf("got %s, want %s", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestWriteHistory_KeepsAbsentNodes(t *testing.T) {
+	dir := t.TempDir()
+	for i, absent := range []map[string][]string{{"id": {"fs7"}}, nil} {
+		p := &Plan{backup: backupAt(t, i+1), dir: directoryAt(t, 0)}
+		if err := WriteHistory(dir, p.Saved(), absent); err != nil || len(ReadHistory(dir).Absent["id"]) != 1 {
+			t.Errorf("%+v, %v", ReadHistory(dir), err)
+		}
 	}
 }
 

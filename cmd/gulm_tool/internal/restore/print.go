@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/escape"
 )
 
 // maxListed is how many items a message lists.
@@ -23,10 +25,16 @@ func (p *Plan) Print(w io.Writer) error {
 	fmt.Fprintf(w, "%s\nThe configuration of %s is used; later changes are lost:\n", p.ages(), from)
 	rows := nodeRows(p.Config)
 	for _, name := range p.Absent {
-		rows = append(rows, []string{tool.Line(name), "-", "none: it is only in the other copy"})
+		rows = append(rows, []string{tool.Line(name), "-", "none in this configuration"})
 	}
 	if err := tool.Table(w, "  ", rows); err != nil {
 		return err
+	}
+	for _, d := range p.Config.Devices {
+		fmt.Fprintf(w, "  device %s: %s\n", d.Name, tool.Line(describe(d.Agent, d.Params)))
+	}
+	if text := p.differences(); text != "" {
+		fmt.Fprintf(w, "The copies differ:\n%s\n", tool.Clean(text))
 	}
 	if len(p.removed) > 0 {
 		fmt.Fprintf(w, "Removed from the cluster while holding nothing, and not fenced: %s\n", some(p.removed, ", "))
@@ -36,10 +44,22 @@ func (p *Plan) Print(w io.Writer) error {
 		return err
 	}
 	for _, name := range p.Absent {
-		fmt.Fprintf(w, "Nothing is granted until you have verified that %s is off or retired, and run: gulm_tool ack %[1]s\n", tool.Line(name))
+		fmt.Fprintf(w, "Nothing is granted until you have verified that %s is off or retired, and run: gulm_tool ack %s\n", tool.Line(name), escape.Operands(name))
 	}
-	_, err := fmt.Fprintln(w)
+	_, err := fmt.Fprint(w, "If other hardware has taken the name of a machine, power the old one off yourself first.\n\n")
 	return err
+}
+
+// differences has a line for each setting in which the copies differ.
+func (p *Plan) differences() string {
+	if p.saved == nil || p.files == nil {
+		return ""
+	}
+	var lines []string
+	for _, c := range ccs.Changes(p.saved, p.files) {
+		lines = append(lines, fmt.Sprintf("  %s: %s in %s, %s in the directory", c.Key, cmp.Or(c.Before, "none"), p.backup.Name, cmp.Or(c.After, "none")))
+	}
+	return some(lines, "\n")
 }
 
 // ages has a line for each copy.
@@ -78,7 +98,7 @@ func nodeRows(c *ccs.Config) [][]string {
 		var outlets []string
 		for _, m := range n.Methods {
 			for _, use := range m.Uses {
-				outlets = append(outlets, outlet(c, use))
+				outlets = append(outlets, describe(use.Device, use.Params))
 			}
 		}
 		if c.Lock.FenceCommand != "" {
@@ -92,11 +112,8 @@ func nodeRows(c *ccs.Config) [][]string {
 	return rows
 }
 
-func outlet(c *ccs.Config, use ccs.Use) string {
-	text, params := use.Device, use.Params
-	if d, ok := c.Device(use.Device); ok && len(params) == 0 { // a device of its own, such as a BMC
-		params = d.Params
-	}
+func describe(name string, params []ccs.Param) string {
+	text := name
 	for _, p := range params {
 		if !p.Hidden {
 			text += " " + p.Key + "=" + p.Value

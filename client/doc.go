@@ -1,5 +1,14 @@
 // Package client is the library for programs that use the locks of lock_gulmd.
 //
+// Most programs need only these names:
+//
+//   - [RunLocked] runs a function under a lock, [Command] starts a process within it, and [Lead] holds an election.
+//   - [Dial] logs in with a [Config], [Node.Join] joins a lockspace, and [Node.Logout] releases everything.
+//   - [Lockspace.Lock] waits for a lock, in [EX] to write or [PR] to read. [Lockspace.TryLock] fails with [ErrTryFailed] instead.
+//   - [Lock.Valid] and [Lock.Context] say whether it is still held, [Lock.Token] is its fencing token, and [Lock.Unlock] releases it.
+//
+// The last section lists the names that only the node daemon uses.
+//
 // On a machine where the node daemon gulm_noded runs, a program needs no settings. A job under a lock is one
 // call:
 //
@@ -7,8 +16,8 @@
 //		return client.Command(ctx, "/usr/local/bin/backup").Run()
 //	})
 //
-// Lead holds an election likewise. For more than one lock at a time, Dial logs the process in, Node.Join
-// joins a lockspace, and Lockspace.Lock takes a lock. Nodes, lockspaces and locks survive lost connections
+// For more than one lock at a time, use Dial, and end with Logout: Node.Close acts like a crash, and releases
+// nothing. Nodes, lockspaces and locks survive lost connections
 // and changes of the master. All methods may be called from several goroutines at once. The examples show
 // the common uses.
 //
@@ -42,6 +51,8 @@
 // when no event could be sent. Requests that wait do not fail in jeopardy or when the locks are lost:
 // they are sent again when a master answers. Each is applied once and keeps its place in the queue.
 //
+// A conversion that fails may cost the lock its former mode. Lock.Valid and Lock.Context then report [ErrDemoted].
+//
 // # Deadlocks
 //
 // The lock servers cannot know which goroutine will release a lock, so a request waits until its context ends if its own
@@ -56,4 +67,21 @@
 // # Names
 //
 // Names of resources are strings of 1 to 255 arbitrary bytes, names of lockspaces of 1 to 64 bytes.
+//
+// # Only for the node daemon
+//
+// gulm_noded is built on this package. Applications can ignore these names, with their constants, fields and methods:
+//
+//   - Settings: [Config.RunDir], [Config.Programs], [Config.ProgramNames], [Config.Holds], [Config.OnKernelLocks], [Config.OnShed],
+//     [Config.OnExpired].
+//   - Its run directory and connections: [HasLogin], [Silence], [Node.Connect], [Node.ConnectDirect].
+//   - Local programs: [Node.ProgramLogin], [Node.BeginProgram], [Node.WitnessProgram], [Node.WitnessLogout], [Node.ForgetProgram].
+//   - Reports to the servers: [Node.ShowStopped], [Node.ShowKeepers], [Node.ShowKernelUses], [Node.ShowSilentPeers], [SilentPeer],
+//     [Node.ShowWaits], [NodeWait], [WaitKind], [Node.SendKernelLocks], [Lockspace.ServedRanges].
+//   - Locks across its restarts: [WithNumber], [FirstOwnNumber], [Lockspace.Recall], [Lockspace.Recalled], [Lockspace.Release],
+//     [Lockspace.ReleaseEarlier], [Lockspace.WriteBack], [Lockspace.Term].
+//   - Locks of the kernel: [KernelDLM], [Node.KernelDLM], [Unused], [Lock.InUse], [Lockspace.RangeLockLocal], [Lockspace.RangeUnlockLocal].
+//   - Delegated inodes: [DelegateInodes], [AwaitReports], [InodeTerms], [Lock.InodeTerms], [InodeLock], [Lockspace.Report].
+//   - Members of the kernel's lockspaces: [Lockspace.EnterViews], [Lockspace.ConfirmView], [Lockspace.RenewViews], [Lockspace.LeaveViews],
+//     [View], [ViewMember], [ViewPhase], [NoJournal].
 package client

@@ -150,17 +150,17 @@ type State int32
 
 const (
 	// StateSafe: a master has acknowledged a heartbeat lately. The locks are held.
-	StateSafe = State(live.StateSafe)
+	StateSafe State = State(live.StateSafe)
 	// StateJeopardy: no heartbeat was acknowledged for half of the expiry time. The locks are still held, but
 	// start nothing new.
-	StateJeopardy = State(live.StateJeopardy)
+	StateJeopardy State = State(live.StateJeopardy)
 	// StateLost: the servers may expire the node soon, or have expired it. Touch nothing that a lock
 	// protects.
-	StateLost = State(live.StateLost)
+	StateLost State = State(live.StateLost)
 	// StateExpired: the servers have ended this incarnation or this session. Final.
-	StateExpired = State(live.StateExpired)
+	StateExpired State = State(live.StateExpired)
 	// StateClosed: logged out or closed. Final.
-	StateClosed = State(live.StateClosed)
+	StateClosed State = State(live.StateClosed)
 )
 
 // stateNames is indexed by State.

@@ -195,7 +195,7 @@ func (c *command) tellRoot(ctx context.Context, daemon gulmv1.LocalServiceClient
 	return err
 }
 
-// askToEnd is jobs.ask for a call that ends the job, and so must tell its processes from daemons.
+// askToEnd is Jobs.ask for a call that ends the job, and so must tell its processes from daemons.
 func (c *command) askToEnd(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
 	return c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
 		// The node daemon takes the command's present session for the job's, and would spare workers in an earlier one.

@@ -51,7 +51,7 @@ type Liveness struct {
 	validUntil atomic.Int64
 	// losses counts how often the locks were lost.
 	losses atomic.Uint64
-	// wake tells run that a deadline may be earlier than the one that it waits for.
+	// wake tells Run that a deadline may be earlier than the one that it waits for.
 	wake chan struct{}
 
 	mu    sync.Mutex
@@ -148,7 +148,7 @@ func (l *Liveness) update(now time.Time) time.Duration {
 		if l.proof != nil {
 			return l.Beat / proofParts
 		}
-		return l.Lost // improve wakes run
+		return l.Lost // improve wakes Run
 	}
 }
 

@@ -7,7 +7,7 @@ const clusterLeaseKey = "cluster_lease"
 
 // refusedLease is why that key never changes. A change could itself be among the lost entries, or be newer than a backup.
 const refusedLease = "it is fixed at the bootstrap, since after log loss or a restore the servers must know what any holder was promised; " +
-	"create a new cluster with gulm_tool init"
+	"create a new cluster"
 
 // LeasesOnly reports whether the cluster fences no machine, and permits only lockspaces with the policy lease.
 func (c *Config) LeasesOnly() bool { return c.Lock.ClusterLease > 0 }

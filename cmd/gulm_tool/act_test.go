@@ -19,6 +19,15 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
+func TestEndHold(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	golden(t, c, "end-hold/done.txt", 0, on(c, "end-hold", "report"))
+	c.Servers[0].Set(func(s *tooltest.Script) {
+		s.Refuse = map[string]error{"EndHold": gulmerr.New(gulmerr.ErrInUse, "report on node fs01 is running")}
+	})
+	golden(t, c, "end-hold/running.txt", 5, on(c, "end-hold", "report"))
+}
+
 func TestExpire(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	golden(t, c, "expire/done.txt", 0, on(c, "expire", "--yes", "fs01", "--reason", "hangs"))

@@ -75,7 +75,8 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 		return 0, nil, wrongBase(p.Base, newest)
 	}
 
-	changes, removed := ccs.ChangesAfterMove(present.Config, wanted, s.hasArrived), removedNodes(present.Config, wanted)
+	arrived := func(x ccs.Server) bool { return s.hasArrived(ctx, x) }
+	changes, removed := ccs.ChangesAfterMove(present.Config, wanted, arrived), removedNodes(present.Config, wanted)
 	for _, node := range p.Forget {
 		change, err := s.forgetNode(wanted, node)
 		if err != nil {

@@ -87,6 +87,6 @@ func (s *Server) answersAt(ctx context.Context, name, address string) bool {
 }
 
 // hasArrived reports whether a server already runs where a new configuration puts it.
-func (s *Server) hasArrived(wanted ccs.Server) bool {
-	return s.configuration.addresses.IsAt(wanted.Name, addresses.PlaceOf(wanted))
+func (s *Server) hasArrived(ctx context.Context, wanted ccs.Server) bool {
+	return s.configuration.addresses.MayBeAt(wanted.Name, addresses.PlaceOf(wanted)) && s.answersAt(ctx, wanted.Name, wanted.CoreAddr)
 }

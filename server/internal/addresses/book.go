@@ -33,8 +33,6 @@ type entry struct {
 	// absent: the newest search has not found it.
 	absent   bool
 	searched time.Time
-	// also has the places other than configured at which it answered when they were last tried.
-	also []Place
 }
 
 // Book has the addresses of all members, this server included. Use New. It is safe for concurrent use.
@@ -116,11 +114,12 @@ func (b *Book) Paths(s ccs.Server) string {
 	return address + "," + other
 }
 
-// IsAt reports whether a server answers at a place that is not its configured one.
-func (b *Book) IsAt(server string, p Place) bool {
+// MayBeAt reports whether a place is one of those, other than the configured one, at which a server is looked for.
+func (b *Book) MayBeAt(server string, p Place) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Contains(b.members[server].also, p)
+	e := b.members[server]
+	return (p == e.last || p == b.local[server]) && !endpoint.Overlap(p.Core, e.configured.Core)
 }
 
 // Changes counts how often a search has found a server at another place. It is 0 for a nil Book.
@@ -171,9 +170,6 @@ func (b *Book) Search(ctx context.Context, answers func(ctx context.Context, ser
 				b.changes.Add(1)
 			}
 			e.last, found[name] = places[i], places[i]
-		}
-		if len(places) > 1 {
-			e.also = slices.DeleteFunc(slices.Clone(places[1:]), func(p Place) bool { return !answered[name][slices.Index(places, p)] })
 		}
 		b.members[name] = e
 	}

@@ -43,6 +43,7 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 
 func (p *plan) apply(t *transaction) (*JSON, error) {
 	result := &JSON{Cluster: p.bundle.Cluster, Machine: p.bundle.Machine, Installed: []string{}, Enabled: []string{}, Started: []string{}}
+	result.renewed = p.renews()
 	if err := t.mkdir(p.path(ccs.DefaultDir)); err != nil {
 		return nil, err
 	}

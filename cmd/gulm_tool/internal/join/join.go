@@ -115,8 +115,8 @@ type JSON struct {
 
 	// Files is the union of written and restricted.
 	written, restricted []string
-	// updated: the configuration of a joined role has changed.
-	updated bool
+	// updated: the configuration of a joined role has changed. renewed: certificates have.
+	updated, renewed bool
 }
 
 func (r *JSON) print(env *tool.Env) error {
@@ -131,12 +131,8 @@ func (r *JSON) print(env *tool.Env) error {
 		text = fmt.Sprintf("joined cluster %s; enabled %s", r.Cluster, strings.Join(r.Enabled, " and "))
 	case len(r.Installed) > 0:
 		text = fmt.Sprintf("has the files of a %s of cluster %s; no service was started", strings.Join(r.Installed, " and "), r.Cluster)
-	case len(r.Restart) > 0:
-		text = "has updated " + strings.Join(r.written, ", ")
-	case r.updated:
-		text = fmt.Sprintf("has updated %s; no restart is needed", strings.Join(r.written, ", "))
 	case len(r.written) > 0:
-		text = fmt.Sprintf("has new credentials in %s; no restart is needed", strings.Join(r.written, ", "))
+		text = r.describeUpdate()
 	case len(r.Kept) > 0:
 		text = "already has the credentials of this bundle, and keeps its local edits"
 	default:
@@ -150,4 +146,18 @@ func (r *JSON) print(env *tool.Env) error {
 		_, err = fmt.Fprintf(env.Stdout, "corrected the permissions of %s\n%s\n", tool.Line(strings.Join(r.restricted, ", ")), secrets.AdviceReplace)
 	}
 	return err
+}
+
+func (r *JSON) describeUpdate() string {
+	text := "has updated "
+	switch {
+	case r.renewed && r.updated:
+		text = "has new credentials and configuration in "
+	case r.renewed:
+		text = "has new credentials in "
+	}
+	if text += strings.Join(r.written, ", "); len(r.Restart) == 0 {
+		text += "; no restart is needed"
+	}
+	return text
 }

@@ -182,7 +182,7 @@ var rules = map[Kind]rule{
 	},
 	KindServerAddress: {
 		level: Warning, what: "Lock server {server} is not at its configured address", remedy: "restart it there, or configure the address that it has",
-		steps: []Step{{Text: "To keep the present addresses, put them in nodes.ccs in the operator's directory and run", Command: "gulm_tool config apply ./"}},
+		effect: `To keep the present address, put it in nodes.ccs in the operator's directory, and run "gulm_tool config apply ./" there.`,
 	},
 	KindClientPort: {
 		level: Warning, what: "The client port of lock server {server} is unreachable", remedy: "check the firewalls and the network between the lock servers",

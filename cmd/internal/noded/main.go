@@ -248,7 +248,8 @@ func (d *nodeDaemon) login(signals <-chan os.Signal) error {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	if s.StateDir != "" && s.simulatedBoot == "" {
+	// The default directory belongs to the machine's real daemon.
+	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != knownservers.DefaultDir) {
 		ctx = dial.WithMemory(ctx, knownservers.Open(d.programs.ctx, s.StateDir, s.Cluster, s.Servers, d.log))
 	}
 	var waiting sync.WaitGroup

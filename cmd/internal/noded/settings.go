@@ -134,8 +134,6 @@ func readSettings(flags *pflag.FlagSet) (*Settings, *settings.Loader) {
 		s.TLSCert = cmp.Or(s.TLSCert, filepath.Join(dir, "node.pem"))
 		s.TLSKey = cmp.Or(s.TLSKey, filepath.Join(dir, "node.key"))
 		s.TLSCA = cmp.Or(s.TLSCA, filepath.Join(dir, "ca.pem"))
-	} else if l.Source("state_dir") == settings.Default { // that belongs to the machine's real daemon
-		s.StateDir = ""
 	}
 	if !l.Has(settings.Fatal) { // otherwise values are missing
 		s.validate(l)

@@ -42,6 +42,7 @@ type defaultCluster struct {
 func newDefaultCluster(t *testing.T, cfg localcluster.Config) *defaultCluster {
 	t.Helper()
 	proctest.Long(t)
+	proctest.SharePriority(t)
 	cfg.Dir, cfg.TLS = t.TempDir(), true
 	if cfg.Nodes == nil {
 		cfg.Nodes = localcluster.Names("n", 3)
@@ -199,7 +200,7 @@ func (c *defaultCluster) restart() {
 	c.agree()
 }
 
-// bulkSlots lets two clusters be busy at a time. Servers that run as root raise their priority, and many busy ones
+// bulkSlots lets two clusters be busy at a time: many busy servers
 // would keep the nodes in this process from sending heartbeats.
 var bulkSlots = make(chan struct{}, 2)
 

@@ -33,6 +33,7 @@ bolt         10m  real lock servers on raft-boltdb
 agent        10m  fence_ipmilan against a model of a BMC
 python       10m  the Python example, through a failover
 packages     15m  Debian and RPM packages, and the quick start
+restore      10m  a restore by the manual, with a cut-off holder
 gfs2         25m  GFS2 on real kernels, with each dlm_master'
 quick=(format tidy generated build vet staticcheck tests nextlevel invariants)
 
@@ -100,6 +101,8 @@ step_agent() { must_run TestIPMI -tags e2e ./cmd/internal/agenttest; }
 step_python() { must_run 'TestPython.*' -tags e2e ./cmd/internal/noded; }
 
 step_packages() { run deploy/ci/packages.sh; }
+
+step_restore() { run deploy/ci/procedures.sh restore; }
 
 step_gfs2() { run deploy/ci/gfs2.sh; }
 

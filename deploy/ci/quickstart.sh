@@ -11,6 +11,8 @@ dir=$1
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=deploy/ci/steps.sh
 . deploy/ci/steps.sh
+# shellcheck source=deploy/ci/namespaces.sh
+. deploy/ci/namespaces.sh
 unset GULM_CONFIG
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
@@ -20,50 +22,17 @@ program() {
 	chmod +x "$dir/$1/root/usr/local/sbin/$2"
 }
 
-# machine NAME N runs one whenever its outlet is on, each time with another boot ID.
-machine() {
-	while :; do
-		until [[ $(<"$dir/power/$2") == on ]]; do sleep 0.1; done
-		ip netns exec "$1" unshare --mount --uts --pid --fork --kill-child bash -euc '
-			read -r pid _ </proc/self/stat
-			root=$0 name=$1 power=$2 outlet=$3
-			hostname "$name"
-			for fs in proc:proc tmpfs:run tmpfs:tmp; do mount -t "${fs%:*}" none "$root/${fs#*:}"; done
-			for fs in "$power:/power" /dev:/dev; do mount --bind "${fs%:*}" "$root${fs#*:}"; done
-			cat /proc/sys/kernel/random/uuid >"$root/run/boot_id"
-			mount --bind "$root/run/boot_id" "$root/proc/sys/kernel/random/boot_id"
-			echo "$pid" >"$power/$name"
-			echo on >"$power/$outlet.is"
-			exec chroot "$root" /bin/bash -c "
-				for unit in /etc/gulm/*.enabled; do systemctl start --no-block \$(basename \$unit .enabled); done
-				while [[ \$(</power/$outlet) == on ]]; do sleep 0.1; done"' "$dir/$1/root" "$1" "$dir/power" "$2" || true
-		echo off >"$dir/power/$2.is"
-	done
-}
-
-mount -t proc none /proc
-mount -t tmpfs none /run
-ip link add br0 type bridge
-ip address add 192.0.2.100/24 dev br0
-ip link set br0 up
-mkdir "$dir/power"
+create_network
 for n in 1 2 3; do
 	m=lk$n
-	ip netns add $m
-	ip link add $m type veth peer name eth0 netns $m
-	ip link set $m master br0 up
-	ip -n $m address add 192.0.2.$n/24 dev eth0
-	ip -n $m link set lo up
-	ip -n $m link set eth0 up
-
 	program $m systemctl <<-'SYSTEMCTL'
 		#!/bin/bash
 		for unit in "${@:2}"; do
 			[[ $unit != -* ]] || continue
 			case $1 in
-			enable) touch "/etc/gulm/$unit.enabled" ;;
-			disable) rm "/etc/gulm/$unit.enabled" ;;
-			is-enabled) [[ -e /etc/gulm/$unit.enabled ]] ;;
+			enable) touch "/etc/$unit.enabled" ;;
+			disable) rm "/etc/$unit.enabled" ;;
+			is-enabled) [[ -e /etc/$unit.enabled ]] ;;
 			start) "/etc/init.d/$unit" start ;;
 			esac || exit
 		done
@@ -84,10 +53,7 @@ for n in 1 2 3; do
 		echo "$action" >"$outlet"
 		until [[ $(<"$outlet.is") == "$action" ]]; do sleep 0.1; done
 	AGENT
-	mkdir "$dir/$m/root/power"
-	echo on >"$dir/power/$n"
-	machine $m $n >"$dir/$m.log" 2>&1 &
-	soon 10 test -e "$dir/power/$n.is"
+	plug_in $m $n
 done
 
 desk=$dir/desk/root

@@ -34,6 +34,7 @@ install      15m  go install and go get from a git URL
 demo         10m  both stories of the demo
 soak/combined  60m  real processes under load and every kind of fault, in the layout of the quick start
 soak/dedicated 60m  the same with dedicated lock servers
+$(sed -n 's|^story_\([a-z]*\)() { # |procedures/\1 15m |p' deploy/ci/procedures/*.sh)
 $(story_rows)"
 
 # As in the gate's step tests, so a test that is skipped there notices nothing here.
@@ -98,6 +99,8 @@ step_demo() {
 	run go run ./cmd/gulm_tool demo --show-lease
 	run go run ./cmd/gulm_tool demo --story recovery
 }
+
+step_procedures() { run deploy/ci/procedures.sh "$1"; }
 
 step_soak() { run deploy/ci/soak.sh --seed 1 --faults all --layout "$1"; }
 

@@ -1,0 +1,70 @@
+#!/usr/bin/env bash
+# Runs the commands of deploy/docs/servers.md and disaster-recovery.md from the pages, on a cluster with a history: a node was added,
+# a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
+#
+#   deploy/ci/procedures.sh             all stories, one to three minutes each
+#   deploy/ci/procedures.sh STORY...    these; `list` shows all
+#
+# Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN names a directory with the binaries,
+# which are built otherwise.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+# shellcheck source=steps.sh
+. deploy/ci/steps.sh
+# shellcheck source=namespaces.sh
+. deploy/ci/namespaces.sh
+# shellcheck source=procedures/farm.sh
+. deploy/ci/procedures/farm.sh
+# shellcheck source=procedures/servers.sh
+. deploy/ci/procedures/servers.sh
+# shellcheck source=procedures/disasters.sh
+. deploy/ci/procedures/disasters.sh
+
+# follow PAGE HEADING N runs a block of commands in the present directory.
+follow() {
+	local code
+	code=$(blocks "$source/deploy/docs/$1" "$2" "$3") || die "$1 has no block $3 in \"$2\""
+	step "$2, block $3:"$'\n'"$code"
+	eval "$code"
+}
+
+explain() {
+	(($?)) || return 0
+	set +e
+	echo "--- the story ends here; switched outlets: $(xargs <"$dir/power/switched")"
+	tail -n 12 "$dir"/power/*.log
+	gulm_tool status
+}
+
+if [[ ${1-} == --inside ]]; then
+	dir=$3 bin=$GULM_BIN PATH=$GULM_BIN:$system_path
+	unset GULM_CONFIG GULM_SOCKET
+	mount -t tmpfs -o mode=755 none "$dir"
+	create_network
+	trap explain EXIT
+	"story_$2"
+	exit
+fi
+
+stories=$(sed -n 's/^story_\([a-z]*\)() { # /\1 /p' deploy/ci/procedures/*.sh)
+[[ ${1-} != list ]] || exec cat <<<"$stories"
+chosen=("$@")
+(($#)) || mapfile -t chosen < <(cut -d ' ' -f 1 <<<"$stories")
+for story in "${chosen[@]}"; do
+	declare -F -- "story_$story" >/dev/null || die "unknown story $story; usage: deploy/ci/procedures.sh [list | STORY...]"
+done
+((EUID == 0)) || die "run this as root: it creates namespaces and mounts"
+
+work=$(mktemp -d)
+trap 'rm -rf --one-file-system "$work"' EXIT
+mkdir "$work/machines"
+if [[ -z ${GULM_BIN-} ]]; then
+	export GULM_BIN=$work/bin
+	go build -o "$GULM_BIN/" ./cmd/{lock_gulmd,gulm_noded,gulm_tool}
+fi
+for story in "${chosen[@]}"; do
+	echo "=== $story"
+	unshare --mount --net --pid --fork --kill-child deploy/ci/procedures.sh --inside "$story" "$work/machines" </dev/null || die "FAILED: $story"
+	step "passed: $story"
+done

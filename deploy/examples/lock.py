@@ -11,6 +11,7 @@ import grpc
 from gulm.v1 import core_pb2 as core, core_pb2_grpc, lock_pb2 as lock, lock_pb2_grpc, types_pb2 as types
 
 Result = Union[lock.Reply, lock.Event]
+# Other codes end the process, which is safe. Reasons would be more exact, but need the stubs of google.rpc.
 TRANSIENT = {"UNAVAILABLE", "ABORTED", "CANCELLED", "DEADLINE_EXCEEDED", "INTERNAL"}
 
 
@@ -52,7 +53,7 @@ class Session:
         threading.Thread(target=self._stay_attached, daemon=True).start()
 
     def call(self, **fields: Any) -> Result:
-        """Sends a request and returns its result, which is an event if the request had to wait."""
+        """Sends a join, lock, conversion or unlock and returns its result, which is an event if the request had to wait."""
         with self.mutex:
             request = lock.Request(seq=self.confirmed + 1, **fields)
             self.asked, self.asked_in = request, 0

@@ -5,8 +5,8 @@
 #   deploy/ci/procedures.sh             all stories, one to three minutes each
 #   deploy/ci/procedures.sh STORY...    these; `list` shows all
 #
-# Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN names a directory with the binaries,
-# which are built otherwise.
+# Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN and GULM_RELEASE_BIN name
+# directories with the binaries of this tree and of the last release, which are built otherwise.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -21,10 +21,11 @@ source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 # shellcheck source=procedures/disasters.sh
 . deploy/ci/procedures/disasters.sh
 
-# follow PAGE HEADING N runs a block of commands in the present directory.
+# follow PAGE HEADING N [SERVER] runs a block of commands in the present directory, for another server than lk1 if one is given.
 follow() {
 	local code
 	code=$(blocks "$source/deploy/docs/$1" "$2" "$3") || die "$1 has no block $3 in \"$2\""
+	code=${code//lk1/${4-lk1}}
 	step "$2, block $3:"$'\n'"$code"
 	eval "$code"
 }
@@ -62,6 +63,11 @@ mkdir "$work/machines"
 if [[ -z ${GULM_BIN-} ]]; then
 	export GULM_BIN=$work/bin
 	go build -o "$GULM_BIN/" ./cmd/{lock_gulmd,gulm_noded,gulm_tool}
+fi
+if [[ -z ${GULM_RELEASE_BIN-} && ${chosen[*]} == *upgrade* ]]; then
+	export GULM_RELEASE_BIN=$work/release/bin
+	git -c safe.directory="$PWD" archive --prefix release/ "$(awk 'END { print $3 }' deploy/released/releases)" | tar -x -C "$work"
+	go build -C "$work/release" -o bin/ ./cmd/{lock_gulmd,gulm_noded,gulm_tool}
 fi
 for story in "${chosen[@]}"; do
 	echo "=== $story"

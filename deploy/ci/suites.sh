@@ -100,9 +100,9 @@ step_demo() {
 	run go run ./cmd/gulm_tool demo --story recovery
 }
 
-step_procedures() { run deploy/ci/procedures.sh "$1"; }
-
 step_soak() { run deploy/ci/soak.sh --seed 1 --faults all --layout "$1"; }
+
+step_procedures() { run deploy/ci/procedures.sh "$1"; }
 
 # The times are those for a machine with two CPUs.
 step_kernel() {

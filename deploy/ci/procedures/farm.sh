@@ -146,6 +146,7 @@ start_holder() {
 stop_holder() {
 	ssh fs4 touch /run/enough
 	eventually ssh fs4 gulm_tool run --wait 3s --lock db -- true
+	ssh fs4 rm /run/enough
 }
 
 wrote_since() { (($(wc -l <"$dir/power/disk") > $1)); }

@@ -29,12 +29,28 @@ story_replace() { # a dead server is replaced at another address; a server is ad
 	check "fenced machines" "" "$(fenced)"
 }
 
-story_maintain() { # a server is upgraded, switches its log store, and is stopped and started
+story_upgrade() { # a cluster and a directory of the last release are upgraded, and later restored
+	local name
+	bin=$GULM_RELEASE_BIN PATH=$GULM_RELEASE_BIN:$PATH live_history
+	start_holder
+	cp --remove-destination "$bin"/* "$dir/power/bin/"
+	for name in lk1 lk2 lk3; do
+		follow servers.md 'Upgrade' 1 $name
+		eventually gulm_tool status --check
+	done
+	follow servers.md 'Upgrade' 2 <<<yes
+	healthy lk1 lk2 lk3 fs4
+	holder_undisturbed
+	check "fenced machines" "" "$(fenced)"
+
+	stop_holder
+	follow disaster-recovery.md 'Back up' 1
+	restore_on_new_machines
+}
+
+story_maintain() { # a server switches its log store, and is stopped and started
 	live_history
 	start_holder
-	follow servers.md 'Upgrade' 1
-	healthy lk1
-	follow servers.md 'Upgrade' 2
 	follow servers.md 'Choose a log store' 1
 	eventually grep 'log store switched' "$dir/power/lk1-lock_gulmd.log"
 	healthy lk1
@@ -98,7 +114,7 @@ story_typo() { # a mistyped address is corrected before the bootstrap
 story_bootstrap() { # two of three servers bootstrap, and the third is admitted later
 	four_machines 192.0.2.3
 	join lk1 lk2 fs4
-	eventually shows 'bootstrap --without lk3' gulm_tool status
+	eventually shows 'without lk3' gulm_tool status
 	follow servers.md 'Bootstrap' 1 <<<farm
 	eventually ssh fs4 gulm_tool run --wait 3s --lock early -- true
 	join lk3

@@ -180,7 +180,8 @@ func (s *Server) replicaConfig() replica.Config {
 		s.machine.View(func(st *state.State) { open = st.Doubt().Open() && !st.Doubt().Former })
 		return open
 	}
-	cfg.MembershipDir, cfg.Marked = s.opt.MembershipDir, s.opt.Marked
+	cfg.MembershipDir = s.opt.MembershipDir
+	cfg.Marked = s.opt.Marked
 	cfg.Roster = s.roster
 	cfg.Servers = replicaPeers(s.configuration.now())
 	if s.opt.Credentials != nil {

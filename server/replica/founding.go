@@ -256,7 +256,7 @@ func (r *registry) waits() []string {
 		switch {
 		case known && s.hello.Roster.Cluster != "":
 			return []string{Roster(s.hello.Roster).newDiskText(r.cfg.Server)}
-		case len(former) > 0 && (!known || s.err != nil):
+		case (!known || s.err != nil) && len(former) > 0:
 			out = append(out, fmt.Sprintf("server %s to answer: it may still have the data", p.Name))
 		case !known:
 			out = append(out, fmt.Sprintf("server %s to answer: a cluster is founded when all servers show an empty data folder", p.Name))

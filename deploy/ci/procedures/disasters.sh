@@ -55,6 +55,10 @@ story_alone() { # two of three lock servers are lost, and not replaced
 	holder_writes
 	follow disaster-recovery.md 'Recover from permanent quorum loss' 3
 	follow disaster-recovery.md 'Continue with one server' 1
+	power off lk1
+	power on lk1
+	eventually shows 'master lk1' gulm_tool status
+	follow disaster-recovery.md 'Continue with one server' 2 <<<lk1
 	holder_was_fenced
 	eventually ssh fs4 gulm_tool run --wait 3s --lock db -- true
 }

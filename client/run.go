@@ -162,8 +162,8 @@ func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
 	if errors.Is(err, gulmerr.ErrLease) && r.join.Policy == PolicyLease && r.join.Lease < n.Expiry() {
 		return nil, fmt.Errorf("%w: the lease must be at least %v, the expiry time of the cluster", err, n.Expiry())
 	}
-	if n.lease > 0 && errors.Is(err, gulmerr.ErrLease) && r.join.Lease > n.lease {
-		return nil, fmt.Errorf("%w: the lease must be at most %v, the cluster_lease of this cluster", err, n.lease)
+	if n.lease > 0 && errors.Is(err, gulmerr.ErrLease) {
+		return nil, fmt.Errorf("%w: the lease must be at most %v, the cluster_lease of this cluster, and exactly that in lockspace %q", err, n.lease, DefaultLockspace)
 	}
 	if n.lease > 0 && errors.Is(err, gulmerr.ErrNoFence) {
 		rejected := gulmerr.New(gulmerr.ErrNoFence, "%v: the cluster has leases only, of up to %v", err, n.lease)

@@ -70,6 +70,11 @@ func TestLeasesOnly_RejectsWhatNeedsAFence(t *testing.T) {
 				t.Errorf("%+v: %v, want %v", how, err, want)
 			}
 		}
+		for _, d := range []time.Duration{lease / 2, lease} {
+			if _, err := u.node.Join(t.Context(), client.DefaultLockspace, client.JoinOptions{Policy: client.PolicyLease, Lease: d}); (err == nil) != (d == lease) {
+				t.Errorf("lease of %v in the lockspace of cron jobs: %v", d, err)
+			}
+		}
 		u = u.leased()
 		u.take("plain", client.EX)
 		if _, err := u.Lock(t.Context(), "kept", client.EX, client.Persistent); !errors.Is(err, gulmerr.ErrNoFence) {
@@ -108,6 +113,17 @@ func TestLeasesOnly_FailuresNeedNoOperator(t *testing.T) {
 			t.Error("fencing is paused")
 		}
 		w.agree()
+	})
+}
+
+func TestLeasesOnly_DaemonOutlastsAnOutageShorterThanTheLease(t *testing.T) {
+	bubble(t, leasesOnly(1, 1), func(t *testing.T, w *world) {
+		held := w.bootIdle("n1", withPrograms()).leased().take("r", client.EX)
+		w.disconnect("n1")
+		time.Sleep(lease / 2)
+		w.reconnect("n1")
+		w.Await(lease, "a valid lock", func() bool { return held.Valid() == nil })
+		w.checkNoneExpired()
 	})
 }
 
@@ -167,7 +183,7 @@ func TestLeasesOnly_NextMasterWaitsToo(t *testing.T) {
 }
 
 func TestLeasesOnly_Recovery(t *testing.T) {
-	for machine, waits := range map[string]bool{"original": false, "replacement": true, "": true} {
+	for machine, waits := range map[string]bool{"original": false, "replacement": true, "rebooting replacement": true, "": true} {
 		t.Run(fmt.Sprintf("reporting machine %q", machine), func(t *testing.T) {
 			bubble(t, leasesOnly(3, 1), func(t *testing.T, w *world) {
 				w.bootIdle("n1", withPrograms(), func(c *client.Config) { c.Machine = "original" }).leased().take("r", client.EX)
@@ -181,6 +197,10 @@ func TestLeasesOnly_Recovery(t *testing.T) {
 				}
 				began := time.Now()
 				if machine != "" {
+					w.bootIdle("n1", withPrograms(), func(c *client.Config) { c.Machine = machine })
+				}
+				if machine == "rebooting replacement" {
+					w.Node("n1").Kill()
 					w.bootIdle("n1", withPrograms(), func(c *client.Config) { c.Machine = machine })
 				}
 				w.awaitGrants()

@@ -112,7 +112,7 @@ func (t *term) leasesOver() (why string) {
 func (t *term) unreported(s *state.State) []string {
 	names := append(t.unaccounted(s), t.cluster().Unfenced...)
 	for _, n := range s.Members().Nodes() {
-		if !slices.Contains(s.Doubt().Settled, n.Name) && !t.speaksForJobs(s, &n) {
+		if s.Doubt().MayBeReplaced(&n) || !slices.Contains(s.Doubt().Settled, n.Name) && !t.speaksForJobs(s, &n) {
 			names = append(names, n.Name)
 		}
 	}
@@ -120,12 +120,8 @@ func (t *term) unreported(s *state.State) []string {
 	return slices.Compact(names)
 }
 
-// speaksForJobs reports whether the report of a node covers its jobs. It must come from a node daemon, and after a recovery from
-// the machine that the old cluster knew: a replacement knows nothing of a predecessor that is only cut off.
+// speaksForJobs reports whether the report of a node covers its jobs: it must come from a node daemon.
 func (t *term) speaksForJobs(s *state.State, n *member.Node) bool {
-	if s.Doubt().Former && n.BootID != n.Fence.BootID && !member.SameMachine(n.Fence.Hardware, n.Hardware) {
-		return false
-	}
 	t.doubt.mu.Lock()
 	defer t.doubt.mu.Unlock()
 	return slices.ContainsFunc(s.Members().Sessions(), func(x member.Session) bool {

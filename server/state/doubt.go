@@ -63,6 +63,8 @@ type Doubt struct {
 	FormerServers []string
 	// Former: what may be lost are entries of the log of that old cluster only, none of this log.
 	Former bool
+	// Originals are the machines that the old cluster knew, if it has leases only. Never set below level 3.
+	Originals []Machine
 }
 
 // Fields lists the fields for snapshots.
@@ -77,6 +79,8 @@ func (d *Doubt) Fields(c *record.Coder) {
 	record.Strings(c, 8, &d.Settled)
 	record.Strings(c, 9, &d.FormerServers)
 	record.Bool(c, 10, &d.Former)
+	c.Since(3)
+	record.List(c, 11, &d.Originals)
 }
 
 // Open reports whether nothing may be granted because entries may be missing.
@@ -143,6 +147,7 @@ func (s *State) closeDoubt(c CloseDoubt) Result {
 	s.doubt.Absent = nil
 	s.doubt.Settled = nil
 	s.doubt.FormerServers, s.doubt.Former = nil, false
+	s.doubt.Originals = nil
 	s.journals.Distrust()
 	s.retained.Thaw(s.doubt.firstNumber())
 	s.views.Thaw()
@@ -201,7 +206,7 @@ func (s *State) openSession(x *member.Session, index uint64) {
 func (s *State) checkDoubt() error {
 	d := &s.doubt
 	if d.Opened > d.Term || d.Index > s.index || d.BeforeIndex > d.Index || d.Open() != s.retained.Frozen ||
-		!d.Open() && (len(d.Absent)+len(d.Settled)+len(d.FormerServers) > 0 || d.Former) {
+		!d.Open() && (len(d.Absent)+len(d.Settled)+len(d.FormerServers)+len(d.Originals) > 0 || d.Former) {
 		return fmt.Errorf("doubt %+v cannot be at log index %d", *d, s.index)
 	}
 	return nil

@@ -61,6 +61,7 @@ func (s *State) Clone() *State {
 	c.doubt.Absent = slices.Clone(s.doubt.Absent)
 	c.doubt.Settled = slices.Clone(s.doubt.Settled)
 	c.doubt.FormerServers = slices.Clone(s.doubt.FormerServers)
+	c.doubt.Originals = slices.Clone(s.doubt.Originals)
 	c.members = s.members.Clone()
 	entries := s.retained.Clone()
 	c.retained = &entries

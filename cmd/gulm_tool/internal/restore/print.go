@@ -40,7 +40,8 @@ func (p *Plan) Print(w io.Writer) error {
 		fmt.Fprintf(w, "Removed from the cluster while holding nothing, and not fenced: %s\n", some(p.removed, ", "))
 	}
 	if p.Config.LeasesOnly() {
-		_, err := fmt.Fprintf(w, "The cluster has leases only: grants wait for %v, unless every machine reports earlier.\n\n", p.Config.Lock.ClusterLease)
+		_, err := fmt.Fprintf(w, "The cluster has leases only: grants wait for %v, unless every machine reports earlier. "+
+			"No machine is fenced, so a majority of the old lock servers must be stopped for good, or both clusters run jobs.\n\n", p.Config.Lock.ClusterLease)
 		return err
 	}
 	for _, name := range p.Absent {

@@ -106,10 +106,13 @@ func TestCache_GivesOnlyWhatItHas(t *testing.T) {
 		wantErr(t, writer.Convert(t.Context(), NL), ErrNotHeld)
 		wantErr(t, writer.Unlock(), ErrNotHeld)
 
-		waiter := lockLater(t, ls, "a", EX)
+		next = mustLock(t, ls, "b", EX) // after the try, "a" goes to no further caller
+		waiter := lockLater(t, ls, "b", EX)
 		wantErr(t, next.Convert(t.Context(), PR), nil)
 		wantErr(t, next.Unlock(), nil)
 		wantEqual(t, "mode after a weakened lock", (<-waiter).Mode(), EX)
+		_, err = joinSpace(t, dialNode(t, c, "n2")).TryLock(t.Context(), "b", PR)
+		wantErr(t, err, ErrTryFailed)
 	})
 }
 

@@ -195,7 +195,7 @@ func (p *plan) addRole(r *role) error {
 	}
 	id := identity.ID{Cluster: p.bundle.Cluster, Role: r.role, Name: p.bundle.Machine}
 	offered, err := checkCredentials(id, r.cert, r.key, p.cas)
-	if err != nil && !r.offered && bytes.Equal(r.cert, oldCert) {
+	if removed := !r.offered && len(p.bundle.Addresses) > 0; err != nil && removed {
 		return nil // a removed role is no longer renewed, which must not hold up the other one
 	}
 	if err != nil {

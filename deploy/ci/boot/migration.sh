@@ -48,7 +48,7 @@ migration_cuts_over() {
 	each on 'echo "/dev/ubdc /plain gfs2 _netdev 0 0" >>/etc/fstab && mount /plain' >>"$dir/migration.log"
 	each uses_plain
 	on fs2 'echo between >>/plain/history'
-	soon 600 gulm status --check
+	check "reports of a pause" 0 "$(gulm status | grep -ci paused)"
 	fenced
 }
 
@@ -68,7 +68,7 @@ migration_rolls_back() {
 
 # migration_block HEADING N runs a code block of the page in the operator's directory, and answers its questions.
 migration_block() (
-	code=$(blocks deploy/docs/moving-from-pacemaker.md "$@" | sed -E 's/(config apply|fence resume)/& --yes/; s/^gulm_tool/gulm/; s/ssh root@/on /
+	code=$(blocks deploy/docs/moving-from-pacemaker.md "$@" | sed -E 's/(config apply|fence resume)/& --yes/; s/^(until )?gulm_tool/\1gulm/; s/ssh root@/on /
 		s|gulm_tool join - <\$m.bundle|"gulm_tool join /share/$m.bundle"|')
 	cd "$dir/conf" || exit
 	cp ./*.bundle "$dir/share/"

@@ -155,8 +155,8 @@ func (o *certOptions) revokeCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool cert revoke node/fs01",
 		Short:   "Revoke certificates, or previous CAs",
 		Long: `Adds all certificates of each ROLE/NAME to the revocation list in ca.pem. The revocation takes
-effect when you copy that file to the lock servers: they close the affected connections, and a
-revoked node that uses locks is fenced.
+effect when the lock servers get that file or their bundles: they close the affected connections,
+and a revoked node that uses locks is fenced.
 
 The name stays revoked even if another copy of this directory has issued or later renews its
 certificate. "cert issue --replace" issues a valid one, in a directory that has the revocation.

@@ -274,6 +274,7 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 	}
 
 	r := &certResult{none: "nothing to renew: no certificate ends within 30 days or is signed by an earlier CA"}
+	f.warnOfMissing(r)
 	removed := f.removed(r)
 	var old []*x509.Certificate
 	for _, cert := range f.newest() {
@@ -335,6 +336,10 @@ func (f *caFolder) renewCA(valid time.Duration) (*certResult, error) {
 	if err := f.ca.Replace(valid); err != nil {
 		return nil, err
 	}
+	// An earlier release would drop the revoked names with the old CA.
+	if err := f.ca.MergeRevocations(f.ca.CAFile()); err != nil {
+		return nil, err
+	}
 	if err := f.save(); err != nil {
 		return nil, err
 	}
@@ -351,6 +356,7 @@ func (f *caFolder) dropCAs(force bool) (*certResult, error) {
 		return nil, err
 	}
 	r := f.newCA("copy " + f.path(caFile) + " to every machine")
+	f.warnOfMissing(r)
 	removed := f.removed(r)
 	for _, cert := range f.newest() {
 		revoked, err := f.isRevoked(cert)

@@ -28,3 +28,12 @@ func (f *caFolder) removed(r *certResult) func(*x509.Certificate) bool {
 		return gone
 	}
 }
+
+// warnOfMissing names the configured machines that a command does not reach, since this copy of the directory has no valid
+// certificate for them.
+func (f *caFolder) warnOfMissing(r *certResult) {
+	if config, err := f.config(); err == nil {
+		warnings, _ := f.mismatches(config, nil) // "cert bundle" reports the faults
+		r.warnings = append(r.warnings, warnings...)
+	}
+}

@@ -27,12 +27,13 @@ func (f *caFolder) revoke(args []string, from string) (*certResult, error) {
 		}
 		r.none = f.path(caFile) + " has all revocations of " + from
 	}
+	f.warnOfMissing(r)
 	for _, id := range ids {
 		if err := f.revokeName(r, id); err != nil {
 			return nil, err
 		}
 	}
-	r.notes = []string{"copy " + f.path(caFile) + " to every lock server: from then on they are refused"}
+	r.byHand = "copy " + f.path(caFile) + " to every lock server: from then on they are refused. If another copy of this directory has revoked names, add those with --from first"
 	if len(ids) > 0 {
 		r.notes = append(r.notes, "Lock servers older than 0.3.0 still accept certificates that another copy of this directory issues or renews.")
 	}

@@ -10,7 +10,7 @@ import (
 const migrationAdvice = `While the old cluster runs, follow "Prepare" in moving-from-pacemaker.md:
   before join, set kernel_dlm = false and watchdog = "" in gulm_noded.toml
   after join, run: gulm_tool fence pause --reason migration
-  at the cutover, resume fencing; without a witness, also delete fence_servers
+  at the cutover, undo all three; without a witness, also delete fence_servers
 `
 
 // forMigration adds the settings for a cluster that is prepared beside corosync, unless the list has them.

@@ -80,8 +80,14 @@ func TestParse_EffectiveToken(t *testing.T) {
 		nodes int
 		ms    int64
 	}{
-		{"", 1, 3000}, {"", 16, 12100}, {"token: 0", 3, 3650}, {"token: 30000", 2, 30000}, {"token: 30000", 3, 30650},
-		{"token: 5000\ntoken_coefficient: 0", 9, 5000}, {"token_coefficient: 2000", 4, 7000}, {"interface {\ntoken: 9\n}", 2, 3000},
+		{"", 1, 3000},
+		{"", 16, 12100},
+		{"token: 0", 3, 3650},
+		{"token: 30000", 2, 30000},
+		{"token: 30000", 3, 30650},
+		{"token: 5000\ntoken_coefficient: 0", 9, 5000},
+		{"token_coefficient: 2000", 4, 7000},
+		{"interface {\ntoken: 9\n}", 2, 3000},
 		{"token_coefficient: 4294967295", maxNodes, 4294967295},
 	} {
 		got, err := Parse([]byte("totem {\n" + c.totem + "\n}\nnodelist {\n" + strings.Repeat("node {\n}\n", c.nodes) + "}\n"))

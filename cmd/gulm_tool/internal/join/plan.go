@@ -71,6 +71,8 @@ type plan struct {
 	// newCA: the certificates may depend on the new ca.pem, so it comes first. Otherwise it comes last, since it may drop
 	// the CA of the old ones.
 	newCA bool
+	// revokes: the bundle has a revocation that the installed ca.pem lacks.
+	revokes bool
 	// systemctl is empty if no service is to be enabled.
 	systemctl string
 }
@@ -193,6 +195,7 @@ func (p *plan) addRole(r *role) error {
 	if r.key == nil { // the operator has kept no copy
 		r.key = blocks(oldKey, "PRIVATE KEY")
 	}
+	p.keepNewerPair(r, oldCert, oldKey)
 	id := identity.ID{Cluster: p.bundle.Cluster, Role: r.role, Name: p.bundle.Machine}
 	offered, err := checkCredentials(id, r.cert, r.key, p.cas)
 	if removed := !r.offered && len(p.bundle.Addresses) > 0; err != nil && removed {

@@ -3,7 +3,6 @@ package join
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"fmt"
 	"slices"
 
 	"lock_gulmd/proto/identity"
@@ -15,6 +14,7 @@ const adviceMerge = `copy this machine's ca.pem to FILE, and run "gulm_tool cert
 // operator's directory can each revoke something. It rejects a bundle that is merely older.
 func (p *plan) keepRevocations(path string, installed *identity.Authorities) (err error) {
 	offered := serials(p.cas.Lists...)
+	p.revokes = p.revokesMoreThan(installed.Lists...)
 	var kept []byte
 	for _, list := range installed.Lists {
 		// A CA that is dropped takes its certificates with it, but not the revoked names.
@@ -24,7 +24,7 @@ func (p *plan) keepRevocations(path string, installed *identity.Authorities) (er
 		}) {
 			continue
 		}
-		if dropped || !p.revokesMoreThan(list, installed) {
+		if dropped || !p.revokesMoreThan(list) {
 			return reject("use the current bundle, or "+adviceMerge, "the bundle is older than %s: it would undo a revocation", path)
 		}
 		kept = append(kept, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list.Raw})...)
@@ -32,19 +32,27 @@ func (p *plan) keepRevocations(path string, installed *identity.Authorities) (er
 	if kept == nil {
 		return nil
 	}
-	fmt.Fprintf(p.warnings, "warning: %s keeps revocations that the bundle lacks: %s\n", path, adviceMerge)
+	p.warn("%s keeps revocations that the bundle lacks: %s", path, adviceMerge)
 	p.caFile = slices.Concat(p.caFile, kept)
 	p.cas, err = identity.ParseAuthorities(p.caFile)
 	return err
 }
 
-// revokesMoreThan reports whether the bundle has a revocation that an installed list lacks. Those in the installed lists of
-// other CAs do not count.
-func (p *plan) revokesMoreThan(list *x509.RevocationList, installed *identity.Authorities) bool {
-	known := slices.DeleteFunc(slices.Clone(installed.Lists), func(other *x509.RevocationList) bool {
-		return other != list && slices.Equal(other.AuthorityKeyId, list.AuthorityKeyId)
-	})
-	return len(serials(slices.Concat(known, p.cas.Lists)...)) > len(serials(known...))
+// keepNewerPair lets a revocation through although another copy of the directory has renewed this machine's certificate.
+func (p *plan) keepNewerPair(r *role, cert, key []byte) {
+	offered, _, err := leafOf(r.cert)
+	if err != nil || !p.revokes || !r.joined {
+		return
+	}
+	if installed, _, err := leafOf(cert); err == nil && checkNotOlder("", offered, installed) != nil {
+		p.warn("%s is newer than the bundle's certificate, and is kept", p.file(r.name+".pem"))
+		r.cert, r.key = blocks(cert, "CERTIFICATE"), blocks(key, "PRIVATE KEY")
+	}
+}
+
+// revokesMoreThan reports whether the bundle has a revocation that the lists lack.
+func (p *plan) revokesMoreThan(lists ...*x509.RevocationList) bool {
+	return len(serials(slices.Concat(lists, p.cas.Lists)...)) > len(serials(lists...))
 }
 
 func serials(lists ...*x509.RevocationList) map[string]bool {

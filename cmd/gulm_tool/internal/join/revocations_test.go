@@ -97,6 +97,28 @@ func TestRevoke_TwoCopiesLoseNothing(t *testing.T) {
 	})
 }
 
+func TestRevoke_FromAnOutdatedCopy(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		stale := s.secondOperator()
+		s.cert("renew --all")
+		s.cert("issue --replace server/lk1")
+		s.join(s.bundle("lk1"))
+		s.rejects(stale.bundle("lk1"), "the bundle is older")
+		stale.cert("revoke node/fs2")
+		s.join(stale.bundle("lk1"))
+		s.warned("is newer")
+		s.wantRevoked(true, s.certificate("node-fs2"))
+		if !must(s.credentials("server")).Pair.Leaf.Equal(s.certificate("server-lk1")) {
+			t.Error("the server is back at its older certificate")
+		}
+		for _, command := range []string{"renew --all", "revoke admin/x", "revoke ca"} {
+			if !strings.Contains(stale.cert(command), "missing") || strings.Contains(s.cert(command), "missing") {
+				t.Errorf("%s must warn of fs2 only where that has no certificate", command)
+			}
+		}
+	})
+}
+
 func TestRevoke_OutlastsTheCA(t *testing.T) {
 	withSite(t, func(_ *testing.T, s *site) {
 		s.cert("issue admin/a admin/b")

@@ -29,8 +29,8 @@ data of a previous cluster is lost and there is no backup for "gulm_tool recover
 locks, failed nodes and pending fences are forgotten. The configuration in the operator's directory
 is applied if it is newer than the servers' files.
 
-The command is rejected if any server has data. To admit a server that was left out, run "gulm_tool
-server replace" later.`,
+The command is rejected if any server has data. A server that was left out is admitted automatically
+when it starts.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return found(cmd.Context(), env, without, former)

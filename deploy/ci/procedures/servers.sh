@@ -118,7 +118,6 @@ story_bootstrap() { # two of three servers bootstrap, and the third is admitted 
 	follow servers.md 'Bootstrap' 1 <<<farm
 	eventually ssh fs4 gulm_tool run --wait 3s --lock early -- true
 	join lk3
-	eventually gulm_tool server replace lk3 --yes
 	healthy lk1 lk2 lk3 fs4
 	check "fenced machines" "" "$(fenced)"
 }

@@ -16,6 +16,9 @@ import (
 // recheckPeriod is how often a server is asked that answers at its configured address although the local files have another.
 const recheckPeriod = 5 * time.Second
 
+// maxMisses is how many searches must fail before clients are sent elsewhere. That cuts forwarded sessions.
+const maxMisses = 3
+
 // Place is the two ports of a server, each a list as in package endpoint.
 type Place struct {
 	Core string `json:"core"`
@@ -30,8 +33,9 @@ type entry struct {
 	configured Place
 	// last is where it answered last, or was first expected. It is configured, or shares no core address with it.
 	last Place
-	// absent: the newest search has not found it.
+	// absent: no recent search has found it.
 	absent   bool
+	misses   int // searches in a row that have not
 	searched time.Time
 }
 
@@ -165,7 +169,10 @@ func (b *Book) Search(ctx context.Context, answers func(ctx context.Context, ser
 		if e.configured != places[0] {
 			continue // the configuration has changed meanwhile
 		}
-		if e.absent, e.searched = i < 0, time.Now(); !e.absent {
+		e.misses, e.searched = e.misses+1, time.Now()
+		e.absent = i < 0 && (e.absent || e.misses >= maxMisses)
+		if i >= 0 {
+			e.misses = 0
 			if e.last != places[i] {
 				b.changes.Add(1)
 			}
@@ -190,7 +197,7 @@ func (b *Book) candidates() map[string][]Place {
 		}
 		switch {
 		case len(places) == 1:
-		case e.last != e.configured || e.absent || e.searched.IsZero():
+		case e.last != e.configured || e.misses > 0 || e.searched.IsZero():
 			all[name] = places
 		case time.Since(e.searched) >= recheckPeriod:
 			all[name] = places[:1] // the address in outdated files may belong to another machine by now

@@ -34,6 +34,8 @@ type Record struct {
 	Servers []string `json:"servers"`
 	// Seen has the single addresses that were configured or listed while the node was in this cluster, newest first.
 	Seen []string `json:"seen"`
+
+	dir string // set by Peek
 }
 
 // fits reports whether the record applies to a daemon's settings. With an address that it has never seen the settings are newer,
@@ -85,10 +87,25 @@ func Peek(dir, cluster string, configured []string) Record {
 	}()
 	select {
 	case r := <-result:
-		if r.fits(cluster, configured) {
+		if r.dir = dir; r.fits(cluster, configured) {
 			return r
 		}
 	case <-time.After(peekLimit):
 	}
 	return Record{}
+}
+
+// Forget deletes a record that Peek has returned. It waits at most a second.
+func (r Record) Forget() error {
+	result := make(chan error, 1)
+	go func() { // abandoned if the directory hangs
+		_, err := run(`rm -f "${1:?}/servers.json"`, r.dir)
+		result <- err
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(peekLimit):
+		return fmt.Errorf("%s does not answer", r.dir)
+	}
 }

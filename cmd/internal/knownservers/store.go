@@ -47,7 +47,10 @@ func (s *Store) Recall() (clusterID string, addresses []string) {
 
 // Remember implements dial.Memory.
 func (s *Store) Remember(clusterID string, addresses []string) {
-	s.listed.Store(&Record{Cluster: s.cluster, ClusterID: clusterID, Servers: addresses})
+	next := &Record{Cluster: s.cluster, ClusterID: clusterID, Servers: addresses}
+	if reflect.DeepEqual(s.listed.Swap(next), next) {
+		return // a failover must not start a process: the system disk may hang
+	}
 	select {
 	case s.changed <- struct{}{}:
 	default:

@@ -181,11 +181,15 @@ func (f *caFolder) encodeBundle(name string, certs map[identity.ID]*x509.Certifi
 func (f *caFolder) setRevision(b *bundle.Bundle, config *ccs.Config) {
 	data, _ := smallfile.Read(f.path(b.Machine+bundle.Suffix), bundle.MaxSize)
 	previous, _ := bundle.Decode(data)
-	from := bundle.Origin{ClusterID: cmp.Or(Clusters(f.dir)...), Current: f.current}
+	ids := Clusters(f.dir)
+	from := bundle.Origin{ClusterID: cmp.Or(ids...), Current: f.current}
 	if config != nil {
 		from.Version = config.Source().Version()
 	}
 	b.Succeed(previous, from, time.Now())
+	if len(ids) > 1 && b.Revision.ClusterID == ids[0] { // other copies may have had higher versions
+		b.Revision.Renumbered = true
+	}
 }
 
 // addConfiguration adds what the roles of a bundle need. Only lock servers get the .ccs files, which have passwords.

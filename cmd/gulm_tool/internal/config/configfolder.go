@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/tool"
@@ -136,10 +137,28 @@ func (c *configurer) pull(ctx context.Context, dir string) error {
 			return err
 		}
 	}
+	if err := c.refreshBundles(dir); err != nil {
+		fmt.Fprintf(c.env.Stderr, "warning: the bundles are not up to date: %s\n", tool.Line(err.Error()))
+	}
 	if c.env.JSON {
 		return c.env.PrintJSON(PulledJSON{version, dir})
 	}
 	_, err = fmt.Fprintf(c.env.Stdout, "%s has version %d now\n", dir, version)
+	return err
+}
+
+// refreshBundles updates the bundles of the operator's directory after a pull. Only now is it known which cluster ID the files have.
+func (c *configurer) refreshBundles(dir string) error {
+	bundles, _ := fs.Glob(os.DirFS(dir), "*.bundle") // the pattern is valid
+	if own, _ := c.isOperators(dir); !own || len(bundles) == 0 {
+		return nil
+	}
+	unlock, err := cert.LockDirectory(dir)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	_, err = cert.Enroll(dir, nil, c.env.Stderr)
 	return err
 }
 

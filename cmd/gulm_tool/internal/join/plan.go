@@ -3,14 +3,13 @@ package join
 import (
 	"bytes"
 	"errors"
-	"net/netip"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/identity"
 )
@@ -62,9 +61,11 @@ type plan struct {
 	// config is the bundle's, and before the machine's. Each is nil if it is missing or faulty.
 	config, before *ccs.Config
 	// remembered are the lock servers that the node daemon has recorded.
-	remembered []netip.AddrPort
-	record     record
-	items      []*item
+	remembered knownservers.Record
+	// restored: the bundle is the first of its cluster ID on this machine.
+	restored bool
+	record   record
+	items    []*item
 	// outdated: the machine has a newer configuration than the bundle.
 	outdated bool
 	roles    []*role
@@ -112,7 +113,7 @@ func (h *host) plan(b *bundle.Bundle) (*plan, error) {
 	}
 	p.before, _ = ccs.LoadWithoutSecrets(p.file(""))
 	if h.root == "/" {
-		p.remembered, _ = serverAddresses(strings.Join(tool.Remembered(p.file(""), b.Cluster).Servers, ","))
+		p.remembered = tool.Remembered(p.file(""), b.Cluster)
 	}
 	if err := p.planItems(); err != nil {
 		return nil, err

@@ -20,6 +20,8 @@ type record struct {
 	// Written has, for each item, the checksums of the values that join may replace: two while it is being written, and none if
 	// it has always been local. Items from releases before 0.3.0 are missing.
 	Written map[string][]string `json:"written"`
+	// Former are the cluster IDs that Revision has had. Their bundles are older, whenever they were written.
+	Former []string `json:"former,omitempty"`
 }
 
 func checksum(value []byte) string {
@@ -43,7 +45,7 @@ func (h *host) readRecord() (r record, err error) {
 	for _, name := range ccsFiles {
 		installed.Files[name], _ = content(h.file(name)) // reported if the bundle has that file
 	}
-	return record{installed.Order(), map[string][]string{}}, nil
+	return record{Revision: installed.Order(), Written: map[string][]string{}}, nil
 }
 
 func (p *plan) writeRecord(t *transaction) error {

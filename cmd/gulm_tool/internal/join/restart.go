@@ -5,7 +5,9 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"syscall"
+	"time"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/endpoint"
@@ -25,7 +27,8 @@ func (p *plan) needsRestart(r *role) bool {
 		// One lock server that the daemon knows tells it of the others.
 		configured, _ := serverAddresses(valueOf(it.local, keyServers))
 		wanted, _ := serverAddresses(valueOf(it.wanted, keyServers))
-		return it.key != keyServers || !overlap(wanted, append(configured, p.remembered...))
+		remembered, _ := serverAddresses(strings.Join(p.remembered.Servers, ","))
+		return it.key != keyServers || !overlap(wanted, append(configured, remembered...))
 	})
 }
 
@@ -35,8 +38,7 @@ func (p *plan) serverNeedsRestart() bool {
 		return false // --check has reported it
 	}
 	local, _ := p.readSettings("lock_gulmd.toml") // likewise
-	accepted, _ := server.ReadAccepted(p.file(""), local.DataDir)
-	if accepted == nil && (p.before == nil || len(ccs.Changes(p.before, now)) > 0) {
+	if !p.hasAccepted(local.DataDir) && (p.before == nil || len(ccs.Changes(p.before, now)) > 0) {
 		return true // until it has the replicated configuration, it uses the files that it read at its start
 	}
 	self, was := p.self(now), p.self(p.before)
@@ -79,4 +81,32 @@ func isListening(list string) bool {
 		}
 		return errors.Is(err, syscall.EADDRINUSE)
 	})
+}
+
+// hasAccepted reports whether the lock server has stored a replicated configuration. It is false if its disk hangs.
+func (h *host) hasAccepted(dataDir string) bool {
+	result := make(chan bool, 1)
+	go func() { // abandoned in that case
+		accepted, _ := server.ReadAccepted(h.file(""), dataDir)
+		result <- accepted != nil
+	}()
+	select {
+	case has := <-result:
+		return has
+	case <-time.After(5 * time.Second):
+		return false
+	}
+}
+
+// forgetPredecessor drops the lock servers that the node remembers of another cluster ID than the bundle's.
+func (p *plan) forgetPredecessor() {
+	if id := p.bundle.Revision.ClusterID; id == "" || p.remembered.ClusterID == "" || p.remembered.ClusterID == id {
+		return
+	}
+	if p.remembered.Servers = nil; !p.restored {
+		return // the bundle may be the outdated one
+	}
+	if err := p.remembered.Forget(); err != nil {
+		p.warn("the node still remembers the lock servers of the previous cluster: %v", err)
+	}
 }

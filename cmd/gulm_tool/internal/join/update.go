@@ -2,6 +2,7 @@ package join
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net/netip"
 	"regexp"
@@ -50,11 +51,18 @@ func (p *plan) planItems() (err error) {
 func (p *plan) checkOrder() error {
 	offered, installed := p.bundle.Order(), p.record.Revision
 	order := offered.Compare(installed)
-	if order > 0 || order == 0 && offered.Edited != 0 || !slices.ContainsFunc(p.roles, func(r *role) bool { return r.joined }) {
+	if slices.Contains(p.record.Former, offered.ClusterID) {
+		order = -1
+	}
+	fresh := !slices.ContainsFunc(p.roles, func(r *role) bool { return r.joined })
+	if order > 0 || order == 0 && offered.Edited != 0 || fresh && installed.Edited == 0 {
+		if p.restored = offered.ClusterID != "" && offered.ClusterID != installed.ClusterID; p.restored && installed.ClusterID != "" {
+			p.record.Former = append(p.record.Former, installed.ClusterID)
+		}
 		p.record.Revision = offered
 		return nil
 	}
-	differs := slices.ContainsFunc(p.items, func(it *item) bool { return it.role.joined && it.action != leave })
+	differs := slices.ContainsFunc(p.items, func(it *item) bool { return (it.role.joined || order < 0) && it.action != leave })
 	p.items = slices.DeleteFunc(p.items, func(it *item) bool { return it.role.joined })
 	p.outdated = order < 0
 	older := fmt.Sprintf("the bundle is older than this machine's configuration: it has version %d, the machine version %d", offered.Version, installed.Version)
@@ -68,7 +76,7 @@ func (p *plan) checkOrder() error {
 	case len(p.items) == 0 && p.renews():
 		p.warn("%s, so only its credentials are installed; %s", older, adviceOutdated)
 	default:
-		return reject(adviceOutdated, "%s", older)
+		return reject(adviceOutdated+". To go back on purpose, delete "+p.file(recordFile)+" and the .ccs files, and add --keep-data", "%s", older)
 	}
 	return nil
 }
@@ -94,8 +102,10 @@ func (p *plan) decide(it *item) action {
 		return keep
 	case slices.Contains(written, checksum(it.local)), checksum(it.local) == checksum(it.wanted):
 		return replace
-	case len(it.local) == 0 && (it.key != keyWatchdog || len(written) == 0 || !it.role.joined): // to remove that line is an edit
+	case len(it.local) == 0 && (it.key != keyWatchdog || !it.role.joined || !recorded && p.predatesCredentials(it.path, it.role)): // to remove that line is an edit
 		return replace
+	case len(it.wanted) == 0 && !recorded && it.role.joined: // an earlier release may have written it
+		return keep
 	case len(it.wanted) == 0, !isFile && it.isRespelled():
 		return leave
 	case !recorded && it.role.joined && p.seemsWritten(it):
@@ -136,7 +146,7 @@ func (p *plan) installItems(t *transaction) error {
 		switch _, recorded := written[it.name()]; {
 		case it.action >= replace:
 			written[it.name()] = []string{checksum(it.local), checksum(it.wanted)}
-		case bytes.Equal(it.local, it.wanted) && (it.key != keyWatchdog || len(written[it.name()]) > 0): // never remove the site's watchdog
+		case bytes.Equal(it.local, it.wanted) && (it.key != keyWatchdog || len(it.local) == 0 || slices.Contains(written[it.name()], checksum(it.local))): // never remove the site's watchdog
 			written[it.name()] = []string{checksum(it.wanted)}
 		case !recorded:
 			written[it.name()] = []string{}
@@ -195,6 +205,7 @@ func (p *plan) installMark(t *transaction, r *role) error {
 
 // reportItems warns of local edits and of the daemons' findings, and adds to a result what is left to do.
 func (p *plan) reportItems(result *JSON) {
+	p.forgetPredecessor()
 	result.Kept, result.Restart = []string{}, []string{}
 	for _, it := range p.items {
 		switch {
@@ -202,9 +213,9 @@ func (p *plan) reportItems(result *JSON) {
 			p.warn("%v is replaced; it was installed without a record of local edits, so check %s for any, then delete that", it, it.path+backupSuffix)
 		case it.action != keep || !it.role.joined:
 		case it.key == "":
-			p.warn("%v has local edits, and is kept; to take the bundle's, delete it and repeat join", it)
+			p.warn("%v has local edits, and is kept; to take the bundle's, delete it and repeat join with --keep-data", it)
 		default:
-			p.warn("%v has a local edit, and is kept; the bundle has %s", it, it.wanted)
+			p.warn("%v has a local edit, and is kept; the bundle has %s", it, cmp.Or(string(it.wanted), "none"))
 		}
 		if it.action == keep && !slices.Contains(result.Kept, it.path) {
 			result.Kept = append(result.Kept, it.path)

@@ -126,3 +126,18 @@ func TestUpdate_InterruptionLeavesNoEdits(t *testing.T) {
 		}
 	})
 }
+
+func TestUpdate_NeverReturnsToAFormerCluster(t *testing.T) {
+	withSite(t, func(_ *testing.T, s *site) {
+		old, restored := s.bundle("lk1"), s.correct("nodes.ccs", "2.1", "2.9")
+		old.Revision = bundle.Revision{Version: 9, ClusterID: "a", Since: 1, Edited: 1}
+		restored.Revision = bundle.Revision{Version: 5, ClusterID: "b", Since: 2, Edited: 2}
+		s.join(old)
+		s.join(restored)
+		old.Revision.Since = 3
+		s.rejects(old, "the bundle is older")
+		s.remove(s.host.file("cluster.ccs"), s.host.file("nodes.ccs"), s.host.file("fence.ccs"), s.host.file(bundle.NodeSettings))
+		s.rejects(old, "the bundle is older")
+		s.join(restored)
+	})
+}

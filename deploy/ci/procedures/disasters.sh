@@ -39,6 +39,7 @@ story_power() { # the lock servers lose power, and the outlet of the missing nod
 story_survivor() { # two of three lock servers are reinstalled
 	live_history
 	disaster reinstall lk2 lk3
+	eventually shows 'no master' gulm_tool status
 	follow disaster-recovery.md 'Recover from permanent quorum loss' 1
 	follow disaster-recovery.md 'Recover from permanent quorum loss' 2
 	holder_writes
@@ -51,6 +52,7 @@ story_survivor() { # two of three lock servers are reinstalled
 story_alone() { # two of three lock servers are lost, and not replaced
 	live_history
 	disaster destroy lk2 lk3
+	eventually shows 'no master' gulm_tool status
 	follow disaster-recovery.md 'Recover from permanent quorum loss' 2
 	holder_writes
 	follow disaster-recovery.md 'Recover from permanent quorum loss' 3

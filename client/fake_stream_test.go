@@ -155,7 +155,10 @@ func (c *fakeCluster) submit(s *fakeSession, requests []*gulmv1.Request) {
 	}
 	group := state.Group{Session: s.number, Confirmed: s.confirmed, Requests: rpc.RequestsFromWire(requests)}
 	for _, r := range c.commit(&state.Batch{Groups: []state.Group{group}}).Replies {
-		if r.Reason == reason.OutOfOrder || r.Reason == reason.Unconfirmed {
+		numberInUse := r.Reason == reason.Invalid && slices.ContainsFunc(requests, func(req *gulmv1.Request) bool {
+			return req.GetSeq() == r.Seq && req.GetOp() == gulmv1.Op_OP_LOCK && req.GetFlags() == 0 // the library checks name and mode
+		})
+		if r.Reason == reason.OutOfOrder || r.Reason == reason.Unconfirmed || numberInUse {
 			c.tb.Errorf("request %d of session %d: %v", r.Seq, s.number, r.Reason)
 		}
 	}

@@ -119,6 +119,21 @@ func TestWatchdog_FedWhileSafe(t *testing.T) {
 	})
 }
 
+// A driver or a multiplexer may impose a longer timeout than the configured one.
+func TestWatchdog_ServersKnowTheDevicesTimeout(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg, _ := guarded(c)
+		arm := cfg.armWatchdog
+		cfg.armWatchdog = func(path string, _ time.Duration) (watchdog.Device, time.Duration, error) {
+			return arm(path, time.Minute)
+		}
+		n, err := Dial(t.Context(), cfg)
+		wantErr(t, err, nil)
+		wantEqual(t, "time that the servers know", c.watchdogTime(n.Session()), 2*time.Minute)
+		wantErr(t, n.Logout(t.Context()), nil)
+	})
+}
+
 // TestWatchdog_Lost: the watchdog is not fed after the locks are lost, so the machine is reset
 // within the time that the servers know.
 func TestWatchdog_Lost(t *testing.T) {

@@ -103,7 +103,7 @@ func (l *claim) endUse() {
 
 // unlock takes a lock back from its caller, and reports false if it has to be released at once. done, unless nil, is called when other
 // nodes can rely on the unlock.
-func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Reply, error)) bool {
+func (c *cache) unlock(l *claim, flags Flag, write lockstate.Write, done func(*gulmv1.Reply, error)) bool {
 	if flags == 0 && c.OnGiveBack != nil {
 		l.owed = join(l.owed, l.callerMode())
 	}
@@ -118,13 +118,13 @@ func (c *cache) unlock(l *claim, flags Flag, value []byte, done func(*gulmv1.Rep
 	}
 
 	switch unlocked := asUnlock(done); {
-	case flags != 0 && l.callerMode() >= PW: // the write must not wait for OnGiveBack
+	case write.Flags != 0: // the write must not wait for OnGiveBack
 		c.revokeInUse(l, nil)
 		left := l.owed
 		if l.returning {
 			left = l.mode()
 		}
-		c.writeAhead(l, left, flags, value, unlocked)
+		c.writeAhead(l, left, Flag(write.Flags), write.Value, unlocked)
 	case !c.revokeInUse(l, unlocked):
 		answerUnlock(done)
 	}

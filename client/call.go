@@ -17,8 +17,9 @@ import (
 type call struct {
 	op   gulmv1.Op
 	mode Mode
-	// from is the caller's mode before the call.
-	from lockstate.Mode
+	// from and wasDemoted are the caller's mode and the lock's demotion before the call.
+	wasDemoted bool
+	from       lockstate.Mode
 	// passesOn: OnResult gets the result, and with tellsWait also ErrWaits.
 	passesOn, tellsWait bool
 	flags               Flag
@@ -111,7 +112,7 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 		l.final = l.final || ask.flags&^noQueue != 0 || ask.owner != 0
 		ask.flags = Flag(input.Flags)
 	}
-	c.flags, c.from = ask.flags, l.state.Used()
+	c.flags, c.from, c.wasDemoted = ask.flags, l.state.Used(), l.state.Demoted()
 	msg := &gulmv1.Request{Op: op}
 	if err := ask.write(msg); err != nil {
 		return nil, nil, err
@@ -217,7 +218,7 @@ func (l *Lock) withhold(c *call, err error) error {
 	if l.isKept() {
 		return err
 	}
-	l.state.Withhold(c.from)
+	l.state.Withhold(c.from, c.wasDemoted)
 	l.publish()
 	return l.withDemotion(err)
 }
@@ -270,6 +271,7 @@ func (l *claim) leaveCall(c *call, why error) error {
 	defer n.mu.Unlock()
 	if l.call == c {
 		l.abandon()
+		l.publish()
 	}
 	if c.abandoned || errors.Is(c.err, ErrCanceled) {
 		return l.withDemotion(why)
@@ -297,7 +299,6 @@ func (l *claim) abandon() {
 		l.space.abandoned++
 	}
 	l.follow(l.state.Abandon(l.retract()), nil)
-	l.publish()
 }
 
 // withdraw cancels the call: it fails with ErrCanceled unless it is granted before.

@@ -98,7 +98,7 @@ func (ls *Lockspace) Gulm() *Gulm {
 // Lock.Status has Demoted if the holder lost its former state while it waited: what it
 // has cached is not valid any more. No request fails with ErrDeadlock.
 //
-// An error that also matches ErrDemoted has cost the holder its former state; it still has to unlock the key.
+// An error that also matches ErrDemoted may have cost the holder its former state; it still has to unlock the key.
 // Other errors leave the state as it was: ErrTryFailed; ErrBusy while another call of
 // the holder waits; ErrInvalid; gulmerr.ErrNotRecovering for GulmNoExp; and those of Lock
 // and Convert. ErrInUse if the key is used in parts (see Part); a holder that was demoted is Unlocked then.

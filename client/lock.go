@@ -281,7 +281,8 @@ func (l *Lock) Valid() error {
 
 // Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when
 // the lock is unlocked (ErrUnlocked) or demoted (ErrDemoted), or when the session ends (its error).
-// When Valid returns nil again, as after EventSafe, Context returns a new one.
+// When Valid returns nil again, as after EventSafe, Context returns a new one. A demotion does not end it
+// while the conversion still waits, or if that succeeds: see Mode and Status.
 func (l *Lock) Context() context.Context {
 	n := l.space.node
 	n.mu.Lock()

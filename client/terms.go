@@ -73,7 +73,7 @@ func (d timeoutOption) apply(t *terms) { t.timeout, t.hasTimeout = time.Duration
 // and gives up a second later, except for StartLock and StartConvert.
 //
 // The error also matches context.DeadlineExceeded. With less than 1 ms, such as the time until a deadline
-// that has passed, no request is made and the error matches ErrInvalid as well.
+// that has passed, no request is made and the error matches that and ErrInvalid, but not ErrTimedOut.
 func WithTimeout(d time.Duration) Option { return timeoutOption(d) }
 
 // timeoutMargin is how long the servers have to say themselves that a request has timed out: they
@@ -88,11 +88,11 @@ func (t terms) limit(ctx context.Context) (context.Context, context.CancelFunc) 
 	return context.WithTimeoutCause(ctx, t.timeout+timeoutMargin, ErrTimedOut)
 }
 
-// timedOut is an error that matches both ErrTimedOut and context.DeadlineExceeded, as the timeouts of package net do. The end of a
-// context never becomes one: a caller that retries after ErrTimedOut would spin.
+// timedOut is an error that also matches context.DeadlineExceeded, as the timeouts of package net do. The end of a
+// context never matches ErrTimedOut: a caller that retries after ErrTimedOut would spin.
 type timedOut struct{ error }
 
-func (e timedOut) Unwrap() []error { return []error{e.error, ErrTimedOut, context.DeadlineExceeded} }
+func (e timedOut) Unwrap() []error { return []error{e.error, context.DeadlineExceeded} }
 
 // asDeadline lets ErrTimedOut match context.DeadlineExceeded.
 func asDeadline(err error) error {

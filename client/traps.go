@@ -27,7 +27,7 @@ func (l *claim) warn(t trap) {
 	case trapBusy:
 		log.Warn("lock stays held: unlock came during another call for it", "remedy", "cancel that call before Unlock")
 	case trapUnwritten:
-		log.Warn("value is dropped: it was set but not written", "remedy", "after SetValue, call Unlock(client.Value)")
+		log.Warn("value is dropped: it was set but not written", "remedy", "after SetValue, call Unlock(client.Value) in PW or EX")
 	case trapZeros:
 		log.Warn("value block is overwritten with zeros: it was neither read nor set", "remedy", "Lock with client.Value, or call SetValue")
 	}

@@ -230,7 +230,6 @@ func TestTrap_Timeouts(t *testing.T) {
 		for _, err := range []error{
 			<-results,
 			errOf(p.own.Lock(ctx, "r", client.EX, second)),
-			errOf(p.own.Lock(ctx, "r", client.EX, client.WithTimeout(0))),
 			errOf(p.own.LockSet(ctx, []client.SetEntry{{Name: "r", Mode: client.EX}}, second)),
 			errOf(p.own.RangeLock(ctx, "f", r, second)),
 			p.lock(p.own, client.PR).Convert(ctx, client.EX, second),
@@ -240,7 +239,9 @@ func TestTrap_Timeouts(t *testing.T) {
 				t.Errorf("contention counts as an outage: %v", err)
 			}
 		}
-		if _, err := p.own.Lock(p.within(time.Second), "r", client.EX); errors.Is(err, client.ErrTimedOut) {
+		spent := errOf(p.own.Lock(ctx, "r", client.EX, client.WithTimeout(0)))
+		p.matches(spent, client.ErrInvalid, context.DeadlineExceeded)
+		if _, err := p.own.Lock(p.within(time.Second), "r", client.EX); errors.Is(errors.Join(err, spent), client.ErrTimedOut) {
 			t.Error("a loop that retries after ErrTimedOut would spin when its context has ended")
 		}
 

@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
-	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -91,11 +91,12 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		if asked, err = l.toWrite(flags, NL); err != nil {
 			return nil, err
 		}
-	} else if l.state.Unwritten() {
-		l.warn(trapUnwritten)
 	}
 
 	write, eventMayFollow := l.state.Unlock(asked)
+	if l.state.Unwritten() && flags&SpoilValue == 0 && !write.Stores() {
+		l.warn(trapUnwritten)
+	}
 	barrier := eventMayFollow && l.number >= FirstOwnNumber
 	if l.call != nil { // the servers get its CANCEL before the UNLOCK
 		l.endCall(l.call, ErrCanceled)
@@ -105,7 +106,7 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	}
 	endContext := l.cancel
 	l.space.locks--
-	if l.in != nil && l.space.cache.unlock(l.claim, flags, write.Value, done) {
+	if l.in != nil && l.space.cache.unlock(l.claim, flags, write, done) {
 		return endContext, nil
 	}
 	if flags = Flag(write.Flags); (awaited || barrier) && l.mode() == NL {

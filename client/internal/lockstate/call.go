@@ -144,8 +144,8 @@ func (l *Lock) Abandon(retracted bool) Output {
 }
 
 // Withhold is for a conversion from a mode that was granted, but whose caller gets an error since the node's locks are in doubt.
-func (l *Lock) Withhold(from Mode) {
-	if l.phase == Held && (!Covers(l.used, from) || l.status&statusDemoted != 0) {
+func (l *Lock) Withhold(from Mode, wasDemoted bool) {
+	if l.phase == Held && (wasDemoted || !Covers(l.used, from) || l.status&statusDemoted != 0) {
 		l.demoted = true
 	}
 }

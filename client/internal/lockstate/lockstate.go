@@ -79,8 +79,14 @@ func (l *Lock) End() {
 // whether an event for that call may still come: an older server would let the reply for the next lock with this number overtake it.
 func (l *Lock) Unlock(w Write) (allowed Write, eventMayFollow bool) {
 	eventMayFollow = l.Calling()
+	allowed = l.allowed(w)
+	if eventMayFollow {
+		if l.used = l.Relied(); allowed.Flags != 0 && l.used < PW { // another writer may have come between
+			allowed = Write{Flags: uint32(gulmv1.Flag_FLAG_IVVALBLK)}
+		}
+	}
 	l.call, l.demoted = call{}, false
-	return l.allowed(w), eventMayFollow
+	return allowed, eventMayFollow
 }
 
 // Weaken lowers the caller's mode without a call, and returns what is left of a write. The node keeps its mode until Lower. ok is false, and

@@ -27,6 +27,8 @@ type scalars struct {
 	blocked bool
 	// told is the mode of its last successful call.
 	told Mode
+	// interrupted: the servers have held less at some time since.
+	interrupted bool
 	// expects is the value that its last successful call has read or written, if knows.
 	expects byte
 	knows   bool
@@ -141,13 +143,17 @@ func (p *process) weaken(r request) {
 	w, _ := p.lock.Weaken(r.mode, p.toWrite(r.flags))
 	p.lock.Lower(r.mode)
 	p.push(state.OpConvert, r.mode, w, toConfirm)
-	if p.told = r.mode; w.Stores() {
+	if p.told, p.interrupted = r.mode, false; w.Stores() {
 		p.expects, p.knows = firstByte(w.Value), true
 	}
 }
 
 func (p *process) unlock(flags lock.Flags) {
+	writes := flags&lock.ValBlk != 0 && p.lock.Relied() >= PW
 	w, eventMayFollow := p.lock.Unlock(p.toWrite(flags))
+	if writes != (w.Stores() && len(w.Value) > 0) {
+		p.wrong = "an unlock drops a writer's value, or stores that of a lock which may have lost its mode"
+	}
 	p.push(state.OpUnlock, NL, w, toNothing).barrier = eventMayFollow
 	p.forget()
 }
@@ -159,7 +165,7 @@ func (p *process) passOn(mode Mode) {
 	p.lock.Pass(mode)
 	p.lock.Lower(mode)
 	p.push(state.OpConvert, mode, Write{}, toNothing)
-	p.told, p.knows, p.inexact = mode, false, true
+	p.told, p.interrupted, p.knows, p.inexact = mode, false, false, true
 }
 
 // restart replaces the process by one that knows only what the application can rely on, and with keepsWaiting what it has requested.
@@ -219,16 +225,17 @@ func (p *process) granted(out Output) {
 		p.wrong = "the lock counts as demoted after a successful call"
 	}
 	if p.token = p.lock.Token(); p.blocked {
-		p.told = mode
+		p.told, p.interrupted = mode, false
 	}
-	switch p.knows = flags&lock.ValBlk != 0; {
-	case !p.knows:
+	switch {
+	case flags&lock.ValBlk == 0:
+		p.knows = false
 	case p.from == EX:
-		p.expects = p.asked.value
+		p.expects, p.knows = p.asked.value, true
 	case mode >= p.from && out.Read == 0:
 		p.wrong = "a grant lacks its value block"
 	case mode >= p.from:
-		p.expects = firstByte(p.lock.Value())
+		p.expects, p.knows = firstByte(p.lock.Value()), true
 	}
 }
 
@@ -267,4 +274,9 @@ func (p *process) Reply(r *gulmv1.Reply) {
 	}
 }
 
-func (p *process) Event(e *gulmv1.Event) { p.follow(p.lock.Event(e)) }
+func (p *process) Event(e *gulmv1.Event) {
+	if p.lock.Phase() == Gone && e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && e.GetToken() == 0 {
+		p.follow(Output{Send: SendAcknowledge}) // as the node does for a number that it does not know
+	}
+	p.follow(p.lock.Event(e))
+}

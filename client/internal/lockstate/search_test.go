@@ -61,6 +61,10 @@ var (
 		holds: EX, modes: []Mode{NL, PR}, flags: lock.ValBlk, rival: []request{rivalLocks(EX), rivalWrites, rivalSpoils},
 		kinds: []moveKind{breaks}, bounds: bounds{2, 2, 1},
 	}
+	demotedWriters = scenario{
+		holds: PW, rivalHolds: CR, modes: []Mode{EX}, flags: lock.ValBlk | lock.ConvDeadlk, rival: []request{rivalConverts(EX), rivalWrites},
+		bounds: bounds{3, 2, 0},
+	}
 	daemonRestarts = scenario{
 		holds: PR, rivalHolds: PR, modes: []Mode{EX}, rival: []request{rivalUnlocks}, kinds: []moveKind{failsOver, restarts, recalls},
 		bounds: bounds{2, 1, 2},
@@ -73,6 +77,7 @@ func TestSearch_AbandonedConversions(t *testing.T) { searchBoth(t, abandonedConv
 func TestSearch_Demotions(t *testing.T)            { searchBoth(t, demotions) }
 func TestSearch_OtherModes(t *testing.T)           { searchBoth(t, otherModes) }
 func TestSearch_Values(t *testing.T)               { searchBoth(t, values) }
+func TestSearch_DemotedWriters(t *testing.T)       { searchBoth(t, demotedWriters) }
 func TestSearch_DaemonRestarts(t *testing.T)       { searchBoth(t, daemonRestarts) }
 
 // TestSearch_Larger raises the bounds of one scenario, with all kinds of fault, for as long as the next search is likely to fit into a gigabyte.
@@ -81,7 +86,7 @@ func TestSearch_Larger(t *testing.T) {
 	proctest.Long(t)
 	const enough = 500_000
 	seed := proctest.FirstSeed(t, 1)
-	all := []scenario{reusedNumbers, conversions, abandonedConversions, demotions, otherModes, values, daemonRestarts}
+	all := []scenario{reusedNumbers, conversions, abandonedConversions, demotions, otherModes, values, daemonRestarts, demotedWriters}
 	s, rnd := all[seed%uint64(len(all))], rand.New(rand.NewPCG(seed, 0))
 	s.kinds, s.older = allFaults, rnd.IntN(3) == 0
 	for states := 0; states < enough; states = search(t, &s) {
@@ -183,6 +188,16 @@ func (x *searcher) fail(what string) {
 		lines = append(lines, fmt.Sprintf("client %v, servers %v after: %s", lock.Mode(w.process.lock.Relied()), lock.Mode(w.replica.own.mode), text))
 	}
 	x.t.Fatalf("%s (older server: %v)\n%s", what, x.scenario.older, strings.Join(lines, "\n"))
+}
+
+func TestWithhold_KeepsAnEarlierDemotion(t *testing.T) {
+	for _, was := range []bool{false, true} {
+		var l Lock
+		l.Adopt(PR, nil)
+		if l.Withhold(NL, was); l.Demoted() != was {
+			t.Errorf("demoted before: %v, now: %v", was, l.Demoted())
+		}
+	}
 }
 
 func TestLock_Size(t *testing.T) {

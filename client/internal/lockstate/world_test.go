@@ -129,6 +129,11 @@ func (w *world) do(v *servers, m move) {
 		}
 		w.processSum = w.process.sum()
 	}
+	if !w.process.interrupted && !Covers(w.replica.own.mode, w.process.told) {
+		w.process = w.process.clone()
+		w.process.interrupted = true
+		w.processSum = w.process.sum()
+	}
 	if w.stray <= w.replica.applied {
 		w.stray = 0
 	}
@@ -224,7 +229,7 @@ func (w *world) violation() string {
 	switch {
 	case !Covers(r.own.mode, l.Relied()):
 		return "the client relies on a mode that the servers do not hold"
-	case !p.blocked && !l.Demoted() && !Covers(r.own.mode, p.told):
+	case !p.blocked && !l.Demoted() && p.interrupted:
 		return "the lock is valid, but has lost the mode of the last successful call"
 	case p.blocked && !l.Calling():
 		return "a call has ended without a result"

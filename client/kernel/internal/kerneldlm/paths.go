@@ -235,8 +235,8 @@ func (c *Controller) isConnected(ctx context.Context, addresses []string) bool {
 	return len(answered) > 0
 }
 
-// watchAssignment checks the paths again if the kernel does not get its slots. It has sent something on each connection by now.
-func (s *space) watchAssignment(ctx context.Context, v client.View) (time.Duration, error) {
+// watchRecovery checks the paths again if the kernel does not get its slots, or does not finish its recovery. It has sent something on each connection by now.
+func (s *space) watchRecovery(ctx context.Context, v client.View) (time.Duration, error) {
 	if err := s.checkPaths(ctx, v); !errors.Is(err, errNews) {
 		return pingPeriod, err
 	}

@@ -133,6 +133,29 @@ func TestPaths_WithoutPings(t *testing.T) {
 	})
 }
 
+// TestPaths_BreaksLateWithoutPings: the path breaks when the slots are assigned, so the recovery never ends and no further view begins.
+func TestPaths_BreaksLateWithoutPings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		w.startAll()
+		for n := 1; n <= 4; n++ {
+			w.machines[n].block(1, 2, 3, 4)
+			w.machines[n].mount("a")
+		}
+		time.Sleep(2 * time.Second)
+		f, m := w.startFencing(), w.machines[3]
+		go func() {
+			for assigned := false; !assigned; time.Sleep(100 * time.Microsecond) {
+				m.change(func() { assigned = len(m.spaces["a"].list) == 3 && m.spaces["a"].status&4 != 0 })
+			}
+			w.setPath(1, 3, true)
+		}()
+		w.machines[4].umount("a")
+		w.checkFenced(f, 3)
+		w.checkMembers("a", 1, 2)
+	})
+}
+
 // TestPaths_SlowMember: the path breaks after its ends have confirmed the list, while another member has not.
 func TestPaths_SlowMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -307,7 +307,10 @@ func (s *space) restart(ctx context.Context, v client.View) (time.Duration, erro
 		return 0, err
 	}
 	if status&(slotsDone|recovered) == 0 && time.Since(s.began) > portTimeout {
-		return s.watchAssignment(ctx, v)
+		return s.watchRecovery(ctx, v)
+	}
+	if status&recovered == 0 && time.Since(s.began) > s.servers.Expiry() {
+		return s.watchRecovery(ctx, v) // without pings nothing else notices a broken path: mounts and unmounts wait
 	}
 	if status&recovered == 0 {
 		return pollPeriod, nil

@@ -62,7 +62,7 @@ func (s *starter) run(ctx context.Context) error {
 	case <-ctx.Done():
 		_ = cmd.Process.Kill() // fails if it has just ended
 		select {
-		case <-ended:
+		case <-ended: //nolint:errcheck // it was killed
 		case <-time.After(Grace / 2): // the kernel may wait for a disk
 		}
 		return fmt.Errorf("process %d does not end: %w", cmd.Process.Pid, context.Cause(ctx))

@@ -185,7 +185,7 @@ func (r *probeRunner) end() {
 	timer := time.NewTimer(Grace)
 	defer timer.Stop()
 	select {
-	case <-r.result:
+	case <-r.result: //nolint:errcheck // it was cancelled
 	case <-timer.C:
 		r.health.log.Warn("probe does not end and is left behind", "probe", r.Name)
 	}

@@ -11,8 +11,8 @@ import (
 func TestTiming_Pauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := Pauses{Min: 50 * time.Millisecond, Max: time.Second}
-		for _, want := range []time.Duration{50, 100, 200, 400, 800, 1000, 1000} {
-			want *= time.Millisecond
+		for _, ms := range []int{50, 100, 200, 400, 800, 1000, 1000} {
+			want := time.Duration(ms) * time.Millisecond
 			began := time.Now()
 			p.Wait(t.Context())
 			if took := time.Since(began); took < want/2 || took > want {

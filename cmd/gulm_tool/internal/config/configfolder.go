@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/cmd/gulm_tool/internal/join"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/tool"
@@ -136,6 +137,9 @@ func (c *configurer) pull(ctx context.Context, dir string) error {
 		if err := restore.WriteHistory(dir, now, nil); err != nil {
 			return err
 		}
+	}
+	if err := join.NotePull(dir, version); err != nil {
+		fmt.Fprintf(c.env.Stderr, "warning: join will take the files for local edits: %s\n", tool.Line(err.Error()))
 	}
 	if err := c.refreshBundles(dir); err != nil {
 		fmt.Fprintf(c.env.Stderr, "warning: the bundles are not up to date: %s\n", tool.Line(err.Error()))

@@ -30,6 +30,7 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 	if err == nil {
 		p.reportItems(result)
 		p.warnDisabled()
+		p.endUpdates(t)
 		return result, nil
 	}
 	if stuck := t.rollback(); stuck != nil {

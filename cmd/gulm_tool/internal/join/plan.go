@@ -31,6 +31,8 @@ type role struct {
 	joined bool
 	// resumed: an interrupted join of this cluster has installed the certificate.
 	resumed bool
+	// unreported: an interrupted join has changed its files, so it is unknown which ones the daemon has read.
+	unreported bool
 	// program, uid and gid are the daemon and the owner of its secrets.
 	program  string
 	uid, gid int

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/gulm_tool/internal/cert"
 )
 
 // recordFile, in /etc/gulm, has a record as JSON. Only root may read it: a checksum would let others guess passwords.
@@ -22,6 +24,10 @@ type record struct {
 	Written map[string][]string `json:"written"`
 	// Former are the cluster IDs that Revision has had. Their bundles are older, whenever they were written.
 	Former []string `json:"former,omitempty"`
+	// Pulled has the checksums of the files that "config pull" has written since.
+	Pulled map[string]string `json:"pulled,omitempty"`
+	// Updating are the units whose files join has begun to change, without having said whether they need a restart.
+	Updating []string `json:"updating,omitempty"`
 }
 
 func checksum(value []byte) string {
@@ -54,6 +60,43 @@ func (p *plan) writeRecord(t *transaction) error {
 		return err
 	}
 	return t.put(p.file(recordFile), private(data))
+}
+
+// NotePull records that the .ccs files in dir are a version of the replicated configuration, and no local edits. It does nothing
+// unless join keeps a record there.
+func NotePull(dir string, version uint64) error {
+	path := filepath.Join(dir, recordFile)
+	if data, err := content(path); data == nil {
+		return err
+	}
+	unlock, err := cert.LockDirectory(filepath.Join(dir, "..")) // as join does
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var r record
+	data, err := content(path)
+	// A lower number is that of a rebuilt cluster, which the installed bundle must not replace.
+	if err != nil || json.Unmarshal(data, &r) != nil || version < r.Revision.Version {
+		return err
+	}
+	r.Pulled = map[string]string{}
+	for _, name := range ccsFiles {
+		if data, err = content(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+		r.Pulled[name] = checksum(data)
+	}
+	if data, err = json.MarshalIndent(r, "", "  "); err != nil {
+		return err
+	}
+	return store(path, private(data))
+}
+
+// supersedesPull reports whether an item is as "config pull" has left it, and the bundle has at least that version.
+func (p *plan) supersedesPull(it *item) bool {
+	_, version := ccs.CutVersion(it.local)
+	return p.record.Pulled[it.name()] == checksum(it.local) && p.bundle.Order().Version >= version
 }
 
 func private(data []byte) *file { return &file{data: data, mode: 0o600, uid: -1, gid: -1} }

@@ -15,6 +15,31 @@ import (
 	"lock_gulmd/server"
 )
 
+// updates reports whether join changes the configuration of a role that is installed already.
+func (p *plan) updates(r *role) bool {
+	return r.joined && slices.ContainsFunc(p.items, func(it *item) bool { return it.role == r && it.action >= replace })
+}
+
+// beginUpdates sets record.Updating, for the next run if this one is interrupted.
+func (p *plan) beginUpdates() {
+	for _, r := range p.roles {
+		if r.unreported = slices.Contains(p.record.Updating, r.unit); !r.unreported && p.updates(r) {
+			p.record.Updating = append(p.record.Updating, r.unit)
+		}
+	}
+}
+
+// endUpdates clears it. A failure only makes the next run name the restarts again.
+func (p *plan) endUpdates(t *transaction) {
+	if len(p.items) == 0 {
+		return
+	}
+	p.record.Updating = nil
+	if err := p.writeRecord(t); err != nil {
+		p.warn("%v", err)
+	}
+}
+
 // needsRestart reports whether the running daemon of a role would miss what join has just written.
 func (p *plan) needsRestart(r *role) bool {
 	if r.role == identity.Server {

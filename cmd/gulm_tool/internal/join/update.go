@@ -100,7 +100,7 @@ func (p *plan) decide(it *item) action {
 		return leave
 	case it.role.joined && isLink(it.path) && len(it.wanted) > 0:
 		return keep
-	case slices.Contains(written, checksum(it.local)), checksum(it.local) == checksum(it.wanted):
+	case slices.Contains(written, checksum(it.local)), checksum(it.local) == checksum(it.wanted), p.supersedesPull(it):
 		return replace
 	case len(it.local) == 0 && (it.key != keyWatchdog || !it.role.joined || !recorded && p.predatesCredentials(it.path, it.role)): // to remove that line is an edit
 		return replace
@@ -157,6 +157,7 @@ func (p *plan) installItems(t *transaction) error {
 			}
 		}
 	}
+	p.beginUpdates()
 	if err := p.writeRecord(t); err != nil {
 		return err
 	}
@@ -166,6 +167,7 @@ func (p *plan) installItems(t *transaction) error {
 				return err
 			}
 			written[it.name()] = []string{checksum(it.wanted)}
+			delete(p.record.Pulled, it.name())
 		}
 	}
 	return p.writeRecord(t)
@@ -222,14 +224,14 @@ func (p *plan) reportItems(result *JSON) {
 		}
 	}
 	for _, r := range p.roles {
-		if !r.joined || !slices.ContainsFunc(p.items, func(it *item) bool { return it.role == r && it.action >= replace }) {
+		if !p.updates(r) && !r.unreported {
 			continue
 		}
 		result.updated = true
 		if slices.ContainsFunc(p.items, func(it *item) bool { return it.role == r && it.action >= replace && it.key != keyServers }) {
 			p.recheck(r)
 		}
-		if p.needsRestart(r) {
+		if r.unreported || p.needsRestart(r) {
 			result.Restart = append(result.Restart, r.unit)
 		}
 	}

@@ -2,13 +2,16 @@ package join
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/knownservers"
 )
 
 func (s *site) replace(path, old, with string) {
@@ -139,5 +142,93 @@ func TestUpdate_NeverReturnsToAFormerCluster(t *testing.T) {
 		s.remove(s.host.file("cluster.ccs"), s.host.file("nodes.ccs"), s.host.file("fence.ccs"), s.host.file(bundle.NodeSettings))
 		s.rejects(old, "the bundle is older")
 		s.join(restored)
+	})
+}
+
+func TestUpdate_InterruptionLosesNoRestart(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		first, second := s.bundle("lk1"), s.correct("nodes.ccs", "2.1", "2.9")
+		for n := 0; ; n++ {
+			s.newMachine("lk1")
+			s.join(first)
+			if !s.interrupted(second, n) {
+				break
+			}
+			if r, again := s.join(second), s.join(second); len(r.Restart) != 2 || len(again.Restart) > 0 {
+				t.Errorf("after %d changes: restart %q, then %q", n, r.Restart, again.Restart)
+			}
+		}
+	})
+}
+
+func TestUpdate_AfterAPull(t *testing.T) {
+	for name, x := range map[string]struct {
+		joined, offered  uint64
+		edited, replaced bool
+	}{
+		"same version":   {1, 3, false, true},
+		"older bundle":   {1, 2, false, false},
+		"edited since":   {1, 4, true, false},
+		"former cluster": {9, 9, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(_ *testing.T, s *site) {
+				first, second, path := s.bundle("lk1"), s.correct("nodes.ccs", "2.1", "2.9"), s.host.file("nodes.ccs")
+				first.Revision.Version, second.Revision.Version = x.joined, x.offered
+				s.join(first)
+				s.write(path, "# pulled\n"+string(first.Files["nodes.ccs"])+"\n# version 3 of the cluster's configuration\n")
+				must(0, NotePull(s.host.file(""), 3))
+				if x.edited {
+					s.replace(path, "pulled", "mine")
+				}
+				s.join(second)
+				s.contains("nodes.ccs", "2.9", x.replaced)
+			})
+		})
+	}
+}
+
+// TestUpdate_RememberedServers: they spare the node a restart, unless they are of the cluster before a restore.
+func TestUpdate_RememberedServers(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		first, second := s.bundle("lk1"), s.correct("nodes.ccs", "2.1", "2.9")
+		second.Revision.ClusterID = "present"
+		for id, stale := range map[string]bool{"present": false, "former": true} {
+			s.newMachine("lk1")
+			s.join(first)
+			s.write(s.host.file("servers.json"), fmt.Sprintf(`{"cluster": "farm", "cluster_id": %q, "servers": ["192.0.2.9:40040"]}`, id))
+			p := must(s.host.plan(second))
+			p.remembered = knownservers.Peek(s.host.file(""), "farm", nil) // plan does not look in a system image
+			r := must(p.apply(&transaction{step: s.host.step}))
+			if p.reportItems(r); slices.Contains(r.Restart, "gulm_noded") != stale {
+				t.Errorf("%s cluster: restart %q", id, r.Restart)
+			}
+			s.contains("servers.json", id, !stale)
+		}
+	})
+}
+
+func TestUpdate_WatchdogWithoutARecord(t *testing.T) {
+	withSite(t, func(_ *testing.T, s *site) {
+		with, without := s.correct("fence.ccs", "fence_manual", "fence_watchdog"), s.correct("fence.ccs", "fence_watchdog", "fence_manual")
+		for _, recorded := range []bool{false, true} {
+			s.newMachine("lk1")
+			s.join(with)
+			if s.remove(s.host.file(recordFile)); recorded {
+				s.join(with)
+			}
+			settings, later := s.host.file(bundle.NodeSettings), must(os.Stat(s.host.file("node.pem"))).ModTime().Add(time.Hour)
+			s.replace(settings, `watchdog = "/dev/watchdog"`, "")
+			must(0, os.Chtimes(settings, later, later))
+			s.join(with)
+			s.warned("is kept; the bundle has watchdog")
+			s.contains(bundle.NodeSettings, keyWatchdog, false)
+		}
+		s.newMachine("lk1")
+		s.join(with)
+		s.remove(s.host.file(recordFile))
+		s.join(without)
+		s.warned("is kept; the bundle has none")
+		s.contains(bundle.NodeSettings, keyWatchdog, true)
 	})
 }

@@ -59,8 +59,12 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 
+	outcome := "will be fenced"
 	err = c.Master(ctx, tool.Call{Do: func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewAdminServiceClient(conn).ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: node, Reason: reason, Operator: tool.Operator()})
+		if err == nil && isLeasesOnly(ctx, conn) {
+			outcome = "loses its locks when its leases end"
+		}
 		return err
 	}})
 	switch {
@@ -76,8 +80,14 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	if env.JSON {
 		return env.PrintJSON(expiredJSON{node, reason, true})
 	}
-	_, err = fmt.Fprintf(env.Stdout, "%s is expired and will be fenced; gulm_tool status shows the progress\n", node)
+	_, err = fmt.Fprintf(env.Stdout, "%s is expired and %s; gulm_tool status shows the progress\n", node, outcome)
 	return err
+}
+
+// isLeasesOnly reports whether a server says that its cluster never fences.
+func isLeasesOnly(ctx context.Context, conn *grpc.ClientConn) bool {
+	reply, _ := gulmv1.NewAdminServiceClient(conn).Timeouts(ctx, &gulmv1.TimeoutsRequest{}) // only a message depends on it
+	return reply.GetClusterLeaseMs() > 0
 }
 
 // confirmExpiry makes the operator type the name of a node that is logged in.

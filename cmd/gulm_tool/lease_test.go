@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -24,5 +25,13 @@ func TestLease_fence(t *testing.T) {
 	if got := leasesToJSON(&gulmv1.Node{Leases: []*gulmv1.Lease{{Lockspace: "app", TimeMs: 30_000, LeftMs: 12_000, Locks: 2}}}); len(got) != 1 ||
 		got[0] != (leaseJSON{"app", 30_000, 12_000, 2}) {
 		t.Errorf("for programs it is %+v", got)
+	}
+}
+
+func TestExpire_LeasesOnly(t *testing.T) {
+	c := tooltest.Start(t, 1, nil)
+	c.Servers[0].Set(func(s *tooltest.Script) { s.Timeouts = &gulmv1.TimeoutsReply{ClusterLeaseMs: 30_000} })
+	if r := on(c, "expire", "--yes", "fs01", "--reason", "hangs"); r.Code != 0 || !strings.Contains(flat(r.Stdout), "when its leases end") {
+		t.Errorf("%+v", r)
 	}
 }

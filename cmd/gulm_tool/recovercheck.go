@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 const (
@@ -39,9 +40,7 @@ func (r *recovery) checkOtherServers(ctx context.Context, c *tool.Cluster, own t
 
 // checkRelease stops before a server of an earlier release ignores the plan.
 func (r *recovery) checkRelease(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Server) error {
-	ctx, cancel := env.Limit(ctx)
-	defer cancel()
-	status, err := c.Status(ctx, s)
+	status, err := awaitStatus(ctx, env, c, s)
 	if err != nil || status.GetLevel() >= restoreLevel || r.use == restore.UseDirectory {
 		return err
 	}
@@ -70,6 +69,22 @@ func (r *recovery) checkOldSurvivor(ctx context.Context, env *tool.Env, c *tool.
 	}
 	warn(env, text)
 	return nil
+}
+
+// awaitStatus asks a server until the time limit, since join returns before the server listens.
+func awaitStatus(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Server) (*gulmv1.StatusReply, error) {
+	ctx, cancel := env.Limit(ctx)
+	defer cancel()
+	status, err := c.Status(ctx, s)
+	for gulmerr.ExitCode(err) == gulmerr.ExitNoQuorum {
+		time.Sleep(restartPoll)
+		next, failed := c.Status(ctx, s)
+		if ctx.Err() != nil {
+			break // the earlier error says more
+		}
+		status, err = next, failed
+	}
+	return status, err
 }
 
 // awaitMaster waits until a server has restarted as the master of the new cluster, so that the next command reaches it.

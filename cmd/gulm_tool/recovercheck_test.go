@@ -1,0 +1,97 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"lock_gulmd/cmd/gulm_tool/internal/config"
+	"lock_gulmd/cmd/gulm_tool/internal/restore"
+	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/proto/gulmerr"
+)
+
+func startRecovery(t *testing.T) (*tooltest.Cluster, *tool.Env, *tool.Cluster) {
+	t.Helper()
+	scripted := tooltest.Start(t, 3, nil)
+	env := &tool.Env{Config: scripted.Dir, Timeout: time.Minute, Stdout: io.Discard, Stderr: io.Discard}
+	c, err := env.Cluster()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return scripted, env, c
+}
+
+// wantRejection checks that an error has a text, or is nil for "".
+func wantRejection(t *testing.T, err error, want string) {
+	t.Helper()
+	if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+func TestRecover_DroppedServers(t *testing.T) {
+	scripted, _, c := startRecovery(t)
+	dir, err := config.ReadCopy(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &restore.Backup{Versions: []restore.Version{{Source: dir.Source}}}
+	b.Versions[0].Version = 1
+	dir.Source.Cluster = regexp.MustCompile(`servers *= *\[.*?\]`).ReplaceAll(dir.Source.Cluster, []byte(`servers = ["lk1"]`))
+	dir.Source.Nodes = regexp.MustCompile(`(?m)^\s*lk[23] .*$`).ReplaceAll(dir.Source.Nodes, nil)
+	r := &recovery{use: restore.UseDirectory, off: []string{"lk2", "lk3"}}
+	if r.plan, err = restore.Choose(b, dir, r.use); err != nil {
+		t.Fatal(err)
+	}
+	scripted.Servers[2].Stop()
+	for _, x := range []struct {
+		id    string
+		index uint64
+		want  string
+	}{{"old", 0, "lk2 answers and has data"}, {"", 7, "lk2 answers and has data"}, {"", 0, ""}} {
+		scripted.Servers[1].Set(func(s *tooltest.Script) { s.Status.ClusterId, s.Status.AppliedIndex = x.id, x.index })
+		wantRejection(t, r.checkOtherServers(t.Context(), c, c.Servers[0]), x.want)
+	}
+	r.off = []string{"lk2"}
+	wantRejection(t, r.checkOtherServers(t.Context(), c, c.Servers[0]), "drops the lock server lk3")
+}
+
+func TestRecover_EarlierRelease(t *testing.T) {
+	scripted, env, c := startRecovery(t)
+	scripted.Servers[0].Set(func(s *tooltest.Script) { s.Status.Level, s.Status.Configuration = restoreLevel-1, 4 })
+	const old = "of an earlier release"
+	for use, want := range map[string]string{"": old, restore.UseBackup: old, restore.UseDirectory: ""} {
+		wantRejection(t, (&recovery{use: use}).checkRelease(t.Context(), env, c, c.Servers[0]), want)
+	}
+	for _, x := range []struct {
+		r       recovery
+		version uint64
+		want    string
+	}{
+		{recovery{}, 4, ""},
+		{recovery{}, 5, old},
+		{recovery{use: restore.UseBackup}, 5, ""},
+		{recovery{use: restore.UseDirectory}, 4, old},
+		{recovery{prepare: true}, 4, old},
+	} {
+		wantRejection(t, x.r.checkOldSurvivor(t.Context(), env, c, x.version), x.want)
+	}
+}
+
+func TestRecover_WaitsForAStartingServer(t *testing.T) {
+	scripted, env, c := startRecovery(t)
+	next := map[string]error{"Status": gulmerr.New(gulmerr.ErrUnavailable, "starting")}
+	scripted.Servers[0].Set(func(s *tooltest.Script) {
+		s.Status.Level = restoreLevel
+		s.Before = func(_ string, s *tooltest.Script) { s.Refuse, next = next, nil }
+	})
+	wantRejection(t, new(recovery).checkRelease(t.Context(), env, c, c.Servers[0]), "")
+	scripted.Servers[0].Stop()
+	env.Timeout = restartPoll
+	wantRejection(t, new(recovery).checkRelease(t.Context(), env, c, c.Servers[0]), "lk1")
+}

@@ -150,8 +150,8 @@ func (c *configurer) carryOver(ctx context.Context, d *restore.Directory, now *g
 		if err := printChanges(c.messages(), plan.GetChanges()); err != nil {
 			return err
 		}
-		if d.Edited() || d.Version <= sourceOf(now.GetFiles()).Version() {
-			return errors.New("these changes are not applied, since the directory is edited or not newer")
+		if d.Edited() || !d.Succeeds(sourceOf(now.GetFiles())) {
+			return errors.New("these changes are not applied, since the directory is edited or not known to be newer")
 		}
 	}
 	request.DryRun = false

@@ -22,6 +22,8 @@ type History struct {
 	// Version is the one that was written, and Settings a hash of it that shows later edits.
 	Version  uint64 `json:"version"`
 	Settings string `json:"settings"`
+	// Earlier has the Settings of the versions in Applied that the directory had before.
+	Earlier map[uint64]string `json:"earlier,omitempty"`
 	// Applied has Version and the versions before it.
 	Applied lineage `json:"applied_ms"`
 	// Absent are nodes that a restore has dropped from the files, by the cluster ID of its backup. Each further restore of that
@@ -68,6 +70,8 @@ func WriteHistory(dir string, now *gulmv1.ConfigurationReply, absent map[string]
 	before := ReadHistory(dir)
 	if related, forked := h.Applied.compare(before.Applied); related && !forked && before.Version <= h.Version {
 		maps.Copy(h.Applied, before.Applied)
+		h.Earlier = map[uint64]string{before.Version: before.Settings}
+		maps.Copy(h.Earlier, before.Earlier)
 	}
 	maps.Copy(h.Absent, before.Absent)
 	maps.Copy(h.Absent, absent)
@@ -82,6 +86,14 @@ func WriteHistory(dir string, now *gulmv1.ConfigurationReply, absent map[string]
 func (d *Directory) Edited() bool {
 	config, err := parse(d.Source)
 	return d.History.Version > 0 && (err != nil || d.History.Settings != settingsHash(config))
+}
+
+// Succeeds reports whether the directory has a later version than a lock server's files. A higher number alone does not prove that,
+// since it may be from before an earlier bootstrap; but a directory without a history has nothing else.
+func (d *Directory) Succeeds(files ccs.Source) bool {
+	config, err := parse(files)
+	version := files.Version()
+	return err == nil && d.Version > version && (version == 0 || d.History.Version == 0 || d.History.Earlier[version] == settingsHash(config))
 }
 
 // settingsHash covers neither comments nor passwords, which may be sealed or not.

@@ -143,3 +143,29 @@ func TestPrint(t *testing.T) {
 		}
 	}
 }
+
+func TestSucceeds(t *testing.T) {
+	d, path := directoryAt(t, 4), t.TempDir()
+	for version := 2; version <= 4; version++ {
+		if err := WriteHistory(path, (&Plan{backup: backupAt(t, version), dir: d}).Saved(), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d.History = ReadHistory(path)
+	for name, x := range map[string]struct {
+		version int
+		node    string
+		want    bool
+	}{
+		"first day":           {0, "fs9=9", true},
+		"ancestor":            {2, "fs5=5", true},
+		"reinitialized since": {2, "fs5=7", false},
+		"later":               {5, "fs5=5", false},
+	} {
+		files := farm("first", x.node)
+		files.Nodes = fmt.Appendf(files.Nodes, "\n# version %d of the cluster's configuration", x.version)
+		if got := d.Succeeds(files); got != x.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

@@ -374,8 +374,7 @@ func (m *Master) WaitingForDoubt(s *state.State) string {
 		return ""
 	}
 	if t.isIncomplete(s) {
-		return "the cluster was recovered from one server, so no node is served before a majority of the lock servers takes part; " +
-			"start the others with empty data folders"
+		return t.waitingForMajority(s)
 	}
 	text := "committed entries may be lost, so nothing is granted yet"
 	if absent := s.Doubt().Absent; len(absent) > 0 {

@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,8 +59,10 @@ func TestDoubt_WaitsForAllNodesAndARecoveredMajority(t *testing.T) {
 		r.noteServers()
 		time.Sleep(2 * rigExpiry)
 		r.want("with one server of three", ends(), false)
+		r.want("asks for servers", strings.Contains(r.m.WaitingForDoubt(r.state()), "start the others"), true)
 		r.m.cfg.Replica.SetServers([]replica.Peer{self})
 		r.noteServers()
+		r.want("asks for servers with a majority", strings.Contains(r.m.WaitingForDoubt(r.state()), "start the others"), false)
 		r.wantWait("the rest of the doubt", rigExpiry, func() { r.await("its end", ends) })
 	})
 }

@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"lock_gulmd/server/member"
@@ -31,6 +32,19 @@ func (t *term) isIncomplete(s *state.State) bool {
 	t.doubt.mu.Lock()
 	defer t.doubt.mu.Unlock()
 	return len(s.Doubt().FormerServers) > 0 && (t.doubt.majority.IsZero() || time.Since(t.doubt.majority) <= t.m.longestExpiry(s))
+}
+
+// waitingForMajority is WaitingForDoubt for an incomplete cluster.
+func (t *term) waitingForMajority(s *state.State) string {
+	t.doubt.mu.Lock()
+	since := t.doubt.majority
+	t.doubt.mu.Unlock()
+	if since.IsZero() {
+		return "the cluster was recovered from one server, so no node is served before a majority of the lock servers takes part; " +
+			"start the others with empty data folders"
+	}
+	left := t.m.longestExpiry(s) - time.Since(since)
+	return fmt.Sprintf("the recovered cluster has a majority of the lock servers, and continues in %v, when no node relies on the old one", max(left, 0).Round(time.Second))
 }
 
 // Incomplete reports whether this server is the master of a recovered cluster that must not serve nodes

@@ -166,6 +166,7 @@ func checkToolCommand(words []string, partial bool) error {
 			return fmt.Errorf("there is no flag --%s", name)
 		case flag.NoOptDefVal == "" && len(words) > 1:
 			words = words[1:]
+			_ = flag.Value.Set(words[0]) // the required arguments may depend on it; a placeholder need not parse
 		case flag.NoOptDefVal == "" && !partial:
 			return fmt.Errorf("--%s needs a value", name)
 		}

@@ -309,10 +309,10 @@ func (s *space) restart(ctx context.Context, v client.View) (time.Duration, erro
 	if status&(slotsDone|recovered) == 0 && time.Since(s.began) > portTimeout {
 		return s.watchRecovery(ctx, v)
 	}
-	if status&recovered == 0 && time.Since(s.began) > s.servers.Expiry() {
-		return s.watchRecovery(ctx, v) // without pings nothing else notices a broken path: mounts and unmounts wait
-	}
 	if status&recovered == 0 {
+		if time.Since(s.began) > s.servers.Expiry() {
+			return s.watchRecovery(ctx, v) // without pings nothing else notices a broken path: mounts and unmounts wait
+		}
 		return pollPeriod, nil
 	}
 	s.Log.Info("kernel lockspace has recovered", "lockspace", s.name, "dur", time.Since(s.began))

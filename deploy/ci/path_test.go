@@ -18,7 +18,7 @@ func TestModulePath(t *testing.T) {
 	m := theModule(t)
 	dir := t.TempDir()
 	err := m.walk(func(name, file string) error {
-		if !slices.Contains([]string{".go", ".mod", ".sum", ".proto", ".sh", ".html", ".js", ".css", ".xml", ".md", ".txt"}, path.Ext(name)) && path.Base(name) != "VERSION" {
+		if !slices.Contains([]string{".go", ".mod", ".sum", ".proto", ".sh", ".py", ".html", ".js", ".css", ".xml", ".md", ".txt"}, path.Ext(name)) && path.Base(name) != "VERSION" {
 			return nil
 		}
 		data, err := os.ReadFile(file)

@@ -221,7 +221,7 @@ func trouble(s *stage) {
 
 // calm: all is well, and a node that had failed is back.
 func calm(s *stage) {
-	s.bootAll(8, nil)
+	s.bootAll(10, nil)
 	s.Node("n8").Kill()
 	time.Sleep(45 * time.Second)
 	s.boot("n8", nil)

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"slices"
 	"time"
+
+	"lock_gulmd/cmd/internal/timelimit"
 )
 
 // DefaultDir is not the lock server's data directory, which may be another disk, and is emptied when that is replaced.
@@ -80,32 +82,19 @@ func Peek(dir, cluster string, configured []string) Record {
 	if dir == "" {
 		return Record{}
 	}
-	result := make(chan Record, 1)
-	go func() { // abandoned if the directory hangs
+	return timelimit.Call(peekLimit, Record{}, func() Record {
 		r, _ := read(dir) // the daemon logs the error
-		result <- r
-	}()
-	select {
-	case r := <-result:
 		if r.dir = dir; r.fits(cluster, configured) {
 			return r
 		}
-	case <-time.After(peekLimit):
-	}
-	return Record{}
+		return Record{}
+	})
 }
 
 // Forget deletes a record that Peek has returned. It waits at most a second.
 func (r Record) Forget() error {
-	result := make(chan error, 1)
-	go func() { // abandoned if the directory hangs
+	return timelimit.Call(peekLimit, fmt.Errorf("%s does not answer", r.dir), func() error {
 		_, err := run(`rm -f "${1:?}/servers.json"`, r.dir)
-		result <- err
-	}()
-	select {
-	case err := <-result:
 		return err
-	case <-time.After(peekLimit):
-		return fmt.Errorf("%s does not answer", r.dir)
-	}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/timelimit"
 	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -64,20 +65,15 @@ func (c *Cluster) acceptedAddresses(dir string) (addresses []string) {
 	}
 	dataDir := "/var/lib/gulm"
 	_ = settings.Peek(filepath.Join(dir, serverSettings), []settings.Key{{Name: "data_dir", To: &dataDir}}) // as in Remembered
-	result := make(chan *ccs.Config, 1)
-	go func() { // abandoned if the disk hangs
-		config, _ := c.env.Accepted(dir, fromRoot(dataDir)) // the files remain
-		result <- config
-	}()
-	select {
-	case config := <-result:
-		if config == nil || config.Name != c.Name {
-			return nil
-		}
-		for _, s := range config.Servers() {
-			addresses = append(addresses, s.CoreAddr)
-		}
-	case <-time.After(acceptedLimit):
+	config := timelimit.Call(acceptedLimit, nil, func() *ccs.Config {
+		accepted, _ := c.env.Accepted(dir, fromRoot(dataDir)) // the files remain
+		return accepted
+	})
+	if config == nil || config.Name != c.Name {
+		return nil
+	}
+	for _, s := range config.Servers() {
+		addresses = append(addresses, s.CoreAddr)
 	}
 	return addresses
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/timelimit"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
@@ -110,17 +111,10 @@ func isListening(list string) bool {
 
 // hasAccepted reports whether the lock server has stored a replicated configuration. It is false if its disk hangs.
 func (h *host) hasAccepted(dataDir string) bool {
-	result := make(chan bool, 1)
-	go func() { // abandoned in that case
+	return timelimit.Call(5*time.Second, false, func() bool {
 		accepted, _ := server.ReadAccepted(h.file(""), dataDir)
-		result <- accepted != nil
-	}()
-	select {
-	case has := <-result:
-		return has
-	case <-time.After(5 * time.Second):
-		return false
-	}
+		return accepted != nil
+	})
 }
 
 // forgetPredecessor drops the lock servers that the node remembers of another cluster ID than the bundle's.

@@ -27,10 +27,8 @@ const (
 	keyPeriod = time.Second
 	// storePeriod is the pause before a server tries again to store a version, as on a full disk.
 	storePeriod = time.Second
-	// acceptedFile is the file in the data folder with the version that was in use last.
-	acceptedFile = "config"
-	// AcceptedFile is its name for other packages.
-	AcceptedFile = acceptedFile
+	// AcceptedFile is the file in the data folder with the version that was in use last.
+	AcceptedFile = "config"
 )
 
 // configuration holds the cluster's configuration as this server uses it: the newest version in
@@ -101,7 +99,7 @@ func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
 // this machine.
 func readAccepted(disk replica.Files, keys *keyring, dir string) (state.Configuration, *ccs.Config, error) {
 	var accepted state.Configuration
-	data, err := disk.Load(acceptedFile)
+	data, err := disk.Load(AcceptedFile)
 	if data == nil || err != nil {
 		return accepted, nil, err
 	}
@@ -224,7 +222,7 @@ func (c *configuration) store() {
 	}
 	err := c.keys.add(u.key)
 	if err == nil {
-		err = c.disk.Save(acceptedFile, record.Append(nil, &u.version))
+		err = c.disk.Save(AcceptedFile, record.Append(nil, &u.version))
 	}
 	if err == nil {
 		err = c.keys.keepOnly(u.key)

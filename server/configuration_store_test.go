@@ -17,7 +17,7 @@ import (
 
 // A version that came while the disk was full is stored later, and never without its key.
 func TestConfiguration_StoredWhenTheDiskAllows(t *testing.T) {
-	for _, failing := range []string{KeyFile, acceptedFile} {
+	for _, failing := range []string{KeyFile, AcceptedFile} {
 		t.Run(failing, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dir := t.TempDir()
@@ -31,7 +31,7 @@ func TestConfiguration_StoredWhenTheDiskAllows(t *testing.T) {
 
 				c.unstored = &unstored{version: state.Configuration{Version: 7}, key: key}
 				c.store()
-				if data, err := disk.Load(acceptedFile); data != nil || err != nil {
+				if data, err := disk.Load(AcceptedFile); data != nil || err != nil {
 					t.Fatalf("stored although %s cannot be written: %v", failing, err)
 				}
 
@@ -41,7 +41,7 @@ func TestConfiguration_StoredWhenTheDiskAllows(t *testing.T) {
 				time.Sleep(storePeriod)
 				c.store()
 				var stored state.Configuration
-				data, _ := disk.Load(acceptedFile)
+				data, _ := disk.Load(AcceptedFile)
 				if err := record.Read(data, &stored); err != nil || stored.Version != 7 {
 					t.Errorf("version %d is stored: %v", stored.Version, err)
 				}

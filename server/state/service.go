@@ -229,7 +229,7 @@ func (s *State) serverReturned(c ServerEntered, index uint64, stamp int64) {
 	n, _ := s.members.Node(c.Server)
 	id := member.NodeID{Node: n.Name, Incarnation: n.Incarnation}
 	by := fmt.Sprintf("its return as a lock server in term %d", s.term)
-	if n.State == member.LoggedIn && n.BootID != c.BootID && s.isOnlyServer(c.Server) {
+	if s.ReturnEndsLogin(c.Server, c.BootID) {
 		s.expire(Expire{Term: s.term, NodeID: id, Seen: index, Reason: by, Operator: RebootOperator}, index, stamp)
 		s.settleFence(s.term, id, member.FenceSucceeded, by, stamp)
 		s.retained.Acknowledged(c.Server) // only this expiry made anything wait for the node

@@ -6,36 +6,25 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 )
 
 // warnings collects the log of a node.
-type warnings struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (w *warnings) Write(line []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.text.Write(line)
-}
+type warnings struct{ proctest.Log }
 
 func (w *warnings) want(t *testing.T, count int, part string) {
 	t.Helper()
 	synctest.Wait()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if strings.Count(w.text.String(), part) != count {
-		t.Errorf("want %q %d times in the log:\n%s", part, count, &w.text)
+	if strings.Count(w.String(), part) != count {
+		t.Errorf("want %q %d times in the log:\n%s", part, count, w)
 	}
 }
 

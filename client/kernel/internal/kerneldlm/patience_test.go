@@ -12,23 +12,9 @@ import (
 	"lock_gulmd/proto/kernelname"
 )
 
-// daemonLog collects what the daemons of a machine log.
-type daemonLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *daemonLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(line)
-}
-
 func (m *machine) checkLogged(text string, want bool) {
 	m.w.t.Helper()
-	m.logged.mu.Lock()
-	defer m.logged.mu.Unlock()
-	if got := strings.Contains(m.logged.text.String(), text); got != want {
+	if got := strings.Contains(m.logged.String(), text); got != want {
 		m.w.t.Errorf("node %d has logged %q: %v, want %v", m.number, text, got, want)
 	}
 }

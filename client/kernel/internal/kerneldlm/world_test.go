@@ -70,7 +70,7 @@ type machine struct {
 	dead        bool
 	runDir      string
 	daemon      *Controller
-	logged      daemonLog
+	logged      proctest.Log
 
 	files  map[string]string
 	dirs   map[string]bool

@@ -40,7 +40,7 @@ power() {
 	for name in "${@:2}"; do soon 30 grep -x "$1" "$dir/power/${number[$name]}.is"; done
 }
 
-# destroy NAME... leaves machines off for good: their outlets still switch, but start nothing.
+# destroy NAME... powers machines off and wipes their disks: their outlets still switch, but start nothing.
 destroy() {
 	local name
 	power off "$@"

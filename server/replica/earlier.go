@@ -12,6 +12,6 @@ func checkRelease(dir string) error {
 	if _, err := os.Lstat(filepath.Join(dir, "stable.bolt")); err != nil {
 		return nil // other errors are reported when the directory is opened
 	}
-	return fmt.Errorf("%s is a data directory of release 2a4989d and was not changed: "+
+	return fmt.Errorf("%s is a data directory of a build before 0.1.0 and was not changed: "+
 		"stop all lock servers and convert it with gulm_migrate (deploy/tools/migrate); see deploy/docs/migrating.md", dir)
 }

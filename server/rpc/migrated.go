@@ -15,7 +15,7 @@ import (
 // libraries send the same one if they find nothing about the hardware. But they all name their node in Attach.
 
 var errEarlierRelease = gulmerr.New(gulmerr.ErrVersion,
-	"clients of release 2a4989d cannot use this cluster: rebuild the application with the present client library, or set Attach.node")
+	"clients of a build before 0.1.0 cannot use this cluster: rebuild the application with the present client library, or set Attach.node")
 
 // releaseFlag returns member.LaterRelease for a login to a migrated cluster with a field that the release did not have.
 func (e *Edge) releaseFlag(req *gulmv1.LoginRequest) (flag member.SessionFlags) {

@@ -55,7 +55,7 @@ func checkClientReleases(c *cluster) {
 	}
 
 	old := c.startOldClient("late")
-	c.awaitOutput(old, "(?s)clients of release 2a4989d cannot use this cluster.*failed: .*does not exist")
+	c.awaitOutput(old, "(?s)clients of a build before 0.1.0 cannot use this cluster.*failed: .*does not exist")
 	old.Exits(1)
 	c.awaitTool("new", `late .*logged.out`, "nodelist")
 	// On a node that has retained locks it gets no session. checkServed finds them retained.

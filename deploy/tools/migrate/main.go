@@ -22,7 +22,7 @@ import (
 
 const usage = `usage: gulm_migrate --config DIR --server NAME --to NEW_DIR [--source DIR] OLD_DIR...
 
-Convert the data directories of release 2a4989d into the first data directory of a new cluster.
+Convert the data directories of a build before 0.1.0 into the first data directory of a new cluster.
 Stop all lock servers first, and give the directories of a majority. They are only read.
 
   --config DIR   directory of cluster.ccs, nodes.ccs and fence.ccs

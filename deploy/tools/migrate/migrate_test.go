@@ -24,7 +24,7 @@ func TestMigrate(t *testing.T) {
 
 	old := c.server("new", "lk1", "lk1")
 	old.Exits(1)
-	c.awaitOutput(old, "release 2a4989d.*gulm_migrate")
+	c.awaitOutput(old, "a build before 0.1.0.*gulm_migrate")
 	rejectBadInput(c)
 
 	kept := []string{
@@ -97,7 +97,7 @@ func rejectBadInput(c *cluster) {
 	c.migrate(ctx, prebuilt, "new1", "lk1 copy", 1, "both belong to server lk1")
 	c.migrate(ctx, prebuilt, "new1", "lk1 other", 1, "different clusters")
 	c.migrate(ctx, prebuilt, "new1", "lk1 damaged", 1, "damaged cannot be read", "snapshot")
-	c.migrate(ctx, prebuilt, "new1", "lk1 .", 1, "not a data directory of release 2a4989d")
+	c.migrate(ctx, prebuilt, "new1", "lk1 .", 1, "not a data directory of a build before 0.1.0")
 	c.migrate(ctx, prebuilt, "lk2/new", "lk1 lk2", 1, "inside the old directory")
 	if left, _ := filepath.Glob(c.path("*new1*")); len(left) > 0 {
 		c.t.Errorf("failed runs have left %v", left)

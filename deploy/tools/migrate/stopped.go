@@ -32,7 +32,7 @@ func lockAll(dirs []string) (unlock func(), err error) {
 			return fmt.Errorf("%s is given twice", dir)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "stable.bolt")); err != nil {
-			return fmt.Errorf("%s is not a data directory of release %.7s: %w", dir, release, err)
+			return fmt.Errorf("%s is not a data directory of a build before 0.1.0: %w", dir, err)
 		}
 		f, err := os.Open(filepath.Join(dir, "lock"))
 		if errors.Is(err, os.ErrNotExist) { // a running server has one

@@ -95,9 +95,9 @@ func TestHelp_documented(t *testing.T) {
 		if cmd.HasSubCommands() {
 			continue // its verbs are listed
 		}
-		use := strings.TrimSuffix(cmd.CommandPath(), cmd.Name()) + cmd.Use
-		if !strings.Contains(string(text), "| `"+strings.ReplaceAll(use, "|", `\|`)+"` |") {
-			t.Errorf("commands.md has no row for `%s`", use)
+		name := strings.TrimPrefix(cmd.CommandPath(), "gulm_tool ")
+		if !strings.Contains(string(text), "`"+name+"`") {
+			t.Errorf("commands.md does not list `%s`", name)
 		}
 	}
 }

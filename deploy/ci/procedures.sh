@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of deploy/docs/servers.md and disaster-recovery.md from the pages, on a cluster with a history: a node was added,
+# Runs the commands of deploy/docs/servers.md, upgrading.md and disaster-recovery.md from the pages, on a cluster with a history: a node was added,
 # a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
 #
 #   deploy/ci/procedures.sh             all stories, one to three minutes each

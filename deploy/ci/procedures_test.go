@@ -16,7 +16,9 @@ func TestProcedures_CoverPages(t *testing.T) {
 		}
 		return string(data)
 	}
-	for page, script := range map[string]string{"servers.md": "procedures/servers.sh", "disaster-recovery.md": "procedures/disasters.sh"} {
+	for page, script := range map[string]string{
+		"servers.md": "procedures/servers.sh", "upgrading.md": "procedures/servers.sh", "disaster-recovery.md": "procedures/disasters.sh",
+	} {
 		stories := text(script)
 		for _, block := range commandBlocks(text("../docs/" + page)) {
 			call := "follow " + page + " " + block

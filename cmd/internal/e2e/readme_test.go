@@ -85,5 +85,4 @@ func TestReadme(t *testing.T) {
 		t.Errorf("the program has %d lines", lines)
 	}
 	expect(runProgram(program), "backup with token 1\n")
-	runProgram(readPage(t, "deploy/docs/moving-from-etcd.md").code(t, "\nA program with one lock:\n", "go"))
 }

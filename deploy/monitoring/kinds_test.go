@@ -1,0 +1,79 @@
+package monitoring
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
+)
+
+var update = flag.Bool("update", false, "rewrite the generated tables of monitoring.md")
+
+// TestManual_ListsEveryKind: monitoring.md has the kinds of problems and events, which operators alert on.
+func TestManual_ListsEveryKind(t *testing.T) {
+	const page = "../docs/monitoring.md"
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := withTable(t, string(text), "| level | kinds of problems |", problemsByLevel())
+	want = withTable(t, want, "| subject | kinds of events |", eventsBySubject())
+	if want == string(text) {
+		return
+	}
+	if !*update {
+		t.Fatal("the tables of monitoring.md are outdated; run: go test ./deploy/monitoring -run Manual -update")
+	}
+	if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withTable returns the page with these rows in the table that has this header.
+func withTable(t *testing.T, page, header string, rows map[string][]string) string {
+	t.Helper()
+	old := regexp.MustCompile(regexp.QuoteMeta(header) + `(\n\|.*)+`).FindString(page)
+	if old == "" {
+		t.Fatalf("no table begins with %q", header)
+	}
+	lines := []string{header, "|---|---|"}
+	for _, key := range slices.Sorted(maps.Keys(rows)) {
+		lines = append(lines, fmt.Sprintf("| %s | `%s` |", key, strings.Join(rows[key], "`, `")))
+	}
+	return strings.Replace(page, old, strings.Join(lines, "\n"), 1)
+}
+
+func problemsByLevel() map[string][]string {
+	rows := map[string][]string{}
+	for _, kind := range diagnosis.Kinds() {
+		if kind.Level() != diagnosis.Well {
+			level := fmt.Sprintf("`%s`", kind.Level())
+			rows[level] = append(rows[level], string(kind))
+		}
+	}
+	return rows
+}
+
+func eventsBySubject() map[string][]string {
+	subjects := map[string]string{
+		"master": "lock servers", "server": "lock servers", "disk": "lock servers", "node": "nodes", "leases": "nodes",
+		"fence": "fencing", "fencing": "fencing", "journal": "journals", "doubt": "possible log loss",
+	}
+	rows := map[string][]string{}
+	for kind := state.MasterElected; kind.String() != state.EventKind(0).String(); kind++ {
+		prefix, _, _ := strings.Cut(kind.String(), "_")
+		subject, ok := subjects[prefix]
+		if !ok {
+			subject = "cluster"
+		}
+		rows[subject] = append(rows[subject], kind.String())
+	}
+	return rows
+}

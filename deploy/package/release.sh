@@ -28,6 +28,11 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git clone --quiet --no-hardlinks . "$work/src"
 cd "$work/src"
+# A release is recorded only after its own commit, so this is a later one.
+if grep -q "^$version " deploy/released/releases; then
+	echo "$version is already released: check out that release, or omit the version" >&2
+	exit 1
+fi
 if [[ ! -e $notes ]]; then
 	echo "the last commit has no $notes" >&2
 	exit 1

@@ -54,7 +54,7 @@ func problemsByLevel() map[string][]string {
 	rows := map[string][]string{}
 	for _, kind := range diagnosis.Kinds() {
 		if kind.Level() != diagnosis.Well {
-			level := fmt.Sprintf("`%s`", kind.Level())
+			level := "`" + kind.Level().Word() + "`"
 			rows[level] = append(rows[level], string(kind))
 		}
 	}

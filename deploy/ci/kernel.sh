@@ -6,7 +6,7 @@
 #   deploy/ci/kernel.sh crash gfs2      only with GFS2; also ocfs2, md and lvm
 #
 # At the end there is a table. After a failure the logs stay in the folder that it names.
-# It needs Debian 12 on x86-64, root, /dev/net/tun, Go, the packages gcc, libc6-dev, iproute2, jq, openssl and perl, and current
+# It needs Debian 12 on x86-64, root, /dev/net/tun, Go, the packages gcc, git, libc6-dev, iproute2, jq, openssl and perl, and current
 # package lists (apt-get update); no KVM. Nothing is installed.
 #
 # KERNEL=6.1 (the default) boots User-Mode Linux. KERNEL=6.12 boots Debian's kernel under QEMU, which is slower and also needs the
@@ -14,6 +14,7 @@
 # DEBS=DIRECTORY keeps the packages, also unpacked. EXPIRY=SECONDS (10, with 6.12 30) is how long a node may be silent: a busy machine
 # needs more, since a killed daemon has to be back until then. MASTER=servers lets the lock servers manage the locks of the DLM.
 # PAUSE=SECONDS (0.3) lies between the items of each writer. With all four users that keeps two CPUs busy.
+# GULM_BIN=DIRECTORY has lock_gulmd, gulm_noded and gulm_tool to use instead of this tree's. Several runs can share a machine and DEBS.
 #
 # The stories:
 set -euo pipefail
@@ -67,6 +68,9 @@ done
 trap clean EXIT
 trap 'exit 1' INT TERM
 
+# A story with a function STORY_setup changes the cluster before it starts, so among others it gets a run of its own.
+has_setup() { declare -F "$1_setup" >/dev/null; }
+if has_setup "${stories[*]}"; then "${stories[0]}_setup"; fi
 cluster_up
 results=()
 failed=0
@@ -74,7 +78,11 @@ for story in "${stories[@]}"; do
 	began=$SECONDS result=ok
 	step "$story: $(sed -n "s/^$story //p" <<<"$all")"
 	# In a shell of its own, so that the next story can follow.
-	"$story" &
+	if ((${#stories[@]} > 1)) && has_setup "$story"; then
+		DEBS=$DEBS deploy/ci/kernel.sh "$story" "${users[@]}" &
+	else
+		"$story" &
+	fi
 	wait $! || result=FAILED
 	results+=("$(printf '%-9s %-6s %4d s' "$story" "$result" $((SECONDS - began)))")
 	if [[ $result == FAILED ]]; then

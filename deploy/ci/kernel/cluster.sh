@@ -4,6 +4,7 @@
 net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
+disk_size=512M
 # These stories need no third node.
 for_two='replay|snapshots|blip|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld|values|control|message|resets'
 [[ ! " ${stories[*]}" =~ ^(\ ($for_two))+$ ]] || nodes=(1 2)
@@ -15,7 +16,7 @@ cluster_up() {
 	packages >"$dir/setup.log" 2>&1
 	cp deploy/ci/kernel/{users.sh,churn.pl,reset.pl} "$dir/"
 	echo "PAUSE=$PAUSE" >>"$dir/users.sh"
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$dir/bin/" ./cmd/lock_gulmd ./cmd/gulm_noded ./cmd/gulm_tool
+	binaries "$dir/bin"
 	(certificates) >>"$dir/setup.log" 2>&1
 	configuration
 	step "boot"
@@ -24,6 +25,12 @@ cluster_up() {
 	blank_disks
 	boot "${nodes[@]}"
 	gulm fence rehearse >"$dir/rehearse.log"
+}
+
+build() { CGO_ENABLED=0 go build -C "$1" -trimpath -buildvcs=false -o "$2/" ./cmd/{lock_gulmd,gulm_noded,gulm_tool}; } # SOURCE DIRECTORY
+
+binaries() { # DIRECTORY
+	if [[ -n ${GULM_BIN-} ]]; then cp "$GULM_BIN"/{lock_gulmd,gulm_noded,gulm_tool} "$1/"; else build . "$1"; fi
 }
 
 clean() {
@@ -69,7 +76,7 @@ explain() {
 
 blank_disks() {
 	rm -f "$dir"/disk/* "$dir"/made.* "$dir"/written/*
-	truncate -s 512M "$dir"/disk/{a,b,c,d,e}
+	truncate -s "$disk_size" "$dir"/disk/{a,b,c,d,e}
 }
 
 # --- network ---
@@ -220,7 +227,7 @@ each() {
 
 all_succeed() { # PROCESS...
 	local p
-	for p in "$@"; do wait "$p"; done
+	for p in "$@"; do wait "$p" || return; done
 }
 
 # --- files ---

@@ -3,7 +3,7 @@
 
 # check_host fails with a list of all prerequisites that are missing.
 check_host() {
-	local missing=() pair pairs=(cc:gcc ip:iproute2 jq:jq openssl:openssl)
+	local missing=() pair pairs=(cc:gcc git:git ip:iproute2 jq:jq openssl:openssl)
 	((EUID == 0)) || missing+=("root")
 	[[ $(uname -m) == x86_64 ]] || missing+=("an x86-64 CPU")
 	grep -qs '^12\.' /etc/debian_version || missing+=("Debian 12")

@@ -1,9 +1,11 @@
 # Benchmarks of file systems. They print figures and assert none; deploy/docs/performance.md has the results.
 # shellcheck shell=bash disable=SC2034,SC2154,SC2016 # kernel.sh and its other parts set and read them; the nodes expand commands
 
+build_files() { [[ -e $dir/bin/files ]] || cc -O1 -Wall -o "$dir/bin/files" deploy/ci/kernel/files.c; }
+
 # use_idle lets two nodes mount the file systems without writing.
 use_idle() {
-	[[ -e $dir/bin/files ]] || cc -O1 -Wall -o "$dir/bin/files" deploy/ci/kernel/files.c
+	build_files
 	use 1 2
 	each "1 2" stop
 }

@@ -21,7 +21,7 @@ guide() {
 	step "guide: mkfs and mount"
 	from_page $page 'Set up GFS2' 5
 	check "what fs2 reads" hello "$(tail -n 1 "$dir/desk.out")"
-	on_desk 'gulm_tool config show | grep "dlm_master = .servers."; gulm_tool lockspaces | grep data'
+	on_desk "gulm_tool config show | grep 'dlm_master = .$MASTER.'; gulm_tool lockspaces | grep data"
 
 	step "guide: a fourth machine"
 	on_desk 'scp ../*.deb root@fs3:/var/tmp/; ssh root@fs3 "apt-get install -y /var/tmp/*gulm*.deb"'
@@ -77,11 +77,12 @@ from_page() {
 
 # on_desk COMMANDS runs them on the workstation, in the directory where the last ones ended. Their output is in desk.out.
 on_desk() {
-	local status=0
+	local status=0 flags="--set allowed_misses=$((EXPIRY / 2 - 1))"
+	[[ $MASTER == nodes ]] || flags+=" --dlm-master $MASTER" # as the guide says
 	echo "$1" >"$dir/desk/commands"
 	within timeout 1800 unshare --mount --pid --fork --kill-child --mount-proc="$dir/desk/proc" chroot "$dir/desk" env -i HOME=/root COLUMNS=200 \
-		PATH=/usr/sbin:/usr/bin MISSES=$((EXPIRY / 2 - 1)) bash -euc '
-		gulm_tool() { if [[ $1 == init ]]; then command gulm_tool "$@" --set allowed_misses=$MISSES; else command gulm_tool "$@"; fi; }
+		PATH=/usr/sbin:/usr/bin "FLAGS=$flags" bash -euc '
+		gulm_tool() { if [[ $1 == init ]]; then command gulm_tool "$@" $FLAGS; else command gulm_tool "$@"; fi; }
 		cd "$(</cwd)"; . /commands; status=$?; pwd >/cwd; exit $status' >"$dir/desk.out" 2>&1 || status=$?
 	cat "$dir/desk/commands" "$dir/desk.out" >>"$dir/desk.log"
 	return $status

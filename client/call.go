@@ -319,6 +319,9 @@ func (l *claim) cancelRequest() *pipeline.Request {
 
 // handleReply takes the reply to the call's request.
 func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
+	if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.declines(reply) {
+		return
+	}
 	out := l.state.Reply(reply)
 	switch {
 	case out.Result == lockstate.Failed:
@@ -331,6 +334,9 @@ func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
 
 // handleEvent takes an event of the lock.
 func (l *claim) handleEvent(e *gulmv1.Event) {
+	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_GRANTED && l.state.Queued() && l.declines(e) {
+		return
+	}
 	switch out := l.state.Event(e); out.Result {
 	case lockstate.Blocks:
 		l.addBlocked(Mode(e.GetMode()))

@@ -90,12 +90,20 @@ func TestCancel_ReplyOvertakesResult(t *testing.T) {
 
 // TestCancel_LostWithTheResult: a cancel came too late, and the servers lose it together with a result that the node has not received.
 func TestCancel_LostWithTheResult(t *testing.T) {
+	queued := []*gulmv1.HeldLock{{Lock: 5, Waits: true}}
 	for _, test := range []struct {
 		cancels bool
-		// applied is 1 if the servers still have the conversion.
-		applied uint64
-		want    string
-	}{{false, 1, "[]"}, {true, 1, "[OP_CANCEL]"}, {false, 0, "[OP_CONVERT]"}, {true, 0, "[OP_CONVERT OP_CANCEL]"}} {
+		// applied is 1 if the servers still have the request. Unless they have rejected it, they list its lock.
+		applied   uint64
+		differing []*gulmv1.HeldLock
+		want      string
+	}{
+		{false, 1, queued, "[]"},
+		{true, 1, queued, "[OP_CANCEL]"},
+		{false, 0, nil, "[OP_CONVERT]"},
+		{true, 0, nil, "[OP_CONVERT OP_CANCEL]"},
+		{false, 1, nil, "[OP_CONVERT]"},
+	} {
 		n := &Node{pipe: pipeline.New(16, 16)}
 		l, c := (&Lockspace{node: n}).newClaim("r"), newCall(gulmv1.Op_OP_CONVERT, EX)
 		l.state.Adopt(lockstate.NL, nil)
@@ -109,7 +117,7 @@ func TestCancel_LostWithTheResult(t *testing.T) {
 		}
 
 		var sent []gulmv1.Op
-		for _, r := range n.corrections(&gulmv1.Attached{Applied: test.applied}) {
+		for _, r := range n.corrections(&gulmv1.Attached{Applied: test.applied, Differing: test.differing}) {
 			sent = append(sent, r.Msg.GetOp())
 		}
 		if fmt.Sprint(sent) != test.want {

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/order"
 	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/witness"
@@ -51,6 +52,7 @@ func (n *Node) resume(a *gulmv1.Attached) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.pipe.SpoilLostWrites(n.seen.Term, a.GetValuesLost())
+	n.pipe.LostTokens = a.GetLostTokens()
 	n.seenMore = n.seenMore && n.seen.Term == a.GetTerm()
 	n.seen = witness.Position{Term: a.GetTerm(), Index: a.GetSeenIndex()}
 	n.kernelLocks = nil // another stream has the question
@@ -125,26 +127,77 @@ func (n *Node) corrections(a *gulmv1.Attached) []*pipeline.Request {
 	if len(requests) > 0 {
 		requests[len(requests)-1].Barrier = true
 	}
-	return append(requests, n.repeatCalls(applied)...)
+	return append(requests, n.repeatCalls(a, asked)...)
 }
 
-// repeatCalls returns the answered requests of unfinished calls that the servers need again.
-func (n *Node) repeatCalls(applied uint64) (requests []*pipeline.Request) {
+// repeatCalls returns the answered requests of unfinished calls that the servers need again. asked has the first unanswered request of each lock.
+func (n *Node) repeatCalls(a *gulmv1.Attached, asked map[uint64]*pipeline.Request) (requests []*pipeline.Request) {
+	applied, differs := a.GetApplied(), map[uint64]bool{}
+	for _, d := range a.GetDiffering() {
+		differs[d.GetLock()] = true
+	}
 	for _, l := range n.locks {
 		c := l.call
 		if c == nil {
 			continue
 		}
-		askAgain, cancelAgain := l.state.EntriesLost(l.isLost(applied))
+		// The servers list each conversion that they have queued or granted. Their log may have rejected what the lost entries queued.
+		r := asked[l.number]
+		rejected := !c.isLock() && !differs[l.number] && (r == nil || r.IsNew(applied))
+		askAgain, cancelAgain := l.state.EntriesLost(rejected || l.isLost(applied))
 		if askAgain {
-			c.req = &pipeline.Request{Msg: c.req.Msg, Done: c.req.Done, Of: l, Droppable: c.req.Droppable, Recalls: c.req.Recalls}
-			requests = append(requests, c.req)
+			requests = append(requests, l.requestAgain())
 		}
 		if cancelAgain {
 			requests = append(requests, l.cancelRequest())
 		}
 	}
 	return requests
+}
+
+// requestAgain replaces the answered request of the call with a new one.
+func (l *claim) requestAgain() *pipeline.Request {
+	old := l.call.req
+	l.call.req = &pipeline.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable, Recalls: old.Recalls}
+	return l.call.req
+}
+
+// grantMessage is a reply or an event that grants a call.
+type grantMessage interface {
+	GetMode() gulmv1.Mode
+	GetToken() uint64
+	GetStatus() uint32
+	GetValue() []byte
+}
+
+// declines undoes a grant from before a loss of entries, and reports whether it did. The entry with the grant may have been replaced by the lost
+// ones before it was committed. Then others have had the lock since, with greater tokens, and may have failed with it.
+func (l *claim) declines(grant grantMessage) bool {
+	pipe, c := &l.space.node.pipe, l.call
+	if c == nil || pipe.LostTokens == 0 || grant.GetToken() > pipe.LostTokens {
+		return false
+	}
+	// The node has held these throughout, at least shared.
+	if c.flags&(AdoptOrphan|reported) != 0 || c.flags&DelegateInodes != 0 && !c.isLock() {
+		return false
+	}
+	out, declined := l.state.Decline(lockstate.Mode(grant.GetMode()), lockstate.Status(grant.GetStatus()))
+	if !declined {
+		if len(grant.GetValue()) > 0 {
+			l.state.ValueStatus(lockstate.Status(ValueNotValid))
+		}
+		return false
+	}
+	undo := &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: l.number}
+	if !c.isLock() {
+		undo.Op, undo.Mode, undo.Flags = gulmv1.Op_OP_CONVERT, gulmv1.Mode(l.mode()), uint32(c.flags&(cached|Persistent|NoBlocking))
+	}
+	pipe.Push(&pipeline.Request{Msg: undo})
+	if !out.Result.Ends() {
+		pipe.Push(l.requestAgain())
+	}
+	l.follow(out, nil)
+	return true
 }
 
 // limitWeakenings keeps the weakenings that the servers have not heard of within the mode that the servers have: if they have lost

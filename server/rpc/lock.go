@@ -115,6 +115,7 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 		attached.Doubt = s.Doubt().Open()
 		attached.NewestDoubt = &gulmv1.Doubt{Term: s.Doubt().Term, Index: s.Doubt().BeforeIndex}
 		attached.ValuesLost = s.Locks().Counters().ValuesLost
+		attached.LostTokens = s.LostTokens()
 		if attached.Doubt {
 			e.takePrograms(s, &found, first)
 			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: seen})

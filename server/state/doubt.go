@@ -92,7 +92,10 @@ func (d *Doubt) SeenUpTo(term, index uint64) (seen uint64, known bool) {
 	if term >= d.Term || term < d.BeforeTerm || term == d.BeforeTerm && index <= d.BeforeIndex {
 		return index, true
 	}
-	return min(index, d.BeforeIndex), false
+	if term > d.BeforeTerm {
+		return min(index, 1), false // that term may have replaced the end of this log, from any index
+	}
+	return d.BeforeIndex, false
 }
 
 // Follows reports whether this log, as it was before the doubt, has an earlier doubt, or ends before it.
@@ -109,6 +112,11 @@ const numbersPerTerm = 1 << 12
 // are lost. It does not build on the numbers that are known, since the last doubt may be lost, too. A
 // term won in doubt is at least the time in milliseconds, and 1,000 above all known terms.
 func (d *Doubt) firstNumber() uint64 { return d.Term * numbersPerTerm }
+
+// LostTokens returns a bound for the tokens that lost entries may have granted, 0 if none are lost. All later grants have greater ones.
+func (s *State) LostTokens() uint64 {
+	return min(s.doubt.Term, s.locks.Counters().ValuesLost) * numbersPerTerm
+}
 
 // Predates reports whether a session logged in before the newest doubt was opened.
 func (d *Doubt) Predates(session uint64) bool { return session <= d.firstNumber() }

@@ -73,10 +73,10 @@ func TestDoubt_seenUpTo(t *testing.T) {
 		{"none", 1, last + 50, last + 50, true},
 		{"one", 1, last, last, true},
 		{"one", 1, last + 1, last, false},
-		{"one", 2, last - 1, last - 1, false},
+		{"one", 2, last - 1, 1, false},
 		{"one", 1000, last + 9, last + 9, true},
 		{"two", 1, last, last, true},
-		{"two", 1000, last + 2, last, false},
+		{"two", 1000, last + 2, 1, false},
 		{"two", 2000, last + 4, last + 4, true},
 	} {
 		switch {

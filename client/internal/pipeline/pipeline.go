@@ -58,6 +58,8 @@ type Pipeline struct {
 	Settled SettledLocks
 	// valuesLost is Attached.values_lost of the newest stream.
 	valuesLost uint64
+	// LostTokens is Attached.lost_tokens of the newest stream.
+	LostTokens uint64
 	// slots bounds the requests of callers.
 	slots chan struct{}
 	// wake tells the writer that there is something to send.

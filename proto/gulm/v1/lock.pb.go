@@ -2433,7 +2433,7 @@ type Attached struct {
 	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
 	Term    uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// Up to here the session has seen this log; it is less than Attach.seen_index if the
-	// servers have lost entries.
+	// servers have lost entries. Events after it are repeated.
 	SeenIndex uint64 `protobuf:"varint,3,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	// Nothing is granted yet, because the servers may have lost entries: the session sends
 	// heartbeats, and no requests until another `attached` comes.
@@ -2452,7 +2452,10 @@ type Attached struct {
 	ValuesLost uint64 `protobuf:"varint,9,opt,name=values_lost,json=valuesLost,proto3" json:"values_lost,omitempty"`
 	// No reply overtakes an event on this stream. Servers up to release 0.2.0 send all replies up to an index before
 	// all its events.
-	Ordered       bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	Ordered bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// Lost entries may have granted tokens up to this one, 0 for none. A grant with such a token that the session only learns of now may
+	// never have been committed before the loss, so that others have held the lock since. The session undoes it and asks again.
+	LostTokens    uint64 `protobuf:"varint,11,opt,name=lost_tokens,json=lostTokens,proto3" json:"lost_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2555,6 +2558,13 @@ func (x *Attached) GetOrdered() bool {
 		return x.Ordered
 	}
 	return false
+}
+
+func (x *Attached) GetLostTokens() uint64 {
+	if x != nil {
+		return x.LostTokens
+	}
+	return 0
 }
 
 var File_gulm_v1_lock_proto protoreflect.FileDescriptor
@@ -2734,7 +2744,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x03 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12-\n" +
 	"\amembers\x18\x04 \x03(\v2\x13.gulm.v1.ViewMemberR\amembers\x12'\n" +
-	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xc3\x02\n" +
+	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xe4\x02\n" +
 	"\bAttached\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2748,7 +2758,9 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vvalues_lost\x18\t \x01(\x04R\n" +
 	"valuesLost\x12\x18\n" +
 	"\aordered\x18\n" +
-	" \x01(\bR\aordered*h\n" +
+	" \x01(\bR\aordered\x12\x1f\n" +
+	"\vlost_tokens\x18\v \x01(\x04R\n" +
+	"lostTokens*h\n" +
 	"\tKernelDLM\x12\x1a\n" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +

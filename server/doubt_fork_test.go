@@ -1,0 +1,137 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/gulmtest"
+)
+
+// forkLog makes a master append a request that it cannot commit. The other two servers replace it with what lost commits,
+// unseen by n2. Then they lose that, and the first log counts again.
+func (w *world) forkLog(uncommitted, lost func()) {
+	w.t.Helper()
+	w.agree()
+	first := w.Master()
+	others := w.others(first)
+	w.Net.Partition([]string{first, "n2"}, others)
+	disk := w.CopyDisk(others[0])
+	uncommitted()
+	time.Sleep(100 * time.Millisecond)
+	w.PowerOffServer(first)
+	w.AwaitMaster(time.Minute)
+	lost()
+	w.PowerOffServer(others[1])
+	w.ForgetSince(others[0], disk)
+	w.StartServer(first)
+	w.Net.HealAll()
+	w.AwaitMaster(time.Minute)
+	w.StartServer(others[1])
+}
+
+func withFork(t *testing.T, test func(t *testing.T, w *world, a, b *user)) {
+	t.Helper()
+	bubble(t, gulmtest.ClusterOptions{Servers: 3, Nodes: 2, Settings: "fence_start_delay = 10"}, func(t *testing.T, w *world) {
+		test(t, w, w.boot("n1"), w.boot("n2"))
+		w.checkNoneExpired()
+	})
+}
+
+// TestDoubt_RevivedGrantIsRequestedAgain: a grant that only the revived entries have would come after those of the lost
+// entries, with a lower token and an older value block.
+func TestDoubt_RevivedGrantIsRequestedAgain(t *testing.T) {
+	for name, converts := range map[string]bool{"new lock": false, "conversion": true} {
+		t.Run(name, func(t *testing.T) {
+			withFork(t, func(t *testing.T, w *world, a, b *user) {
+				a.take("x", client.NL) // keeps the value block
+				l := b.take("x", client.NL)
+				w.writeValue(a.Lockspace, "x", "old")
+				result, lostToken := make(chan error, 1), uint64(0)
+				request := func() (err error) {
+					if converts {
+						return l.Convert(t.Context(), client.EX, client.Value)
+					}
+					l, err = b.Lock(t.Context(), "x", client.EX, client.Value)
+					return err
+				}
+				w.forkLog(func() { go func() { result <- request() }() }, func() {
+					writer := w.lockValue(a.Lockspace, "x", client.EX)
+					lostToken = writer.Token()
+					w.unlockWith(writer, "new")
+				})
+
+				if err := <-result; err != nil {
+					t.Fatal(err)
+				}
+				if l.Token() <= lostToken || l.Status()&client.ValueNotValid == 0 {
+					t.Errorf("token %d after %d, value block %q with status %v", l.Token(), lostToken, l.Value(), l.Status())
+				}
+				w.unlockWith(l, "newest")
+				w.wantValue(a.Lockspace, "x", "newest")
+			})
+		})
+	}
+}
+
+// TestDoubt_RevivedEventIsDelivered: the waiter has seen a greater index than that of its grant, but in the lost entries.
+func TestDoubt_RevivedEventIsDelivered(t *testing.T) {
+	withFork(t, func(t *testing.T, w *world, a, b *user) {
+		held := b.take("x", client.EX)
+		waits := a.enqueue("x", client.EX)
+		time.Sleep(time.Second)
+		w.forkLog(func() {
+			if err := held.Unlock(); err != nil {
+				t.Fatal(err)
+			}
+		}, func() { w.writeValue(a.Lockspace, "other", "v") })
+		waits.granted(time.Minute)
+	})
+}
+
+// TestDoubt_RevivedRejectionEndsConversion: a conversion that was queued in the lost entries was rejected in the revived ones.
+func TestDoubt_RevivedRejectionEndsConversion(t *testing.T) {
+	withFork(t, func(t *testing.T, w *world, a, b *user) {
+		first, second := b.take("x", client.PR), a.take("x", client.PR)
+		granted, rejected := make(chan error, 1), make(chan error, 1)
+		w.forkLog(func() {
+			go func() { granted <- first.Convert(t.Context(), client.EX) }()
+			time.Sleep(time.Millisecond)
+			go func() { rejected <- second.Convert(t.Context(), client.EX) }()
+		}, func() { w.writeValue(a.Lockspace, "other", "v") })
+
+		select {
+		case err := <-rejected:
+			if !errors.Is(err, client.ErrDeadlock) {
+				t.Fatalf("second conversion: %v, want a deadlock", err)
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("the second conversion still waits")
+		}
+		if err := errors.Join(second.Unlock(), <-granted); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// TestDoubt_RevivedGrantOfCanceledConversionIsUndone: the lock keeps its former mode, at the node and at the servers.
+func TestDoubt_RevivedGrantOfCanceledConversionIsUndone(t *testing.T) {
+	withFork(t, func(t *testing.T, w *world, a, b *user) {
+		l := b.take("x", client.NL)
+		w.forkLog(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			go func() {
+				defer cancel()
+				if err := l.Convert(ctx, client.EX); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("conversion: %v, want a timeout", err)
+				}
+			}()
+		}, func() { w.writeValue(a.Lockspace, "x", "v") })
+		a.startLock("x", client.EX).granted(time.Minute)
+		if l.Mode() != client.NL || l.Valid() != nil {
+			t.Errorf("lock is in %v (%v), want NL", l.Mode(), l.Valid())
+		}
+	})
+}

@@ -83,7 +83,7 @@ func FileProbe(dir string) Probe {
 
 // RoundTripProbe sends a request that changes nothing through the servers' log, like all requests, and
 // waits for the reply. It fails only while heartbeats are acknowledged: the node is not at fault if
-// the servers do not answer, or have no quorum.
+// the servers do not answer, or have no quorum. Replies to earlier requests count as success, so a backlog is no failure.
 func RoundTripProbe() Probe {
 	return Probe{
 		Name: "take a request through the lock servers", Run: func(ctx context.Context, n *Node) error { return n.checkRoundTrip(ctx) },
@@ -115,7 +115,9 @@ var errNoAnswer = gulmerr.New(ErrUnavailable, "heartbeats are acknowledged, but 
 
 // checkRoundTrip sends a request and waits for any answer.
 func (n *Node) checkRoundTrip(ctx context.Context) error {
-	start := time.Now()
+	n.mu.Lock()
+	start, confirmed := time.Now(), n.pipe.Confirmed()
+	n.mu.Unlock()
 	select {
 	case <-n.startRoundTrip():
 		return nil
@@ -123,7 +125,11 @@ func (n *Node) checkRoundTrip(ctx context.Context) error {
 	}
 	n.mu.Lock()
 	paused := n.pipe.Paused() || n.pipe.ResumedAfter(start)
+	advanced := n.pipe.Confirmed() != confirmed
 	n.mu.Unlock()
+	if advanced {
+		return nil // it waits behind requests that are being answered
+	}
 	if paused || n.live.SafeFor() < time.Since(start) || n.ctx.Err() != nil {
 		return nil // the servers may be at fault
 	}

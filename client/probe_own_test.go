@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/pipeline"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
@@ -31,4 +32,24 @@ func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRoundTrip_BacklogIsNoFailure: the probe waits behind other requests, and fails only once those have no answers either.
+func TestRoundTrip_BacklogIsNoFailure(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		n := dialNode(t, c, "n1")
+		time.Sleep(time.Second)
+		c.with(func(f *faults) { f.deaf = true })
+		earlier := &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}
+		n.mu.Lock()
+		n.pipe.Push(&pipeline.Request{Msg: earlier})
+		n.mu.Unlock()
+		result := later(func() error { return n.checkRoundTrip(shortly(t, c.expiry)) })
+		time.Sleep(time.Second)
+		n.mu.Lock()
+		n.pipe.HandleReply(&gulmv1.Reply{Seq: earlier.GetSeq()})
+		n.mu.Unlock()
+		wantErr(t, <-result, nil)
+		wantErr(t, n.checkRoundTrip(shortly(t, c.expiry)), errNoAnswer)
+	})
 }

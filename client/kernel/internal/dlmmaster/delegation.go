@@ -121,6 +121,7 @@ func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	if mode = cover(mode, client.PR); mode != client.PR {
 		mode = client.EX
 	}
+	s.sendRange(number)
 	l, err := s.locks.StartLock(s.master.ctx, inoderange.Delegation(number), mode, client.DelegateInodes, client.WithNumber(s.ofServers(firstDelegation+number)))
 	if err != nil { // the session has ended
 		return nil
@@ -143,6 +144,7 @@ func (s *Space) tryFlags(x *task) client.Flag {
 
 // upgrade converts a shared delegation that is not busy to EX.
 func (s *Space) upgrade(d *delegation) {
+	s.sendRange(d.number)
 	if d.busy = d.lock.StartConvert(s.master.ctx, client.EX, client.DelegateInodes) == nil; !d.busy {
 		s.giveBack(d)
 	}
@@ -280,6 +282,7 @@ func (s *Space) advance(d *delegation) {
 		})
 	}
 	if d.returning && d.unreported == 0 && !d.busy && !d.unlocking {
+		s.sendRange(d.number)
 		d.unlocking = true
 		d.busy = d.lock.StartUnlock() == nil
 	}

@@ -111,6 +111,10 @@ func (s *Space) request(m *message) {
 		return
 	}
 	k := &kernelLock{number: m.sent, name: resourceName(m.extra)}
+	if before := s.unlocking[k.number]; before != nil {
+		s.sendInode(before.name)
+	}
+	s.sendInode(k.name)
 	s.byNumber[k.number] = k
 	k.remember(m)
 	s.wait(k, request, requestReply, nil)
@@ -119,15 +123,21 @@ func (s *Space) request(m *message) {
 // convert changes the mode. The kernel takes a weaker one at once and waits for no answer, unless it has forgotten the present one.
 func (s *Space) convert(k *kernelLock, m *message) {
 	after := client.Mode(m.requested)
-	k.remember(m)
 	if m.requested >= m.granted || between(client.Mode(m.granted), after) {
+		k.remember(m)
 		s.wait(k, convert, convertReply, m.extra)
 		return
 	}
 	isWanted, flags := k.wanted != client.NL, client.Flag(m.flags)&writeFlags
 	k.beginWrite(flags, m.extra)
+	defers := s.mayDefer(k)
+	k.remember(m)
 	k.mode, k.wanted = after, client.NL
-	s.add(k, task{kind: weaken, mode: after, flags: flags, value: m.extra})
+	if defers {
+		s.deferRelease(k, task{kind: weaken, mode: after})
+	} else {
+		s.add(k, task{kind: weaken, mode: after, flags: flags, value: m.extra})
+	}
 	s.endWrite(k)
 	if isWanted && after == client.NL {
 		s.giveFollower(k)
@@ -169,7 +179,12 @@ func unrefusable(kind kind, flags client.Flag) client.Flag {
 func (s *Space) unlock(k *kernelLock, m *message) {
 	s.unlocks++
 	s.withdraw(k)
+	defers := !k.changesValue(client.Flag(m.flags)&writeFlags, m.extra) && !s.slowsKernel(k) && s.mayDefer(k)
 	k.remember(m)
+	if defers {
+		s.deferUnlock(k)
+		return
+	}
 	x := task{kind: unlock, answer: unlockReply}
 	if k.mode >= client.PW { // the servers may have granted more than the kernel knows
 		x.flags, x.value = client.Flag(m.flags)&writeFlags, m.extra

@@ -28,6 +28,7 @@ type Space struct {
 	byNumber map[uint32]*kernelLock
 	byLock   map[*client.Lock]*kernelLock
 	present  present
+	backlog  backlog
 	delegating
 	followed
 	recovering
@@ -52,6 +53,8 @@ type kernelLock struct {
 	mode client.Mode
 	// wanted is what others have asked for since the newest grant, EX for different modes, NL for none.
 	wanted client.Mode
+	// deferred: the only task is a release that waits in the backlog.
+	deferred bool
 	// canceling: the kernel has withdrawn the first request and waits for an answer.
 	canceling bool
 	// grantedAtOnce: the newest result was a grant in the reply to a conversion. The kernel takes that for the answer to a cancel, too.

@@ -13,6 +13,9 @@ func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 		s.giveBack(d)
 	}
 	k := s.byLock[l]
+	if k != nil && !s.isOver() {
+		s.sendInode(k.name)
+	}
 	switch {
 	case k == nil:
 		return

@@ -81,13 +81,19 @@ func (s *Space) noteWriter(k *kernelLock) {
 	s.noteOrLog(k, now)
 }
 
-// beginWrite takes a down-conversion, before the mode changes. GFS2 writes the block with each one, mostly unchanged.
+// changesValue reports whether a release changes the value block. GFS2 writes it with each down-conversion, mostly unchanged.
+func (k *kernelLock) changesValue(flags client.Flag, value []byte) bool {
+	g := &k.writer
+	return k.mode >= client.PW && flags != 0 && (flags != client.Value || checksum(value) != g.sum || g.invalid)
+}
+
+// beginWrite takes a down-conversion, before the mode changes.
 func (k *kernelLock) beginWrite(flags client.Flag, value []byte) {
 	switch g := &k.writer; {
-	case k.mode < client.PW || flags == 0:
+	case !k.changesValue(flags, value):
 	case flags != client.Value:
 		k.writing, g.invalid = true, true
-	case checksum(value) != g.sum || g.invalid:
+	default:
 		k.writing, g.sum, g.current, g.invalid = true, checksum(value), true, false
 	}
 }

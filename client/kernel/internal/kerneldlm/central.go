@@ -216,6 +216,7 @@ func (c *centralViews) ConfirmView(ctx context.Context, v client.View, told int)
 
 // Leave implements Views.
 func (c *centralViews) Leave(ctx context.Context) error {
+	c.space.SendReleases(ctx)
 	err := c.Views.Leave(ctx)
 	if err == nil {
 		c.space.Close()

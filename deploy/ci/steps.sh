@@ -38,8 +38,8 @@ find_machine() {
 	local p
 	kernel=() traced=()
 	# shellcheck disable=SC2154 # the scripts set it
-	for p in $(ip netns pids "$net"); do
-		grep -qszE "^(umid|guest)=$1\$" "/proc/$p/cmdline" || continue
+	for p in $(ip netns pids "$net" | sed 's|.*|/proc/&/cmdline|' | xargs -r grep -lszE "^(umid|guest)=$1\$"); do
+		p=${p//[^0-9]/}
 		if grep -qs '^TracerPid:.0$' "/proc/$p/status"; then kernel+=("$p"); else traced+=("$p"); fi
 	done
 	[[ -n ${kernel[*]}${traced[*]} ]]

@@ -5,17 +5,18 @@ net=gulm-${dir##*.}
 servers=(lk1 lk2 lk3)
 nodes=(1 2 3)
 disk_size=512M
+node_settings='' # assignments for users.sh
 # These stories need no third node.
 for_two='replay|snapshots|blip|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld|values|control|message|resets'
 [[ ! " ${stories[*]}" =~ ^(\ ($for_two))+$ ]] || nodes=(1 2)
 
 cluster_up() {
-	mkdir -p "$dir"/{bin,conf,data,disk,written,node1,node2,node3,tls,control} "$DEBS"
+	mkdir -p "$dir"/{bin,conf,data,disk,written,tls,control} "${nodes[@]/#/$dir/node}" "$DEBS"
 	step "packages, programs, certificates"
 	download
 	packages >"$dir/setup.log" 2>&1
-	cp deploy/ci/kernel/{users.sh,churn.pl,reset.pl} "$dir/"
-	echo "PAUSE=$PAUSE" >>"$dir/users.sh"
+	cp deploy/ci/kernel/{users.sh,churn.pl,mingle.pl,reset.pl} "$dir/"
+	echo "PAUSE=$PAUSE $node_settings" >>"$dir/users.sh"
 	binaries "$dir/bin"
 	(certificates) >>"$dir/setup.log" 2>&1
 	configuration
@@ -167,13 +168,17 @@ fenced_at() {
 
 # boot N...: starts nodes. `memory=256 boot 2` gives one 256 MB until its next boot.
 boot() {
-	local n
+	local n jobs=()
 	for n in "$@"; do
 		rm -f "$dir/node$n"/*
 		run_machine "$n" "${memory:-${MEMORY:-$default_memory}}" </dev/null >>"$dir/kernel$n.log" 2>&1 &
 		disown
 	done
-	for n in "$@"; do daemon "$n"; done
+	for n in "$@"; do
+		daemon "$n" &
+		jobs+=($!)
+	done
+	all_succeed "${jobs[@]}"
 }
 
 # daemon N: starts the node daemon, and again whenever it ends, as systemd does, unless /run/hold exists.
@@ -276,7 +281,7 @@ configuration() {
 		net=$net
 		while IFS='=' read -r key value; do declare "\$key=\$value"; done
 		case \$action in
-		off) end_machine "node\$plug" ;;
+		off) ! find_machine "node\$plug" || echo "\$plug" >>$dir/switched-off; end_machine "node\$plug" ;;
 		status) if find_machine "node\$plug"; then echo ON; else echo OFF; exit 2; fi ;;
 		*) exit 1 ;;
 		esac

@@ -78,7 +78,7 @@ packages() {
 }
 
 # mac NETWORK N prints a node's address. The lock servers know a machine by its network card, unless that has a private one (02:...).
-mac() { echo "00:1b:21:00:0$1:0$2"; }
+mac() { printf '00:1b:21:00:%02x:%02x\n' "$1" "$2"; }
 
 # init prints the first process of a node. It runs the commands that the host puts into the node's directory.
 init() {

@@ -19,7 +19,7 @@ sharing_setup() {
 	[[ "$FILES $CACHED $TURNS " =~ ^([1-9][0-9]*\ ){3}$ ]] || die "FILES, CACHED and TURNS must be positive numbers"
 	((FILES >= 4)) || die "FILES=$FILES: want at least 4"
 	disk_size=4G # from 1 GB on OCFS2 has its usual blocks of 4 KB
-	default_memory=512 MASTER=${MODES%% *}
+	default_memory=512 MASTER=${MODES%% *} node_settings='journal_mb=16 options=noatime'
 }
 
 sharing() { # story: seconds and log entries for private, read-shared and write-shared files, with each dlm_master in turn
@@ -40,8 +40,8 @@ sharing() { # story: seconds and log entries for private, read-shared and write-
 
 # measure_parts runs the parts on a new file system of type $u.
 measure_parts() {
-	on 1 "wipefs -qaf /dev/ubdb; journal_mb=16 ${u}_make" >>"$dir/make.log"
-	each "1 2 3" "${u}_open noatime"
+	on 1 "wipefs -qaf /dev/ubdb; ${u}_make" >>"$dir/make.log"
+	each "1 2 3" "${u}_open"
 	for part in $PARTS; do "part_$part"; done
 	limit=900 each "1 2 3" "${u}_close"
 	if [[ $u == gfs2 ]]; then clean_fsck; else on 1 ocfs2_check >"$dir/check.log" || die "fsck.ocfs2 finds faults, see check.log"; fi
@@ -102,7 +102,7 @@ part_scan() {
 	local every
 	for every in 50 1; do
 		on 1 "$tree write /$u/scan$every 1 0 $FILES; sync"
-		on 2 "$tree stat /$u/scan$every 1 0 $FILES $every; ${u}_close; ${u}_open noatime"
+		on 2 "$tree stat /$u/scan$every 1 0 $FILES $every; ${u}_close; ${u}_open"
 		row "replace after another node's scan of $((100 / every)) % and unmount" "$FILES" 1 "$tree replace /$u/scan$every 2 0 $FILES"
 	done
 	on 2 "$tree read /$u/scan50 2 0 $FILES; $tree read /$u/scan1 2 0 $FILES"

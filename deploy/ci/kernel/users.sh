@@ -1,12 +1,13 @@
 # What nodes do with GFS2, OCFS2, Cluster MD and Cluster LVM. Every command that a node runs can use these functions.
 #
 # Each of the four has: make (on one node), open, close, write ITEM, read NODE COUNT, and check (on one node, when it is closed
-# everywhere). The items of a node are the numbers 1, 2, 3 ...; they are synced when write returns. The file systems' open takes mount options.
+# everywhere). The items of a node are the numbers 1, 2, 3 ...; they are synced when write returns.
+# A story can set journals, journal_mb and the mount options of the file systems in node_settings.
 # shellcheck shell=bash
 
 gfs2_make() { disk linear && mkfs.gfs2 -q -O -p lock_dlm -t e2e:data -j "${journals:-3}" -J "${journal_mb:-8}" /dev/mapper/disk; }
 gfs2_open() { # Nodes add their files to the common count when they unmount, not every 30 s: see init in machine.sh.
-	mkdir -p /gfs2 && disk linear && mount -t gfs2 -o "statfs_quantum=900${1:+,$1}" /dev/mapper/disk /gfs2
+	mkdir -p /gfs2 && disk linear && mount -t gfs2 -o "statfs_quantum=900${options:+,$options}" /dev/mapper/disk /gfs2
 }
 gfs2_close() { umount /gfs2; }
 gfs2_write() { file_write /gfs2 "$1"; }
@@ -73,7 +74,7 @@ disk() {
 }
 
 ocfs2_make() { mkfs.ocfs2 -q -N "${journals:-3}" -J "size=${journal_mb:-8}M" --cluster-stack=pcmk --cluster-name=e2e /dev/ubdb </dev/null; }
-ocfs2_open() { mkdir -p /ocfs2 && mount -t ocfs2 ${1:+-o "$1"} /dev/ubdb /ocfs2; }
+ocfs2_open() { mkdir -p /ocfs2 && mount -t ocfs2 ${options:+-o "$options"} /dev/ubdb /ocfs2; }
 ocfs2_close() { umount /ocfs2; }
 ocfs2_write() { file_write /ocfs2 "$1"; }
 ocfs2_read() { file_read /ocfs2 "$1" "$2"; }

@@ -7,13 +7,14 @@ story_rows() {
 	while read -r story about; do
 		for master in nodes servers; do
 			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
+			[[ $master/$story != nodes/sharing ]] || continue # it measures both
 			echo "kernel/6.1/$master/$story 60m $about"
 			# 6.12 runs under emulation, so it gets only the stories about the DLM's protocol and its recovery.
 			[[ ! $story =~ ^(replay|crash|restart|agree|locks|resets)$ ]] || echo "kernel/6.12/$master/$story 90m $about"
 		done
 	done < <(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/stories*.sh) | sort
 	sed -n 's/^stories=(\(.*\))$/\1/p' deploy/ci/boot.sh | xargs printf 'boot/nodes/%s 60m machines with systemd\n'
-	printf 'boot/servers/%s 60m machines with systemd\n' restart crash home reboot shutdown outage
+	printf 'boot/servers/%s 60m machines with systemd\n' guide restart crash home reboot shutdown outage
 	printf 'boot/dedicated/%s 60m machines with systemd, and dedicated lock servers\n' crash shutdown alone outage
 }
 

@@ -124,7 +124,7 @@ func TestFenceCommandReplacesAllMethods(t *testing.T) {
 		t.Errorf("the plan is %+v", s)
 	}
 	for value, fault := range map[string]string{
-		`"/usr/sbin/fence_site"`: "", `"fence_site"`: "is not an absolute path", `"/sbin/fence_site -x"`: "holds white space", `5`: "must be a string",
+		`"/usr/sbin/fence_site"`: "", `"fence_site"`: "is not an absolute path", `"/sbin/fence_site -x"`: "contains white space", `5`: "must be a string",
 	} {
 		cfg, err := Parse(Source{
 			Cluster: []byte(`cluster { name = "a" lock_gulm { servers = ["n1"] fence_command = ` + value + " } }"),

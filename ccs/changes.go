@@ -29,10 +29,10 @@ const (
 	effectTerm    = "at once: the servers begin a new term, which takes about 0.1 s"
 	effectLogin   = "at the next login of the node"
 	effectStart   = "at the next start of the whole cluster"
-	refusedName   = "the name is in all certificates and on the disks of the servers; found another cluster under the new name"
-	refusedLeave  = "none of the present servers would be left to hand the locks over; keep one of them, and remove it afterwards"
+	refusedName   = "the name is in all certificates and on the disks of the servers; bootstrap a new cluster under the new name"
+	refusedLeave  = "none of the current servers would be left to hand the locks over; keep one of them, and remove it afterwards"
 	effectMount   = "from the next mount on"
-	refusedMoving = "%s would move at the same time, and the cluster would stand still; move one server and restart it, then the next one. To move all at once, first install the new addresses with gulm_tool cert bundle and join, restart the servers there, and apply the files afterwards"
+	refusedMoving = "%s would move at the same time, and the cluster would lose quorum; move one server and restart it, then the next one. To move all at once, first install the new addresses with gulm_tool cert bundle and join, restart the servers there, and apply the files afterwards"
 )
 
 // What stands for the values of secrets that differ.

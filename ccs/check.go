@@ -97,7 +97,7 @@ func (l *loader) checkPorts() {
 			continue
 		}
 		if !l.cfg.IsServer(n.Name) {
-			l.fault(NodesFile, n.line, fmt.Sprintf("the node %q sets a port but is no lock server", n.Name),
+			l.fault(NodesFile, n.line, fmt.Sprintf("the node %q sets a port but is not a lock server", n.Name),
 				"remove core_port and raft_port: only servers listen")
 			continue
 		}

@@ -225,15 +225,15 @@ var oldLockKeys = map[string]string{
 	"ltpxport":               "remove it: there is no lock proxy any more, programs use the client library and core_port",
 	"ltpx_port":              "remove it: there is no lock proxy any more, programs use the client library and core_port",
 	"lt_partitions":          "remove it: there is one lock table, lock tables are no longer split",
-	"prealloc_locks":         "remove it: memory is taken when it is needed; max_locks limits it",
-	"prealloc_holders":       "remove it: memory is taken when it is needed; max_locks limits it",
-	"prealloc_lkrqs":         "remove it: memory is taken when it is needed; max_requests_in_flight limits it",
+	"prealloc_locks":         "remove it: memory is allocated on demand; max_locks limits it",
+	"prealloc_holders":       "remove it: memory is allocated on demand; max_locks limits it",
+	"prealloc_lkrqs":         "remove it: memory is allocated on demand; max_requests_in_flight limits it",
 	"new_connection_timeout": "remove it: the time for a login is fixed",
 	"master_scan_delay":      "remove it: the servers elect their master themselves",
 	"fence_bin":              "use fence_command if it is a program of your own, else remove it: lock_gulmd runs the agents of fence.ccs itself",
 	"post_join_delay":        "use fence_start_delay: the time that nodes have to come back after a start of the whole cluster",
 	"run_as":                 "remove it: choose the user in the service file (User= of systemd)",
-	"lock_dir":               "remove it: there are no pid files; state is kept in the data folder of lock_gulmd",
+	"lock_dir":               "remove it: there are no pid files; state is kept in the data directory of lock_gulmd",
 	"verbosity":              "remove it: the log options of lock_gulmd say what is logged",
 	"cluster_name":           "use name in the section cluster",
 	"use_ccs":                "remove it: the configuration is always read from these files",
@@ -341,8 +341,8 @@ func (l *loader) duration(s *section, it item, low, high float64) (d time.Durati
 		seconds = withUnit.Seconds()
 		l.cfg.needs(unitLevel, it.key+" = "+it.val.String())
 	default:
-		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is not a time", it.key, it.val),
-			fmt.Sprintf(`write seconds from %s to %s without quotes, or a time with its unit in quotes, such as "2s"`, floatValue(low).text, floatValue(high).text))
+		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is not a duration", it.key, it.val),
+			fmt.Sprintf(`write seconds from %s to %s without quotes, or a duration with its unit in quotes, such as "2s"`, floatValue(low).text, floatValue(high).text))
 		return 0, false
 	}
 	if !(seconds >= low && seconds <= high) { // not a number neither
@@ -428,7 +428,7 @@ func (l *loader) checkLockGulm() {
 	} else if e < lowExpiry {
 		l.warn(ClusterFile, line("heartbeat_rate", "allowed_misses"),
 			fmt.Sprintf("nodes expire after %v, but servers may need %v to elect a master", e, lowExpiry),
-			"this is safe, but nodes will doubt their locks at each election; raise heartbeat_rate outside tests")
+			"this is safe, but nodes will be in jeopardy at each election; raise heartbeat_rate outside tests")
 	}
 
 	if g.CorePort == g.RaftPort {

@@ -154,9 +154,9 @@ func (c *converter) cluster(top *section) {
 		switch {
 		case !ok:
 		case err != nil || math.IsNaN(number) || math.IsInf(number, 0):
-			c.note("%s = %q is left out: it is no number", s.key, text)
+			c.note("%s = %q is left out: it is not a number", s.key, text)
 		case s.count != nil && number != math.Trunc(number):
-			c.note("%s = %q is left out: it is no whole number", s.key, text)
+			c.note("%s = %q is left out: it is not an integer", s.key, text)
 		case s.seconds != nil:
 			lock.set(s.key, floatValue(number))
 		default:

@@ -15,7 +15,7 @@ func (c *converter) number(element, attr string) (n float64, ok bool) {
 		if value, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32); err == nil {
 			n, ok = float64(value), true
 		} else if text != "" {
-			c.note("%s = %q of <%s> is left out: it is no whole number", attr, text, element)
+			c.note("%s = %q of <%s> is left out: it is not an integer", attr, text, element)
 		}
 	}
 	return n, ok

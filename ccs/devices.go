@@ -96,7 +96,7 @@ func (l *loader) readAgent(s *section, it item) string {
 	case strings.TrimSpace(agent) == "":
 		l.fault(s.file, it.line, fmt.Sprintf("the agent of fence device %q is empty", s.name), `write agent = "fence_ipmilan", or the agent that fits the device`)
 	case strings.ContainsAny(agent, " \t\r\n"):
-		l.fault(s.file, it.line, fmt.Sprintf("the agent of fence device %q holds white space", s.name),
+		l.fault(s.file, it.line, fmt.Sprintf("the agent of fence device %q contains white space", s.name),
 			"write only the program's name; agents get parameters, no arguments")
 	case strings.Contains(agent, "/") && !filepath.IsAbs(agent):
 		l.fault(s.file, it.line, fmt.Sprintf("the agent %q is a relative path", agent), "write a bare name or an absolute path")
@@ -172,7 +172,7 @@ func (l *loader) readParam(s *section, it item, fileOf string) (p Param, ok bool
 		l.wrongType(s, it, "a string", "put it in 'single quotes'")
 		return p, false
 	case it.val.text == Redacted:
-		l.fault(s.file, it.line, fmt.Sprintf("the value of %q only stands for a secret that was not shown", it.key), "write the secret itself")
+		l.fault(s.file, it.line, fmt.Sprintf("the value of %q is a placeholder for a redacted secret", it.key), "write the secret itself")
 		return p, false
 	case it.val.kind == kindString && strings.ContainsAny(it.val.text, "\r\n"):
 		l.fault(s.file, it.line, fmt.Sprintf("the value of %q has several lines", it.key), "agents take one line; remove the line ends")

@@ -191,7 +191,7 @@ func (e *editor) unknownNode(name string) error {
 
 func (e *editor) unknownServer(name string) error {
 	if _, ok := e.cfg.Node(name); ok {
-		return fmt.Errorf("node %s is no lock server, these are %s", name, strings.Join(e.cfg.Lock.Servers, ", "))
+		return fmt.Errorf("node %s is not a lock server; the lock servers are %s", name, strings.Join(e.cfg.Lock.Servers, ", "))
 	}
 	return fmt.Errorf("the configuration has no lock server %q%s", name, DidYouMean(name, e.cfg.Lock.Servers))
 }

@@ -63,7 +63,7 @@ func (f *Faults) Error() string {
 	}
 	fmt.Fprintf(&b, "the cluster configuration has %d %s", len(f.List), noun)
 	if f.Dir != "" {
-		fmt.Fprintf(&b, " (folder %s)", f.Dir)
+		fmt.Fprintf(&b, " (directory %s)", f.Dir)
 	}
 	for _, one := range f.List {
 		b.WriteString("\n  ")

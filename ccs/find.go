@@ -32,11 +32,11 @@ func Find(flag string) (dir, source string, err error) {
 }
 
 func find(flag, env, fallback string) (dir, source string, err error) {
-	flagSays, envSays, fallbackSays := "not given", "not set", "not looked at"
+	flagSays, envSays, fallbackSays := "not given", "not set", "not searched"
 	says := &fallbackSays
 	switch {
 	case flag != "":
-		dir, source, says, envSays = flag, "--config", &flagSays, "not looked at"
+		dir, source, says, envSays = flag, "--config", &flagSays, "not searched"
 	case env != "":
 		dir, source, says = env, EnvDir, &envSays
 	default:
@@ -65,7 +65,7 @@ func find(flag, env, fallback string) (dir, source string, err error) {
   %s    %s
   %-13s  %s
 put %s, %s and %s into %s,
-or name their folder with --config DIR or %s=DIR%s`,
+or name their directory with --config DIR or %s=DIR%s`,
 		ErrNotFound, flagSays, EnvDir, envSays, fallback, fallbackSays,
 		ClusterFile, NodesFile, FenceFile, fallback, EnvDir, old)
 }
@@ -75,11 +75,11 @@ func lookInto(dir string) string {
 	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "no such folder"
+		return "no such directory"
 	case err != nil:
 		return reason(err)
 	case !info.IsDir():
-		return "is a file; name the folder that it is in"
+		return "is a file; name the directory that it is in"
 	}
 	_, err = os.Stat(filepath.Join(dir, ClusterFile))
 	switch {

@@ -30,13 +30,13 @@ func TestFind(t *testing.T) {
 		{"flag is cleaned", at("flag") + "/", "", at("etc"), at("flag"), "--config", nil},
 		{"then the environment", "", at("env"), at("etc"), at("env"), EnvDir, nil},
 		{"then the default", "", "", at("etc"), at("etc"), "default", nil},
-		{"no other is tried for the flag", at("none"), at("env"), at("etc"), "", "", []string{"--config       " + at("none") + ": no such folder", "not looked at"}},
+		{"no other is tried for the flag", at("none"), at("env"), at("etc"), "", "", []string{"--config       " + at("none") + ": no such directory", "not searched"}},
 		{"no other is tried for the environment", "", at("bare"), at("etc"), "", "", []string{"--config       not given", EnvDir + "    " + at("bare") + ": holds no cluster.ccs"}},
 		{"a configuration of RHEL 4", at("rhel4"), "", at("etc"), "", "", []string{
 			at("rhel4") + ": holds no cluster.ccs", "gulm_tool convert " + filepath.Join(at("rhel4"), ClusterConf) + " " + at("etc"),
 		}},
-		{"a file is no folder", filepath.Join(at("flag"), ClusterFile), "", at("etc"), "", "", []string{"is a file; name the folder that it is in"}},
-		{"nothing at all", "", "", at("none"), "", "", []string{EnvDir + "    not set", at("none") + "  no such folder", "put cluster.ccs, nodes.ccs and fence.ccs into " + at("none"), "--config DIR or GULM_CONFIG=DIR"}},
+		{"a file is no directory", filepath.Join(at("flag"), ClusterFile), "", at("etc"), "", "", []string{"is a file; name the directory that it is in"}},
+		{"nothing at all", "", "", at("none"), "", "", []string{EnvDir + "    not set", at("none") + "  no such directory", "put cluster.ccs, nodes.ccs and fence.ccs into " + at("none"), "--config DIR or GULM_CONFIG=DIR"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir, source, err := find(c.flag, c.env, c.fallback)

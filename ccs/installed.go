@@ -97,8 +97,8 @@ func (c *agentCheck) device(ctx context.Context, d Device) (fence.Metadata, bool
 		c.oldParams(FenceFile, d.line, &d, d.Params)
 		return found.Metadata, false
 	case found.err != nil:
-		c.warn(FenceFile, d.line, fmt.Sprintf("%s does not describe itself (%v), so neither its parameters nor its success can be checked", where, found.err),
-			fmt.Sprintf("see that it runs (echo action=metadata | %s), and that it ends with 0 only when the machine is off", d.Agent))
+		c.warn(FenceFile, d.line, fmt.Sprintf("%s prints no metadata (%v), so neither its parameters nor its success can be checked", where, found.err),
+			fmt.Sprintf("check that it runs (echo action=metadata | %s), and that it exits with 0 only when the machine is off", d.Agent))
 		c.kind(&d, found.Metadata)
 		return found.Metadata, false
 	case !slices.Contains(found.Actions, "off") && !d.needsNoOff(found.Metadata):
@@ -121,7 +121,7 @@ func (c *agentCheck) oldParams(file string, line int, d *Device, params []Param)
 	for _, p := range params {
 		key := foldKey(p.Key)
 		if today, old := oldNames[key]; old && !stillUsed[key] {
-			c.warn(file, line, fmt.Sprintf("%s knows no parameter %q, which fence device %q sets", agent, p.Key, d.Name), calledToday(today))
+			c.warn(file, line, fmt.Sprintf("%s has no parameter %q, which fence device %q sets", agent, p.Key, d.Name), calledToday(today))
 		}
 	}
 }
@@ -282,7 +282,7 @@ func (c *agentCheck) params(file string, line int, d *Device, params []Param, m 
 			if today, old := oldNames[foldKey(p.Key)]; old && (today == "" || known[today].Name != "") && !set[today] {
 				cure = calledToday(today)
 			}
-			c.warn(file, line, fmt.Sprintf("%s knows no parameter %q, which fence device %q sets", agentName(d.Agent), p.Key, d.Name), cure)
+			c.warn(file, line, fmt.Sprintf("%s has no parameter %q, which fence device %q sets", agentName(d.Agent), p.Key, d.Name), cure)
 		case (key == "version" || key == "help") && about.Type == "boolean" && !slices.Contains(noWords, strings.ToLower(p.Value)):
 			c.warn(file, line, fmt.Sprintf("with %s = %s, which fence device %q sets, %s prints that and fences nothing", p.Key, quote(p.Value), d.Name, agentName(d.Agent)),
 				"remove it")

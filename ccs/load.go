@@ -81,7 +81,7 @@ func Parse(src Source) (*Config, error) {
 func fileCure(err error) string {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "create it, or choose another folder"
+		return "create it, or choose another directory"
 	case errors.Is(err, fs.ErrPermission):
 		return "run this as root, or as the lock server's user, which must own the file"
 	case errors.Is(err, smallfile.ErrTooLarge):

@@ -39,7 +39,7 @@ func folders(t *testing.T, root string, atLeast int, do func(t *testing.T, dir s
 		t.Fatal(err)
 	}
 	if len(entries) < atLeast {
-		t.Fatalf("%s holds %d folders, want at least %d", root, len(entries), atLeast)
+		t.Fatalf("%s holds %d directories, want at least %d", root, len(entries), atLeast)
 	}
 	for _, e := range entries {
 		t.Run(e.Name(), func(t *testing.T) { do(t, filepath.Join(root, e.Name())) })

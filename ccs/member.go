@@ -37,7 +37,7 @@ var switchSettings = []switchSetting{
 		to: func(g *LockGulm) *bool { return &g.FenceServers }, effect: effectTerm,
 	},
 	{
-		key: "replace_servers", doc: "a lock server that has lost its disk is let in with an empty one when an operator says so, or automatically", on: wordAuto, off: wordAsk,
+		key: "replace_servers", doc: "a lock server that has lost its disk is admitted with an empty one by an operator, or automatically", on: wordAuto, off: wordAsk,
 		to: func(g *LockGulm) *bool { return &g.ReplaceServers }, effect: effectNow,
 	},
 	{

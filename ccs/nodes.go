@@ -137,15 +137,15 @@ func parseAddr(text string) (addr netip.Addr, wrong, cure string) {
 		if pair, err := netip.ParseAddrPort(text); err == nil {
 			return addr, "has a port", fmt.Sprintf("write %q; ports are set by core_port and raft_port", pair.Addr())
 		}
-		return addr, "is not an IP address", "write an IPv4 or IPv6 address; names of hosts are not looked up"
+		return addr, "is not an IP address", "write an IPv4 or IPv6 address; host names are not resolved"
 	}
 
 	addr = addr.Unmap()
 	switch {
 	case addr.IsUnspecified():
-		return addr, "stands for every address", "write the one under which other machines reach the node"
+		return addr, "is the wildcard address", "write the one under which other machines reach the node"
 	case addr.IsMulticast() || addr == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return addr, "belongs to no single machine", "write the one under which other machines reach the node"
+		return addr, "is not a unicast address", "write the one under which other machines reach the node"
 	case addr.Is6() && addr.IsLinkLocalUnicast() && addr.Zone() == "":
 		return addr, "is link-local and does not name the link", fmt.Sprintf(`write "%s%%eth0" with the interface's name, or better a routed address`, addr)
 	}

@@ -165,7 +165,7 @@ func (l *loader) checkNodename(n *Node, use Use, d *Device) {
 	for _, name := range strings.Split(use.Params[own].Value, ",") {
 		if other, ok := l.cfg.NodeOf(strings.TrimSpace(name)); ok && other != n {
 			l.fault(NodesFile, use.line, fmt.Sprintf("nodename = %s, which node %q sets for the fence device %q, is the node %q", quote(use.Params[own].Value), n.Name, d.Name, other.Name),
-				"correct it, or remove it: the name of the node is sent by itself")
+				"correct it, or remove it: the name of the node is sent automatically")
 		}
 	}
 }

@@ -145,7 +145,7 @@ func (c *agentCheck) kind(d *Device, m fence.Metadata) {
 	switch {
 	case fence.Classified(d.Agent) && agentName(d.Agent) != fence.PacemakerAgent: // Pacemaker may use a device of any kind
 	case !decided && !d.provesSet:
-		c.warn(FenceFile, d.line, fmt.Sprintf("it is not known what the agent %s of fence device %q proves; it is taken for a power switch, and asked for on after a fence", d.Agent, d.Name),
+		c.warn(FenceFile, d.line, fmt.Sprintf("it is not known what the agent %s of fence device %q proves; it is treated as a power switch, and asked for on after a fence", d.Agent, d.Name),
 			"set proves to "+provesChoices)
 	case kind == fence.KindAccess && d.provesSet && d.proves == wordPower:
 		c.warn(FenceFile, d.line, fmt.Sprintf("the fence device %q cannot prove that a machine lost its power: by its metadata %s only cuts it off", d.Name, agentName(d.Agent)),

@@ -74,8 +74,8 @@ func checkDaemon(ctx context.Context, cfg *Config) error {
 		return gulmerr.New(gulmerr.ErrPermission, "this user may not use %s: add it to the group of the socket", cfg.Socket)
 	}
 	if _, statErr := os.Stat(filepath.Join(filepath.Dir(cfg.Socket), live.ProofFile)); errors.Is(statErr, fs.ErrNotExist) {
-		return gulmerr.New(ErrUnavailable, "no node daemon listens at %s, and none has run since this machine booted: start it "+
-			"(systemctl start gulm_noded)", cfg.Socket)
+		return gulmerr.New(ErrUnavailable, "no node daemon listens at %s, so it is either not started (systemctl start gulm_noded) "+
+			"or cannot log in yet, for example without quorum", cfg.Socket)
 	}
 	return nil
 }
@@ -120,11 +120,11 @@ func (n *Node) openProof(reply *gulmv1.LoginReply) error {
 	if n.cfg.RunDir != "" {
 		w, err := live.NewProofWriter(n.cfg.RunDir, n.session, n.cfg.SinceBoot)
 		if err != nil {
-			return fmt.Errorf("client: local programs could not see that this node is alive: %w", err)
+			return fmt.Errorf("client: local applications could not see that this node is alive: %w", err)
 		}
 		n.live.RecordWith(func(age time.Duration) {
 			if err := w.Write(age); err != nil {
-				n.log.Error("cannot prove to local programs that this node is alive", "err", err)
+				n.log.Error("cannot prove to local applications that this node is alive", "err", err)
 			}
 		})
 		n.closeProof = w.Close
@@ -136,7 +136,7 @@ func (n *Node) openProof(reply *gulmv1.LoginReply) error {
 
 	r, err := live.NewProofReader(n.cfg.Socket, reply.GetDaemon(), n.cfg.SinceBoot)
 	if err != nil {
-		return fmt.Errorf("client: the node daemon's proof of life is missing; mount the folder of the socket, not the socket alone: %w", err)
+		return fmt.Errorf("client: the node daemon's proof of life is missing; mount the directory of the socket, not the socket alone: %w", err)
 	}
 	n.live.RelyOn(r)
 	n.closeProof = r.Close

@@ -77,7 +77,7 @@ func RunLocked(ctx context.Context, name string, job func(ctx context.Context) e
 		option(&r)
 	}
 	if held := LockFrom(ctx); held != nil && held.name == name && held.space.name == r.lockspace && held.Mode().conflicts(r.mode) {
-		return held.wrap("lock", gulmerr.New(ErrDeadlock, "the job that wants it runs under it"))
+		return held.wrap("lock", gulmerr.New(ErrDeadlock, "the requesting job already holds it"))
 	}
 
 	l, err := r.lock(ctx, name)

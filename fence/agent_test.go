@@ -75,7 +75,7 @@ echo $# >$dir/args; readlink /proc/$$/cwd >$dir/cwd; cut -d' ' -f1,5 /proc/$$/st
 		t.Errorf("%s arguments", got)
 	}
 	if got := b.read("cwd"); got != "/\n" {
-		t.Errorf("folder %q", got)
+		t.Errorf("directory %q", got)
 	}
 	if ids := strings.Fields(b.read("group")); len(ids) != 2 || ids[0] != ids[1] {
 		t.Errorf("pid and process group %v differ", ids)

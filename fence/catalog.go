@@ -60,7 +60,7 @@ var catalog = []class{
 	{kind: KindOperator, agents: "manual", does: "waits for an operator"},
 	{kind: KindOperator, agents: "ack_manual", does: "waits for an operator", formerlyPower: true},
 
-	{kind: KindAsk, agents: "crosslink", does: "takes a node for dead that does not answer a ping"},
+	{kind: KindAsk, agents: "crosslink", does: "treats a node that does not answer a ping as dead"},
 	{kind: KindAsk, agents: "evacuate", does: "only moves virtual machines away"},
 	{kind: KindAsk, agents: "heuristics_ping", does: "only checks whether a fence may be tried"},
 	{kind: KindAsk, agents: "rcd_serial", does: "pulls a reset line and cannot tell whether that worked"},

@@ -141,7 +141,7 @@ func addAliases(lines []Param, at map[string]int) ([]Param, error) {
 		switch {
 		case hasNewer && hasOlder:
 			if lines[n].Value != lines[o].Value {
-				return nil, fmt.Errorf("parameters %s and %s are two names of one thing but have different values; keep %s", a.newer, a.older, a.newer)
+				return nil, fmt.Errorf("parameters %s and %s are aliases but have different values; keep %s", a.newer, a.older, a.newer)
 			}
 		case hasNewer:
 			lines = append(lines, Param{Key: a.older, Value: lines[n].Value, Secret: lines[n].Secret})

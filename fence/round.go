@@ -117,7 +117,7 @@ func (rd *round) switchOn(ctx context.Context, method string, s Step) {
 	a := rd.runAgent(ctx, method, s, s.Action(), nil)
 	rd.recordAttempt(a)
 	if !a.Outcome.OK() {
-		rd.runner.log().Warn("node is fenced but stays off, switch it on by hand",
+		rd.runner.log().Warn("node is fenced but stays off, switch it on manually",
 			"node", rd.plan.Node, "method", method, "device", s.Device, "agent", s.Agent, "err", a.Reason)
 	}
 }

@@ -10,15 +10,15 @@ var unsent = map[string]string{
 	"earlyexit":       "the agent would report success before the machine is off",
 	"method":          "a power cycle cannot be checked: the machine is switched off, checked and switched on instead",
 	"warntimeout":     "the agent would report success before the machine is off",
-	"missing_as_off":  "the agent would take a machine for off that its device does not know",
-	"network_fencing": "the agent would take a machine for off that has lost its network only",
+	"missing_as_off":  "the agent would report an unknown machine as off",
+	"network_fencing": "the agent would report an unreachable machine as off",
 	"record_only":     "the agent would report success without fencing",
 
-	"debug":         "the agent would write passwords into that file: run it by hand to debug it",
-	"debug_file":    "the agent would write passwords into that file: run it by hand to debug it",
+	"debug":         "the agent would write passwords into that file: run it manually to debug it",
+	"debug_file":    "the agent would write passwords into that file: run it manually to debug it",
 	"logfile":       "the agent's output would not be logged here",
-	"verbose":       "the agent would write passwords to the system log: run it by hand to debug it",
-	"verbose_level": "the agent would write passwords to the system log: run it by hand to debug it",
+	"verbose":       "the agent would write passwords to the system log: run it manually to debug it",
+	"verbose_level": "the agent would write passwords to the system log: run it manually to debug it",
 }
 
 // Unsent returns why a parameter is not passed on to agents, and "" for one that is, or that is

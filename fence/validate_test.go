@@ -48,7 +48,7 @@ func TestValidate(t *testing.T) {
 		{"odd action", use("fence_x", "action", "off on"), "not a word"},
 		{"own nodename", use("fence_x", "nodename", "blade1"), ""},
 		{"given twice", use("fence_x", "plug", "1", "plug", "2"), "given twice"},
-		{"two names", use("fence_x", "plug", "1", "port", "2"), "two names of one thing"},
+		{"two names", use("fence_x", "plug", "1", "port", "2"), "are aliases"},
 		{"ping first", method("m", Step{Device: "a", Agent: "fence_heuristics_ping"}, Step{Device: "b", Agent: "fence_x"}), ""},
 		{"ping only", use("/usr/sbin/fence_heuristics_ping"), "cuts the node off"},
 		{"verify", use("fence_x", "action", "off", "verify", "no"), ""},

@@ -216,7 +216,7 @@ func (s *Server) refuseProtocol(changes []ccs.Change) {
 		}
 	})
 	if len(used) > 0 {
-		changes[i].Effect, changes[i].Refusal = "", fmt.Sprintf("kernels use the present one for %s: unmount these on all nodes first",
+		changes[i].Effect, changes[i].Refusal = "", fmt.Sprintf("kernels use the current one for %s: unmount these on all nodes first",
 			strings.Join(used, ", "))
 	}
 }

@@ -189,7 +189,7 @@ func TestDiagnosis_LoneServerWithEmptyDirectory(t *testing.T) {
 		w.StartServer("lk1")
 		time.Sleep(time.Second)
 		p := w.checkHeadline(diagnosis.KindNoCluster, diagnosis.Stopped)
-		if !strings.Contains(p.Effect, "gulm_tool found") {
+		if !strings.Contains(p.Effect, "gulm_tool bootstrap") {
 			t.Errorf("the effect is %q", p.Effect)
 		}
 	})
@@ -201,12 +201,12 @@ func TestDiagnosis_AddedServerNeverStarted(t *testing.T) {
 		n1 := w.boot("n1")
 		w.change(adding("lk4"))
 		time.Sleep(expiry)
-		if p := w.checkHeadline(diagnosis.KindServerDown, diagnosis.Warning); !strings.Contains(p.Effect, "1 more may fail") {
+		if p := w.checkHeadline(diagnosis.KindServerDown, diagnosis.Warning); !strings.Contains(p.Effect, "Quorum survives 1 more failure") {
 			t.Errorf("with three voters: %q", p.Effect)
 		}
 		w.KillServer(w.others(w.Master())[0])
 		n1.take("r", client.EX)
-		if p := w.checkHeadline(diagnosis.KindServerDown, diagnosis.Warning); !strings.Contains(p.Effect, "If one more fails") {
+		if p := w.checkHeadline(diagnosis.KindServerDown, diagnosis.Warning); !strings.Contains(p.Effect, "One more failure loses quorum") {
 			t.Errorf("with two voters: %q", p.Effect)
 		}
 	})

@@ -40,7 +40,7 @@ func openKeyring(files replica.Files, dir string) (*keyring, error) {
 		err = fmt.Errorf("it has %d bytes", len(data))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s in the data folder, with the key for the secrets in the configuration, cannot be read: %w; "+
+		return nil, fmt.Errorf("%s in the data directory, with the key for the secrets in the configuration, cannot be read: %w; "+
 			"remove it, another server has the key too", KeyFile, err)
 	}
 	return &keyring{files: files, dir: dir, keys: slices.Collect(slices.Chunk(data, ccs.KeySize))}, nil

@@ -348,7 +348,7 @@ func TestReplace_Automatically(t *testing.T) {
 	opt.Settings = `replace_servers = "auto"`
 	bubble(t, opt, func(t *testing.T, w *world) {
 		w.awaitServers()
-		replaced := func() int { return len(w.logs.find("new disk let in", "operator=")) }
+		replaced := func() int { return len(w.logs.find("new disk admitted", "operator=")) }
 		lost, other := w.others(w.Master())[0], w.others(w.Master())[1]
 		w.WipeServer(lost)
 		time.Sleep(time.Second)

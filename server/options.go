@@ -93,7 +93,7 @@ func (o *Options) check() error {
 	case o.Credentials == nil && !o.Insecure:
 		return fmt.Errorf("no certificate: set tls_cert, tls_key and tls_ca, or development mode on loopback addresses")
 	case o.Credentials != nil && o.Insecure:
-		return fmt.Errorf("certificates and plain-text development mode exclude each other")
+		return fmt.Errorf("certificates and plain-text development mode are mutually exclusive")
 	}
 	return nil
 }

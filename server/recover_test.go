@@ -152,7 +152,7 @@ func TestRecover_twoSurvivors(t *testing.T) {
 			if !w.Server(server).Serving() {
 				t.Errorf("%s has begun no cluster", server)
 			}
-			if text := strings.Join(w.status(server).GetWaitingFor(), "\n"); !strings.Contains(text, "majority of the lock servers takes part") {
+			if text := strings.Join(w.status(server).GetWaitingFor(), "\n"); !strings.Contains(text, "majority of the lock servers has joined") {
 				t.Errorf("%s waits for %q", server, text)
 			}
 			if _, err := w.rawLogin("n2", server); !is(err, gulmerr.ErrNoQuorum) {

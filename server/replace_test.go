@@ -108,7 +108,7 @@ func TestReplace_LostDisk(t *testing.T) {
 // next one goes on.
 func TestReplace_MasterDiesAtEachStep(t *testing.T) {
 	for name, step := range map[string]func(entry) bool{
-		"word":             logging("new disk let in"),
+		"word":             logging("new disk admitted"),
 		"logout begins":    storing("false", state.ServerLeft{}),
 		"logout":           storing("true", state.ServerLeft{}),
 		"removal begins":   changing("RemoveServer"),
@@ -136,7 +136,7 @@ func TestReplace_otherServerIsStopped(t *testing.T) {
 		var once sync.Once
 		stopped := make(chan struct{})
 		w.logs.on(func(e entry) {
-			if !logging("new disk let in")(e) {
+			if !logging("new disk admitted")(e) {
 				return
 			}
 			once.Do(func() {
@@ -268,7 +268,7 @@ func TestReplace_WaitsForAMajority(t *testing.T) {
 			t.Error("the vote was taken away although the new disk is not there")
 		}
 		text := strings.Join(w.status(master).GetWaitingFor(), "\n")
-		if !strings.Contains(text, "new disk of server "+lost+", let in by alice: server "+lost+" does not answer") {
+		if !strings.Contains(text, "new disk of server "+lost+", admitted by alice: server "+lost+" does not answer") {
 			t.Errorf("waits for %q", text)
 		}
 

@@ -321,7 +321,7 @@ func TestConfigure_Protocol(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		k := w.mountAll(2)
 		second := w.edited(`eth0 = "127.0.2.3"`, `eth0 = "127.0.2.3" eth1 = "127.1.2.3"`)
-		if _, err := w.apply(second); err == nil || !strings.Contains(err.Error(), "kernels use the present one for "+k.space+": unmount these") {
+		if _, err := w.apply(second); err == nil || !strings.Contains(err.Error(), "kernels use the current one for "+k.space+": unmount these") {
 			t.Errorf("another protocol for mounted file systems: %v", err)
 		}
 	})

@@ -197,7 +197,7 @@ func TestFollowsTheMaster(t *testing.T) {
 		c := tooltest.Start(t, 3, nil)
 		noMaster(c)
 		r := on(c, append(expire, "--timeout", runsOut)...)
-		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(flat(r.Stderr), "no master served within "+runsOut+": lk1 is pending; lk2 is pending; lk3 is pending") {
+		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(flat(r.Stderr), "found no master within "+runsOut+": lk1 is pending; lk2 is pending; lk3 is pending") {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -209,7 +209,7 @@ func TestTimeLimit(t *testing.T) {
 	c := tooltest.Start(t, 1, nil)
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Hangs = true })
 	for _, args := range [][]string{
-		{"status"},
+		{"status", "--json"}, // the text has the error on standard output
 		{"status", "--json"},
 		{"nodelist"},
 		{"nodeinfo", "fs01"},
@@ -314,7 +314,7 @@ func TestTLS_refused(t *testing.T) {
 	uris := map[string]string{"lk1": "gulm://farm7/node/lk1", "lk2": "gulm://other/server/lk2", "lk3": "gulm://farm7/server/lk4"}
 	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials { return serverCredentials(a, uris[name]) })
 	r := on(c, append(certFlags(t, a, "gulm://farm7/admin/alice"), "status")...)
-	for _, want := range []string{"node/lk1, not of a lock server", `for cluster "other", this is "farm7"`, `that of lock server "lk4", not of "lk3"`} {
+	for _, want := range []string{"node/lk1, not for a lock server", `for cluster "other", this is "farm7"`, `that of lock server "lk4", not of "lk3"`} {
 		if r.Code != gulmerr.ExitNoQuorum || !strings.Contains(r.Stdout, want) {
 			t.Errorf("want %q: %+v", want, r)
 		}
@@ -327,9 +327,9 @@ func TestTLS_refused(t *testing.T) {
 		t.Errorf("plain text to TLS: %+v", r)
 	}
 	for name, flags := range map[string][]string{
-		`is for cluster "other"`: certFlags(t, a, "gulm://other/admin/alice"),
-		"not exactly one gulm":   certFlags(t, a, "gulm://farm7/admin/alice", func(c *x509.Certificate) { c.URIs[0].Scheme = "https" }),
-		"no such file":           {"--tls-cert", "missing.pem", "--tls-key", "missing.key", "--tls-ca", certFlags(t, a, "gulm://farm7/admin/alice")[5]},
+		`is for cluster "other"`:     certFlags(t, a, "gulm://other/admin/alice"),
+		"must have exactly one gulm": certFlags(t, a, "gulm://farm7/admin/alice", func(c *x509.Certificate) { c.URIs[0].Scheme = "https" }),
+		"no such file":               {"--tls-cert", "missing.pem", "--tls-key", "missing.key", "--tls-ca", certFlags(t, a, "gulm://farm7/admin/alice")[5]},
 	} {
 		r := on(c, append(flags, "status")...)
 		if r.Code != gulmerr.ExitUsage || !strings.Contains(r.Stderr, name) || strings.Contains(r.Stderr, "--help ") {

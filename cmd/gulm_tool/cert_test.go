@@ -150,7 +150,7 @@ func TestCert_realServer(t *testing.T) {
 
 	n := c.Login("fs01")
 	r := run(asAdmin...)
-	for _, want := range []string{"CERTIFICATE UNTIL", "Certificates end soon: renew them.", "server/lk1 on ", "node/fs01 on "} {
+	for _, want := range []string{"CERT EXPIRY", "Certificates expire soon: renew them.", "server/lk1 on ", "node/fs01 on "} {
 		if !strings.Contains(r.Stdout, want) {
 			t.Errorf("status does not say %q:\n%s", want, r.Stdout)
 		}

@@ -6,6 +6,8 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 )
 
+const certificateColumn = "CERT EXPIRY"
+
 // withCertificates adds a column with the ends of certificates to a table, before its last one, if there are any. ends
 // has one for each row after the heading.
 func withCertificates(rows [][]string, ends []int64) [][]string {
@@ -13,7 +15,7 @@ func withCertificates(rows [][]string, ends []int64) [][]string {
 		return rows
 	}
 	for i := range rows {
-		cell := "CERTIFICATE UNTIL"
+		cell := certificateColumn
 		if i > 0 {
 			cell = tool.Date(ends[i-1])
 		}

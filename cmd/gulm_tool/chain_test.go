@@ -60,7 +60,7 @@ func TestRealChain(t *testing.T) {
 	if r := run(args("locks", "--node", "fs02")...); strings.Contains(r.Stdout, `"free"`) || !strings.Contains(r.Stdout, `farm7:data "x"`) {
 		t.Errorf("resources of fs02:\n%s", r.Stdout)
 	}
-	if r := run(args("locks", "--limit", "1")...); !strings.Contains(r.Stdout, "1 resource; 4 more are left out") {
+	if r := run(args("locks", "--limit", "1")...); !strings.Contains(r.Stdout, "1 resource; 4 more are omitted") {
 		t.Errorf("one of five resources:\n%s", r.Stdout)
 	}
 	var out locks.JSON

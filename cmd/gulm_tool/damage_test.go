@@ -32,8 +32,8 @@ func (c *damagedServers) tool(args ...string) []string { return append(c.ToolArg
 func (c *damagedServers) awaitAll(t *testing.T) {
 	t.Helper()
 	eventually(t, "all servers", func(r tooltest.Result) bool {
-		return r.Code == 0 && strings.Contains(r.Stdout, "waiting for:\n  nothing")
-	}, c.tool("status")...)
+		return r.Code == 0 && strings.Contains(r.Stdout, `"waiting_for": []`)
+	}, c.tool("status", "--json")...)
 }
 
 // replacement is the command that messages name.
@@ -153,7 +153,7 @@ func TestDamagedServer_alone(t *testing.T) {
 	remove(t, c.data("lk1")+"/log.wal")
 	lk1 = c.StartServer("lk1")
 	eventually(t, "a remedy", func(tooltest.Result) bool {
-		return strings.Contains(lk1.Log.String(), "begin a new cluster with an empty folder and gulm_tool found")
+		return strings.Contains(lk1.Log.String(), "bootstrap a new cluster with an empty directory and gulm_tool bootstrap")
 	}, c.tool("status")...)
 
 	remove(t, c.data("lk1"))

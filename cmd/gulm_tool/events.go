@@ -68,7 +68,7 @@ func listEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 	}
 	last := tool.Count(uint64(len(all)), "event")
 	if !serving {
-		last += ", as " + server + " knows them; no master serves"
+		last += ", as " + server + " knows them; there is no master"
 	}
 	_, err = fmt.Fprintln(env.Stdout, last)
 	return err

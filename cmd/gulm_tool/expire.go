@@ -63,7 +63,7 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	err = c.Master(ctx, tool.Call{Do: func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewAdminServiceClient(conn).ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: node, Reason: reason, Operator: tool.Operator()})
 		if err == nil && isLeasesOnly(ctx, conn) {
-			outcome = "loses its locks when its leases end"
+			outcome = "loses its locks when its leases expire"
 		}
 		return err
 	}})
@@ -71,7 +71,7 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	case errors.Is(err, gulmerr.ErrWrongState):
 		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; see gulm_tool nodeinfo " + escape.Operands(node)}
 	case errors.Is(err, gulmerr.ErrUnknownNode):
-		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; gulm_tool nodelist shows all names and who is logged in"}
+		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; gulm_tool node list shows all names and who is logged in"}
 	}
 	if err != nil {
 		return fmt.Errorf("expire %s: %w", node, tool.Doubtful(err, node))

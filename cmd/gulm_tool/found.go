@@ -19,9 +19,9 @@ func foundCommand(env *tool.Env) *cobra.Command {
 	var without []string
 	former := ""
 	cmd := &cobra.Command{
-		Use:     "found [--without NAME]",
-		Aliases: []string{"bootstrap"},
-		Example: "  gulm_tool found --without lk3",
+		Use:     "bootstrap [--without NAME]",
+		Aliases: []string{"found"},
+		Example: "  gulm_tool bootstrap --without lk3",
 		Short:   "Bootstrap the cluster without waiting for every lock server",
 		Long: `The cluster bootstraps automatically once every lock server is running with an empty data directory,
 unless it is known to have run before. Use this command if a server cannot be started, or if all
@@ -59,10 +59,10 @@ func found(ctx context.Context, env *tool.Env, without []string, former string) 
 		}
 	}
 	if err == nil && reply.GetFormer() != "" {
-		err = gulmerr.New(gulmerr.ErrCanceled, "not confirmed: the earlier cluster is %q; nothing was founded", reply.GetFormer())
+		err = gulmerr.New(gulmerr.ErrCanceled, "not confirmed: the earlier cluster is %q; nothing was changed", reply.GetFormer())
 	}
 	if err != nil {
-		return fmt.Errorf("found the cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
 	if err := config.AfterBootstrap(ctx, env, c); err != nil {
 		warn(env, fmt.Sprintf(`the cluster has the configuration of the servers' files, which may be outdated: %v. Before you start the nodes, `+
@@ -72,7 +72,7 @@ func found(ctx context.Context, env *tool.Env, without []string, former string) 
 	if env.JSON {
 		return env.PrintJSON(foundedJSON{true, append([]string{}, without...)})
 	}
-	_, err = fmt.Fprintln(env.Stdout, "the cluster is founded; gulm_tool status shows its master")
+	_, err = fmt.Fprintln(env.Stdout, "the cluster is bootstrapped; gulm_tool status shows its master")
 	return err
 }
 
@@ -94,10 +94,10 @@ func confirmFormer(env *tool.Env, reply *gulmv1.FoundClusterReply) (string, erro
 	if env.JSON {
 		w = env.Stderr
 	}
-	fmt.Fprint(w, tool.Paragraphs(fmt.Sprintf(`All data folders are empty, but %s had data of cluster %s. If a disk is only
-not mounted, mount it and restart that server instead. By founding a new cluster you
-confirm that the data are lost, that every node has been switched off or has logged out
-since, and that storage which refuses old tokens is reset.
+	fmt.Fprint(w, tool.Paragraphs(fmt.Sprintf(`All data directories are empty, but %s had data of cluster %s. If a disk is only
+not mounted, mount it and restart that server instead. By bootstrapping a new cluster you
+confirm that the data is lost, that every node has been switched off or has logged out
+since, and that storage that checks fencing tokens is reset.
 
 `, tool.Line(strings.Join(reply.GetFormerServers(), ", ")), tool.Line(reply.GetFormer()))))
 	return tool.AskName(env.Stdin, w, "cluster")

@@ -74,14 +74,14 @@ func accepts(t *testing.T, example string) {
 	}
 }
 
-// TestHelp_groups: the help lists every command below a title, and "bootstrap" is "found".
+// TestHelp_groups: the help lists every command below a title, and "found" is "bootstrap".
 func TestHelp_groups(t *testing.T) {
 	help := run("--help").Stdout
 	if !strings.Contains(help, "\nFencing Commands:\n  ack ") || strings.Contains(help, "Additional Commands:") {
 		t.Errorf("the help is:\n%s", help)
 	}
-	if cmd, _, err := rootCommand(&tool.Env{}).Find([]string{"bootstrap"}); err != nil || cmd.Name() != "found" {
-		t.Errorf("bootstrap is %q, %v", cmd.Name(), err)
+	if cmd, _, err := rootCommand(&tool.Env{}).Find([]string{"found"}); err != nil || cmd.Name() != "bootstrap" {
+		t.Errorf("found is %q, %v", cmd.Name(), err)
 	}
 }
 

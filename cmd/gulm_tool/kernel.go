@@ -12,7 +12,7 @@ import (
 
 // kernelRows returns the table of lockspaces of the kernel's DLM: file systems, mirrors and volume groups.
 func kernelRows(spaces []*gulmv1.LockspaceInfo) [][]string {
-	rows := [][]string{{"LOCKSPACE", "USED FOR", "MEMBERS", "STATE", "WAITS FOR"}}
+	rows := [][]string{{"LOCKSPACE", "USED FOR", "STATE", "MEMBERS"}}
 	for _, sp := range spaces {
 		v := sp.GetView()
 		var members []string
@@ -20,7 +20,7 @@ func kernelRows(spaces []*gulmv1.LockspaceInfo) [][]string {
 			members = append(members, kernelMember(m))
 		}
 		rows = append(rows, []string{
-			tool.Line(sp.GetLockspace()), usedFor(sp), tool.Line(strings.Join(members, ", ")), kernelState(v), tool.Line(strings.Join(v.GetWaitsFor(), "; ")),
+			tool.Line(sp.GetLockspace()), usedFor(sp), kernelState(v), tool.Line(strings.Join(members, ", ")),
 		})
 	}
 	return rows
@@ -60,9 +60,9 @@ func kernelState(v *gulmv1.ViewInfo) string {
 	case v.GetPhase() == gulmv1.ViewPhase_VIEW_PHASE_READY:
 		return "in use"
 	case v.GetPhase() == gulmv1.ViewPhase_VIEW_PHASE_STARTING && len(gone) > 0:
-		return "recovers what " + tool.Line(strings.Join(gone, ", ")) + " left" + since
+		return "recovering " + tool.Line(strings.Join(gone, ", ")) + since
 	case v.GetPhase() == gulmv1.ViewPhase_VIEW_PHASE_STARTING:
-		return "starts" + since
+		return "starting" + since
 	}
-	return "stopped, members change" + since
+	return "suspended" + since
 }

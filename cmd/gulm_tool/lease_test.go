@@ -31,7 +31,7 @@ func TestLease_fence(t *testing.T) {
 func TestExpire_LeasesOnly(t *testing.T) {
 	c := tooltest.Start(t, 1, nil)
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Timeouts = &gulmv1.TimeoutsReply{ClusterLeaseMs: 30_000} })
-	if r := on(c, "expire", "--yes", "fs01", "--reason", "hangs"); r.Code != 0 || !strings.Contains(flat(r.Stdout), "when its leases end") {
+	if r := on(c, "expire", "--yes", "fs01", "--reason", "hangs"); r.Code != 0 || !strings.Contains(flat(r.Stdout), "when its leases expire") {
 		t.Errorf("%+v", r)
 	}
 }

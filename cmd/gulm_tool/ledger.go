@@ -73,7 +73,7 @@ func fetchLedgers(ctx context.Context, env *tool.Env, node string) ([]*gulmv1.Fe
 		return err
 	})
 	if err == nil && node != "" && len(nodes) != 1 {
-		err = gulmerr.New(gulmerr.ErrUnknownNode, "the servers know no node %q", node)
+		err = gulmerr.New(gulmerr.ErrUnknownNode, "the cluster has no node %q", node)
 	}
 	return nodes, err
 }
@@ -157,7 +157,7 @@ func printLedger(w io.Writer, n *gulmv1.FenceLedger) error {
 		if m.GetFenced() {
 			how = "fenced by " + tool.Line(m.GetBy())
 		}
-		fmt.Fprintf(w, "\nby hand, by %s at %s (incarnation %d): %s\n", tool.Line(m.GetOperator()), tool.Stamp(m.GetStampMs()), m.GetIncarnation(), how)
+		fmt.Fprintf(w, "\nmanually, by %s at %s (incarnation %d): %s\n", tool.Line(m.GetOperator()), tool.Stamp(m.GetStampMs()), m.GetIncarnation(), how)
 		tool.ShowAttempts(w, "  ", &gulmv1.Fence{Attempts: m.GetAttempts()})
 	}
 
@@ -229,7 +229,7 @@ func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 		return env.PrintJSON(rehearsalJSON{rehearsalToJSON(answers)})
 	}
 	if len(answers) == 0 {
-		_, err := fmt.Fprintln(env.Stdout, "no fence device was tested: no node is logged in, or none has a device that can be asked")
+		_, err := fmt.Fprintln(env.Stdout, "no fence device was tested: no node is logged in, or none has a device that reports its status")
 		return err
 	}
 	rows := [][]string{{"NODE", "METHOD", "OUTLET", "AGENT", "ANSWER", "NODE ALIVE", "TIME", "ALARM"}}

@@ -102,7 +102,7 @@ func ofKernel() []*gulmv1.LocksReply {
 			{Lockspace: "dlm:6c2f", Name: []byte("message"), Locks: []*gulmv1.Lock{lock("fs01", granted, ex, ex)}},
 			{Lockspace: "dlm:data", Name: []byte("       2            1235"), StandsFor: "inode 4661", Locks: []*gulmv1.Lock{ofServers}},
 		},
-		Missing: []string{"node fs04 has not answered in time: locks on what it manages are missing"},
+		Missing: []string{"node fs04 has not answered in time: locks on the resources that it masters are missing"},
 	}}
 }
 

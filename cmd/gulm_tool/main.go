@@ -55,7 +55,7 @@ func sections() []section {
 			journalsCommand, timeouts.Command, reportCommand,
 		}},
 		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},
-		{"Configuration", builders{config.Command, config.NodeCommand, cert.Command, config.ConvertCommand}},
+		{"Configuration", builders{config.Command, nodeCommand, cert.Command, config.ConvertCommand}},
 		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
 		{"Locking", builders{runcmd.Command, locks.EndHoldCommand, runcmd.CTDBCommand}},
 		{"Other", builders{dev.Command, demoCommand, getstatsCommand, versionCommand}},

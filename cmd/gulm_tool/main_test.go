@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -90,6 +91,8 @@ func shortFolder(t *testing.T) string {
 	return "DIR"
 }
 
+var tableHeading = regexp.MustCompile(`^ *[A-Z]+  [A-Z ]+\n`)
+
 // golden checks the exit code and everything that was written.
 func golden(t *testing.T, c *tooltest.Cluster, name string, code int, r tooltest.Result) {
 	t.Helper()
@@ -104,11 +107,13 @@ func golden(t *testing.T, c *tooltest.Cluster, name string, code int, r tooltest
 	if strings.HasSuffix(name, ".json") {
 		checkSchema(t, r)
 	}
+	inTable := false // rows are never wrapped
 	for line := range strings.Lines(text) {
 		if _, after, asked := strings.Cut(line, " to confirm: "); asked {
 			line = after // on a terminal, the answer ends the line
 		}
-		long := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")) > 80
+		inTable = inTable && strings.Contains(strings.TrimSpace(line), "  ") || tableHeading.MatchString(line)
+		long := !inTable && utf8.RuneCountInString(strings.TrimSuffix(line, "\n")) > 80
 		if long && strings.HasSuffix(name, ".txt") && name != "config/show.txt" { // that has the files as they are
 			t.Errorf("%s: more than 80 columns: %s", name, line)
 		}
@@ -137,7 +142,10 @@ func TestUsage(t *testing.T) {
 		{"nodelist", "a", "b"},
 		{"nodeinfo"},
 		{"nodeinfo", "a", "b"},
-		{"locks", "extra"},
+		{"locks", "name", "extra"},
+		{"locks", ""},
+		{"locks", "name", "--prefix", "n"},
+		{"locks", "name", "--file", "f"},
 		{"locks", "--limit", "-1"},
 		{"shutdown"},
 		{"shutdown", "lk1", "lk2"},
@@ -237,7 +245,7 @@ func TestConfiguration(t *testing.T) {
 		if r := run("status"); r.Code != gulmerr.ExitUsage || !strings.Contains(r.Stderr, "correct the files") {
 			t.Errorf("without HOST: %+v", r)
 		}
-		if r := run("status", first); r.Code != 0 || !strings.Contains(r.Stderr, "going on without") {
+		if r := run("status", first); r.Code != 0 || !strings.Contains(r.Stderr, "continuing without") {
 			t.Errorf("with HOST: %+v", r)
 		}
 	})

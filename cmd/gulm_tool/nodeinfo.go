@@ -76,13 +76,13 @@ func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
 	if n.GetAwaitsOperator() {
 		rows = append(rows, []string{"operator:", tool.AwaitsOperator(n)})
 	}
-	if err := tool.Table(w, "", rows); err != nil {
+	if err := tool.Fields(w, "", rows); err != nil {
 		return err
 	}
 
 	tool.ShowAttempts(w, "  ", n.GetFence())
 	for _, text := range waiting {
-		fmt.Fprintf(w, "waiting for:  %s\n", tool.Line(text))
+		fmt.Fprintf(w, "pending:      %s\n", tool.Line(text))
 	}
 
 	if len(n.GetSessions()) == 0 {

@@ -3,8 +3,17 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/gulm_tool/internal/config"
 	"lock_gulmd/cmd/internal/tool"
 )
+
+// nodeCommand adds "node list", which is "nodelist", to the commands that change nodes.
+func nodeCommand(env *tool.Env) *cobra.Command {
+	cmd, list := config.NodeCommand(env), nodelistCommand(env)
+	list.Use, list.Example = "list [HOST]", "  gulm_tool node list"
+	cmd.AddCommand(list)
+	return cmd
+}
 
 func nodelistCommand(env *tool.Env) *cobra.Command {
 	return &cobra.Command{

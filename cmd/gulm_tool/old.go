@@ -20,7 +20,7 @@ var replacedCommands = map[string]string{
 	"xmlstats":      "gulm_tool status --json",
 	"setverb":       "set log_level in lock_gulmd.toml, and restart the server",
 	"slavelist":     "gulm_tool status lists all lock servers", // GULM's word
-	"rerunqueues":   "nothing: requests are granted by themselves; gulm_tool locks --blocked shows what they wait for",
+	"rerunqueues":   "nothing: requests are granted automatically; gulm_tool locks --blocked shows what they wait for",
 }
 
 // addReplaced adds the commands that are gone, which fail and say what to use instead.

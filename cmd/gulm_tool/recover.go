@@ -61,7 +61,7 @@ other copy has is not fenced, and must be acknowledged with "gulm_tool ack".`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (r.from == "") == (r.file == "") || on != "" && r.file == "" {
-				return tool.Usage("name a lock server that has data with --from, or a saved state with --from-file")
+				return tool.Usage("name a lock server that has data with --from, or a backup with --from-file")
 			}
 			if r.use != "" && r.use != restore.UseBackup && r.use != restore.UseDirectory {
 				return tool.Usage("--use %q: want backup or directory", r.use)
@@ -125,7 +125,7 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 		return env.PrintJSON(recoveredJSON{server.Name, append([]string{}, reply.GetFenced()...)})
 	}
 	fenced := slices.DeleteFunc(reply.GetFenced(), func(node string) bool { return r.plan != nil && slices.Contains(r.plan.Absent, node) })
-	_, err = fmt.Fprintf(env.Stdout, "lock server %s begins a new cluster; to be fenced: %s\ngulm_tool status shows what it waits for\n",
+	_, err = fmt.Fprintf(env.Stdout, "lock server %s starts a new cluster; to be fenced: %s\ngulm_tool status shows what it waits for\n",
 		server, tool.Line(cmp.Or(strings.Join(fenced, ", "), "none")))
 	return err
 }
@@ -191,13 +191,13 @@ func confirmOff(env *tool.Env, off []string, reply *gulmv1.RecoverClusterReply) 
 	if env.JSON {
 		w = env.Stderr
 	}
-	fmt.Fprintln(w, "A new cluster goes on without the data of these lock servers:")
+	fmt.Fprintln(w, "The new cluster continues without the data of these lock servers:")
 	for _, reason := range reply.GetReasons() {
 		fmt.Fprintf(w, "  %s\n", tool.Line(reason))
 	}
 	fmt.Fprint(w, tool.Paragraphs(`
-If a disk is only not mounted, or a machine only off, bring it back instead. By confirming
-you say that each of them is off for good, or at least the disk that it had. All nodes
+If a disk is merely unmounted, or a machine powered off, bring it back instead. By confirming
+you declare that each of them is permanently off, or at least the disk that it had. All nodes
 will be fenced, unless the cluster has leases only.
 
 `))

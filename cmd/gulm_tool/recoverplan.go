@@ -77,7 +77,7 @@ func (r *recovery) readBackup(ctx context.Context, env *tool.Env, c *tool.Cluste
 	defer f.Close()
 	b, err := restore.ReadBackup(f, "the backup")
 	if err != nil {
-		return nil, fmt.Errorf("%s is no usable backup: %w", r.file, err)
+		return nil, fmt.Errorf("%s is not a usable backup: %w", r.file, err)
 	}
 	b.Written = max(info.ModTime().UnixMilli(), 1)
 	return b, nil
@@ -118,7 +118,7 @@ func openBackup(path string) (*os.File, os.FileInfo, error) {
 		return nil, nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, nil, tool.Usage("%s is not a regular file: name a saved state", path)
+		return nil, nil, tool.Usage("%s is not a regular file: name a backup", path)
 	}
 	f, err := os.Open(path)
 	return f, info, err

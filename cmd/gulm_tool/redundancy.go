@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"lock_gulmd/cmd/internal/tool"
@@ -15,20 +16,34 @@ import (
 func (v *view) waitForServers() []string {
 	var out []string
 	for _, a := range v.Missing() {
-		why := state(a)
-		switch {
-		case v.Reported(a.Name).GetLoggedOut():
-			why = "it was stopped: start it again"
-		case v.HasFullDisk(a.Name):
-			why = "its disk is full"
-		case v.Reported(a.Name).GetNoVote(), a.Status.GetQuorate() && a.Status.GetMaster() == v.Serving.GetServer():
-			why = "it has no vote yet"
-		case a.Status.GetQuorate():
-			why = fmt.Sprintf("its master is %s, not %s", a.Status.GetMaster(), v.Serving.GetServer())
-		}
-		out = append(out, fmt.Sprintf("lock server %s to take part: %s", a.Name, why))
+		out = append(out, fmt.Sprintf("lock server %s to rejoin: %s", a.Name, v.whyMissing(a)))
 	}
 	return out
+}
+
+// whyMissing says why a server does not count towards quorum.
+func (v *view) whyMissing(a *diagnosis.Answer) string {
+	switch {
+	case v.Reported(a.Name).GetLoggedOut():
+		return "it was stopped: start it again"
+	case v.HasFullDisk(a.Name):
+		return "its disk is full"
+	case v.Reported(a.Name).GetNoVote(), a.Status.GetQuorate() && a.Status.GetMaster() == v.Serving.GetServer():
+		return "it has no vote yet"
+	case a.Status.GetQuorate():
+		return fmt.Sprintf("its master is %s, not %s", a.Status.GetMaster(), v.Serving.GetServer())
+	}
+	return state(a)
+}
+
+// missingExplained reports whether each missing server has a problem of its own that names the cause.
+func (v *view) missingExplained() bool {
+	return !slices.ContainsFunc(v.Missing(), func(a *diagnosis.Answer) bool {
+		return !slices.ContainsFunc(v.Waits(), func(w *gulmv1.Wait) bool {
+			kind := diagnosis.Kind(w.GetKind())
+			return w.GetServer() == a.Name && (kind == diagnosis.KindEmptyDirectory || kind == diagnosis.KindCatchingUp)
+		})
+	})
 }
 
 // service returns in one word for programs what the exit status of the command status says.

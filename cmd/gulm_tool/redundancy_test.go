@@ -15,9 +15,9 @@ func TestWaitForServers(t *testing.T) {
 		want   []string
 	}{
 		{"lk1", nil, nil},
-		{"lk3", nil, []string{"lock server lk2 to take part: its master is lk3, not lk1"}},
-		{"lk1", []*gulmv1.Wait{{Kind: string(diagnosis.KindCatchingUp), Server: "lk2"}}, []string{"lock server lk2 to take part: it has no vote yet"}},
-		{"lk1", []*gulmv1.Wait{{Kind: string(diagnosis.KindDiskFull), Server: "lk2"}}, []string{"lock server lk2 to take part: its disk is full"}},
+		{"lk3", nil, []string{"lock server lk2 to rejoin: its master is lk3, not lk1"}},
+		{"lk1", []*gulmv1.Wait{{Kind: string(diagnosis.KindCatchingUp), Server: "lk2"}}, []string{"lock server lk2 to rejoin: it has no vote yet"}},
+		{"lk1", []*gulmv1.Wait{{Kind: string(diagnosis.KindDiskFull), Server: "lk2"}}, []string{"lock server lk2 to rejoin: its disk is full"}},
 	} {
 		serving := &gulmv1.StatusReply{Server: "lk1", Master: "lk1", Quorate: true, Waits: x.waits}
 		v := &view{Cluster: &diagnosis.Cluster{Serving: serving, Best: serving, Answers: []diagnosis.Answer{

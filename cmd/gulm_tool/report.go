@@ -101,7 +101,7 @@ func writeReport(ctx context.Context, env *tool.Env, w io.Writer) (failed []stri
 			}
 			var text bytes.Buffer
 			if code := Main(args, strings.NewReader(""), &text, &text); text.Len() == 0 {
-				failed = append(failed, fmt.Sprintf("gulm_tool %s ends with exit status %d", command, code))
+				failed = append(failed, fmt.Sprintf("gulm_tool %s exited with status %d", command, code))
 			}
 			add(strings.ReplaceAll(command, " ", "-")+"."+form, text.Bytes())
 		}

@@ -24,7 +24,7 @@ type rehearsalJSON struct {
 	Outlets []rehearsedJSON `json:"outlets"`
 }
 
-// foundedJSON is the object of "gulm_tool found --json".
+// foundedJSON is the object of "gulm_tool bootstrap --json".
 type foundedJSON struct {
 	Founded bool     `json:"founded"`
 	Without []string `json:"without"`

@@ -58,7 +58,7 @@ var outputs = []struct {
 	{"fence rehearse", rehearsalJSON{}, "fence rehearse"},
 	{"fence resume", pausedJSON{}, "fence resume --yes"},
 	{"fence show", ledgerJSON{}, "fence show fs01"},
-	{"found", foundedJSON{}, "found --former farm7"},
+	{"bootstrap", foundedJSON{}, "found --former farm7"},
 	{"init", config.InitJSON{}, "init solo --device me agent=fence_manual lk1 192.0.2.1 --fence me"},
 	{"join", join.JSON{}, "join solo/lk1.bundle --root image --name lk1 --no-services"},
 	{"journals", journalsJSON{}, "journals"},
@@ -68,6 +68,8 @@ var outputs = []struct {
 	{"node rename", config.ChangesJSON{}, "node rename fs08 fs09 --yes"},
 	{"node remove", config.ChangesJSON{}, "node remove fs09 --yes"},
 	{"node forget", config.ChangesJSON{}, "node forget web-17 --yes"},
+	{"node list", nodelistJSON{}, "node list"},
+	{"server list", serverListJSON{}, "server list"},
 	{"nodeinfo", nodeJSON{}, "nodeinfo fs01"},
 	{"nodelist", nodelistJSON{}, "nodelist"},
 	{"recover", recoveredJSON{}, "recover --from lk1 --off lk2 --off lk3"},
@@ -208,7 +210,7 @@ var (
 
 // TestSchemas: the schemas that users get are those of the objects. They allow more keys, since later versions have more.
 func TestSchemas(t *testing.T) {
-	all := map[string]any{"events --follow": eventJSON{}}
+	all := map[string]any{"events --follow": eventJSON{}, "found": foundedJSON{}}
 	for _, o := range outputs {
 		all[o.command] = o.object
 	}

@@ -15,13 +15,15 @@ import (
 )
 
 // serverSubcommands has a builder for each command below "server".
-var serverSubcommands = []func(*tool.Env) *cobra.Command{config.ServerAddCommand, config.ServerRemoveCommand, config.ServerMoveCommand, replaceCommand}
+var serverSubcommands = []func(*tool.Env) *cobra.Command{
+	serverListCommand, config.ServerAddCommand, config.ServerRemoveCommand, config.ServerMoveCommand, replaceCommand,
+}
 
 func serverCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "server",
 		Example: "  gulm_tool server replace lk2",
-		Short:   "Add, remove, move or replace lock servers online",
+		Short:   "List, add, remove, move or replace lock servers",
 		Long: `Changes the set of lock servers, their addresses or their disks. The master makes one change at a
 time while it continues to grant locks; "gulm_tool status" shows the progress.`,
 	}
@@ -64,14 +66,14 @@ func replaceServer(ctx context.Context, env *tool.Env, server string, sure bool)
 	if env.JSON {
 		w = env.Stderr
 	}
-	fmt.Fprintf(w, "server %s shows an empty disk:\n", tool.Line(server))
-	_ = tool.Table(w, "  ", [][]string{
+	fmt.Fprintf(w, "server %s has an empty disk:\n", tool.Line(server))
+	_ = tool.Fields(w, "  ", [][]string{
 		{"generation:", tool.Line(disk.GetGeneration())},
 		{"first used:", tool.Stamp(disk.GetCreatedMs())},
 		{"on host:", tool.Line(disk.GetHost())},
 	})
 	if !sure {
-		fmt.Fprint(w, "\nIts old disk will be refused for good. If that is only not mounted, mount it instead.\n\n")
+		fmt.Fprint(w, "\nIts old disk will be rejected permanently. If it is merely unmounted, mount it instead.\n\n")
 		answer, err := tool.AskName(env.Stdin, w, "server")
 		if err == nil && answer != server {
 			err = gulmerr.New(gulmerr.ErrCanceled, "not confirmed: the server is %q; nothing was replaced", server)
@@ -88,7 +90,7 @@ func replaceServer(ctx context.Context, env *tool.Env, server string, sure bool)
 	if env.JSON {
 		return env.PrintJSON(replacedJSON{server, request.Generation, true})
 	}
-	_, err = fmt.Fprintf(w, "the disk is let in; gulm_tool status shows when server %s votes again\n", server)
+	_, err = fmt.Fprintf(w, "the disk is admitted; gulm_tool status shows when server %s votes again\n", server)
 	return err
 }
 
@@ -103,7 +105,7 @@ func askToReplace(ctx context.Context, env *tool.Env, c *tool.Cluster, request *
 		return err
 	}})
 	if errors.Is(err, gulmerr.ErrNoQuorum) {
-		return reply, &tool.Advised{Err: err, Advice: "start the lock servers that are down: a majority lets the disk in; if a majority of the disks is lost, see gulm_tool help recover"}
+		return reply, &tool.Advised{Err: err, Advice: "start the lock servers that are down: admitting a disk needs quorum; if a majority of the disks is lost, see gulm_tool help recover"}
 	}
 	return reply, tool.WithoutAdvice(err)
 }

@@ -61,7 +61,7 @@ func saveState(ctx context.Context, env *tool.Env, path string) error {
 		if env.JSON {
 			return env.PrintJSON(savedJSON{s.Name, first.GetClusterId(), first.GetIndex()})
 		}
-		_, err = fmt.Fprintf(env.Stdout, "saved what lock server %s knows: log index %d of cluster %s\n", s, first.GetIndex(), tool.Line(first.GetClusterId()))
+		_, err = fmt.Fprintf(env.Stdout, "saved the state of lock server %s: log index %d of cluster %s\n", s, first.GetIndex(), tool.Line(first.GetClusterId()))
 		return err
 	}
 	return fmt.Errorf("save the state: %w", errors.Join(errs...))

@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -21,9 +22,9 @@ func statusCommand(env *tool.Env) *cobra.Command {
 		Use:     "status [HOST]",
 		Example: "  gulm_tool status --json",
 		Short:   "Show cluster health, lock servers, nodes and pending fences",
-		Long: `Queries all lock servers and shows the servers, the nodes, pending fences and everything that the
-cluster is waiting for. File systems, mirrors and volume groups that use the kernel DLM are listed
-with their members and journals. Disagreements between servers are shown first. With HOST, queries
+		Long: `Queries all lock servers and shows each problem with its remedy, then the servers, the nodes and
+pending fences. File systems, mirrors and volume groups that use the kernel DLM are listed
+with their members and journals. With HOST, queries
 that server and the servers that it knows.
 
 With --json, prints one object with the keys
@@ -35,7 +36,7 @@ milliseconds since the Unix epoch. "view" is the server that supplied everything
 
 Exit status:
   0  there is a master and all lock servers are present; with --check: there is no problem
-  1  a standby has a master that does not answer here; with --check: any problem not in 3 or 6
+  1  a standby has a master that is unreachable from this host; with --check: any problem not in 3 or 6
   2  usage or configuration error
   3  there is no master, or it is granting no locks
   6  there is a master, but a lock server is missing or disagrees with the others`,
@@ -53,10 +54,13 @@ Exit status:
 			if err != nil {
 				return err
 			}
-			if err := v.shortage(); err != nil || !check {
+			if err = v.shortage(); err == nil && check {
+				err = v.anyProblem()
+			}
+			if err == nil || env.JSON {
 				return err
 			}
-			return v.anyProblem()
+			return &tool.StatusError{Status: gulmerr.ExitCode(err), Err: err, Silent: true} // the text has it already
 		},
 	}
 	cmd.Flags().BoolVar(&check, "check", false, "for monitoring: exit with a non-zero status if there is any problem")
@@ -104,7 +108,7 @@ func (v *view) waitForMaster() string {
 	case len(states) < quorum:
 		return text + fmt.Sprintf(", %d are required", quorum)
 	case len(states) > 0:
-		text += ", but none of them serves: " + strings.Join(states, ", ")
+		text += ", but none is master: " + strings.Join(states, ", ")
 	}
 	return text
 }
@@ -123,10 +127,10 @@ func (v *view) print(w io.Writer) error {
 	}
 
 	if v.Serving == nil {
-		fmt.Fprintf(w, "\nThe rest is the view of %s; it may be out of date.\n", v.Best.GetServer())
+		fmt.Fprintf(w, "\nThe following is the view of %s; it may be out of date.\n", v.Best.GetServer())
 	}
 	fmt.Fprintln(w)
-	if err := tool.Table(w, "", nodeRows(v.Best.GetNodes()), spareNode...); err != nil {
+	if err := tool.Table(w, "", nodeRows(slices.DeleteFunc(slices.Clone(v.Best.GetNodes()), neverNode)), spareNode...); err != nil {
 		return err
 	}
 	if rows := kernelRows(v.Best.GetKernelLockspaces()); len(rows) > 1 {
@@ -139,22 +143,11 @@ func (v *view) print(w io.Writer) error {
 	if n := v.Best.GetUnusedLocks(); n > 0 {
 		unused = fmt.Sprintf(" (%d unused)", n)
 	}
-	fmt.Fprintf(w, "\n%s%s, %s waiting, on %s in %s; %s\n",
-		tool.Count(v.Best.GetLocks(), "lock"), unused, tool.Count(v.Best.GetWaiters()+v.Best.GetRangeWaiters(), "request"), tool.Count(v.Best.GetResources(), "resource"),
-		tool.Count(v.Best.GetLockspaces(), "lockspace"), tool.Count(v.Best.GetSessions(), "session"))
+	_, err := fmt.Fprintf(w, "\n%s%s, %s, %s, %s, %s\n",
+		tool.Count(v.Best.GetLocks(), "lock"), unused, tool.Count(v.Best.GetWaiters()+v.Best.GetRangeWaiters(), "waiting request"),
+		tool.Count(v.Best.GetResources(), "resource"), tool.Count(v.Best.GetLockspaces(), "lockspace"), tool.Count(v.Best.GetSessions(), "session"))
 	v.printFences(w)
-
-	fmt.Fprint(w, "\nwaiting for:\n")
-	waiting := v.waitingFor()
-	if len(waiting) == 0 {
-		waiting = []string{"nothing"}
-	}
-	for _, text := range waiting {
-		if _, err := fmt.Fprintf(w, "  %s\n", tool.Line(text)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
 // headline names the cluster and its master.
@@ -178,6 +171,10 @@ var levelColours = [...]tool.Colour{diagnosis.Well: tool.Green, diagnosis.Handle
 // printProblems says how the cluster is and what to do, in the same words as the console.
 func (v *view) printProblems(w io.Writer) {
 	for _, p := range v.problems {
+		if p.Kind == diagnosis.KindServerNotReady && v.missingExplained() {
+			fmt.Fprintf(w, "%s%s\n", marks[p.Level], tool.Line(p.Effect)) // its "wait" may contradict the remedy for the cause
+			continue
+		}
 		fmt.Fprintf(w, "%s%s\n", marks[p.Level], tool.Paint(w, levelColours[p.Level], tool.Line(p.Title)))
 		if p.Effect != "" {
 			fmt.Fprintf(w, "   %s\n", tool.Line(p.Effect))
@@ -187,7 +184,7 @@ func (v *view) printProblems(w io.Writer) {
 			for _, r := range s.Reports {
 				fmt.Fprintf(w, "     %s says: %s\n", tool.Line(r.Name), tool.Line(r.Text))
 			}
-			fmt.Fprintf(w, "     %s\n", tool.Line(s.Command))
+			fmt.Fprintf(tool.Verbatim(w), "     %s\n", tool.Line(s.Command)) // to be pasted
 		}
 	}
 	for _, n := range v.Notices() {
@@ -197,8 +194,8 @@ func (v *view) printProblems(w io.Writer) {
 
 // spareServer and spareNode are the columns that a narrow terminal does not have, the least important first.
 var (
-	spareServer = []string{"TERM", "COMMIT", "QUORUM", "APPLIED", "UPTIME"}
-	spareNode   = []string{"INCARNATION", "SESSIONS", "LAST BEAT"}
+	spareServer = []string{"TERM", "COMMIT", "QUORUM", "APPLIED", "UPTIME", certificateColumn, "VERSION"}
+	spareNode   = []string{"INCARNATION", "SESSIONS", "LAST BEAT", certificateColumn, "SINCE"}
 )
 
 func (v *view) serverRows() [][]string {
@@ -217,6 +214,9 @@ func (v *view) serverRows() [][]string {
 		}
 
 		s := a.Status
+		if slices.ContainsFunc(v.Missing(), func(m *diagnosis.Answer) bool { return m.Name == a.Name }) && note == "" && v.whyMissing(&a) != state(&a) {
+			note = tool.Line(v.whyMissing(&a))
+		}
 		if a.Through != "" {
 			note = strings.TrimPrefix(note+"; through "+tool.Line(a.Through), "; ")
 		}
@@ -280,7 +280,7 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 			notes = append(notes, troubleWords(s)...)
 		}
 		if standbys := forwardedBy(n); len(standbys) > 0 {
-			notes = append(notes, "does not reach the master, forwarded by "+tool.Line(strings.Join(standbys, ", ")))
+			notes = append(notes, "reaches the master only through "+tool.Line(strings.Join(standbys, ", ")))
 		}
 		if f := n.GetFence(); f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED {
 			notes = append(notes, fmt.Sprintf("fence pending, round %d", f.GetRounds()))
@@ -305,23 +305,21 @@ func forwardedBy(n *gulmv1.Node) (standbys []string) {
 	return standbys
 }
 
-// serviceNotes counts the sessions of a node that are locked or unimportant.
+// serviceNotes counts the locked sessions of a node, which prevent a shutdown of the cluster.
 func serviceNotes(n *gulmv1.Node) []string {
-	locked, unimportant := 0, 0
+	var locked uint64
 	for _, s := range n.GetSessions() {
 		if s.GetLocked() {
 			locked++
 		}
-		if s.GetUnimportant() {
-			unimportant++
-		}
 	}
-	var notes []string
-	if locked > 0 {
-		notes = append(notes, fmt.Sprintf("%d locked", locked))
+	if locked == 0 {
+		return nil
 	}
-	if unimportant > 0 {
-		notes = append(notes, fmt.Sprintf("%d unimportant", unimportant))
-	}
-	return notes
+	return []string{tool.Count(locked, "locked session")}
+}
+
+// neverNode reports whether a machine is a dedicated lock server about which the table of nodes would say only "logged out".
+func neverNode(n *gulmv1.Node) bool {
+	return n.GetServer() && n.GetIncarnation() == 0 && n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT && !diagnosis.IsAbsent(n)
 }

@@ -41,7 +41,7 @@ func TestReal_onlyStandbyReachable(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	own := c.Cert(identity.Server, standby)
-	if r := run(with("fence", "pause", "--reason", "trial", "--tls-cert", own.Cert, "--tls-key", own.Key)...); !strings.Contains(r.Stderr, "may not be called") {
+	if r := run(with("fence", "pause", "--reason", "trial", "--tls-cert", own.Cert, "--tls-key", own.Key)...); !strings.Contains(flat(r.Stderr), "does not allow the operation") {
 		t.Errorf("with the standby's certificate: %+v", r)
 	}
 	if r := run(with("fence", "pause", "--reason", "trial")...); r.Code != 0 {

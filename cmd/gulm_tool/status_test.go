@@ -137,15 +137,15 @@ func kernelLockspaces() []*gulmv1.LockspaceInfo {
 func TestStatus_fiveServers(t *testing.T) {
 	c := tooltest.Start(t, 5, nil)
 	c.Servers[4].Stop()
-	if r := on(c, "status"); r.Code != gulmerr.ExitNotRedundant || !strings.Contains(r.Stdout, "4 of 5 lock servers take part. 1 more may fail.") {
+	if r := on(c, "status"); r.Code != gulmerr.ExitNotRedundant || !strings.Contains(r.Stdout, "4 of 5 lock servers are available. Quorum survives 1 more failure.") {
 		t.Errorf("one down: %+v", r)
 	}
 	c.Servers[3].Set(func(s *tooltest.Script) { s.Refuse = map[string]error{"Status": gulmerr.ErrUnavailable} })
-	if r := on(c, "status"); !strings.Contains(r.Stdout, "4 of 5 lock servers take part") {
+	if r := on(c, "status"); !strings.Contains(r.Stdout, "4 of 5 lock servers are available") {
 		t.Errorf("one down, one without an answer: %+v", r)
 	}
 	c.Servers[3].Stop()
-	if r := on(c, "status"); !strings.Contains(r.Stdout, "3 of 5 lock servers take part. If one more fails, no lock is granted.") {
+	if r := on(c, "status"); !strings.Contains(r.Stdout, "3 of 5 lock servers are available. One more failure loses quorum.") {
 		t.Errorf("two down: %+v", r)
 	}
 }
@@ -235,7 +235,7 @@ func TestRead_noMaster(t *testing.T) {
 			t.Parallel() // each waits for an election before it asks a standby
 			// Half of a short timeout passes before that, and a stall would use up the rest.
 			r := on(c, strings.Fields(command+proctest.Size("", " --timeout 4s"))...)
-			if r.Code != gulmerr.ExitNoQuorum || !strings.HasPrefix(r.Stderr, "warning: no master serves; this is the view of lk") || r.Stdout == "" {
+			if r.Code != gulmerr.ExitNoQuorum || !strings.HasPrefix(r.Stderr, "warning: there is no master; this is the view of lk") || r.Stdout == "" {
 				t.Errorf("%s: %+v", command, r)
 			}
 		})

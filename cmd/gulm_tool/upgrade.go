@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +83,8 @@ func upgradeFinishCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool upgrade finish",
 		Short:   "Finish the upgrade now; downgrades are then impossible",
 		Long: `Enables the features of the new version immediately. Lock servers cannot be downgraded afterwards.
-The command is rejected while any lock server runs an older version.`,
+The command is rejected while any lock server runs an older version. If no upgrade is under way, it
+only releases a hold.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := finishUpgrade(cmd.Context(), env, yes); err != nil {
@@ -105,7 +107,7 @@ func finishUpgrade(ctx context.Context, env *tool.Env, sure bool) error {
 		if env.JSON {
 			w = env.Stderr
 		}
-		fmt.Fprintf(w, "All lock servers run %s or newer. Afterwards none of them can go back to an older version.\n\n", tool.Line(reply.GetNextVersion()))
+		fmt.Fprintf(w, "All lock servers run %s or newer. Afterwards none of them can be downgraded.\n\n", tool.Line(reply.GetNextVersion()))
 		if err := tool.Confirm(env.Stdin, w, "finish the upgrade"); err != nil {
 			return err
 		}
@@ -121,7 +123,10 @@ func finishUpgrade(ctx context.Context, env *tool.Env, sure bool) error {
 	case err != nil:
 		return err
 	case env.JSON:
-		return env.PrintJSON(finishedJSON{reply.GetNextLevel(), reply.GetNextVersion()})
+		return env.PrintJSON(finishedJSON{cmp.Or(reply.GetNextLevel(), reply.GetLevel()), cmp.Or(reply.GetNextVersion(), reply.GetVersion())})
+	case reply.GetNextLevel() == 0:
+		_, err = fmt.Fprintln(env.Stdout, "the hold is released; no upgrade is under way")
+		return err
 	}
 	_, err = fmt.Fprintf(env.Stdout, "the upgrade to %s is finished\n", tool.Line(reply.GetNextVersion()))
 	return err
@@ -177,7 +182,7 @@ func upgradeText(r *gulmv1.UpgradeReply) string {
 		return "the upgrade to " + next + " waits for all lock servers to answer"
 	}
 	left := (time.Duration(r.GetRaiseInMs()) * time.Millisecond).Round(time.Second)
-	return fmt.Sprintf("the upgrade to %s is finished in %v; until then each lock server can go back to its old version", next, left)
+	return fmt.Sprintf("the upgrade to %s finishes in %v; until then each lock server can be downgraded", next, left)
 }
 
 // upgradeJSON is the object of "gulm_tool upgrade status --json".

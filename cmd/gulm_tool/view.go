@@ -58,7 +58,7 @@ func askServers(ctx context.Context, env *tool.Env, hosts []string) (*view, erro
 
 	answers := askAll(ctx, c)
 	if v := newView(answers, nil); v.Serving.GetCluster() == c.Name && v.Serving != nil && c.Follow(v.present()) {
-		fmt.Fprintln(env.Stderr, "warning: the files on this machine have another list of lock servers than the cluster; gulm_tool config pull DIR writes the present ones, and on a lock server gulm_tool join BUNDLE")
+		fmt.Fprintln(env.Stderr, "warning: the files on this machine list different lock servers from the cluster's configuration; gulm_tool config pull DIR updates them, and on a lock server gulm_tool join BUNDLE")
 		answers = askAll(ctx, c)
 	}
 	differ := diagnosis.DifferingStates(plain(answers))

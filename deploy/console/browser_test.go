@@ -20,7 +20,7 @@ import (
 
 var (
 	browserPath = flag.String("browser", "", "Chromium `program`; with it the tests of the page also run in the default tier")
-	pictureDir  = flag.String("pictures", "", "`folder` for pictures of the page")
+	pictureDir  = flag.String("pictures", "", "`directory` for pictures of the page")
 )
 
 // answerTimeout bounds every wait for the browser.

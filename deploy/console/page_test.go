@@ -18,12 +18,12 @@ var situations = []struct {
 	// title is the sentence that must say it all.
 	title string
 }{
-	{"trouble", trouble, "n3 failed and cannot be fenced: repair a fence device, or switch n3 off by hand."},
-	{"many", many, "n3 failed and cannot be fenced: repair a fence device, or switch n3 off by hand."},
+	{"trouble", trouble, "n3 failed and cannot be fenced: repair a fence device, or switch n3 off manually."},
+	{"many", many, "n3 failed and cannot be fenced: repair a fence device, or switch n3 off manually."},
 	{"nomaster", noMaster, "No locks are granted: start lk1 or lk2."},
 	{"replay", replay, "n1 replays the journal of n2: wait."},
 	{"serverdown", serverDown, "Lock server lk1 is stopped: start it again."},
-	{"calm", calm, "All is well: there is nothing to do."},
+	{"calm", calm, "All is well."},
 }
 
 // faults returns in the page what cannot be read or reached: text with too little contrast, controls without a name,

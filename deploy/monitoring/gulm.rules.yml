@@ -115,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync (99th percentile)"
-          action: "move the data folder to a disk of its own"
+          action: "move the data directory to a disk of its own"
       # Renewals are due 30 days before the end, so this one has failed. A server may still know an old
       # certificate of a node that another one has seen renewed: the latest counts.
       - alert: GulmCertificateExpiresSoon
@@ -130,12 +130,12 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanize1024 }}B left for the data folder of {{ $labels.instance }}: the server will stop"
-          action: "make room; never delete files of the data folder"
+          summary: "{{ $value | humanize1024 }}B left for the data directory of {{ $labels.instance }}: the server will stop"
+          action: "make room; never delete files of the data directory"
       - alert: GulmLocksNearLimit
         expr: max by (cluster) (gulm_locks / gulm_locks_limit) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of max_locks are used; at 100 % requests are refused"
-          action: "gulm_tool nodelist shows which node has most; raise max_locks"
+          action: "gulm_tool node list shows which node has most; raise max_locks"

@@ -165,7 +165,7 @@ tests:
         alertname: GulmSyncSlow
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, instance: lk1}
-            exp_annotations: {summary: "The disk of lk1 takes 985.1ms for a sync (99th percentile)", action: "move the data folder to a disk of its own"}
+            exp_annotations: {summary: "The disk of lk1 takes 985.1ms for a sync (99th percentile)", action: "move the data directory to a disk of its own"}
 
   - name: a certificate that was renewed on one server counts as renewed
     interval: 1m
@@ -195,12 +195,12 @@ tests:
         alertname: GulmDataFolderFull
         exp_alerts:
           - exp_labels: {severity: critical, cluster: a, instance: lk1}
-            exp_annotations: {summary: "512MiB left for the data folder of lk1: the server will stop", action: "make room; never delete files of the data folder"}
+            exp_annotations: {summary: "512MiB left for the data directory of lk1: the server will stop", action: "make room; never delete files of the data directory"}
       - eval_time: 11m
         alertname: GulmLocksNearLimit
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a}
-            exp_annotations: {summary: "90% of max_locks are used; at 100 % requests are refused", action: "gulm_tool nodelist shows which node has most; raise max_locks"}
+            exp_annotations: {summary: "90% of max_locks are used; at 100 % requests are refused", action: "gulm_tool node list shows which node has most; raise max_locks"}
 
   # The master's problems alert by level. A standby that is cut off has its own view, which does not count.
   - interval: 1m

@@ -20,7 +20,7 @@ notes=deploy/docs/release-$version.md
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
 if [[ -n $(ls -A "$out") ]]; then
-	echo "$out is not empty: name a new folder" >&2
+	echo "$out is not empty: name a new directory" >&2
 	exit 1
 fi
 

@@ -14,14 +14,14 @@
 		<shortdesc lang="en">Name of the machine to be fenced</shortdesc>
 	</parameter>
 	<parameter name="pidfile_dir" unique="0" required="0">
-		<getopt mixed="--pidfile-dir=[folder]"/>
+		<getopt mixed="--pidfile-dir=[directory]"/>
 		<content type="string"/>
-		<shortdesc lang="en">Folder that holds NODENAME.pid</shortdesc>
+		<shortdesc lang="en">Directory that holds NODENAME.pid</shortdesc>
 	</parameter>
 	<parameter name="pidfile" unique="0" required="0">
 		<getopt mixed="--pidfile=[file]"/>
 		<content type="string"/>
-		<shortdesc lang="en">Pidfile of the machine, instead of a folder</shortdesc>
+		<shortdesc lang="en">Pidfile of the machine, instead of a directory</shortdesc>
 	</parameter>
 	<parameter name="power_timeout" unique="0" required="0">
 		<getopt mixed="--power-timeout=[seconds]"/>

@@ -275,7 +275,7 @@ func TestWritePidfileRefusesProcessesThatLeadNoGroup(t *testing.T) {
 		}
 	}
 	if err := process.WritePidfile(dir+"/none", "n1", m.pid()); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("missing folder: %v", err)
+		t.Errorf("missing directory: %v", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 		t.Errorf("left behind: %v, %v", left, err)

@@ -31,7 +31,7 @@ var (
 	// layer is locked as a whole and a part of it is requested, or the reverse.
 	ErrInUse = errors.New("in use: it still has locks, or they are of another kind")
 	// ErrPolicy: the lockspace exists with another policy.
-	ErrPolicy = errors.New("lockspace has another policy")
+	ErrPolicy = errors.New("lockspace exists with a different policy or lease")
 	// ErrLimit: a limit is reached; wait, or raise it in cluster.ccs. The errors below
 	// that name a limit wrap it.
 	ErrLimit = errors.New("limit reached")
@@ -84,7 +84,7 @@ var (
 	// another node, or add journals.
 	ErrNoJournal = errors.New("no journal is left")
 	// ErrNotRecovering: the session is not recovering this journal.
-	ErrNotRecovering = errors.New("no recovery is at hand")
+	ErrNotRecovering = errors.New("no journal recovery is pending")
 	// ErrMounted: the node has the lockspace mounted already.
 	ErrMounted = errors.New("lockspace is mounted on this node already")
 	// ErrNotMounted: the session does not mount the lockspace.
@@ -97,7 +97,7 @@ var (
 	// ErrLease: a join under the policy lease must name a time-to-live, not shorter
 	// than the cluster's expiry time and not longer than a day; no other policy has
 	// one.
-	ErrLease = errors.New("time-to-live does not fit the policy")
+	ErrLease = errors.New("lease duration is invalid for this policy")
 	// ErrNoProof: under the policy lease nothing proves that a failed node can no longer
 	// write, so such a lockspace has no journals: use another policy.
 	ErrNoProof = errors.New("lockspace under the policy lease has no journals")
@@ -119,13 +119,13 @@ var (
 	ErrNotRedundant = errors.New("a lock server is missing")
 	// ErrNotProtected: a program whose end releases its locks cannot mount a file system; log it
 	// in with client.FenceNode.
-	ErrNotProtected = errors.New("the end of this program would release the locks of a mounted file system")
+	ErrNotProtected = errors.New("the exit of this application would release the locks of a mounted file system")
 	// ErrNodeNumber: the nodeid in nodes.ccs was changed, or is that of another node.
-	ErrNodeNumber = errors.New("nodeid does not fit the numbers that the nodes have")
+	ErrNodeNumber = errors.New("nodeid conflicts with an assigned node ID")
 	// ErrNoFence: a machine without a fence device may only join lockspaces with leases, and must ask for them.
 	ErrNoFence = errors.New("this machine has no fence device, so it may only join lockspaces with the policy lease")
 	// ErrLevel: a lock server may still run a version that does not know this; finish the upgrade.
-	ErrLevel = errors.New("not before the upgrade of the lock servers is finished, see gulm_tool upgrade status")
+	ErrLevel = errors.New("unavailable until the upgrade of the lock servers is finished, see gulm_tool upgrade status")
 	// ErrInternal: a fault of the program; the server's log has the details.
 	ErrInternal = errors.New("internal error")
 )

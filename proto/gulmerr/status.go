@@ -117,7 +117,7 @@ func ToStatus(err error) error {
 	}
 	contention := errors.Is(err, ErrTimedOut) && !errors.Is(err, ErrUnavailable)
 	if errors.Is(err, context.DeadlineExceeded) && !contention {
-		err = &Error{Sentinel: ErrUnavailable, Message: "no answer within the time limit"}
+		err = &Error{Sentinel: ErrUnavailable, Message: "timed out without an answer"}
 	}
 
 	row, known := Lookup(err)

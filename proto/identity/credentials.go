@@ -131,7 +131,7 @@ func ParseAuthorities(text []byte) (*Authorities, error) {
 		}
 	}
 	if len(a.CAs) == 0 {
-		return nil, errors.New("holds no certificate in PEM form")
+		return nil, errors.New("holds no certificate in PEM format")
 	}
 
 	for _, list := range a.Lists {
@@ -159,7 +159,7 @@ func (a *Authorities) signer(list *x509.RevocationList) *x509.Certificate {
 // not count: it is revoked, or of another cluster. The chain was verified in the handshake.
 func (c *Credentials) Identify(state tls.ConnectionState) (ID, error) {
 	if len(state.PeerCertificates) == 0 {
-		return ID{}, errors.New("the other side has no certificate")
+		return ID{}, errors.New("the peer has no certificate")
 	}
 	leaf := state.PeerCertificates[0]
 	id, err := Of(leaf)
@@ -193,7 +193,7 @@ func (c *Credentials) Verify(state tls.ConnectionState) (ID, error) {
 func (c *Credentials) VerifyServer(state tls.ConnectionState) (ID, error) {
 	id, err := c.Verify(state)
 	if err == nil && id.Role != Server {
-		err = fmt.Errorf("certificate of the other side is that of %s, not of a lock server", id)
+		err = fmt.Errorf("the peer's certificate is for %s, not for a lock server", id)
 	}
 	return id, err
 }

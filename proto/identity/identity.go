@@ -74,7 +74,7 @@ func Parse(cluster, text string) (ID, error) {
 // Of reads whose a certificate is: its one URI must be gulm://CLUSTER/ROLE/NAME.
 func Of(cert *x509.Certificate) (ID, error) {
 	if len(cert.URIs) != 1 || cert.URIs[0].Scheme != "gulm" {
-		return ID{}, fmt.Errorf("certificate %q has not exactly one gulm:// name", cert.Subject.CommonName)
+		return ID{}, fmt.Errorf("certificate %q must have exactly one gulm:// name", cert.Subject.CommonName)
 	}
 	uri := cert.URIs[0]
 	id, err := Parse(uri.Host, strings.TrimPrefix(uri.Path, "/"))

@@ -69,7 +69,7 @@ var gfs2Types = map[uint64]string{
 }
 
 // gfs2Others are the locks of type 1, by number.
-var gfs2Others = []string{"first mount", "mounts", "freeze", "renamed folders", "recovery", "mounted"}
+var gfs2Others = []string{"first mount", "mounts", "freeze", "renamed directories", "recovery", "mounted"}
 
 func gfs2StandsFor(name string) (text string, inode uint64) {
 	const typeDigits = 8
@@ -100,7 +100,7 @@ var ocfs2Types = map[byte]string{
 }
 
 // ocfs2Others are the locks of the whole file system.
-var ocfs2Others = map[byte]string{'S': "super block", 'R': "renamed folders", 'Y': "NFS export", 'P': "search for orphans", 'I': "trim"}
+var ocfs2Others = map[byte]string{'S': "super block", 'R': "renamed directories", 'Y': "NFS export", 'P': "search for orphans", 'I': "trim"}
 
 func ocfs2StandsFor(name []byte) (text string, inode uint64) {
 	const numberBegins, numberEnds, entryBegins = 7, 23, 18

@@ -344,7 +344,7 @@ func (l *Limiter) Call(ctx context.Context, _ *tap.Info) (context.Context, error
 	if a, ok := p.Addr.(address); ok && a.conn.refused.Add(1) > maxRefusedCalls {
 		_ = a.conn.Close()
 	}
-	return ctx, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrUnavailable, "%s makes more than %d calls per second: call again in a moment", node, callRate))
+	return ctx, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrUnavailable, "%s makes more than %d calls per second: retry later", node, callRate))
 }
 
 func (l *Limiter) allowCall(node string) bool {

@@ -12,7 +12,7 @@ import (
 const newest = 3
 
 // ErrLevel: something that some servers may not know yet.
-var ErrLevel = errors.New("not before all lock servers are upgraded")
+var ErrLevel = errors.New("unavailable until all lock servers are upgraded")
 
 // CheckLevel returns an error if a program that knows the given level cannot take part in a
 // cluster.
@@ -20,7 +20,7 @@ func CheckLevel(knows uint32, cluster state.Upgrade) error {
 	if knows >= cluster.Level {
 		return nil
 	}
-	return fmt.Errorf("the cluster was upgraded to %s and has level %d, the program knows level %d: install %s or newer there",
+	return fmt.Errorf("the cluster was upgraded to %s and has level %d, this binary supports level %d: install %s or newer there",
 		cluster.Release, cluster.Level, max(1, knows), cluster.Release)
 }
 

@@ -33,7 +33,7 @@ func (s *scene) cause(p *place) Cause {
 		node, process := holder(runs), s.process[runs.ByLock.GetSession()+runs.ByRange.GetSession()]
 		return Cause{Kind: "holder", Node: node, Title: node + " holds it and runs", Note: process}
 	}
-	return Cause{Kind: "other", Title: "No lock is in the way", Note: "the request waits for the lock servers"}
+	return Cause{Kind: "other", Title: "No conflicting lock", Note: "the request waits for the lock servers"}
 }
 
 func holder(b *waits.Blocker) string { return b.ByLock.GetNode() + b.ByRange.GetNode() }

@@ -77,7 +77,7 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent) In
 	}
 
 	if f.GetSettledMs() == 0 && n.GetNoAgents() && !n.GetAwaitsOperator() {
-		x.Open, x.Title = true, failed+", and its leases end soon"
+		x.Open, x.Title = true, failed+", and its leases expire soon"
 		return x
 	}
 	if f.GetSettledMs() == 0 {
@@ -94,7 +94,7 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent) In
 	x.Steps = append(x.Steps, Event{AtMs: f.GetSettledMs(), Text: settled(f)})
 	x.Story = "Fenced after " + span(f.GetSettledMs()-f.GetWantedMs())
 	if f.GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED {
-		x.Story = "Its leases ended without a fence"
+		x.Story = "Its leases expired without a fence"
 	} else if f.GetSettledMs()-f.GetWantedMs() < 100 {
 		x.Story = "Fenced at once"
 	}
@@ -188,7 +188,7 @@ func settled(f *gulmv1.Fence) string {
 	case gulmv1.FenceState_FENCE_STATE_ACKNOWLEDGED:
 		return f.GetBy() + " confirmed that it is off"
 	case gulmv1.FenceState_FENCE_STATE_LEASE_ENDED:
-		return "Its leases ended"
+		return "Its leases expired"
 	}
 	return "Fenced by " + f.GetBy()
 }

@@ -163,7 +163,7 @@ func servers(c *diagnosis.Cluster, p *Picture) (out []Server) {
 		case s.Bad && p.Unreached == "":
 			s.State, s.Note = "down", reason(a.Err)
 		default:
-			s.State = "not reached from here"
+			s.State = "unreachable from this server"
 		}
 		if !s.Bad || c.Serving == nil && a.Status != nil {
 			p.Present++

@@ -12,7 +12,7 @@ import (
 )
 
 func TestBootstrap_MissingServerIsNoDiskFault(t *testing.T) {
-	for wait, want := range map[string]string{"server lk3 to answer": "correct their addresses", "the data folder is empty": "mount the right disk"} {
+	for wait, want := range map[string]string{"server lk3 to answer": "correct their addresses", "the data directory is empty": "mount the right disk"} {
 		answers := healthy()
 		for i, a := range answers {
 			answers[i].Status = &gulmv1.StatusReply{Server: a.Name, Quorum: 2, Waits: []*gulmv1.Wait{diagnosis.KindEmptyDirectory.Wait(wait, 0)}}

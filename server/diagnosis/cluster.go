@@ -118,7 +118,7 @@ func DifferingStates(answers []Answer) (out []string) {
 	}
 	for _, index := range slices.Sorted(maps.Keys(digests)) {
 		if len(digests[index]) > 1 {
-			out = append(out, fmt.Sprintf("states differ at index %d: digest %s; the one that differs from the others must not serve: stop it and look at its log",
+			out = append(out, fmt.Sprintf("states differ at index %d: digest %s; the one that differs from the others must not serve: stop it and check its log",
 				index, digests[index].join("%s on %s")))
 		}
 	}

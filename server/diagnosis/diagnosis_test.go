@@ -57,24 +57,24 @@ func TestProblems(t *testing.T) {
 		want   string
 		level  diagnosis.Level
 	}{
-		"healthy": {func([]diagnosis.Answer) {}, "All is well: there is nothing to do.", diagnosis.Well},
+		"healthy": {func([]diagnosis.Answer) {}, "All is well.", diagnosis.Well},
 		"first round of the fence": {
 			failed(func(*gulmv1.Node) {}),
 			"fs03 failed and is being fenced: wait.", diagnosis.Handled,
 		},
 		"no device works": {
 			failed(func(n *gulmv1.Node) { n.Fence.Rounds = 11 }),
-			"fs03 failed and cannot be fenced: repair a fence device, or switch fs03 off by hand.", diagnosis.Stopped,
+			"fs03 failed and cannot be fenced: repair a fence device, or switch fs03 off manually.", diagnosis.Stopped,
 		},
 		"it holds no locks": {
 			failed(func(n *gulmv1.Node) { n.Fence.Rounds, n.Locks = 11, 0 }),
-			"fs03 failed and cannot be fenced: repair a fence device, or switch fs03 off by hand.", diagnosis.Warning,
+			"fs03 failed and cannot be fenced: repair a fence device, or switch fs03 off manually.", diagnosis.Warning,
 		},
 		"fenced by an operator": {
 			failed(func(n *gulmv1.Node) {
 				n.Fence.Attempts = []*gulmv1.FenceAttempt{{Outcome: string(fence.OutcomeOperator)}}
 			}),
-			"fs03 failed: switch it off by hand, and confirm that.", diagnosis.Stopped,
+			"fs03 failed: switch it off manually, and acknowledge the fence.", diagnosis.Stopped,
 		},
 		"needed for the quorum": {
 			failed(func(n *gulmv1.Node) { n.NeededForQuorum = true }),
@@ -84,7 +84,7 @@ func TestProblems(t *testing.T) {
 			failed(func(n *gulmv1.Node) {
 				n.AwaitsOperator, n.Awaiting, n.State = true, 3, gulmv1.NodeState_NODE_STATE_FENCED
 			}),
-			"fs03 failed: make sure that it is off, and confirm that.", diagnosis.Stopped,
+			"fs03 failed: make sure that it is off, and acknowledge the fence.", diagnosis.Stopped,
 		},
 		"fencing is paused": {
 			func(all []diagnosis.Answer) {
@@ -117,7 +117,7 @@ func TestProblems(t *testing.T) {
 			func(all []diagnosis.Answer) {
 				all[0].Status.Role, all[0].Status.Quorate = gulmv1.ServerRole_SERVER_ROLE_PENDING, false
 			},
-			"No locks are granted while the lock servers elect a master: wait some seconds.", diagnosis.Handled,
+			"No locks are granted while the lock servers elect a master: wait a few seconds.", diagnosis.Handled,
 		},
 		"replay": {
 			journal(&gulmv1.JournalInfo{Recoverer: "fs01", AgeMs: minute}),
@@ -125,7 +125,7 @@ func TestProblems(t *testing.T) {
 		},
 		"long replay": {
 			journal(&gulmv1.JournalInfo{Recoverer: "fs01", AgeMs: 25 * minute}),
-			"fs01 has been replaying the journal of fs02 for 25 minutes: look at its kernel log.", diagnosis.Warning,
+			"fs01 has been replaying the journal of fs02 for 25 minutes: check its kernel log.", diagnosis.Warning,
 		},
 		"no node to replay": {
 			journal(&gulmv1.JournalInfo{AgeMs: minute}),

@@ -116,12 +116,61 @@ func (c *Cluster) addWaits(derived []finding, now time.Time) []finding {
 			all = append(all, finding{kind: k.kind, node: k.node, lockspace: k.lockspace, server: k.server})
 		}
 		f := &all[places[k]]
-		f.details = append(f.details, w.GetText())
+		if !isSaid(all, k.node, w.GetText()) {
+			f.details = append(f.details, w.GetText())
+		}
 		if age > f.age {
 			f.age, f.sinceMs = age, now.Add(-age).UnixMilli()
 		}
 	}
 	return all
+}
+
+// isSaid reports whether a finding about a node, or about none, has shown a text: several servers report the same cause.
+func isSaid(all []finding, node, text string) bool {
+	return slices.ContainsFunc(all, func(f finding) bool {
+		return f.node == node && slices.Contains(f.details[:min(len(f.details), maxDetails)], text)
+	})
+}
+
+// reasons returns the refusals with each reason once, after the pairs of servers that it separates. Those
+// that the record of an empty data directory states are left to it, if skipRecords is set.
+func (c *Cluster) reasons(skipRecords bool) (out []string) {
+	var order []string
+	pairs, records := sides{}, ofKind(c.Waits(), KindEmptyDirectory)
+	for _, text := range c.Refusals() {
+		pair, why, ok := strings.Cut(strings.TrimPrefix(text, "lock servers "), " refuse each other: ")
+		switch {
+		case !ok:
+			out = append(out, text)
+		case skipRecords && slices.ContainsFunc(records, func(w *gulmv1.Wait) bool { return strings.Contains(w.GetText(), why) }):
+		case pairs[why] == nil:
+			order, pairs[why] = append(order, why), []string{pair}
+		default:
+			pairs[why] = append(pairs[why], pair)
+		}
+	}
+	for _, why := range order {
+		out = append(out, "between "+strings.Join(pairs[why], ", ")+": "+why)
+	}
+	return out
+}
+
+// distinct returns the texts of records, without those that repeat an earlier one, even with another server's name.
+func distinct(all []*gulmv1.Wait) (texts []string) {
+	for i, w := range all {
+		alike := slices.ContainsFunc(all[:i], func(first *gulmv1.Wait) bool {
+			return strings.ReplaceAll(first.GetText(), first.GetServer(), w.GetServer()) == w.GetText()
+		})
+		switch {
+		case slices.Contains(texts, w.GetText()):
+		case alike:
+			texts = append(texts, "The same applies to "+w.GetServer())
+		default:
+			texts = append(texts, w.GetText())
+		}
+	}
+	return texts
 }
 
 func ageOf(w *gulmv1.Wait) time.Duration { return time.Duration(w.GetAgeMs()) * time.Millisecond }

@@ -166,16 +166,16 @@ func (c *Cluster) well() Problem {
 	spare := "Locks are granted. " + nodes.summary()
 	switch n := c.Spare(); {
 	case len(c.Answers) == 1:
-		spare += "There is one lock server: while it is down, no lock is granted."
+		spare += "A single lock server has no redundancy."
 	case n == 1:
-		spare += "One lock server may fail."
+		spare += "Quorum survives 1 server failure."
 	default:
-		spare += fmt.Sprintf("%d lock servers may fail.", n)
+		spare += fmt.Sprintf("Quorum survives %d server failures.", n)
 	}
 	if lease := time.Duration(c.Serving.GetClusterLeaseMs()) * time.Millisecond; lease > 0 {
 		spare += fmt.Sprintf(" The cluster has leases only, of up to %v: no machine is fenced.", lease)
 	}
-	p := Problem{Level: Well, What: "All is well", Remedy: "there is nothing to do", Effect: spare}
+	p := Problem{Level: Well, What: "All is well", Effect: spare}
 	if absent := nodes.absent(); absent > 0 {
 		p.What = "The cluster works, but " + Count(absent, "node is", "nodes are") + " absent"
 	}
@@ -204,7 +204,7 @@ func (c *Cluster) warnings(now time.Time) (all []finding) {
 		for _, e := range ends {
 			names = append(names, e.ID+" on "+time.UnixMilli(e.EndsMs).UTC().Format(time.DateOnly))
 		}
-		all = append(all, finding{kind: KindCertificate, details: []string{"They are those of " + list(names, "and")}})
+		all = append(all, finding{kind: KindCertificate, details: []string{"Expiring: " + list(names, "and")}})
 	}
 	return all
 }
@@ -288,6 +288,7 @@ func sentence(text string) string {
 	if text == "" {
 		return ""
 	}
+	text = strings.ReplaceAll(text, "data folder", "data directory") // as in documented log messages, and from older servers
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimRight(text[size:], ".") + "."
 }

@@ -46,20 +46,20 @@ const (
 
 // Steps that several rules share.
 var (
-	whyItExits   = Step{Text: "If it does not stay up, its log says why", Command: logCommand}
-	acknowledge  = Step{Text: "Make sure that {node} is off and stays off, then confirm that", Command: ackCommand}
+	whyItExits   = Step{Text: "If it exits again, check its log", Command: logCommand}
+	acknowledge  = Step{Text: "Make sure that {node} is off and stays off, then acknowledge the fence", Command: ackCommand}
 	serverLogs   = []Step{{Text: "On each lock server", Command: logCommand}}
 	serverLog    = []Step{{Text: "On {server}", Command: logCommand}}
-	electionLogs = []Step{{Text: "If it lasts, the log of each lock server says why", Command: logCommand}}
+	electionLogs = []Step{{Text: "If this persists, check the log on each lock server", Command: logCommand}}
 	startServers = []Step{{Text: "On {start}", Command: startCommand}}
 	resume       = []Step{{Text: "Then", Command: "gulm_tool fence resume"}}
-	showFence    = []Step{{Text: "What the fence devices say", Command: "gulm_tool fence show {node}"}}
-	showJournals = []Step{{Text: "The journals and mounts", Command: "gulm_tool journals"}}
-	showMembers  = []Step{{Text: "The members of each lockspace", Command: "gulm_tool lockspaces"}}
-	showUsage    = []Step{{Text: "The locks and sessions of each node", Command: "gulm_tool nodelist"}}
+	showFence    = []Step{{Text: "Show the responses of the fence devices", Command: "gulm_tool fence show {node}"}}
+	showJournals = []Step{{Text: "List the journals and mounts", Command: "gulm_tool journals"}}
+	showMembers  = []Step{{Text: "List the members of each lockspace", Command: "gulm_tool lockspaces"}}
+	showUsage    = []Step{{Text: "List the locks and sessions of each node", Command: "gulm_tool node list"}}
 	nodeLogs     = []Step{
-		{Text: "On {node}, the log of the node daemon", Command: "journalctl -u gulm_noded -n 50"},
-		{Text: "And that of the kernel", Command: "journalctl -k -n 50"},
+		{Text: "On {node}, check the node daemon's log", Command: "journalctl -u gulm_noded -n 50"},
+		{Text: "Check the kernel log", Command: "journalctl -k -n 50"},
 	}
 )
 
@@ -73,7 +73,7 @@ var (
 var rules = map[Kind]rule{
 	KindContention: {level: Well},
 	KindUnknown: {
-		level: Warning, what: "A lock server reports a problem that is not known here", remedy: "read what it says", steps: serverLogs,
+		level: Warning, what: "A lock server reports a problem that this version does not recognize", remedy: "check its log", steps: serverLogs,
 	},
 
 	// No lock is granted.
@@ -83,7 +83,7 @@ var rules = map[Kind]rule{
 	},
 	KindNoQuorum: {
 		level: Stopped, service: NotServing, what: "No locks are granted", remedy: "start {start}", explains: ofNoMaster,
-		effect: "Nodes still hold their locks when the servers are back.",
+		effect: "Nodes keep their locks during the outage.",
 		steps:  []Step{{Text: "On each lock server that is down", Command: startCommand}, whyItExits},
 	},
 	KindNoCluster: {
@@ -92,26 +92,26 @@ var rules = map[Kind]rule{
 	},
 	KindRefusedQuorum: {
 		level: Stopped, service: NotServing, what: "No locks are granted, since the lock servers refuse each other",
-		remedy: "correct what they name", explains: []Kind{KindQuorum, KindEmptyDirectory},
+		remedy: "correct the cause below", explains: []Kind{KindQuorum, KindEmptyDirectory},
 	},
 	KindFullQuorum: {
 		level: Stopped, service: NotServing, what: "No locks are granted, since the disk is full on {servers}", remedy: "free space there",
-		effect: "The servers then continue by themselves.", explains: []Kind{KindQuorum, KindTakeover, KindDiskFull},
+		effect: "The servers then resume automatically.", explains: []Kind{KindQuorum, KindTakeover, KindDiskFull},
 	},
 	KindElection: {
-		level: Handled, service: NotServing, what: "No locks are granted while the lock servers elect a master", remedy: "wait some seconds",
-		effect: "Nodes still hold their locks afterwards.", steps: electionLogs, explains: ofNoMaster,
+		level: Handled, service: NotServing, what: "No locks are granted while the lock servers elect a master", remedy: "wait a few seconds",
+		effect: "Nodes keep their locks during a failover.", steps: electionLogs, explains: ofNoMaster,
 		rise: &rise{longElection, Stopped, "No locks are granted, since no master has been elected for {age}", "check the network and the disks of the lock servers"},
 	},
 	KindMasterUnreached: { // NotServing, since unknown is never good
-		level: Warning, service: NotServing, what: "The state of the cluster is unknown, since master {server} does not answer here",
-		remedy: "ask on a machine that reaches it", steps: []Step{{Text: "On {server}", Command: "gulm_tool status"}}, explains: ofNoMaster,
+		level: Warning, service: NotServing, what: "The state of the cluster is unknown, since master {server} is unreachable from this host",
+		remedy: "run this on a host that can reach it", steps: []Step{{Text: "On {server}", Command: "gulm_tool status"}}, explains: ofNoMaster,
 	},
 	KindQuorum: {
-		level: Warning, service: NotRedundant, what: "A lock server is part of no majority", remedy: "check the network", steps: serverLogs,
+		level: Warning, service: NotRedundant, what: "A lock server has no quorum", remedy: "check the network", steps: serverLogs,
 	},
 	KindTakeover: {
-		level: Handled, what: "A new master is taking over", remedy: "wait some seconds", steps: electionLogs,
+		level: Handled, what: "A new master is taking over", remedy: "wait a few seconds", steps: electionLogs,
 		rise: &rise{longElection, Warning, "", "read its log"},
 	},
 	KindElectionDelayed: {
@@ -123,10 +123,10 @@ var rules = map[Kind]rule{
 		remedy: "start those that are down", steps: serverLogs,
 	},
 	KindDoubt: {
-		level: Stopped, service: NotServing, what: "No locks are granted, since committed entries may be lost", remedy: "start what is missing",
+		level: Stopped, service: NotServing, what: "No locks are granted, since committed entries may be lost", remedy: "start the missing servers and nodes",
 	},
 	KindCommitStalled: {
-		level: Handled, service: NotServing, what: "No locks are granted, since the master cannot commit", remedy: "wait some seconds",
+		level: Handled, service: NotServing, what: "No locks are granted, since the master cannot commit", remedy: "wait a few seconds",
 		steps: serverLogs, rise: &rise{longCommit, Stopped, "", "check the disks of the lock servers"},
 	},
 
@@ -142,27 +142,27 @@ var rules = map[Kind]rule{
 	},
 	KindDiskLow: {
 		level: Warning, what: "The disk of lock server {server} is nearly full", remedy: "free space there",
-		effect: "With a full disk the server does not count for the quorum.",
+		effect: "With a full disk the server does not count towards quorum.",
 	},
 	KindDiskFull: {
 		level: Warning, service: NotRedundant, what: "The disk of lock server {server} is full", remedy: "free space there",
-		effect: "The server does not count for the quorum until then, and continues by itself.",
+		effect: "The server does not count towards quorum until then, and resumes automatically.",
 	},
 	KindServerNotReady: {
 		level: Handled, service: NotRedundant, what: "{servers} not ready yet", remedy: "wait",
-		steps: []Step{{Text: "If it lasts, see what the lock servers wait for", Command: "gulm_tool status"}},
+		steps: electionLogs,
 		rise:  &rise{longCatchUp, Warning, "{servers} not ready after {age}", "check disks, network and logs"},
 	},
 	KindServerUnknown: {
-		level: Warning, what: "Lock server {server} takes part, but gives no status here", remedy: "check the network to it",
+		level: Warning, what: "Lock server {server} is in the quorum, but unreachable from this host", remedy: "check the network to it",
 		effect: "Its own problems are not known.", steps: serverLog,
 	},
-	KindRefused: {level: Warning, what: "Lock servers refuse each other", remedy: "correct what they name"},
+	KindRefused: {level: Warning, what: "Lock servers refuse each other", remedy: "correct the cause below"},
 	KindContradiction: {
-		level: Warning, service: NotRedundant, what: "The lock servers contradict each other", remedy: "look at their logs", steps: serverLogs,
+		level: Warning, service: NotRedundant, what: "The lock servers contradict each other", remedy: "check their logs", steps: serverLogs,
 	},
 	KindEmptyDirectory: {
-		level: Warning, what: "Lock server {server} has an empty data directory", remedy: "mount the right disk, or do what is said below",
+		level: Warning, what: "Lock server {server} has an empty data directory", remedy: "mount the right disk, or replace the lost one",
 		steps: serverLog,
 	},
 	KindCatchingUp: {
@@ -171,18 +171,18 @@ var rules = map[Kind]rule{
 	},
 	KindLagging: {
 		level: Handled, what: "Lock server {server} is behind", remedy: "wait", steps: serverLog,
-		rise: &rise{longSilence, Warning, "Lock server {server} has taken no log entry for {age}", "check its disk and network"},
+		rise: &rise{longSilence, Warning, "Lock server {server} has replicated nothing for {age}", "check its disk and network"},
 	},
 	KindLogSize: {
 		level: Warning, what: "The log of lock server {server} stays above its size limit", remedy: "find out why it writes no snapshot", steps: serverLog,
 	},
 	KindServerChange: {
 		level: Handled, what: "The set of lock servers is changing", remedy: "wait",
-		rise: &rise{longCatchUp, Warning, "A change of the lock servers is not complete after {age}", "do what it waits for"},
+		rise: &rise{longCatchUp, Warning, "A change of the lock servers is not complete after {age}", "resolve the cause below"},
 	},
 	KindServerAddress: {
 		level: Warning, what: "Lock server {server} is not at its configured address", remedy: "restart it there, or configure the address that it has",
-		effect: `To keep the present address, put it in nodes.ccs in the operator's directory, and run "gulm_tool config apply ./" there.`,
+		effect: `To keep the current address, put it in nodes.ccs in the operator's directory, and run "gulm_tool config apply ./" there.`,
 	},
 	KindClientPort: {
 		level: Warning, what: "The client port of lock server {server} is unreachable", remedy: "check the firewalls and the network between the lock servers",
@@ -204,23 +204,23 @@ var rules = map[Kind]rule{
 		steps: []Step{{Text: "On another lock server", Command: startCommand}, whyItExits, acknowledge}, explains: ofFailedNode,
 	},
 	KindFenceManual: {
-		level: Stopped, what: "{node} failed", remedy: "switch it off by hand, and confirm that", steps: []Step{acknowledge}, explains: ofFailedNode,
+		level: Stopped, what: "{node} failed", remedy: "switch it off manually, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,
 	},
 	KindFenceFailed: {
-		level: Stopped, what: "{node} failed and cannot be fenced", remedy: "repair a fence device, or switch {node} off by hand", explains: ofFailedNode,
+		level: Stopped, what: "{node} failed and cannot be fenced", remedy: "repair a fence device, or switch {node} off manually", explains: ofFailedNode,
 		steps: []Step{
-			{Text: "Either repair {devices}; the lock servers try again by themselves", Command: "gulm_tool fence show {node}"},
-			{Text: "Or switch {node} off, make sure that it stays off, and confirm that", Command: ackCommand},
+			{Text: "Either repair {devices}; the lock servers retry automatically", Command: "gulm_tool fence show {node}"},
+			{Text: "Or switch {node} off, make sure that it stays off, and acknowledge the fence", Command: ackCommand},
 		},
 	},
-	KindLease: {level: Handled, what: "{node} failed, and its leases end soon", remedy: "wait", explains: ofFailedNode},
+	KindLease: {level: Handled, what: "{node} failed, and its leases expire soon", remedy: "wait", explains: ofFailedNode},
 	KindOperator: {
-		level: Stopped, what: "{node} failed", remedy: "make sure that it is off, and confirm that", steps: []Step{acknowledge}, explains: ofFailedNode,
+		level: Stopped, what: "{node} failed", remedy: "make sure that it is off, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,
 	},
 	KindBoot: {
-		level: Stopped, what: "Locks wait for the boot of {node}", remedy: "switch it on", explains: ofFailedNode,
-		effect: "Programs that relied on their locks were running when it shut down.",
-		steps:  []Step{{Text: "If it is off for good, confirm that", Command: ackCommand}},
+		level: Stopped, what: "Locks are retained until {node} boots", remedy: "switch it on", explains: ofFailedNode,
+		effect: "Applications that relied on their locks were running when it shut down.",
+		steps:  []Step{{Text: "If it is permanently off, acknowledge that", Command: ackCommand}},
 	},
 	KindNotReturned: {level: Handled, what: "{node} has not come back since the cluster started", remedy: "start it, or wait for its fence"},
 	KindLoginDelayed: {
@@ -232,24 +232,24 @@ var rules = map[Kind]rule{
 		rise: &rise{longReplay, Warning, "{node} is not switched on {age} after its fence", "check its fence devices"},
 	},
 	KindPowerOnFailed: {
-		level: Warning, what: "{node} is off after its fence", remedy: "repair its fence device, or switch it on by hand",
-		steps: []Step{showFence[0], {Text: "If it is to stay off, confirm that", Command: ackCommand}},
+		level: Warning, what: "{node} is off after its fence", remedy: "repair its fence device, or switch it on manually",
+		steps: []Step{showFence[0], {Text: "If it is to stay off, acknowledge that", Command: ackCommand}},
 	},
 	KindPowerOnLate: {
 		level: Handled, what: "The fence of {node} waits for the end of an earlier power-on", remedy: "wait", steps: showFence,
-		rise: &rise{longFence, Stopped, "", "wait, or switch {node} off by hand and acknowledge its fence"},
+		rise: &rise{longFence, Stopped, "", "wait, or switch {node} off manually and acknowledge its fence"},
 	},
 	KindFeedOff: {
 		level: Warning, what: "{node} runs, but one of its outlets may still be off after a fence", remedy: "repair that fence device",
-		steps: []Step{showFence[0], {Text: "To end the retries", Command: ackCommand}},
+		steps: []Step{showFence[0], {Text: "To stop the retries", Command: ackCommand}},
 	},
 	KindMachineOff: {
 		level: Warning, what: "{node} is off after its fence", remedy: "switch it on",
-		steps: []Step{{Text: "If it is on again, let the lock servers ask its outlets", Command: "gulm_tool fence rehearse {node}"}},
+		steps: []Step{{Text: "If it is on again, query its outlets", Command: "gulm_tool fence rehearse {node}"}},
 	},
 	KindAbsent: {
 		level: Warning, what: "Node {node} failed and has not logged in again", remedy: "start {start}",
-		effect: "If it is to stay away, start its node daemon and stop it cleanly, or remove the node.",
+		effect: "To keep it offline, start its node daemon and stop it cleanly, or remove the node.",
 		steps:  []Step{{Text: "On {node}", Command: "systemctl start gulm_noded"}, nodeLogs[0]},
 	},
 	KindFenceIneffective: {
@@ -261,41 +261,41 @@ var rules = map[Kind]rule{
 	KindNameConflict: {level: Warning, what: "Two machines may use the name {node}", remedy: "rename one, or wait for the fence of the earlier boot"},
 	KindSilent: {
 		level: Handled, what: "The master has no contact with {nodes}", remedy: "wait",
-		effect: "What a node waits for is not known meanwhile. If it stays silent, its sessions end or it is fenced.",
+		effect: "If a node's heartbeats do not resume, its sessions end or it is fenced.",
 		rise:   &rise{longSilence, Warning, "", "check the node and its network"},
 	},
 	KindProbe: {
 		level: Warning, what: "The probe {probe} fails on {node}", remedy: "repair that before the node is fenced",
-		steps: []Step{{Text: "When its heartbeats stop", Command: "gulm_tool nodeinfo {node}"}},
+		steps: []Step{{Text: "Show when its heartbeats will stop", Command: "gulm_tool nodeinfo {node}"}},
 	},
 	KindFenceDevice: {
 		level: Warning, what: "Fence devices of {nodes} do not work", remedy: "repair them before a node fails",
-		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "What the devices say", Command: "gulm_tool fence list"}},
+		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "Show the device errors", Command: "gulm_tool fence list"}},
 	},
 	KindSharedOutlet: {
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",
 		effect: "If the outlet does not feed a failed node, its locks are released while it can still write.",
-		steps:  []Step{{Text: "The configuration in use", Command: "gulm_tool config show"}},
+		steps:  []Step{{Text: "Show the current configuration", Command: "gulm_tool config show"}},
 	},
 	KindFenceNoReboot: {
 		level: Warning, what: "Fence methods do not reboot their nodes", remedy: "change them in nodes.ccs and fence.ccs",
-		effect: "A cluster with several lock servers needs methods that do: a fenced machine does not come back by itself.",
-		steps:  []Step{{Text: "On a lock server, the files and lines", Command: "lock_gulmd --check"}},
+		effect: "A cluster with several lock servers needs methods that do: a fenced machine does not restart automatically.",
+		steps:  []Step{{Text: "To locate them, on a lock server", Command: "lock_gulmd --check"}},
 	},
 	KindCertificate: {
-		level: Warning, what: "Certificates end soon", remedy: "renew them", steps: []Step{{Text: "Where the CA is", Command: "gulm_tool cert renew"}},
+		level: Warning, what: "Certificates expire soon", remedy: "renew them", steps: []Step{{Text: "In the operator's directory", Command: "gulm_tool cert renew"}},
 	},
 
 	// File systems.
 	KindReplay: {
 		level: Handled, what: "{by} replays the journal of {node}", remedy: "wait", explains: []Kind{KindJournal},
-		rise: &rise{longReplay, Warning, "{by} has been replaying the journal of {node} for {age}", "look at its kernel log"},
+		rise: &rise{longReplay, Warning, "{by} has been replaying the journal of {node} for {age}", "check its kernel log"},
 	},
 	KindNoReplay: {level: Stopped, what: "The journal of {node} is not replayed", remedy: "mount {lockspace} on a node", explains: []Kind{KindJournal}},
-	KindJournal:  {level: Warning, what: "The journal of {node} is not replayed", remedy: "do what it waits for", steps: showJournals},
+	KindJournal:  {level: Warning, what: "The journal of {node} is not replayed", remedy: "resolve the cause below", steps: showJournals},
 	KindMount: {
 		level: Handled, what: "{node} waits to mount {lockspace}", remedy: "wait", steps: showJournals,
-		rise: &rise{longRecovery, Warning, "{node} has been waiting to mount {lockspace} for {age}", "do what it waits for"},
+		rise: &rise{longRecovery, Warning, "{node} has been waiting to mount {lockspace} for {age}", "resolve the cause below"},
 	},
 	KindMembers: {
 		level: Handled, what: "Lockspace {lockspace} is suspended while its members change", remedy: "wait", steps: showMembers,
@@ -337,12 +337,12 @@ var rules = map[Kind]rule{
 	},
 	KindQueueLimit: {
 		level: Warning, what: "A session of {node} has exceeded the limit of a queue", remedy: "check its application",
-		steps: []Step{{Text: "The sessions of the node", Command: "gulm_tool nodeinfo {node}"}},
+		steps: []Step{{Text: "List the node's sessions", Command: "gulm_tool nodeinfo {node}"}},
 	},
 	KindLogDropped: {
-		level: Warning, what: "Lock server {server} has dropped log lines", remedy: "check the reader of its log",
+		level: Warning, what: "Lock server {server} has dropped log lines", remedy: "check its log collector",
 		effect: "Locks and fencing are not affected.",
-		steps:  []Step{{Text: "On {server}, check free space and the log collector. The last lines", Command: "journalctl -u lock_gulmd -n 50"}},
+		steps:  []Step{{Text: "On {server}, check free space and the log collector", Command: "journalctl -u lock_gulmd -n 50"}},
 	},
 	KindConnectionLimit: {
 		level: Warning, what: "Lock server {server} rejects connections or calls", remedy: "stop the client that makes too many", steps: serverLog,
@@ -371,9 +371,9 @@ var rules = map[Kind]rule{
 		steps:  []Step{{Text: "On {node}", Command: "gulm_noded --check"}},
 	},
 	KindNodeLog: {
-		level: Warning, fromNode: true, what: "{node} has dropped log lines", remedy: "check the reader of its log",
+		level: Warning, fromNode: true, what: "{node} has dropped log lines", remedy: "check its log collector",
 		effect: "Locks and fencing are not affected.",
-		steps:  []Step{{Text: "On {node}, check free space and the log collector. The last lines", Command: "journalctl -u gulm_noded -n 50"}},
+		steps:  []Step{{Text: "On {node}, check free space and the log collector", Command: "journalctl -u gulm_noded -n 50"}},
 	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

@@ -26,7 +26,7 @@ func (c *Cluster) UnreachedMaster() string {
 // noMaster says why no master serves.
 func (c *Cluster) noMaster() finding {
 	if master := c.UnreachedMaster(); master != "" {
-		return finding{kind: KindMasterUnreached, server: master, details: []string{"Standby " + c.Best.GetServer() + " has heard from it lately"}}
+		return finding{kind: KindMasterUnreached, server: master, details: []string{"Standby " + c.Best.GetServer() + " is in contact with it"}}
 	}
 	var silent, unreached, off, empty, full []string
 	network := "" // a machine without an answer may still run its lock server
@@ -48,10 +48,10 @@ func (c *Cluster) noMaster() finding {
 	}
 
 	answering, quorum := len(c.Answers)-len(silent), c.Quorum()
-	remedy := "mount the right disk, or do what is said below"
+	remedy := "mount the right disk, or replace the lost one"
 	lost := len(empty) == answering && slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Status.GetDataLost() })
 	if lost {
-		remedy = "bring the data back, or restore a backup with gulm_tool recover --from-file FILE"
+		remedy = "mount the right disks, or restore a backup with gulm_tool recover --from-file FILE"
 	}
 	switch {
 	case answering == 0:
@@ -59,22 +59,18 @@ func (c *Cluster) noMaster() finding {
 	case answering < quorum && !lost:
 		f := finding{
 			kind: KindNoQuorum, values: []string{"{start}", some(silent, quorum-answering) + network},
-			details: []string{fmt.Sprintf("%d of %d lock servers must reach each other; %s", quorum, len(c.Answers), Count(answering, "answers", "answer"))},
+			details: []string{fmt.Sprintf("Quorum needs %d of %d lock servers; %s", quorum, len(c.Answers), Count(answering, "answers", "answer"))},
 		}
 		if len(unreached)-len(off) >= quorum {
 			f.details = append(f.details, "If "+some(unreached, quorum)+" run and reach each other, they may still serve the nodes on their side")
 		}
 		if len(off) > 0 {
-			f.details = append(f.details, "A fence has switched off "+list(off, "and")+": without a master, switch "+itOrThem(off)+" on by hand")
+			f.details = append(f.details, "A fence has switched off "+list(off, "and")+": without a master, switch "+itOrThem(off)+" on manually")
 		}
 		return f
 	case lost, answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
 		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
-		for _, w := range ofKind(c.Waits(), KindEmptyDirectory) {
-			if !slices.Contains(f.details, w.GetText()) {
-				f.details = append(f.details, w.GetText())
-			}
-		}
+		f.details = distinct(ofKind(c.Waits(), KindEmptyDirectory))
 		if !lost && len(empty) == answering && !slices.ContainsFunc(f.details, func(text string) bool { return !strings.Contains(text, " to answer") }) {
 			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
 			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
@@ -84,7 +80,7 @@ func (c *Cluster) noMaster() finding {
 	case len(full) > 0 && answering-len(empty)-len(full) < quorum:
 		return c.fullDisks()
 	case len(c.Refusals()) > 0:
-		return finding{kind: KindRefusedQuorum, details: c.Refusals()}
+		return finding{kind: KindRefusedQuorum, details: c.reasons(false)}
 	}
 	f := finding{kind: KindElection}
 	for _, w := range ofKind(waitsOf(c.Best), KindQuorum, KindTakeover) {
@@ -137,7 +133,7 @@ func (c *Cluster) missingServers() []finding {
 		f.details = append(f.details, "Heartbeats still come from "+list(hung, "and")+", so the process hangs or its ports are blocked")
 	}
 	f.values = append(f.values, "{verb}", verb)
-	if refusals := c.Refusals(); len(refusals) > 0 {
+	if refusals := c.reasons(true); len(refusals) > 0 {
 		return append(off, f, finding{kind: KindRefused, details: refusals})
 	}
 	return append(off, f)
@@ -156,11 +152,11 @@ func (c *Cluster) hasOutlivedServer(name string) bool {
 
 // redundancy says how many lock servers take part, and how many more may fail.
 func (c *Cluster) redundancy() []string {
-	spare := "If one more fails, no lock is granted"
+	spare := "One more failure loses quorum"
 	if n := c.Spare(); n > 0 {
-		spare = fmt.Sprintf("%d more may fail", n)
+		spare = "Quorum survives " + Count(n, "more failure", "more failures")
 	}
-	return []string{fmt.Sprintf("%d of %d lock servers take part", len(c.Answers)-len(c.Missing()), len(c.Answers)), spare}
+	return []string{fmt.Sprintf("%d of %d lock servers are available", len(c.Answers)-len(c.Missing()), len(c.Answers)), spare}
 }
 
 // offRecord returns the record that says that a fence has switched off the machine of a lock server, nil if there

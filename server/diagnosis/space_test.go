@@ -41,7 +41,7 @@ func TestSpace_withoutMaster(t *testing.T) {
 		servers, full int
 		want          string
 	}{
-		{3, 1, "No locks are granted while the lock servers elect a master: wait some seconds."},
+		{3, 1, "No locks are granted while the lock servers elect a master: wait a few seconds."},
 		{3, 2, "No locks are granted, since the disk is full on lk1 and lk2: free space there."},
 		{1, 1, "No locks are granted, since the disk is full on lk1: free space there."},
 	} {

@@ -137,7 +137,7 @@ func (m *Machine) compareDigest(check state.Check) error {
 		return nil
 	}
 	return fmt.Errorf("this server has diverged: its digest at log index %d is %016x, the master's was %016x; "+
-		"start it with an empty data folder and let it in with \"gulm_tool server replace NAME\"", check.Index, kept.digest, check.Digest)
+		"start it with an empty data directory and admit it with \"gulm_tool server replace NAME\"", check.Index, kept.digest, check.Digest)
 }
 
 // Snapshot returns an image of the state as it is now; cheap.

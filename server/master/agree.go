@@ -106,7 +106,7 @@ func (t *term) awaitAgreement(from uint64) error {
 			return nil
 		case c.outvoted:
 			t.m.cfg.Replica.Fail(fmt.Errorf("the majority of the servers has another state than this one at log index %d: "+
-				"start %s with an empty data folder and let it in with \"gulm_tool server replace %s\"",
+				"start %s with an empty data directory and admit it with \"gulm_tool server replace %s\"",
 				c.differ[0].Applied, t.m.cfg.Server, escape.Operands(t.m.cfg.Server)))
 			return errDisagreement
 		}

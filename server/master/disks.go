@@ -40,7 +40,7 @@ func (t *term) foundCluster() error {
 	}
 	result, err := t.do(t.ctx, c)
 	if err == nil && result.Reason != reason.None {
-		err = fmt.Errorf("the founding of the cluster is refused: %v", result.Reason)
+		err = fmt.Errorf("the bootstrap of the cluster is refused: %v", result.Reason)
 	}
 	return err
 }
@@ -72,7 +72,7 @@ func (t *term) letIn(ctx context.Context, r state.Replacement) error {
 		err = Refused(result.Reason, "disk %s of server %s", r.Generation, r.Server)
 	}
 	if err == nil {
-		t.log.Info("new disk let in", "peer", r.Server, "operator", r.Operator)
+		t.log.Info("new disk admitted", "peer", r.Server, "operator", r.Operator)
 	}
 	return err
 }

@@ -139,6 +139,6 @@ func (t *term) waitingForLeases(s *state.State) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; the jobs of %s are unknown, so grants resume by themselves when the cluster's lease has passed, in %v",
+	return fmt.Sprintf("; the jobs of %s are unknown, so grants resume automatically when the cluster's lease has passed, in %v",
 		strings.Join(names, ", "), t.leasesLeft().Round(time.Second))
 }

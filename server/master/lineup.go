@@ -188,7 +188,7 @@ func (l *lineup) describe(s step) string {
 		if operator == "" {
 			operator = "the master itself"
 		}
-		return fmt.Sprintf("new disk of server %s, let in by %s", s.server, operator)
+		return fmt.Sprintf("new disk of server %s, admitted by %s", s.server, operator)
 	case remove:
 		return fmt.Sprintf("server %s to be removed", s.server)
 	}

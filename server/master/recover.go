@@ -40,8 +40,8 @@ func (t *term) waitingForMajority(s *state.State) string {
 	since := t.doubt.majority
 	t.doubt.mu.Unlock()
 	if since.IsZero() {
-		return "the cluster was recovered from one server, so no node is served before a majority of the lock servers takes part; " +
-			"start the others with empty data folders"
+		return "the cluster was recovered from one server, so no node is served before a majority of the lock servers has joined; " +
+			"start the others with empty data directories"
 	}
 	left := t.m.longestExpiry(s) - time.Since(since)
 	return fmt.Sprintf("the recovered cluster has a majority of the lock servers, and continues in %v, when no node relies on the old one", max(left, 0).Round(time.Second))

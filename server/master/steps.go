@@ -83,7 +83,7 @@ func (t *term) carryOut(ctx context.Context, l *lineup, s step) error {
 	case replaceDisk:
 		shown, err := t.m.cfg.Replica.ShowDisk(s.server)
 		if err == nil && shown.Generation != s.disk.Generation {
-			err = fmt.Errorf("server %s shows another disk than the one that was let in: repeat gulm_tool server replace %s", s.server, escape.Operands(s.server))
+			err = fmt.Errorf("server %s has a different disk from the one that was admitted: repeat gulm_tool server replace %s", s.server, escape.Operands(s.server))
 		}
 		if err != nil {
 			return err

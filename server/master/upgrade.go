@@ -129,16 +129,25 @@ func (m *Master) HoldUpgrade(ctx context.Context, operator string) error {
 }
 
 // FinishUpgrade raises the cluster's level to the highest one that a lock server knows, which must
-// be the one that the operator was shown. The error names the servers that are older.
+// be the one that the operator was shown. The error names the servers that are older. Without an
+// upgrade it ends a hold.
 func (m *Master) FinishUpgrade(ctx context.Context, shown uint32, operator string) error {
 	t, err := m.master()
 	if err != nil {
 		return err
 	}
 	level, release, err := m.NextLevel()
+	held := false
+	m.cfg.Machine.View(func(s *state.State) { held = s.Upgrade().Held != "" })
 	switch {
+	case level == 0 && shown == 0 && held:
+		result, err := t.do(ctx, state.HoldLevel{Term: t.number})
+		if err != nil {
+			return err
+		}
+		return Refused(result.Reason, "end the hold")
 	case level == 0:
-		return gulmerr.New(gulmerr.ErrWrongState, "there is no upgrade to finish: no lock server knows more than level %d, which the cluster has", m.cfg.Machine.ClusterLevel())
+		return gulmerr.New(gulmerr.ErrWrongState, "there is no upgrade to finish: no lock server supports more than level %d, which the cluster has", m.cfg.Machine.ClusterLevel())
 	case err != nil:
 		return err
 	case level != shown:
@@ -164,7 +173,7 @@ func (m *Master) NextLevel() (level uint32, release string, err error) {
 	for _, p := range peers {
 		switch {
 		case p.Level == 0:
-			older = append(older, p.Name+" (not heard of)")
+			older = append(older, p.Name+" (version unknown)")
 		case p.Level < level:
 			older = append(older, fmt.Sprintf("%s (%s)", p.Name, p.Release))
 		}
@@ -182,5 +191,5 @@ func (m *Master) checkLevel(g state.Group) error {
 	if level >= codec.Newest || codec.Level(&state.Batch{Groups: []state.Group{g}}) <= level {
 		return nil
 	}
-	return gulmerr.New(gulmerr.ErrLevel, "a request needs what not all lock servers know yet")
+	return gulmerr.New(gulmerr.ErrLevel, "the request needs a feature that not all lock servers support yet")
 }

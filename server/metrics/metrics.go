@@ -52,12 +52,12 @@ type Metrics struct {
 // New returns metrics that are all 0.
 func New() *Metrics {
 	return &Metrics{
-		LogSync: histogram("gulm_log_sync_duration_seconds", "Time that the disk takes for entries of the log.", diskBuckets),
+		LogSync: histogram("gulm_log_sync_duration_seconds", "Latency of log writes.", diskBuckets),
 		LogCommit: histogram("gulm_log_commit_duration_seconds",
 			"Time from handing an entry with requests to the log to its commit. Master only.", diskBuckets),
 		PeerRefused: counters("gulm_peer_refused_total", "Connections between lock servers that were refused.", "peer", "reason"),
 		MasterLate: counter("gulm_master_late_total",
-			"Times that this process stood still for too long while it was master."),
+			"Times that this process stalled for too long while it was master."),
 		ConnectionsRefused: counters("gulm_connections_refused_total", "Connections and calls that were refused.", "port", "reason"),
 		Requests:           counters("gulm_requests_total", "Requests of nodes that were answered. Master only.", "op", "result"),
 		RequestDuration: histogram("gulm_request_duration_seconds",
@@ -69,7 +69,7 @@ func New() *Metrics {
 		Deadlocks: counter("gulm_deadlocks_total", "Deadlocks that were ended by denying a request. Master only."),
 		HeartbeatsLate: counters("gulm_node_heartbeats_late_total",
 			"Times that a node was silent for more than half of its expiry time. Master only.", "node"),
-		NodesExpired:  counters("gulm_nodes_expired_total", "Nodes that failed, by what showed it.", "cause"),
+		NodesExpired:  counters("gulm_nodes_expired_total", "Node failures, by cause.", "cause"),
 		FenceAttempts: counters("gulm_fence_attempts_total", "Runs of fence agents. Master only.", "device", "result"),
 		FenceDuration: histogram("gulm_fence_duration_seconds", "Time from the expiry of a node to the end of its fence.", fenceBuckets),
 		FenceLies:     counters("gulm_fence_lies_total", "Nodes that came back without a boot after their power was reported as cut.", "node"),

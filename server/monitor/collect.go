@@ -20,12 +20,12 @@ var (
 	serverRole      = gauge("server_role", "1 for the role that this server has, 0 for the others.", "role")
 	spareServers    = gauge("failure_tolerance", "Lock servers that may fail before locks stop. Master only.")
 	servers         = gauge("servers_configured", "Lock servers in the configuration.")
-	term            = gauge("term", "Number of the newest election that this server knows.")
+	term            = gauge("term", "Current Raft term of this server.")
 	commitIndex     = gauge("log_commit_index", "Newest log entry that a majority has on disk.")
 	appliedIndex    = gauge("log_applied_index", "Newest log entry that this server has applied.")
-	dataFree        = gauge("data_free_bytes", "Free space for the data folder.")
+	dataFree        = gauge("data_free_bytes", "Free space for the data directory.")
 	certificateEnds = gauge("certificate_expiry_timestamp_seconds",
-		"End of a certificate: of this server, of the CA, and of nodes that have connected.", "role", "name")
+		"Expiry time of a certificate: of this server, of the CA, and of nodes that have connected.", "role", "name")
 	connections = gauge("connections", "Open connections.", "port")
 )
 

@@ -43,7 +43,7 @@ var (
 	journals      = gauge("journals", "Journals by state.", "lockspace", "state")
 	journalDirty  = gauge("journal_dirty_since_timestamp_seconds",
 		"Since when the oldest journal waits for its replay, that of an unfenced node not counted. Absent if none does.", "lockspace")
-	lockWaits   = gauge("lock_waits", "Requests that wait, by what the one whose turn is next waits for.", "lockspace", "blocked_by")
+	lockWaits   = gauge("lock_waits", "Requests that wait, by what blocks the head of the queue.", "lockspace", "blocked_by")
 	lockOldest  = gauge("lock_wait_oldest_timestamp_seconds", "When the oldest of these requests was made.", "lockspace", "blocked_by")
 	stateGauges = []*prometheus.Desc{
 		locks, locksLimit, sessions, sessionsLimit, nodeState, nodeLocks, nodeProbes, fencePending, methodReady, fencingPaused, journals,

@@ -216,7 +216,7 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 	if oldEnd >= offered.Index {
 		// raft keeps the end of the removed log and its commit index in memory, and would reject all that follows.
 		c.r.Fail(fmt.Errorf("the master's snapshot of entry %d has replaced a different log, which ended at entry %d: start it again, "+
-			"this server then goes on from the snapshot", offered.Index, oldEnd))
+			"this server then continues from the snapshot", offered.Index, oldEnd))
 	}
 	return a
 }

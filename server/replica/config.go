@@ -285,7 +285,7 @@ func (c Config) validate() error {
 	}
 
 	if (c.Dir == "") == (c.Memory == nil) {
-		bad("give either a data folder or memory stores")
+		bad("give either a data directory or memory stores")
 	}
 	if c.LogStore != LogStoreWAL && c.LogStore != LogStoreBolt {
 		bad("unknown log store %q: use %q or %q", c.LogStore, LogStoreWAL, LogStoreBolt)

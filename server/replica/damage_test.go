@@ -283,7 +283,7 @@ func TestDamagedFolder(t *testing.T) {
 
 			if test.want == refused {
 				_, err := Open(server.config(&countingHandler{}), &tape{})
-				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the directory away") {
 					t.Fatalf("opened with %v", err)
 				}
 				return
@@ -339,7 +339,7 @@ func TestDamagedFolder_bolt(t *testing.T) {
 			f := good.clone()
 			f[storage.BoltLogFile] = spoil(f[storage.BoltLogFile])
 			f.write(t, dir)
-			if _, err := Open(realConfig(t, dir, LogStoreBolt), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+			if _, err := Open(realConfig(t, dir, LogStoreBolt), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the directory away") {
 				t.Errorf("opened with %v", err)
 			}
 		})
@@ -386,7 +386,7 @@ func TestDamagedFolder_boltEntries(t *testing.T) {
 			f.write(t, server.dir)
 			server.mark.write(t, server.marks)
 			if test.want == refused {
-				if _, err := Open(server.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+				if _, err := Open(server.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the directory away") {
 					t.Fatalf("opened with %v", err)
 				}
 				return

@@ -65,7 +65,7 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 		return nil, err
 	}
 	if err := storage.MakeFolder(cfg.Dir); err != nil {
-		return nil, fmt.Errorf("data folder: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 
 	var closers closeList
@@ -172,7 +172,7 @@ func dropSnapshot(dir, name string) error {
 func lockFolder(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("data folder: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if err == nil {

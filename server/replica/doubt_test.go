@@ -57,8 +57,8 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 		{"vote lost", func(_ *testing.T, m *markedDisk) { delete(m.mem.stable, storage.VoteTermKey) }, "forgotten its vote in term 4"},
 		{"other candidate", func(_ *testing.T, m *markedDisk) { m.mem.stable[storage.VoteKey] = []byte("lk3") }, "forgotten its vote in term 4"},
 		{"mark gone", func(t *testing.T, m *markedDisk) { must(t, os.RemoveAll(m.cfg.MarkDir)) }, "no mark"},
-		{"no folder for marks", func(_ *testing.T, m *markedDisk) { m.cfg.MarkDir = "" }, "no mark"},
-		{"folder cannot be used", func(t *testing.T, m *markedDisk) {
+		{"no directory for marks", func(_ *testing.T, m *markedDisk) { m.cfg.MarkDir = "" }, "no mark"},
+		{"directory cannot be used", func(t *testing.T, m *markedDisk) {
 			m.cfg.MarkDir = filepath.Join(t.TempDir(), "file")
 			must(t, os.WriteFile(m.cfg.MarkDir, nil, 0o600))
 		}, "no mark"},

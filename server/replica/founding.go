@@ -47,7 +47,7 @@ type FormerClusterError struct {
 // Error implements error.
 func (e *FormerClusterError) Error() string {
 	return fmt.Sprintf("the data directory is empty, but cluster %s had data there, on %s: mount the right disk and restart the server; "+
-		"if all data is lost, restore a backup with gulm_tool recover --from-file FILE; without one, stop every node and reinitialize with gulm_tool found",
+		"if all data is lost, restore a backup with gulm_tool recover --from-file FILE; without one, stop every node and reinitialize with gulm_tool bootstrap",
 		e.Cluster, strings.Join(e.Servers, ", "))
 }
 
@@ -67,7 +67,7 @@ func (s *layer) found(f Founding) error {
 	}
 	// If two servers could found at the same time, there might be two clusters.
 	if founder := s.cfg.founder(f.Without); founder != self {
-		return fmt.Errorf("server %s does not found the cluster: ask server %s", self, founder)
+		return fmt.Errorf("server %s does not bootstrap the cluster: ask server %s", self, founder)
 	}
 
 	roster := Roster{Cluster: randomHex(len(storage.Generation{})), Disks: map[string]string{}}
@@ -91,7 +91,7 @@ func (s *layer) found(f Founding) error {
 	}
 
 	if all := len(s.cfg.servers.all()); len(roster.Disks) <= all/2 {
-		errs = append(errs, fmt.Errorf("%d of %d servers have an empty data folder, %d are needed", len(roster.Disks), all, all/2+1))
+		errs = append(errs, fmt.Errorf("%d of %d servers have an empty data directory, %d are needed", len(roster.Disks), all, all/2+1))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *layer) found(f Founding) error {
 	if _, err := s.registry.learn(roster); err != nil {
 		return err
 	}
-	s.log.Info("cluster founded", slog.String("server", self), slog.String("cluster", s.cfg.Cluster), slog.Int("servers", len(roster.Disks)))
+	s.log.Info("cluster bootstrapped", slog.String("server", self), slog.String("cluster", s.cfg.Cluster), slog.Int("servers", len(roster.Disks)))
 	return nil
 }
 
@@ -125,11 +125,11 @@ func mayFound(server string, s sight, without bool) error {
 	case s.err != nil:
 		return fmt.Errorf("server %s does not answer (%w): start it, or leave it out with --without %s", server, s.err, server)
 	case s.hello.Roster.Cluster != "":
-		return fmt.Errorf("server %s has the data of a cluster: let the other servers in with gulm_tool server replace NAME, or stop it and move its data folder away", server)
+		return fmt.Errorf("server %s has the data of a cluster: admit the other servers with gulm_tool server replace NAME, or stop it and move its data directory away", server)
 	case s.refusal.Code != handshake.VerdictUnfounded:
 		return errors.New(s.refusal.Text)
 	case without:
-		return fmt.Errorf("server %s answers: found the cluster without leaving it out", server)
+		return fmt.Errorf("server %s answers: bootstrap the cluster without leaving it out", server)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (s *layer) foundWhenComplete() {
 	for !s.registry.isMember() {
 		if s.registry.allEmpty() {
 			if err := s.found(Founding{}); err != nil {
-				s.warnLimited("cluster not founded", "", err)
+				s.warnLimited("cluster not bootstrapped", "", err)
 			}
 		}
 		select {
@@ -259,9 +259,9 @@ func (r *registry) waits() []string {
 		case (!known || s.err != nil) && len(former) > 0:
 			out = append(out, fmt.Sprintf("server %s to answer: it may still have the data", p.Name))
 		case !known:
-			out = append(out, fmt.Sprintf("server %s to answer: a cluster is founded when all servers show an empty data folder", p.Name))
+			out = append(out, fmt.Sprintf("server %s to answer: the cluster bootstraps when all servers have an empty data directory", p.Name))
 		case s.err != nil:
-			out = append(out, fmt.Sprintf("server %s to answer (%v): a cluster is founded when all servers show an empty data folder; without it: gulm_tool found --without %s", p.Name, s.err, escape.ShellWord(p.Name)))
+			out = append(out, fmt.Sprintf("server %s to answer (%v): the cluster bootstraps when all servers have an empty data directory; without it: gulm_tool bootstrap --without %s", p.Name, s.err, escape.ShellWord(p.Name)))
 		case s.refusal.Code != handshake.VerdictUnfounded:
 			out = append(out, s.refusal.Text)
 		case s.hello.Former != "":

@@ -124,7 +124,7 @@ func TestFoundingWaitsForEveryServer(t *testing.T) {
 		if c.leader0() != nil {
 			t.Fatal("two of three founded a cluster")
 		}
-		expectWaits(t, c.members["lk3"], "server lk2 to answer", "gulm_tool found --without lk2")
+		expectWaits(t, c.members["lk3"], "server lk2 to answer", "gulm_tool bootstrap --without lk2")
 
 		start := time.Now()
 		c.start("lk2")
@@ -167,7 +167,7 @@ func TestFoundWithoutAServer(t *testing.T) {
 		}{
 			{"lk2", Founding{}, "ask server lk1"},
 			{"lk3", Founding{Without: []string{"lk1"}}, "ask server lk2"},
-			{"lk3", Founding{Without: []string{"lk1", "lk2"}}, "found the cluster without leaving it out"},
+			{"lk3", Founding{Without: []string{"lk1", "lk2"}}, "bootstrap the cluster without leaving it out"},
 			{"lk2", Founding{Without: []string{"lk1"}}, ""},
 			{"lk2", Founding{Without: []string{"lk1"}}, "belongs to a cluster already"},
 		} {
@@ -218,7 +218,7 @@ func TestFormerServersFoundNothingUnasked(t *testing.T) {
 				if m := c.leader0(); m != nil {
 					t.Fatalf("%s leads a cluster although the data of the former one are missing", m.name)
 				}
-				expectWaits(t, c.members["lk1"], "mount the right disk", "gulm_tool found")
+				expectWaits(t, c.members["lk1"], "mount the right disk", "gulm_tool bootstrap")
 
 				var former *FormerClusterError
 				for _, name := range []string{"", "beta"} {
@@ -388,7 +388,7 @@ func TestReplacedDiskNeverComesBack(t *testing.T) {
 			t.Errorf("the replaced disk was given %q", got)
 		}
 		expectWaits(t, lost, "was replaced by another one")
-		expectWaits(t, c.leader(), "is refused for good")
+		expectWaits(t, c.leader(), "is rejected permanently")
 
 		c.stop(lost.name)
 		lost.disk = replacement

@@ -67,16 +67,16 @@ func randomHex(n int) string {
 
 // damaged returns ErrDamaged with its cause and the only safe remedy.
 func (d *disk) damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: %s: %w; stop this server, move the folder away (keep it for analysis), %s",
+	return fmt.Errorf("%w: %s: %w; stop this server, move the directory away (keep it for analysis), %s",
 		ErrDamaged, d.name, fmt.Errorf(format, args...), d.remedy)
 }
 
 // remedy says what to do after a damaged data folder has been moved away.
 func (c Config) remedy() string {
 	if len(c.Servers) == 1 {
-		return "and put a whole copy in its place, or restore a backup with gulm_tool recover --from-file FILE; without one, begin a new cluster with an empty folder and gulm_tool found"
+		return "and put a whole copy in its place, or restore a backup with gulm_tool recover --from-file FILE; without one, bootstrap a new cluster with an empty directory and gulm_tool bootstrap"
 	}
-	return "start it with an empty folder and let that in with gulm_tool server replace " + escape.Operands(c.Server)
+	return "start it with an empty directory and admit it with gulm_tool server replace " + escape.Operands(c.Server)
 }
 
 // bindIdentity reads the disk's identity, or gives an empty disk a new one, and
@@ -114,7 +114,7 @@ func bindIdentity(cfg Config, d *disk) (*identity, error) {
 	}
 
 	if id.Cluster != cfg.Cluster || id.Server != cfg.Server {
-		return nil, fmt.Errorf("%s belongs to server %s of cluster %s, not to server %s of cluster %s: correct the names or the folder in the configuration",
+		return nil, fmt.Errorf("%s belongs to server %s of cluster %s, not to server %s of cluster %s: correct the names or the directory in the configuration",
 			d.name, id.Server, id.Cluster, cfg.Server, cfg.Cluster)
 	}
 

@@ -158,7 +158,7 @@ func TestFolderOfAnotherServerIsRefused(t *testing.T) {
 		} {
 			c.tune = odd
 			if _, err := c.open("lk1"); err == nil || !strings.Contains(err.Error(), "belongs to server lk1 of cluster alpha") {
-				t.Errorf("a folder of another server gave %v", err)
+				t.Errorf("a directory of another server gave %v", err)
 			}
 		}
 		c.tune = nil
@@ -211,11 +211,11 @@ func TestIncompleteFolderIsRefused(t *testing.T) {
 				spoil(m.disk)
 				before := m.disk.Copy()
 				_, err := c.open("lk1")
-				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the directory away") {
 					t.Fatalf("opened with %v", err)
 				}
 				if what != "bit in the log" && what != "wrong entry" && !sameFiles(before, m.disk) {
-					t.Error("refusing has changed the folder")
+					t.Error("refusing has changed the directory")
 				}
 			})
 		})
@@ -338,7 +338,7 @@ func TestFolderIsLocked(t *testing.T) {
 		r, err := Open(realConfig(t, dir, LogStoreBolt), &tape{})
 		must(t, err)
 		if _, err := Open(realConfig(t, dir, LogStoreBolt), &tape{}); !errors.Is(err, ErrLocked) {
-			t.Errorf("a second daemon in one folder: %v", err)
+			t.Errorf("a second daemon in one directory: %v", err)
 		}
 		must(t, r.Close(context.Background()))
 		write(t, realConfig(t, dir, LogStoreBolt), "a")
@@ -348,7 +348,7 @@ func TestFolderIsLocked(t *testing.T) {
 func TestSpaceIsChecked(t *testing.T) {
 	cfg := realConfig(t, t.TempDir(), LogStoreBolt)
 	cfg.MinFree = 1 << 62
-	if _, err := Open(cfg, &tape{}); err == nil || !strings.Contains(err.Error(), "make room") {
+	if _, err := Open(cfg, &tape{}); err == nil || !strings.Contains(err.Error(), "free some space") {
 		t.Errorf("a full disk gave %v", err)
 	}
 }
@@ -404,7 +404,7 @@ func TestGuardDamagedSnapshotIsRefused(t *testing.T) {
 			t.Logf("%s: %d of %d flips do not change its meaning", file, harmless, len(good))
 			must(t, os.WriteFile(path, bytes.Clone(good[:len(good)/2]), 0o600))
 			_, err = Open(realConfig(t, dir, LogStoreBolt), &tape{})
-			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the folder away") {
+			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "move the directory away") {
 				t.Errorf("half of %s gave %v", file, err)
 			}
 			if _, err := os.Stat(path); err != nil {
@@ -414,7 +414,7 @@ func TestGuardDamagedSnapshotIsRefused(t *testing.T) {
 		}
 		m := write(t, realConfig(t, dir, LogStoreBolt), "c")
 		if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) || m.restores != 1 {
-			t.Errorf("the mended folder gives %q after %d restores", got, m.restores)
+			t.Errorf("the mended directory gives %q after %d restores", got, m.restores)
 		}
 	})
 }

@@ -427,7 +427,7 @@ func (s *layer) examinePeer(conn net.Conn, h handshake.Hello, want string) hands
 	case h.Cluster != s.cfg.Cluster:
 		return refuse(handshake.VerdictCluster, "server %s belongs to cluster %s, server %s to cluster %s", h.Server, h.Cluster, s.cfg.Server, s.cfg.Cluster)
 	case h.Server == s.cfg.Server:
-		return refuse(handshake.VerdictServer, "two servers call themselves %s", h.Server)
+		return refuse(handshake.VerdictServer, "two servers have the name %s", h.Server)
 	case want != "" && h.Server != want:
 		return refuse(handshake.VerdictServer, "server %s answers at the address of server %s", h.Server, want)
 	case h.Target != s.cfg.Server:
@@ -436,7 +436,7 @@ func (s *layer) examinePeer(conn net.Conn, h handshake.Hello, want string) hands
 
 	if s.cfg.VerifyPeer != nil {
 		if err := s.cfg.VerifyPeer(untracked(conn), h.Server); err != nil {
-			return refuse(handshake.VerdictServer, "server %s has not proved its name: %v", h.Server, err)
+			return refuse(handshake.VerdictServer, "server %s failed authentication: %v", h.Server, err)
 		}
 	}
 
@@ -448,7 +448,7 @@ func (s *layer) examinePeer(conn net.Conn, h handshake.Hello, want string) hands
 
 	if s.cfg.CheckLevel != nil {
 		if err := s.cfg.CheckLevel(h.Level); err != nil {
-			return refuse(handshake.VerdictLevel, "the program of server %s is too old: %v", h.Server, err)
+			return refuse(handshake.VerdictLevel, "the binary of server %s is too old: %v", h.Server, err)
 		}
 	}
 

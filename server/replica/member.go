@@ -43,11 +43,11 @@ func (r *Replica) ShowDisk(name string) (ShownDisk, error) {
 	s := r.layer.ask(name)
 	switch {
 	case s.err != nil:
-		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data folder", name, s.err)
+		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data directory", name, s.err)
 	case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictNewServer:
 		return ShownDisk{}, errors.New(s.refusal.Text)
 	case s.hello.Roster.Cluster != "":
-		return ShownDisk{}, fmt.Errorf("the disk of server %s belongs to the cluster: to replace it, stop the server, move its data folder away and start it again", name)
+		return ShownDisk{}, fmt.Errorf("the disk of server %s belongs to the cluster: to replace it, stop the server, move its data directory away and start it again", name)
 	}
 	return shownDisk(s.hello), nil
 }

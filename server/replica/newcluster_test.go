@@ -66,7 +66,7 @@ func TestRecover_ExcludesTheOldCluster(t *testing.T) {
 			}), nil
 		}}
 		if r.Recover(rec) == nil {
-			t.Fatal("a saved state has replaced the data")
+			t.Fatal("a backup has replaced the data")
 		}
 		rec.Saved = false
 		must(t, r.Recover(rec))

@@ -55,7 +55,7 @@ type UnconfirmedError struct {
 
 // Error implements error.
 func (e *UnconfirmedError) Error() string {
-	return fmt.Sprintf("%s; confirm that they are off for good, or the disks that they had, with --off %s",
+	return fmt.Sprintf("%s; confirm that they are permanently off, or the disks that they had, with --off %s",
 		strings.Join(e.Reasons, "; "), strings.Join(e.Servers, " --off "))
 }
 
@@ -82,7 +82,7 @@ func (r *Replica) Recover(rec Recovery) error {
 	// From here on no other server hears from this one, and the process ends in any case.
 	r.layer.severConnections(ErrRecovered)
 	if err := r.writeBeginning(b, image); err != nil {
-		r.Fail(fmt.Errorf("new cluster not begun: %w", err))
+		r.Fail(fmt.Errorf("new cluster not started: %w", err))
 		return err
 	}
 	r.end(ErrRecovered, func() {
@@ -99,11 +99,11 @@ func (r *Replica) mayRecover(saved bool) error {
 	case s.Failed != nil:
 		return s.Failed
 	case s.Leading, s.Leader != "":
-		return errors.New("the cluster has a master: let new disks in with gulm_tool server replace NAME")
+		return errors.New("the cluster has a master: admit new disks with gulm_tool server replace NAME")
 	case saved && r.registry.isMember():
-		return fmt.Errorf("server %s has data: recover from these, or stop it, move its data folder away and start it again", self)
+		return fmt.Errorf("server %s has data: recover from these, or stop it, move its data directory away and start it again", self)
 	case !saved && !r.registry.isMember():
-		return fmt.Errorf("the data folder of server %s is empty: name a server that has data, or use a saved state", self)
+		return fmt.Errorf("the data directory of server %s is empty: name a server that has data, or use a backup", self)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 		}
 	}
 	if own.Former != "" {
-		confirm(own.Server, "server %s has belonged to the cluster, and its data folder is empty", own.Server)
+		confirm(own.Server, "server %s has belonged to the cluster, and its data directory is empty", own.Server)
 	}
 
 	var refused []error
@@ -141,7 +141,7 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 			refused = append(refused, errors.New(s.refusal.Text))
 			continue
 		case s.hello.Former != "":
-			confirm(server, "server %s has belonged to the cluster, and its data folder is empty", server)
+			confirm(server, "server %s has belonged to the cluster, and its data directory is empty", server)
 		}
 		b.Present = append(b.Present, PresentServer{Name: server, ShownDisk: shownDisk(s.hello), Unused: s.hello.Unused})
 	}

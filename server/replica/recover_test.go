@@ -78,7 +78,7 @@ func TestRecover(t *testing.T) {
 			t.Fatalf("the old disk of lk2 is not confirmed: %v", err)
 		}
 		if err := c.members["lk2"].r.Recover(recovery(c.members["lk2"].r, "lk3", "lk1")); err == nil || !strings.Contains(err.Error(), "is empty") {
-			t.Fatalf("recovery from an empty folder: %v", err)
+			t.Fatalf("recovery from an empty directory: %v", err)
 		}
 		must(t, lk1.r.Recover(recovery(lk1.r, "lk2", "lk3")))
 		c.recovered(old)

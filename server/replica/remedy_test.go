@@ -31,7 +31,7 @@ func TestOpen_DamagedLogOfANewDisk(t *testing.T) {
 		}
 		f.write(t, s.dir)
 		_, err = Open(s.config(&countingHandler{}), &tape{})
-		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), logPath(s.dir, store)) || !strings.Contains(err.Error(), "move the folder away") {
+		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), logPath(s.dir, store)) || !strings.Contains(err.Error(), "move the directory away") {
 			t.Errorf("opened with %v", err)
 		}
 	})

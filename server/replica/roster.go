@@ -34,7 +34,7 @@ func (r Roster) checkMember(cfg Config) error {
 	if r.Cluster == "" || r.Disks[cfg.Server] != "" || cfg.hooks.noHello {
 		return nil
 	}
-	return fmt.Errorf("%w: %s of cluster %s; to let it in again, move its data folder away and run gulm_tool server add %s",
+	return fmt.Errorf("%w: %s of cluster %s; to add it again, move its data directory away and run gulm_tool server add %s",
 		ErrRemoved, cfg.Server, cfg.Cluster, escape.Operands(cfg.Server))
 }
 
@@ -244,7 +244,7 @@ func (r *registry) examine(h handshake.Hello) handshake.Verdict {
 
 	switch {
 	case ours.Disks[h.Server] == "" && theirs.Cluster != "" && theirs.Cluster == ours.Cluster:
-		return refuse(handshake.VerdictOldDisk, "server %s was removed from the cluster, and its disk is refused for good: to let it in again, give it an empty data folder", h.Server)
+		return refuse(handshake.VerdictOldDisk, "server %s was removed from the cluster, and its disk is rejected permanently: to add it again, give it an empty data directory", h.Server)
 	case ours.Disks[h.Server] == "" && !r.cfg.servers.has(h.Server) && (ours.Cluster != "" || theirs.Cluster == ""):
 		// An empty disk may be let in by servers that were added after its configuration was written.
 		return refuse(handshake.VerdictServer, "server %s does not know a server called %s", r.cfg.Server, h.Server)
@@ -257,10 +257,10 @@ func (r *registry) examine(h handshake.Hello) handshake.Verdict {
 	case theirs.Cluster == "" && ours.Disks[h.Server] != disk:
 		return refuse(ours.newDiskCode(h.Server), "%s", ours.newDiskText(h.Server))
 	case theirs.Cluster != "" && theirs.Cluster != ours.Cluster:
-		return refuse(handshake.VerdictCluster, "servers %s and %s belong to different clusters that are both called %s: stop the wrong one and move its data folder away",
+		return refuse(handshake.VerdictCluster, "servers %s and %s belong to different clusters that are both called %s: stop the wrong one and move its data directory away",
 			r.cfg.Server, h.Server, r.cfg.Cluster)
 	case ours.Disks[h.Server] != disk:
-		return refuse(handshake.VerdictOldDisk, "the disk of server %s was replaced by another one and is refused for good: stop it and give it the newer one, or an empty folder", h.Server)
+		return refuse(handshake.VerdictOldDisk, "the disk of server %s was replaced by another one and is rejected permanently: stop it and give it the newer one, or an empty directory", h.Server)
 	}
 	return handshake.Verdict{}
 }
@@ -276,10 +276,10 @@ func (r Roster) newDiskCode(server string) handshake.VerdictCode {
 // newDiskText says what a server with an empty disk waits for.
 func (r Roster) newDiskText(server string) string {
 	if r.Disks[server] == "" {
-		return fmt.Sprintf("server %s is new to the cluster: the master lets it in by itself if the configuration of the cluster names it, else run gulm_tool server replace %s", server, escape.Operands(server))
+		return fmt.Sprintf("server %s is new to the cluster: the master admits it automatically if the configuration of the cluster names it, else run gulm_tool server replace %s", server, escape.Operands(server))
 	}
 	return fmt.Sprintf("server %s has an empty data folder, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
-		"if the data are lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, escape.Operands(server))
+		"if the data is lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, escape.Operands(server))
 }
 
 // noteChanged records that a server is removed or added in a term.

@@ -90,7 +90,7 @@ func checkSpace(cfg Config) error {
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(cfg.Dir, voteFile)); err != nil && s.Free < cfg.MinFree {
-		return fmt.Errorf("%w: %d MiB are free in %s, a new data folder needs %d MiB: make room", syscall.ENOSPC, s.Free>>20, cfg.Dir, cfg.MinFree>>20)
+		return fmt.Errorf("%w: %d MiB are free in %s, a new data directory needs %d MiB: free some space", syscall.ENOSPC, s.Free>>20, cfg.Dir, cfg.MinFree>>20)
 	}
 	return nil
 }

@@ -243,7 +243,7 @@ func (e *Edge) Locks(req *gulmv1.LocksRequest, stream grpc.ServerStreamingServer
 func (e *Edge) newLister(req *gulmv1.LocksRequest, send func(*gulmv1.LocksReply) error) *lockLister {
 	s := e.cfg.Machine.Clone()
 	w := &lockLister{edge: e, req: req, send: send, names: map[uint32]string{}, now: time.Now().UnixMilli(), state: s, nodes: nodeNames(s)}
-	w.left = maxResources
+	w.left, w.whole = maxResources, req.GetWholeName()
 	if limit := int(req.GetLimit()); limit > 0 {
 		w.left = min(limit, maxResources)
 	}

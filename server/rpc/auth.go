@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -115,7 +116,8 @@ func (e *Edge) authorize(ctx context.Context, method string) (context.Context, e
 	if permissions[method]&id.Role == 0 || beyondLeases[method] && e.leasesOnly(id) {
 		e.countRefusal("role")
 		e.log.Warn("call refused", "audit", true, "call", method, "caller", id.String(), "address", callerAddress(ctx))
-		return nil, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrPermission, "%s may not be called by %q", method, id.Name))
+		return nil, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrPermission, "permission denied: the certificate %s/%s does not allow the operation %s",
+			id.Role, id.Name, path.Base(method)))
 	}
 	return context.WithValue(ctx, identityKey{}, id), nil
 }
@@ -146,7 +148,7 @@ func (e *Edge) identify(info credentials.AuthInfo) (identity.ID, error) {
 // its own.
 func checkName(ctx context.Context, name string) error {
 	if id := caller(ctx); id.Name != "" && id.Role != identity.Admin && id.Name != name {
-		return gulmerr.New(gulmerr.ErrPermission, "certificate of %q cannot speak for %q", id.Name, name)
+		return gulmerr.New(gulmerr.ErrPermission, "certificate of %q is not valid for %q", id.Name, name)
 	}
 	return nil
 }

@@ -203,7 +203,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 		return nil, err
 	}
 	if result.Reason == reason.InUse {
-		return nil, gulmerr.New(gulmerr.ErrInUse, "node daemon of %s cannot log out while these programs are logged in: %s",
+		return nil, gulmerr.New(gulmerr.ErrInUse, "node daemon of %s cannot log out while these applications are logged in: %s",
 			found.Node, list(e.programsOf(found.Number)))
 	}
 	if result.Reason != reason.NoSession {

@@ -29,7 +29,7 @@ func (e *Edge) ReplaceServer(ctx context.Context, req *gulmv1.ReplaceServerReque
 	}
 
 	if req.GetGeneration() != disk.Generation {
-		return nil, gulmerr.New(gulmerr.ErrWrongState, "server %s shows another disk by now, which was first used on %s", server, disk.Host)
+		return nil, gulmerr.New(gulmerr.ErrWrongState, "server %s now has a different disk, which was first used on %s", server, disk.Host)
 	}
 	who, err := operator(ctx, req.GetOperator())
 	if err != nil {
@@ -53,6 +53,6 @@ func (e *Edge) FoundCluster(ctx context.Context, req *gulmv1.FoundClusterRequest
 	case err != nil:
 		return nil, gulmerr.New(gulmerr.ErrWrongState, "%v", err)
 	}
-	e.log.Warn("cluster founded by an operator", "server", e.cfg.Server, "operator", who, "servers", len(e.cfg.Replica.Roster().Disks))
+	e.log.Warn("cluster bootstrapped by an operator", "server", e.cfg.Server, "operator", who, "servers", len(e.cfg.Replica.Roster().Disks))
 	return &gulmv1.FoundClusterReply{}, nil
 }

@@ -20,7 +20,7 @@ func waitForServers(s replica.Status, now time.Time) (out []*gulmv1.Wait) {
 	}
 	for _, p := range s.Peers {
 		if p.Doubtful {
-			text := fmt.Sprintf("lock server %s to catch up: its disk may have forgotten entries of the log", p.Name)
+			text := fmt.Sprintf("lock server %s to catch up: its disk may have lost log entries", p.Name)
 			out = append(out, serverWait(diagnosis.KindCatchingUp, p.Name, text))
 		}
 	}

@@ -153,7 +153,7 @@ func (e *Edge) kernelMembers(s *state.State, lockspace string) kernelMembers {
 
 func (m *kernelMembers) miss(x *view.Member, why string) {
 	m.absent = append(m.absent, x.Number)
-	m.missing = append(m.missing, fmt.Sprintf("node %s %s: locks on what it manages are as other nodes know them", x.Node, why))
+	m.missing = append(m.missing, fmt.Sprintf("node %s %s: locks on the resources that it masters are as other nodes know them", x.Node, why))
 }
 
 // addKernelLocks adds what the node daemons answer to the question for locks of the kernels' DLM.
@@ -212,7 +212,7 @@ func (w *lockLister) listKernelLocks(q *kernelQuery, limit int, failed map[strin
 
 	w.reply.Missing = append(w.reply.Missing, q.missing...)
 	for _, node := range slices.Sorted(maps.Values(q.awaited)) {
-		w.reply.Missing = append(w.reply.Missing, fmt.Sprintf("node %s has not answered in time: locks on what it manages are missing", node))
+		w.reply.Missing = append(w.reply.Missing, fmt.Sprintf("node %s has not answered in time: locks on the resources that it masters are missing", node))
 	}
 	if q.truncated || max(len(resources), len(q.files)) > limit {
 		w.reply.Missing = append(w.reply.Missing, fmt.Sprintf("there are more than %d resources of the kernels' DLM: raise --limit, or narrow the list", limit))

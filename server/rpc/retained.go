@@ -64,7 +64,7 @@ func (e *Edge) entryWaits(s *state.State, number uint32) string {
 // blockedText says what must happen before a node that may still write counts as gone.
 func blockedText(node string, until retained.Condition) string {
 	if until&retained.Boot != 0 {
-		return fmt.Sprintf("boot of the machine of node %s, which shut down with programs that relied on their locks (if it is off for good: gulm_tool ack %s)", node, escape.Operands(node))
+		return fmt.Sprintf("boot of the machine of node %s, which shut down with applications that relied on their locks (if it is permanently off: gulm_tool ack %s)", node, escape.Operands(node))
 	}
 	if until&retained.Operator != 0 {
 		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, escape.Operands(node))

@@ -141,7 +141,7 @@ func (h *waitHistory) stalls(s replica.Status, logSize, logLimit uint64) (out []
 		answers := p.LastContact >= 0 && p.LastContact < master.ContactLimit
 		if s.Leading && !p.Self && p.Voter && answers && p.MatchIndex < s.CommitIndex && !p.Doubtful && !p.Space.Full() {
 			note(standstill{diagnosis.KindLagging, p.Name, p.MatchIndex}, lagLimit,
-				fmt.Sprintf("lock server %s to take log entries: it stays at %d of %d", p.Name, p.MatchIndex, s.CommitIndex))
+				fmt.Sprintf("lock server %s to replicate the log: it stays at %d of %d", p.Name, p.MatchIndex, s.CommitIndex))
 		}
 	}
 	if logSize > logLimit {

@@ -194,7 +194,7 @@ func (o *Outbox) add(replies []state.Reply, events []lock.Event) {
 		// Drop everything: with a part of it the session would receive an index and
 		// resume after that, without the rest.
 		o.waiting = Message{Index: o.waiting.Index, Beat: o.waiting.Beat, Shed: o.waiting.Shed, ShedAbove: o.waiting.ShedAbove}
-		o.closeLocked(gulmerr.New(gulmerr.ErrLimit, "session %d does not take its replies: more than %d are waiting", o.session, o.max))
+		o.closeLocked(gulmerr.New(gulmerr.ErrLimit, "session %d does not read its replies: more than %d are waiting", o.session, o.max))
 	}
 }
 

@@ -72,7 +72,7 @@ var eventTexts = [...]struct{ name, text string }{
 	ServerStopped:        {"server_stopped", "lock server NODE logged out"},
 	ServerAdded:          {"server_added", "lock server NODE added"},
 	ServerRemoved:        {"server_removed", "lock server NODE removed"},
-	DiskReplaced:         {"disk_replaced", "new disk of lock server NODE let in BY"},
+	DiskReplaced:         {"disk_replaced", "new disk of lock server NODE admitted BY"},
 	NodeLoggedIn:         {"node_logged_in", "node NODE logged in"},
 	NodeLoggedOut:        {"node_logged_out", "node NODE logged out"},
 	NodeExpired:          {"node_expired", "node NODE expired BY: TEXT"},
@@ -81,7 +81,7 @@ var eventTexts = [...]struct{ name, text string }{
 	NodeAcknowledged:     {"node_acknowledged", "failure of node NODE acknowledged BY"},
 	LeasesEnded:          {"leases_ended", "leases of node NODE ended BY"},
 	FenceLied:            {"fence_lied", "node NODE has not booted, although its power was reported as cut BY"},
-	NodeFencedByHand:     {"node_fenced_by_hand", "fence of node NODE by hand BY: TEXT"},
+	NodeFencedByHand:     {"node_fenced_by_hand", "manual fence of node NODE BY: TEXT"},
 	FencingPaused:        {"fencing_paused", "automatic fencing paused BY: TEXT"},
 	FencingResumed:       {"fencing_resumed", "automatic fencing resumed BY: TEXT"},
 	JournalDirty:         {"journal_dirty", "journal JID of node NODE in SPACE must be replayed"},
@@ -107,6 +107,12 @@ func (k EventKind) String() string {
 func (e *Event) Describe() string {
 	if e.Kind == 0 || int(e.Kind) >= len(eventTexts) {
 		return e.Kind.String()
+	}
+	if e.By == RebootOperator || strings.HasPrefix(e.By, returnedInTerm) || strings.HasPrefix(e.Text, returnedInTerm) { // stored, so reworded here
+		plain := *e
+		plain.By = strings.Replace(strings.TrimPrefix(e.By, RebootOperator), returnedInTerm, "the restart of its lock server in term ", 1)
+		plain.Text = strings.Replace(e.Text, returnedInTerm, "its lock server restarted in term ", 1)
+		e = &plain
 	}
 	after := func(word, text string) string {
 		if text == "" {

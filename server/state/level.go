@@ -38,7 +38,10 @@ func (r *RaiseLevel) Fields(c *record.Coder) {
 	record.String(c, 3, &r.Release)
 }
 
+const endHoldLevel = 3
+
 // HoldLevel keeps masters from raising the level unasked, until an operator has it raised.
+// From endHoldLevel on, an empty Operator ends the hold.
 type HoldLevel struct {
 	Term     uint64
 	Operator string
@@ -77,7 +80,7 @@ func (s *State) applyLevel(c Command) Result {
 		switch {
 		case c.Term != s.term:
 			return Result{Reason: reason.StaleTerm}
-		case c.Operator == "":
+		case c.Operator == "" && s.Level() < endHoldLevel:
 			return Result{Reason: reason.Invalid}
 		}
 		s.upgrade.Held = c.Operator

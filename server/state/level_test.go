@@ -38,4 +38,10 @@ func TestLevel_raise(t *testing.T) {
 	if want := (state.Upgrade{Level: 3, Release: "v1.3.0"}); s.Upgrade() != want || s.Level() != 3 {
 		t.Errorf("%+v, want %+v", s.Upgrade(), want)
 	}
+
+	apply(state.HoldLevel{Term: 2, Operator: "alice"}, reason.None)
+	apply(state.HoldLevel{Term: 2}, reason.None)
+	if held := s.Upgrade().Held; held != "" {
+		t.Errorf("still held by %q", held)
+	}
 }

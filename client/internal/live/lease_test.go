@@ -38,7 +38,7 @@ func TestLease_CountsFromTheAcknowledgedBeat(t *testing.T) {
 		time.Sleep(time.Second)
 		l.NextBeat()
 		l.Acknowledge(beat)
-		checktest.Equal(t, "age for local programs", recorded, time.Second)
+		checktest.Equal(t, "age for local applications", recorded, time.Second)
 		time.Sleep(l.Lost - time.Second - 1)
 		checktest.Err(t, l.Check(), nil)
 		time.Sleep(time.Nanosecond)

@@ -161,7 +161,7 @@ func (l *Liveness) silenceCause(age time.Duration) error {
 	case l.streamErr != nil:
 		return fmt.Errorf("no heartbeat was acknowledged for %v: %w", age, l.streamErr)
 	case l.proof != nil:
-		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon has had no answer of the lock servers for %v, or does not run", age)
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon has had no answer from the lock servers for %v, or does not run", age)
 	}
 	return gulmerr.New(gulmerr.ErrUnavailable, "no heartbeat was acknowledged for %v, and the stream to the master is still open", age)
 }

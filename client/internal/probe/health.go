@@ -24,7 +24,7 @@ const (
 
 // ErrFailed ends a stream when the heartbeats stop. Every message on a stream would be a sign
 // of life.
-var ErrFailed = gulmerr.New(gulmerr.ErrUnavailable, "a probe of this node has failed for too long, so it says nothing more to the servers")
+var ErrFailed = gulmerr.New(gulmerr.ErrUnavailable, "a probe of this node has failed for too long, so its heartbeats have stopped")
 
 // probeFailure is the present failure of a probe.
 type probeFailure struct {

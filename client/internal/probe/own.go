@@ -39,7 +39,7 @@ type starter struct {
 
 func (s *starter) run(ctx context.Context) error {
 	if pid := s.running.Load(); pid != 0 {
-		return fmt.Errorf("process %d, which was killed, does not end", pid)
+		return fmt.Errorf("process %d, which was killed, does not exit", pid)
 	}
 	cmd := exec.Command(s.path)
 	if err := cmd.Start(); err != nil {
@@ -65,7 +65,7 @@ func (s *starter) run(ctx context.Context) error {
 		case <-ended: //nolint:errcheck // it was killed
 		case <-time.After(Grace / 2): // the kernel may wait for a disk
 		}
-		return fmt.Errorf("process %d does not end: %w", cmd.Process.Pid, context.Cause(ctx))
+		return fmt.Errorf("process %d does not exit: %w", cmd.Process.Pid, context.Cause(ctx))
 	}
 }
 

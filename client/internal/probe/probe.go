@@ -41,7 +41,7 @@ type probeRunner struct {
 }
 
 // errUnfit explains why Dial refuses to use a node.
-const errUnfit = "this machine would be fenced if that went on: correct it, or change Config.Probes"
+const errUnfit = "this machine would be fenced if that persisted: correct it, or change Config.Probes"
 
 // Start runs the probes until ctx ends, and returns what waits for the results of their first attempts. Those
 // that also fail when the servers are at fault are not among them.
@@ -151,7 +151,7 @@ func (r *probeRunner) fail(cause error) {
 	stopped := !r.stoppedAt.IsZero()
 	switch {
 	case stopped && r.Doubt != 0 && now.Sub(r.stoppedAt) >= r.Doubt:
-		r.health.log.Warn("probe fails, but the servers have not expired the node: heartbeats go on", "probe", r.Name, "err", err)
+		r.health.log.Warn("probe fails, but the servers have not expired the node: heartbeats continue", "probe", r.Name, "err", err)
 		r.failingSince, r.stoppedAt = now, time.Time{}
 	case !stopped && now.Sub(r.failingSince) >= r.Bound:
 		r.health.log.Error("probe has failed for too long: heartbeats stop", "probe", r.Name, "err", err)

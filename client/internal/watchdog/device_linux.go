@@ -146,7 +146,7 @@ func (h *watchdogHost) armDevice(path string, listed bool, timeout time.Duration
 	case err != nil && !listed:
 		return nil, 0, noWatchdog(deviceHint + ": " + err.Error())
 	case errors.Is(err, unix.EBUSY):
-		return nil, 0, fmt.Errorf("another program has it open, maybe systemd (RuntimeWatchdogSec), sbd or watchdog-mux: %w", err)
+		return nil, 0, fmt.Errorf("another process has it open, maybe systemd (RuntimeWatchdogSec), sbd or watchdog-mux: %w", err)
 	case err != nil:
 		return nil, 0, err
 	}

@@ -104,5 +104,5 @@ func judge(history []bench.Operation, picture string) error {
 	case porcupine.Unknown:
 		return errors.New("no verdict within the time limit: record for a shorter time")
 	}
-	return fmt.Errorf("no order explains the operations: %w", bench.ErrWrong)
+	return fmt.Errorf("the history is not linearizable: %w", bench.ErrWrong)
 }

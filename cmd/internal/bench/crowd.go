@@ -137,7 +137,7 @@ func (c *Crowd) print(w io.Writer) error {
 	rows := [][]string{
 		{"idle sessions", thousands(float64(c.Sessions))},
 		{"time to log them in", inUnits(c.LoginSeconds * 1000)},
-		{"time of a pair", inUnits(c.Pair)},
+		{"lock/unlock latency", inUnits(c.Pair)},
 	}
 	if c.With != nil {
 		rows = append(rows, []string{"master without them", digits(*c.Without) + " % of a core"}, []string{"master with them", digits(*c.With) + " % of a core"})

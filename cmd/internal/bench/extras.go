@@ -30,7 +30,7 @@ var ErrWrong = errors.New("the locks did not exclude each other as they should")
 
 // errNoExtras is returned by the program without them.
 var errNoExtras = &tool.Advised{
-	Err:    gulmerr.New(gulmerr.ErrInvalid, "this program was built without the code of other projects"),
+	Err:    gulmerr.New(gulmerr.ErrInvalid, "this binary was built without third-party clients and checkers"),
 	Advice: "build the one in cmd/gulm_bench/full: go -C cmd/gulm_bench/full build -o DIR/gulm_bench",
 }
 
@@ -125,6 +125,6 @@ func check(w io.Writer, path, picture string, judge func([]Operation, string) er
 			refused++
 		}
 	}
-	_, err = fmt.Fprintf(w, "correct: an order explains all %d operations, %d of them refused\n", len(history), refused)
+	_, err = fmt.Fprintf(w, "linearizable: %d operations, %d of them refused\n", len(history), refused)
 	return err
 }

@@ -45,7 +45,7 @@ func (p *place) use(ctx context.Context, nodes int, do func(context.Context) err
 	defer stop()
 	switch {
 	case p.local && p.node != "":
-		return tool.Usage("--local and --node exclude each other")
+		return tool.Usage("--local and --node are mutually exclusive")
 	case p.local:
 		if p.servers, err = startServers(ctx, p.dir, nodes); err != nil {
 			return err

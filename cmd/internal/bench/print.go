@@ -26,7 +26,7 @@ func printResult(w io.Writer, r *Result) error {
 		return err
 	}
 	for _, f := range r.Services {
-		if _, err := fmt.Fprintf(w, "\n%s, time of a pair:\n", f.Service); err != nil {
+		if _, err := fmt.Fprintf(w, "\n%s, lock/unlock latency:\n", f.Service); err != nil {
 			return err
 		}
 		if err := tool.Table(w, "  ", chart(f.times)); err != nil {

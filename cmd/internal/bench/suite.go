@@ -146,7 +146,7 @@ func (s *suite) runCrowds(ctx context.Context) error {
 		c, err := measureCrowd(ctx, where.service(options{}), where.servers, s.sessions, 2*s.slice)
 		if err == nil {
 			s.add(Row{
-				Work: thousands(float64(c.Sessions)) + " idle sessions: the master's processor", Target: "5 % of a core",
+				Work: thousands(float64(c.Sessions)) + " idle sessions: the master's CPU", Target: "5 % of a core",
 				Measured: fmt.Sprintf("%s %% of a core (%s %% without them)", digits(*c.With), digits(*c.Without)), Rival: "-",
 			})
 		}

@@ -202,7 +202,7 @@ func (c *configuration) configureSelf() {
 			l.Blame(settings.Fatal, "%s", fault)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			l.Add(settings.Fatal, "make certificates, see gulm_tool help cert; or, to try things out on loopback addresses only, use --development")
+			l.Add(settings.Fatal, "issue certificates, see gulm_tool help cert; or, to try things out on loopback addresses only, use --development")
 		}
 	}
 }
@@ -238,7 +238,7 @@ func ccsFaults(err error) []string {
 // print writes the effective configuration, with the source of each setting.
 func (c *configuration) print(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# configuration folder: %s (%s)\n", c.dir, c.dirSource)
+	fmt.Fprintf(&b, "# configuration directory: %s (%s)\n", c.dir, c.dirSource)
 	fmt.Fprintf(&b, "# this is %s (%s), rank %d of %d in cluster %s\n\n", c.self.Name, c.nameSource, c.self.Rank, len(c.cluster.Lock.Servers), c.cluster.Name)
 	fmt.Fprintf(&b, "# %s\n", SettingsFile)
 	for _, k := range c.settings.keys()[1:] { // the name is above

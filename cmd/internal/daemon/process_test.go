@@ -90,7 +90,7 @@ func TestFence(t *testing.T) {
 	master := f.StartServers()
 	f.FailNode(master, "fs01")
 	f.WaitLog(f.Procs[master], "agent=fence_record action=off")
-	f.WaitLog(f.Procs[master], `fence_record of fence device \"switch\" does not describe itself`) // checked at the start
+	f.WaitLog(f.Procs[master], `fence_record of fence device \"switch\" prints no metadata`) // checked at the start
 }
 
 // TestSystemd: systemd is notified when the server takes part, which one of three alone does not,

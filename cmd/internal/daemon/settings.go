@@ -152,7 +152,7 @@ func FenceConfig(dir string) (*ccs.Config, error) {
 	}
 	files, err := ccs.Load(dir)
 	if err != nil && errors.Is(unread, fs.ErrPermission) {
-		return nil, fmt.Errorf("%w\nThe data folder of the lock server has another one, which only root may read", err)
+		return nil, fmt.Errorf("%w\nThe data directory of the lock server has another one, which only root may read", err)
 	}
 	return files, err
 }

@@ -204,7 +204,7 @@ func TestCreatable(t *testing.T) {
 	}
 	if os.Geteuid() != 0 {
 		if err := settings.CheckCreatable(filepath.Join(dir, "closed", "x")); !errors.Is(err, os.ErrPermission) {
-			t.Errorf("a folder that may not be written: %v", err)
+			t.Errorf("a directory that may not be written: %v", err)
 		}
 	}
 }

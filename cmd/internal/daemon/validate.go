@@ -38,11 +38,11 @@ func (s *Settings) validate(l *settings.Loader) {
 
 	for _, dir := range filepath.SplitList(s.AgentPath) {
 		if !filepath.IsAbs(dir) {
-			bad("agent_path: %q is not an absolute path: fence agents are run from fixed folders only", dir)
+			bad("agent_path: %q is not an absolute path: fence agents are run from fixed directories only", dir)
 		}
 	}
 	if s.AgentPath == "" {
-		bad("agent_path is empty: list the folders of the fence agents, or leave it out for %s", defaultAgentPath)
+		bad("agent_path is empty: list the directories of the fence agents, or leave it out for %s", defaultAgentPath)
 	}
 
 	if s.AuditLog != "" && !filepath.IsAbs(s.AuditLog) {

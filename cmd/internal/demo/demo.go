@@ -38,7 +38,7 @@ type Options struct {
 }
 
 // ErrBroken is returned when a promise did not hold.
-var ErrBroken = errors.New("a promise was broken")
+var ErrBroken = errors.New("a guarantee was violated")
 
 // Run runs a story and prints it to w. It returns nil if every promise held, ErrBroken if
 // one did not, and another error if the story did not reach its end. It leaves no

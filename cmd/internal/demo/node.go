@@ -50,7 +50,7 @@ func NodeMain(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	flags.StringVar(&n.disk, "disk", "", "the shared file")
 	servers := flags.String("servers", "", "lock servers, separated by commas")
 	lease := flags.String("lease", "", "address of the lease server, instead of lock servers")
-	journals := flags.Int("journals", 0, "mount a file system with so many journals in the folder of the disk")
+	journals := flags.Int("journals", 0, "mount a file system with so many journals in the directory of the disk")
 	if flags.Parse(args) != nil {
 		return 2
 	}

@@ -41,7 +41,7 @@ func (s *recoveryStory) run(ctx context.Context) error {
 
 // share lets each node write to the files of all nodes.
 func (s *recoveryStory) share(context.Context) error {
-	s.event("mounted", "%s mounted first, replayed all journals and let the others in; each node has a journal of its own", s.c.Nodes[0])
+	s.event("mounted", "%s mounted first, replayed all journals and let the others mount; each node has a journal of its own", s.c.Nodes[0])
 	for _, name := range s.c.Nodes {
 		for _, file := range s.c.Nodes {
 			if _, err := s.c.proc(name).request("work "+file, "worked"); err != nil {

@@ -95,7 +95,7 @@ func (r *report) printEnd(w io.Writer) error {
 		fmt.Fprintf(w, "with a lease instead of a fence: %d records, %d unprotected\n", r.Lease.Records, r.Lease.Unprotected)
 	}
 	if !r.allKept() {
-		_, err := fmt.Fprintln(w, "A PROMISE WAS BROKEN")
+		_, err := fmt.Fprintln(w, "A GUARANTEE WAS VIOLATED")
 		return err
 	}
 	return nil

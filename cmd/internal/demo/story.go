@@ -61,7 +61,7 @@ func (s *story) start(ctx context.Context) error {
 	}
 	disk := "file"
 	if s.c.journals > 0 {
-		disk = "folder"
+		disk = "directory"
 	}
 	s.event("nodes", "nodes %v logged in; they share one %s as their disk", s.c.Nodes, disk)
 	return nil

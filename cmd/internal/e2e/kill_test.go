@@ -96,7 +96,7 @@ func killToGrant(t *testing.T, servers int) {
 	}
 	// Now that it was measured, that is said.
 	r := runTool(c, "timeouts", "explain", "fs01")
-	if r.Code != 0 || !strings.Contains(r.Stdout, "; measured: ") || !strings.Contains(r.Stdout, "usual is what was slowest lately\n") {
+	if r.Code != 0 || !strings.Contains(r.Stdout, "; measured: ") || !strings.Contains(r.Stdout, "typical is the slowest recent measurement\n") {
 		t.Errorf("after the fence: %+v", r)
 	}
 	if err := waiter.Node().Logout(ctx); err != nil {

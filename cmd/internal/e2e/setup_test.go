@@ -208,11 +208,11 @@ func TestSetup_OperatorsDirectory(t *testing.T) {
 	stamped := func(dir string) bool { return bytes.Contains(c.read(c.path(dir, "nodes.ccs")), []byte("# version ")) }
 
 	edit("farm", "30")
-	if out := c.tool(nil, "config apply ./ --yes", "version 2 is in force"); strings.Contains(out, "warning") || !stamped("farm") {
+	if out := c.tool(nil, "config apply ./ --yes", "version 2 is active"); strings.Contains(out, "warning") || !stamped("farm") {
 		t.Errorf("want a version line and no warning:\n%s", out)
 	}
 	edit("other", "31")
-	if out := c.tool(nil, "config apply ../other --yes", "version 3 is in force"); strings.Contains(out, "warning") || stamped("other") {
+	if out := c.tool(nil, "config apply ../other --yes", "version 3 is active"); strings.Contains(out, "warning") || stamped("other") {
 		t.Errorf("want neither a version line nor a warning:\n%s", out)
 	}
 	edit("farm", "32")

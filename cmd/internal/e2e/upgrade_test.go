@@ -211,7 +211,7 @@ func upgradeFrom(t *testing.T, from proctest.Release) {
 	standby := f.Standbys(f.Master())[0]
 	f.Stop(standby)
 	f.launch(standby, f.older)
-	f.WaitLog(f.Procs[standby], fmt.Sprintf("has level %d, the program knows level %d: install", f.newer, f.older))
+	f.WaitLog(f.Procs[standby], fmt.Sprintf("has level %d, this binary supports level %d: install", f.newer, f.older))
 	f.Procs[standby].End(syscall.SIGKILL)
 	f.launch(standby, f.newer)
 	f.WaitServer(f.Master(), standby, func(s *gulmv1.ServerStatus) bool { return s.GetReachable() && !s.GetLoggedOut() })

@@ -202,7 +202,7 @@ func TestAdmission_IdleFeederNeedsAcknowledgedHeartbeats(t *testing.T) {
 		}
 		for range 10 {
 			err := d.tryLogin(d.newApplicant(), nil)
-			if errors.Is(err, gulmerr.ErrUnavailable) && strings.Contains(err.Error(), "has no answer of the lock servers") {
+			if errors.Is(err, gulmerr.ErrUnavailable) && strings.Contains(err.Error(), "has no answer from the lock servers") {
 				return
 			}
 			d.t.Log(d.forwarder.node.State(), err)

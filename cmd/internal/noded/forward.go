@@ -140,7 +140,7 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		return nil, err
 	}
 	if f.programs.find(req.GetLoginId()) == nil && f.programs.count(c.uid) >= f.share {
-		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d programs logged in on this node, no more are allowed (sessions_per_user)", userName(c.uid), f.share)
+		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.uid), f.share)
 	}
 	r, err := f.programs.add(c, req, daemonSession{f.node.Session(), f.node.Expiry()})
 	if err != nil {
@@ -264,7 +264,7 @@ func (f *forwarder) own(ctx context.Context, loginID []byte) (*record, error) {
 	}
 	r := f.programs.find(loginID)
 	if r == nil {
-		return nil, gulmerr.New(gulmerr.ErrNoSession, "this program is not logged in")
+		return nil, gulmerr.New(gulmerr.ErrNoSession, "this application is not logged in")
 	}
 	if r.process() != c.process {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "this session belongs to %v", r)

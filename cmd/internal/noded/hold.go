@@ -58,7 +58,7 @@ func (p *programs) setHold(r *record, h minHold) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.LoggedOut || p.byID[r.LoginID] != r {
-		return gulmerr.New(gulmerr.ErrNoSession, "this program has logged out")
+		return gulmerr.New(gulmerr.ErrNoSession, "this application has logged out")
 	}
 	earlier := r.Hold
 	r.Hold = h

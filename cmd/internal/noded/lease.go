@@ -65,11 +65,11 @@ func (p *programs) guard(r *record, silence time.Duration, over bool) {
 		p.killLostJobs(r)
 	case r.Lease.Kill == 0:
 		if p.jobs.KillOverdue(r.LoginID, silence) && !r.lost.Swap(true) {
-			p.log.Error("job is killed, its lease runs out", "process", r, "session", p.session(r))
+			p.log.Error("job is killed, its lease is expiring", "process", r, "session", p.session(r))
 		}
 	case silence >= r.Lease.Term && !r.warned:
 		r.warned = true
-		p.log.Error("program is ended, its lease runs out", "process", r, "session", p.session(r), "dur", silence)
+		p.log.Error("program is ended, its lease is expiring", "process", r, "session", p.session(r), "dur", silence)
 		p.endFamily(r, unix.SIGTERM)
 	case silence < r.Lease.Term:
 		r.warned = false

@@ -31,7 +31,7 @@ func (p *pacer) wait(ctx context.Context, uid, calls int) error {
 		err = p.bucket.WaitN(ctx, calls)
 	}
 	if err != nil {
-		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon passes on at most %d calls per second: call again in a moment", userCallRate)
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon relays at most %d calls per second: retry later", userCallRate)
 	}
 	return nil
 }

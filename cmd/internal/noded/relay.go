@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -173,7 +174,7 @@ func (f *forwarder) adminService(s *socket) *grpc.ServiceDesc {
 func (f *forwarder) relayQuery(s *socket, method string, user grpc.ServerStream) error {
 	kind, isQuery := queries[method]
 	if !isQuery {
-		return gulmerr.New(gulmerr.ErrPermission, "%s may not be called through the node daemon", method)
+		return gulmerr.New(gulmerr.ErrPermission, "permission denied: the node daemon does not relay the operation %s", path.Base(method))
 	}
 	req := kind.ProtoReflect().New().Interface()
 	if err := user.RecvMsg(req); err != nil {

@@ -151,7 +151,7 @@ func (d *nodeDaemon) killPrograms() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("programs do not end: %s", d.neededBy())
+	return fmt.Errorf("applications do not exit: %s", d.neededBy())
 }
 
 // neededBy names the programs and kernel lockspaces that keep the daemon from logging out. Programs that leave

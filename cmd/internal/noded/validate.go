@@ -55,7 +55,7 @@ func (s *Settings) validate(l *settings.Loader) {
 		l.Blame(settings.Fatal, "sessions_per_user = %d: choose at least 1", s.SessionsPerUser)
 	}
 	if s.FcntlTimeout <= 0 {
-		l.Blame(settings.Fatal, `fcntl_timeout = %q: choose a time above 0, such as "10s"`, s.FcntlTimeout)
+		l.Blame(settings.Fatal, `fcntl_timeout = %q: choose a duration above 0, such as "10s"`, s.FcntlTimeout)
 	}
 	s.validateWatchdog(l)
 	s.validateRunDir(l)
@@ -113,7 +113,7 @@ func (s *Settings) validateRunDir(l *settings.Loader) {
 func (s *Settings) validateCertificate(l *settings.Loader) {
 	cluster, name, err := client.TLSIdentity(s.TLSCert)
 	if err != nil {
-		l.Blame(settings.Fatal, "tls_cert: %v: make one with gulm_tool cert issue node/NAME, or name its file in tls_cert", err)
+		l.Blame(settings.Fatal, "tls_cert: %v: issue one with gulm_tool cert issue node/NAME, or name its file in tls_cert", err)
 		return
 	}
 	for _, x := range []struct{ key, set, certified string }{{"cluster", s.Cluster, cluster}, {"name", s.Name, name}} {

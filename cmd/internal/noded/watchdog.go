@@ -51,7 +51,7 @@ func (d *nodeDaemon) holds() bool {
 // checkAdmission holds the login of an application back that would get this idle machine reset.
 func (f *forwarder) checkAdmission() error {
 	if f.feedsIdle && f.node.State() != client.StateSafe {
-		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon has no answer of the lock servers")
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon has no answer from the lock servers")
 	}
 	return nil
 }

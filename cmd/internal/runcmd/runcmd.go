@@ -31,7 +31,7 @@ const (
 	ExitNotFound = 127
 )
 
-const long = `Takes a lock and then becomes the command: exit status, signals and terminal are the
+const long = `Acquires a lock and then executes the command: exit status, signals and terminal are the
 command's own. Of all commands that are run under one lock, one runs at a time in the whole
 cluster. Needs gulm_noded on this machine, and neither settings nor a certificate: the global
 flags have no effect.
@@ -42,7 +42,7 @@ descendant keeps it. A command that is stopped keeps it. If the node loses its s
 gulm_noded kills all processes that keep the lock.
 
 Without --lock the name is that of the command, without its directory: give one for commands
-such as sh. The command finds the token of the lock, a number that grows with each grant, in
+such as sh. The command finds the fencing token, a number that grows with each grant, in
 $GULM_TOKEN.
 
 Before it waits for the lock, it names the holder on standard error if that is a terminal.
@@ -51,9 +51,16 @@ For a cron job on several hosts give --wait 0 and a --min-hold that is longer th
 differ and shorter than the job's period. gulm_noded keeps the lock for that time after the
 command's start; the command's exit is not delayed. "gulm_tool end-hold LOCK" ends the hold.
 
-With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is cut off,
-gulm_noded ends the command before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
+With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is partitioned,
+gulm_noded terminates the command before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
 In a leases-only cluster every job has the cluster's lease, unless --lease gives a shorter one.
+
+Equivalents of the options of flock(1):
+  flock -n          --wait 0
+  flock -w 10       --wait 10s
+  flock -s          --mode PR
+  flock -o          --command-only
+  flock -c COMMAND  --lock NAME -- sh -c COMMAND
 
 Exit status:
   124  another job still has the lock after --wait; the command was not started
@@ -98,6 +105,9 @@ func Command(env *tool.Env) *cobra.Command {
 			if cmd.Flags().Changed("timeout") {
 				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, timeout(1) the command")
 			}
+			if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL {
+				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --mode NL excludes no one: the command runs even while another job holds the lock; use EX, or PR for a shared lock")
+			}
 			if !j.quiet {
 				j.log = trackingLog(env.Stderr)
 			}
@@ -110,16 +120,16 @@ func Command(env *tool.Env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false)
-	flags.StringVar(&j.lock, "lock", "", "`NAME` of the lock (default that of the command)")
-	flags.StringVar(&j.mode, "mode", client.EX.String(), "`MODE` of the lock: EX for one at a time, PR lets others with PR run")
-	flags.DurationVar(&j.wait, "wait", 0, "wait at most `D` for the lock, 0 for not at all (default for any time)")
+	flags.StringVar(&j.lock, "lock", "", "`NAME` of the lock (default: the command's name)")
+	flags.StringVar(&j.mode, "mode", client.EX.String(), "`MODE` of the lock: EX (exclusive) or PR (shared)")
+	flags.DurationVar(&j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
 	flags.StringVar(&j.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	flags.DurationVar(&j.lease, "lease", 0, "no fence: others get the lock when this machine was silent for `D`; needs --lockspace")
+	flags.DurationVar(&j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
 	flags.DurationVar(&j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(tool.UnknownFlag(cmd, err)) })
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd
 }
 
@@ -194,14 +204,16 @@ func (j *job) explain(err error) error {
 		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
 		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
-		advice := "gulm_tool locks --lockspace " + escape.ShellWord(j.lockspace) + " shows which program holds it"
+		advice := "gulm_tool locks --lockspace " + escape.ShellWord(j.lockspace) + " shows the holder"
 		return &tool.StatusError{Status: ExitNotObtained, Err: &tool.Advised{Err: err, Advice: advice}, Silent: j.quiet}
 	case errors.Is(err, gulmerr.ErrVersion):
 		return failed(&tool.Advised{Err: err, Advice: "upgrade gulm_noded and restart it (systemctl restart gulm_noded); running jobs keep their locks"})
+	case errors.Is(err, gulmerr.ErrPolicy):
+		return failed(&tool.Advised{Err: err, Advice: "all jobs in a lockspace need the same --lease, or none: use that of the running jobs (gulm_tool locks shows it), or another --lockspace"})
 	case errors.Is(err, gulmerr.ErrDeadlock):
 		return failed(&tool.Advised{Err: err, Advice: "call the inner command directly, or give it another --lock"})
 	case errors.Is(err, gulmerr.ErrPermission):
-		return failed(&tool.Advised{Err: err, Advice: "see in gulm_noded.toml which users may use this socket and lockspace"})
+		return failed(&tool.Advised{Err: err, Advice: "check in gulm_noded.toml which users may use this socket and lockspace"})
 	}
 	return failed(err)
 }

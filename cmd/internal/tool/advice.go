@@ -30,7 +30,7 @@ var advices = []struct {
 	{gulmerr.ErrNoQuorum, "start the lock servers that are down; gulm_tool status shows each of them"},
 	{gulmerr.ErrNotMaster, "try again; gulm_tool status shows whether the lock servers elect a master"},
 	{gulmerr.ErrShuttingDown, "try again: another server takes over"},
-	{gulmerr.ErrUnknownNode, "gulm_tool nodelist shows the names"},
+	{gulmerr.ErrUnknownNode, "gulm_tool node list shows the names"},
 	{gulmerr.ErrNoLockspace, "gulm_tool locks shows the lockspaces that have locks"},
 	{gulmerr.ErrNotPending, "nothing; gulm_tool status shows the fences that are pending"},
 	{gulmerr.ErrLastQuorum, "unmount the file systems first, or repeat with --force: locks then stop until enough servers are back"},
@@ -38,11 +38,11 @@ var advices = []struct {
 	{gulmerr.ErrPermission, "use a certificate with a gulm://CLUSTER/admin/NAME URI (--tls-cert, --tls-key, --tls-ca)"},
 	{gulmerr.ErrVersion, "use the gulm_tool of the version that the servers run"},
 	{gulmerr.ErrWrongCluster, "name the configuration or the servers of the right cluster (--config, --server)"},
-	{gulmerr.ErrLimit, "try again in a moment, or ask for less"},
+	{gulmerr.ErrLimit, "retry later, or narrow the request"},
 	{gulmerr.ErrCanceled, "run it again when you are sure"},
 	{gulmerr.ErrBadConfig, "correct it, or name another one"},
 	{gulmerr.ErrInternal, "the server's log has the details"},
-	{gulmerr.ErrUnavailable, "see that lock_gulmd runs there and that no firewall is in the way; gulm_tool status asks all servers"},
+	{gulmerr.ErrUnavailable, "check that lock_gulmd is running there and that no firewall blocks its port; gulm_tool status asks all servers"},
 	{context.DeadlineExceeded, "try again, or with a longer --timeout; gulm_tool status shows which server does not answer"},
 }
 

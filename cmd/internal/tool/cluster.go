@@ -157,7 +157,7 @@ func (e *Env) loadConfig(byHand bool) (*ccs.Config, error) {
 		}
 		return nil, &Advised{
 			marked{gulmerr.New(gulmerr.ErrBadConfig, "%v", err), ccs.ErrNotFound},
-			"name a folder as said above, or a lock server with --server HOST",
+			"name a configuration directory with --config DIR, or a lock server with --server HOST",
 		}
 	}
 	if byHand && isPrivateConfig(dir) {
@@ -177,7 +177,7 @@ func (e *Env) readConfig(dir string, optional bool) (*ccs.Config, error) {
 		return nil, privateConfigError(dir)
 	case optional:
 		// An operator must be able to ask a server in spite of a faulty file.
-		e.warnOnce("going on without the configuration in %s: %v", dir, err)
+		e.warnOnce("continuing without the configuration in %s: %v", dir, err)
 		return nil, nil
 	case errors.As(err, &faults):
 		return nil, &Advised{gulmerr.New(gulmerr.ErrBadConfig, "%v", err), "correct the files, or name a lock server with --server HOST"}

@@ -287,7 +287,7 @@ func (e *Env) confirm(w io.Writer, n *gulmv1.Node) error {
 	node := n.GetName()
 	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN {
 		fmt.Fprint(w, Paragraphs(fmt.Sprintf(`
-By acknowledging you confirm that you have made sure yourself that the failed
+By acknowledging you confirm that you have verified that the failed
 incarnation %[2]d of %[1]s can no longer write to the shared disk: the machine has
 booted since, or it was another one that is off. The locks of that incarnation then
 go to others. If it still runs, data will be destroyed.
@@ -295,7 +295,7 @@ go to others. If it still runs, data will be destroyed.
 `, node, n.GetFence().GetIncarnation())))
 	} else {
 		fmt.Fprint(w, Paragraphs(fmt.Sprintf(`
-By acknowledging you confirm that you have made sure yourself that %[1]s can no longer
+By acknowledging you confirm that you have verified that %[1]s can no longer
 write to the shared disk: it is switched off, or cut off from the disk. Its locks
 then go to others. If it still runs, data will be destroyed.
 

@@ -12,8 +12,8 @@ import (
 
 // Escape sequences of a terminal.
 const (
-	otherScreen = "\x1b[?1049h\x1b[?25l"
-	ownScreen   = "\x1b[?25h\x1b[?1049l"
+	otherScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l" // without autowrap, so that a long row takes one line
+	ownScreen   = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 	topLeft     = "\x1b[H"
 	clearLine   = "\x1b[K"
 	clearBelow  = "\x1b[J"
@@ -46,8 +46,8 @@ func Live(ctx context.Context, w io.Writer, interval time.Duration, draw func(io
 			rows = int(size.Row)
 		}
 		lines := strings.Split(strings.TrimRight(text.String(), "\n"), "\n")
-		picture := strings.Join(lines[:min(len(lines), rows)], clearLine+"\r\n")
-		if _, err := io.WriteString(file, topLeft+picture+clearLine+clearBelow); err != nil {
+		picture := strings.Join(lines[:min(len(lines), rows)], "\r\n"+clearLine) // cleared afterwards, a full line would lose its end
+		if _, err := io.WriteString(file, topLeft+clearLine+picture+clearBelow); err != nil {
 			return err
 		}
 		if !pause(ctx, interval) {

@@ -76,7 +76,7 @@ func (c *Cluster) noMaster(last error) error {
 			"run this on a machine that reaches " + lost.Server.described() + ", or forward a port to it and name that with --server",
 		}
 	}
-	return gulmerr.New(gulmerr.ErrNoQuorum, "no master served within %v: %v", c.env.Timeout, last)
+	return gulmerr.New(gulmerr.ErrNoQuorum, "found no master within %v: %v", c.env.Timeout, last)
 }
 
 // askStandby makes the call on the server that has applied most of the log. It returns err if none answers.
@@ -107,9 +107,9 @@ func (c *Cluster) askStandby(ctx context.Context, call Call, err error) error {
 
 // WarnNoMaster says that the output is what a server knows without a master, and sets the exit status.
 func (e *Env) WarnNoMaster(view *gulmv1.StatusReply) {
-	why := "no master serves"
+	why := "there is no master"
 	if view.GetQuorate() && view.GetRole() == gulmv1.ServerRole_SERVER_ROLE_STANDBY {
-		why = "the master does not answer here"
+		why = "the master is unreachable from this host"
 	}
 	fmt.Fprintf(e.Stderr, "warning: %s; this is the view of %s\n", why, view.GetServer())
 	e.noMaster = true

@@ -161,7 +161,7 @@ func splitWords(line string) (words []string) {
 func hanging(line string, width int) int {
 	text := strings.TrimLeft(line, " ")
 	indent := len(line) - len(text)
-	if first, _ := utf8.DecodeRuneInString(text); unicode.IsUpper(first) && strings.ContainsRune(".:?", rune(text[len(text)-1])) {
+	if first, _ := utf8.DecodeRuneInString(text); (unicode.IsUpper(first) || unicode.IsDigit(first) && !strings.Contains(text, "  ")) && strings.ContainsRune(".:?", rune(text[len(text)-1])) {
 		return indent // a sentence
 	}
 	if mark, after, found := strings.Cut(text, " "); found && after != "" && !strings.ContainsFunc(mark, isWord) {

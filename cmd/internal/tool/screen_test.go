@@ -52,16 +52,9 @@ func TestTable_narrow(t *testing.T) {
 fs01         logged in  7     lock server
 database-07  expired    7     fence pending, round 2, after an attempt that failed
 `,
-		"60": `NODE         STATE      TERM  NOTE
-fs01         logged in  7     lock server
-database-07  expired    7     fence pending, round 2, after
-                              an attempt that failed
-`,
 		"40": `NODE         STATE      NOTE
 fs01         logged in  lock server
-database-07  expired
-    fence pending, round 2, after an
-      attempt that failed
+database-07  expired    fence pending, round 2, after an attempt that failed
 `,
 	} {
 		t.Setenv("COLUMNS", width)

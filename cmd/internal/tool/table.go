@@ -10,12 +10,8 @@ import (
 // tableGap is the space between two columns.
 const tableGap = 2
 
-const (
-	// leastNote is the room for the last column below which others are left out.
-	leastNote = 24
-	// foldedNote is the room from which on the last column is folded in its place.
-	foldedNote = 30
-)
+// leastNote is the width of the last column for which spare columns are left out.
+const leastNote = 44
 
 // stateColours are the colours of cells that say how something is.
 var stateColours = map[string]Colour{
@@ -23,36 +19,46 @@ var stateColours = map[string]Colour{
 	"ends soon": Yellow, "waiting": Yellow, "converting": Yellow, "arbitrating": Yellow, "pending": Yellow, "master": Green,
 }
 
-// Table writes rows of cells in aligned columns, each line after indent. If the screen is too narrow, it leaves out
-// columns whose headings are in spare, the first one first, and folds the widest cells. A last cell that would become
-// very narrow is written below its row.
+// Table writes rows of cells in aligned columns, each line after indent. A row is always one line, so that grep and awk
+// see all of it. If the screen is too narrow, the columns whose headings are in spare are left out, the first one first.
+// So is a column NOTE without notes.
 func Table(w io.Writer, indent string, rows [][]string, spare ...string) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	room := math.MaxInt
-	if s, ok := w.(*Screen); ok {
-		room = s.width - len(indent)
+	if at := slices.Index(rows[0], "NOTE"); at > 0 && !slices.ContainsFunc(rows[1:], func(row []string) bool { return at < len(row) && row[at] != "" }) {
+		rows = withoutColumn(rows, "NOTE")
+	}
+	s, ok := w.(*Screen)
+	if !ok {
+		return Fields(w, indent, rows)
 	}
 	for _, heading := range spare {
-		if widths := cellWidths(rows); tableWidth(widths, leastNote) > room {
+		if len(indent)+tableWidth(cellWidths(rows), leastNote) > s.width {
 			rows = withoutColumn(rows, heading)
 		}
 	}
+	unfolded := *s
+	unfolded.width = math.MaxInt
+	return Fields(&unfolded, indent, rows)
+}
 
-	t := &table{indent: indent, widths: fitWidths(rows, room)}
-	note := &t.widths[len(t.widths)-1]
-	t.note = room - tableWidth(t.widths, 0)
-	*note = min(*note, max(t.note, foldedNote))
-	for i, row := range rows {
-		if i == 0 && len(rows) > 1 && isHeading(row) {
-			t.paint = func(_, part string) string { return Paint(w, Bold, part) }
-		} else {
-			t.paint = func(cell, part string) string { return Paint(w, stateColours[cell], part) }
+// Fields writes aligned labels and values. Unlike the rows of a table, a screen folds them.
+func Fields(w io.Writer, indent string, rows [][]string) error {
+	var text strings.Builder
+	widths := cellWidths(rows)
+	for n, row := range rows {
+		line := indent
+		for i, cell := range row {
+			colour := stateColours[cell]
+			if n == 0 && isHeading(row) {
+				colour = Bold
+			}
+			line += Paint(w, colour, cell) + strings.Repeat(" ", widths[i]-columns(cell)+tableGap)
 		}
-		t.write(row)
+		text.WriteString(strings.TrimRight(line, " ") + "\n")
 	}
-	_, err := io.WriteString(w, t.text.String())
+	_, err := io.WriteString(w, text.String())
 	return err
 }
 
@@ -95,88 +101,4 @@ func withoutColumn(rows [][]string, heading string) [][]string {
 		}
 	}
 	return out
-}
-
-// fitWidths returns the widths with which all columns but the last one fit into the room: the widest ones are narrowed,
-// though not below their longest word.
-func fitWidths(rows [][]string, room int) []int {
-	widths := cellWidths(rows)
-	words := make([]int, len(widths))
-	for _, row := range rows {
-		for i, cell := range row {
-			for word := range strings.FieldsSeq(cell) {
-				words[i] = max(words[i], columns(word))
-			}
-		}
-	}
-
-	heading := ""
-	if len(rows[0]) == len(widths) {
-		heading = rows[0][len(widths)-1]
-	}
-	for excess := tableWidth(widths, columns(heading)) - room; excess > 0; excess-- {
-		widest := -1
-		for i, width := range widths[:len(widths)-1] {
-			if width > words[i] && (widest < 0 || width > widths[widest]) {
-				widest = i
-			}
-		}
-		if widest < 0 {
-			break // the screen folds the lines
-		}
-		widths[widest]--
-	}
-	return widths
-}
-
-// table is a table that is being written.
-type table struct {
-	text   strings.Builder
-	indent string
-	widths []int
-	// note is the room for the last column.
-	note int
-	// paint returns a part of a cell in its colour.
-	paint func(cell, part string) string
-}
-
-// write writes a row. It has several lines if cells are folded.
-func (t *table) write(row []string) {
-	row, below := t.takeNote(row)
-	parts := make([][]string, len(row))
-	lines := 1
-	for i, cell := range row {
-		var folded strings.Builder
-		fold(&folded, cell, 0, t.widths[i], 0)
-		parts[i] = strings.Split(folded.String(), "\n")
-		lines = max(lines, len(parts[i]))
-	}
-
-	for n := range lines {
-		line, gap := t.indent, 0
-		for i, cell := range row {
-			part := ""
-			if n < len(parts[i]) {
-				part = parts[i][n]
-			}
-			if part != "" {
-				line += strings.Repeat(" ", gap) + t.paint(cell, part)
-				gap = 0
-			}
-			gap += t.widths[i] - columns(part) + tableGap
-		}
-		t.text.WriteString(strings.TrimRight(line, " ") + "\n")
-	}
-	if below != "" {
-		t.text.WriteString(t.indent + "    " + below + "\n") // the screen folds it
-	}
-}
-
-// takeNote returns the last cell separately if it is to be written below the row.
-func (t *table) takeNote(row []string) (rest []string, below string) {
-	last := len(t.widths) - 1
-	if len(row) <= last || columns(row[last]) <= t.note || t.note >= foldedNote {
-		return row, ""
-	}
-	return row[:last], row[last]
 }

@@ -46,7 +46,7 @@ func TestTable(t *testing.T) {
 	if err := Table(&out, "  ", [][]string{{"A", "LONG", "NOTE"}, {"größer", "-", ""}}); err != nil {
 		t.Fatal(err)
 	}
-	if want := "  A       LONG  NOTE\n  größer  -\n"; out.String() != want {
+	if want := "  A       LONG\n  größer  -\n"; out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
 }

@@ -121,7 +121,7 @@ networks() { # story: each machine gets a second address, and each of the two ne
 	sed -i 's/eth0 = "10.9.0\.\([0-9]*\)"/& eth1 = "10.9.1.\1"/' "$two/nodes.ccs"
 	if [[ $MASTER == nodes ]]; then # whose kernels use one address with TCP, and all with SCTP
 		! gulm config apply --yes "$two" >"$dir/refused.log" 2>&1 || die "another protocol for a mounted file system"
-		grep -q 'kernels use the present one for dlm:data' "$dir/refused.log" || die "see refused.log"
+		grep -q 'kernels use the current one for dlm:data' "$dir/refused.log" || die "see refused.log"
 		finish 1 2 3
 	fi
 

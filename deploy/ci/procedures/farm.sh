@@ -76,7 +76,7 @@ eventually() {
 }
 
 # shows PATTERN COMMAND...
-shows() { { "${@:2}" 2>&1 || true; } | grep -E "$1"; }
+shows() { { COLUMNS=100000 "${@:2}" 2>&1 || true; } | grep -E "$1"; }
 
 # healthy NODE... waits until these nodes get locks, the cluster has no problem, and every fence device accepts its password.
 healthy() {

@@ -1106,7 +1106,9 @@ type LocksRequest struct {
 	// Only resources and files where this node holds locks or waits; empty for all.
 	Node string `protobuf:"bytes,35,opt,name=node,proto3" json:"node,omitempty"`
 	// Only what the kernel's DLM locks of the file with this inode number, and its byte ranges; 0 for all.
-	Inode         uint64 `protobuf:"varint,45,opt,name=inode,proto3" json:"inode,omitempty"`
+	Inode uint64 `protobuf:"varint,45,opt,name=inode,proto3" json:"inode,omitempty"`
+	// The prefix is the whole name. Servers before 0.3.0 and the lists of node daemons ignore it.
+	WholeName     bool `protobuf:"varint,46,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1181,6 +1183,13 @@ func (x *LocksRequest) GetInode() uint64 {
 		return x.Inode
 	}
 	return 0
+}
+
+func (x *LocksRequest) GetWholeName() bool {
+	if x != nil {
+		return x.WholeName
+	}
+	return false
 }
 
 // Resource is a resource with its locks.
@@ -2139,14 +2148,16 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x06joined\x18\x04 \x01(\x04R\x06joined\x12\x18\n" +
 	"\ajournal\x18\x05 \x01(\rR\ajournal\x121\n" +
 	"\bstanding\x18\x06 \x01(\x0e2\x15.gulm.v1.ViewStandingR\bstanding\x12\x1c\n" +
-	"\tconfirmed\x18\a \x01(\bR\tconfirmed\"\xa2\x01\n" +
+	"\tconfirmed\x18\a \x01(\bR\tconfirmed\"\xc1\x01\n" +
 	"\fLocksRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x1c\n" +
 	"\tcontended\x18\x03 \x01(\bR\tcontended\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x12\n" +
 	"\x04node\x18# \x01(\tR\x04node\x12\x14\n" +
-	"\x05inode\x18- \x01(\x04R\x05inode\"\xc4\x01\n" +
+	"\x05inode\x18- \x01(\x04R\x05inode\x12\x1d\n" +
+	"\n" +
+	"whole_name\x18. \x01(\bR\twholeName\"\xc4\x01\n" +
 	"\bResource\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12#\n" +

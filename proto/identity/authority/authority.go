@@ -183,7 +183,7 @@ func (a *Authority) Issue(id identity.ID, key crypto.PublicKey, valid time.Durat
 		ends = last
 	}
 	if !ends.After(time.Now()) {
-		return nil, errors.New("the CA has expired: make a new one with gulm_tool cert renew ca")
+		return nil, errors.New("the CA has expired: rotate it with gulm_tool cert renew ca")
 	}
 	known, err := identity.ParseAuthorities(a.CAFile())
 	if err != nil {

@@ -92,13 +92,13 @@ function drawSituation(p) {
   const failed = p.nodes.filter(n => n.state === 'expired').length;
   const on = p.nodes.filter(n => n.state === 'logged in').length;
   const total = p.servers.length;
-  const spare = !p.master ? `${p.quorum} are needed` : p.spare ? `${count(p.spare, 'more may fail', 'more may fail')}` : 'none may fail';
+  const spare = !p.master ? `quorum is ${p.quorum}` : p.spare ? `${count(p.spare, 'more may fail', 'more may fail')}` : 'none may fail';
   const fact = (name, value, bad) => add('div', {}, add('dt', {}, name), add('dd', {class: bad}, value));
   show($('situation'),
     problem(p.problems[0], true),
     add('dl', {class: 'facts'},
       fact('Locks are granted by', p.master || (p.unreached ? 'unknown' : 'no server'), p.master ? undefined : 'bad'),
-      fact('Lock servers', `${p.present} of ${total} ${p.master ? 'take part' : 'answer'}, ${spare}`, !p.master ? 'bad' : p.present < total ? 'poor' : undefined),
+      fact('Lock servers', `${p.present} of ${total} ${p.master ? 'available' : 'answer'}, ${spare}`, !p.master ? 'bad' : p.present < total ? 'poor' : undefined),
       fact('Nodes', [`${on} of ${p.nodes.length} logged in`, failed ? [', ', add('span', {class: 'bad'}, `${failed} failed`)] : null]),
       fact('Waiting requests', p.waits.requests ? [count(p.waits.requests, 'request'), ', the oldest for ', since(p.waits.oldest_ms)] : 'none')),
     p.problems.length > 1 ? add('ul', {class: 'others', 'aria-label': 'Other problems'}, p.problems.slice(1).map(x => problem(x))) : null,
@@ -141,8 +141,8 @@ function waiters(place) {
 function drawWaits(p) {
   const w = p.waits;
   const lead = !w.requests ? 'No request waits.'
-    : 'First comes what is in the way, then the lock, then the requests for it. The thicker a line, the more requests wait behind it.';
-  const old = !p.master && w.requests ? ` No server grants locks now: this is the last that ${p.server} knows.` : '';
+    : 'Each row shows the blocker, the lock and the waiting requests. The thicker a line, the more requests wait behind it.';
+  const old = !p.master && w.requests ? ` No server grants locks now: this is the last state known to ${p.server}.` : '';
   show($('waits').lastElementChild,
     add('p', {class: 'quiet'}, lead + old),
     add('ul', {class: 'causes'}, w.causes.map(c => add('li', {class: 'cause ' + c.kind},
@@ -188,7 +188,7 @@ function drawHour(p) {
 const table = (heads, rows) => add('table', {}, add('thead', {}, add('tr', {}, heads.map(h => add('th', {scope: 'col', class: h.startsWith('#') ? 'number' : undefined}, h.replace('#', ''))))), add('tbody', {}, rows));
 
 function drawServers(p) {
-  show($('servers').lastElementChild, table(['Server', 'State', 'Runs for'], p.servers.map(s => add('tr', {},
+  show($('servers').lastElementChild, table(['Server', 'State', 'Uptime'], p.servers.map(s => add('tr', {},
     add('th', {scope: 'row'}, s.name, add('small', {}, s.address.replace(/:\d+$/, ''))),
     add('td', {}, add('span', {class: !s.bad ? undefined : p.master ? 'poor' : 'bad'}, s.state), s.note ? add('small', {}, s.note) : null),
     add('td', {}, since(s.up_since_ms) || '–')))));
@@ -206,7 +206,7 @@ function drawNodes(p) {
   const onSilence = p.cluster_lease_ms ? `No node is fenced: a silent one loses its locks when its lease of up to ${span(p.cluster_lease_ms)} expires.` :
     `A node that is silent for ${span(expiry)} has failed: its locks are retained, and it is fenced.`;
   show($('nodes').lastElementChild,
-    add('p', {class: 'quiet'}, !here.length ? 'No node is logged in.' : p.master ? onSilence : `This is what ${p.view} knew last.`),
+    add('p', {class: 'quiet'}, !here.length ? 'No node is logged in.' : p.master ? onSilence : `Last state known to ${p.view}.`),
     here.length ? table(['Node', 'State', 'Last heartbeat', '#Locks', '#Waits'], nodes.map(n => add('tr', {},
       add('th', {scope: 'row'}, nodeLink(n.name)),
       add('td', {}, add('span', {class: n.state === 'expired' ? 'bad' : undefined}, n.state === 'expired' ? 'failed' : n.state),
@@ -279,7 +279,7 @@ function draw(p) {
   picture = p;
   $('cluster').textContent = p.cluster;
   for (const part of [drawSituation, drawWaits, drawHour, drawServers, drawNodes]) part(p);
-  show(document.querySelector('footer'), `${count(p.locks, 'lock')} in ${count(p.lockspaces, 'lockspace')}. `, `This page is from ${p.server} and changes nothing. `, 'Times are those of this browser.');
+  show(document.querySelector('footer'), `${count(p.locks, 'lock')} in ${count(p.lockspaces, 'lockspace')}. `, `Read-only view from ${p.server}. `, 'Times are in the browser’s time zone.');
 }
 
 async function poll() {

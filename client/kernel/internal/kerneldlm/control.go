@@ -106,7 +106,7 @@ type Controller struct {
 func New(cfg Config) (*Controller, error) {
 	notes, err := readNotes(cfg.RunDir)
 	if err != nil {
-		return nil, fmt.Errorf("read what the process before has noted of the kernel's DLM: %w", err)
+		return nil, fmt.Errorf("read the previous node daemon's record of the kernel DLM: %w", err)
 	}
 	c := &Controller{Config: cfg, notes: notes, spaces: map[string]*space{}, probes: map[node]*probe{}, lastLeft: time.Now()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -254,7 +254,7 @@ func (c *Controller) askOwn() (own, error) {
 func (c *Controller) prepare() error {
 	former := c.notes.Peers[c.notes.Own.Number]
 	if known, err := c.Kernel.ReadDir(comms); err == nil && len(known) > 0 && former == nil {
-		return gulmerr.New(gulmerr.ErrInUse, "another program has configured it in this boot: end that program and reload "+
+		return gulmerr.New(gulmerr.ErrInUse, "another process has configured it in this boot: stop that process and reload "+
 			"the module dlm, or set kernel_dlm = false")
 	}
 	if err := c.mkdir(cluster); err != nil {
@@ -284,7 +284,7 @@ func (c *Controller) restore() error {
 	}
 	if c.notes.Incarnation != c.servers.Incarnation() {
 		if len(present) > 0 {
-			c.failed = gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces of before: %v", present)
+			c.failed = gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces from before the failure: %v", present)
 			c.Log.Error("machine has to be restarted", "err", c.failed)
 			c.Waits.Set(waitFailed, c.failed.Error())
 			return nil

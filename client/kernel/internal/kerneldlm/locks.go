@@ -30,7 +30,7 @@ func (c *Controller) ListLocks(q *gulmv1.KernelLocksQuery) {
 		return
 	}
 	if !c.listing.CompareAndSwap(false, true) {
-		c.servers.SendKernelLocks(&gulmv1.KernelLocks{Id: q.GetId(), Missing: []string{"it still reads locks for another question"}, Last: true})
+		c.servers.SendKernelLocks(&gulmv1.KernelLocks{Id: q.GetId(), Missing: []string{"it is still reading locks for another query"}, Last: true})
 		return
 	}
 	c.tasks.Go(func() {

@@ -115,7 +115,7 @@ func (h *heldFile) reserve() error {
 // grow allocates and maps so many bytes after the changes.
 func (h *heldFile) grow(by int64) error {
 	if err := allocate(h.file, h.end+by); err != nil {
-		return fmt.Errorf("no room in %s: %w", h.path, err)
+		return fmt.Errorf("no free space in %s: %w", h.path, err)
 	}
 	room, err := unix.Mmap(int(h.file.Fd()), 0, int(h.end+by), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {

@@ -58,8 +58,8 @@ func initCA(dir, cluster string, valid time.Duration) (*certResult, error) {
 	for _, name := range []string{caKeyFile, caFile, issuedFile} {
 		if _, err := os.Lstat(f.path(name)); !errors.Is(err, fs.ErrNotExist) {
 			return nil, &tool.Advised{
-				Err:    fmt.Errorf("%s exists: a new CA would make all certificates of the old one useless", f.path(name)),
-				Advice: "name another folder with --dir; to replace a CA while the cluster works: gulm_tool cert renew ca",
+				Err:    fmt.Errorf("%s exists: a new CA would invalidate all existing certificates", f.path(name)),
+				Advice: "name another directory with --dir; to replace a CA online: gulm_tool cert renew ca",
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func (f *caFolder) path(name string) string { return filepath.Join(f.dir, name) 
 func (f *caFolder) load() error {
 	ca, err := smallfile.Read(f.path(caFile), smallfile.PEM)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &tool.Advised{Err: fmt.Errorf("%s does not exist", f.path(caFile)), Advice: "name the folder of the CA with --dir, or make one: gulm_tool cert init CLUSTER"}
+		return &tool.Advised{Err: fmt.Errorf("%s does not exist", f.path(caFile)), Advice: "name the directory of the CA with --dir, or create one: gulm_tool cert init CLUSTER"}
 	}
 	if err != nil {
 		return err
@@ -273,7 +273,7 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 		return nil, err
 	}
 
-	r := &certResult{none: "nothing to renew: no certificate ends within 30 days or is signed by an earlier CA"}
+	r := &certResult{none: "nothing to renew: no certificate expires within 30 days or is signed by an earlier CA"}
 	f.warnOfMissing(r)
 	removed := f.removed(r)
 	var old []*x509.Certificate
@@ -366,7 +366,7 @@ func (f *caFolder) dropCAs(force bool) (*certResult, error) {
 		if !force && !revoked && time.Until(cert.NotAfter) > 0 && cert.CheckSignatureFrom(f.ca.Newest()) != nil && !removed(cert) {
 			return nil, &tool.Advised{
 				Err:    fmt.Errorf("the certificate of %s is signed by an earlier CA, and would be refused", cert.Subject.CommonName),
-				Advice: "gulm_tool cert renew, and copy the new certificates first; --force if the earlier CA is in wrong hands",
+				Advice: "gulm_tool cert renew, and copy the new certificates first; --force if the earlier CA is compromised",
 			}
 		}
 	}

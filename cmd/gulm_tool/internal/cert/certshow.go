@@ -103,7 +103,7 @@ func readShown(files []string) (certs []*x509.Certificate, known *identity.Autho
 		}
 		found, err := parseCertificates(part)
 		if err != nil || len(found) == 0 {
-			return nil, nil, fmt.Errorf("%s has no certificate in PEM form", file)
+			return nil, nil, fmt.Errorf("%s has no certificate in PEM format", file)
 		}
 		certs, text = append(certs, found...), append(text, part...)
 	}

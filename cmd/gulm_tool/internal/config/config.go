@@ -105,7 +105,7 @@ effect. Nothing is applied.`,
 				return err
 			}
 			if f.version != 0 && f.version != present {
-				fmt.Fprintf(env.Stderr, "warning: the files were made from version %d, the cluster has version %d: what was changed since seems to be undone\n", f.version, present)
+				fmt.Fprintf(env.Stderr, "warning: the files were made from version %d, the cluster has version %d: later changes appear as reverted\n", f.version, present)
 			}
 			c.warnIfStale(cmd.Context(), f, now)
 			return c.report(plan)

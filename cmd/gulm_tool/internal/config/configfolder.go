@@ -53,7 +53,7 @@ func readFolder(dir string) (*configFolder, error) {
 	for _, file := range configFiles {
 		data, err := smallfile.Read(filepath.Join(dir, file.name), smallfile.Text)
 		if err != nil {
-			return nil, &tool.Advised{Err: gulmerr.New(gulmerr.ErrBadConfig, "%v", err), Advice: "name a folder with the three files of the configuration; gulm_tool config pull DIR writes them"}
+			return nil, &tool.Advised{Err: gulmerr.New(gulmerr.ErrBadConfig, "%v", err), Advice: "name a directory with the three files of the configuration; gulm_tool config pull DIR writes them"}
 		}
 		text := string(data)
 		if at := versionLine.FindStringSubmatchIndex(text); at != nil {
@@ -61,7 +61,7 @@ func readFolder(dir string) (*configFolder, error) {
 			if err != nil || f.version != 0 && f.version != version {
 				return nil, &tool.Advised{
 					Err:    gulmerr.New(gulmerr.ErrBadConfig, "%s has files of several versions: %s is of version %s, %s of version %d", dir, file.name, text[at[2]:at[3]], named, f.version),
-					Advice: "write the present version to another folder with gulm_tool config pull DIR, and repeat your changes there",
+					Advice: "write the current version to another directory with gulm_tool config pull DIR, and repeat your changes there",
 				}
 			}
 			f.version, named = version, file.name
@@ -76,7 +76,7 @@ func readFolder(dir string) (*configFolder, error) {
 func (f *configFolder) outdated(present uint64) error {
 	return &tool.Advised{
 		Err:    gulmerr.New(gulmerr.ErrWrongState, "the files in %s were made from version %d, the cluster has version %d: nothing was applied", f.dir, f.version, present),
-		Advice: "see gulm_tool config history; write the present version to another folder with gulm_tool config pull DIR, and repeat your changes there",
+		Advice: "see gulm_tool config history; write the current version to another directory with gulm_tool config pull DIR, and repeat your changes there",
 	}
 }
 
@@ -139,7 +139,7 @@ func (c *configurer) pull(ctx context.Context, dir string) error {
 		}
 	}
 	if err := join.NotePull(dir, version); err != nil {
-		fmt.Fprintf(c.env.Stderr, "warning: join will take the files for local edits: %s\n", tool.Line(err.Error()))
+		fmt.Fprintf(c.env.Stderr, "warning: join will treat the files as local edits: %s\n", tool.Line(err.Error()))
 	}
 	if err := c.refreshBundles(dir); err != nil {
 		fmt.Fprintf(c.env.Stderr, "warning: the bundles are not up to date: %s\n", tool.Line(err.Error()))
@@ -185,13 +185,13 @@ func (c *configurer) mayReplace(ctx context.Context, dir string, version uint64)
 	w := c.messages()
 	switch {
 	case errors.Is(err, gulmerr.ErrBadConfig), errors.Is(err, gulmerr.ErrInvalid):
-		fmt.Fprintf(w, "The files in %s have faults, and are lost: %s\n", dir, tool.Clean(err.Error()))
+		fmt.Fprintf(w, "The files in %s have errors, and will be overwritten: %s\n", dir, tool.Clean(err.Error()))
 	case err != nil:
 		return err
 	case len(plan.GetChanges()) == 0:
 		return nil
 	default:
-		fmt.Fprintf(w, "The files in %s have other settings, which are lost:\n", dir)
+		fmt.Fprintf(w, "The files in %s have different settings, which will be overwritten:\n", dir)
 		for _, x := range plan.GetChanges() {
 			x.Effect, x.Refusal = "", "" // nothing is applied
 		}

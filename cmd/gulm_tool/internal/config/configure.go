@@ -166,7 +166,7 @@ func (c *configurer) commit(ctx context.Context, request *gulmv1.ConfigureReques
 		if !changes {
 			hint = ", and differs in comments only"
 		}
-		fmt.Fprintf(c.env.Stdout, "version %d is in force%s\n", version, hint)
+		fmt.Fprintf(c.env.Stdout, "version %d is active%s\n", version, hint)
 	}
 	bundles := c.updateDirectory(ctx, dir)
 	if !c.env.JSON {
@@ -202,7 +202,7 @@ func (c *configurer) report(plan *gulmv1.ConfigureReply) error {
 		return c.env.PrintJSON(changesToJSON(plan, false))
 	}
 	if len(plan.GetChanges()) == 0 {
-		_, err := fmt.Fprintf(c.env.Stdout, "nothing differs from version %d, which stays in force\n", plan.GetVersion())
+		_, err := fmt.Fprintf(c.env.Stdout, "nothing differs from version %d, which stays active\n", plan.GetVersion())
 		return err
 	}
 	return printChanges(c.env.Stdout, plan.GetChanges())

@@ -87,7 +87,7 @@ func printConverted(env *tool.Env, file, dir string, notes []string, complete bo
 func writeConfig(dir string, files map[string][]byte) error {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
-			return gulmerr.New(gulmerr.ErrInvalid, "%s exists: name another folder", filepath.Join(dir, name))
+			return gulmerr.New(gulmerr.ErrInvalid, "%s exists: name another directory", filepath.Join(dir, name))
 		}
 	}
 

@@ -86,7 +86,7 @@ func (m *machineArgs) begin(f fenceArg) error {
 		return nil
 	}
 	if len(m.nodes) == 0 {
-		return tool.Usage("--fence %s stands before the name of the machine", f.device)
+		return tool.Usage("--fence %s comes before the name of the machine", f.device)
 	}
 	node := &m.nodes[len(m.nodes)-1]
 	addMethod(node, f.device)
@@ -100,7 +100,7 @@ func (m *machineArgs) parseWord(word string) error {
 	addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(word, "["), "]"))
 	switch {
 	case err == nil && (len(m.nodes) == 0 || len(m.nodes[len(m.nodes)-1].Interfaces) > 0):
-		return tool.Usage("%s stands where the name of a machine is expected", addr)
+		return tool.Usage("%s appears where the name of a machine is expected", addr)
 	case err == nil:
 		m.nodes[len(m.nodes)-1].Interfaces = []ccs.Interface{{Addr: addr}}
 		return nil

@@ -19,7 +19,7 @@ func NodeCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "node",
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence rackpdu port=7",
-		Short:   "Add, remove, forget or rename nodes online",
+		Short:   "List, add, remove, forget or rename nodes",
 		Long: `Changes the nodes of the running cluster without affecting other nodes. Each change creates a new
 version of the configuration; see "gulm_tool config".`,
 	}

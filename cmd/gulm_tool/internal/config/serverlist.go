@@ -72,7 +72,7 @@ func addServers(src ccs.Source, machines []ccs.Node, serverOnly bool) (_ ccs.Sou
 		roles = append(roles, cert.Machine{Name: x.Name, Server: true, Node: !serverOnly && mayLock})
 		switch {
 		case !known && len(x.Interfaces) == 0:
-			return src, nil, fmt.Errorf("%s is no node, so its address is needed, too%s", x.Name, config.DidYouMean(x.Name))
+			return src, nil, fmt.Errorf("%s is not a node, so its address is needed, too%s", x.Name, config.DidYouMean(x.Name))
 		case !known:
 			if src, err = ccs.AddNode(src, *x); err != nil {
 				return src, nil, err

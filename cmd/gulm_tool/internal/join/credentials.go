@@ -34,7 +34,7 @@ func blocks(text []byte, suffix string) (out []byte) {
 func leafOf(text []byte) (*x509.Certificate, identity.ID, error) {
 	block, _ := pem.Decode(blocks(text, "CERTIFICATE"))
 	if block == nil {
-		return nil, identity.ID{}, errors.New("no certificate in PEM form")
+		return nil, identity.ID{}, errors.New("no certificate in PEM format")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

@@ -27,10 +27,11 @@ func Command(env *tool.Env) *cobra.Command {
 	var req gulmv1.LocksRequest
 	prefix, file := "", ""
 	cmd := &cobra.Command{
-		Use:     "locks",
+		Use:     "locks [NAME]",
 		Example: "  gulm_tool locks --blocked --lockspace farm7:data",
 		Short:   "List locks, waiting requests and what blocks them",
-		Long: `Lists each resource with its locks and waiting requests, as seen by the master. Resource names are
+		Long: `Lists each resource with its locks and waiting requests, as seen by the master, sorted by lockspace
+and name. With NAME, lists only the resources with exactly that name. Resource names are
 arbitrary bytes and are therefore quoted. A lock is identified as NODE/SESSION/LOCK. A waiting
 request with no conflicting holder is queued behind earlier requests.
 
@@ -47,9 +48,15 @@ deadlocks (text, node, session, lock) and more_deadlocks. A resource has lockspa
 name_hex, stands_for, policy, lease_ms and locks. A lock has id, node, session, lock, queue,
 granted, requested, token, age_ms, retained, blocked_by, behind, more_blockers, held_for, owner,
 timeout_ms, cached (possibly unused), process, pid and program (pid, user, on_end, stopped).`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Prefix = []byte(prefix)
+			if len(args) > 0 {
+				if args[0] == "" || prefix != "" || file != "" {
+					return tool.Usage("NAME cannot be empty, or be combined with --prefix or --file")
+				}
+				req.Prefix, req.WholeName = []byte(args[0]), true
+			}
 			if file != "" {
 				var err error
 				if req.Lockspace, req.Inode, err = findFile(file); err != nil {
@@ -125,6 +132,7 @@ func Receive(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksReques
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
+			list.Resources, list.files = arrange(list.Resources, req), arrange(list.files, req)
 			return list, nil
 		}
 		if err != nil {
@@ -143,7 +151,7 @@ func Receive(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksReques
 func printLocks(w io.Writer, list *List) error {
 	for _, r := range list.Resources {
 		fmt.Fprintf(w, "%s%s\n", ResourceName(r), policyWords(r))
-		rows := [][]string{{"LOCK", "QUEUE", "MODE", "AGE", "TOKEN", "PROGRAM", "NOTE"}}
+		rows := [][]string{{"LOCK", "QUEUE", "MODE", "AGE", "TOKEN", "PROCESS", "NOTE"}}
 		index := indexLocks(r)
 		for _, l := range r.GetLocks() {
 			rows = append(rows, []string{
@@ -205,7 +213,7 @@ func (l *List) summary() string {
 	}
 	more := "there are more"
 	if l.leftOut > 0 {
-		more = strconv.FormatUint(l.leftOut, 10) + " more are left out"
+		more = strconv.FormatUint(l.leftOut, 10) + " more are omitted"
 	}
 	return text + "; " + more + ": raise --limit, or narrow it with --lockspace, --prefix, --node or --blocked"
 }
@@ -251,7 +259,7 @@ func lockNotes(index lockIndex, l *gulmv1.Lock) []string {
 	if l.GetRetained() {
 		notes = append(notes, retainedNote(l.GetNode(), l.GetHeldFor()))
 	} else if l.GetCached() {
-		notes = append(notes, "perhaps unused")
+		notes = append(notes, "cached")
 	}
 
 	by, behind := index.blockers(l)

@@ -30,7 +30,7 @@ func printRanges(w io.Writer, files []*gulmv1.RangeFile) error {
 		if f.GetTruncated() {
 			rows = append(rows, []string{"...", "", "", "", "", "", "there are more"})
 		}
-		if err := tool.Table(w, "  ", rows); err != nil {
+		if err := tool.Table(w, "  ", rows, "TOKEN"); err != nil {
 			return err
 		}
 		fmt.Fprintln(w)

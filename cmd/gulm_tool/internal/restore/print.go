@@ -41,7 +41,7 @@ func (p *Plan) Print(w io.Writer) error {
 	}
 	if p.Config.LeasesOnly() {
 		_, err := fmt.Fprintf(w, "The cluster has leases only: grants wait for %v, unless every machine reports earlier. "+
-			"No machine is fenced, so a majority of the old lock servers must be stopped for good, or both clusters run jobs.\n\n", p.Config.Lock.ClusterLease)
+			"No machine is fenced, so a majority of the old lock servers must be stopped permanently, or both clusters run jobs.\n\n", p.Config.Lock.ClusterLease)
 		return err
 	}
 	for _, name := range p.Absent {

@@ -118,8 +118,8 @@ func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, 
 	}
 	e := &explanation{nodes: []string{n.GetNode()}}
 	silence := term{
-		"silence", "until the node was silent for so long, from its last heartbeat: that may be just about to be followed by another one, " +
-			"or still on its way", settings, x.expiry - own.Beat, x.expiry + x.slow/2, x.expiry + x.limit/2,
+		"silence", "the expiry time, counted from the last heartbeat; at the failure the next one may be due, " +
+			"or the last one in transit", settings, x.expiry - own.Beat, x.expiry + x.slow/2, x.expiry + x.limit/2,
 	}
 	e.grant = append([]term{silence}, x.afterSilence(n)...)
 	e.sum = add(e.grant)
@@ -127,7 +127,7 @@ func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, 
 	for i := 1; i < len(n.GetMethods()); i++ {
 		failed, m := n.GetMethods()[i-1], n.GetMethods()[i]
 		e.methods = append(e.methods, term{
-			"stop " + failed.GetMethod(), "an agent that has used up its time is killed", "-", 0, killLimit, killLimit,
+			"stop " + failed.GetMethod(), "an agent that times out is killed", "-", 0, killLimit, killLimit,
 		})
 		e.methods = append(e.methods, x.method(m)...)
 		e.methods = append(e.methods, x.ledger(m))
@@ -166,7 +166,7 @@ type explainer struct {
 // rounds returns a term of n rounds to a majority.
 func (x *explainer) rounds(key, text string, n int) term {
 	return term{
-		key, fmt.Sprintf("%s (%s to a majority, each taken to be at most %v)", text, tool.Count(uint64(n), "round"), x.limit), settingRounds,
+		key, fmt.Sprintf("%s (%s to a majority, each assumed to take at most %v)", text, tool.Count(uint64(n), "round"), x.limit), settingRounds,
 		0, time.Duration(n) * x.slow, time.Duration(n) * x.limit,
 	}
 }
@@ -175,20 +175,20 @@ func (x *explainer) rounds(key, text string, n int) term {
 func (x *explainer) afterSilence(n *gulmv1.NodeTimeouts) []term {
 	look := tool.Millis(x.settings.GetLookMs())
 	terms := []term{
-		{"look", "until the master looks for late nodes", settingRate, 0, look, look},
+		{"look", "until the master's next expiry check", settingRate, 0, look, look},
 		x.rounds("expire", "a majority confirms the master, and the expiry is committed", 2),
 	}
-	tell := term{"tell", "the grant reaches the node that waits", settingRounds, 0, x.slow / 2, x.limit / 2}
+	tell := term{"tell", "the grant reaches the waiting node", settingRounds, 0, x.slow / 2, x.limit / 2}
 	if x.settings.GetClusterLeaseMs() > 0 {
 		return append(terms, tell)
 	}
-	terms = append(terms, x.rounds("intent", "the begin of the fence is committed, and the master confirmed once more", 2))
+	terms = append(terms, x.rounds("intent", "the start of the fence is committed, and the master confirmed once more", 2))
 	if len(n.GetMethods()) > 0 {
 		first := n.GetMethods()[0]
 		terms = append(terms, x.method(first)...)
 		terms = append(terms, x.ledger(first))
 	}
-	return append(terms, x.rounds("proof", "the proof is committed: that releases the locks", 1), tell)
+	return append(terms, x.rounds("proof", "the result is committed, which releases the locks", 1), tell)
 }
 
 // ledger returns the term for what the master commits and confirms for the steps of a
@@ -198,7 +198,7 @@ func (x *explainer) ledger(m *gulmv1.MethodTimeouts) term {
 	for _, s := range m.GetSteps() {
 		n += int(s.GetRounds())
 	}
-	return x.rounds("ledger", "leave to start each agent, and the record of its run", n)
+	return x.rounds("ledger", "permission to start each agent, and the record of its run", n)
 }
 
 // method returns the terms for the agents of one method.
@@ -264,7 +264,7 @@ func (x *explainer) addTakeover(e *explanation) {
 	retry := timing.ForRetry(x.expiry)
 	find := waiter.Attach + retry.PauseMax + retry.Locate + x.limit
 	if more := find - x.expiry; more > 0 {
-		e.takeover = append(e.takeover, term{"find", "the node that waits finds the new master", settingExpiry, 0, 0, more})
+		e.takeover = append(e.takeover, term{"find", "the waiting node finds the new master", settingExpiry, 0, 0, more})
 	}
 
 	rest := add(e.grant[1:])
@@ -311,8 +311,8 @@ func (x *explainer) extra() []term {
 func ownTerms(d timing.NodeDeadlines, expiry, watchdog time.Duration) []term {
 	at := func(key, text string, d time.Duration) term { return term{key, text, settingExpiry, d, d, d} }
 	terms := []term{
-		at("jeopardy", "the node's programs must start nothing new", d.Jeopardy),
-		at("lost", fmt.Sprintf("the node's programs must treat their locks as lost, %v before the servers may expire the node", expiry-d.Lost), d.Lost),
+		at("jeopardy", "applications must not start new work", d.Jeopardy),
+		at("lost", fmt.Sprintf("applications must treat their locks as lost, %v before the servers may expire the node", expiry-d.Lost), d.Lost),
 	}
 	if watchdog > 0 {
 		terms = append(terms, term{"watchdog", "the watchdog has reset the machine; " +
@@ -365,7 +365,7 @@ func (x *explainer) leases(now *gulmv1.Node, beat time.Duration) []term {
 			return timing.LeaseEnd(lease, expired) + round/2 + 3*round
 		}
 		terms = append(terms, term{
-			"lease " + l.GetLockspace(), fmt.Sprintf("a lease of %v, counted by the masters from the newest sign of life; "+
+			"lease " + l.GetLockspace(), fmt.Sprintf("a lease of %v, counted by the masters from the last heartbeat; "+
 				"the node is not fenced: check tokens", lease),
 			"the join", lease - beat, ends(x.slow), ends(x.limit),
 		})

@@ -143,11 +143,11 @@ func explainAll(s *gulmv1.TimeoutsReply, known []*gulmv1.Node, names []string) (
 }
 
 func printTimeouts(w io.Writer, s *gulmv1.TimeoutsReply, list []*explanation) error {
-	source := "as its configuration says"
+	source := "according to its configuration"
 	if s.GetServer() != "" {
-		source = "as its master " + tool.Line(s.GetServer()) + " has it"
+		source = "according to master " + tool.Line(s.GetServer())
 	}
-	fmt.Fprintf(w, "cluster %s, %s: a heartbeat every %v, and a node is expired after a silence of %v\n",
+	fmt.Fprintf(w, "cluster %s, %s: a heartbeat every %v, and a node is expired after %v without one\n",
 		tool.Line(s.GetCluster()), source, tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
 	for _, e := range list {
 		if err := printExplanation(w, e); err != nil {
@@ -162,8 +162,8 @@ func printExplanation(w io.Writer, e *explanation) error {
 		if len(terms) == 0 {
 			return nil
 		}
-		fmt.Fprintf(w, "  %s\n", title)
-		return tool.Table(w, "    ", append(append([][]string{{"TERM", "BEST", "USUAL", "WORST", "SET BY", ""}}, termRows(terms)...), sums...))
+		fmt.Fprintf(w, "\n  %s\n", title)
+		return printPhases(w, append(termRows(terms), sums...))
 	}
 	sumRow := func(name string, s total, text string) []string {
 		return []string{name, span(s.best), span(s.usual), span(s.worst), "", text}
@@ -172,21 +172,34 @@ func printExplanation(w io.Writer, e *explanation) error {
 	fmt.Fprintf(w, "\n%s: from its failure to the grant of its locks\n", tool.Line(strings.Join(e.nodes, ", ")))
 	return errors.Join(
 		section("nothing else fails", e.grant, sumRow("= sum", e.sum, sumWords(e))),
-		section("if the first fence method fails, on top", e.methods, sumRow("= sum", e.sumMethods, "all in all, if all but the last fail at their limits")),
-		section("if the master dies with it, instead of silence", e.takeover,
-			sumRow("= sum", e.sumTakeover, "all in all, then"),
-			sumRow("any moment", e.sumMoment, "all in all, if the master dies at any moment between the failure and the grant")),
-		section("in lockspaces under the policy lease, all in all", e.leases),
-		section("what may come on top", e.extra),
-		section("the node itself knows first, counted from its newest heartbeat that was acknowledged", e.own),
+		section("in addition, if the first fence method fails", e.methods, sumRow("= sum", e.sumMethods, "total if all methods but the last time out")),
+		section("if the master fails at the same time, in place of the phase silence", e.takeover,
+			sumRow("= sum", e.sumTakeover, "total with the failover"),
+			sumRow("any moment", e.sumMoment, "total if the master fails at any moment between the failure and the grant")),
+		section("total in lockspaces with leases", e.leases),
+		section("possible further delays", e.extra),
+		section("on the node, counted from its last acknowledged heartbeat", e.own),
 	)
+}
+
+// printPhases writes the times of rows of termRows as a table, and their explanations below it.
+func printPhases(w io.Writer, rows [][]string) error {
+	times, legend := [][]string{{"PHASE", "BEST", "TYPICAL", "WORST"}}, [][]string{{}}
+	for _, row := range rows {
+		name, settings, text := row[0], row[4], row[5]
+		if settings != "" && settings != "-" {
+			text += " [" + settings + "]"
+		}
+		times, legend = append(times, row[:4]), append(legend, []string{strings.TrimPrefix(name, "= ") + ":", text})
+	}
+	return errors.Join(tool.Table(w, "    ", times), tool.Fields(w, "    ", legend))
 }
 
 func sumWords(e *explanation) string {
 	if e.sum.usual < 0 {
-		return "usual is what was slowest lately; this fence was not measured yet"
+		return "typical is the slowest recent measurement; this fence was not measured yet"
 	}
-	return "usual is what was slowest lately"
+	return "typical is the slowest recent measurement"
 }
 
 func termRows(terms []term) [][]string {

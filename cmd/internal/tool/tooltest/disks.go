@@ -54,7 +54,7 @@ func (s *Server) RecoverCluster(stream grpc.ClientStreamingServer[gulmv1.Recover
 	for i, name := range []string{"lk2", "lk3"} {
 		if !slices.Contains(req.GetOff(), name) {
 			reply.Unconfirmed = append(reply.Unconfirmed, name)
-			reply.Reasons = append(reply.Reasons, "server "+name+[]string{" has belonged to the cluster, and its data folder is empty", " does not answer"}[i])
+			reply.Reasons = append(reply.Reasons, "server "+name+[]string{" has belonged to the cluster, and its data directory is empty", " does not answer"}[i])
 		}
 	}
 	for err == nil {

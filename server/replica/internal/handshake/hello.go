@@ -122,7 +122,7 @@ type Verdict struct {
 var (
 	errBadHello = errors.New("not a server of this protocol")
 	// ErrNotYet: the two servers wait for the founding of their cluster, or one to be let in.
-	ErrNotYet = errors.New("the server takes no part yet")
+	ErrNotYet = errors.New("the server has not joined yet")
 )
 
 // maxVerdictText bounds the reason, in bytes.
@@ -302,7 +302,7 @@ func readMessage(r io.Reader, kind byte) ([]byte, error) {
 		return nil, errBadHello
 	}
 	if v := head[len(HelloMagic)]; v != helloVersion {
-		return nil, fmt.Errorf("%w: the other side speaks version %d, this server %d", errBadHello, v, helloVersion)
+		return nil, fmt.Errorf("%w: the peer uses protocol version %d, this server %d", errBadHello, v, helloVersion)
 	}
 	if head[len(HelloMagic)+1] != kind {
 		return nil, fmt.Errorf("%w: message of kind %d where %d was due", errBadHello, head[len(HelloMagic)+1], kind)

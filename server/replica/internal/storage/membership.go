@@ -41,7 +41,7 @@ func OpenMembership(memberDir, cluster, server, dataDir string) (*Membership, er
 		return &Membership{}, nil
 	}
 	if err := MakeFolder(memberDir); err != nil {
-		return nil, fmt.Errorf("folder of the membership record: %w", err)
+		return nil, fmt.Errorf("directory of the membership record: %w", err)
 	}
 
 	dir, err := filepath.Abs(dataDir)

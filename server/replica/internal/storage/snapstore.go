@@ -110,10 +110,10 @@ func (s *SnapStore) Verify(id string) error {
 		return err
 	}
 	if m.ID != id || m.Index != index || m.Term != term {
-		return fmt.Errorf("meta data are those of snapshot %s at index %d of term %d", m.ID, m.Index, m.Term)
+		return fmt.Errorf("metadata is that of snapshot %s at index %d of term %d", m.ID, m.Index, m.Term)
 	}
 	if m.Version != raft.SnapshotVersionMax {
-		return fmt.Errorf("meta data are of version %d", m.Version)
+		return fmt.Errorf("metadata is of version %d", m.Version)
 	}
 
 	body := m.Size - int64(sealLen)
@@ -122,7 +122,7 @@ func (s *SnapStore) Verify(id string) error {
 	}
 	frame, sum := newFrameChecker(), crc32.New(Castagnoli)
 	if _, err := io.CopyN(io.MultiWriter(frame, sum), rc, body); err != nil {
-		return fmt.Errorf("shorter than its meta data say: %w", err)
+		return fmt.Errorf("shorter than its metadata says: %w", err)
 	}
 
 	seal, err := io.ReadAll(io.LimitReader(rc, int64(sealLen)+1))
@@ -130,7 +130,7 @@ func (s *SnapStore) Verify(id string) error {
 		return err
 	}
 	if string(seal) != string(appendSeal(m, uint64(body), sum.Sum32())) {
-		return errors.New("contents and meta data do not belong together")
+		return errors.New("contents and metadata do not belong together")
 	}
 	return frame.check()
 }

@@ -181,23 +181,32 @@ func (l *claim) declines(grant grantMessage) bool {
 	if c.flags&(AdoptOrphan|reported) != 0 || c.flags&DelegateInodes != 0 && !c.isLock() {
 		return false
 	}
+	if len(grant.GetValue()) > 0 && c.flags&Value != 0 { // also for the next grant: the block may end with this lock, and return as zeros
+		l.state.ValueStatus(lockstate.Status(ValueNotValid))
+	}
 	out, declined := l.state.Decline(lockstate.Mode(grant.GetMode()), lockstate.Status(grant.GetStatus()))
 	if !declined {
-		if len(grant.GetValue()) > 0 {
-			l.state.ValueStatus(lockstate.Status(ValueNotValid))
-		}
 		return false
 	}
-	undo := &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: l.number}
-	if !c.isLock() {
-		undo.Op, undo.Mode, undo.Flags = gulmv1.Op_OP_CONVERT, gulmv1.Mode(l.mode()), uint32(c.flags&(cached|Persistent|NoBlocking))
-	}
-	pipe.Push(&pipeline.Request{Msg: undo})
+	pipe.Push(l.undoRequest())
 	if !out.Result.Ends() {
 		pipe.Push(l.requestAgain())
 	}
 	l.follow(out, nil)
 	return true
+}
+
+// undoRequest returns the request that undoes the grant of the call. A lock that an earlier process has left to this node stays with the node.
+func (l *claim) undoRequest() *pipeline.Request {
+	if !l.call.isLock() {
+		kept := l.call.flags & (cached | Persistent | NoBlocking)
+		return &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: uint32(kept)}}
+	}
+	l.space.abandoned++
+	return &pipeline.Request{
+		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: l.number, Flags: uint32(AdoptOrphan)},
+		Done: func(*gulmv1.Reply, error) { l.space.removeAbandoned() },
+	}
 }
 
 // limitWeakenings keeps the weakenings that the servers have not heard of within the mode that the servers have: if they have lost

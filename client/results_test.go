@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/witness"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -144,5 +145,23 @@ func TestLogout_WithKeepLocksWaitsForAWithdrawal(t *testing.T) {
 		wantOnlyAfter(t, later(func() error { return s.ls.node.Logout(t.Context()) }), func() {
 			s.accept("replies {seq: 2 outcome: OUTCOME_QUEUED} replies {seq: 3 outcome: OUTCOME_CANCELLED}")
 		})
+	})
+}
+
+// TestDeclinedGrant_LeavesAKeptLockToTheNode: the grant may be that of a lock which an earlier process has left, and whose work continues.
+func TestDeclinedGrant_LeavesAKeptLockToTheNode(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		_, err := s.ls.StartLock(t.Context(), "a", EX, WithNumber(ownNumber))
+		wantErr(t, err, nil)
+		synctest.Wait()
+		n := s.ls.node
+		n.resume(&gulmv1.Attached{Term: 2, Applied: 2, SeenIndex: 1, Ordered: true, LostTokens: 10})
+		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED mode: MODE_EX token: 10} index: 2")
+		pending(t, s.results)
+		if undo := n.pipe.Pending()[0].Msg; undo.GetOp() != gulmv1.Op_OP_UNLOCK || Flag(undo.GetFlags()) != AdoptOrphan {
+			t.Errorf("the grant is undone by %v", undo)
+		}
+		s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED} replies {seq: 4 outcome: OUTCOME_GRANTED mode: MODE_EX token: 11} index: 3")
+		wantErr(t, <-s.results, nil)
 	})
 }

@@ -46,8 +46,10 @@ func TestDoubt_RevivedGrantIsRequestedAgain(t *testing.T) {
 	for name, converts := range map[string]bool{"new lock": false, "conversion": true} {
 		t.Run(name, func(t *testing.T) {
 			withFork(t, func(t *testing.T, w *world, a, b *user) {
-				a.take("x", client.NL) // keeps the value block
-				l := b.take("x", client.NL)
+				var l *client.Lock
+				if converts {
+					l = b.take("x", client.NL)
+				}
 				w.writeValue(a.Lockspace, "x", "old")
 				result, lostToken := make(chan error, 1), uint64(0)
 				request := func() (err error) {
@@ -69,6 +71,7 @@ func TestDoubt_RevivedGrantIsRequestedAgain(t *testing.T) {
 				if l.Token() <= lostToken || l.Status()&client.ValueNotValid == 0 {
 					t.Errorf("token %d after %d, value block %q with status %v", l.Token(), lostToken, l.Value(), l.Status())
 				}
+				a.take("x", client.NL) // keeps the value block
 				w.unlockWith(l, "newest")
 				w.wantValue(a.Lockspace, "x", "newest")
 			})

@@ -47,19 +47,24 @@ func Members[T any](l *List, a *Arena[T], of func(*T) *Links) ([]uint32, error) 
 // look-up finds it.
 func CheckIndex[T any, P Hashed[T]](x *Index, a *Arena[T]) error {
 	seen := make(map[uint32]bool, x.used)
-	for place, slot := range x.slots {
-		if slot == 0 && x.tags[place] == 0 {
-			continue
-		}
-		if slot == 0 || slot >= a.end || seen[slot] || x.tags[place] != tagOf(P(a.Get(slot)).Hash()) {
-			return fmt.Errorf("slot %d does not belong into the index", slot)
-		}
-		seen[slot] = true
+	for n, p := range x.parts {
+		for at, slot := range p.slots {
+			if slot == 0 && p.tags[at] == 0 {
+				continue
+			}
+			if slot == 0 || slot >= a.end || seen[slot] {
+				return fmt.Errorf("slot %d does not belong into the index", slot)
+			}
+			seen[slot] = true
+			p.used--
 
-		for i := P(a.Get(slot)).Hash() & x.mask(); i != uint32(place); i = (i + 1) & x.mask() {
-			if x.slots[i] == 0 {
+			r := a.Get(slot)
+			if Find(x, a, P(r).Hash(), func(other *T) bool { return other == r }) != slot {
 				return fmt.Errorf("slot %d is not found by its hash", slot)
 			}
+		}
+		if p.used != 0 {
+			return fmt.Errorf("part %d of the index counts %d slots too many", n, p.used)
 		}
 	}
 

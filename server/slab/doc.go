@@ -9,6 +9,7 @@
 //	List     a doubly linked list through records of an arena
 //	Tree     a balanced tree (AVL) through records of an arena
 //	Ordered  a list in order of arrival whose members are found by key
+//	Groups   lists numbers by name, such as the sessions of each node
 //	Heap     gives out values in order
 //	Sorter   sorts slots by key, to build an Index or lists in bulk
 //

@@ -10,6 +10,13 @@ package slab
 //		}
 //	}
 type Index struct {
+	// parts has none, one, or manyParts from splitAt slots on. Each grows by itself, so that no insertion rehashes a large index.
+	parts []part
+	used  int
+}
+
+// part is one hash table. Its length is a power of two, and at least a quarter of it is empty.
+type part struct {
 	slots []uint32
 	tags  []uint8 // of the same places, 0 for an empty one
 	used  int
@@ -18,10 +25,17 @@ type Index struct {
 // tagOf returns bits of a hash that do not choose the place in any but the largest index.
 func tagOf(h uint32) uint8 { return uint8(h>>25) | 1<<7 }
 
-const minIndex = 64
+const (
+	minIndex  = 64
+	partBits  = 8
+	manyParts = 1 << partBits
+	splitAt   = 1 << 13
+)
 
-// mask is valid once the index has room.
-func (x *Index) mask() uint32 { return uint32(len(x.slots) - 1) }
+// partOf returns the number of the part for a hash. The product depends on all bits, so hashes in one part still differ in tag and place.
+func (x *Index) partOf(h uint32) int { return int(h*0x9e3779b1>>(32-partBits)) & (len(x.parts) - 1) }
+
+func (p *part) mask() uint32 { return uint32(len(p.slots) - 1) }
 
 // Used returns how many slots are in the index.
 func (x *Index) Used() int { return x.used }
@@ -29,15 +43,16 @@ func (x *Index) Used() int { return x.used }
 // Next returns the slot of the next record that may have the hash h, 0 if there is none, and where to go on. A look-up
 // begins at i = h.
 func (x *Index) Next(h, i uint32) (slot, next uint32) {
-	if len(x.slots) == 0 {
+	if len(x.parts) == 0 {
 		return 0, i
 	}
-	for mask := x.mask(); ; i++ {
-		switch x.tags[i&mask] {
+	p := &x.parts[x.partOf(h)]
+	for mask := p.mask(); ; i++ {
+		switch p.tags[i&mask] {
 		case 0:
 			return 0, i
 		case tagOf(h):
-			return x.slots[i&mask], i + 1
+			return p.slots[i&mask], i + 1
 		}
 	}
 }
@@ -61,68 +76,94 @@ func Find[T any](x *Index, a *Arena[T], h uint32, same func(*T) bool) uint32 {
 
 // Insert adds a slot that is not in the index yet.
 func Insert[T any, P Hashed[T]](x *Index, a *Arena[T], slot uint32) {
-	if (x.used+1)*4 > len(x.slots)*3 {
-		grow[T, P](x, a)
+	if old := x.parts; len(old) == 0 || len(old) == 1 && x.used == splitAt {
+		x.makeRoom(x.used)
+		for i := range old {
+			rehash[T, P](x, a, old[i].slots)
+		}
 	}
 	x.used++
-	x.place(P(a.Get(slot)).Hash(), slot)
+	place[T, P](x, a, P(a.Get(slot)).Hash(), slot)
 }
 
-func (x *Index) place(h, slot uint32) {
-	i := h & x.mask()
-	for x.slots[i] != 0 {
-		i = (i + 1) & x.mask()
+// place puts a slot into its part. Parts fill at the same rate, so each has its own load limit, from 3/4 down to 5/8: otherwise
+// one log entry could make many of them grow.
+func place[T any, P Hashed[T]](x *Index, a *Arena[T], h, slot uint32) {
+	n := x.partOf(h)
+	p := &x.parts[n]
+	if old := p.slots; p.used >= len(old)/8*6-len(old)/8*n/manyParts {
+		*p = newPart(2 * len(old))
+		rehash[T, P](x, a, old)
 	}
-	x.slots[i], x.tags[i] = slot, tagOf(h)
+	i := h & p.mask()
+	for p.slots[i] != 0 {
+		i = (i + 1) & p.mask()
+	}
+	p.slots[i], p.tags[i] = slot, tagOf(h)
+	p.used++
 }
 
-// makeRoom makes the index empty, with so many places.
-func (x *Index) makeRoom(places int) { x.slots, x.tags = make([]uint32, places), make([]uint8, places) }
-
-func grow[T any, P Hashed[T]](x *Index, a *Arena[T]) {
-	old := x.slots
-	x.makeRoom(max(minIndex, 2*len(old)))
-	for _, slot := range old {
+func rehash[T any, P Hashed[T]](x *Index, a *Arena[T], slots []uint32) {
+	for _, slot := range slots {
 		if slot != 0 {
-			x.place(P(a.Get(slot)).Hash(), slot)
+			place[T, P](x, a, P(a.Get(slot)).Hash(), slot)
 		}
+	}
+}
+
+func newPart(places int) part {
+	return part{slots: make([]uint32, places), tags: make([]uint8, places)}
+}
+
+// makeRoom replaces the parts by empty ones of equal length, for about n slots.
+func (x *Index) makeRoom(n int) {
+	parts, places := 1, minIndex
+	if n >= splitAt {
+		parts = manyParts
+	}
+	for n/parts > places/8*5 {
+		places *= 2
+	}
+	x.parts = make([]part, parts)
+	for i := range x.parts {
+		x.parts[i] = newPart(places)
 	}
 }
 
 // Remove takes out a slot that is in the index, and closes the gap: every later
 // entry of the same run that may stand at the gap moves into it.
 func Remove[T any, P Hashed[T]](x *Index, a *Arena[T], slot uint32) {
-	mask := x.mask()
-	gap := P(a.Get(slot)).Hash() & mask
-	for x.slots[gap] != slot {
+	h := P(a.Get(slot)).Hash()
+	p := &x.parts[x.partOf(h)]
+	mask := p.mask()
+	gap := h & mask
+	for p.slots[gap] != slot {
 		gap = (gap + 1) & mask
 	}
 
-	for i := (gap + 1) & mask; x.slots[i] != 0; i = (i + 1) & mask {
-		home := P(a.Get(x.slots[i])).Hash() & mask
+	for i := (gap + 1) & mask; p.slots[i] != 0; i = (i + 1) & mask {
+		home := P(a.Get(p.slots[i])).Hash() & mask
 		if (i-home)&mask >= (i-gap)&mask {
-			x.slots[gap], x.tags[gap] = x.slots[i], x.tags[i]
+			p.slots[gap], p.tags[gap] = p.slots[i], p.tags[i]
 			gap = i
 		}
 	}
-	x.slots[gap], x.tags[gap] = 0, 0
+	p.slots[gap], p.tags[gap] = 0, 0
+	p.used--
 	x.used--
 }
 
 // Build makes the index of all records of an arena that never released one. It
 // reports false if two of them are the same.
 func Build[T any, P Hashed[T]](x *Index, a *Arena[T], keys *Sorter, same func(a, b *T) bool) bool {
-	size := minIndex
-	for a.used*4 > size*3 {
-		size *= 2
-	}
-	x.makeRoom(size)
+	x.makeRoom(a.used)
+	places := uint32(len(x.parts[0].slots))
 	x.used = a.used
 
 	keys.Clear()
 	for slot := uint32(1); slot < a.end; slot++ {
 		h := P(a.Get(slot)).Hash()
-		keys.Add(uint64(h&x.mask())<<32|uint64(h), slot)
+		keys.Add(uint64(uint32(x.partOf(h))*places+h&(places-1))<<32|uint64(h), slot)
 	}
 
 	sorted := keys.Sort(32)
@@ -136,7 +177,7 @@ func Build[T any, P Hashed[T]](x *Index, a *Arena[T], keys *Sorter, same func(a,
 				return false
 			}
 		}
-		x.place(uint32(k.Key), k.Slot)
+		place[T, P](x, a, uint32(k.Key), k.Slot)
 	}
 	return true
 }

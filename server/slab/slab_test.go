@@ -169,8 +169,8 @@ func TestCheck_notices(t *testing.T) {
 		"link":        func(a *Arena[item], _ *List, _ *Index) { a.Mut(3).links.Prev = 1 },
 		"circle":      func(a *Arena[item], _ *List, _ *Index) { a.Mut(5).links.Next = 1 },
 		"tail":        func(_ *Arena[item], l *List, _ *Index) { l.Tail = 2 },
-		"lost record": func(_ *Arena[item], _ *List, x *Index) { x.slots[3] = 0 },
-		"tag":         func(_ *Arena[item], _ *List, x *Index) { x.tags[slices.Index(x.slots, 3)]++ },
+		"lost record": func(_ *Arena[item], _ *List, x *Index) { x.parts[0].slots[3] = 0 },
+		"tag":         func(_ *Arena[item], _ *List, x *Index) { x.parts[0].tags[slices.Index(x.parts[0].slots, 3)]++ },
 		"index count": func(_ *Arena[item], _ *List, x *Index) { x.used++ },
 	} {
 		a, slots := fill(1, 2, 3, 4, 5)

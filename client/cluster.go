@@ -107,10 +107,10 @@ func (n *Node) listNodes(ctx context.Context, req *gulmv1.NodesRequest) (list []
 	return list, err
 }
 
-// askMembers returns all that the servers say about the members, nil if no master answers.
-func (ls *Lockspace) askMembers(ctx context.Context, what string) (reply *gulmv1.NodesReply) {
+// askMembers returns all that the servers say about some members, nil if no master answers.
+func (ls *Lockspace) askMembers(ctx context.Context, what string, sessions ...uint64) (reply *gulmv1.NodesReply) {
 	_ = ls.node.askMaster(ctx, what, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name)})
+		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name), Sessions: sessions})
 		return err
 	})
 	return reply

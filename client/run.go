@@ -211,7 +211,11 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	} else {
 		taken := &jobctl.TakenError{Kind: ErrTryFailed, What: "not free", Holders: reply.GetHolders()}
 		if shown && len(taken.Holders) > 0 {
-			taken.Processes = jobctl.Processes(space.askMembers(ctx, "list processes"))
+			var sessions []uint64
+			for _, h := range taken.Holders {
+				sessions = append(sessions, h.GetSession())
+			}
+			taken.Processes = jobctl.Processes(space.askMembers(ctx, "list processes", sessions...))
 		}
 		err = taken
 	}
@@ -225,5 +229,5 @@ func (r *run) leaseOf(ctx context.Context, ls *Lockspace) time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(ctx, logoutMinimum)
 	defer cancel()
-	return jobctl.Lease(ls.askMembers(ctx, "ask for the lease"), ls.name, ls.node.Expiry())
+	return jobctl.Lease(ls.askMembers(ctx, "ask for the lease", ls.node.Session()), ls.name, ls.node.Expiry())
 }

@@ -27,6 +27,12 @@ func (t *Table) Check(token uint64) error {
 	if got, want := t.tally(), again.tally(); got != want {
 		return fmt.Errorf("counts are %+v, of the same table built again %+v", got, want)
 	}
+	for slot := uint32(1); slot < again.owners.End() && t.groups != nil; slot++ {
+		o := again.owners.Get(slot)
+		if got, want := t.groups[o.group()], again.groups[o.group()]; got.held != want.held || got.Count != want.Count {
+			return fmt.Errorf("the group of %+v counts %d ranges of %d owners, and has %d of %d", o.Owner, got.held, got.Count, want.held, want.Count)
+		}
+	}
 	return nil
 }
 
@@ -63,6 +69,9 @@ func (t *Table) checkStructure() error {
 	for slot := uint32(1); slot < t.shares.End(); slot++ {
 		s := t.shares.Get(slot)
 		ranges, err := slab.CheckTree(t.shareTree(), s.ranges)
+		if len(ranges) != int(s.held) {
+			err = fmt.Errorf("a share has %d ranges and counts %d", len(ranges), s.held)
+		}
 		for _, n := range ranges {
 			if t.ranges.Get(n).share != slot {
 				err = fmt.Errorf("range %+v stands under another owner", t.stateOf(t.ranges.Get(n)))

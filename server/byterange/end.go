@@ -1,6 +1,10 @@
 package byterange
 
-import "lock_gulmd/server/slab"
+import (
+	"slices"
+
+	"lock_gulmd/server/slab"
+)
 
 // belongings are what some owners hold and wait for, as far as it was chosen.
 type belongings struct {
@@ -15,6 +19,10 @@ func (t *Table) choose(b *belongings, owner uint32, match func(File) bool) {
 			b.shares = append(b.shares, slot)
 		}
 	}
+	t.chooseWaits(b, owner, match)
+}
+
+func (t *Table) chooseWaits(b *belongings, owner uint32, match func(File) bool) {
 	for slot := range t.waitsOf(owner) {
 		if match == nil || match(t.fileOf(t.shares.Get(t.waits.Get(slot).share).file)) {
 			b.waits = append(b.waits, slot)
@@ -68,7 +76,7 @@ func (t *Table) Close(at *Step, session uint64, match func(File) bool) {
 // before anything is granted. It returns how many ranges there were.
 func (t *Table) Release(at *Step, entries []uint32, match func(File) bool) int {
 	var b belongings
-	for _, entry := range entries {
+	for _, entry := range slices.Compact(slices.Sorted(slices.Values(entries))) {
 		t.chooseGroup(&b, ofEntry(entry), match)
 	}
 	return t.drop(at, &b)
@@ -92,7 +100,12 @@ func (t *Table) Cancel(at *Step, session uint64, ids ...uint64) int {
 // CancelAll withdraws what all owners of a session wait for in the files that match.
 func (t *Table) CancelAll(at *Step, session uint64, match func(File) bool) {
 	var b belongings
-	t.chooseGroup(&b, ofSession(session), match)
+	for owner := range t.ownersOf(ofSession(session)) {
+		t.chooseWaits(&b, owner, match)
+	}
+	for _, slot := range b.waits {
+		b.shares = append(b.shares, t.waits.Get(slot).share)
+	}
 	t.finish(at, t.withdraw(b.waits), b.shares)
 }
 
@@ -112,21 +125,72 @@ func (t *Table) Retain(at *Step, session uint64, entry uint32, match func(File) 
 	var b belongings
 	t.chooseGroup(&b, ofSession(session), match)
 	freed := t.withdraw(b.waits)
-	ranges := 0
-	for _, share := range b.shares {
-		ranges += t.retainShare(share, entry)
-	}
+	ranges := t.heldIn(b.shares)
+	t.retainShares(b.shares, session, entry)
 	t.finish(at, freed, b.shares)
 	return ranges
 }
 
-// retainShare gives what a share holds to a retained entry, and returns how many ranges there
-// were. The entry may have ranges of the same owner and file already: read ranges that overlap or
+func (t *Table) heldIn(shares []uint32) (ranges int) {
+	for _, slot := range shares {
+		ranges += int(t.shares.Get(slot).held)
+	}
+	return ranges
+}
+
+// retainShares gives shares of a session to a retained entry without touching their ranges. The shares have no waiting requests,
+// and those of one owner are adjacent. An owner that keeps no share is only relabelled.
+func (t *Table) retainShares(shares []uint32, session uint64, entry uint32) {
+	from, to := t.groups[ofSession(session)], t.groups[ofEntry(entry)]
+	isNew := to.Count == 0
+	var single []uint32
+	for len(shares) > 0 {
+		owner := t.shares.Get(shares[0]).owner
+		o := t.owners.Mut(owner)
+		n := o.shares.Count
+		if !isNew || n > len(shares) || t.shares.Get(shares[n-1]).owner != owner {
+			single, shares = append(single, shares[0]), shares[1:]
+			continue
+		}
+		o.Entry = entry
+		slab.Unlink(&from.List, &t.owners, (*lockOwner).groupLinks, owner)
+		slab.PushBack(&to.List, &t.owners, (*lockOwner).groupLinks, owner)
+		from.held, to.held = from.held-int(o.held), to.held+int(o.held)
+		shares = shares[n:]
+	}
+	t.setGroup(ofSession(session), from)
+	t.setGroup(ofEntry(entry), to)
+
+	for _, slot := range single {
+		if isNew {
+			t.moveShare(slot, entry)
+		} else {
+			t.mergeShare(slot, entry)
+		}
+	}
+}
+
+// moveShare gives a share to an entry that has none of the same owner and file. The owner must keep another one.
+func (t *Table) moveShare(slot, entry uint32) {
+	s := t.shares.Mut(slot)
+	from := t.owners.Mut(s.owner)
+	retained := Owner{from.Session, from.Number, entry}
+	if s.owner = t.findOwner(retained); s.owner == 0 {
+		s.owner = t.makeOwner(retained)
+	}
+	to := t.owners.Mut(s.owner)
+	slab.Unlink(&from.shares, &t.shares, (*share).ownerLinks, slot)
+	slab.PushBack(&to.shares, &t.shares, (*share).ownerLinks, slot)
+	t.countHeld(from, -int(s.held))
+	t.countHeld(to, int(s.held))
+}
+
+// mergeShare gives what a share holds to an entry that may have ranges of the same owner and file already: read ranges that overlap or
 // touch become one.
-func (t *Table) retainShare(share, entry uint32) int {
+func (t *Table) mergeShare(share, entry uint32) {
 	change := t.planDrop(share, 0, Max)
 	if len(change.removed) == 0 {
-		return 0
+		return
 	}
 	held := make([]RangeState, 0, len(change.removed))
 	for _, slot := range change.removed {
@@ -141,18 +205,18 @@ func (t *Table) retainShare(share, entry uint32) int {
 		change = t.planHold(retained, r)
 		t.apply(retained, &change)
 	}
-	return len(held)
 }
 
 // drop removes what was chosen, then grants what that allows. It returns how many ranges there
 // were.
 func (t *Table) drop(at *Step, b *belongings) int {
 	freed := t.withdraw(b.waits)
-	ranges := 0
-	for _, share := range b.shares {
-		change := t.planDrop(share, 0, Max)
-		ranges += len(change.removed)
-		freed = append(freed, t.apply(share, &change)...)
+	ranges := t.heldIn(b.shares)
+	if !t.releaseLater(at, b.shares, ranges) {
+		for _, share := range b.shares {
+			change := t.planDrop(share, 0, Max)
+			freed = append(freed, t.apply(share, &change)...)
+		}
 	}
 	t.finish(at, freed, b.shares)
 	return ranges

@@ -121,8 +121,10 @@ func (t *Table) grantFreed(at *Step, freed []region) {
 // frozen, the earliest first.
 func (t *Table) GrantAll(at *Step) {
 	var all []region
-	for slot := uint32(1); slot < t.files.End(); slot++ {
-		if t.files.Get(slot).shares > 0 {
+	seen := map[uint32]bool{}
+	for w := range t.Waits() {
+		if slot := t.queryOf(uint32(w)).file; !seen[slot] {
+			seen[slot] = true
 			all = append(all, region{slot, 0, Max})
 		}
 	}

@@ -35,6 +35,16 @@ func (c *change) cut(slot uint32, r *heldRange, s Span) {
 	}
 }
 
+// free notes that a range is given up or weakened; they come by start. The last region grows to cover all further ones, since
+// looking at a request that stays blocked changes nothing.
+func (c *change) free(file uint32, r *heldRange) {
+	if n := len(c.freed); n == cap(c.freed) {
+		c.freed[n-1].end = r.end
+		return
+	}
+	c.freed = append(c.freed, region{file, r.start, r.end})
+}
+
 // planHold returns what changes when a share, which may be 0, gets a range. Ranges of the same
 // kind that overlap or touch become one, with the newest token.
 func (t *Table) planHold(share uint32, wanted RangeState) change {
@@ -53,7 +63,7 @@ func (t *Table) planHold(share uint32, wanted RangeState) change {
 		case r.span().overlaps(wanted.Span):
 			c.cut(slot, r, wanted.Span)
 			if r.kind > wanted.Kind {
-				c.freed = append(c.freed, region{t.shares.Get(share).file, r.start, r.end})
+				c.free(t.shares.Get(share).file, r)
 			}
 		}
 		return true
@@ -68,7 +78,7 @@ func (t *Table) planDrop(share uint32, start, end uint64) change {
 	c := t.newChange()
 	t.eachHeld(share, start, end, func(slot uint32, r *heldRange) bool {
 		c.cut(slot, r, Span{Start: start, End: end})
-		c.freed = append(c.freed, region{t.shares.Get(share).file, r.start, r.end})
+		c.free(t.shares.Get(share).file, r)
 		return true
 	})
 	return c
@@ -83,7 +93,11 @@ func (t *Table) apply(share uint32, c *change) []region {
 		freed = append(freed, t.endTurns(o)...)
 	}
 
-	s.ranges = t.shareTree().RemoveAll(s.ranges, c.removed)
+	if len(c.removed) == int(s.held) {
+		s.ranges = 0
+	} else {
+		s.ranges = t.shareTree().RemoveAll(s.ranges, c.removed)
+	}
 	f.ranges = t.fileTree().RemoveAll(f.ranges, c.removed)
 	for _, slot := range c.removed {
 		t.ranges.Release(slot)
@@ -96,7 +110,8 @@ func (t *Table) apply(share uint32, c *change) []region {
 		f.ranges = t.fileTree().Insert(f.ranges, slot)
 		o.newest = max(o.newest, a.Token)
 	}
-	o.held += uint32(c.growth()) // a negative growth wraps around, and so does the sum
+	s.held += uint32(c.growth())
+	t.countHeld(o, c.growth())
 	return freed
 }
 

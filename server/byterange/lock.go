@@ -94,6 +94,9 @@ func (t *Table) Unlock(at *Step, o Owner, f File, start, end uint64) reason.Reas
 	}
 
 	share := t.findShare(t.findOwner(o), t.findFile(f))
+	if t.unlockLater(at, share, start, end) {
+		return reason.None
+	}
 	change := t.planDrop(share, start, end)
 	if !at.hasRoom(change.growth()) {
 		return reason.MaxLocks

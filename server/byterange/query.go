@@ -1,6 +1,10 @@
 package byterange
 
-import "iter"
+import (
+	"iter"
+
+	"lock_gulmd/server/slab"
+)
 
 // Wait is a waiting request. It is valid until the table changes.
 type Wait uint32
@@ -54,24 +58,21 @@ func (t *Table) Covers(o Owner, f File, s Span) bool {
 // Has reports whether owners of a session hold or wait for anything in the files that match. It
 // is not for clones, like the functions below that take a session, an owner or an entry.
 func (t *Table) Has(session uint64, match func(File) bool) bool {
-	var b belongings
-	t.chooseGroup(&b, ofSession(session), match)
-	return len(b.shares) > 0
+	for owner := range t.ownersOf(ofSession(session)) {
+		for slot := range slab.Slots(t.owners.Get(owner).shares, &t.shares, (*share).ownerLinks) {
+			if match == nil || match(t.fileOf(t.shares.Get(slot).file)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Held returns how many ranges the owners of a session hold.
-func (t *Table) Held(session uint64) int { return t.heldBy(ofSession(session)) }
+func (t *Table) Held(session uint64) int { return t.groups[ofSession(session)].held }
 
 // HeldByEntry returns how many ranges belong to a retained entry.
-func (t *Table) HeldByEntry(entry uint32) int { return t.heldBy(ofEntry(entry)) }
-
-func (t *Table) heldBy(in group) int {
-	sum := 0
-	for slot := range t.ownersOf(in) {
-		sum += int(t.owners.Get(slot).held)
-	}
-	return sum
-}
+func (t *Table) HeldByEntry(entry uint32) int { return t.groups[ofEntry(entry)].held }
 
 // Files returns how many files of a lockspace have ranges or waiting requests. It is not for
 // clones.
@@ -101,8 +102,11 @@ func (t *Table) Blocks(o Owner, w Wait) (found Conflict, ok bool) {
 // clone, like the functions below.
 func (t *Table) Waits() iter.Seq[Wait] {
 	return func(yield func(Wait) bool) {
-		for slot := uint32(1); slot < t.waits.End(); slot++ {
-			if t.waits.Get(slot).ID != 0 && !yield(Wait(slot)) {
+		for slot, left := uint32(1), t.waits.Used(); left > 0; slot++ {
+			if t.waits.Get(slot).ID == 0 {
+				continue
+			}
+			if left--; !yield(Wait(slot)) {
 				return
 			}
 		}

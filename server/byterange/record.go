@@ -68,7 +68,9 @@ type lockedFile struct {
 type share struct {
 	owner, file uint32
 	ranges      uint32 // tree
+	held        uint32 // how many ranges
 	waiting     uint32 // how many requests
+	sum         uint32 // see shareHash
 	ofOwner     slab.Links
 }
 
@@ -90,6 +92,12 @@ func (o *lockOwner) groupLinks() *slab.Links { return &o.links }
 // group is what owners have in common: the session, or the retained entry. One number for both
 // is found faster in a map; sessions count from 1 and never get near the highest bit.
 type group uint64
+
+// members are the owners of a group, in no order, and how many ranges they hold.
+type members struct {
+	slab.List
+	held int
+}
 
 func ofSession(session uint64) group { return group(session) }
 
@@ -115,11 +123,17 @@ func (f File) hash() uint32 {
 	return hashOf(h, 0)
 }
 
-func (o Owner) hash() uint32 { return hashOf(o.Session, o.Number+uint64(o.Entry)<<32) }
+// hash leaves out Entry, so that owners and shares keep their places in the indexes when they are retained.
+func (o Owner) hash() uint32 { return hashOf(o.Session, o.Number) }
+
+// shareHash is the same on all servers: it decides the order of a release in steps.
+func (t *Table) shareHash(owner, file uint32) uint32 {
+	return hashOf(uint64(t.owners.Get(owner).hash()), uint64(t.files.Get(file).sum))
+}
 
 func (w *waitingRequest) Hash() uint32 { return hashOf(w.Owner.Session, w.ID) }
 func (f *lockedFile) Hash() uint32     { return f.sum }
-func (s *share) Hash() uint32          { return hashOf(uint64(s.owner), uint64(s.file)) }
+func (s *share) Hash() uint32          { return s.sum }
 func (o *lockOwner) Hash() uint32      { return o.hash() }
 
 func (t *Table) findWait(session, id uint64) uint32 {
@@ -144,7 +158,7 @@ func (t *Table) findShare(owner, file uint32) uint32 {
 	if owner == 0 || file == 0 {
 		return 0
 	}
-	return slab.Find(&t.shareIndex, &t.shares, hashOf(uint64(owner), uint64(file)), func(s *share) bool {
+	return slab.Find(&t.shareIndex, &t.shares, t.shareHash(owner, file), func(s *share) bool {
 		return s.owner == owner && s.file == file
 	})
 }
@@ -155,7 +169,7 @@ func (t *Table) waitsOf(owner uint32) iter.Seq[uint32] {
 }
 
 func (t *Table) ownersOf(in group) iter.Seq[uint32] {
-	return slab.Slots(t.groups[in], &t.owners, (*lockOwner).groupLinks)
+	return slab.Slots(t.groups[in].List, &t.owners, (*lockOwner).groupLinks)
 }
 
 func (t *Table) ownerOf(share uint32) *lockOwner { return t.owners.Get(t.shares.Get(share).owner) }
@@ -180,7 +194,7 @@ func (t *Table) makeShare(o Owner, name File) uint32 {
 	}
 
 	slot, s := t.shares.Alloc()
-	s.owner, s.file = owner, file
+	s.owner, s.file, s.sum = owner, file, t.shareHash(owner, file)
 	t.files.Mut(file).shares++
 	slab.PushBack(&t.owners.Mut(owner).shares, &t.shares, (*share).ownerLinks, slot)
 	slab.Insert(&t.shareIndex, &t.shares, slot)
@@ -189,7 +203,7 @@ func (t *Table) makeShare(o Owner, name File) uint32 {
 
 func (t *Table) makeFile(name File) uint32 {
 	if t.lockspaces == nil {
-		t.lockspaces, t.groups = map[uint32]int{}, map[group]slab.List{}
+		t.lockspaces, t.groups = map[uint32]int{}, map[group]members{}
 	}
 	t.lockspaces[name.Lockspace]++
 
@@ -206,9 +220,17 @@ func (t *Table) makeOwner(o Owner) uint32 {
 	slab.Insert(&t.ownerIndex, &t.owners, slot)
 
 	members := t.groups[o.group()]
-	slab.PushBack(&members, &t.owners, (*lockOwner).groupLinks, slot)
+	slab.PushBack(&members.List, &t.owners, (*lockOwner).groupLinks, slot)
 	t.groups[o.group()] = members
 	return slot
+}
+
+// countHeld adds to the number of ranges of an owner and its group. A negative number wraps around, and so does the sum.
+func (t *Table) countHeld(o *lockOwner, n int) {
+	o.held += uint32(n)
+	members := t.groups[o.group()]
+	members.held += n
+	t.groups[o.group()] = members
 }
 
 // sweepShare removes a share that has become empty, and its file and owner if they have no
@@ -239,12 +261,19 @@ func (t *Table) sweepOwner(slot uint32) {
 	in := o.group()
 	members := t.groups[in]
 	slab.Remove(&t.ownerIndex, &t.owners, slot)
-	slab.Unlink(&members, &t.owners, (*lockOwner).groupLinks, slot)
+	slab.Unlink(&members.List, &t.owners, (*lockOwner).groupLinks, slot)
 	t.owners.Release(slot)
+	t.setGroup(in, members)
+}
 
-	if t.groups[in] = members; members.Count == 0 {
-		delete(t.groups, in)
+// setGroup stores the members of a group, or forgets it if there are none.
+func (t *Table) setGroup(in group, m members) {
+	if m.Count > 0 {
+		t.groups[in] = m
+		return
 	}
+	delete(t.groups, in)
+	delete(t.due, in)
 }
 
 func (t *Table) removeFile(slot uint32) {

@@ -105,6 +105,19 @@ func (t *Table) walk(contended bool) iter.Seq[*FileState] {
 	}
 }
 
+// Handle is a file. It is valid until the table changes, and in a clone made before.
+type Handle uint32
+
+// Lookup returns the handle of a file, 0 if it has no range and no waiting request. It is not for clones.
+func (t *Table) Lookup(f File) Handle { return Handle(t.findFile(f)) }
+
+// State is Walk for one file.
+func (t *Table) State(h Handle) *FileState {
+	var state FileState
+	t.fileState(uint32(h), &state)
+	return &state
+}
+
 func (t *Table) fileState(slot uint32, state *FileState) {
 	f := t.files.Get(slot)
 	state.File, state.Ranges, state.Waits = t.fileOf(slot), state.Ranges[:0], state.Waits[:0]

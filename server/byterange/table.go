@@ -108,6 +108,9 @@ type Step struct {
 	Room int
 	// Grants are the queued requests that were granted, in that order.
 	Grants []Grant
+	// Later, unless it is nil, takes over when a session closes or unlocks more than ReleaseStep ranges at once. It returns a new retained
+	// entry, to which those in one lockspace then belong until ReleaseSome.
+	Later func(lockspace uint32) (entry uint32)
 }
 
 func (s *Step) hasRoom(growth int) bool { return growth <= 0 || s.Room < 0 || growth <= s.Room }
@@ -146,8 +149,9 @@ type Table struct {
 	fileIndex  slab.Index
 	shareIndex slab.Index
 	ownerIndex slab.Index
-	groups     map[group]slab.List // owners, in no order
-	lockspaces map[uint32]int      // how many files each has
+	groups     map[group]members
+	due        map[group]*slab.Heap[dueShare] // of entries whose release in steps has begun
+	lockspaces map[uint32]int                 // how many files each has
 }
 
 // Counts are totals for status displays: ranges that are held, requests that wait, how many of

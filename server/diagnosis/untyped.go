@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -18,31 +19,31 @@ const (
 // release, so they do not follow changes of today's texts. The first match counts.
 var releasedSentences = []struct {
 	kind    Kind
-	pattern *regexp.Regexp
+	pattern func() *regexp.Regexp
 }{
-	{KindContention, regexp.MustCompile(`^locks: \d+ requests wait`)},
-	{KindQuorum, regexp.MustCompile(`^quorum: `)},
-	{KindPaused, regexp.MustCompile(`^automatic fencing is PAUSED`)},
-	{KindFence, regexp.MustCompile(`^fence of node ` + nodePattern)},
-	{KindLease, regexp.MustCompile(`^lease of node ` + nodePattern)},
-	{KindOperator, regexp.MustCompile(`^acknowledgement of node ` + nodePattern)},
-	{KindBoot, regexp.MustCompile(`^boot of the machine of node ` + nodePattern)},
-	{KindNotReturned, regexp.MustCompile(`^node ` + nodePattern + ` has not come back`)},
-	{KindLoginDelayed, regexp.MustCompile(`^settle time of node ` + nodePattern)},
-	{KindNameConflict, regexp.MustCompile(`^login of node ` + nodePattern)},
-	{KindJournal, regexp.MustCompile(`^journal \d+ of node ` + nodePattern + ` in lockspace ` + spacePattern)},
-	{KindMount, regexp.MustCompile(`^mount of lockspace ` + spacePattern + ` on node ` + nodePattern)},
-	{KindMembers, regexp.MustCompile(`^change of the members of lockspace ` + spacePattern)},
-	{KindPartitioned, regexp.MustCompile(`^network of lockspace ` + spacePattern + `.*more than half of the members`)},
-	{KindMemberSilent, regexp.MustCompile(`^network of lockspace ` + spacePattern + `.*is silent to the lock servers, too$`)},
-	{KindUnreachable, regexp.MustCompile(`^network of lockspace ` + spacePattern + `.* for \d`)},
-	{KindPathDown, regexp.MustCompile(`^network: lock server \S+ does not answer (?P<server>\S+)`)},
-	{KindPathDown, regexp.MustCompile(`^network.*but on another address`)},
-	{KindStatesDiffer, regexp.MustCompile(`^a majority of the lock servers with the same state`)},
-	{KindElectionDelayed, regexp.MustCompile(`^an answer of lock server `)},
-	{KindCatchingUp, regexp.MustCompile(`^lock server (?P<server>\S+) to catch up`)},
-	{KindEmptyDirectory, regexp.MustCompile(`^the data folder is empty|^server \S+ (to answer|is new to the cluster|has an empty data folder)`)},
-	{KindServerChange, regexp.MustCompile(`^another master: |^new disk of server |^server \S+ (to catch up|to be removed|to be added|at its new address)`)},
+	{KindContention, lazily(`^locks: \d+ requests wait`)},
+	{KindQuorum, lazily(`^quorum: `)},
+	{KindPaused, lazily(`^automatic fencing is PAUSED`)},
+	{KindFence, lazily(`^fence of node ` + nodePattern)},
+	{KindLease, lazily(`^lease of node ` + nodePattern)},
+	{KindOperator, lazily(`^acknowledgement of node ` + nodePattern)},
+	{KindBoot, lazily(`^boot of the machine of node ` + nodePattern)},
+	{KindNotReturned, lazily(`^node ` + nodePattern + ` has not come back`)},
+	{KindLoginDelayed, lazily(`^settle time of node ` + nodePattern)},
+	{KindNameConflict, lazily(`^login of node ` + nodePattern)},
+	{KindJournal, lazily(`^journal \d+ of node ` + nodePattern + ` in lockspace ` + spacePattern)},
+	{KindMount, lazily(`^mount of lockspace ` + spacePattern + ` on node ` + nodePattern)},
+	{KindMembers, lazily(`^change of the members of lockspace ` + spacePattern)},
+	{KindPartitioned, lazily(`^network of lockspace ` + spacePattern + `.*more than half of the members`)},
+	{KindMemberSilent, lazily(`^network of lockspace ` + spacePattern + `.*is silent to the lock servers, too$`)},
+	{KindUnreachable, lazily(`^network of lockspace ` + spacePattern + `.* for \d`)},
+	{KindPathDown, lazily(`^network: lock server \S+ does not answer (?P<server>\S+)`)},
+	{KindPathDown, lazily(`^network.*but on another address`)},
+	{KindStatesDiffer, lazily(`^a majority of the lock servers with the same state`)},
+	{KindElectionDelayed, lazily(`^an answer of lock server `)},
+	{KindCatchingUp, lazily(`^lock server (?P<server>\S+) to catch up`)},
+	{KindEmptyDirectory, lazily(`^the data folder is empty|^server \S+ (to answer|is new to the cluster|has an empty data folder)`)},
+	{KindServerChange, lazily(`^another master: |^new disk of server |^server \S+ (to catch up|to be removed|to be added|at its new address)`)},
 }
 
 // waitsOf returns the records of an answer, with one for each sentence that has none.
@@ -70,12 +71,12 @@ func waitsOf(s *gulmv1.StatusReply) []*gulmv1.Wait {
 // recognize returns the record for a sentence in the answer of an older server.
 func recognize(s *gulmv1.StatusReply, sentence string) *gulmv1.Wait {
 	for _, known := range releasedSentences {
-		match := known.pattern.FindStringSubmatch(sentence)
+		match := known.pattern().FindStringSubmatch(sentence)
 		if match == nil {
 			continue
 		}
 		group := func(name string) string {
-			if i := known.pattern.SubexpIndex(name); i >= 0 {
+			if i := known.pattern().SubexpIndex(name); i >= 0 {
 				return match[i]
 			}
 			return ""
@@ -94,4 +95,9 @@ func recognize(s *gulmv1.StatusReply, sentence string) *gulmv1.Wait {
 		return w
 	}
 	return KindUnknown.Wait(sentence, 0)
+}
+
+// lazily compiles an expression at its first use, and not at every start of gulm_tool.
+func lazily(expression string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
 }

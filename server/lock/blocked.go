@@ -2,6 +2,8 @@ package lock
 
 import (
 	"cmp"
+	"math"
+	"slices"
 
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/reason"
@@ -48,16 +50,40 @@ func (t *Table) eachEarlier(slot uint32, yield func(uint32) bool) {
 	}
 }
 
+// holdersInWay has the holders of one resource that block requests, by mode and without or with Recovery. Each list is made once, for all waiters.
+type holdersInWay [modes][2]holderList
+
+type holderList struct {
+	slots []uint32
+	uses  int // 0 until slots is made
+}
+
+// of returns the holders that block a queued request. A conversion may be among them itself.
+func (h *holdersInWay) of(t *Table, l *lockRecord) holderList {
+	if !claimsMore(l.requested, l.granted) {
+		return holderList{}
+	}
+	list := &h[l.requested][min(l.flags&Recovery, 1)]
+	if list.uses++; list.uses == 1 {
+		t.eachHolder(t.resources.Get(l.resource), func(by uint32, holder *lockRecord) bool {
+			if t.blocksRequest(holder, l, l.requested) {
+				list.slots = append(list.slots, by)
+			}
+			return true
+		})
+	}
+	return *list
+}
+
 // eachBlocker calls yield for what keeps a queued request from being granted in the mode that
-// it asks for: holders, delegations, then the request before it unless that is such a holder.
-func (t *Table) eachBlocker(slot uint32, yield func(by uint32, behind bool)) {
+// it asks for: the given ones of holdersInWay, delegations, then the request before it unless that is a holder in its way.
+func (t *Table) eachBlocker(slot uint32, holders []uint32, yield func(by uint32, behind bool)) {
 	l := t.locks.Get(slot)
-	t.eachHolder(t.resources.Get(l.resource), func(by uint32, holder *lockRecord) bool {
-		if by != slot && t.blocksRequest(holder, l, l.requested) {
+	for _, by := range holders {
+		if by != slot {
 			yield(by, false)
 		}
-		return true
-	})
+	}
 	t.eachDelegation(t.contentions.Get(t.resources.Get(l.resource).contention), func(by uint32, _ *lockRecord) bool {
 		yield(by, false)
 		return true
@@ -133,12 +159,7 @@ type View struct {
 // without queued requests, and takes no time for them.
 func (t *Table) WalkWaits(most int, contended bool, yield func(*View) bool) {
 	var v View
-	visit := func(slot uint32) bool {
-		t.resourceState(slot, &v.ResourceState)
-		t.addDelegations(slot, &v.ResourceState)
-		v.Waits, v.More = t.waitsOn(slot, most, v.Waits[:0])
-		return yield(&v)
-	}
+	visit := func(slot uint32) bool { return yield(t.viewOf(slot, most, &v)) }
 	if contended {
 		for at := uint32(1); at < t.contentions.End(); at++ {
 			if first := t.contentions.Get(at).first(); first != 0 && !visit(t.locks.Get(first).resource) {
@@ -154,6 +175,14 @@ func (t *Table) WalkWaits(most int, contended bool, yield func(*View) bool) {
 	}
 }
 
+// viewOf fills in a view, whose slices it reuses.
+func (t *Table) viewOf(resource uint32, most int, v *View) *View {
+	t.resourceState(resource, &v.ResourceState)
+	t.addDelegations(resource, &v.ResourceState)
+	v.Waits, v.More = t.waitsOn(resource, most, v.Waits[:0])
+	return v
+}
+
 // waitsOn appends the waits on one resource, and returns how many it left out.
 func (t *Table) waitsOn(resource uint32, most int, waits []Wait) (all []Wait, more int) {
 	at := t.resources.Get(resource).contention
@@ -161,10 +190,19 @@ func (t *Table) waitsOn(resource uint32, most int, waits []Wait) (all []Wait, mo
 		return waits, 0
 	}
 	q := t.contentions.Get(at)
+	var inWay holdersInWay
 	for _, head := range [2]uint32{q.convertHead, q.waitHead} {
 		for slot := head; slot != 0; slot = t.locks.Get(slot).next {
+			l := t.locks.Get(slot)
+			holders := inWay.of(t, l).slots
+			if rest := len(holders) - 1 - most; rest > 0 { // one may be the request itself
+				holders, more = holders[:most+1], more+rest
+				if t.blocksRequest(l, l, l.requested) && !slices.Contains(holders, slot) {
+					more--
+				}
+			}
 			listed := 0
-			t.eachBlocker(slot, func(by uint32, behind bool) {
+			t.eachBlocker(slot, holders, func(by uint32, behind bool) {
 				if listed++; listed > most {
 					more++
 					return
@@ -180,21 +218,55 @@ func (t *Table) waitsOn(resource uint32, most int, waits []Wait) (all []Wait, mo
 // or earlier request that keeps it from being granted: by its session, and the number of its
 // retained entry or 0. A request that waits without such a reason is left out.
 func (t *Table) WalkBlockers(yield func(waiter, by Session, entry uint32)) {
+	t.walkBlockers(func(Session) bool { return true }, math.MaxInt, yield)
+}
+
+// WalkInWay is WalkBlockers for those who ask only what is in the way of the sessions for which counts is true. It yields each
+// blocker at least once, but not for every waiter.
+func (t *Table) WalkInWay(counts func(Session) bool, yield func(by Session, entry uint32)) {
+	const alike = 2 // the first waiter may be in the way of the second
+	t.walkBlockers(counts, alike, func(_, by Session, entry uint32) { yield(by, entry) })
+}
+
+// walkBlockers yields holders for only so many waiters that request the same.
+func (t *Table) walkBlockers(counts func(Session) bool, alike int, yield func(waiter, by Session, entry uint32)) {
 	for at := uint32(1); at < t.contentions.End(); at++ {
 		q := t.contentions.Get(at)
+		var inWay holdersInWay
 		for _, head := range [2]uint32{q.convertHead, q.waitHead} {
 			for slot := head; slot != 0; slot = t.locks.Get(slot).next {
-				t.eachBlocker(slot, func(by uint32, _ bool) {
-					l := t.locks.Get(by)
-					yield(t.locks.Get(slot).session, l.session, l.entry)
-				})
+				l := t.locks.Get(slot)
+				if !counts(l.session) {
+					continue
+				}
+				holders := inWay.of(t, l)
+				if holders.uses > alike {
+					holders.slots = nil
+				}
+				t.eachBlocker(slot, holders.slots, func(by uint32, _ bool) { yield(l.session, t.locks.Get(by).session, t.locks.Get(by).entry) })
 			}
 		}
 	}
 
+	type wanted struct {
+		lockspace uint32
+		name      string
+		flock     bool
+		byterange.Span
+	}
+	seen := map[wanted][]byterange.Owner{}
 	for w := range t.ranges.Waits() {
+		r, f := t.ranges.Request(w), t.ranges.FileOf(w)
+		key := wanted{f.Lockspace, string(f.Name), f.Flock, r.Span}
+		owners := seen[key]
+		if len(owners) >= alike || !counts(Session(r.Owner.Session)) {
+			continue
+		}
+		if len(owners) == 0 || owners[0] != r.Owner {
+			seen[key] = append(owners, r.Owner)
+		}
 		for by := range t.ranges.Blockers(w) {
-			yield(Session(t.ranges.Request(w).Owner.Session), Session(by.Owner.Session), by.Owner.Entry)
+			yield(Session(r.Owner.Session), Session(by.Owner.Session), by.Owner.Entry)
 		}
 	}
 }

@@ -45,6 +45,9 @@ func (t *Table) Check() error {
 	if err := t.ranges.Check(t.lastToken); err != nil {
 		return fmt.Errorf("byte ranges: %w", err)
 	}
+	if err := t.checkCounts(); err != nil {
+		return err
+	}
 	return t.checkAround()
 }
 

@@ -94,6 +94,9 @@ func (c *Cycle) Denial() (Denial, bool) {
 // which are queued only if they may not be victims. It looks at no more than `budget` locks,
 // ranges and requests; complete is false if that was not enough. It also works on a clone.
 func (t *Table) Deadlocks(budget int, all bool) (cycles []Cycle, complete bool) {
+	if t.watched.Count+t.ranges.Counts().Waiting >= budget {
+		return nil, false // newFinder looks at each of them
+	}
 	f := newFinder(t, budget)
 	for span := range t.ranges.AtRisk() {
 		f.visit(waiting{span: span})
@@ -214,11 +217,10 @@ func (f *finder) leadingOn(resource uint32) []uint32 {
 		return list
 	}
 	var list []uint32
-	f.t.eachHolder(f.t.resources.Get(resource), func(slot uint32, _ *lockRecord) bool {
+	f.t.eachHolder(f.t.resources.Get(resource), func(slot uint32, l *lockRecord) bool {
 		f.budget--
-		leads := false
-		f.eachBefore(slot, func(waiting) { leads = true })
-		if leads {
+		owner := f.t.ownerOf(waiting{lock: slot})
+		if l.entry == 0 && (l.queue != QueueGranted || owner.Number != 0 && len(f.byOwner[owner]) > 0) {
 			list = append(list, slot)
 		}
 		return f.budget > 0
@@ -232,8 +234,10 @@ func (f *finder) edgesOf(w waiting) []edge {
 	var edges []edge
 	if w.lock == 0 {
 		for c := range f.t.ranges.Blockers(w.span) {
-			f.budget--
-			if c.Owner.Entry != 0 || c.ID != 0 || f.budget <= 0 {
+			if f.budget--; f.budget <= len(edges) {
+				break
+			}
+			if c.Owner.Entry != 0 || c.ID != 0 {
 				continue
 			}
 			for _, to := range f.byOwner[c.Owner] {
@@ -246,14 +250,16 @@ func (f *finder) edgesOf(w waiting) []edge {
 
 	l := f.t.locks.Get(w.lock)
 	for _, by := range f.leadingOn(l.resource) {
-		f.budget--
+		if f.budget--; f.budget <= len(edges) {
+			break
+		}
 		if by != w.lock && f.t.blocksAllModes(f.t.locks.Get(by), l) {
 			f.eachBefore(by, func(to waiting) { edges = append(edges, edge{to: to, lock: by}) })
 		}
 	}
 	f.t.eachEarlier(w.lock, func(by uint32) bool {
 		edges = append(edges, edge{to: waiting{lock: by}, lock: by, behind: true})
-		return true
+		return f.budget > len(edges)
 	})
 	f.budget -= len(edges)
 	return edges
@@ -284,7 +290,7 @@ func (f *finder) enter(w waiting) {
 
 // visit walks all that a request waits for, over any number of steps.
 func (f *finder) visit(w waiting) {
-	if _, seen := f.at[w]; seen {
+	if _, seen := f.at[w]; seen || f.budget <= 0 {
 		return
 	}
 	for f.enter(w); len(f.calls) > 0 && f.budget > 0; {
@@ -368,7 +374,7 @@ func (f *finder) cycleIn(group []int) Cycle {
 		first = victim
 	}
 
-	way := f.wayTo(first)
+	way := f.wayTo(first, group)
 	for n := first; ; {
 		e := way[n]
 		c.Waits = append(c.Waits, f.t.waitOver(f.nodes[n].waiting, &e))
@@ -379,13 +385,10 @@ func (f *finder) cycleIn(group []int) Cycle {
 }
 
 // wayTo returns, for each node of a group, the first edge of a shortest way to one of them.
-func (f *finder) wayTo(target int) map[int]edge {
+func (f *finder) wayTo(target int, members []int) map[int]edge {
 	group := f.nodes[target].group
 	into := map[int][]int{} // nodes that wait for a node
-	for n := range f.nodes {
-		if f.nodes[n].group != group {
-			continue
-		}
+	for _, n := range members {
 		for _, e := range f.nodes[n].edges {
 			if m, ok := f.at[e.to]; ok && f.nodes[m].group == group {
 				into[m] = append(into[m], n)

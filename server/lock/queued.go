@@ -45,7 +45,7 @@ func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 	for w := range t.ranges.Waits() {
 		q := QueuedRequests{Lockspace: t.ranges.FileOf(w).Lockspace, Count: 1, Oldest: t.ranges.Request(w).Stamp}
 		for by := range t.ranges.Blockers(w) {
-			if q.Entry = by.Owner.Entry; q.Entry != 0 {
+			if q.Entry = by.Owner.Entry; q.Entry != 0 || len(t.retained.All()) == 0 {
 				break
 			}
 		}

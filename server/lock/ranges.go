@@ -63,6 +63,10 @@ func (t *Table) RangeLock(s Session, req RangeRequest) Reply {
 		return refuse(why)
 	}
 
+	if req.Flags&NoQueue != 0 || delegated {
+		t.releaseDueRanges(s, &req, 1)
+	}
+
 	var r byterange.Reply
 	t.changeRanges(func(at *byterange.Step) {
 		if delegated { // the range exists already: the session tells it before others can have the file
@@ -105,7 +109,7 @@ func (t *Table) RangeUnlock(s Session, req RangeRequest) Reply {
 	}
 	_, why := t.checkRange(s, &req, RangeFlock)
 	if why == reason.None {
-		t.changeRanges(func(at *byterange.Step) {
+		t.giveUpRanges(s, func(at *byterange.Step) {
 			why = t.ranges.Unlock(at, req.owner(s), req.file(), req.Start, req.End)
 		})
 	}
@@ -120,6 +124,9 @@ func (t *Table) RangeUnlock(s Session, req RangeRequest) Reply {
 // MaxConflicts at most; or Refused with Invalid, NoLockspace, or InUse as by RangeLock. From level 2 on, Granted for a file that is
 // delegated to the session has servedRoom plus one as its Number.
 func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
+	if invariants {
+		defer t.mustHold()
+	}
 	if _, why := t.checkRange(s, &req, RangeFlock); why != reason.None {
 		return refuse(why)
 	}
@@ -128,6 +135,7 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 		return refuse(why)
 	}
 	skip := int(min(req.Skip, 1<<30))
+	t.releaseDueRanges(s, &req, skip+MaxConflicts+1)
 	found, more := t.ranges.Test(req.owner(s), req.file(), req.Span, skip, MaxConflicts)
 	if len(found) == 0 && skip == 0 {
 		reply := Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}
@@ -157,7 +165,7 @@ func (t *Table) RangeClose(s Session, req RangeRequest) Reply {
 		return refuse(why)
 	}
 
-	t.changeRanges(func(at *byterange.Step) {
+	t.giveUpRanges(s, func(at *byterange.Step) {
 		if all {
 			t.ranges.CloseOwner(at, req.owner(s), inLockspace(req.Lockspace))
 		} else {
@@ -255,7 +263,7 @@ func (t *Table) endTurns(l *lockRecord) {
 
 // closeRanges gives up a session's ranges, and what it waits for, in the files that match.
 func (t *Table) closeRanges(s Session, match func(byterange.File) bool) {
-	t.changeRanges(func(at *byterange.Step) { t.ranges.Close(at, uint64(s), match) })
+	t.giveUpRanges(s, func(at *byterange.Step) { t.ranges.Close(at, uint64(s), match) })
 }
 
 // retainRanges hands a session's ranges in the files that match to a retained entry.

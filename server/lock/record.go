@@ -168,6 +168,10 @@ type session struct {
 	number Session
 	id     member.NodeID
 	locks  lockList
+	// bySpace counts them, in no order. No count is 0.
+	bySpace []spaceLocks
+	// node is nil in a clone.
+	node *nodeRecord
 	// successor takes over the locks if it is not empty; see SetSuccessor.
 	successor string
 	// over: it makes no more requests, so the IDs of its locks are never used again.

@@ -1,6 +1,9 @@
 package lock
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // From level 2 on, no node can take the whole table: a file system keeps locks for all its cached inodes, and would stop the other
 // nodes with one backup. The last part of Limits.Locks and of Limits.Resources is a reserve for the nodes that hold less than their share.
@@ -40,32 +43,19 @@ func (t *Table) keepsReserve(o *session, used int, limit uint64) bool {
 	if t.level < 2 || !inReserve(used, limit) {
 		return false
 	}
-	// Counting the holders costs most, and is rarely needed: one node usually has far more or far less than any share.
-	held := t.heldByNode(o.id.Node)
-	return held >= t.shareAmong(1) || held >= t.shareAmong(len(t.sessions)) && held >= t.share()
-}
-
-// holders counts the nodes that have locks.
-func (t *Table) holders() int {
-	nodes := map[string]bool{}
-	for i := range t.sessions {
-		if o := &t.sessions[i]; o.locks.count > 0 {
-			nodes[o.id.Node] = true
-		}
-	}
-	return len(nodes)
+	return t.heldByNode(o.id.Node) >= t.share()
 }
 
 // share returns how many locks and ranges a node must have to be kept from the reserve, at least 1.
-func (t *Table) share() int { return t.shareAmong(t.holders()) }
+func (t *Table) share() int { return max(1, t.records()/max(2, t.nodesWithLocks+1)) }
 
-func (t *Table) shareAmong(holders int) int { return max(1, t.records()/max(2, holders+1)) }
-
-// heldByNode counts the locks and ranges of all sessions of a node.
-func (t *Table) heldByNode(node string) (held int) {
-	for i := range t.sessions {
-		if o := &t.sessions[i]; o.id.Node == node {
-			held += o.locks.count + t.ranges.Held(uint64(o.number))
+// heldByNode counts the locks and ranges of a node that has sessions.
+func (t *Table) heldByNode(node string) int {
+	n := t.nodes[node]
+	held := n.locks
+	if t.ranges.Counts().Ranges > 0 {
+		for _, s := range n.sessions {
+			held += t.ranges.Held(uint64(s))
 		}
 	}
 	return held
@@ -94,12 +84,7 @@ func (t *Table) Pressure() Pressure {
 	if t.level < 2 || !p.Locks && !p.Resources {
 		return p
 	}
-	nodes := make([]string, len(t.sessions))
-	for i := range t.sessions {
-		nodes[i] = t.sessions[i].id.Node
-	}
-	slices.Sort(nodes)
-	for _, node := range slices.Compact(nodes) {
+	for _, node := range slices.Sorted(maps.Keys(t.nodes)) {
 		if held := t.heldByNode(node); held >= p.Share {
 			p.Refused = append(p.Refused, NodeLocks{node, held})
 		}

@@ -168,6 +168,7 @@ func (r *Restore) lock(sp *space, resource uint32, state *LockState) error {
 		if o.unacknowledged.Has(state.ID) {
 			return fmt.Errorf("it ended and exists")
 		}
+		t.countLock(o, sp.Number, 1)
 	} else if e := t.retained.Get(state.Entry); e == nil || e.Lockspace != sp.Number || e.Session != uint64(state.Session) {
 		return fmt.Errorf("it belongs to retained entry %d, which is another's or does not exist", state.Entry)
 	}
@@ -244,6 +245,7 @@ func (r *Restore) Finish() (*Table, error) {
 		return nil, fmt.Errorf("byte ranges: %w", err)
 	}
 	t.ranges = ranges
+	t.countReleasing()
 	return t, t.checkAround()
 }
 
@@ -275,6 +277,5 @@ func (r *Restore) listLocks(keys *slab.Sorter) error {
 		t.appendLock(t.keptBy(l.entry), k.Slot, l)
 	}
 	t.kept = slices.DeleteFunc(t.kept, func(k keptLocks) bool { return k.locks.count == 0 })
-	t.countReleasing()
 	return nil
 }

@@ -2,7 +2,6 @@ package lock
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"lock_gulmd/server/byterange"
@@ -181,7 +180,7 @@ func (t *Table) retainSession(
 
 	for sp := range t.Spaces(o.number) {
 		inSpace := func(f byterange.File) bool { return f.Lockspace == sp.Number && match(f.Lockspace, f.Name) }
-		if t.ranges.Has(uint64(o.number), inSpace) {
+		if t.ranges.Files(sp.Number) > 0 && t.ranges.Has(uint64(o.number), inSpace) {
 			n += t.retainRanges(o.number, entryIn(sp.Number), inSpace)
 		}
 	}
@@ -212,8 +211,8 @@ func (t *Table) Fail(id member.NodeID, journalOf func(lockspace uint32) int) {
 		return e
 	}
 	var touched []uint32
-	for i := range t.sessions {
-		if o := &t.sessions[i]; o.id == id {
+	for _, s := range t.sessionsOf(id.Node) {
+		if o := t.session(s); o.id == id {
 			o.over = true
 			more, _ := t.retainSession(o, entryFor, func(uint32, []byte) bool { return true })
 			touched = append(touched, more...)
@@ -283,6 +282,7 @@ func (t *Table) Close(s Session) {
 	t.grantTouched(touched)
 	t.closeRanges(s, nil)
 
+	t.leaveNode(o)
 	i, _ := t.findSession(s)
 	t.unacknowledged -= t.sessions[i].unacknowledged.Count()
 	t.sessions = slices.Delete(t.sessions, i, i+1)
@@ -291,12 +291,13 @@ func (t *Table) Close(s Session) {
 	}
 }
 
-// countReleasing counts the locks that the next steps release.
+// countReleasing counts the locks and ranges that the next steps release.
 func (t *Table) countReleasing() {
-	t.releasing = 0
-	for _, k := range t.kept {
-		if t.retained.Get(k.entry).Until == 0 {
-			t.releasing += k.locks.count
+	t.releasing, t.releasingRanges = 0, 0
+	for i := range t.retained.All() {
+		if e := &t.retained.All()[i]; e.Until == 0 {
+			t.releasing += t.keptBy(e.Number).count
+			t.releasingRanges += t.ranges.HeldByEntry(e.Number)
 		}
 	}
 }
@@ -321,8 +322,8 @@ func (t *Table) releaseDue(resource uint32) {
 	}
 }
 
-// Releasing returns how many locks wait for nothing but the next steps of ReleaseRetained.
-func (t *Table) Releasing() int { return t.releasing }
+// Releasing returns how many locks and ranges wait for nothing but the next steps of ReleaseRetained.
+func (t *Table) Releasing() int { return t.releasing + t.releasingRanges }
 
 // addOrphans returns a new entry for locks that a session leaves to its node.
 func (t *Table) addOrphans(o *session, lockspace uint32) uint32 {
@@ -349,7 +350,7 @@ func (t *Table) ReleaseRetained() {
 	if invariants {
 		defer t.mustHold()
 	}
-	t.releaseEntries(func(e *retained.Entry) bool { return e.Until == 0 }, nil, releaseStep)
+	t.releaseEntries(func(e *retained.Entry) bool { return e.Until == 0 }, nil, true)
 	t.countReleasing()
 	if passable := t.retained.TakePassable(); t.recovering > 0 {
 		t.grantTouched(t.passedResources(passable))
@@ -365,9 +366,9 @@ func (t *Table) ReleaseRetained() {
 // all servers.
 func (t *Table) contendedResources() []uint32 {
 	var all []uint32
-	for slot := uint32(1); slot < t.resources.End(); slot++ {
-		if t.resources.Get(slot).contention != 0 {
-			all = append(all, slot)
+	for at := uint32(1); at < t.contentions.End(); at++ {
+		if first := t.contentions.Get(at).first(); first != 0 {
+			all = append(all, t.locks.Get(first).resource)
 		}
 	}
 	slices.SortFunc(all, func(a, b uint32) int {
@@ -383,9 +384,9 @@ func (t *Table) Purge(node string, from Session) int {
 	if invariants {
 		defer t.mustHold()
 	}
-	return t.releaseEntries(func(e *retained.Entry) bool {
+	return t.giveUpEntries(func(e *retained.Entry) bool {
 		return e.Until == retained.Adoption && e.Node == node && (from == 0 || e.Session == uint64(from))
-	}, nil, math.MaxInt)
+	}, nil)
 }
 
 // Drop releases what a node gave up by withdrawing, or all nodes with "", in a lockspace on
@@ -395,14 +396,14 @@ func (t *Table) Drop(lockspace uint32, node string, mask []byte) int {
 	if invariants {
 		defer t.mustHold()
 	}
-	return t.releaseEntries(func(e *retained.Entry) bool {
+	return t.giveUpEntries(func(e *retained.Entry) bool {
 		return e.Until == retained.Drop && e.Lockspace == lockspace && (node == "" || e.Node == node)
-	}, mask, math.MaxInt)
+	}, mask)
 }
 
-// releaseEntries releases what entries hold on names that match a mask, up to a number of locks, and then
+// releaseEntries releases what entries hold on names that match a mask, or one step of all that they hold, and then
 // grants what that allows. It returns how many locks and ranges there were.
-func (t *Table) releaseEntries(which func(*retained.Entry) bool, mask []byte, most int) int {
+func (t *Table) releaseEntries(which func(*retained.Entry) bool, mask []byte, oneStep bool) int {
 	var entries, touched []uint32
 	for i := range t.retained.All() {
 		e := &t.retained.All()[i]
@@ -413,7 +414,7 @@ func (t *Table) releaseEntries(which func(*retained.Entry) bool, mask []byte, mo
 		if e.Until&retained.Adoption != 0 {
 			t.invalidateValues(e.Number)
 		}
-		for slot := t.keptBy(e.Number).head; slot != 0 && len(touched) < most; {
+		for slot := t.keptBy(e.Number).head; slot != 0 && (!oneStep || len(touched) < releaseStep); {
 			l := t.locks.Get(slot)
 			next := l.after
 			if Matches(mask, t.nameOf(t.resources.Get(l.resource))) {
@@ -424,7 +425,12 @@ func (t *Table) releaseEntries(which func(*retained.Entry) bool, mask []byte, mo
 		}
 	}
 
-	n := len(touched) + t.releaseRanges(entries, func(f byterange.File) bool { return Matches(mask, f.Name) })
+	n := len(touched)
+	if oneStep && t.level >= stepsLevel {
+		t.changeRanges(func(at *byterange.Step) { n += t.ranges.ReleaseSome(at, entries, byterange.ReleaseStep) })
+	} else {
+		n += t.releaseRanges(entries, func(f byterange.File) bool { return Matches(mask, f.Name) })
+	}
 	t.grantTouched(touched)
 	t.forgetEmptyEntries()
 	return n
@@ -450,7 +456,7 @@ func (t *Table) forgetEmptyEntries() {
 			continue
 		}
 
-		newer := slices.ContainsFunc(all[i+1:], func(o retained.Entry) bool {
+		newer := e.Until&retained.Journal != 0 && slices.ContainsFunc(all[i+1:], func(o retained.Entry) bool {
 			return o.Lockspace == e.Lockspace && o.JID == e.JID && o.Node == e.Node && o.Replayer == e.Replayer && e.Until&^o.Until == 0 && e.Lost == o.Lost
 		})
 		if e.Until&retained.Journal == 0 || newer {

@@ -192,7 +192,7 @@ func (t *Table) Leave(s Session, number uint32, force bool) Reply {
 		return refuse(reason.InUse)
 	}
 
-	if force {
+	if force && t.HeldIn(s, number) > 0 {
 		t.grantTouched(t.endLocks(t.session(s), func(l *lockRecord) fate {
 			if t.resources.Get(l.resource).lockspace == number {
 				return released
@@ -261,19 +261,17 @@ func (t *Table) Spaces(s Session) iter.Seq[*SpaceState] {
 }
 
 // HeldIn returns how many locks, in all queues, a session has in a lockspace, and one more if
-// it has byte ranges there. It looks through all of the session's locks.
+// it has byte ranges there.
 func (t *Table) HeldIn(s Session, number uint32) int {
 	o := t.session(s)
 	if o == nil {
 		return 0
 	}
 	n := 0
-	for slot := o.locks.head; slot != 0; slot = t.locks.Get(slot).after {
-		if t.resources.Get(t.locks.Get(slot).resource).lockspace == number {
-			n++
-		}
+	if at := o.findSpace(number); at >= 0 {
+		n = int(o.bySpace[at].locks)
 	}
-	if t.ranges.Has(uint64(s), inLockspace(number)) {
+	if t.ranges.Files(number) > 0 && t.ranges.Has(uint64(s), inLockspace(number)) {
 		n++
 	}
 	return n

@@ -24,8 +24,10 @@ type Table struct {
 	names       slab.Names
 
 	// A clone has no indexes.
-	lockIndex     slab.Index
-	resourceIndex slab.Index
+	lockIndex      slab.Index
+	resourceIndex  slab.Index
+	nodes          map[string]*nodeRecord // those with sessions
+	nodesWithLocks int
 	// inodes has all resources that can be delegated, in no order, and delegations the resources with RoleDelegation.
 	inodes      map[inodeRange][]inodeResource
 	delegations map[inodeRange]uint32
@@ -41,12 +43,13 @@ type Table struct {
 	valuesLost uint64 // as in Counters
 	level      uint32 // see SetLevel
 
-	releasing      int // locks of retained entries that wait for nothing; see ReleaseRetained
-	converting     int
-	waiting        int
-	recovering     int       // queued requests with Recovery
-	unacknowledged int       // ended requests of all sessions
-	watched        slab.List // waitRecords of queued requests, oldest first
+	releasing       int // locks of retained entries that wait for nothing; see ReleaseRetained
+	releasingRanges int // the same for byte ranges; 0 below stepsLevel
+	converting      int
+	waiting         int
+	recovering      int       // queued requests with Recovery
+	unacknowledged  int       // ended requests of all sessions
+	watched         slab.List // waitRecords of queued requests, oldest first
 
 	ranges    *byterange.Table
 	rangeStep byterange.Step // see changeRanges
@@ -129,7 +132,7 @@ func (t *Table) Counts() Counts {
 // does not count.
 func (t *Table) records() int {
 	ranges := t.ranges.Counts()
-	return t.locks.Used() - t.releasing + t.unacknowledged + ranges.Ranges + ranges.Waiting
+	return t.locks.Used() - t.releasing + t.unacknowledged + ranges.Ranges - t.releasingRanges + ranges.Waiting
 }
 
 // Clone returns a copy for reading only: walk, count, view. It costs time in
@@ -158,18 +161,20 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 		valuesLost: t.valuesLost,
 		level:      t.level,
 
-		releasing:      t.releasing,
-		converting:     t.converting,
-		waiting:        t.waiting,
-		recovering:     t.recovering,
-		unacknowledged: t.unacknowledged,
-		watched:        t.watched,
+		releasing:       t.releasing,
+		releasingRanges: t.releasingRanges,
+		converting:      t.converting,
+		waiting:         t.waiting,
+		recovering:      t.recovering,
+		unacknowledged:  t.unacknowledged,
+		watched:         t.watched,
 
 		ranges: t.ranges.Clone(),
 		now:    t.now,
 	}
 	for i := range c.sessions {
 		c.sessions[i].unacknowledged = c.sessions[i].unacknowledged.Clone()
+		c.sessions[i].node, c.sessions[i].bySpace = nil, slices.Clone(c.sessions[i].bySpace)
 	}
 	for i := range c.spaces {
 		c.spaces[i].Members = slices.Clone(c.spaces[i].Members)
@@ -182,7 +187,7 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 // nothing.
 func (t *Table) Open(s Session, id member.NodeID) {
 	if i, ok := t.findSession(s); !ok {
-		t.sessions = slices.Insert(t.sessions, i, session{number: s, id: id})
+		t.sessions = slices.Insert(t.sessions, i, session{number: s, id: id, node: t.enterNode(id.Node, s)})
 	}
 }
 
@@ -274,6 +279,7 @@ func (t *Table) ownLock(o *session, slot uint32, l *lockRecord) {
 	t.lastOrder++
 	l.order = t.lastOrder
 	t.appendLock(&o.locks, slot, l)
+	t.countLock(o, t.resources.Get(l.resource).lockspace, 1)
 	slab.Insert(&t.lockIndex, &t.locks, slot)
 }
 
@@ -298,7 +304,14 @@ func (t *Table) disownLock(slot uint32) {
 // unlistLock takes a lock out of the list of its session or retained entry.
 func (t *Table) unlistLock(slot uint32) {
 	l := *t.locks.Get(slot)
-	list := t.listOf(&l)
+	var list *lockList
+	if l.entry != 0 {
+		list = t.keptBy(l.entry)
+	} else {
+		o := t.session(l.session)
+		list = &o.locks
+		t.countLock(o, t.resources.Get(l.resource).lockspace, -1)
+	}
 	if l.before == 0 {
 		list.head = l.after
 	} else {
@@ -310,14 +323,6 @@ func (t *Table) unlistLock(slot uint32) {
 		t.locks.Mut(l.after).before = l.before
 	}
 	list.count--
-}
-
-// listOf returns the list that a lock is in: of its retained entry, or of its session.
-func (t *Table) listOf(l *lockRecord) *lockList {
-	if l.entry != 0 {
-		return t.keptBy(l.entry)
-	}
-	return &t.session(l.session).locks
 }
 
 // removeLock removes a lock altogether, without granting what that allows.

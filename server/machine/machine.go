@@ -195,8 +195,12 @@ func (m *Machine) EventsAfter(index uint64) []state.Event {
 }
 
 // Clone returns a copy of the state, for readers that take long.
-func (m *Machine) Clone() *state.State {
+func (m *Machine) Clone() *state.State { return m.ViewAndClone(func(*state.State) {}) }
+
+// ViewAndClone is View and Clone of the same state, for readers that need its indexes: a copy has none.
+func (m *Machine) ViewAndClone(f func(*state.State)) *state.State {
 	m.mu.Lock() // cloning marks pages as shared
 	defer m.mu.Unlock()
+	f(m.state)
 	return m.state.Clone()
 }

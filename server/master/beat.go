@@ -50,6 +50,9 @@ type beat struct {
 
 // contact is what this server knows of a session's signs of life.
 type contact struct {
+	session uint64
+	// asked: the session was asked for a heartbeat, and has sent none since.
+	asked bool
 	// message is when a message of the session last arrived, zero if none has in this term. Only this is evidence that
 	// its machine ran.
 	message time.Time
@@ -102,7 +105,7 @@ func (b *beats) contact(session uint64) *contact {
 	c := b.contacts[session]
 	if c == nil {
 		now := time.Now()
-		c = &contact{timer: now, known: now}
+		c = &contact{session: session, timer: now, known: now}
 		b.contacts[session] = c
 	}
 	return c
@@ -128,7 +131,8 @@ func (b *beats) received(node string, session, number uint64) (silent time.Durat
 		b.pending[session] = beat{number, now, node}
 	}
 	switch {
-	case !c.acknowledged: // a login waits for it, or a node that was cut off and whose locks are in doubt soon
+	case !c.acknowledged, c.asked: // a login waits for it, or a node that was cut off and whose locks are in doubt soon
+		c.asked = false
 		wakeUp(b.wake)
 	case !b.gathering:
 		b.gathering = true
@@ -382,5 +386,6 @@ func (e *expiry) acknowledge(ctx context.Context) error {
 
 		e.recordServerContacts(e.beats.serverSessions())
 		e.beats.acknowledgeSafe(pending, slack, e.sendAck)
+		e.beats.askSiblings(slack, e.askForBeat)
 	}
 }

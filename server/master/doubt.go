@@ -274,9 +274,9 @@ func (t *term) patienceLeft(s *state.State) time.Duration {
 func (t *term) lacksDaemon(s *state.State, server string) bool {
 	t.doubt.mu.Lock()
 	defer t.doubt.mu.Unlock()
-	return t.doubt.daemons[server] && !slices.ContainsFunc(s.Members().Sessions(), func(x member.Session) bool {
-		return x.Node == server && !x.Flags.Has(member.Server)
-	})
+	return t.doubt.daemons[server] && s.Members().FirstSession(server, func(x *member.Session) bool {
+		return !x.Flags.Has(member.Server)
+	}) == nil
 }
 
 // refusalOf returns why a node is refused, false if it is not.

@@ -124,10 +124,10 @@ func (t *term) unreported(s *state.State) []string {
 func (t *term) speaksForJobs(s *state.State, n *member.Node) bool {
 	t.doubt.mu.Lock()
 	defer t.doubt.mu.Unlock()
-	return slices.ContainsFunc(s.Members().Sessions(), func(x member.Session) bool {
+	return s.Members().FirstSession(n.Name, func(x *member.Session) bool {
 		_, isDaemon := t.doubt.programs[x.Number]
-		return isDaemon && x.Node == n.Name
-	})
+		return isDaemon
+	}) != nil
 }
 
 // waitingForLeases ends the sentence of WaitingForDoubt. It is "" unless the doubt waits for the cluster's lease.

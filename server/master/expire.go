@@ -24,6 +24,8 @@ type expiry struct {
 	rounds         *rounds
 	// sendAck acknowledges a heartbeat. It does not block.
 	sendAck func(session, number uint64)
+	// askForBeat asks a session for a heartbeat. It does not block.
+	askForBeat func(session uint64)
 	// suspectsItself reports, for a bounded time, that nodes may be silent because they cannot reach this server.
 	suspectsItself func() bool
 

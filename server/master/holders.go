@@ -126,12 +126,9 @@ func (t *term) isAccounted(s *state.State, node string) bool {
 
 	shown := d.answering[node] && !d.daemons[node]
 	serverSilent, hasDaemon := false, false
-	for _, x := range s.Members().Sessions() {
-		if x.Node != node {
-			continue
-		}
+	for x := range s.Members().SessionsOf(node) {
 		isServer := x.Flags.Has(member.Server)
-		if x.Expired || !d.cleared[holder{node, x.Number}] && !isServer || len(d.unknownBehind(s, &x)) > 0 {
+		if x.Expired || !d.cleared[holder{node, x.Number}] && !isServer || len(d.unknownBehind(s, x)) > 0 {
 			return false
 		}
 		shown = shown || !isServer
@@ -171,11 +168,11 @@ func (d *doubt) unknownBehind(s *state.State, daemon *member.Session) (names []s
 func (t *term) unknownHolders(s *state.State, node string) (names []string) {
 	t.doubt.mu.Lock()
 	defer t.doubt.mu.Unlock()
-	for _, x := range s.Members().Sessions() {
-		if x.Node != node || x.Expired {
+	for x := range s.Members().SessionsOf(node) {
+		if x.Expired {
 			continue
 		}
-		for _, name := range t.doubt.unknownBehind(s, &x) {
+		for _, name := range t.doubt.unknownBehind(s, x) {
 			names = append(names, name+" on "+node)
 		}
 	}

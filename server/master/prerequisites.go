@@ -71,8 +71,8 @@ func lastAnswer(n *member.Node, o fence.Outlet) member.Outlet {
 // sbdSession returns the session to which an answer of an incarnation's sbd belongs, 0 if there is none: the oldest
 // that can hold locks, since sbd is free to stop before and after it, or else that of its lock server.
 func sbdSession(s *state.State, l member.NodeID) (number uint64) {
-	for _, x := range s.Members().Sessions() { // oldest first
-		if x.Node != l.Node || x.Incarnation != l.Incarnation {
+	for x := range s.Members().SessionsOf(l.Node) { // oldest first
+		if x.Incarnation != l.Incarnation {
 			continue
 		}
 		if number = x.Number; !x.Flags.Has(member.Server) {

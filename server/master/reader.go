@@ -30,10 +30,8 @@ type reader struct{ source }
 // sessions returns the numbers of a node's sessions.
 func (r reader) sessions(node string) (all []uint64) {
 	r.view(func(s *state.State) {
-		for _, x := range s.Members().Sessions() {
-			if x.Node == node {
-				all = append(all, x.Number)
-			}
+		for x := range s.Members().SessionsOf(node) {
+			all = append(all, x.Number)
 		}
 	})
 	return all

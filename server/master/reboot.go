@@ -26,10 +26,10 @@ func (a *arrivals) replaces(req member.LoginRequest, address string) uint64 {
 	sameMachine := false
 	a.view(func(s *state.State) {
 		n, _ = s.Members().Node(req.Node)
-		for _, x := range s.Members().Sessions() {
+		for x := range s.Members().SessionsOf(req.Node) {
 			// What an earlier lock server may still do, the replicated log prevents.
-			if x.Node == req.Node && !x.Flags.Has(member.Server) && x.Program.Daemon == 0 {
-				sessions = append(sessions, x)
+			if !x.Flags.Has(member.Server) && x.Program.Daemon == 0 {
+				sessions = append(sessions, *x)
 			}
 		}
 		claimed := req

@@ -195,11 +195,11 @@ func (f *fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Tim
 func (f *fencing) heardOf(l member.NodeID, after time.Time) bool {
 	var sessions []member.Session
 	f.view(func(s *state.State) {
-		for _, x := range s.Members().Sessions() {
-			if x.Node != l.Node || x.Incarnation != l.Incarnation || x.Expired {
+		for x := range s.Members().SessionsOf(l.Node) {
+			if x.Incarnation != l.Incarnation || x.Expired {
 				continue
 			}
-			sessions = append(sessions, x)
+			sessions = append(sessions, *x)
 		}
 	})
 	return f.beats.lastMessage(sessions).After(after)

@@ -52,3 +52,21 @@ func (m *siblings) mayFail(before, now time.Time) bool {
 	}
 	return false
 }
+
+// askSiblings calls ask, once, for the sessions whose silence delays the first heartbeat of a stream; see acknowledgeSafe. A login
+// would otherwise take up to a heartbeat period.
+func (b *beats) askSiblings(slack time.Duration, ask func(session uint64)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for session, p := range b.pending {
+		if b.contact(session).acknowledged {
+			continue
+		}
+		for _, c := range b.machine(p.node).contacts {
+			if c.failsNode && !c.asked && p.at.Sub(c.timer) > slack {
+				c.asked = true
+				ask(c.session)
+			}
+		}
+	}
+}

@@ -2,6 +2,7 @@ package master
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -127,9 +128,17 @@ func (t *term) returnBy(s *state.State) int64 {
 // before it is fenced, false if it is not awaited or this server does not serve. Call it in
 // the View that n is from.
 func (m *Master) Awaited(s *state.State, n *member.Node) (time.Duration, bool) {
+	return m.AwaitedIn(s)(n)
+}
+
+// AwaitedIn returns Awaited for any number of nodes of one View. It looks at the waiting requests at most once.
+func (m *Master) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bool) {
 	t := m.serving.Load()
-	if t == nil || !n.Awaited || !t.arrivals.awaited(s)[n.Name] {
-		return 0, false
+	awaited := sync.OnceValue(func() map[string]bool { return t.arrivals.awaited(s) })
+	return func(n *member.Node) (time.Duration, bool) {
+		if t == nil || !n.Awaited || !awaited()[n.Name] {
+			return 0, false
+		}
+		return m.left(s, s.ReturnBy()), true
 	}
-	return m.left(s, s.ReturnBy()), true
 }

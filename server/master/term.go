@@ -60,7 +60,7 @@ func (m *Master) beginTerm(parent context.Context, number uint64) *term {
 	t.arrivals = newArrivals(t.tenure, later(m.cfg.Replica.OtherLed(), m.served))
 	t.expiry = &expiry{
 		tenure: t.tenure, arrivals: t.arrivals, sessionReports: &t.sessionReports, counters: &m.counters, rounds: &m.rounds,
-		sendAck: m.cfg.Hub.Acknowledge, suspectsItself: m.cfg.Replica.SuspectsItself,
+		sendAck: m.cfg.Hub.Acknowledge, askForBeat: m.cfg.Hub.AskForBeat, suspectsItself: m.cfg.Replica.SuspectsItself,
 	}
 	t.fencing = &fencing{
 		tenure: t.tenure, arrivals: t.arrivals, isIncomplete: t.isIncomplete, devices: &m.devices, departure: m.departure, reports: &m.reports,
@@ -190,13 +190,19 @@ func (t *term) commit(ctx context.Context, c state.Command) (state.Result, uint6
 		return state.Result{}, 0, translate(err)
 	}
 	t.m.rounds.record(time.Since(began))
-	t.wakeups.applied(value)
+	t.applied(value)
 
 	result, ok := value.(state.Result)
 	if !ok {
 		return state.Result{}, 0, errors.New("the state did not answer")
 	}
 	return result, index, nil
+}
+
+// applied wakes the loops for which a command has left something to do; value is its result.
+func (t *term) applied(value any) {
+	t.wakeups.applied(value)
+	wakeUp(t.batches.wake) // a request that is kept out of the log may have nothing to wait for any more
 }
 
 func (t *term) verify(ctx context.Context) error { return translate(t.m.cfg.Replica.VerifyLeader(ctx)) }

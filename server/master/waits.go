@@ -119,7 +119,7 @@ func (t *term) deny(ctx context.Context, d state.Deny) (denied bool, err error) 
 	if err != nil {
 		return false, translate(err)
 	}
-	t.wakeups.applied(value)
+	t.applied(value)
 	r, ok := value.(state.Result)
 	return ok && r.Reason == reason.None, nil
 }

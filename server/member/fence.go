@@ -155,6 +155,9 @@ func (r *Registry) SettleFence(l NodeID, as FenceState, by string, stamp int64) 
 
 	ended := r.sessionsOf(n.Name)
 	r.sessions = slices.DeleteFunc(r.sessions, func(s Session) bool { return s.Node == n.Name })
+	for _, number := range ended {
+		r.byNode.Remove(n.Name, number)
+	}
 	return ended, reason.None
 }
 

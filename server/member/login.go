@@ -76,8 +76,7 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 		if OtherMachine(n.Hardware, req.Hardware) {
 			return Session{}, reason.StaleIncarnation
 		}
-		if i := r.findLogin(n.Name, req.LoginID); i >= 0 {
-			s := &r.sessions[i]
+		if s := r.FirstSession(n.Name, func(s *Session) bool { return s.LoginID == req.LoginID }); s != nil {
 			n.Seen, s.Expiry = index, max(s.Expiry, req.Expiry)
 			r.noteWatchdog(s, &req)
 			return *s, reason.None
@@ -130,6 +129,7 @@ func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
 	}
 	r.noteWatchdog(&s, req)
 	r.sessions = append(r.sessions, s)
+	r.byNode.Add(s.Node, s.Number)
 	return s
 }
 
@@ -139,7 +139,7 @@ func (r *Registry) checkRoom(node string, maxSessions uint64) reason.Reason {
 	case maxSessions == 0:
 	case live >= maxSessions:
 		return reason.MaxSessions
-	case LastQuarter(live, maxSessions) && uint64(len(r.sessionsOf(node))) >= r.Share(maxSessions):
+	case LastQuarter(live, maxSessions) && uint64(len(r.byNode.Of(node))) >= r.Share(maxSessions):
 		return reason.NodeShare
 	}
 	return reason.None
@@ -162,11 +162,6 @@ func LastQuarter(used, limit uint64) bool { return used >= limit-limit/4 }
 // SkipSessions leaves out the session numbers up to last, which may have been given in entries that
 // are lost.
 func (r *Registry) SkipSessions(last uint64) { r.lastSession = max(r.lastSession, last) }
-
-// findLogin returns the index of the session with a login ID, -1 if there is none.
-func (r *Registry) findLogin(node string, id LoginID) int {
-	return slices.IndexFunc(r.sessions, func(s Session) bool { return s.LoginID == id && s.Node == node })
-}
 
 func (req *LoginRequest) valid() bool {
 	within := func(text string, shortest, longest int) bool { return len(text) >= shortest && len(text) <= longest }
@@ -194,7 +189,8 @@ func (r *Registry) Logout(number uint64, stamp int64) reason.Reason {
 	}
 
 	r.sessions = slices.Delete(r.sessions, i, i+1)
-	if len(r.sessionsOf(s.Node)) == 0 {
+	r.byNode.Remove(s.Node, number)
+	if len(r.byNode.Of(s.Node)) == 0 {
 		r.node(s.Node).enter(LoggedOut, stamp)
 	}
 	return reason.None

@@ -1,11 +1,12 @@
 package member
 
 import (
-	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
 	"lock_gulmd/server/record"
+	"lock_gulmd/server/slab"
 )
 
 // State is the state of a node. The numbers stand in snapshots.
@@ -99,8 +100,9 @@ type Session struct {
 
 // Registry knows all nodes and sessions. The zero value is empty and ready.
 type Registry struct {
-	nodes       []Node    // by name
-	sessions    []Session // by number
+	nodes       []Node              // by name
+	sessions    []Session           // by number
+	byNode      slab.Groups[uint64] // the numbers of all sessions
 	lastSession uint64
 	forgotten   Forgotten
 	migrated    uint64 // see Migrated
@@ -145,7 +147,7 @@ func (r *Registry) RestoreForgotten(f Forgotten) { r.forgotten = f }
 // Clone returns an independent copy.
 func (r *Registry) Clone() Registry {
 	c := *r
-	c.nodes, c.sessions = slices.Clone(r.nodes), slices.Clone(r.sessions)
+	c.nodes, c.sessions, c.byNode = slices.Clone(r.nodes), slices.Clone(r.sessions), r.byNode.Clone()
 	for i := range c.nodes {
 		c.nodes[i].Fence.Attempts = slices.Clone(c.nodes[i].Fence.Attempts)
 		c.nodes[i].Ledger = c.nodes[i].Ledger.clone()
@@ -198,8 +200,17 @@ func (r *Registry) node(name string) *Node {
 	return nil
 }
 
+// findSession is a binary search by hand: the library's copies a session at every step.
 func (r *Registry) findSession(number uint64) (int, bool) {
-	return slices.BinarySearchFunc(r.sessions, number, func(s Session, n uint64) int { return cmp.Compare(s.Number, n) })
+	low, high := 0, len(r.sessions)
+	for low < high {
+		if mid := (low + high) / 2; r.sessions[mid].Number < number {
+			low = mid + 1
+		} else {
+			high = mid
+		}
+	}
+	return low, low < len(r.sessions) && r.sessions[low].Number == number
 }
 
 func (r *Registry) session(number uint64) *Session {
@@ -209,15 +220,28 @@ func (r *Registry) session(number uint64) *Session {
 	return nil
 }
 
-// sessionsOf returns the numbers of a node's sessions, ascending.
-func (r *Registry) sessionsOf(node string) []uint64 {
-	var numbers []uint64
-	for _, s := range r.sessions {
-		if s.Node == node {
-			numbers = append(numbers, s.Number)
+// sessionsOf returns the numbers of a node's sessions, ascending. The caller owns them.
+func (r *Registry) sessionsOf(node string) []uint64 { return slices.Clone(r.byNode.Of(node)) }
+
+// SessionsOf yields the sessions of a node by number, for reading only, until the next change.
+func (r *Registry) SessionsOf(node string) iter.Seq[*Session] {
+	return func(yield func(*Session) bool) {
+		for _, number := range r.byNode.Of(node) {
+			if !yield(r.session(number)) {
+				return
+			}
 		}
 	}
-	return numbers
+}
+
+// FirstSession returns the first of SessionsOf that matches, nil if none does.
+func (r *Registry) FirstSession(node string, match func(*Session) bool) *Session {
+	for s := range r.SessionsOf(node) {
+		if match(s) {
+			return s
+		}
+	}
+	return nil
 }
 
 func (n *Node) enter(s State, stamp int64) { n.State, n.Since, n.Awaited = s, stamp, false }

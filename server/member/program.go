@@ -50,10 +50,14 @@ func (p *Program) valid() bool {
 
 // Programs returns the numbers of the sessions of a node daemon's programs, ascending.
 func (r *Registry) Programs(daemon uint64) []uint64 {
+	d := r.session(daemon)
+	if d == nil || d.Program.Daemon != 0 {
+		return nil
+	}
 	var numbers []uint64
-	for i := range r.sessions {
-		if r.sessions[i].Program.Daemon == daemon && daemon != 0 {
-			numbers = append(numbers, r.sessions[i].Number)
+	for s := range r.SessionsOf(d.Node) {
+		if s.Program.Daemon == daemon {
+			numbers = append(numbers, s.Number)
 		}
 	}
 	return numbers

@@ -14,6 +14,9 @@ func (r *Registry) Restore(nodes []Node, sessions []Session, lastSession uint64)
 	*r = Registry{nodes: nodes, sessions: sessions, lastSession: lastSession, forgotten: r.forgotten, migrated: r.migrated}
 	slices.SortFunc(r.nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(r.sessions, func(a, b Session) int { return cmp.Compare(a.Number, b.Number) })
+	for i := range r.sessions {
+		r.byNode.Add(r.sessions[i].Node, r.sessions[i].Number)
+	}
 	return r.Check()
 }
 

@@ -1,10 +1,6 @@
 package member
 
-import (
-	"slices"
-
-	"lock_gulmd/server/reason"
-)
+import "lock_gulmd/server/reason"
 
 // SessionFlags say which kind of service has logged in. The numbers stand in the log and in
 // snapshots. Without flags the silence of the service fails its node.
@@ -60,7 +56,7 @@ func (r *Registry) Rebooted(req LoginRequest) (NodeID, bool) {
 func (r *Registry) RebootProves(node string) bool {
 	n := r.node(node)
 	return n != nil && (n.Hardware != "" || r.isMigrated(node)) &&
-		!slices.ContainsFunc(r.sessions, func(s Session) bool { return s.Node == node && s.Flags.Has(Container) })
+		r.FirstSession(node, func(s *Session) bool { return s.Flags.Has(Container) }) == nil
 }
 
 // returned refuses a login with the boot ID of an incarnation whose fence reported that the
@@ -121,11 +117,11 @@ func (r *Registry) NoteAlive(l NodeID, alive bool) {
 // ServerSession returns the session of a node's lock server, false if there is
 // none.
 func (r *Registry) ServerSession(node string) (Session, bool) {
-	i := slices.IndexFunc(r.sessions, func(s Session) bool { return s.Node == node && s.Flags.Has(Server) })
-	if i < 0 {
+	s := r.FirstSession(node, func(s *Session) bool { return s.Flags.Has(Server) })
+	if s == nil {
 		return Session{}, false
 	}
-	return r.sessions[i], true
+	return *s, true
 }
 
 // NoteLie records that a node has come back whose fence reported that its power was cut, and reports

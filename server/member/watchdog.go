@@ -50,8 +50,8 @@ func (r *Registry) VoidIdleWatchdog(node string) {
 }
 
 func (r *Registry) voidWatchdogs(node string, which func(*Session) bool) {
-	for i := range r.sessions {
-		if s := &r.sessions[i]; s.Node == node && which(s) {
+	for s := range r.SessionsOf(node) {
+		if which(s) {
 			s.Watchdog, s.FeedsIdle = 0, false
 		}
 	}
@@ -75,9 +75,7 @@ type Guard struct {
 
 // IsUnseen reports whether a node daemon that feeds its watchdog while idle, now or later, may miss the end of a session.
 func (r *Registry) IsUnseen(x *Session) bool {
-	return x.Program.Daemon == 0 || slices.ContainsFunc(r.sessions, func(s Session) bool {
-		return s.FeedsIdle && s.Node == x.Node && s.Number != x.Program.Daemon
-	})
+	return x.Program.Daemon == 0 || r.FirstSession(x.Node, func(s *Session) bool { return s.FeedsIdle && s.Number != x.Program.Daemon }) != nil
 }
 
 // GuardOf returns what the watchdogs of the sessions of one incarnation prove.
@@ -107,8 +105,8 @@ func GuardOf(sessions []*Session) (g Guard) {
 // Guard returns what the watchdogs of an incarnation prove.
 func (r *Registry) Guard(l NodeID) Guard {
 	var sessions []*Session
-	for i := range r.sessions {
-		if s := &r.sessions[i]; s.Node == l.Node && s.Incarnation == l.Incarnation {
+	for s := range r.SessionsOf(l.Node) {
+		if s.Incarnation == l.Incarnation {
 			sessions = append(sessions, s)
 		}
 	}

@@ -6,6 +6,9 @@ import "fmt"
 // error says which entry cannot be.
 func (t *Table) Restore(entries []Entry, last uint32) error {
 	*t = Table{entries: entries, last: last}
+	for i := range entries {
+		t.index(&entries[i])
+	}
 	return t.Check()
 }
 

@@ -35,10 +35,12 @@
 package retained
 
 import (
+	"iter"
 	"slices"
 
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/record"
+	"lock_gulmd/server/slab"
 )
 
 // Condition is a set of events that an entry waits for.
@@ -159,7 +161,9 @@ type Table struct {
 	// no queued request is granted and no journal is handed out, until Thaw.
 	Frozen bool
 
-	entries  []Entry // by number
+	entries  []Entry             // by number
+	byNode   slab.Groups[uint32] // the numbers of all entries
+	lost     int                 // entries with Lost
 	last     uint32
 	passable []uint32 // see TakePassable
 	thawed   uint64   // see TakeThawed
@@ -167,7 +171,7 @@ type Table struct {
 
 // Clone returns an independent copy.
 func (t *Table) Clone() Table {
-	return Table{Frozen: t.Frozen, entries: slices.Clone(t.entries), last: t.last}
+	return Table{Frozen: t.Frozen, entries: slices.Clone(t.entries), byNode: t.byNode.Clone(), lost: t.lost, last: t.last}
 }
 
 // Thaw ends the time in which nothing is granted. Tokens from the given one on, which is not 0,
@@ -183,9 +187,18 @@ func (t *Table) Thaw(token uint64) {
 func (t *Table) SetLost(lockspace uint32, lost bool) {
 	for i := range t.entries {
 		if e := &t.entries[i]; e.Lockspace == lockspace && e.Until&Journal != 0 && e.Lost != lost {
-			e.Lost = lost
+			t.setLost(e, lost)
 			t.thawed = max(t.thawed, 1)
 		}
+	}
+}
+
+// setLost changes Lost of an entry to the other value.
+func (t *Table) setLost(e *Entry, lost bool) {
+	if e.Lost = lost; lost {
+		t.lost++
+	} else {
+		t.lost--
 	}
 }
 
@@ -200,6 +213,9 @@ func (t *Table) MarkUnseen(session uint64) {
 
 // HasLost reports whether a journal of a lockspace may tell of locks that the servers have lost.
 func (t *Table) HasLost(lockspace uint32) bool {
+	if t.lost == 0 { // every lock request asks
+		return false
+	}
 	for i := range t.entries {
 		if e := &t.entries[i]; e.Lost && e.Lockspace == lockspace {
 			return true
@@ -218,6 +234,22 @@ func (t *Table) TakeThawed() uint64 {
 
 // All returns the entries by number, for reading only, until the next change.
 func (t *Table) All() []Entry { return t.entries }
+
+// Of is All for the entries of one node.
+func (t *Table) Of(node string) iter.Seq[*Entry] {
+	return func(yield func(*Entry) bool) {
+		for _, number := range t.byNode.Of(node) {
+			if !yield(t.Get(number)) {
+				return
+			}
+		}
+	}
+}
+
+// Awaits reports whether an entry of a node waits for at least one of some conditions.
+func (t *Table) Awaits(node string, conditions Condition) bool {
+	return slices.ContainsFunc(t.byNode.Of(node), func(number uint32) bool { return t.Get(number).Until&conditions != 0 })
+}
 
 // Last returns the highest number given out.
 func (t *Table) Last() uint32 { return t.last }
@@ -254,7 +286,16 @@ func (t *Table) Add(e Entry) uint32 {
 	t.last++
 	e.Number = t.last
 	t.entries = append(t.entries, e)
+	t.index(&e)
 	return e.Number
+}
+
+// index adds an entry to what the table derives from them.
+func (t *Table) index(e *Entry) {
+	t.byNode.Add(e.Node, e.Number)
+	if e.Lost {
+		t.lost++
+	}
 }
 
 // Fail makes all entries of a failed node wait for its fence or an operator, too: a session
@@ -351,6 +392,9 @@ func (t *Table) AllReplayed(lockspace uint32) {
 	t.clear(Journal|Drop, func(e *Entry) bool { return e.Lockspace == lockspace })
 }
 
+// GiveUp is for the entries that a purge or a drop releases as a whole.
+func (t *Table) GiveUp(match func(*Entry) bool) { t.clear(Adoption|Drop, match) }
+
 // clear clears conditions of the entries that match.
 func (t *Table) clear(conditions Condition, match func(*Entry) bool) {
 	for i := range t.entries {
@@ -362,7 +406,7 @@ func (t *Table) clear(conditions Condition, match func(*Entry) bool) {
 		blocked := !e.Passable()
 		e.Until &^= conditions
 		if e.Lost && e.Until&Journal == 0 {
-			e.Lost = false
+			t.setLost(e, false)
 			t.thawed = max(t.thawed, 1)
 		}
 		if blocked && e.Passable() {
@@ -383,8 +427,14 @@ func (t *Table) TakePassable() []uint32 {
 func (t *Table) Remove(match func(*Entry) bool) {
 	left := t.entries[:0]
 	for i := range t.entries {
-		if e := &t.entries[i]; !match(e) { // not a copy, which would be allocated for each entry
+		e := &t.entries[i] // not a copy, which would be allocated for each entry
+		if !match(e) {
 			left = append(left, *e)
+			continue
+		}
+		t.byNode.Remove(e.Node, e.Number)
+		if e.Lost {
+			t.lost--
 		}
 	}
 	clear(t.entries[len(left):])

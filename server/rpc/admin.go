@@ -241,12 +241,14 @@ func (e *Edge) Locks(req *gulmv1.LocksRequest, stream grpc.ServerStreamingServer
 
 // newLister returns a lister of the present state.
 func (e *Edge) newLister(req *gulmv1.LocksRequest, send func(*gulmv1.LocksReply) error) *lockLister {
-	s := e.cfg.Machine.Clone()
+	var named lock.Named
+	s := e.cfg.Machine.ViewAndClone(func(s *state.State) { named = s.Locks().Named(req.GetPrefix()) })
 	w := &lockLister{edge: e, req: req, send: send, names: map[uint32]string{}, now: time.Now().UnixMilli(), state: s, nodes: nodeNames(s)}
 	w.left, w.whole = maxResources, req.GetWholeName()
 	if limit := int(req.GetLimit()); limit > 0 {
 		w.left = min(limit, maxResources)
 	}
+	w.named, w.waits = named, map[uint32]string{}
 	for sp := range s.Locks().Spaces(0) {
 		w.names[sp.Number] = text.Valid(sp.Name) // names are bytes
 	}
@@ -255,6 +257,10 @@ func (e *Edge) newLister(req *gulmv1.LocksRequest, send func(*gulmv1.LocksReply)
 
 // list lists resources, then files with ranges.
 func (w *lockLister) list() {
+	if w.whole {
+		w.state.Locks().WalkNamed(w.named, lockBlockers+1, w.req.GetContended(), w.add, w.addRanges)
+		return
+	}
 	w.state.Locks().WalkWaits(lockBlockers+1, w.req.GetContended(), w.add)
 	files := w.state.Locks().Ranges().Walk()
 	if w.req.GetContended() {
@@ -279,8 +285,10 @@ type lockLister struct {
 	left   int
 	whole  bool // the prefix is the whole name
 	state  *state.State
-	listed int // ranges in reply
-	bytes  int // of the resources in reply
+	named  lock.Named        // what has the prefix as its whole name
+	waits  map[uint32]string // see heldFor
+	listed int               // ranges in reply
+	bytes  int               // of the resources in reply
 	reply  gulmv1.LocksReply
 	err    error
 }
@@ -322,7 +330,7 @@ func (w *lockLister) add(r *lock.View) bool {
 		out.Locks = append(out.Locks, &gulmv1.Lock{
 			Node: w.nodes[uint64(l.Session)], Session: uint64(l.Session), Lock: uint64(l.ID), Queue: gulmv1.Queue(l.Queue),
 			Granted: gulmv1.Mode(l.Granted), Requested: gulmv1.Mode(l.Requested), Token: l.Token,
-			AgeMs: max(0, w.now-l.Stamp), Retained: w.isRetained(l.Entry), HeldFor: w.edge.entryWaits(w.state, l.Entry), Hold: isHold(w.state.Retained().Get(l.Entry)),
+			AgeMs: max(0, w.now-l.Stamp), Retained: w.isRetained(l.Entry), HeldFor: w.heldFor(l.Entry), Hold: isHold(w.state.Retained().Get(l.Entry)),
 			Owner: l.Owner, TimeoutMs: l.Timeout, Cached: l.Queue == lock.QueueGranted && l.Flags&lock.Cached != 0,
 		})
 	}

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -232,30 +234,52 @@ func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.Nodes
 	if node := req.GetFenceOf(); node != "" {
 		return &gulmv1.NodesReply{FenceStops: e.cfg.Master.FenceStops(node)}, nil
 	}
-	nodes := e.nodes()
-	if len(req.GetLockspace()) == 0 {
-		return &gulmv1.NodesReply{Nodes: nodes}, nil
+	if len(req.GetLockspace()) > 0 {
+		return e.members(req), nil
 	}
-	members, sessions := e.members(string(req.GetLockspace()))
-	return &gulmv1.NodesReply{Nodes: slices.DeleteFunc(nodes, func(n *gulmv1.Node) bool { return !members[n.GetName()] }), Members: sessions}, nil
+	if name := req.GetNode(); name != "" {
+		n, _ := e.node(name)
+		if _, configured := e.cfg.Cluster().Node(name); configured || n.GetIncarnation() > 0 {
+			return &gulmv1.NodesReply{Nodes: []*gulmv1.Node{n}}, nil
+		}
+	}
+	return &gulmv1.NodesReply{Nodes: e.nodes()}, nil
 }
 
-// members returns the names of the nodes of which a session has joined a lockspace, and those sessions.
-func (e *Edge) members(lockspace string) (names map[string]bool, sessions []uint64) {
-	names = map[string]bool{}
+// members lists the sessions that have joined the requested lockspace, and their nodes.
+func (e *Edge) members(req *gulmv1.NodesRequest) *gulmv1.NodesReply {
+	var wanted []lock.Session
+	for _, number := range req.GetSessions()[:min(len(req.GetSessions()), lock.MaxConflicts)] {
+		wanted = append(wanted, lock.Session(number))
+	}
+	slices.Sort(wanted)
+
+	reply := &gulmv1.NodesReply{}
 	e.cfg.Machine.View(func(s *state.State) {
+		var space lock.SpaceState
 		for sp := range s.Locks().Spaces(0) {
-			if sp.Name != lockspace {
-				continue
-			}
-			for _, member := range sp.Members {
-				if x, ok := s.Members().Session(uint64(member)); ok {
-					names[x.Node], sessions = true, append(sessions, x.Number)
-				}
+			if sp.Name == string(req.GetLockspace()) {
+				space = *sp
 			}
 		}
+		listed := space.Members
+		if wanted != nil {
+			listed = slices.Compact(wanted)
+		}
+		byNode := map[string][]*member.Session{}
+		for _, number := range listed {
+			if x, ok := s.Members().Session(uint64(number)); ok && space.Joined(number) {
+				byNode[x.Node], reply.Members = append(byNode[x.Node], &x), append(reply.Members, x.Number)
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(byNode)) {
+			if wanted == nil {
+				byNode[name] = slices.Collect(s.Members().SessionsOf(name))
+			}
+			reply.Nodes = append(reply.Nodes, e.nodeToWire(s, name, byNode[name]))
+		}
 	})
-	return names, sessions
+	return reply
 }
 
 // Watch sends all nodes, then every one that changes.

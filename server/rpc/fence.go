@@ -18,9 +18,10 @@ import (
 func (e *Edge) Fences(_ context.Context, req *gulmv1.FencesRequest) (*gulmv1.FencesReply, error) {
 	reply := &gulmv1.FencesReply{}
 	e.cfg.Machine.View(func(s *state.State) {
+		timeLeft := e.cfg.Master.AwaitedIn(s)
 		for _, n := range s.Members().Nodes() {
 			if req.GetNode() == "" || req.GetNode() == n.Name {
-				reply.Nodes = append(reply.Nodes, e.ledgerToWire(s, &n))
+				reply.Nodes = append(reply.Nodes, e.ledgerToWire(s, &n, timeLeft))
 			}
 		}
 	})
@@ -37,7 +38,7 @@ func (e *Edge) Fences(_ context.Context, req *gulmv1.FencesRequest) (*gulmv1.Fen
 }
 
 // ledgerToWire returns the fence ledger of a node, and what its fence waits for.
-func (e *Edge) ledgerToWire(s *state.State, n *member.Node) *gulmv1.FenceLedger {
+func (e *Edge) ledgerToWire(s *state.State, n *member.Node, timeLeft func(*member.Node) (time.Duration, bool)) *gulmv1.FenceLedger {
 	l := &n.Ledger
 	out := &gulmv1.FenceLedger{Node: n.Name, State: gulmv1.NodeState(n.State), Held: l.Held, HeldForMs: -1}
 	if n.Fence.State != member.FenceNone {
@@ -78,7 +79,7 @@ func (e *Edge) ledgerToWire(s *state.State, n *member.Node) *gulmv1.FenceLedger 
 	if s.NeedsOperator(n.Name) && (n.State != member.Expired || !s.NeedsAgents(n.Name)) {
 		out.WaitsFor = blockedText(n.Name, retained.Operator)
 	}
-	if left, awaited := e.cfg.Master.Awaited(s, n); awaited {
+	if left, awaited := timeLeft(n); awaited {
 		out.WaitsFor = awaitedText(n.Name, left)
 	}
 	if text := e.waitsForLease(s, n); text != "" {

@@ -252,7 +252,14 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 		if err != nil {
 			return err
 		}
-		for reply := range MessageToWire(&m, e.nodeNames) {
+		var names map[uint64]string
+		nodes := func() map[uint64]string {
+			if names == nil {
+				names = e.nodesIn(m.Replies)
+			}
+			return names
+		}
+		for reply := range MessageToWire(&m, nodes) {
 			if present, moves := e.cfg.Cluster(), e.cfg.Addresses.Changes(); present != told || moves != toldMoves {
 				reply.Servers, reply.KernelDlm, told, toldMoves = e.serversForNodes(), gulmv1.KernelDLM(present.KernelDLM()), present, moves
 			}
@@ -302,7 +309,7 @@ func nextReply(m *session.Message, nodes func() map[uint64]string) (*gulmv1.Sess
 	reply.Journals = journalsToWire(m.Journals)
 	reply.Views = viewsToWire(m.Views)
 	reply.Index, reply.Beat, reply.Shed, reply.KernelLocks = m.Index, m.Beat, m.Shed, m.KernelLocks
-	reply.ShedAbove = m.ShedAbove
+	reply.ShedAbove, reply.BeatWanted = m.ShedAbove, m.BeatWanted
 	if m.Beyond {
 		reply.Index = 0 // the session would take it for the position of these replies
 	}

@@ -53,7 +53,7 @@ func (w *lockLister) addRanges(f *byterange.FileState) {
 		out.Ranges = append(out.Ranges, &gulmv1.RangeLock{
 			Node: w.nodes[r.Owner.Session], Session: r.Owner.Session, Owner: r.Owner.Number, Start: r.Start, End: r.End,
 			Mode: rangeMode(r.Kind), Token: r.Token, AgeMs: max(0, w.now-r.Stamp), Retained: r.Owner.Entry != 0,
-			HeldFor: w.edge.entryWaits(w.state, r.Owner.Entry),
+			HeldFor: w.heldFor(r.Owner.Entry),
 		})
 	}
 	for i := range f.Waits[:min(len(f.Waits), rangesPerFile)] {

@@ -45,13 +45,7 @@ func (e *Edge) nodes() []*gulmv1.Node {
 // node returns one node and the log index at which it was so.
 func (e *Edge) node(name string) (n *gulmv1.Node, index uint64) {
 	e.cfg.Machine.View(func(s *state.State) {
-		var sessions []*member.Session
-		for i := range s.Members().Sessions() {
-			if x := &s.Members().Sessions()[i]; x.Node == name {
-				sessions = append(sessions, x)
-			}
-		}
-		n, index = e.nodeToWire(s, name, sessions), s.Index()
+		n, index = e.nodeToWire(s, name, slices.Collect(s.Members().SessionsOf(name))), s.Index()
 	})
 	return n, index
 }
@@ -157,8 +151,9 @@ const neededText = "without this machine the lock servers have no quorum, so it 
 // waitForReturns describes the nodes that have not come back since the whole cluster started.
 func (e *Edge) waitForReturns() (out []*gulmv1.Wait) {
 	e.cfg.Machine.View(func(s *state.State) {
+		timeLeft := e.cfg.Master.AwaitedIn(s)
 		for _, n := range s.Members().Nodes() {
-			if left, awaited := e.cfg.Master.Awaited(s, &n); awaited {
+			if left, awaited := timeLeft(&n); awaited {
 				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(n.Name, left), 0))
 			}
 		}

@@ -33,9 +33,7 @@ func (e *Edge) hasNoOrphans(node string) (none bool) {
 		return false
 	}
 	e.cfg.Machine.View(func(s *state.State) {
-		none = !slices.ContainsFunc(s.Retained().All(), func(x retained.Entry) bool {
-			return x.Node == node && x.Until&(retained.Adoption|retained.Boot) != 0
-		})
+		none = !s.Retained().Awaits(node, retained.Adoption|retained.Boot)
 	})
 	return none
 }

@@ -99,6 +99,16 @@ func (h *Hub) Acknowledge(session, number uint64) {
 	}
 }
 
+// AskForBeat asks a session to send its next heartbeat now.
+func (h *Hub) AskForBeat(session uint64) {
+	h.mu.Lock()
+	o := h.boxes[session]
+	h.mu.Unlock()
+	if o != nil {
+		o.askForBeat()
+	}
+}
+
 // AskKernelLocks asks a node daemon for locks of its kernel. It returns false if the session has no stream. A later question
 // replaces one that is not sent yet.
 func (h *Hub) AskKernelLocks(session uint64, q *gulmv1.KernelLocksQuery) bool {

@@ -46,6 +46,8 @@ type Message struct {
 	Beyond bool
 	// Beat is the highest beat acknowledged, 0 for none.
 	Beat uint64
+	// BeatWanted asks for a heartbeat now.
+	BeatWanted bool
 	// Shed asks the session to give back locks that it only caches.
 	Shed bool
 	// ShedAbove, with Shed, is the number of locks from which on a kernel should drop its caches.
@@ -127,6 +129,13 @@ func (o *Outbox) acknowledge(beat uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.waiting.Beat = max(o.waiting.Beat, beat)
+	o.wake.send()
+}
+
+func (o *Outbox) askForBeat() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.waiting.BeatWanted = true
 	o.wake.send()
 }
 

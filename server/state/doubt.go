@@ -176,7 +176,7 @@ func forgottenLogin() member.LoginID { return member.LoginID([]byte("forgotten c
 
 // LoginPresumed reports whether a node's present incarnation only stands for a login that may be lost.
 func (s *State) LoginPresumed(node string) bool {
-	return slices.ContainsFunc(s.members.Sessions(), func(x member.Session) bool { return x.Node == node && x.LoginID == forgottenLogin() })
+	return s.members.FirstSession(node, func(x *member.Session) bool { return x.LoginID == forgottenLogin() }) != nil
 }
 
 // enterForgotten logs in a node that may have done so before, in entries that are lost, so that it

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
@@ -106,9 +104,7 @@ func (s *State) acknowledgeFailure(c FenceAcknowledged, stamp int64) Result {
 
 // waitsForOperator reports whether retained locks of a node wait for an operator.
 func (s *State) waitsForOperator(node string) bool {
-	return slices.ContainsFunc(s.retained.All(), func(e retained.Entry) bool {
-		return e.Node == node && e.Until&retained.Operator != 0
-	})
+	return s.retained.Awaits(node, retained.Operator)
 }
 
 // withdraw gives up a lockspace, or with a mask some names of it, as if the session's node had

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 )
@@ -20,11 +18,10 @@ func (s *State) markUnseen(x *member.Session) {
 // Guard returns what the watchdogs of an incarnation prove about its sessions and the node's orphans.
 func (s *State) Guard(l member.NodeID) member.Guard {
 	g := s.members.Guard(l)
-	unseen := func(e retained.Entry) bool {
-		return e.Unseen && e.Node == l.Node && e.Until&(retained.Adoption|retained.Blocked) != 0
-	}
-	if g.FeedsIdle && slices.ContainsFunc(s.retained.All(), unseen) {
-		g.Timeout, g.UnseenOrphans = 0, true
+	for e := range s.retained.Of(l.Node) {
+		if g.FeedsIdle && e.Unseen && e.Until&(retained.Adoption|retained.Blocked) != 0 {
+			g.Timeout, g.UnseenOrphans = 0, true
+		}
 	}
 	return g
 }

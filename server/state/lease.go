@@ -90,19 +90,15 @@ func (s *State) LeasesJoined(node string) []Lease {
 		all[i].Held += held
 	}
 
-	for i := range s.members.Sessions() {
-		x := &s.members.Sessions()[i]
-		if x.Node != node {
-			continue
-		}
+	for x := range s.members.SessionsOf(node) {
 		for sp := range s.locks.Spaces(lock.Session(x.Number)) {
 			if sp.Policy == retained.PolicyLease {
 				add(sp, s.locks.HeldIn(lock.Session(x.Number), sp.Number))
 			}
 		}
 	}
-	for i := range s.retained.All() {
-		if e := &s.retained.All()[i]; e.Node == node && e.Policy == retained.PolicyLease && e.Until != retained.Hold {
+	for e := range s.retained.Of(node) {
+		if e.Policy == retained.PolicyLease && e.Until != retained.Hold {
 			sp := s.locks.Space(e.Lockspace)
 			add(&sp, s.locks.HeldByEntry(e.Number))
 		}

@@ -20,20 +20,14 @@ func (p *policies) leaseOnly() bool {
 
 func (s *State) policiesOf(node string) policies {
 	var p policies
-	for i := range s.members.Sessions() {
-		x := &s.members.Sessions()[i]
-		if x.Node != node {
-			continue
-		}
+	for x := range s.members.SessionsOf(node) {
 		p.server = p.server || x.Flags.Has(member.Server)
 		for sp := range s.locks.Spaces(lock.Session(x.Number)) {
 			p.under[sp.Policy] = true
 		}
 	}
-	for i := range s.retained.All() {
-		if e := &s.retained.All()[i]; e.Node == node {
-			p.under[e.Policy] = true
-		}
+	for e := range s.retained.Of(node) {
+		p.under[e.Policy] = true
 	}
 	return p
 }
@@ -70,8 +64,8 @@ func (s *State) NeedsOperator(node string) bool {
 // RetainedBy counts the locks and byte ranges that a node left and that wait for at least one
 // of some conditions.
 func (s *State) RetainedBy(node string, conditions retained.Condition) (n uint64) {
-	for i := range s.retained.All() {
-		if e := &s.retained.All()[i]; e.Node == node && e.Until&conditions != 0 {
+	for e := range s.retained.Of(node) {
+		if e.Until&conditions != 0 {
 			n += uint64(s.locks.HeldByEntry(e.Number))
 		}
 	}

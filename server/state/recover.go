@@ -97,9 +97,9 @@ func (s *State) recover(c Recovery, index uint64, stamp int64) {
 // UsesLocks reports whether a node is known to have used locks: it has a session other than that of its lock
 // server, or has left locks that wait for its fence. Sessions that stand for what may be lost do not count.
 func (s *State) UsesLocks(node string) bool {
-	return slices.ContainsFunc(s.members.Sessions(), func(x member.Session) bool {
-		return x.Node == node && !x.Flags.Has(member.Server) && x.LoginID != forgottenLogin()
-	}) || slices.ContainsFunc(s.retained.All(), func(e retained.Entry) bool { return e.Node == node && e.Until&retained.Blocked != 0 })
+	return s.members.FirstSession(node, func(x *member.Session) bool {
+		return !x.Flags.Has(member.Server) && x.LoginID != forgottenLogin()
+	}) != nil || s.retained.Awaits(node, retained.Blocked)
 }
 
 // spareServer ends the incarnation of a machine that runs a lock server and nothing that uses locks:

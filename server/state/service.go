@@ -2,8 +2,8 @@ package state
 
 import (
 	"fmt"
-	"slices"
 
+	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/record"
@@ -93,13 +93,18 @@ func (s *State) Breaker() Breaker { return s.breaker }
 // milliseconds, of the lockspaces that it or a program of it has joined. It looks at each membership once: the
 // master asks often.
 func (s *State) Alone() map[uint64]int64 {
+	return s.aloneAmong(s.members.Sessions(), func(sp *lock.SpaceState) []lock.Session { return sp.Members })
+}
+
+// aloneAmong is Alone for some sessions. membersOf returns at least those of them and their programs that have joined a lockspace.
+func (s *State) aloneAmong(sessions []member.Session, membersOf func(*lock.SpaceState) []lock.Session) map[uint64]int64 {
 	type membership struct {
 		needsFence bool
 		lease      uint32
 	}
 	memberships := map[uint64]membership{}
 	for sp := range s.locks.Spaces(0) {
-		for _, number := range sp.Members {
+		for _, number := range membersOf(sp) {
 			x, _ := s.members.Session(uint64(number))
 			for _, of := range [...]uint64{x.Number, x.Program.Daemon} {
 				m := memberships[of]
@@ -109,8 +114,8 @@ func (s *State) Alone() map[uint64]int64 {
 	}
 
 	alone := map[uint64]int64{}
-	for i := range s.members.Sessions() {
-		x := &s.members.Sessions()[i]
+	for i := range sessions {
+		x := &sessions[i]
 		m, joined := memberships[x.Number]
 		if !x.Flags.Has(member.Server) && (!joined || x.Flags.Has(member.Unimportant) && !m.needsFence) {
 			alone[x.Number] = int64(m.lease)
@@ -121,8 +126,16 @@ func (s *State) Alone() map[uint64]int64 {
 
 // EndsAlone reports whether a session is among those of Alone.
 func (s *State) EndsAlone(session member.Session) bool {
-	_, alone := s.Alone()[session.Number]
-	return alone
+	x, known := s.members.Session(session.Number)
+	own := append(s.members.Programs(x.Number), x.Number)
+	return known && len(s.aloneAmong([]member.Session{x}, func(sp *lock.SpaceState) (joined []lock.Session) {
+		for _, number := range own {
+			if sp.Joined(lock.Session(number)) {
+				joined = append(joined, lock.Session(number))
+			}
+		}
+		return joined
+	})) > 0
 }
 
 func (s *State) endSession(c EndSession, stamp int64) Result {
@@ -189,14 +202,12 @@ func (s *State) isOnlyServer(node string) bool {
 	if _, server := s.members.ServerSession(node); !server {
 		return false
 	}
-	for _, x := range s.members.Sessions() {
-		if x.Node == node && !x.Flags.Has(member.Server) {
+	for x := range s.members.SessionsOf(node) {
+		if !x.Flags.Has(member.Server) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.retained.All(), func(e retained.Entry) bool {
-		return e.Node == node && e.Until&retained.Blocked != 0
-	})
+	return !s.retained.Awaits(node, retained.Blocked)
 }
 
 // serverEntered logs a server in like a node, or, without a boot id, out again.

@@ -22,10 +22,13 @@ func (s *State) WaitedFor(counts func(session uint64) bool) []string {
 		}
 	}
 
-	s.locks.WalkBlockers(func(waiter, by lock.Session, entry uint32) {
-		if !counts(uint64(waiter)) {
+	seen := map[[2]uint64]bool{}
+	s.locks.WalkInWay(func(waiter lock.Session) bool { return counts(uint64(waiter)) }, func(by lock.Session, entry uint32) {
+		key := [2]uint64{uint64(by), uint64(entry)}
+		if seen[key] {
 			return
 		}
+		seen[key] = true
 		e := s.retained.Get(entry)
 		if e == nil {
 			x, _ := s.members.Session(uint64(by))

@@ -93,7 +93,7 @@ func (k *Keeper) runStream(ctx context.Context, w route.Way, r *route.Route) (us
 	defer silence.stop()
 	s := &stream{
 		keeper: k, masterConn: masterConn{w, conn}, firstBeat: r.Stretch(k.Live.Unanswered), silence: silence, late: make(chan struct{}, 1),
-		began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat), retry: k.Servers.Retry(),
+		began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat), wanted: make(chan struct{}, 1), retry: k.Servers.Retry(),
 	}
 	defer s.nextBeat.Stop()
 	s.answers = newSilenceTimer(r.Stretch(s.retry.Answer), func() {
@@ -159,7 +159,9 @@ type stream struct {
 	// firstBeat is how long the first heartbeat may be without an acknowledgement.
 	firstBeat time.Duration
 	// silence ends the stream unless the server acknowledges a heartbeat in time.
-	silence  *silenceTimer
+	silence *silenceTimer
+	// wanted has an element when the server has asked for a heartbeat.
+	wanted   chan struct{}
 	attached bool
 	// forwarded: a standby forwards the stream.
 	forwarded atomic.Bool
@@ -315,6 +317,12 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 	if len(message.GetSettled()) > 0 { // heartbeats are acknowledged only after the whole list
 		s.silence.reset(s.firstBeat)
 	}
+	if message.GetBeatWanted() {
+		select {
+		case s.wanted <- struct{}{}:
+		default:
+		}
+	}
 	if beat := message.GetBeat(); beat != 0 && k.Live.Acknowledge(beat) {
 		s.useful = true
 		s.silence.reset(k.Live.Unanswered)
@@ -363,6 +371,8 @@ func (s *stream) write(ctx context.Context) {
 		}
 		select {
 		case <-s.nextBeat.C:
+		case <-s.wanted:
+			due = time.Time{}
 		case <-k.Session.Wake():
 			runtime.Gosched() // other callers can queue requests for the same message
 		case <-ctx.Done():

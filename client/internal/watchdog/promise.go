@@ -145,7 +145,7 @@ func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) 
 
 	var reply *gulmv1.NodesReply
 	err = n.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{})
+		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Node: n.Node})
 		return err
 	})
 	if err != nil {

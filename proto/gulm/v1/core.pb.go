@@ -1034,7 +1034,11 @@ type NodesRequest struct {
 	// If set, only nodes with a session that has joined the lockspace of this name.
 	Lockspace []byte `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
 	// If set, the reply lists no nodes, and has fence_stops for the node of this name.
-	FenceOf       string `protobuf:"bytes,2,opt,name=fence_of,json=fenceOf,proto3" json:"fence_of,omitempty"`
+	FenceOf string `protobuf:"bytes,2,opt,name=fence_of,json=fenceOf,proto3" json:"fence_of,omitempty"`
+	// With lockspace: only these members, up to 256, and their nodes as if those had no other sessions. Older servers ignore it.
+	Sessions []uint64 `protobuf:"varint,3,rep,packed,name=sessions,proto3" json:"sessions,omitempty"`
+	// Without lockspace: if a node has this name, only that one. Older servers ignore it.
+	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1079,6 +1083,20 @@ func (x *NodesRequest) GetLockspace() []byte {
 func (x *NodesRequest) GetFenceOf() string {
 	if x != nil {
 		return x.FenceOf
+	}
+	return ""
+}
+
+func (x *NodesRequest) GetSessions() []uint64 {
+	if x != nil {
+		return x.Sessions
+	}
+	return nil
+}
+
+func (x *NodesRequest) GetNode() string {
+	if x != nil {
+		return x.Node
 	}
 	return ""
 }
@@ -2081,10 +2099,12 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\",\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
-	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"G\n" +
+	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"w\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
-	"\bfence_of\x18\x02 \x01(\tR\afenceOf\"l\n" +
+	"\bfence_of\x18\x02 \x01(\tR\afenceOf\x12\x1a\n" +
+	"\bsessions\x18\x03 \x03(\x04R\bsessions\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\"l\n" +
 	"\n" +
 	"NodesReply\x12#\n" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +

@@ -2122,7 +2122,9 @@ type SessionReply struct {
 	// After `attached` and before all else, in as many messages as are needed: the granted locks of the session that have
 	// nothing outstanding; see Attach.list_settled. The list is valid once this stream has acknowledged a heartbeat, since a
 	// replaced master may have missed requests of the earlier process. Any event for a lock takes it off the list.
-	Settled       []*HeldLock `protobuf:"bytes,46,rep,name=settled,proto3" json:"settled,omitempty"`
+	Settled []*HeldLock `protobuf:"bytes,46,rep,name=settled,proto3" json:"settled,omitempty"`
+	// The first heartbeat of another session of this node is not acknowledged before the next one of this session. A hint to send that now.
+	BeatWanted    bool `protobuf:"varint,60,opt,name=beat_wanted,json=beatWanted,proto3" json:"beat_wanted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2253,6 +2255,13 @@ func (x *SessionReply) GetSettled() []*HeldLock {
 		return x.Settled
 	}
 	return nil
+}
+
+func (x *SessionReply) GetBeatWanted() bool {
+	if x != nil {
+		return x.BeatWanted
+	}
+	return false
 }
 
 // JournalEvent is an event of a mount; repeated after a resume.
@@ -2714,7 +2723,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xb1\x04\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xd2\x04\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2731,7 +2740,9 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
 	"kernel_dlm\x18, \x01(\x0e2\x12.gulm.v1.KernelDLMR\tkernelDlm\x12<\n" +
 	"\fkernel_locks\x18- \x01(\v2\x19.gulm.v1.KernelLocksQueryR\vkernelLocks\x12+\n" +
-	"\asettled\x18. \x03(\v2\x11.gulm.v1.HeldLockR\asettled\"\xb9\x01\n" +
+	"\asettled\x18. \x03(\v2\x11.gulm.v1.HeldLockR\asettled\x12\x1f\n" +
+	"\vbeat_wanted\x18< \x01(\bR\n" +
+	"beatWanted\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +

@@ -170,6 +170,7 @@ type instance interface {
 // run starts the server, serves until it is stopped, and returns the exit status.
 func (d *daemon) run() int {
 	raisePriority()
+	relaxTimers()
 	paceCollector()
 	s := &d.settings
 	for _, w := range d.cluster.Warnings() {

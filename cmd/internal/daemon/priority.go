@@ -4,6 +4,7 @@ import (
 	"os"
 	"strconv"
 	"syscall"
+	"time"
 )
 
 const (
@@ -11,6 +12,9 @@ const (
 	serverNice = -10
 	// noNice is what the kernel returns for a nice value of 0.
 	noNice = 20
+	// timerSlack is how late the kernel may end a sleep, so that short ones cause fewer context switches. No request waits for a
+	// timer that short. Child processes inherit it, so only the lock server has it: it starts no jobs.
+	timerSlack = time.Millisecond
 )
 
 // raisePriority lets this process run before ordinary programs, if it may: a master that

@@ -36,6 +36,7 @@ func TestUnit(t *testing.T) {
 		"Environment":              "GOTRACEBACK=crash", // else a panic is final
 		"ExecStopPost":             "-+/usr/sbin/lock_gulmd " + stopHook,
 		"ExecReload":               "/bin/kill -HUP $MAINPID",
+		"TimerSlackNSec":           timerSlack.String(),
 		"Nice":                     strconv.Itoa(serverNice), // the user of the unit may not change it
 		"StartLimitIntervalSec":    "0",                      // never gives up
 	} {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"lock_gulmd/fence"
 )
@@ -105,9 +106,11 @@ func (l *loader) outlets(n *Node, use Use) (out []outletUse) {
 
 // accessKey matches the parameters that say how to talk to a device, not which outlet is meant. All others count:
 // an unknown one may select a rack or a project.
-var accessKey = regexp.MustCompile(`^(username|community|identity_file|secure|notls|lanplus|cipher|privlvl|auth|hexadecimal_kg|` +
-	`missing_as_off|port_as_ip|stonith_status_sleep|inet[46]_only|(use_)?sudo|(plug_)?separator|(cmd|command)_prompt|` +
-	`(passw|snmp|ssh|ssl|verbose|debug).*|(ipmitool|telnet|sudo|gnutlscli)_path|.*timeout)$`)
+var accessKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(username|community|identity_file|secure|notls|lanplus|cipher|privlvl|auth|hexadecimal_kg|` +
+		`missing_as_off|port_as_ip|stonith_status_sleep|inet[46]_only|(use_)?sudo|(plug_)?separator|(cmd|command)_prompt|` +
+		`(passw|snmp|ssh|ssl|verbose|debug).*|(ipmitool|telnet|sudo|gnutlscli)_path|.*timeout)$`)
+})
 
 // standardPorts are those of SSH, Telnet, HTTP, SNMP, HTTPS and IPMI. Any other may lead to another device, as with virtual BMCs.
 var standardPorts = []string{"22", "23", "80", "161", "443", "623"}
@@ -139,7 +142,7 @@ func outletPrint(agent, plug string, params map[string]string) string {
 			value = strconv.Itoa(n)
 		}
 		standard := (key == "ipport" || key == "udpport") && slices.Contains(standardPorts, value)
-		if value != "" && !standard && !accessKey.MatchString(key) {
+		if value != "" && !standard && !accessKey().MatchString(key) {
 			step.Params = append(step.Params, fence.Param{Key: key, Value: value})
 		}
 	}

@@ -214,7 +214,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 		c.BootID = id
 	}
-	if c.hardware = boot.NamedHardware(c.Machine); c.Machine == "" {
+	if c.hardware = boot.NamedHardware(c.Machine); c.Machine == "" && !c.local { // the node daemon has read it
 		c.hardware = boot.Hardware()
 	}
 	if c.Container == nil {

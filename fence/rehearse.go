@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -141,11 +142,15 @@ func (rd *round) askDevice(ctx context.Context, method string, s Step, m Metadat
 
 var (
 	// crash matches what interpreters and the dynamic linker print for a program that cannot run.
-	crash = regexp.MustCompile(`Traceback \(most recent|(?m:^\w+(Error|Exception)\b)|(?i:syntax error)|: (command )?not found|Can't locate |` +
-		`compilation aborted|error while loading shared|(?m:^panic: )|Segmentation fault`)
+	crash = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`Traceback \(most recent|(?m:^\w+(Error|Exception)\b)|(?i:syntax error)|: (command )?not found|Can't locate |` +
+			`compilation aborted|error while loading shared|(?m:^panic: )|Segmentation fault`)
+	})
 	// rejection matches what an agent without metadata prints for that action, which comes without parameters.
-	rejection = regexp.MustCompile(`(?i)metadata|usage|action|option|operation|argument|parameter|required|you have to|` +
-		`(no|missing) (ip|address|host|login|user|passw|plug|port|node)`)
+	rejection = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?i)metadata|usage|action|option|operation|argument|parameter|required|you have to|` +
+			`(no|missing) (ip|address|host|login|user|passw|plug|port|node)`)
+	})
 )
 
 // crashed reports whether a run for metadata shows that the agent cannot work at all. An old or a site's own agent
@@ -156,9 +161,9 @@ func (a Attempt) crashed(mode verifyMode) bool {
 	switch {
 	case a.Outcome.OK():
 		return false
-	case a.Outcome == OutcomeNotStarted, a.Outcome == OutcomeSignalled, crash.MatchString(a.Tail):
+	case a.Outcome == OutcomeNotStarted, a.Outcome == OutcomeSignalled, crash().MatchString(a.Tail):
 		return true
-	case a.ExitCode >= cannotExecute && !rejection.MatchString(a.Tail):
+	case a.ExitCode >= cannotExecute && !rejection().MatchString(a.Tail):
 		return true
 	case mode != verifyAuto:
 		return false
@@ -167,7 +172,7 @@ func (a Attempt) crashed(mode verifyMode) bool {
 	case a.Tail == "":
 		return a.ExitCode > 2
 	}
-	return !rejection.MatchString(a.Tail)
+	return !rejection().MatchString(a.Tail)
 }
 
 // Prerequisites returns the plan with only those steps that depend on the node itself: SBD and its watchdog.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf16"
 )
 
@@ -25,7 +26,9 @@ const (
 
 // assigned matches what looks like a secret of the agent's own, such as a token that the
 // device has given it, from the name of the value on.
-var assigned = regexp.MustCompile(`(?i)((?:passw|secret|token|communit|authoriz|api_?key)[\w-]*["']?\s*[=:]\s*).+`)
+var assigned = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)((?:passw|secret|token|communit|authoriz|api_?key)[\w-]*["']?\s*[=:]\s*).+`)
+})
 
 // redactor keeps secrets out of texts. Agents, and the programs that they call, print
 // what they were given in quotes, escaped, cut, or encoded. So the plain forms of a
@@ -152,7 +155,7 @@ func (r *redactor) redact(s string) string { return r.plain.Replace(s) }
 // all if it has a piece of one, or if the agent has secrets that are not known here and
 // the line is none of the usual messages.
 func (r *redactor) redactOutput(line string) string {
-	if r.unknown && !usual.MatchString(line) && strings.TrimSpace(line) != "" {
+	if r.unknown && !usual().MatchString(line) && strings.TrimSpace(line) != "" {
 		return mask
 	}
 	for _, s := range r.short {
@@ -160,7 +163,7 @@ func (r *redactor) redactOutput(line string) string {
 			return mask
 		}
 	}
-	line = assigned.ReplaceAllString(r.redact(line), "${1}"+mask)
+	line = assigned().ReplaceAllString(r.redact(line), "${1}"+mask)
 	if len(r.widths) == 0 {
 		return line
 	}
@@ -177,13 +180,15 @@ func (r *redactor) redactOutput(line string) string {
 }
 
 // usual matches messages of fence-agents that consist of fixed words.
-var usual = regexp.MustCompile(`^(?:[0-9:, -]+[A-Z]+: )?(?:Failed: )?(?:` + strings.Join([]string{
-	`Success: (?:Already |Powered )?(?:ON|OFF|Rebooted)`,
-	`Status: (?:ON|OFF)`,
-	`Unable to connect/login to fencing device`,
-	`Connection (?:lost|timed out)`,
-	`Timed out waiting to power (?:ON|OFF)`,
-	`Unable to obtain correct plug status or plug is not available`,
-	`The user does not have the correct privileges to do the requested action\.`,
-	`You have to (?:set|enter) (?:login name|login password|fence address|password or password script|password, password script or identity file|plug number or machine identification)`,
-}, "|") + `)\s*$`)
+var usual = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:[0-9:, -]+[A-Z]+: )?(?:Failed: )?(?:` + strings.Join([]string{
+		`Success: (?:Already |Powered )?(?:ON|OFF|Rebooted)`,
+		`Status: (?:ON|OFF)`,
+		`Unable to connect/login to fencing device`,
+		`Connection (?:lost|timed out)`,
+		`Timed out waiting to power (?:ON|OFF)`,
+		`Unable to obtain correct plug status or plug is not available`,
+		`The user does not have the correct privileges to do the requested action\.`,
+		`You have to (?:set|enter) (?:login name|login password|fence address|password or password script|password, password script or identity file|plug number or machine identification)`,
+	}, "|") + `)\s*$`)
+})

@@ -51,7 +51,7 @@ func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
 // failsWithExitOff reports whether exit status 2 without a status line is an error. It is also the status of
 // fence_ibm_vpc for bad arguments, and of an interpreter that cannot read its script. A site's agent may print anything else.
 func failsWithExitOff(agent, output string) bool {
-	return agent == "fence_ibm_vpc" || crash.MatchString(output) || Classified(agent) && complaint.MatchString(output)
+	return agent == "fence_ibm_vpc" || crash().MatchString(output) || Classified(agent) && complaint.MatchString(output)
 }
 
 // confirmOff compares an agent's report of off with the reply of its device.

@@ -74,6 +74,8 @@ type Registry struct {
 	moving sync.Mutex
 	// swept is when stale cgroups were last removed. moving guards it.
 	swept time.Time
+	// expectsMove: the newest job with a cgroup moved its owner there, and ExpectJob was not called since.
+	expectsMove atomic.Bool
 	// warned is when the last warning about a job without a cgroup was logged.
 	warned atomic.Pointer[time.Time]
 
@@ -214,7 +216,24 @@ func (r *Registry) place(e *entry) error {
 		_ = cgroup(e.Cgroup).remove() // most often it was not made
 		e.Cgroup = ""
 	}
+	r.expectsMove.Store(err == nil && e.Root == e.Owner)
 	return err
+}
+
+// ExpectJob is for a login that may be followed by Add. The kernel lets a move between cgroups wait for an RCU grace period, often
+// over 10 ms, unless another one has just done so. Moving this process to where it is overlaps that wait with the login.
+func (r *Registry) ExpectJob() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isClosed() || !r.expectsMove.Swap(false) {
+		return
+	}
+	r.tending.Go(func() {
+		self, _ := readStat(os.Getpid())
+		if home, err := cgroupOf(self.Process); err == nil {
+			_ = home.take(self.Process) // only speed depends on it
+		}
+	})
 }
 
 // owned returns a job of owner.

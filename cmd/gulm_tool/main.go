@@ -7,6 +7,7 @@ package main
 import (
 	"io"
 	"os"
+	"runtime/debug"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -27,12 +28,26 @@ func main() {
 	devcluster.RunPart() // the demo's lock servers and fence agent too
 	dev.RunGuard()
 	runAsDemoNode()
+	if isRun(os.Args[1:]) {
+		debug.SetGCPercent(runGCPercent)
+	}
 	os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
+
+// runGCPercent lets "run" reach its exec before the first garbage collection.
+const runGCPercent = 200
+
+// isRun reports whether a command line starts a job. That happens far more often than all else, and needs no other command.
+func isRun(args []string) bool { return len(args) > 0 && args[0] == "run" }
 
 // Main runs one command line and returns the exit code.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ignoreCase()
+	if isRun(args) {
+		return tool.Main(args, stdin, stdout, stderr, func(env *tool.Env) *cobra.Command {
+			return rootWith(env, []section{{"Other", builders{runcmd.Command}}})
+		})
+	}
 	return tool.Main(args, stdin, stdout, stderr, rootCommand)
 }
 
@@ -62,7 +77,9 @@ func sections() []section {
 	}
 }
 
-func rootCommand(env *tool.Env) *cobra.Command {
+func rootCommand(env *tool.Env) *cobra.Command { return rootWith(env, sections()) }
+
+func rootWith(env *tool.Env, sections []section) *cobra.Command {
 	cert.MarkOnContact(env)
 	env.Discover, env.Accepted = true, server.ReadAccepted
 	root := &cobra.Command{
@@ -97,7 +114,7 @@ The help of status, run and dev describes their own exit statuses.`,
 	}
 	addReplaced(root)
 	tool.Group(root, env, nil)
-	for _, s := range sections() {
+	for _, s := range sections {
 		root.AddGroup(&cobra.Group{ID: s.title, Title: s.title + " Commands:"})
 		for _, build := range s.commands {
 			cmd := build(env)

@@ -142,6 +142,7 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 	if f.programs.find(req.GetLoginId()) == nil && f.programs.count(c.uid) >= f.share {
 		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.uid), f.share)
 	}
+	f.programs.jobs.ExpectJob()
 	r, err := f.programs.add(c, req, daemonSession{f.node.Session(), f.node.Expiry()})
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -188,14 +189,16 @@ func serverAddress(written string) (address, mistake string) {
 }
 
 // lockspaceName is a lockspace that can have a socket of its own.
-var lockspaceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,63}$`)
+var lockspaceName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:-]{0,63}$`)
+})
 
 // addSocket adds the [[socket]] that begins on a line, and notes its problems.
 func (s *Settings) addSocket(l *settings.Loader, x SocketSettings, line int) {
 	note := func(severity settings.Severity, format string, args ...any) {
 		l.Add(severity, "%s: [[socket]]: %s (line %d)", l.Path, fmt.Sprintf(format, args...), line)
 	}
-	if !lockspaceName.MatchString(x.Lockspace) {
+	if !lockspaceName().MatchString(x.Lockspace) {
 		note(settings.Fatal, "lockspace = %.80q: write a name of 1 to 64 letters, digits, _ . : and -", x.Lockspace)
 	}
 	if _, err := userID(x.Owner); err != nil && x.Owner != "" {

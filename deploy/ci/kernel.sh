@@ -6,7 +6,7 @@
 #   deploy/ci/kernel.sh crash gfs2      only with GFS2; also ocfs2, md and lvm
 #
 # At the end there is a table. After a failure the logs stay in the folder that it names.
-# It needs Debian 12 on x86-64, root, /dev/net/tun, Go, the packages gcc, git, libc6-dev, iproute2, jq, openssl and perl, and current
+# It needs Debian 12 on x86-64, root, /dev/net/tun, Go, the packages gcc, git, libc6-dev, iproute2, jq, openssl, perl and systemd, and current
 # package lists (apt-get update); no KVM. Nothing is installed.
 #
 # KERNEL=6.1 (the default) boots User-Mode Linux. KERNEL=6.12 boots Debian's kernel under QEMU, which is slower and also needs the

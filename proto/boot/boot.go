@@ -30,7 +30,12 @@ func BootID() (string, error) {
 
 // InContainer reports whether this process seems to run in a container. Its boot
 // id is then that of the host, and does not change when the container restarts.
-func InContainer() bool { return inContainer("/") }
+func InContainer() bool {
+	if a := remembered.Load(); a != nil {
+		return a.inContainer
+	}
+	return inContainer("/")
+}
 
 // inContainer looks for signs of a container in the environment and below a root folder.
 func inContainer(root string) bool {

@@ -43,7 +43,12 @@ var virtualAddresses = []string{
 // spaces. "uuid" is that of the firmware (DMI), and there is a "mac" for each permanent,
 // globally unique address of a network adapter. Placeholders, and what this process may not
 // read, are left out, so the description may be empty.
-func Hardware() string { return hardware("/", os.Getenv("CREDENTIALS_DIRECTORY")) }
+func Hardware() string {
+	if a := remembered.Load(); a != nil {
+		return a.hardware
+	}
+	return hardware("/", os.Getenv("CREDENTIALS_DIRECTORY"))
+}
 
 // NamedHardware describes a machine that its configuration tells apart from others by a name.
 // It has nothing in common with what Hardware returns.

@@ -20,6 +20,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/bridge"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
@@ -86,10 +87,19 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 		return ExitOK
 	}
 	if len(args) == 2 && args[0] == systemd.WatchFlag {
-		return hookStatus(systemd.System().WatchRestart("lock_gulmd.service", args[1]))
+		return hookStatus(systemd.System().WatchRestart(unitName, args[1]))
 	}
 	if slices.Equal(args, []string{stopHook}) {
-		return hookStatus(systemd.System().ExpediteRestart("lock_gulmd.service"))
+		return hookStatus(systemd.System().ExpediteRestart(unitName))
+	}
+	if slices.Equal(args, []string{bridge.Hook}) {
+		if !hasLockspaces() {
+			return ExitOK
+		}
+		return hookStatus(bridge.StartForUnit())
+	}
+	if slices.Equal(args, []string{bridge.KeepHook}) {
+		return hookStatus(bridge.Keep(bridgeDir(), unitName))
 	}
 
 	queue := logqueue.New("log", stderr)
@@ -129,6 +139,9 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	}
 	log := slog.New(handler)
 	protect(log)
+	if !takeTurn(log) {
+		return ExitOK
+	}
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer signal.Stop(signals)

@@ -21,6 +21,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/bridge"
 	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
@@ -79,6 +80,13 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	}
 	queue := logqueue.New("log", stderr)
 	defer queue.Flush(flushLimit)
+	if len(args) == 1 && args[0] == bridge.Hook {
+		if err := bridge.StartForUnit(); err != nil {
+			fmt.Fprintf(queue, "gulm_noded: cannot start the bridge for a restart: %v\n", err)
+			return ExitFailed
+		}
+		return ExitOK
+	}
 	flags := pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	addFlags(flags)
@@ -117,6 +125,9 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	log := slog.New(settings.StartLog(queue, s.LogLevel, s.LogFormat))
 	s.simulatedBoot = simulatedBoot
 	protect(log) // first: its exec would discard queued lines
+	if bridge.For() != 0 && !awaitGap(s, log) {
+		return ExitOK
+	}
 	l.Log(log)
 	if err := run(s, log); err != nil {
 		log.Error("node daemon ends", "err", err)
@@ -130,14 +141,19 @@ func run(s *Settings, log *slog.Logger) error {
 	if os.Getenv(systemd.ResultEnv) != "" {
 		return superviseStandIns(s, log)
 	}
+	received, signals := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	signal.Notify(received, syscall.SIGTERM, syscall.SIGINT)
+	defer close(received)
+	defer signal.Stop(received)
+	if bridge.For() == 0 {
+		bridge.Relieve(s.RunDir, reliefLimit)
+	}
 	unlock, err := lockFolder(s.RunDir)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	defer signal.Stop(signals)
+	go bridgeSignals(received, signals, s.RunDir, log) // not awaited: the start of a bridge may need a daemon
 
 	d, err := newDaemon(s, linux{s.RunDir, log}, log)
 	if err != nil {
@@ -237,7 +253,7 @@ func (d *nodeDaemon) config() client.Config {
 
 // login logs the node in, or takes the session of the process before over. It leaves no node if a signal
 // comes first.
-func (d *nodeDaemon) login(signals <-chan os.Signal) error {
+func (d *nodeDaemon) login(signals chan os.Signal) error {
 	s, cfg := d.settings, d.config()
 	if !s.Development {
 		var err error
@@ -268,6 +284,9 @@ func (d *nodeDaemon) login(signals <-chan os.Signal) error {
 	waiting.Wait()
 	if stopped && err != nil {
 		return nil
+	}
+	if stopped { // too late for the login
+		offer(signals, syscall.SIGTERM)
 	}
 	d.forwarder.node = node
 	return err
@@ -315,9 +334,11 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	for _, server := range servers {
 		server.Stop()
 	}
-	d.leaveDLM()
+	// These two need systemd and cgroups, which may wait for a file system.
 	d.refuseStop()
 	d.programs.close()
+	d.leaveDLM()
+	d.refuseStop() // a mount may have begun
 	if err != nil {
 		d.stop = stopForRestart // systemd starts it again
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/bridge"
 	"lock_gulmd/cmd/internal/systemd"
 )
 
@@ -56,6 +57,9 @@ const (
 
 // askStopKind asks systemd.
 func askStopKind() stopKind {
+	if bridge.For() != 0 {
+		return stopForRestart
+	}
 	if os.Getenv(systemd.NotifyEnv) == "" {
 		return stopUnmanaged
 	}
@@ -95,7 +99,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			}
 			stopping = time.Now()
 			notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
-			if d.stop = d.kernel.stopKind(); d.stop == stopForRestart || d.stop == stopByOperator {
+			if d.learnStop() {
 				return nil
 			}
 			if needed := d.neededBy(); needed != "" {
@@ -104,6 +108,10 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			}
 		case <-alive.C:
 			notify("WATCHDOG=1")
+			// systemd has not answered, perhaps during a long eviction, and sends no second signal.
+			if !stopping.IsZero() && d.stop == stopUnmanaged && os.Getenv(systemd.NotifyEnv) != "" && d.learnStop() {
+				return nil
+			}
 		case <-tick.C:
 			if err := d.forwarder.node.Err(); err != nil {
 				d.programs.killAllJobs()
@@ -120,6 +128,12 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			}
 		}
 	}
+}
+
+// learnStop asks why the daemon is to end, and reports whether it does so without waiting for programs.
+func (d *nodeDaemon) learnStop() bool {
+	d.stop = d.kernel.stopKind()
+	return d.stop == stopForRestart || d.stop == stopByOperator
 }
 
 // refuseStop keeps the daemon running if an operator stops it while programs need it: a new start replaces

@@ -170,7 +170,7 @@ func (f *farm) bootNode(stopJob string) *realSystemd {
 	daemonLog, jobLog := f.Path("noded.Log"), f.Path("job.log")
 	command := daemon + " --development --config " + f.ConfigDir() + " --cluster farm --name n1 --group '' --servers " + f.Addresses()[0]
 	s := f.bootSystemd(map[string]string{
-		unit: string(text),
+		unit: strings.ReplaceAll(string(text), "/usr/sbin/gulm_noded", daemon),
 		unit + ".d/test.conf": "[Service]\nExecStart=\nExecStart=" + command + "\nExecStopPost=\nExecStopPost=" + command +
 			"\nStandardError=append:" + daemonLog + "\nWatchdogSec=1\n", // nodes of the test expire after 3 s
 		"job.service": "[Unit]\nAfter=" + unit + "\n[Service]\nExecStart=" + job + " a\nStandardOutput=append:" + jobLog + "\nExecStop=" + stopJob + "\n",

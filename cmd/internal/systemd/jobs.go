@@ -56,6 +56,19 @@ func (m Manager) StopWaits(unit string) (bool, error) {
 	return jobs[unit] == stopWaiting, err
 }
 
+// Restarts reports whether the unit has a restart job.
+func (m Manager) Restarts(unit string) (bool, error) {
+	jobs, err := m.jobs()
+	return strings.HasPrefix(string(jobs[unit]), "restart "), err
+}
+
+// StaysStopped reports whether systemd answers that the unit neither runs nor is about to.
+func (m Manager) StaysStopped(unit string) bool {
+	shown, _ := m.show("ActiveState,Job", unit)
+	state := shown[unit]["ActiveState"]
+	return shown[unit]["Job"] == "" && (state == "inactive" || state == "failed")
+}
+
 // show returns properties by unit and name. names is a list with commas.
 func (m Manager) show(names string, units ...string) (map[string]map[string]string, error) {
 	out, err := m(append([]string{"show", "--property=Id," + names, "--"}, units...)...)

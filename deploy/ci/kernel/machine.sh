@@ -112,10 +112,17 @@ init() {
 		done &
 		cd "/share/node$NODE"
 		for ((i = 1; ; i++)); do
+			trap - INT QUIT # which a background job would ignore
 			until [[ -e $i.run ]]; do pause 0.1; done
 			bash -e "$i.run" >"$i.out" 2>&1
 			echo $? >"$i.new"
 			mv "$i.new" "$i.status"
-		done
+		done &
+		if [[ -e /share/systemd$NODE ]]; then # with none of this machine's units and generators
+			mkdir /run/units
+			echo '[Unit]' >/run/units/default.target
+			SYSTEMD_UNIT_PATH=/run/units SYSTEMD_GENERATOR_PATH=/run/none exec /lib/systemd/systemd --log-target=kmsg
+		fi
+		wait
 	INIT
 }

@@ -1,0 +1,41 @@
+package bridge
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+
+	"lock_gulmd/cmd/internal/systemd"
+)
+
+// KeepHook is the argument of a second ExecStop=, which runs as root and must make the binary call Keep.
+const KeepHook = "--keep-bridge"
+
+// Keep is for a unit whose remaining processes systemd kills. For a restart, but not for a stop, it moves the bridge to the root cgroup.
+func Keep(dir, unit string) error {
+	pid, err := holder(dir)
+	if pid == 0 {
+		return err
+	}
+	if restarts, err := systemd.System().Restarts(unit); !restarts {
+		return err
+	}
+	// The directory belongs to the unit's user, who must not choose another unit's process.
+	if groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)); !bytes.Contains(groups, []byte("/"+unit+"\n")) {
+		return err
+	}
+	for _, hierarchy := range []string{"", "unified/", "systemd/"} { // the last two with cgroup v1
+		f, err := os.OpenFile("/sys/fs/cgroup/"+hierarchy+"cgroup.procs", os.O_WRONLY, 0)
+		if err == nil {
+			_, err = f.WriteString(strconv.Itoa(pid))
+			err = errors.Join(err, f.Close())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -150,7 +150,7 @@ func (s *Server) take(space *client.Lockspace, h *holding, parts spans.List, the
 	}
 	h.disturb()
 	s.call(func(ctx context.Context) error {
-		return s.refusals.try(ctx, space, h.name(), h.rangeOf(parts[0]))
+		return s.refusals.try(ctx, space, h.claim, h.rangeOf(parts[0]))
 	}, func(err error) {
 		if err != nil {
 			then(len(parts), err)
@@ -204,7 +204,7 @@ func (s *Server) test(f *fileSystem, r *request) {
 	var found []client.RangeConflict
 	space := f.space
 	s.call(func(ctx context.Context) (err error) {
-		found, err = s.refusals.test(ctx, space, c.name(), h.rangeOf(r.span()))
+		found, err = s.refusals.test(ctx, space, c, h.rangeOf(r.span()))
 		return err
 	}, func(err error) {
 		reply := r.record

@@ -31,6 +31,7 @@ type refusals struct {
 	patience time.Duration
 	// budget has a token for each millisecond that may be spent on slow closes.
 	budget *rate.Limiter
+	polls  polls
 }
 
 func newRefusals(timeout time.Duration) refusals {
@@ -40,22 +41,22 @@ func newRefusals(timeout time.Duration) refusals {
 	}
 }
 
-// try is TryRangeLock, and returns ErrTryFailed only for a confirmed conflict.
-func (c *refusals) try(ctx context.Context, space *client.Lockspace, name string, r client.Range) (err error) {
-	c.confirm(func() bool {
-		_, err = space.TryRangeLock(ctx, name, r)
+// try is TryRangeLock, and returns ErrTryFailed after confirm.
+func (c *refusals) try(ctx context.Context, space *client.Lockspace, by claim, r client.Range) (err error) {
+	c.confirm(by, r, func() bool {
+		_, err = space.TryRangeLock(ctx, by.name(), r)
 		return errors.Is(err, client.ErrTryFailed)
 	}, func() bool {
-		found, err := space.RangeTest(ctx, name, r)
+		found, err := space.RangeTest(ctx, by.name(), r)
 		return err != nil || isCertain(space, found)
 	})
 	return err
 }
 
-// test is RangeTest, and returns only confirmed conflicts.
-func (c *refusals) test(ctx context.Context, space *client.Lockspace, name string, r client.Range) (found []client.RangeConflict, err error) {
-	c.confirm(func() bool {
-		found, err = space.RangeTest(ctx, name, r)
+// test is RangeTest, and returns conflicts after confirm.
+func (c *refusals) test(ctx context.Context, space *client.Lockspace, by claim, r client.Range) (found []client.RangeConflict, err error) {
+	c.confirm(by, r, func() bool {
+		found, err = space.RangeTest(ctx, by.name(), r)
 		return len(found) > 0 && !isCertain(space, found[:1]) // the kernel is told the first
 	}, func() bool { return false })
 	return found, err
@@ -66,15 +67,24 @@ func isCertain(space *client.Lockspace, found []client.RangeConflict) bool {
 	return slices.ContainsFunc(found, func(c client.RangeConflict) bool { return c.Session == space.Node().Session() || c.Retained })
 }
 
-// confirm calls refused until it reports false, or a close has had time to arrive.
+// confirm calls conflicts until it reports false, or a close has had time to arrive. For a program that polls it calls it once.
 //
 // The first call measures the network and the lock servers; in a delegated file it takes microseconds, and causes no pause.
 // It cannot measure the closing node, which gets more time unless the conflict is certain.
-func (c *refusals) confirm(refused, certain func() bool) {
+func (c *refusals) confirm(by claim, r client.Range, conflicts, certain func() bool) {
+	wanted := target{by.fs, by.file, r.Start, r.End, r.Kind == client.RangeWrite}
+	refused := func() bool {
+		found := conflicts()
+		if !found {
+			c.polls.free(wanted)
+		}
+		return found
+	}
 	began := time.Now()
-	if !refused() || time.Since(began) >= slowRefusal {
+	if !refused() || time.Since(began) >= slowRefusal || !c.polls.refused(wanted, by.owner) {
 		return
 	}
+	defer c.polls.spend(time.Now())
 	time.Sleep(min(confirmFactor*time.Since(began), confirmPause).Truncate(time.Millisecond))
 	if !refused() || c.budget.Tokens() < float64(c.patience.Milliseconds()) || certain() {
 		return

@@ -2,6 +2,7 @@ package kerneldlm
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -262,7 +263,11 @@ func (c *Controller) noteGeneration(name string, generation uint32) {
 }
 
 // assignSlots returns the slots of the members of a view, the same on all nodes: one more than the number of the journal. Those
-// that have a journal keep it; the new ones get the lowest that are free, in the order of their numbers.
+// that have a journal keep it; the new ones get the lowest that are free. As in Linux, those of failed members are free: GFS2
+// lets the mount wait for their replay.
+//
+// Release 0.2.0 skips those. So that a node of each release can join at once, a member gets either the slot that it would get there,
+// or one that no member gets there.
 func assignSlots(v *client.View) map[int]int {
 	used := map[int]bool{masterSlot: true}
 	for _, m := range slices.Concat(v.Members, v.Gone) {
@@ -280,5 +285,18 @@ func assignSlots(v *client.View) map[int]int {
 		}
 		slots[m.Number] = at
 	}
+	for _, m := range slices.Backward(v.Members) {
+		if journalOf(m) == client.NoJournal {
+			slots[m.Number] = min(slots[m.Number], lowestFree(slots))
+		}
+	}
 	return slots
+}
+
+func lowestFree(slots map[int]int) int {
+	at, taken := 1, slices.Collect(maps.Values(slots))
+	for slices.Contains(taken, at) {
+		at++
+	}
+	return at
 }

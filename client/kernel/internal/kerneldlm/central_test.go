@@ -13,8 +13,7 @@ import (
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 )
 
-// TestCentral_Slots: a member keeps its journal, and a new one gets the lowest that no other has, nor one that is still
-// being replayed.
+// TestCentral_Slots: a member keeps its journal, and a new one gets the lowest that no other has.
 func TestCentral_Slots(t *testing.T) {
 	member := func(number, journal int) client.ViewMember {
 		return client.ViewMember{Number: number, Journal: journal}
@@ -30,11 +29,19 @@ func TestCentral_Slots(t *testing.T) {
 		},
 		"after a withdrawal": {
 			client.View{Members: []client.ViewMember{member(2, needsReport+3), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, needsReport+1)}},
-			map[int]int{1: masterSlot, 2: 3, 6: 2},
+			map[int]int{1: masterSlot, 2: 3, 6: 1},
 		},
 		"after a failure": {
 			client.View{Members: []client.ViewMember{member(2, 2), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, 0)}},
-			map[int]int{1: masterSlot, 2: 3, 6: 2},
+			map[int]int{1: masterSlot, 2: 3, 6: 1},
+		},
+		"two after a failure, which get 3 and 4 in release 0.2.0": {
+			client.View{Members: []client.ViewMember{member(2, 1), member(5, client.NoJournal), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, 0)}},
+			map[int]int{1: masterSlot, 2: 2, 5: 3, 6: 1},
+		},
+		"the standby has told its journal": {
+			client.View{Members: []client.ViewMember{member(2, 1), member(5, client.NoJournal), member(6, 0)}, Gone: []client.ViewMember{member(3, 0)}},
+			map[int]int{1: masterSlot, 2: 2, 5: 3, 6: 1},
 		},
 	} {
 		if got := assignSlots(&c.view); !maps.Equal(got, c.want) {

@@ -120,3 +120,6 @@ func ocfs2StandsFor(name []byte) (text string, inode uint64) {
 	}
 	return fmt.Sprintf(format, number), inode
 }
+
+// SpectatorUse precedes the use that a node reports for a lockspace, such as "GFS2 /srv", if its mount is a spectator.
+const SpectatorUse = "spectator "

@@ -50,6 +50,7 @@ const (
 	KindNameConflict     Kind = "name_conflict"
 	KindJournal          Kind = "journal"
 	KindMount            Kind = "mount"
+	KindOnlySpectators   Kind = "only_spectators"
 	KindMembers          Kind = "membership_change"
 	KindMemberSilent     Kind = "member_silent"
 	KindUnreachable      Kind = "members_unreachable"

@@ -357,6 +357,10 @@ var rules = map[Kind]rule{
 		level: Handled, fromNode: true, what: "{node} is recovering a file system", remedy: "wait", steps: nodeLogs,
 		rise: &rise{longRecovery, Stopped, "The recovery of a file system on {node} is not complete after {age}", "check its storage and its kernel log"},
 	},
+	KindOnlySpectators: {
+		level: Stopped, what: "A file system on {node} is blocked with only spectator mounts left", remedy: "mount it read-write on another node",
+		effect: "Spectators cannot replay a journal.", steps: []Step{{Text: "List the nodes that have it mounted", Command: "gulm_tool lockspaces"}},
+	},
 	KindNodeDLM:       {level: Warning, fromNode: true, what: "{node} cannot use the kernel's DLM", remedy: "remove the cause", steps: nodeLogs},
 	KindNodeRestart:   {level: Stopped, fromNode: true, what: "{node} must be rebooted", remedy: "reboot it", steps: nodeLogs},
 	KindNodeWithdrawn: {level: Stopped, fromNode: true, what: "A file system has withdrawn on {node}", remedy: "unmount it there", steps: nodeLogs},

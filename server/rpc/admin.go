@@ -111,7 +111,7 @@ func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
 		e.cfg.Master.NetworkWaits(),
 		e.waitForNames(),
 		e.reachedLimits(),
-		e.waitsOfNodes(reply.GetNodes()),
+		e.markSpectators(e.waitsOfNodes(reply.GetNodes())),
 		e.waitForWatchdogs(),
 	)
 }

@@ -90,6 +90,11 @@ func (e *Edge) addView(s *state.State, info *gulmv1.LockspaceInfo, v *view.View)
 		Number: v.Number, Phase: gulmv1.ViewPhase(v.Phase), AgeMs: max(0, time.Now().UnixMilli()-v.Since),
 		Members: membersToWire(v.Members), Gone: membersToWire(v.Gone), WaitsFor: viewWaits(s, v),
 	}
+	for i, m := range v.Members {
+		if e.isSpectator(info.GetLockspace(), m) {
+			info.View.Members[i].Journal = 0 // with central locks it has told its slot
+		}
+	}
 	info.UsedFor = e.usedFor(info.GetLockspace(), v)
 }
 
@@ -107,7 +112,7 @@ func ofKernels(spaces []*gulmv1.LockspaceInfo) []*gulmv1.LockspaceInfo {
 func (e *Edge) usedFor(lockspace string, v *view.View) string {
 	for i := range v.Members {
 		if use := e.cfg.Master.LastReport(v.Members[i].Session).Uses[lockspace]; use != "" {
-			return use
+			return strings.TrimPrefix(use, kernelname.SpectatorUse)
 		}
 	}
 	return ""

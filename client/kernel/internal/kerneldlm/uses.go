@@ -1,6 +1,7 @@
 package kerneldlm
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -125,7 +126,22 @@ func (c *Controller) uses() map[string]string {
 			uses[m.Lockspace] = m.Type + " " + m.Path
 		}
 	}
+	for _, name := range lockspaces {
+		if space := kernelname.Lockspace(name); c.isSpectator(c.Cluster + ":" + name) {
+			uses[space] = kernelname.SpectatorUse + cmp.Or(uses[space], "GFS2")
+		}
+	}
 	return uses
+}
+
+// isSpectator reports whether a GFS2 has the option spectator. Its name says so only at the end of the mount, which may wait for a writer.
+func (c *Controller) isSpectator(table string) bool {
+	if name, _ := c.Kernel.ReadFile(path.Join(gfs2, table, "fsname")); name != table {
+		return name == table+".s"
+	}
+	status, _ := c.Kernel.ReadFile(path.Join(gfs2, table, "status"))
+	_, value, _ := strings.Cut(status, "Spectator:")
+	return strings.HasPrefix(strings.TrimSpace(value), "1")
 }
 
 // findOCFS2 reads a disk once for each mount, and records the result for later calls and processes. A disk of Cluster MD may block reads until

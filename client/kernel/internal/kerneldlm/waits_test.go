@@ -85,3 +85,23 @@ func TestWaits_otherProgram(t *testing.T) {
 		m.checkWaits()
 	})
 }
+
+func TestUses_Spectator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		m, dir := w.machines[1], gfs2+"/c:data"
+		w.startAll()
+		m.mount("data")
+		for _, c := range []struct{ fsname, spectator, want string }{
+			{"c:data.0", "0", ""}, {"c:data.s", "1", "spectator GFS2"}, {"c:data", "0", ""}, {"c:data", "1", "spectator GFS2"},
+		} {
+			m.change(func() {
+				m.dirs[gfs2], m.dirs[dir] = true, true
+				m.files[dir+"/fsname"], m.files[dir+"/status"] = c.fsname, "Journal ID:   0\nSpectator:    "+c.spectator+"\nWithdrawn:    0"
+			})
+			if got := m.daemon.uses()["dlm:data"]; got != c.want {
+				t.Errorf("%+v: %q", c, got)
+			}
+		}
+	})
+}

@@ -1,0 +1,35 @@
+package rpc
+
+import (
+	"slices"
+	"strings"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
+	"lock_gulmd/server/view"
+)
+
+// isSpectator reports whether a member says that it has a spectator mount, which has no journal and replays none.
+func (e *Edge) isSpectator(lockspace string, m view.Member) bool {
+	return strings.HasPrefix(e.cfg.Master.LastReport(m.Session).Uses[lockspace], kernelname.SpectatorUse)
+}
+
+// markSpectators changes the kind of those recoveries among the waits that no member can complete.
+func (e *Edge) markSpectators(waits []*gulmv1.Wait) []*gulmv1.Wait {
+	onlySpectators := map[string]bool{}
+	e.cfg.Machine.View(func(s *state.State) {
+		for _, v := range s.Views().All() {
+			name := s.Locks().Space(v.Lockspace).Name
+			onlySpectators[name] = v.Phase == view.Ready && len(v.Members) > 0 &&
+				!slices.ContainsFunc(v.Members, func(m view.Member) bool { return !e.isSpectator(name, m) })
+		}
+	})
+	for _, w := range waits {
+		if w.GetKind() == string(diagnosis.KindNodeRecovery) && onlySpectators[w.GetLockspace()] {
+			w.Kind = string(diagnosis.KindOnlySpectators)
+		}
+	}
+	return waits
+}

@@ -1,0 +1,28 @@
+package server_test
+
+import (
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/gulmtest"
+)
+
+// Waiting helps a blocked spectator only if another member can replay the journal.
+func TestStatus_OnlySpectatorsRemain(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1 := w.bootKernel("n1")
+		n1.node.ShowKernelUses(map[string]string{"dlm:data": kernelname.SpectatorUse + "GFS2 /srv"})
+		n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "blocked", Since: time.Now()}})
+		time.Sleep(expiry)
+		w.checkHeadline(diagnosis.KindOnlySpectators, diagnosis.Stopped)
+		if use := w.status(w.Master()).GetKernelLockspaces()[0].GetUsedFor(); use != "GFS2 /srv" {
+			t.Errorf("used for %q", use)
+		}
+		w.bootKernel("n2")
+		time.Sleep(expiry)
+		w.checkHeadline(diagnosis.KindNodeRecovery, diagnosis.Handled)
+	})
+}

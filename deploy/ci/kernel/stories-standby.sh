@@ -1,0 +1,49 @@
+# Nodes and programs that stand by: for an fcntl lock, for a journal, or as spectators.
+# shellcheck shell=bash disable=SC2034,SC2154 # kernel.sh and its other parts set and read them
+
+poller() { # story: prints the rate of fcntl locks beside a program that polls another file, against none; the target is 0.5
+	local mode=$MASTER u
+	use_file_systems
+	build_tree
+	for u in "${users[@]}"; do
+		for _ in 1 2 3; do part_poller; done
+	done
+	finish 1 2
+}
+
+# with_two_journals makes a GFS2 that the next story replaces.
+with_two_journals() {
+	rm -f "$dir/made.gfs2" "$dir"/written/gfs2.*
+	on 1 'disk linear && mkfs.gfs2 -q -O -p lock_dlm -t e2e:data -j 2 -J 8 /dev/mapper/disk' >>"$dir/make.log"
+}
+
+standby() { # story: GFS2 has two journals, and a third node mounts it while a failed one is not fenced yet
+	with_two_journals
+	on 1 gfs2_open
+	on 2 'gfs2_open; gfs2_write 1; gfs2_write 2'
+	signal STOP 2
+	limit=$((EXPIRY + 120)) on 3 'gfs2_open; has gfs2 2 2; gfs2_write 1'
+	is 2 fenced || die "the standby has mounted before the fence"
+	check "journal of the standby" e2e:data.1 "$(on 3 'cat /sys/fs/gfs2/*:data/fsname')"
+	each "1 3" 'has gfs2 3 1; gfs2_close'
+	on 1 gfs2_check >"$dir/check.log"
+	boot 2
+}
+
+spectators() { # story: the only writer of a GFS2 fails: status asks for a read-write mount, which unblocks the spectators
+	with_two_journals
+	on 1 gfs2_open
+	each "2 3" 'mkdir -p /gfs2 && disk linear && mount -t gfs2 -o spectator /dev/mapper/disk /gfs2'
+	on 1 'gfs2_write 1'
+	signal STOP 1
+	gulm expire node1 --yes --reason frozen >/dev/null
+	soon 60 status_shows only_spectators
+	gulm status >"$dir/spectators.log" || true
+	step "$(sed -n 2p "$dir/spectators.log")"
+	! grep -E ': wait\b|journal [0-9]' "$dir/spectators.log" || die "status advises waiting, or lists a spectator's journal"
+	boot 1
+	on 1 gfs2_open
+	each "2 3" 'has gfs2 1 1'
+	! status_shows only_spectators >/dev/null || die "status still asks for a mount"
+	each "1 2 3" gfs2_close
+}

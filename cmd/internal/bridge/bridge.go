@@ -128,6 +128,7 @@ func outlive(dir string) error {
 		return err
 	}
 	defer unix.Close(daemon)
+	defer keepMounts(For())()
 	path := filepath.Join(dir, lockFile)
 	fd, err := unix.Open(path, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o600) // open until the exit
 	if err == nil {
@@ -157,11 +158,22 @@ func Relieve(dir string, limit time.Duration) {
 		return // it has exited
 	}
 	defer unix.Close(bridge)
+	defer keepMounts(pid)()
 	for _, signal := range []unix.Signal{unix.SIGTERM, unix.SIGKILL} {
 		if unix.Kill(pid, signal) != nil || exits(bridge, limit) {
 			return
 		}
 	}
+}
+
+// keepMounts keeps the mount namespace of a process alive. Otherwise its exit would dismantle the unit's sandbox, which waits for an
+// eviction as systemd does. For the same reason nothing waits for the release.
+func keepMounts(pid int) (release func()) {
+	mounts, err := unix.Open(fmt.Sprintf("/proc/%d/mounts", pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return func() {} // it has exited
+	}
+	return func() { go func() { _ = unix.Close(mounts) }() }
 }
 
 // exits reports whether a process exits within limit, also if a blocked systemd leaves it a zombie.

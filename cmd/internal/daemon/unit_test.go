@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/internal/bridge"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 )
@@ -35,6 +36,7 @@ func TestUnit(t *testing.T) {
 		"SuccessExitStatus":        strconv.Itoa(ExitLeft),
 		"Environment":              "GOTRACEBACK=crash", // else a panic is final
 		"ExecStopPost":             "-+/usr/sbin/lock_gulmd " + stopHook,
+		"ExecStop":                 "-+/usr/sbin/lock_gulmd " + bridge.KeepHook,
 		"ExecReload":               "/bin/kill -HUP $MAINPID",
 		"TimerSlackNSec":           timerSlack.String(),
 		"Nice":                     strconv.Itoa(serverNice), // the user of the unit may not change it

@@ -3,7 +3,6 @@ package noded
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -16,7 +15,6 @@ const mounted = `{"lockspaces": {"data": {}}}`
 
 // TestBridge_ServesUntilTheNextDaemon: systemd starts nothing, as when it waits for an eviction.
 func TestBridge_ServesUntilTheNextDaemon(t *testing.T) {
-	t.Parallel()
 	f, s, noded, a := managed(t)
 	dir := f.runDir("n1")
 	t.Cleanup(func() { bridge.Relieve(dir, reliefLimit) })
@@ -54,7 +52,6 @@ func TestBridge_ServesUntilTheNextDaemon(t *testing.T) {
 
 // TestStop_AsksAgain: systemd sends only one signal, and may be blocked when the daemon asks why.
 func TestStop_AsksAgain(t *testing.T) {
-	t.Parallel()
 	_, s, noded, _ := managed(t)
 	noded.Signal(syscall.SIGTERM)
 	s.awaits("STATUS=still needed")
@@ -89,9 +86,6 @@ func TestSystemd_bridge(t *testing.T) {
 	awaitFeed()
 	if ends, _ := mux.history(); ends != "" {
 		t.Errorf("connections: %q, want one that is open", ends)
-	}
-	if hook := s.does("show", "-P", "ExecStop", unit); !strings.Contains(hook, bridge.Hook) {
-		t.Errorf("ExecStop=%s", hook)
 	}
 	f.noneFenced()
 }

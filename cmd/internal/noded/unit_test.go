@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/bridge"
 	"lock_gulmd/proto/timing"
 )
 
@@ -29,7 +30,8 @@ func TestUnit(t *testing.T) {
 		"Type":                     "notify", // see notify
 		"ExecStart":                "/usr/sbin/gulm_noded",
 		"ExecStopPost":             "/usr/sbin/gulm_noded", // see afterStop
-		"NotifyAccess":             "exec",                 // so that it can ask systemd
+		"ExecStop":                 "-/usr/sbin/gulm_noded " + bridge.Hook,
+		"NotifyAccess":             "exec", // so that it can ask systemd
 		"RuntimeDirectory":         strings.TrimPrefix(runDir, "/run/"),
 		"RuntimeDirectoryPreserve": "yes", // the next process needs it
 		"Restart":                  "always",

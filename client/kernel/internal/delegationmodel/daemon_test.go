@@ -7,6 +7,7 @@ const (
 	nowhere place = iota
 	local
 	atServers
+	comingBack // the servers may have it
 )
 
 // daemon is what a restart loses.
@@ -24,14 +25,21 @@ type daemon struct {
 	backoff    bool  // requests go to the servers
 
 	learning   bool // the kernel has not told all locks
-	mustReturn bool // when it has
+	mustReturn bool // when it has, or after the change
+
+	phase   phase
+	readers bool          // they wait for the conversion to PR
+	changed [numbers]bool // while offering
 }
 
 // grantsLocally reports whether a daemon may grant a mode on a name by itself.
 func (r *run) grantsLocally(n, name uint8, m mode) bool {
 	d := &r.nodes[n].daemon
 	isLate := r.fault == grantAfterRecall && d.backoff && d.reports == 0
-	return d.delegation >= max(m, pr) && !r.isExcluded(n, name) && !d.learning && (!d.returning || isLate)
+	if r.fault == writeUnderShared {
+		m = pr
+	}
+	return d.delegation >= max(m, pr) && (d.phase == steady || r.fault == grantDuringChange) && !r.isExcluded(n, name) && !d.learning && (!d.returning || isLate)
 }
 
 func (r *run) isExcluded(n, name uint8) bool {
@@ -59,7 +67,9 @@ func (r *run) route(n, i uint8) {
 	case canGrant && (!d.busy[i] || r.fault == localOnBusyNumber):
 		d.places[i] = local
 		r.tellGrant(n, i, d.values[i])
-	case d.busy[i]:
+	case d.busy[i] || d.phase != steady:
+	case d.places[i] == local && r.isExcluded(n, k.name):
+		r.beginReturn(n, false)
 	case d.places[i] == atServers || r.old[n] || d.returning || r.isExcluded(n, k.name) || d.backoff && o.file.delegation == none:
 		m := message{kind: convert, number: i, name: k.name, mode: k.want, try: k.try}
 		if k.held == none {
@@ -89,6 +99,7 @@ func (r *run) giveUp(n, i uint8, to mode) {
 	switch {
 	case d.places[i] == atServers:
 		o.requests.push(m)
+		d.changed[i] = d.phase == offering
 		d.busy[i], o.unlocking[i] = to == none, to == none && k.held != nl
 	case k.held == ex:
 		d.values[i] = m.value
@@ -103,29 +114,40 @@ func (r *run) giveUp(n, i uint8, to mode) {
 func (r *run) beginReturn(n uint8, all bool) {
 	o := &r.nodes[n]
 	d := &o.daemon
-	if d.learning && r.fault != unlockBeforeTold {
+	if d.learning && r.fault != unlockBeforeTold || d.phase >= offering {
 		d.mustReturn = true
 		return
 	}
 	if d.returning || o.file.delegation == none {
 		return
 	}
-	d.returning, o.file.returning = true, true
+	d.returning, o.file.returning, d.phase, d.readers = true, true, steady, false
 	if r.fault == unlockBeforeReports {
 		o.requests.push(message{kind: undelegate})
 	}
-	for i, k := range o.kernel {
+	for i := range uint8(numbers) {
 		if d.places[i] == local || all && d.places[i] == atServers {
-			o.requests.push(message{kind: report, number: uint8(i), name: k.name, mode: k.held, value: d.values[i]})
-			d.places[i], d.values[i], o.file.has[i] = atServers, blank, true
-			d.reports++
+			r.report(n, i)
 		}
 	}
 	r.unlockIfReported(n)
 }
 
+func (r *run) report(n, i uint8) {
+	o := &r.nodes[n]
+	d, k := &o.daemon, o.kernel[i]
+	o.requests.push(message{kind: report, number: i, name: k.name, mode: k.held, value: d.values[i]})
+	d.places[i], d.values[i], o.file.has[i] = atServers, blank, true
+	d.reports++
+}
+
+// unlockIfReported unlocks the delegation, or converts it for readers.
 func (r *run) unlockIfReported(n uint8) {
-	if o := &r.nodes[n]; o.daemon.reports == 0 && r.fault != unlockBeforeReports {
+	switch o := &r.nodes[n]; {
+	case o.daemon.reports > 0:
+	case o.daemon.phase == reporting:
+		r.sendChange(n, settling, settle, pr)
+	case r.fault != unlockBeforeReports:
 		o.requests.push(message{kind: undelegate})
 	}
 }
@@ -152,6 +174,10 @@ func (r *run) receive(n uint8) {
 	case delegated, resumed:
 		r.takeDelegation(n, m)
 	case recall:
+		if m.mode == pr && !r.returnsOnly[n] {
+			d.readers = !d.returning
+			break
+		}
 		d.backoff = true
 		r.beginReturn(n, false)
 	case undelegated:
@@ -166,6 +192,8 @@ func (r *run) takeDelegation(n uint8, m message) {
 	d := &o.daemon
 	d.asking = false
 	switch {
+	case d.phase != steady:
+		r.endChange(n, m)
 	case m.mode != none:
 		d.delegation, d.excluded = m.mode, m.excluded
 	case m.kind == delegated && d.delegation == none:

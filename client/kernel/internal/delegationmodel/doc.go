@@ -3,5 +3,5 @@
 //
 // The model has two nodes with two lock numbers each, one range, the modes NL, PR and EX, and an ordered queue in each direction
 // between a daemon and the lock servers. A kernel and its daemon exchange a message in one step. Cancels, limits, the loss of log
-// entries, and blocking callbacks other than the recall are left out.
+// entries, and blocking callbacks other than the recall are left out: a kernel may weaken any lock at any time.
 package delegationmodel

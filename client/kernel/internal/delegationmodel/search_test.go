@@ -9,11 +9,13 @@ import (
 
 type action uint8
 
-// The first three count as calls.
+// The first four count as calls.
 const (
 	request action = iota // also converts to a stronger mode
 	giveUp
+	reclaim
 	evict
+	share
 	serve
 	receive
 	learn
@@ -47,9 +49,11 @@ func (r *run) steps(all []step, mayCall bool) []step {
 		add(!o.requests.isEmpty(), serve, n)
 		add(!o.replies.isEmpty(), receive, n)
 		add(o.daemon.learning, learn, n)
+		add(o.daemon.readers && o.daemon.isSteady(), share, n)
 		add(o.restarts < r.restarts[n], restart, n)
 		if mayCall && !o.daemon.learning && (!r.stopped || r.released) {
 			add(o.daemon.delegation != none && !o.daemon.returning, evict, n)
+			add(r.shares && !r.returnsOnly[n] && o.daemon.isSteady() && o.daemon.excluded != 0, reclaim, n)
 			all = r.kernelSteps(all, n)
 		}
 	}
@@ -65,7 +69,7 @@ func (r *run) kernelSteps(all []step, n uint8) []step {
 	for i, k := range o.kernel {
 		s := step{node: n, number: uint8(i), name: k.name}
 		switch {
-		case k.want != none || o.unlocking[i]:
+		case k.want != none || o.unlocking[i] || o.daemon.places[i] == comingBack: // the daemon queues the call
 		case k.held != none:
 			all = r.modeSteps(all, s, k.held)
 			s.action = giveUp
@@ -107,6 +111,10 @@ func (r *run) take(s step) {
 	case giveUp:
 		r.giveUp(s.node, s.number, s.mode)
 		r.dispatch(s.node)
+	case reclaim:
+		r.sendChange(s.node, offering, takeBack, ex)
+	case share:
+		r.share(s.node)
 	case evict:
 		r.beginReturn(s.node, false)
 		r.dispatch(s.node)
@@ -147,7 +155,7 @@ func (r *run) describe(s step) string {
 	}
 	return who + ": " + [...]string{
 		evict: "returns the range", learn: "learns a lock, or that there is no more", restart: "restarts", fail: "fails",
-		fence: "is fenced", stop: "stops for the view", release: "is released",
+		fence: "is fenced", stop: "stops for the view", release: "is released", share: "shares the range", reclaim: "asks for its inodes",
 	}[s.action]
 }
 

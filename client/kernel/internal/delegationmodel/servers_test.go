@@ -9,7 +9,7 @@ type servers struct {
 	values      [maxNames]value
 	covered     [maxNames]bool // a resource that exists is excluded otherwise
 	delegations [nodes]mode
-	recalled    [nodes]bool
+	recalled    [nodes]mode
 	anyReport   [nodes]bool // only for anyReportKeepsValues
 }
 
@@ -74,11 +74,15 @@ func (r *run) serve(n uint8) {
 	case report:
 		if !c.exists() {
 			r.create(m.name)
-			*c, s.values[m.name] = claim{name: m.name, held: m.mode}, m.value
+			if *c = (claim{name: m.name, held: m.mode}); s.delegations[n] == ex || !r.shares {
+				s.values[m.name] = m.value
+			}
 			s.anyReport[n] = r.fault == anyReportKeepsValues
 		}
 		replies.push(message{kind: reported})
-	case delegate, resume:
+	case drop:
+		*c = claim{}
+	case delegate, resume, takeBack, settle:
 		replies.push(r.delegate(n, m))
 	case undelegate:
 		r.endDelegation(n)
@@ -108,20 +112,33 @@ func (r *run) delegate(n uint8, m message) message {
 	if m.kind == resume {
 		reply = resumed
 	}
-	if m.kind == resume && r.fault != noSecondRecall {
-		s.recalled[n] = false
-	}
-	isBlocked := conflict(m.mode, s.delegations[1-n]) || s.covered != [maxNames]bool{}
-	if m.kind == resume && held == none || m.mode > held && isBlocked {
+	isBlocked := conflict(m.mode, s.delegations[1-n]) || r.contested(m.mode) != 0
+	if m.kind == resume && held == none || (m.mode > held || m.kind == takeBack) && isBlocked {
 		return message{kind: reply}
 	}
-	s.delegations[n] = m.mode
-	return message{kind: reply, mode: m.mode, excluded: r.excluded()}
+	if s.delegations[n] = m.mode; r.fault != noSecondRecall {
+		s.recalled[n] = none
+	}
+	terms := message{kind: reply, mode: m.mode}
+	if r.shares {
+		terms.offer = r.changeRoles(n, m, held)
+		for name := range uint8(len(r.inodes)) {
+			r.grantQueue(name)
+		}
+		terms.excluded = r.contested(m.mode)
+	}
+	for i, c := range s.locks[n] {
+		if terms.offer&(1<<i) != 0 {
+			terms.names[i], terms.values[i] = c.name, s.values[c.name]
+		}
+	}
+	terms.excluded |= r.excluded()
+	return terms
 }
 
 func (r *run) endDelegation(n uint8) {
 	s := &r.servers
-	s.delegations[n], s.recalled[n], s.anyReport[n] = none, false, false
+	s.delegations[n], s.recalled[n], s.anyReport[n] = none, none, false
 	if !s.isDelegated() {
 		s.covered = [maxNames]bool{}
 	}
@@ -141,10 +158,14 @@ func (r *run) settle() {
 	if !s.any(func(c claim) bool { return c.want != none && s.covered[c.name] }) {
 		return
 	}
+	wanted := ex
+	if r.shares && slices.Contains(s.delegations[:], ex) && !s.any(func(c claim) bool { return s.covered[c.name] && (c.want == nl || c.want == ex || c.try) }) {
+		wanted = pr
+	}
 	for n, m := range s.delegations {
-		if m != none && !s.recalled[n] {
-			s.recalled[n] = true
-			r.nodes[n].replies.push(message{kind: recall})
+		if m != none && s.recalled[n] < wanted {
+			s.recalled[n] = wanted
+			r.nodes[n].replies.push(message{kind: recall, mode: wanted})
 		}
 	}
 }
@@ -164,7 +185,7 @@ func (r *run) grantQueue(name uint8) {
 			}
 			isBlocked := isBehind || isOpposed(&s.locks, n, i)
 			switch {
-			case !s.covered[name] && !isBlocked:
+			case !r.needsReports(c) && !isBlocked:
 				c.held = c.want
 				r.answer(n, message{kind: granted, number: i, name: name, value: s.values[name]})
 			case c.try && (!s.covered[name] || r.fault == refuseCoveredTry):
@@ -200,7 +221,9 @@ func isOpposed(locks *[nodes][numbers]claim, n, i uint8) bool {
 // disconnect ends the stream of a node. Its locks stay, and so do its requests unless it has failed.
 func (r *run) disconnect(n uint8) {
 	r.nodes[n].requests, r.nodes[n].replies = queue{}, queue{}
-	r.servers.recalled[n] = r.servers.delegations[n] != none
+	if r.servers.delegations[n] != none {
+		r.servers.recalled[n] = ex
+	}
 	for i := range uint8(numbers) {
 		c := &r.servers.locks[n][i]
 		if c.former = c.want != none; !r.isAlive(n) {

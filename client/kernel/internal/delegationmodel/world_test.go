@@ -49,6 +49,19 @@ const (
 	blankIfInFile
 	olderSuccessor
 	waiterKeepsValue
+	writeUnderShared
+	serversWriteUnderShared
+	readUnderExclusive
+	grantDuringChange
+	keepWriter
+	keepValue
+	keepSibling
+	excludeAwaited
+	changeNotNoted
+	coverWriter
+	coverValue
+	offerShared
+	takeChanged
 )
 
 // bounds say which steps a search takes.
@@ -62,6 +75,9 @@ type bounds struct {
 	old      [nodes]bool // the daemon has no delegations
 	fault    fault
 	prefix   []step // leads to the first state
+
+	shares      bool        // level 3
+	returnsOnly [nodes]bool // the daemon knows only level 2
 }
 
 type kind uint8
@@ -78,6 +94,9 @@ const (
 	delegate // requests or converts
 	resume   // converts to the noted mode
 	undelegate
+	takeBack // converts to EX, and asks for an offer
+	drop     // unlocks what is taken back
+	settle   // converts after reports or drops
 	granted
 	refused
 	unlocked
@@ -89,7 +108,7 @@ const (
 )
 
 var kindNames = [...]string{
-	"", "lock", "convert", "weaken", "restore", "unlock", "report", "delegate", "resume", "undelegate",
+	"", "lock", "convert", "weaken", "restore", "unlock", "report", "delegate", "resume", "undelegate", "takeBack", "drop", "settle",
 	"granted", "refused", "unlocked", "reported", "delegated", "resumed", "recall", "undelegated",
 }
 
@@ -100,6 +119,9 @@ type message struct {
 	value        value
 	try          bool
 	excluded     uint8 // a bit for each inode
+	offer        uint8 // a bit for each number
+	names        [numbers]uint8
+	values       [numbers]value
 }
 
 // queue has its messages at the front, and zeros behind them.
@@ -177,6 +199,9 @@ func (r *run) write(name uint8) value {
 		for i := range o.requests {
 			age(o.requests[i].name, &o.requests[i].value)
 			age(o.replies[i].name, &o.replies[i].value)
+			for j, of := range o.replies[i].names {
+				age(of, &o.replies[i].values[j])
+			}
 		}
 	}
 	r.written[name] = true

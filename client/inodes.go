@@ -27,6 +27,10 @@ type InodeTerms struct {
 	Excluded inoderange.InodeSet
 	// Room is how many locks the session may grant by itself in the whole lockspace.
 	Room int
+	// Sharing: the servers are at level 3, where inodes can leave a delegation and return to it.
+	Sharing bool
+	// Offer answers a conversion with AdoptOrphan: the locks that the session may unlock at the servers and keep under the delegation.
+	Offer []inoderange.Offered
 }
 
 // InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil before the first one.
@@ -39,8 +43,11 @@ func (l *Lock) InodeTerms() *InodeTerms {
 
 // readInodeTerms takes the reply that grants a delegation.
 func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
-	if value := reply.GetValue(); len(value) == len(inoderange.InodeSet{}) {
-		l.ownExtras().inodes = &InodeTerms{Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber())}
+	if value, set := reply.GetValue(), len(inoderange.InodeSet{}); len(value) >= set {
+		l.ownExtras().inodes = &InodeTerms{
+			Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber()),
+			Sharing: reply.GetStatus()&inoderange.StatusSharing != 0, Offer: inoderange.ParseOffer(value[set:]),
+		}
 	}
 }
 

@@ -47,6 +47,7 @@
 //	blocked.go    what blocks each request, for displays
 //	deadlock.go cycle.go   cycles of waits over several resources
 //	inodes.go     ranges of inodes whose locks a session grants by itself
+//	sharing.go    readers share such a range, and inodes return to it
 //	ranges.go     byte ranges of files (package byterange)
 //
 // # Memory

@@ -70,7 +70,7 @@ var alternatives = [2]struct {
 func (t *Table) obstacleFor(resource uint32, c *candidate, mode Mode) obstacle {
 	r := t.resources.Get(resource)
 	found := t.knownObstacle(resource, r, c, mode)
-	if found == noObstacle && r.role == RoleCovered && t.needsReports(c, mode) {
+	if found == noObstacle && r.role == RoleCovered && t.needsReports(c, mode) && !t.isShared(t.delegationOf(resource), mode) {
 		return unreported
 	}
 	return found

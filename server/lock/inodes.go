@@ -19,7 +19,7 @@ type Role uint8
 // The roles.
 const (
 	RoleOrdinary Role = iota
-	// RoleCovered: its range is delegated, and no holder knows that it exists. Only reports and weaker modes are granted.
+	// RoleCovered: its range is delegated, and the holders may have locks on it. Only reports and weaker modes are granted, and what isShared allows.
 	RoleCovered
 	// RoleDelegation: its locks are delegations. It has no queued requests. With EX it has a value block, which is invalid if the holder
 	// has ended without its reports.
@@ -81,13 +81,13 @@ func (t *Table) isCovered(lockspace, slot uint32, name []byte) bool {
 	})
 }
 
-// excluded returns the inodes of a range that have ordinary resources, and whether any resource is covered.
-func (t *Table) excluded(in inodeRange) (set *inoderange.InodeSet, covers bool) {
+// excluded returns the inodes of a range on which a delegation in a mode must grant no new lock, and whether any of them is covered.
+func (t *Table) excluded(in inodeRange, mode Mode) (set *inoderange.InodeSet, covers bool) {
 	set = new(inoderange.InodeSet)
 	for _, x := range t.inodes[in] {
-		if t.resources.Get(x.slot).role == RoleCovered {
-			covers = true
-		} else {
+		r := t.resources.Get(x.slot)
+		isInWay := r.role == RoleCovered && (mode == EX || !t.isReadOnly(r))
+		if covers = covers || isInWay; r.role != RoleCovered || isInWay && t.level >= sharingLevel {
 			set.Add(inoderange.Inode(x.offset))
 		}
 	}
@@ -119,21 +119,29 @@ func (t *Table) delegateInodes(o *session, req *LockRequest) Reply {
 	}
 
 	in, resource := inodeRange{req.Lockspace, number}, t.findResource(req.Lockspace, req.Name)
-	set, covers := t.excluded(in)
+	_, covers := t.excluded(in, req.Mode)
 	switch {
 	case resource != t.delegations[in], covers, t.mayBeLost(req.Lockspace, NL, req.Mode, 0):
 		return refuse(reason.TryFailed)
 	case resource != 0 && t.canGrant(resource, &candidate{mode: req.Mode, isNew: true}) != noObstacle:
+		if _, enough := t.readOnlyInodes(in); enough && req.Mode == PR { // requests for excluded inodes recall nothing
+			t.askHolders(resource, PR, 0)
+		}
 		return refuse(reason.TryFailed)
 	case resource == 0 && t.rejects(o, 0, t.liveResources(), t.limits.Resources):
 		return refuse(reason.MaxResources)
 	case resource == 0:
 		resource = t.addResource(req.Lockspace, req.Name, RoleDelegation)
-		t.delegations[in] = resource
+		if t.delegations[in] = resource; req.Mode == PR {
+			t.coverReadOnly(in)
+		}
 	}
 	slot, l := t.newLock(o, req.ID, resource)
 	l.requested = req.Mode
-	return t.holdDelegation(slot, true, set)
+	reply := t.holdDelegation(slot, true)
+	set, _ := t.excluded(in, req.Mode)
+	reply.Value = set[:]
+	return reply
 }
 
 func isDelegation(mode Mode, flags Flags, options WaitOptions) bool {
@@ -145,30 +153,47 @@ func isDelegation(mode Mode, flags Flags, options WaitOptions) bool {
 func (t *Table) convertDelegation(slot uint32, req *ConvertRequest) Reply {
 	l := t.locks.Get(slot)
 	resource := l.resource
-	if !isDelegation(req.Mode, req.Flags, req.WaitOptions) {
+	if !isDelegation(req.Mode, req.Flags, req.WaitOptions) && !t.isChange(l, req) {
 		return refuse(reason.Invalid)
 	}
-	set, covers := t.excluded(t.rangeOf(t.resources.Get(resource)))
-	if req.Mode > l.granted && (covers || t.canGrant(resource, &candidate{slot: slot, mode: req.Mode, isNew: true}) != noObstacle) {
+	in, session := t.rangeOf(t.resources.Get(resource)), l.session
+	if req.Flags != Delegation && (t.retained.Frozen || t.retained.HasLost(in.lockspace)) { // an inode may have locks that the table has lost
+		return refuse(reason.TryFailed)
+	}
+	_, covers := t.excluded(in, req.Mode)
+	if (req.Mode > l.granted || req.Flags == takesBack) && (covers || t.canGrant(resource, &candidate{slot: slot, mode: req.Mode, isNew: true}) != noObstacle) {
 		return refuse(reason.TryFailed)
 	}
 	t.dequeue(slot)
 	t.locks.Mut(slot).requested = req.Mode
-	reply := t.holdDelegation(slot, false, set)
-	if covers {
+	reply := t.holdDelegation(slot, false)
+	if t.level >= sharingLevel {
+		t.serveCovered(in, req.Flags)
+	}
+	if req.Flags == settles && req.Mode == PR {
+		t.coverReadOnly(in)
+	}
+	set, covers := t.excluded(in, req.Mode)
+	if covers && t.locks.Get(slot).blocking == 0 {
 		t.ask(slot, EX)
+	}
+	if reply.Value = set[:]; req.Flags == takesBack {
+		reply.Value = t.offer(in, session, reply.Value)
 	}
 	return reply
 }
 
-// holdDelegation is hold with the reply for a delegation.
-func (t *Table) holdDelegation(slot uint32, first bool, excluded *inoderange.InodeSet) Reply {
+// holdDelegation is hold with the reply for a delegation, without the excluded inodes.
+func (t *Table) holdDelegation(slot uint32, first bool) Reply {
 	reply := t.hold(slot, first, 0, nil)
 	resource := t.locks.Get(slot).resource
 	if reply.Mode == EX {
 		t.ensureValue(resource)
 	}
-	reply.Value, reply.Number = excluded[:], t.servedRoom(t.resources.Get(resource).lockspace)
+	if t.level >= sharingLevel {
+		reply.Status |= inoderange.StatusSharing
+	}
+	reply.Number = t.servedRoom(t.resources.Get(resource).lockspace)
 	return reply
 }
 
@@ -251,7 +276,7 @@ func (t *Table) recall(resource uint32) {
 	if r.contention != 0 {
 		t.contentions.Mut(r.contention).delegation = delegation
 	}
-	t.askHolders(delegation, EX, 0)
+	t.askHolders(delegation, t.recallMode(r), 0)
 }
 
 // waitsForReports takes AwaitReports out of the flags of a request, and reports whether the request may be queued for a delegation.
@@ -296,28 +321,37 @@ func (t *Table) convertFirst(slot uint32) {
 // uncover makes the resources of a range ordinary, whose last delegation has ended. unreported says that value blocks may have been written.
 func (t *Table) uncover(in inodeRange, unreported bool) {
 	delete(t.delegations, in)
-	var contended []uint32
-	for _, x := range t.inodes[in] {
-		if r := t.resources.Get(x.slot); r.role == RoleCovered {
-			if t.resources.Mut(x.slot).role = RoleOrdinary; r.contention != 0 {
-				contended = append(contended, x.slot)
-			}
-		}
-	}
-	slices.SortFunc(contended, func(a, b uint32) int { // the order of Table.inodes differs between servers
-		return slices.Compare(t.nameOf(t.resources.Get(a)), t.nameOf(t.resources.Get(b)))
-	})
+	contended := t.contended(in)
+	t.setRole(in, t.inodesWith(in, func(r *resourceRecord) bool { return r.role == RoleCovered }), RoleOrdinary)
 	for _, resource := range contended {
-		t.contentions.Mut(t.resources.Get(resource).contention).delegation = 0
 		if unreported {
 			t.ensureValue(resource).invalid = true
 		}
-		since := t.lastToken
-		t.releaseDue(resource)
-		t.decideTries(resource)
-		t.sendCallbacks(resource, since)
-		t.sweepResource(resource)
+		t.serveUncovered(resource)
 	}
+}
+
+// contended returns the covered resources of a range that have queued requests.
+func (t *Table) contended(in inodeRange) (all []uint32) {
+	for _, x := range t.inodes[in] {
+		if r := t.resources.Get(x.slot); r.role == RoleCovered && r.contention != 0 {
+			all = append(all, x.slot)
+		}
+	}
+	slices.SortFunc(all, func(a, b uint32) int { // the order of Table.inodes differs between servers
+		return slices.Compare(t.nameOf(t.resources.Get(a)), t.nameOf(t.resources.Get(b)))
+	})
+	return all
+}
+
+// serveUncovered decides the queued requests of a resource that has become ordinary.
+func (t *Table) serveUncovered(resource uint32) {
+	t.contentions.Mut(t.resources.Get(resource).contention).delegation = 0
+	since := t.lastToken
+	t.releaseDue(resource)
+	t.decideTries(resource)
+	t.sendCallbacks(resource, since)
+	t.sweepResource(resource)
 }
 
 // decideTries grants what is possible on a resource, and refuses the requests with NoQueue that have waited for reports in vain.

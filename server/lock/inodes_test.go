@@ -202,11 +202,14 @@ func TestInodes_Failure(t *testing.T) {
 // lock, and a table restored from a snapshot gives the same answers.
 func TestInodes_Random(t *testing.T) {
 	first := proctest.FirstSeed(t, 0)
-	for seed := first; seed-first < proctest.Size[uint64](10, 30); seed++ {
+	for seed := first; seed-first < proctest.Size[uint64](20, 300); seed++ {
 		t.Logf("seed %d", seed)
 		w := &inodeWorld{inodeTable: newInodeTable(t), rnd: rand.New(rand.NewPCG(seed, 0)), holders: map[Session]*inodeHolder{}}
 		for i := range uint64(200) {
-			w.Begin(i+2, 0)
+			if w.Begin(i+2, 0); i == seed%4*60 {
+				w.RaiseLevel(sharingLevel)
+				w.TakeEvents()
+			}
 			w.step(Session(1 + w.rnd.IntN(3)))
 			w.checkExclusion()
 		}
@@ -231,7 +234,7 @@ func (w *inodeWorld) both(call func(x inodeTable) Reply) Reply {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	again.SetLevel(inodeLevel)
+	again.SetLevel(w.level)
 	r := call(w.inodeTable)
 	if !sameReply(r, call(inodeTable{again, w.t})) || !sameEvents(w.TakeEvents(), again.TakeEvents()) || w.Digest() != again.Digest() {
 		w.t.Fatalf("a restored table differs after %+v", r)
@@ -257,6 +260,8 @@ func (w *inodeWorld) step(s Session) {
 		}
 	case h != nil && what == 2:
 		w.report(s, h)
+	case h != nil && what == 11 && w.level >= sharingLevel:
+		w.changeTerms(s, h)
 	case what < 5:
 		w.both(func(x inodeTable) Reply {
 			return x.Lock(s, LockRequest{ID: id, Lockspace: 1, Name: inodeName(2+inode/3*3, inode%3), Mode: mode, Flags: flags})

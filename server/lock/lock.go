@@ -70,7 +70,8 @@ func (t *Table) makeLock(o *session, req *LockRequest) Reply {
 	case resource != 0 && t.resources.Get(resource).role == RoleDelegation:
 		return refuse(reason.Invalid)
 	case t.isCovered(req.Lockspace, resource, req.Name):
-		if role, free = RoleCovered, false; req.Flags&Expedite != 0 {
+		in, _, _ := placeOf(req.Lockspace, 0, req.Name)
+		if role, free = RoleCovered, free && t.isShared(t.delegations[in], c.mode); req.Flags&Expedite != 0 {
 			req.Flags |= NoOrder // it waits for the reports only
 		}
 	case free || req.Flags&NoQueue == 0:

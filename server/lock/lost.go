@@ -66,7 +66,9 @@ func (t *Table) RaiseLevel(level uint32) {
 		defer t.mustHold()
 	}
 	before := t.level
-	t.level = level
+	if t.level = level; before < sharingLevel && level >= sharingLevel {
+		defer t.beginSharing()
+	}
 	if before >= lostWriteLevel || level < lostWriteLevel {
 		return
 	}

@@ -3,7 +3,6 @@ package dlmmaster
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"lock_gulmd/client"
@@ -64,8 +63,7 @@ func (s *Space) mayDefer(k *kernelLock) bool {
 // expectsTry reports whether the release may decide a try of another node, which causes no callback. That is so for programs and
 // flock, and after a try of this node: the nodes find out in that way which of them frees a deleted inode.
 func (k *kernelLock) expectsTry() bool {
-	isFlock := strings.HasPrefix(k.name, typeOfFlock) || k.name[0] == 'F'
-	return k.mode != client.NL && (isFlock || k.newest.internal&isUserLock != 0 || k.newest.flags&flagNoQueue != 0)
+	return k.mode != client.NL && (k.isFlock() || k.newest.internal&isUserLock != 0 || k.newest.flags&flagNoQueue != 0)
 }
 
 // slowsKernel reports whether an unlock is answered late to keep the backlog short. OCFS2 waits for each, and its tries cause no

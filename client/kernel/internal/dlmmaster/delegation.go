@@ -51,6 +51,16 @@ type delegation struct {
 	parked []*kernelLock
 	// used is delegating.grants at its newest grant. grants counts its own.
 	used, grants int
+
+	phase phase
+	// readers: it is to become shared, or is requested so. ahead: no lock has asked for it. optional: a refusal of the request under way is no conflict.
+	readers, ahead, optional bool
+	// yield is set from the phase yielding until the end of that wait.
+	yield *yield
+	// taken are the locks with the task takeBack.
+	taken []*kernelLock
+	// misses counts the writes at the servers since the last offer. The next one is requested when they reach patience.
+	misses, patience int
 }
 
 // delegating is what a Space knows of delegations. The Space's mu guards it.
@@ -67,10 +77,20 @@ type delegating struct {
 	unknownUntil time.Time
 	// isKnown: the servers have granted or refused a delegation, so they are at level 2.
 	isKnown bool
+	// shares: a grant has shown that they are at level 3.
+	shares bool
+	// offered has asked for an offer last. Only one is under way, since its reply is large.
+	offered *delegation
+	// groups has at most maxGroups, the most recent one last.
+	groups []*group
 }
 
 // pause keeps a contended range with the servers for left more requests, of length.
-type pause struct{ left, length int }
+type pause struct {
+	left, length int
+	// writes: a conversion to EX has failed. The next delegation is exclusive, since a shared one could cover locks that prevent it again.
+	writes bool
+}
 
 func newDelegating() delegating {
 	return delegating{
@@ -111,9 +131,20 @@ func (s *Space) noteDelegation(first, number uint32, now presence) bool {
 // askForDelegation requests the delegation for a new lock. It returns nil if the lock is to go to the servers.
 func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	if p := s.pauses[number]; p.left > 0 {
-		s.pauses[number] = pause{p.left - 1, p.length}
+		s.pauses[number] = pause{p.left - 1, p.length, p.writes}
 		return nil
+	} else if p.writes {
+		mode = client.EX
 	}
+	d := s.requestDelegation(number, mode)
+	if d != nil {
+		d.readers = !conflict(mode, client.PR)
+	}
+	return d
+}
+
+// requestDelegation requests one that allows a mode, or returns nil.
+func (s *Space) requestDelegation(number uint32, mode client.Mode) *delegation {
 	// Without a directory the kernel tells its locks in every recovery.
 	if s.flags&noDirectory != 0 || time.Now().Before(s.unknownUntil) || !s.noteDelegation(firstDelegation, number, there) {
 		return nil
@@ -140,14 +171,6 @@ func (s *Space) tryFlags(x *task) client.Flag {
 		return client.AwaitReports
 	}
 	return 0
-}
-
-// upgrade converts a shared delegation that is not busy to EX.
-func (s *Space) upgrade(d *delegation) {
-	s.sendRange(d.number)
-	if d.busy = d.lock.StartConvert(s.master.ctx, client.EX, client.DelegateInodes) == nil; !d.busy {
-		s.giveBack(d)
-	}
 }
 
 // inheritDelegations takes those of an earlier process out of s.former.
@@ -186,7 +209,8 @@ func (s *Space) sortedDelegations() []*delegation {
 
 // endDelegating takes the result of the request for a delegation.
 func (s *Space) endDelegating(d *delegation, err error) {
-	d.busy = false
+	was, optional := d.phase, d.optional
+	d.busy, d.phase, d.optional = false, steady, false
 	s.isKnown = s.isKnown || err == nil || errors.Is(err, client.ErrTryFailed) || errors.Is(err, client.ErrLimit)
 	isRefusal := slices.ContainsFunc([]error{client.ErrTryFailed, client.ErrLimit, client.ErrInvalid, client.ErrNotHeld}, func(x error) bool { return errors.Is(err, x) })
 	switch {
@@ -195,6 +219,12 @@ func (s *Space) endDelegating(d *delegation, err error) {
 		d.wanted = true
 	case d.unlocking:
 		s.forgetDelegation(d)
+	case was == settling:
+		s.endChange(d, err)
+	case err != nil && optional:
+		if d.mode == client.NL {
+			s.forgetDelegation(d)
+		}
 	case err != nil && d.mode == client.NL:
 		if errors.Is(err, client.ErrInvalid) {
 			s.unknownUntil = time.Now().Add(levelPause)
@@ -203,8 +233,16 @@ func (s *Space) endDelegating(d *delegation, err error) {
 		s.forgetDelegation(d)
 	case err != nil:
 		s.giveBack(d)
-	case !d.returning && !s.takeTerms(d):
+		if p, ok := s.pauses[d.number]; ok && s.shares {
+			s.pauses[d.number] = pause{p.left, p.length, true}
+		}
+	case d.returning:
+	case !s.takeTerms(d):
 		d.wanted = true
+	case was == offering:
+		s.takeOffer(d, d.lock.InodeTerms().Offer)
+	case !optional && len(d.parked) > 0:
+		s.askAhead(d)
 	}
 	s.advance(d)
 }
@@ -216,7 +254,7 @@ func (s *Space) takeTerms(d *delegation) bool {
 		d.mode = max(d.mode, client.PR)
 		return false
 	}
-	d.mode, d.excluded, s.room = mode, &terms.Excluded, terms.Room
+	d.mode, d.excluded, s.room, s.shares = mode, &terms.Excluded, terms.Room, terms.Sharing
 	return true
 }
 
@@ -241,7 +279,11 @@ func (s *Space) pauseRange(d *delegation) {
 	if len(s.pauses) >= maxDelegations {
 		clear(s.pauses)
 	}
-	s.pauses[d.number] = pause{length, length}
+	left := length
+	if s.shares && d.mode == client.NL && d.readers { // one request makes the holder share
+		left /= firstPause
+	}
+	s.pauses[d.number] = pause{left: left, length: length}
 }
 
 // giveBack returns a delegation because of a conflict.
@@ -269,9 +311,9 @@ func (s *Space) returnOldest() bool {
 }
 
 // advance takes the next steps of a return, and lets the requests go on that need not wait any more. Nothing happens before the kernel
-// has told all its locks: more of them may be local.
+// has told all its locks: more of them may be local. Nor does it while the servers change the terms.
 func (s *Space) advance(d *delegation) {
-	if s.former != nil {
+	if s.former != nil || d.phase >= offering {
 		return
 	}
 	if d.wanted && !s.reportAll(d) && !d.retries {
@@ -286,7 +328,7 @@ func (s *Space) advance(d *delegation) {
 		d.unlocking = true
 		d.busy = d.lock.StartUnlock() == nil
 	}
-	if d.returning || !d.busy {
+	if s.share(d); d.returning || !d.busy && !d.isChanging() {
 		parked := d.parked
 		d.parked = nil
 		for _, k := range parked {
@@ -300,25 +342,44 @@ func (s *Space) reportAll(d *delegation) bool {
 	if d.returning {
 		return true
 	}
-	locks := slices.SortedFunc(maps.Values(d.locks), func(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) })
-	for _, k := range locks { // a full file system refuses only the first write to a page
-		if err := s.present.set(k.number, gone); err != nil {
-			s.log.Error("lock of the kernel is not noted", "resource", k.name, "err", err)
-			return false
-		}
+	locks := d.sortedLocks()
+	if !s.reserveNotes(locks) {
+		return false
 	}
 	if !s.noteDelegation(firstReturning, d.number, presenceOf(d.mode)) {
 		return false
 	}
 	s.noteDelegation(firstDelegation, d.number, gone)
-	d.returning = true
-	s.served -= 1 + len(locks)
+	d.returning, d.phase = true, steady
+	s.served--
+	s.reportLocks(d, locks)
+	d.locks, d.values = nil, nil
+	return true
+}
+
+func (d *delegation) sortedLocks() []*kernelLock {
+	return slices.SortedFunc(maps.Values(d.locks), func(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) })
+}
+
+// reserveNotes reports whether local locks can be noted. A full file system refuses only the first write to a page.
+func (s *Space) reserveNotes(locks []*kernelLock) bool {
+	for _, k := range locks {
+		if err := s.present.set(k.number, gone); err != nil {
+			s.log.Error("lock of the kernel is not noted", "resource", k.name, "err", err)
+			return false
+		}
+	}
+	return true
+}
+
+// reportLocks reports local locks, after firstReturning is noted.
+func (s *Space) reportLocks(d *delegation, locks []*kernelLock) {
+	s.served -= len(locks)
 	for _, k := range locks {
 		s.report(d, k, d.values[k])
 		s.byLock[k.lock] = k
+		delete(d.locks, k.name)
 	}
-	d.locks, d.values = nil, nil
-	return true
 }
 
 // report makes a local lock one of the servers.
@@ -327,7 +388,7 @@ func (s *Space) report(d *delegation, k *kernelLock, value []byte) {
 	if k.in = nil; k.noted == gone {
 		s.noteWriter(k)
 	}
-	if d.unreported++; k.noted == gone || !d.returning { // the next process needs the delegation to find this lock
+	if d.unreported++; k.noted == gone || !d.returning && d.phase != reporting { // the next process needs the delegation to find this lock
 		d.unreported++
 	}
 	round := s.round

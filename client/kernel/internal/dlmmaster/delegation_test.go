@@ -99,8 +99,9 @@ func TestDelegation_NoCommits(t *testing.T) {
 }
 
 // TestDelegation_Recall: a holder is asked to give way, and passes its value block on. Afterwards the range is delegated again without that inode.
+// From level 3 a reader causes no return.
 func TestDelegation_Recall(t *testing.T) {
-	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+	runOn(t, gulmtest.ClusterOptions{Level: 2}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x, idle := makeInode(a, 1)[1], makeInode(a, 2)[1]
 		idle.write("idle", client.NL)
 		y := b.lock(x.name, client.PR, flagValue)

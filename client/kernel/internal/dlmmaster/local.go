@@ -65,16 +65,18 @@ func (s *Space) delegationOf(name string) *delegation {
 func (s *Space) startLocally(k *kernelLock) bool {
 	switch x := &k.tasks[0]; {
 	case k.in == nil:
-		return x.kind == request && s.requestLocally(k, x)
+		return x.kind == request && s.requestLocally(k, x) || x.kind == convert && s.convertAtServers(k, x)
 	case x.kind == confirm:
 		return false
 	case x.kind == unlock:
 		delete(k.in.locks, k.name)
 		delete(k.in.values, k)
 		s.served--
+		s.yielded(k)
 		s.end(k, nil)
 	case x.kind == weaken:
 		k.convertLocally(x)
+		s.yielded(k)
 		s.next(k)
 	case s.mayGrant(k.in, k, x.mode):
 		k.convertLocally(x)
@@ -96,10 +98,14 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 		d = s.askForDelegation(inode.Range(), x.mode)
 	}
 	switch {
-	case d == nil || d.wanted || d.returning || d.excluded != nil && d.excluded.Has(inode):
+	case d == nil || d.wanted || d.returning:
 		return false
-	case d.excluded == nil:
+	case d.excluded == nil || d.isChanging():
 		d.park(k)
+	case d.excluded.Has(inode):
+		return s.awaitOffer(d, k, x.mode)
+	case s.shares && d.mode == client.PR && k.needsCopy():
+		return false
 	case d.locks[k.name] != nil || !s.makeRoom(d):
 		s.giveBack(d)
 	case s.unlocking[k.number] != nil: // the next process would take the servers' lock for this one
@@ -130,10 +136,11 @@ func (s *Space) mayGrant(d *delegation, k *kernelLock, mode client.Mode) bool {
 	switch {
 	case d.lock.Valid() != nil: // a grant counts only while the node is known to be alive
 		s.giveBack(d)
+	case d.isChanging():
 	case d.allows(mode):
 		return true
 	case !d.busy && !d.wanted:
-		s.upgrade(d)
+		s.convertDelegation(d, client.EX, 0)
 	}
 	if !d.returning {
 		d.park(k)

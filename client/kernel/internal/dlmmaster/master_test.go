@@ -33,12 +33,17 @@ func runWith(t *testing.T, settings string, f func(t *testing.T, c *gulmtest.Clu
 // runOn is run with further options.
 func runOn(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T, c *gulmtest.Cluster, a, b *kernel)) {
 	options.Servers, options.Nodes = cmp.Or(options.Servers, 3), 2
+	runNodes(t, options, func(t *testing.T, c *gulmtest.Cluster, all []*kernel) { f(t, c, all[0], all[1]) })
+}
+
+// runNodes is runOn for any number of nodes.
+func runNodes(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T, c *gulmtest.Cluster, all []*kernel)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := gulmtest.NewCluster(t, 1, options)
 		defer c.Close()
 		c.StartAll()
 		c.AwaitMaster(time.Minute)
-		kernels := make([]*kernel, 2)
+		kernels := make([]*kernel, options.Nodes)
 		var ready, ended sync.WaitGroup
 		over := make(chan struct{})
 		for i, name := range c.NodeNames() {
@@ -52,7 +57,7 @@ func runOn(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T, c
 			})
 		}
 		ready.Wait()
-		f(t, c, kernels[0], kernels[1])
+		f(t, c, kernels)
 		for _, k := range kernels {
 			k.kill()
 		}

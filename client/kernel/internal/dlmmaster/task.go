@@ -28,6 +28,8 @@ const (
 	weaken = ^kind(iota)
 	// confirm waits until the kernel has acted on all that it was told; see echo.
 	confirm
+	// takeBack holds the other tasks back while a lock of the servers becomes local; see takeOffer.
+	takeBack
 )
 
 // repeatPause is the pause after a request that the lock servers have refused, for example since they have too many locks.

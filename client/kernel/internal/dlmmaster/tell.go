@@ -10,7 +10,7 @@ func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 		o.wanted <- struct{}{}
 	}
 	if d := s.byDelegation[l]; d != nil && !s.isOver() {
-		s.giveBack(d)
+		s.recalled(d, wanted)
 	}
 	k := s.byLock[l]
 	if k != nil && !s.isOver() {

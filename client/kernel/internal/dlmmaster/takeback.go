@@ -1,0 +1,97 @@
+package dlmmaster
+
+import (
+	"slices"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/inoderange"
+)
+
+// This file makes locks of the servers local again, when no other node has a lock on their inodes.
+
+// convertAtServers is startLocally for the conversion of a lock of the servers.
+func (s *Space) convertAtServers(k *kernelLock, x *task) bool {
+	inode, ok := inoderange.Delegable(k.name)
+	if !ok || !s.shares || s.former != nil || x.answer != convertReply {
+		return false
+	}
+	if d := s.delegations[inode.Range()]; d != nil {
+		return s.awaitOffer(d, k, x.mode)
+	}
+	if conflict(x.mode, client.PR) {
+		s.askForDelegation(inode.Range(), x.mode)
+	}
+	return false
+}
+
+// awaitOffer is for a request that only the servers can grant. Now and then a write asks them for the inodes that no other node uses any
+// more, less often in a range with many conflicts. It reports whether the request is parked.
+func (s *Space) awaitOffer(d *delegation, k *kernelLock, mode client.Mode) bool {
+	if s.shares && d.isSteady() && conflict(mode, client.PR) {
+		if d.misses++; d.misses >= max(d.patience, s.pauses[d.number].length/firstPause) && (s.offered == nil || s.offered.phase != offering) {
+			d.misses, d.patience = 0, min(8*d.misses, longestPause)
+			d.phase, d.optional, s.offered = offering, true, d
+			s.convertDelegation(d, client.EX, takesBack)
+		}
+	}
+	if d.isChanging() {
+		d.park(k)
+	}
+	return k.parked
+}
+
+// idleLock returns an offered lock, or nil if it may have changed at the servers since. Results come in the order of the log, so any
+// later request is still without one.
+func (s *Space) idleLock(o inoderange.Offered) *kernelLock {
+	k := s.byNumber[uint32(o.Lock)]
+	if k == nil || s.ofServers(k.number) != o.Lock || s.byLock[k.lock] != k || k.weakening > 0 || k.marks != 0 || k.canceling {
+		return nil
+	}
+	if len(k.tasks) > 1 || len(k.tasks) == 1 && !k.parked || k.lock.Mode() != k.mode {
+		return nil
+	}
+	return k
+}
+
+// takeOffer unlocks the inodes at the servers whose locks are all idle. They are covered, so the delegation protects them.
+func (s *Space) takeOffer(d *delegation, offer []inoderange.Offered) {
+	if len(offer) == 0 {
+		return
+	}
+	if d.wanted = d.wanted || !s.noteChange(d); d.wanted {
+		return
+	}
+	var busy inoderange.InodeSet
+	for _, o := range offer {
+		if s.idleLock(o) == nil {
+			busy.Add(o.Inode)
+		}
+	}
+	for _, o := range offer {
+		if busy.Has(o.Inode) {
+			continue
+		}
+		k := s.idleLock(o)
+		delete(s.byLock, k.lock)
+		_ = k.lock.StartUnlock() // if the session has ended, settle fails too
+		k.tasks, k.parked = slices.Insert(k.tasks, 0, task{kind: takeBack}), false
+		k.held, k.invalid, k.unused = k.mode, o.Invalid, false
+		d.setValue(k, o.Value)
+		d.taken = append(d.taken, k)
+	}
+	s.settle(d, client.EX)
+}
+
+// keepTaken makes the unlocked locks local, and reports whether that is noted. It follows the reply to settle: the servers cannot lose
+// the unlocks then without losing a grant of the delegation, for which they expire the node.
+func (s *Space) keepTaken(d *delegation) (isNoted bool) {
+	isNoted = true
+	for _, k := range d.taken {
+		s.noteOrLog(k, gone)
+		isNoted = isNoted && k.noted == gone
+		k.lock, k.noted = nil, gone
+		s.addLocal(d, k, k.held)
+	}
+	d.taken = nil
+	return isNoted
+}

@@ -139,6 +139,7 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	}
 	log := slog.New(handler)
 	protect(log)
+	relaxTimers() // it waits for all threads, and takeTurn may leave one that waits for this server
 	if !takeTurn(log) {
 		return ExitOK
 	}
@@ -183,7 +184,6 @@ type instance interface {
 // run starts the server, serves until it is stopped, and returns the exit status.
 func (d *daemon) run() int {
 	raisePriority()
-	relaxTimers()
 	paceCollector()
 	s := &d.settings
 	for _, w := range d.cluster.Warnings() {

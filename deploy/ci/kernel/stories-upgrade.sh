@@ -57,11 +57,11 @@ upgrade_node() { # N
 	restart_daemon "$1" new
 }
 
-# restart_daemon N old|new ends a node daemon as systemd does, and verifies which version follows it.
+# restart_daemon N old|new ends a node daemon, and verifies which version follows it. Without systemd that takes a second SIGTERM.
 restart_daemon() {
 	local before
 	before=$(starts "$1")
-	on "$1" 'kill $(</run/gulm/pid)'
+	on "$1" 'pid=$(</run/gulm/pid); while kill "$pid" 2>/dev/null; do pause 0.5; done'
 	soon 120 started "$1" $((before + 1))
 	check "daemon of node $1" "$("$dir/$2/gulm_noded" --version)" "$(on "$1" '/proc/$(</run/gulm/pid)/exe --version')"
 }

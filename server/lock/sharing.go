@@ -116,9 +116,7 @@ func (t *Table) isChange(l *lockRecord, req *ConvertRequest) bool {
 func (t *Table) serveCovered(in inodeRange, flags Flags) {
 	contended := t.contended(in)
 	if flags == settles {
-		t.setRole(in, t.inodesWith(in, func(r *resourceRecord) bool {
-			return r.head != 0 || t.queueHeads(r)[QueueConverting] != 0
-		}), RoleOrdinary)
+		t.setRole(in, t.inodesWith(in, t.hasHolder), RoleOrdinary)
 	}
 	for _, resource := range contended {
 		if t.resources.Get(resource).role == RoleOrdinary {
@@ -126,6 +124,18 @@ func (t *Table) serveCovered(in inodeRange, flags Flags) {
 		} else if t.grant(resource); t.resources.Get(resource).contention != 0 {
 			t.recall(resource)
 		}
+	}
+}
+
+func (t *Table) hasHolder(r *resourceRecord) bool {
+	return r.head != 0 || t.queueHeads(r)[QueueConverting] != 0
+}
+
+// forgetCoveredValue follows an unlock. Requests that wait for reports keep no value block alive: the lock may have been taken back,
+// and write without the table's knowledge.
+func (t *Table) forgetCoveredValue(resource uint32) {
+	if r := t.resources.Get(resource); r.role == RoleCovered && t.level >= sharingLevel && r.hasValue() && !t.hasHolder(r) {
+		clear(t.values.Mut(r.value).bytes[:])
 	}
 }
 

@@ -149,6 +149,24 @@ func TestSharing_TakeBack(t *testing.T) {
 	x.want(x.inode(2, 2, NL, 0), Granted, reason.None)
 }
 
+func TestSharing_WaiterKeepsNoValueThatIsTakenBack(t *testing.T) {
+	for _, isTaken := range []bool{false, true} {
+		x := newSharingTable(t)
+		x.inode(1, 1, EX, 0)
+		x.Convert(1, ConvertRequest{ID: 1, Mode: PR, Flags: ValBlk, Value: []byte("old")})
+		x.delegate(1, EX)
+		x.change(1, EX, takesBack)
+		x.want(x.inode(2, 1, PR, ValBlk), Queued, reason.None)
+		if x.wantRecall(PR); isTaken {
+			x.Unlock(1, UnlockRequest{ID: 1})
+		}
+		x.change(1, PR, settles)
+		if value := x.TakeEvents()[0].Value; inoderange.IsBlank(value) != isTaken {
+			t.Errorf("taken back: %v, value %q", isTaken, value)
+		}
+	}
+}
+
 func TestSharing_OfferIsBounded(t *testing.T) {
 	x := newSharingTable(t)
 	for i := range 3 * inoderange.RangeInodes {

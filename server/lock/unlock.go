@@ -39,6 +39,7 @@ func (t *Table) Unlock(s Session, req UnlockRequest) Reply {
 		t.writeValue(resource, req.Flags, req.Value)
 	}
 	t.removeLock(slot)
+	t.forgetCoveredValue(resource)
 	t.grant(resource)
 	t.sweepResource(resource)
 	return Reply{Outcome: Unlocked}

@@ -148,6 +148,10 @@ func (r *run) endDelegation(n uint8) {
 func (r *run) settle() {
 	s := &r.servers
 	for name := range uint8(len(r.inodes)) {
+		isHeld := s.any(func(c claim) bool { return c.held != none && c.name == name })
+		if r.shares && s.covered[name] && !isHeld && s.values[name] != invalid && r.fault != keepTakenValue {
+			s.values[name] = blank
+		}
 		if s.waiting[0] != 0 {
 			r.grantQueue(name)
 		}

@@ -164,10 +164,13 @@ var (
 	excludedEX = slices.Concat([]step{{mode: ex}}, excludedNL[1:])
 	// excludedValue: that lock has written the value block, and is in PR.
 	excludedValue = slices.Concat(excludedEX, []step{{action: giveUp, mode: pr}, {action: serve}})
+	// offeredValue: it is in EX again, and the servers have offered it.
+	offeredValue = slices.Concat(excludedValue, []step{{mode: ex}}, roundTrip, []step{{action: reclaim}, {action: serve}})
 )
 
 func TestSearch_sharing(t *testing.T) {
 	searchAll(t, map[string]bounds{
+		"offered":   {shares: true, inodes: twoInodes, modes: prAndEX, calls: 3, prefix: offeredValue},
 		"tries":     {shares: true, inodes: oneName, modes: prAndEX, calls: 3, tries: true},
 		"siblings":  {shares: true, inodes: oneInode, modes: prAndEX, calls: 2, prefix: writerAndReader},
 		"restart":   {shares: true, inodes: twoInodes, modes: prAndEX, calls: 1, restarts: twiceA, failure: true, prefix: writerAndReader},
@@ -206,6 +209,7 @@ func TestSearch_findsSharingFaults(t *testing.T) {
 		"writer covered":              {bounds{fault: coverWriter, inodes: oneName, calls: 3}, twoHolders},
 		"value covered":               {bounds{fault: coverValue, inodes: twoInodes, calls: 2, prefix: excludedValue}, wrongValue},
 		"shared inode offered":        {bounds{fault: offerShared, inodes: twoInodes, calls: 3, prefix: excludedValue}, twoHolders},
+		"waiter keeps a taken value":  {bounds{fault: keepTakenValue, inodes: twoInodes, calls: 3, prefix: offeredValue}, wrongValue},
 		"changed lock taken back":     {bounds{fault: takeChanged, inodes: twoInodes, calls: 3, prefix: excludedEX}, wrongValue},
 	} {
 		t.Run(name, func(t *testing.T) {

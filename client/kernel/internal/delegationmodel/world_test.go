@@ -62,6 +62,7 @@ const (
 	coverValue
 	offerShared
 	takeChanged
+	keepTakenValue
 )
 
 // bounds say which steps a search takes.

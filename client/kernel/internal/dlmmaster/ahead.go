@@ -53,7 +53,8 @@ func (s *Space) touchGroup(number uint32) *group {
 	return g
 }
 
-// askAhead follows a grant for which a request has waited. The third one among sparse ranges requests the rest of the group in that mode.
+// askAhead follows a grant for which a request has waited. The third one among sparse ranges requests the rest of the group in that mode,
+// unless new files are so large that few more would fit.
 func (s *Space) askAhead(d *delegation) {
 	if !s.shares || s.room < maxGroups*groupRanges {
 		return
@@ -64,16 +65,21 @@ func (s *Space) askAhead(d *delegation) {
 		run = &g.write
 	}
 	last := run.last
-	if run.last = d; last == nil || last == d || !last.isSparse() {
+	if run.last = d; last == nil || last == d || !last.isSparse() || max(last.number, d.number)-min(last.number, d.number) >= groupRanges/4 && d.mode == client.EX {
 		return
 	}
 	if run.count++; run.count != 4 && run.count%groupRepeat != 2 {
 		return
 	}
+	var noted [groupRanges]bool // first, as in reportLocks
 	for i := range uint32(groupRanges) {
-		number := g.number*groupRanges + (d.number+i)%groupRanges
+		number := g.number*groupRanges + i
+		noted[i] = s.delegations[number] == nil && s.pauses[number].length <= firstPause && s.noteDelegation(firstDelegation, number, there)
+	}
+	for i := range uint32(groupRanges) {
+		number := g.number*groupRanges + i
 		switch other := s.delegations[number]; {
-		case other == nil && s.pauses[number].length <= firstPause:
+		case noted[i]:
 			if other = s.requestDelegation(number, d.mode); other != nil {
 				other.ahead, other.optional = true, true
 			}

@@ -136,6 +136,10 @@ func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	} else if p.writes {
 		mode = client.EX
 	}
+	// Without a directory the kernel tells its locks in every recovery.
+	if s.flags&noDirectory != 0 || time.Now().Before(s.unknownUntil) || !s.noteDelegation(firstDelegation, number, there) {
+		return nil
+	}
 	d := s.requestDelegation(number, mode)
 	if d != nil {
 		d.readers = !conflict(mode, client.PR)
@@ -143,12 +147,8 @@ func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	return d
 }
 
-// requestDelegation requests one that allows a mode, or returns nil.
+// requestDelegation requests one that is noted and allows a mode, or returns nil.
 func (s *Space) requestDelegation(number uint32, mode client.Mode) *delegation {
-	// Without a directory the kernel tells its locks in every recovery.
-	if s.flags&noDirectory != 0 || time.Now().Before(s.unknownUntil) || !s.noteDelegation(firstDelegation, number, there) {
-		return nil
-	}
 	if mode = cover(mode, client.PR); mode != client.PR {
 		mode = client.EX
 	}
@@ -375,19 +375,27 @@ func (s *Space) reserveNotes(locks []*kernelLock) bool {
 // reportLocks reports local locks, after firstReturning is noted.
 func (s *Space) reportLocks(d *delegation, locks []*kernelLock) {
 	s.served -= len(locks)
+	for _, k := range locks { // with a system call between them, the requests would spread over many log entries
+		s.noteReport(k)
+	}
 	for _, k := range locks {
-		s.report(d, k, d.values[k])
+		s.report(d, k, d.values[k], false)
 		s.byLock[k.lock] = k
 		delete(d.locks, k.name)
 	}
 }
 
-// report makes a local lock one of the servers.
-func (s *Space) report(d *delegation, k *kernelLock, value []byte) {
-	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: value, ValueInvalid: k.invalid, MayRepeat: k.noted != gone}
-	if k.in = nil; k.noted == gone {
+// noteReport notes a lock before its report, and returns whether it was noted already.
+func (s *Space) noteReport(k *kernelLock) (wasNoted bool) {
+	if k.in, wasNoted = nil, k.noted != gone; !wasNoted {
 		s.noteWriter(k)
 	}
+	return wasNoted
+}
+
+// report makes a local lock one of the servers.
+func (s *Space) report(d *delegation, k *kernelLock, value []byte, mayRepeat bool) {
+	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: value, ValueInvalid: k.invalid, MayRepeat: mayRepeat}
 	if d.unreported++; k.noted == gone || !d.returning && d.phase != reporting { // the next process needs the delegation to find this lock
 		d.unreported++
 	}

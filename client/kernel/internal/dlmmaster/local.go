@@ -205,8 +205,8 @@ func (s *Space) recallLocal(k *kernelLock, t *told) bool {
 	if d == nil || k.noted != gone && !d.returning {
 		return false
 	}
-	value := t.localValue()
-	k.held, k.invalid = k.mode, d.mode == client.EX && value == nil
+	value, isKnown := k.toldValue(t)
+	k.held, k.invalid = k.mode, d.mode == client.EX && !isKnown
 	if !d.allows(k.held) { // the kernel has forgotten the mode, or the servers have the lock
 		k.held = d.mode
 	}
@@ -218,7 +218,7 @@ func (s *Space) recallLocal(k *kernelLock, t *told) bool {
 	}
 	d.wanted = true
 	s.reportAll(d)
-	s.report(d, k, value)
+	s.report(d, k, value, s.noteReport(k))
 	return false
 }
 

@@ -127,10 +127,12 @@ func (s *Space) endYield(y *yield) {
 		case !s.reserveNotes(written) || !s.noteChange(d):
 			d.wanted = true
 		default:
-			d.phase = reporting
+			d.phase, d.patience = reporting, 0
 			s.reportLocks(d, written)
 			d.values = nil
 		}
+	}
+	for _, d := range all { // after the notes, as in reportLocks
 		s.advance(d)
 	}
 }

@@ -38,7 +38,9 @@ func TestSharing_CostOfReaders(t *testing.T) {
 		m[1].leave(smallFiles)
 		m[2].leave(smallFiles)
 		m[0].wantCost(c, "owner afterwards", smallFiles, client.EX, 0.2)
-		m[1].wantCost(c, "reader again", smallFiles, client.PR, 0.1)
+		m[0].mayInvalidate = m[0].isOCFS2
+		m[0].k.withoutDaemon(func() {})
+		m[1].wantCost(c, "reader after a restart", smallFiles, client.PR, 0.1)
 		m[0].wantCost(c, "owner beside a reader", smallFiles, client.EX, 1.2)
 	})
 }
@@ -214,7 +216,8 @@ func TestSharing_Interrupted(t *testing.T) {
 
 // excludedInodes leaves a with a delegation, and with two inodes at the servers: one in PR with the value "old", and one in EX.
 func excludedInodes(a, b *kernel) (read, held *lkb) {
-	read, held = makeInode(a, 1)[1], makeInode(a, 2)[1]
+	read, held = makeInode(a, 1)[1], a.hold(fmt.Sprintf("M000000%016x00000000", 2))
+	a.holdIn(nameOfInode(0, 2), client.PR)
 	read.write("old", client.PR)
 	b.hold(nameOfInode(1, 3)).release()
 	for range firstPause + 1 {
@@ -253,6 +256,26 @@ func TestTakeBack_LeavesChangedInodes(t *testing.T) {
 		b.lock(nameOfInode(0, 2), client.EX, flagNoQueue).want(notGranted, none)
 		a.wantLocal(2)
 	})
+}
+
+// The buffer of a lock in NL has its own last write. After a restart, that must not replace the later one of another node.
+func TestTakeBack_RestartRevivesNoOldValue(t *testing.T) {
+	for name, pid := range map[string]uint32{nameOfInode(1, 5): 0, nameOfInode(1, 6): 7, fmt.Sprintf("M000000%016x00000000", 7): 0} {
+		runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+			x := a.lockFor(pid, name, client.EX, flagValue)
+			x.want(granted, client.EX)
+			x.write("old", client.NL)
+			read, _ := excludedInodes(a, b)
+			y := b.hold(name)
+			y.write("new", client.NL)
+			y.release()
+			time.Sleep(time.Second)
+			read.change(client.EX, 0)
+			a.withoutDaemon(func() {})
+			x.change(client.PR, flagValue)
+			x.wantValue(map[bool]string{false: "new", true: "?"}[inoderange.HasCopy(name)])
+		})
+	}
 }
 
 func TestTakeBack_Interrupted(t *testing.T) {

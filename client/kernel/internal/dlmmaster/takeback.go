@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"bytes"
 	"slices"
 
 	"lock_gulmd/client"
@@ -47,10 +48,30 @@ func (s *Space) idleLock(o inoderange.Offered) *kernelLock {
 	if k == nil || s.ofServers(k.number) != o.Lock || s.byLock[k.lock] != k || k.weakening > 0 || k.marks != 0 || k.canceling {
 		return nil
 	}
-	if len(k.tasks) > 1 || len(k.tasks) == 1 && !k.parked || k.lock.Mode() != k.mode {
+	if len(k.tasks) > 1 || len(k.tasks) == 1 && !k.parked || k.lock.Mode() != k.mode || !k.canRecover(o) {
 		return nil
 	}
 	return k
+}
+
+// canRecover reports whether the next process would get the value block right, which another node may have written last. It goes by the
+// buffer of a local lock; see toldValue.
+func (k *kernelLock) canRecover(o inoderange.Offered) bool {
+	if k.newest.internal&isUserLock != 0 {
+		return k.newest.valueNumber&1 == 0
+	}
+	return inoderange.HasCopy(k.name) || !o.Invalid && bytes.Equal(bytes.TrimRight(o.Value, "\x00"), bytes.TrimRight(k.lock.Value(), "\x00"))
+}
+
+// toldValue returns the value block of a told local lock, and whether that is known.
+func (k *kernelLock) toldValue(t *told) (value []byte, isKnown bool) {
+	isKernels := t.internal&isUserLock == 0
+	if isKernels && inoderange.HasCopy(k.name) && k.mode < client.PR { // it may have been taken back with a newer block
+		return nil, false
+	}
+	value = t.localValue()
+	// A file system keeps one buffer for a lock. Without this case no inode could be shared after a restart.
+	return value, value != nil || isKernels && inoderange.IsBlank(t.value) && client.Flag(t.flags)&client.SpoilValue == 0
 }
 
 // takeOffer unlocks the inodes at the servers whose locks are all idle. They are covered, so the delegation protects them.

@@ -25,12 +25,32 @@ const reported = Flag(gulmv1.Flag_FLAG_REPORT)
 type InodeTerms struct {
 	// Excluded are the inodes whose locks only the servers grant.
 	Excluded inoderange.InodeSet
-	// Room is how many locks the session may grant by itself in the whole lockspace.
+	// Room is how many locks the session may grant by itself in the whole lockspace. From level 3 on it may grant more, and
+	// reports those after Admit.
 	Room int
+	of   *claim
 	// Sharing: the servers are at level 3, where inodes can leave a delegation and return to it.
 	Sharing bool
 	// Offer answers a conversion with AdoptOrphan: the locks that the session may unlock at the servers and keep under the delegation.
 	Offer []inoderange.Offered
+}
+
+// Admit asks the servers to reserve room for reports under the delegation, in place of an earlier reservation. flags are those of OP_ADMIT. It
+// does not wait: the goroutine of OnResult calls done with the new Room, or with ErrLimit, ErrTryFailed, or below level 3 ErrInvalid.
+func (t *InodeTerms) Admit(reports int, flags Flag, done func(room int, err error)) {
+	l := t.of
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	answer := func(reply *gulmv1.Reply, err error) {
+		room, err := int(reply.GetNumber()), checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_NOTED)
+		n.callbacks.push(callback{lock: l.user(), done: func() { done(room, err) }})
+	}
+	if err := l.space.checkJoined(); err != nil {
+		answer(nil, err)
+		return
+	}
+	n.pipe.Push(&pipeline.Request{Done: answer, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_ADMIT, Lock: l.number, Owner: uint64(reports), Flags: uint32(flags)}})
 }
 
 // InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil before the first one.
@@ -45,7 +65,7 @@ func (l *Lock) InodeTerms() *InodeTerms {
 func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
 	if value, set := reply.GetValue(), len(inoderange.InodeSet{}); len(value) >= set {
 		l.ownExtras().inodes = &InodeTerms{
-			Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber()),
+			Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber()), of: l,
 			Sharing: reply.GetStatus()&inoderange.StatusSharing != 0, Offer: inoderange.ParseOffer(value[set:]),
 		}
 	}

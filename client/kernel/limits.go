@@ -12,15 +12,19 @@ import (
 // limits keeps the kernel's locks within the limits of the lock servers.
 type limits struct {
 	*shrink.Shrinker
-	master  *dlmmaster.Master
+	master *dlmmaster.Master
+	// shed has an element while the master has to be told of a call of Shed.
+	shed    chan struct{}
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
 // newLimits returns limits that do nothing until start.
 func newLimits(cfg Config) *limits {
-	l := &limits{}
-	l.Shrinker = shrink.New(shrink.Config{Usage: func() []dlmmaster.Usage { return l.master.Usage() }, Spawn: shrink.Spawn(shrink.DropCaches), Log: cfg.Log})
+	l := &limits{shed: make(chan struct{}, 1)}
+	l.Shrinker = shrink.New(shrink.Config{
+		Usage: func() []dlmmaster.Usage { return l.master.Usage() }, OnHang: func() { l.master.Unblock() }, Spawn: shrink.Spawn(shrink.DropCaches), Log: cfg.Log,
+	})
 	return l
 }
 
@@ -29,8 +33,24 @@ func (l *limits) start(master *dlmmaster.Master, waits *nodewait.List) {
 	l.master, l.stop = master, stop
 	l.running.Go(func() { l.Run(ctx) })
 	l.running.Go(func() { l.Report(ctx, waits) })
+	l.running.Go(func() {
+		for {
+			select {
+			case <-l.shed:
+				master.Shed()
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
 }
 
 // Shed makes the kernel release unused locks in the background, if the lock servers manage at least so many for it; see
 // client.Config.OnShed.
-func (d *DLM) Shed(above uint64) { d.limits.Ask(above) }
+func (d *DLM) Shed(above uint64) {
+	d.limits.Ask(above)
+	select {
+	case d.limits.shed <- struct{}{}:
+	default:
+	}
+}

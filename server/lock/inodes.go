@@ -185,6 +185,7 @@ func (t *Table) convertDelegation(slot uint32, req *ConvertRequest) Reply {
 
 // holdDelegation is hold with the reply for a delegation, without the excluded inodes.
 func (t *Table) holdDelegation(slot uint32, first bool) Reply {
+	t.setAdmission(admission{slot: slot})
 	reply := t.hold(slot, first, 0, nil)
 	resource := t.locks.Get(slot).resource
 	if reply.Mode == EX {
@@ -193,7 +194,7 @@ func (t *Table) holdDelegation(slot uint32, first bool) Reply {
 	if t.level >= sharingLevel {
 		reply.Status |= inoderange.StatusSharing
 	}
-	reply.Number = t.servedRoom(t.resources.Get(resource).lockspace)
+	reply.Number = t.allowance(t.resources.Get(resource).lockspace)
 	return reply
 }
 
@@ -225,6 +226,7 @@ func (t *Table) report(o *session, req *LockRequest) Reply {
 
 	slot, l := t.newLock(o, req.ID, resource)
 	l.requested = req.Mode
+	t.useAdmission(o.number, resource)
 	if delegated == EX {
 		t.writeValue(resource, req.Flags, req.Value)
 	}
@@ -391,8 +393,8 @@ func (t *Table) eachDelegation(c *contentionRecord, yield func(uint32, *lockReco
 // addDelegations shows the delegations for which requests wait as granted locks of their resource, with the flag Delegation.
 func (t *Table) addDelegations(resource uint32, state *ResourceState) {
 	if at := t.resources.Get(resource).contention; at != 0 {
-		t.eachDelegation(t.contentions.Get(at), func(_ uint32, l *lockRecord) bool {
-			shown := t.lockState(l)
+		t.eachDelegation(t.contentions.Get(at), func(slot uint32, _ *lockRecord) bool {
+			shown := t.stateOf(slot)
 			shown.Flags |= Delegation
 			state.Locks = slices.Insert(state.Locks, 0, shown)
 			return true

@@ -20,7 +20,7 @@ const (
 func inReserve(used int, limit uint64) bool { return overLimit(used, limit-limit/reservePart) }
 
 // liveResources is how many resources count for Limits.Resources.
-func (t *Table) liveResources() int { return max(t.resources.Used()-t.releasing, 0) }
+func (t *Table) liveResources() int { return max(t.resources.Used()-t.releasing, 0) + t.admitted }
 
 // rejects reports whether a request of a session is refused because so much of a limit is used.
 func (t *Table) rejects(o *session, flags Flags, used int, limit uint64) bool {
@@ -65,6 +65,8 @@ func (t *Table) heldByNode(node string) int {
 type Pressure struct {
 	// Locks and Resources: only the reserve of that limit is left, or less.
 	Locks, Resources bool
+	// Recalls: the holder of a delegation waits for room to report its locks.
+	Recalls bool
 	// Share is the number of locks and ranges from which on a node counts as a large holder. At least one node has that many,
 	// unless most are retained.
 	Share int
@@ -81,6 +83,7 @@ type NodeLocks struct {
 // Pressure returns how close the table is to its limits. Not for a clone.
 func (t *Table) Pressure() Pressure {
 	p := Pressure{Locks: inReserve(t.records(), t.limits.Locks), Resources: inReserve(t.liveResources(), t.limits.Resources), Share: t.share()}
+	p.Recalls = t.recallsWait()
 	if t.level < 2 || !p.Locks && !p.Resources {
 		return p
 	}

@@ -189,7 +189,7 @@ func (r *Restore) lock(sp *space, resource uint32, state *LockState) error {
 	if state.Queue != QueueWaiting {
 		t.resources.Mut(resource).countAny(state.Granted)
 	}
-	return nil
+	return t.restoreAdmission(slot, state)
 }
 
 // checkLockState returns why a lock cannot be like that in any table.

@@ -38,6 +38,9 @@ type LockState struct {
 	// Since is the log index at which the wait began, for a queued request with an owner or
 	// a timeout; 0 for others.
 	Since uint64
+	// Reports is for how many locks the holder of a delegation has room reserved, or with NoRoom waits for that; see Table.Admit.
+	Reports uint32
+	NoRoom  bool
 }
 
 // Fields lists the fields for snapshots.
@@ -59,6 +62,9 @@ func (l *LockState) Fields(c *record.Coder) {
 	record.Uint(c, 15, &l.Owner)
 	record.Uint(c, 16, &l.Timeout)
 	record.Uint(c, 17, &l.Since)
+	c.Since(admissionLevel)
+	record.Uint(c, 18, &l.Reports)
+	record.Bool(c, 19, &l.NoRoom)
 }
 
 // ResourceState is one resource with its locks: granted, converting and waiting
@@ -183,7 +189,7 @@ func (t *Table) resourceState(slot uint32, state *ResourceState) {
 	}
 	for _, head := range t.queueHeads(r) {
 		for slot := head; slot != 0; slot = t.locks.Get(slot).next {
-			state.Locks = append(state.Locks, t.lockState(t.locks.Get(slot)))
+			state.Locks = append(state.Locks, t.stateOf(slot))
 		}
 	}
 }

@@ -32,6 +32,9 @@ type Table struct {
 	inodes      map[inodeRange][]inodeResource
 	delegations map[inodeRange]uint32
 
+	admissions []admission // by slot
+	admitted   int         // sum of what they reserve
+
 	spaces   []space     // by number
 	sessions []session   // by number
 	kept     []keptLocks // by entry
@@ -129,10 +132,10 @@ func (t *Table) Counts() Counts {
 }
 
 // records is how many locks, ranges and requests there are, for Limits.Locks. What is about to be released
-// does not count.
+// does not count, and admitted reports do.
 func (t *Table) records() int {
 	ranges := t.ranges.Counts()
-	return t.locks.Used() - t.releasing + t.unacknowledged + ranges.Ranges - t.releasingRanges + ranges.Waiting
+	return t.locks.Used() - t.releasing + t.unacknowledged + ranges.Ranges - t.releasingRanges + ranges.Waiting + t.admitted
 }
 
 // Clone returns a copy for reading only: walk, count, view. It costs time in
@@ -149,6 +152,9 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 		values:      t.values.Clone(),
 		waits:       t.waits.Clone(),
 		names:       t.names.Clone(),
+
+		admissions: slices.Clone(t.admissions),
+		admitted:   t.admitted,
 
 		spaces:   slices.Clone(t.spaces),
 		sessions: slices.Clone(t.sessions),
@@ -335,6 +341,7 @@ func (t *Table) removeLock(slot uint32) {
 	t.dequeue(slot)
 	t.disownLock(slot)
 	t.dropWait(slot)
+	t.setAdmission(admission{slot: slot})
 	t.locks.Release(slot)
 	t.dropContention(resource)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // shedLocks asks all sessions to give back cached locks while the lock table holds more
-// than lt_high_locks, or is nearly full: a low limit may come before that mark. It is a hint
+// than lt_high_locks, is nearly full (a low limit may come before that mark), or has no room for a recall. It is a hint
 // without a command and an answer: a session that has no stream at that moment is asked the next time.
 func (t *term) shedLocks(ctx context.Context) error {
 	above := false
@@ -16,7 +16,7 @@ func (t *term) shedLocks(ctx context.Context) error {
 		locks, high := 0, t.m.cfg.Cluster().Lock.HighLocks
 		var pressure lock.Pressure
 		t.m.cfg.Machine.View(func(s *state.State) { locks, pressure = s.Locks().Counts().Locks, s.Locks().Pressure() })
-		if locks <= high && !pressure.Locks && !pressure.Resources {
+		if locks <= high && !pressure.Locks && !pressure.Resources && !pressure.Recalls {
 			above = false
 			continue
 		}

@@ -333,6 +333,9 @@ func (w *lockLister) add(r *lock.View) bool {
 			AgeMs: max(0, w.now-l.Stamp), Retained: w.isRetained(l.Entry), HeldFor: w.heldFor(l.Entry), Hold: isHold(w.state.Retained().Get(l.Entry)),
 			Owner: l.Owner, TimeoutMs: l.Timeout, Cached: l.Queue == lock.QueueGranted && l.Flags&lock.Cached != 0,
 		})
+		if l.NoRoom && l.Entry == 0 {
+			out.Locks[i].NeedsRoom = l.Reports
+		}
 	}
 	w.addBlockers(out, r)
 

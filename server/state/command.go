@@ -403,6 +403,9 @@ const (
 	OpLeaveView
 )
 
+// OpAdmit reserves room for so many reports as Request.Owner says; see lock.Table.Admit.
+const OpAdmit Op = 40
+
 // Request is one request of a session.
 type Request struct {
 	Seq       uint64

@@ -197,6 +197,8 @@ func (s *State) request(session lock.Session, req *Request) lock.Reply {
 			return s.locks.MayBeUnused(session, req.Lock)
 		}
 		return s.locks.InUse(session, req.Lock)
+	case OpAdmit:
+		return s.locks.Admit(session, req.Lock, req.Owner, req.Flags)
 	case OpJoin:
 		return s.join(session, req)
 	case OpLeave:

@@ -36,5 +36,7 @@ func (o *OthersSeen) Position(term uint64) witness.Position {
 // AboutLock reports whether a request changes a lock.
 func AboutLock(op gulmv1.Op) bool { return op >= gulmv1.Op_OP_LOCK && op <= gulmv1.Op_OP_CANCEL }
 
-// reads reports whether a request changes nothing.
-func reads(op gulmv1.Op) bool { return op == gulmv1.Op_OP_QUERY || op == gulmv1.Op_OP_RANGE_TEST }
+// reads reports whether a request changes nothing that the node relies on.
+func reads(op gulmv1.Op) bool {
+	return op == gulmv1.Op_OP_QUERY || op == gulmv1.Op_OP_RANGE_TEST || op == gulmv1.Op_OP_ADMIT
+}

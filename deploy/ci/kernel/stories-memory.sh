@@ -11,11 +11,11 @@ file_systems_only() {
 	((${#users[@]}))
 }
 
-# limit_locks lowers max_locks until the story ends, also if it fails.
+# limit_locks [COUNT] lowers max_locks until the story ends, also if it fails.
 limit_locks() {
 	mkdir -p "$dir/limited"
 	cp "$dir"/conf/*.ccs "$dir/limited/"
-	sed -i "s/heartbeat_rate/max_locks = $few_locks lt_drop_req_rate = 2.0 &/" "$dir/limited/cluster.ccs"
+	sed -i "s/heartbeat_rate/max_locks = ${1:-$few_locks} lt_drop_req_rate = 2.0 &/" "$dir/limited/cluster.ccs"
 	gulm config apply --yes "$dir/limited" >>"$dir/apply.log"
 	trap 'gulm config apply --yes "$dir/conf" >>"$dir/apply.log"' EXIT
 }
@@ -28,7 +28,10 @@ make_files() {
 # status_shows KIND: gulm_tool status reports a problem of this kind.
 status_shows() { { gulm status --json || true; } | jq -e --arg kind "$1" '[.. | objects | select(.kind == $kind)] | length > 0'; }
 
-scan() { # story: a node writes and reads ten times as many files as max_locks allows, while another one works
+# table_locks prints how many locks the servers have.
+table_locks() { { gulm status --json || true; } | jq -e '.locks'; }
+
+scan() { # story: a node writes and reads ten times as many files as max_locks allows, while another one works and then changes them
 	local count=$((10 * few_locks / 2)) began index u before
 	file_systems_only || return 0
 	index=$(commit_index)
@@ -42,6 +45,9 @@ scan() { # story: a node writes and reads ten times as many files as max_locks a
 		limit=600 on 1 "perl -e 'for (1 .. $count) { open my \$f, q(<), qq(/$u/scan/\$_) or die \$!; <\$f> == \$_ or die qq(file \$_) }'"
 		step "$u: read in $((SECONDS - began)) s; node 2 has written $(($(synced "$u" 2) - before)) items"
 		has_written "$u" 2 $((before + 3)) || die "$u: node 2 has stood still"
+		began=$SECONDS
+		limit=600 on 2 "perl -e 'for (1 .. $((count / 100))) { utime undef, undef, qq(/$u/scan/) . 100 * \$_ or die \$! }'"
+		step "$u: node 2 has recalled them in $((SECONDS - began)) s"
 	done
 	goes_on 1 2
 	check "failed nodes" "" "$(failures "$index")"
@@ -49,7 +55,7 @@ scan() { # story: a node writes and reads ten times as many files as max_locks a
 	finish 1 2
 }
 
-full() { # story: a node keeps files open up to max_locks: status says so, and it still replays a journal
+full() { # story: a node wants more open files of another than max_locks allows: status says so, and a journal is replayed with a full table
 	local before u
 	[[ $MASTER == servers ]] && file_systems_only || return 0
 	use 1 2
@@ -58,22 +64,30 @@ full() { # story: a node keeps files open up to max_locks: status says so, and i
 	on 1 "stop; $(make_files "/$u/open" $few_locks); sync; echo 3 >/proc/sys/vm/drop_caches"
 	limit_locks
 	before=$(starts 1)
-	on 1 kill_daemon # its delegations still have room for all these files, by the former limit
+	on 1 kill_daemon # it could still report all these files without asking, by the former limit
 	soon 60 started 1 $((before + 1))
-	on 1 "perl -e 'for (1 .. $few_locks) { open \$f[\$_], q(<), qq(/$u/open/\$_) or last } sleep' >/dev/null 2>&1 &
+	on 1 "perl -e 'for (1 .. $few_locks) { open \$f[\$_], q(<), qq(/$u/open/\$_) or die } mkdir q(/run/opened); sleep' >/dev/null 2>&1 &
 		echo \$! >/run/holder"
+	soon 120 on 1 'rmdir /run/opened' # no limit binds locks that no other node wants
+	on 2 "perl -e 'utime undef, undef, qq(/$u/open/\$_) for $((few_locks / 2)) .. $few_locks' >/dev/null 2>&1 &"
 	soon 60 status_shows node_limit
 	gulm status >"$dir/full.log" || true
 	grep -q 'raise the limit' "$dir/full.log" || die "status has no remedy, see full.log"
+	gulm locks --contended >>"$dir/full.log"
+	grep -q 'waits for room' "$dir/full.log" || die "locks does not name the wait, see full.log"
+	(($(table_locks) <= few_locks + few_locks / 32)) || die "the servers have $(table_locks) locks"
 	goes_on 2
 	before=$(starts 1)
 	on 1 kill_daemon
 	soon 60 started 1 $((before + 1))
 	soon 60 status_shows node_limit
+	limit_locks 8
+	soon 60 status_shows max_locks
 	signal STOP 2
 	soon $((EXPIRY + 60)) is 2 fenced
 	for u in "${users[@]}"; do soon 60 has_replayed "$u"; done
 	on 1 'kill -9 "$(</run/holder)"'
+	limit_locks
 	recovered 1 2
 	gulm config apply --yes "$dir/conf" >>"$dir/apply.log"
 	on 1 "close ${users[*]}"

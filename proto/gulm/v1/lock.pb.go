@@ -155,6 +155,11 @@ const (
 	// NOT_FENCED until the node's fence has succeeded, UNKNOWN_NODE, and NOT_RECOVERING
 	// in a lockspace with journals, whose recovery releases the locks.
 	Op_OP_DROP Op = 17
+	// From level 3 on: reserve room for so many reports as `owner` says under the delegation of inodes `lock`, in place of an earlier
+	// reservation. NOTED, and `number` says how many more locks the session may report in the lockspace without asking. Without room it is
+	// refused with MAX_LOCKS or MAX_RESOURCES; with FLAG_NOQUEUE, if no request waits for the reports, the recall ends instead, with
+	// TRY_FAILED. FLAG_RECOVERY, here or on a waiting request, has the limits of a journal replay.
+	Op_OP_ADMIT Op = 40
 )
 
 // Enum value maps for Op.
@@ -183,6 +188,7 @@ var (
 		34: "OP_LEAVE_VIEW",
 		16: "OP_QUERY",
 		17: "OP_DROP",
+		40: "OP_ADMIT",
 	}
 	Op_value = map[string]int32{
 		"OP_UNSPECIFIED":  0,
@@ -208,6 +214,7 @@ var (
 		"OP_LEAVE_VIEW":   34,
 		"OP_QUERY":        16,
 		"OP_DROP":         17,
+		"OP_ADMIT":        40,
 	}
 )
 
@@ -2776,7 +2783,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +
 	"\x0fKERNEL_DLM_SCTP\x10\x02\x12\x16\n" +
-	"\x12KERNEL_DLM_SERVERS\x10\x03*\x81\x03\n" +
+	"\x12KERNEL_DLM_SERVERS\x10\x03*\x8f\x03\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aOP_LOCK\x10\x01\x12\x0e\n" +
@@ -2804,7 +2811,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x0fOP_CONFIRM_VIEW\x10!\x12\x11\n" +
 	"\rOP_LEAVE_VIEW\x10\"\x12\f\n" +
 	"\bOP_QUERY\x10\x10\x12\v\n" +
-	"\aOP_DROP\x10\x11*d\n" +
+	"\aOP_DROP\x10\x11\x12\f\n" +
+	"\bOP_ADMIT\x10(*d\n" +
 	"\bViewFlag\x12\x12\n" +
 	"\x0eVIEW_FLAG_NONE\x10\x00\x12\x15\n" +
 	"\x11VIEW_FLAG_JOURNAL\x10\x01\x12\x17\n" +

@@ -141,6 +141,8 @@ const (
 	// says how many locks the session may grant by itself in the lockspace. Requests on the other inodes are QUEUED until all
 	// delegations of the range have ended, also with RECOVERY; QUERY does not see unreported locks.
 	// INVALID for a program of a node daemon.
+	// From level 3 on, the session may grant more, see OP_ADMIT, and NL, CR and PR do not wait for shared delegations. CONVERT with REPORT excludes
+	// the inodes with granted locks; with ORPHAN it appends to `value` the locks that the session may take back (proto/inoderange).
 	Flag_FLAG_DELEGATION Flag = 134217728
 	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
 	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive.
@@ -402,16 +404,19 @@ const (
 	Status_STATUS_ALTMODE Status = 4
 	// With MOUNTED: replay all journals, others wait.
 	Status_STATUS_FIRSTMOUNTER Status = 64
+	// From level 3 on, with each grant of a delegation.
+	Status_STATUS_SHARING Status = 128
 )
 
 // Enum value maps for Status.
 var (
 	Status_name = map[int32]string{
-		0:  "STATUS_NONE",
-		1:  "STATUS_DEMOTED",
-		2:  "STATUS_VALNOTVALID",
-		4:  "STATUS_ALTMODE",
-		64: "STATUS_FIRSTMOUNTER",
+		0:   "STATUS_NONE",
+		1:   "STATUS_DEMOTED",
+		2:   "STATUS_VALNOTVALID",
+		4:   "STATUS_ALTMODE",
+		64:  "STATUS_FIRSTMOUNTER",
+		128: "STATUS_SHARING",
 	}
 	Status_value = map[string]int32{
 		"STATUS_NONE":         0,
@@ -419,6 +424,7 @@ var (
 		"STATUS_VALNOTVALID":  2,
 		"STATUS_ALTMODE":      4,
 		"STATUS_FIRSTMOUNTER": 64,
+		"STATUS_SHARING":      128,
 	}
 )
 
@@ -1311,7 +1317,9 @@ type Lock struct {
 	// Of a lock of the kernel's DLM: the process that has requested it last.
 	Pid uint32 `protobuf:"varint,45,opt,name=pid,proto3" json:"pid,omitempty"`
 	// It is retained only for the minimum hold time of a finished job.
-	Hold          bool `protobuf:"varint,160,opt,name=hold,proto3" json:"hold,omitempty"`
+	Hold bool `protobuf:"varint,160,opt,name=hold,proto3" json:"hold,omitempty"`
+	// Of a delegation of inodes: its holder waits until the servers have room for so many of its locks.
+	NeedsRoom     uint32 `protobuf:"varint,170,opt,name=needs_room,json=needsRoom,proto3" json:"needs_room,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1463,6 +1471,13 @@ func (x *Lock) GetHold() bool {
 		return x.Hold
 	}
 	return false
+}
+
+func (x *Lock) GetNeedsRoom() uint32 {
+	if x != nil {
+		return x.NeedsRoom
+	}
+	return 0
 }
 
 // LockBlocker is a lock or an earlier request that blocks a request for the same resource.
@@ -2165,7 +2180,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x06policy\x18< \x01(\x0e2\x0f.gulm.v1.PolicyR\x06policy\x12\x19\n" +
 	"\blease_ms\x18= \x01(\rR\aleaseMs\x12\x1d\n" +
 	"\n" +
-	"stands_for\x18- \x01(\tR\tstandsFor\"\xf3\x03\n" +
+	"stands_for\x18- \x01(\tR\tstandsFor\"\x93\x04\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +
@@ -2184,7 +2199,9 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"timeout_ms\x18& \x01(\rR\ttimeoutMs\x12\x16\n" +
 	"\x06cached\x18) \x01(\bR\x06cached\x12\x10\n" +
 	"\x03pid\x18- \x01(\rR\x03pid\x12\x13\n" +
-	"\x04hold\x18\xa0\x01 \x01(\bR\x04hold\"g\n" +
+	"\x04hold\x18\xa0\x01 \x01(\bR\x04hold\x12\x1e\n" +
+	"\n" +
+	"needs_room\x18\xaa\x01 \x01(\rR\tneedsRoom\"g\n" +
 	"\vLockBlocker\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +
@@ -2284,13 +2301,14 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x10LEAVE_FLAG_FORCE\x10\x01*6\n" +
 	"\tRangeFlag\x12\x13\n" +
 	"\x0fRANGE_FLAG_NONE\x10\x00\x12\x14\n" +
-	"\x10RANGE_FLAG_FLOCK\x10\x02*r\n" +
+	"\x10RANGE_FLAG_FLOCK\x10\x02*\x87\x01\n" +
 	"\x06Status\x12\x0f\n" +
 	"\vSTATUS_NONE\x10\x00\x12\x12\n" +
 	"\x0eSTATUS_DEMOTED\x10\x01\x12\x16\n" +
 	"\x12STATUS_VALNOTVALID\x10\x02\x12\x12\n" +
 	"\x0eSTATUS_ALTMODE\x10\x04\x12\x17\n" +
-	"\x13STATUS_FIRSTMOUNTER\x10@*o\n" +
+	"\x13STATUS_FIRSTMOUNTER\x10@\x12\x13\n" +
+	"\x0eSTATUS_SHARING\x10\x80\x01*o\n" +
 	"\tNodeState\x12\x19\n" +
 	"\x15NODE_STATE_LOGGED_OUT\x10\x00\x12\x18\n" +
 	"\x14NODE_STATE_LOGGED_IN\x10\x01\x12\x16\n" +

@@ -81,6 +81,9 @@ func (r *run) couldHold(name uint8) (most mode) {
 // isIdle reports whether nothing more happens without a new call or fault.
 func (r *run) isIdle() bool {
 	for n := range r.nodes {
+		if r.isAlive(uint8(n)) && len(r.cacheSteps(nil, uint8(n), false)) > 0 {
+			return false
+		}
 		if o := &r.nodes[n]; !o.requests.isEmpty() || !o.replies.isEmpty() || (o.daemon.learning || o.daemon.readers && o.daemon.isSteady()) && r.isAlive(uint8(n)) {
 			return false
 		}

@@ -17,6 +17,9 @@ type daemon struct {
 	sent   [numbers]bool  // the servers have the kernel's request, or will
 	busy   [numbers]bool  // the servers have not answered an unlock of this number
 
+	deferred   [numbers]message // releases that are not sent
+	awaitsRoom bool
+
 	delegation mode
 	excluded   uint8
 	asking     bool  // a request for the delegation has no reply
@@ -61,6 +64,7 @@ func (r *run) dispatch(n uint8) {
 func (r *run) route(n, i uint8) {
 	o := &r.nodes[n]
 	d, k := &o.daemon, o.kernel[i]
+	r.sendReleasesFor(n, i)
 	isSecond := d.places[1-i] == local && o.kernel[1-i].name == k.name
 	canGrant := d.places[i] != atServers && !isSecond && r.grantsLocally(n, k.name, k.want)
 	switch {
@@ -97,6 +101,8 @@ func (r *run) giveUp(n, i uint8, to mode) {
 		m.kind = unlock
 	}
 	switch {
+	case d.places[i] == atServers && r.defers && k.held != ex:
+		d.deferred[i], d.busy[i] = m, to == none
 	case d.places[i] == atServers:
 		o.requests.push(m)
 		d.changed[i] = d.phase == offering
@@ -179,7 +185,11 @@ func (r *run) receive(n uint8) {
 			break
 		}
 		d.backoff = true
-		r.beginReturn(n, false)
+		if d.awaitsRoom = r.admits; !r.admits {
+			r.beginReturn(n, false)
+		}
+	case recallEnded:
+		d.awaitsRoom = false
 	case undelegated:
 		d.delegation, d.excluded, d.returning = none, 0, false
 		o.file.delegation, o.file.returning = none, false

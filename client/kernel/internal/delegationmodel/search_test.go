@@ -9,12 +9,15 @@ import (
 
 type action uint8
 
-// The first four count as calls.
+// Those up to evict count as calls.
 const (
 	request action = iota // also converts to a stronger mode
 	giveUp
 	reclaim
+	poll
 	evict
+	drain
+	admit
 	share
 	serve
 	receive
@@ -48,6 +51,7 @@ func (r *run) steps(all []step, mayCall bool) []step {
 		}
 		add(!o.requests.isEmpty(), serve, n)
 		add(!o.replies.isEmpty(), receive, n)
+		all = r.cacheSteps(all, n, mayCall)
 		add(o.daemon.learning, learn, n)
 		add(o.daemon.readers && o.daemon.isSteady(), share, n)
 		add(o.restarts < r.restarts[n], restart, n)
@@ -115,6 +119,13 @@ func (r *run) take(s step) {
 		r.sendChange(s.node, offering, takeBack, ex)
 	case share:
 		r.share(s.node)
+	case poll:
+		o.requests.push(message{kind: askRoom})
+	case drain:
+		r.sendRelease(s.node, s.number)
+	case admit:
+		o.daemon.awaitsRoom = false
+		fallthrough
 	case evict:
 		r.beginReturn(s.node, false)
 		r.dispatch(s.node)
@@ -154,6 +165,7 @@ func (r *run) describe(s step) string {
 		return fmt.Sprintf("%s: reads %s", who, kindNames[o.replies[0].kind])
 	}
 	return who + ": " + [...]string{
+		poll: "asks for room in vain", drain: "sends a deferred release", admit: "gets room",
 		evict: "returns the range", learn: "learns a lock, or that there is no more", restart: "restarts", fail: "fails",
 		fence: "is fenced", stop: "stops for the view", release: "is released", share: "shares the range", reclaim: "asks for its inodes",
 	}[s.action]

@@ -84,6 +84,8 @@ func (r *run) serve(n uint8) {
 		*c = claim{}
 	case delegate, resume, takeBack, settle:
 		replies.push(r.delegate(n, m))
+	case askRoom:
+		r.refuseRoom(n)
 	case undelegate:
 		r.endDelegation(n)
 		replies.push(message{kind: undelegated})

@@ -120,7 +120,7 @@ func (r *run) takeOffer(n uint8, m message) {
 	o, changed := &r.nodes[n], uint8(0)
 	d := &o.daemon
 	for i := range numbers {
-		if m.offer&(1<<i) != 0 && d.changed[i] && r.fault != takeChanged {
+		if m.offer&(1<<i) != 0 && (d.changed[i] || d.deferred[i].kind != 0) && r.fault != takeChanged {
 			changed |= 1 << r.inodes[m.names[i]]
 		}
 	}

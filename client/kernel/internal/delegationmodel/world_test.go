@@ -45,6 +45,8 @@ const (
 	localOnBusyNumber
 	refuseCoveredTry
 	noSecondRecall
+	requestPassesRelease
+	recallStaysSent
 	anyReportKeepsValues
 	blankIfInFile
 	olderSuccessor
@@ -72,6 +74,8 @@ type bounds struct {
 	calls    uint8 // requests, conversions and unlocks of both kernels, and returns that a daemon starts by itself
 	restarts [nodes]uint8
 	tries    bool
+	defers   bool        // daemons keep releases back
+	admits   bool        // a recall waits for room
 	failure  bool        // node 0 may fail
 	old      [nodes]bool // the daemon has no delegations
 	fault    fault
@@ -106,11 +110,13 @@ const (
 	resumed   // likewise
 	recall
 	undelegated
+	askRoom
+	recallEnded
 )
 
 var kindNames = [...]string{
 	"", "lock", "convert", "weaken", "restore", "unlock", "report", "delegate", "resume", "undelegate", "takeBack", "drop", "settle",
-	"granted", "refused", "unlocked", "reported", "delegated", "resumed", "recall", "undelegated",
+	"granted", "refused", "unlocked", "reported", "delegated", "resumed", "recall", "undelegated", "askRoom", "recallEnded",
 }
 
 type message struct {

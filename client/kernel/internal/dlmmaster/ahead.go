@@ -74,7 +74,8 @@ func (s *Space) askAhead(d *delegation) {
 	var noted [groupRanges]bool // first, as in reportLocks
 	for i := range uint32(groupRanges) {
 		number := g.number*groupRanges + i
-		noted[i] = s.delegations[number] == nil && s.pauses[number].length <= firstPause && s.noteDelegation(firstDelegation, number, there)
+		isFree := s.delegations[number] == nil && len(s.backlog.ranges[number]) == 0 // deferred releases would have to be sent first
+		noted[i] = isFree && s.pauses[number].length <= firstPause && s.noteDelegation(firstDelegation, number, there)
 	}
 	for i := range uint32(groupRanges) {
 		number := g.number*groupRanges + i
@@ -83,7 +84,7 @@ func (s *Space) askAhead(d *delegation) {
 			if other = s.requestDelegation(number, d.mode); other != nil {
 				other.ahead, other.optional = true, true
 			}
-		case other != nil && other.mode < d.mode && other.isSteady():
+		case other != nil && other.mode < d.mode && other.isSteady() && len(s.backlog.ranges[number]) == 0:
 			other.optional = true
 			s.convertDelegation(other, d.mode, 0)
 		}

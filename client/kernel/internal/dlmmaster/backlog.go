@@ -67,9 +67,10 @@ func (k *kernelLock) expectsTry() bool {
 }
 
 // slowsKernel reports whether an unlock is answered late to keep the backlog short. OCFS2 waits for each, and its tries cause no
-// callbacks. GFS2 cannot be slowed.
+// callbacks. Below level 3 they never find an open lock that is unlocked. GFS2 cannot be slowed.
 func (s *Space) slowsKernel(k *kernelLock) bool {
-	return k.name[0] == 'O' && k.mode != client.NL && s.backlog.count >= 2*portion
+	isOpen := k.name[0] == 'O' && k.mode != client.NL
+	return isOpen && (!s.shares || s.backlog.count >= 2*portion)
 }
 
 // deferUnlock answers an unlock, and frees its number. The note says first that the lock has written nothing.

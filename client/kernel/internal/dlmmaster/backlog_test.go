@@ -106,7 +106,7 @@ func runCached(t *testing.T, name func(int) string, flags uint32, f func(t *test
 		t.Run(place, func(t *testing.T) {
 			runWith(t, fmt.Sprint("max_locks = ", 4**cacheLocks), func(t *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
 				cached := a.fillCache(*cacheLocks, name, client.EX, flags)
-				if place == "reported" {
+				if a.wantLocal(len(cached)); place == "reported" {
 					a.reportCache()
 				}
 				f(t, c, a, cached)

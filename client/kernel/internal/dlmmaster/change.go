@@ -30,7 +30,7 @@ const (
 
 // isSteady reports whether a change can begin.
 func (d *delegation) isSteady() bool {
-	return d.phase == steady && !d.busy && !d.wanted && !d.returning
+	return d.phase == steady && !d.busy && !d.wanted && !d.returning && !d.awaitsRoom
 }
 
 // isChanging reports whether it is open which inodes the delegation covers, or in which mode.
@@ -48,6 +48,7 @@ func (s *Space) convertDelegation(d *delegation, mode client.Mode, flags client.
 // noteChange precedes the moment from which the servers may lack a noted lock. It notes a return: the next process reports all locks of
 // the range, which is right at every step of a change.
 func (s *Space) noteChange(d *delegation) bool {
+	d.unsettled = true
 	return s.noteDelegation(firstReturning, d.number, writes)
 }
 
@@ -64,6 +65,8 @@ func (s *Space) endChange(d *delegation, err error) {
 	if err != nil || !s.takeTerms(d) || !isNoted ||
 		!s.noteDelegation(firstDelegation, d.number, presenceOf(d.mode)) || !s.noteDelegation(firstReturning, d.number, gone) {
 		s.giveBack(d)
+	} else {
+		d.unsettled = false
 	}
 	for _, k := range taken {
 		s.next(k)

@@ -19,7 +19,7 @@ const (
 	// firstReturning is where delegations are noted while they are being returned. A daemon without delegations releases all that is
 	// noted and not told, which must not happen while locks are noted whose reports may be lost.
 	firstReturning = inoderange.Ranges
-	// maxDelegations bounds the delegations of a lockspace, and the ranges whose contention is remembered.
+	// maxDelegations bounds the delegations of a lockspace (from level 3 on the idle ones), and the ranges whose contention is remembered.
 	maxDelegations = 4096
 	// After a conflict firstPause requests in the range go to the servers, and twice as many after each further one.
 	firstPause, longestPause = 4, 4096
@@ -43,6 +43,8 @@ type delegation struct {
 	retries bool
 	// unreported counts the reports without an answer, and all requests with an unknown or wrong result. It is unlocked only at 0.
 	unreported int
+
+	admission
 
 	// locks are the local ones by name, and values their value blocks, as far as they were written.
 	locks  map[string]*kernelLock
@@ -70,9 +72,15 @@ type delegating struct {
 	pauses       map[uint32]pause // by range
 	// unlocking has the locks that have given their numbers up before the servers have unlocked them.
 	unlocking map[uint32]*kernelLock
-	// served counts the local locks, and the delegations that are not being returned. room is how many the servers allow.
+	// served counts the local locks, and the delegations that are not being returned. room is how many the servers allow at level 2.
 	served, room int
 	grants       int
+	// allowance is how many locks may be reported without asking for room. reporting counts the reports without an answer.
+	allowance, reporting int
+	// trims: a timer puts the idle delegations beyond keepIdle into surplus, from which they are returned.
+	trims    bool
+	keepIdle int
+	surplus  []*delegation
 	// unknownUntil ends levelPause.
 	unknownUntil time.Time
 	// isKnown: the servers have granted or refused a delegation, so they are at level 2.
@@ -157,7 +165,7 @@ func (s *Space) requestDelegation(number uint32, mode client.Mode) *delegation {
 	if err != nil { // the session has ended
 		return nil
 	}
-	if len(s.delegations) >= maxDelegations {
+	if s.trimIdle(s.room); !s.shares && len(s.delegations) >= maxDelegations {
 		s.returnOldest()
 	}
 	d := s.addDelegation(number, client.NL)
@@ -250,11 +258,13 @@ func (s *Space) endDelegating(d *delegation, err error) {
 // takeTerms takes a grant, and reports whether locks can be granted under it.
 func (s *Space) takeTerms(d *delegation) bool {
 	terms, mode := d.lock.InodeTerms(), d.lock.Mode()
+	d.admitted = 0
 	if terms == nil || mode == client.EX && !s.noteDelegation(firstDelegation, d.number, writes) {
-		d.mode = max(d.mode, client.PR)
+		d.mode, d.unsettled = max(d.mode, client.PR), true
 		return false
 	}
-	d.mode, d.excluded, s.room, s.shares = mode, &terms.Excluded, terms.Room, terms.Sharing
+	d.mode, d.excluded, s.shares = mode, &terms.Excluded, terms.Sharing
+	s.takeRoom(terms.Room)
 	return true
 }
 
@@ -288,6 +298,9 @@ func (s *Space) pauseRange(d *delegation) {
 
 // giveBack returns a delegation because of a conflict.
 func (s *Space) giveBack(d *delegation) {
+	if d.wanted && d.awaitsRoom {
+		return
+	}
 	if !d.wanted && !d.returning {
 		s.pauseRange(d)
 	}
@@ -316,7 +329,7 @@ func (s *Space) advance(d *delegation) {
 	if s.former != nil || d.phase >= offering {
 		return
 	}
-	if d.wanted && !s.reportAll(d) && !d.retries {
+	if d.wanted && s.admits(d, len(d.locks)) && !s.reportAll(d) && !d.retries {
 		d.retries = true
 		s.after(repeatPause, func() {
 			d.retries = false
@@ -399,6 +412,7 @@ func (s *Space) report(d *delegation, k *kernelLock, value []byte, mayRepeat boo
 	if d.unreported++; k.noted == gone || !d.returning && d.phase != reporting { // the next process needs the delegation to find this lock
 		d.unreported++
 	}
+	s.reporting++
 	round := s.round
 	k.lock = s.locks.Report(x, func(err error) {
 		s.mu.Lock()
@@ -409,6 +423,7 @@ func (s *Space) report(d *delegation, k *kernelLock, value []byte, mayRepeat boo
 			s.log.Error("lock of the kernel is not reported, keeping the delegation of its inode", "resource", k.name, "err", err)
 		default:
 			d.unreported--
+			s.reporting--
 			s.advance(d)
 		}
 	})

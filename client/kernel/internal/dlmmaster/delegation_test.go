@@ -221,10 +221,10 @@ func TestDelegation_Failure(t *testing.T) {
 	})
 }
 
-// TestDelegation_Limit: local locks count for max_locks beyond the allowance, and a report is not refused.
+// TestDelegation_Limit: at level 2, local locks count for max_locks beyond the allowance, and a report is not refused.
 func TestDelegation_Limit(t *testing.T) {
 	const limit = 1280
-	runWith(t, fmt.Sprint("max_locks = ", limit), func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+	runOn(t, gulmtest.ClusterOptions{Level: 2, Settings: fmt.Sprint("max_locks = ", limit)}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		held, most := uint64(0), 0
 		for ; held < 2*limit && a.isGrantedWithin(nameOfInode(1, held*40), 5*time.Second); held++ {
 			most = max(most, a.local())

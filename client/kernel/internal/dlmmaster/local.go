@@ -71,7 +71,9 @@ func (s *Space) startLocally(k *kernelLock) bool {
 	case x.kind == unlock:
 		delete(k.in.locks, k.name)
 		delete(k.in.values, k)
-		s.served--
+		if s.served--; len(k.in.locks) == 0 {
+			s.trimIdle(s.room)
+		}
 		s.yielded(k)
 		s.end(k, nil)
 	case x.kind == weaken:
@@ -98,7 +100,7 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 		d = s.askForDelegation(inode.Range(), x.mode)
 	}
 	switch {
-	case d == nil || d.wanted || d.returning:
+	case d == nil || d.wanted && !d.servesOn() || d.returning:
 		return false
 	case d.excluded == nil || d.isChanging():
 		d.park(k)
@@ -122,6 +124,9 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 
 // makeRoom returns other delegations until there is room for a lock under this one, and reports whether there is.
 func (s *Space) makeRoom(d *delegation) bool {
+	if s.shares { // see admission.go
+		return true
+	}
 	if 1+len(d.locks) >= s.room {
 		return false
 	}

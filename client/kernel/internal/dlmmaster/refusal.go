@@ -30,6 +30,8 @@ const (
 	replayTime = 15 * time.Second
 	// typeOfJournal begins the name of GFS2's lock for a journal.
 	typeOfJournal = "       9"
+	// typeOfMetadata begins the name of OCFS2's lock for an inode.
+	typeOfMetadata = "M000000"
 	// refusalShown is how long a refusal counts without a repetition.
 	refusalShown = 3 * repeatPause
 )
@@ -40,6 +42,8 @@ type refusal struct {
 	refusedSince int64
 	// exempt: the request may pass the limits.
 	exempt bool
+	// unblocks: its recall may pass them in any case; see Unblock.
+	unblocks bool
 }
 
 // refusals is what a Space knows of rejections. The Space's mu guards it.
@@ -54,6 +58,8 @@ type refusals struct {
 	// oldest is the request that has been rejected for the longest time, and oldestAt when it was rejected last.
 	oldest   Refused
 	oldestAt time.Time
+	// recallRefusedAt is when the servers last had no room for reports.
+	recallRefusedAt time.Time
 }
 
 // Refused is a request of the kernel that the lock servers reject again and again.
@@ -61,6 +67,8 @@ type Refused struct {
 	Resource string
 	Since    time.Time
 	Err      error
+	// Reports is 0, or the number of local locks that a recall of the delegation Resource needs room for.
+	Reports int
 }
 
 // Usage describes a lockspace of the kernel.
@@ -68,6 +76,10 @@ type Usage struct {
 	Name string
 	// Locks is how many locks and requests the kernel has.
 	Locks int
+	// Local is how many of them take no room at the servers.
+	Local int
+	// Recalled: requests wait until the servers have room for local locks, or those are released.
+	Recalled bool
 	// Unlocks is how many it has released since this process began.
 	Unlocks int
 	// Recovering: the kernel has not yet told this process all locks of an earlier one.
@@ -83,6 +95,8 @@ func (m *Master) Usage() []Usage {
 	for i, s := range spaces {
 		s.mu.Lock()
 		usage[i] = Usage{Name: s.name, Locks: len(s.byNumber), Unlocks: s.unlocks, Recovering: s.former != nil}
+		usage[i].Local = max(0, len(s.byNumber)+len(s.unlocking)-len(s.byLock)-len(s.delegations))
+		usage[i].Recalled = time.Since(s.recallRefusedAt) < refusalShown
 		if time.Since(s.oldestAt) < refusalShown {
 			usage[i].Refused = s.oldest
 		}
@@ -110,15 +124,16 @@ func (s *Space) exemptRecovery(slots map[int]int) {
 	}
 }
 
-// noteGrant is called for each grant to the kernel.
+// noteGrant is called for each grant to the kernel, and for each lock that was taken over.
 func (s *Space) noteGrant(k *kernelLock) {
+	k.exempt, k.unblocks = false, false
 	if strings.HasPrefix(k.name, typeOfJournal) {
 		s.inodesUntil = time.Now().Add(replayTime)
 	}
 }
 
-// limitFlags returns the flags that the request for a new lock gets because of the limits.
-func (s *Space) limitFlags(k *kernelLock) client.Flag {
+// exempt decides whether a lock may pass the limits.
+func (s *Space) exempt(k *kernelLock) {
 	switch now := time.Now(); {
 	case k.exempt:
 	case now.Before(s.allUntil), strings.HasPrefix(k.name, typeOfJournal), now.Before(s.inodesUntil) && strings.HasPrefix(k.name, typeOfContent):
@@ -127,7 +142,22 @@ func (s *Space) limitFlags(k *kernelLock) client.Flag {
 		k.exempt = true
 		s.exemptions--
 	}
+}
+
+// limitFlags returns the flags that the request for a new lock gets because of the limits.
+func (s *Space) limitFlags(k *kernelLock) client.Flag {
+	s.exempt(k)
 	if k.exempt && k.refusedSince != 0 {
+		return client.DuringRecovery
+	}
+	return s.replayFlags(k)
+}
+
+// replayFlags returns the flag with which the recall for a request needs no room. It cannot wait for a refusal, which only the holder gets.
+// A replay locks the content or metadata of inodes, whereas a scan begins with their open locks.
+func (s *Space) replayFlags(k *kernelLock) client.Flag {
+	mayReplay := k.exempt || s.exemptions > 0 && !s.allUntil.IsZero() // conversions would use the exemptions up
+	if k.unblocks || strings.HasPrefix(k.name, typeOfMetadata) && mayReplay || strings.HasPrefix(k.name, typeOfContent) && time.Now().Before(s.inodesUntil) {
 		return client.DuringRecovery
 	}
 	return 0
@@ -140,18 +170,30 @@ func (s *Space) noteRefusal(k *kernelLock, err error) time.Duration {
 		k.refusedSince = now.UnixNano()
 	}
 	isLimit := errors.Is(err, client.ErrLimit)
-	if isLimit && s.master.cfg.OnLimit != nil {
-		s.master.cfg.OnLimit()
+	if isLimit {
+		s.noteLimit()
 	}
 	if isLimit && isFirst && k.exempt {
 		return 0
 	}
-	since, isOver := time.Unix(0, k.refusedSince), now.Sub(s.oldestAt) >= refusalShown
-	if isOver {
-		s.log.Warn("kernel lock request rejected, retrying", "resource", k.name, "err", err)
-	}
-	if isOver || !since.After(s.oldest.Since) {
-		s.oldest, s.oldestAt = Refused{k.name, since, err}, now
-	}
+	s.showRefusal(Refused{Resource: k.name, Since: time.Unix(0, k.refusedSince), Err: err})
 	return repeatPause
+}
+
+// noteLimit makes room after a rejection because of a limit.
+func (s *Space) noteLimit() {
+	if s.shed(); s.master.cfg.OnLimit != nil {
+		s.master.cfg.OnLimit()
+	}
+}
+
+// showRefusal keeps the oldest one for Usage.
+func (s *Space) showRefusal(r Refused) {
+	isOver := time.Since(s.oldestAt) >= refusalShown
+	if isOver {
+		s.log.Warn("kernel lock request rejected, retrying", "resource", r.Resource, "err", r.Err)
+	}
+	if isOver || !r.Since.After(s.oldest.Since) {
+		s.oldest, s.oldestAt = r, time.Now()
+	}
 }

@@ -29,6 +29,7 @@ type yield struct {
 
 // recalled takes a blocking callback for a delegation.
 func (s *Space) recalled(d *delegation, wanted client.Mode) {
+	d.recalledSince = true
 	switch {
 	case d.isUnused():
 		s.returnUnused(d.number / groupRanges)
@@ -123,7 +124,7 @@ func (s *Space) endYield(y *yield) {
 		}
 		d.phase = steady
 		switch written := d.writtenLocks(); {
-		case d.wanted, len(written) > 0 && !d.readers:
+		case d.wanted, len(written) > 0 && !d.readers, !s.admits(d, len(written)):
 		case !s.reserveNotes(written) || !s.noteChange(d):
 			d.wanted = true
 		default:

@@ -79,6 +79,7 @@ func (s *Space) takeOffer(d *delegation, offer []inoderange.Offered) {
 	if len(offer) == 0 {
 		return
 	}
+	d.unsettled = true
 	if d.wanted = d.wanted || !s.noteChange(d); d.wanted {
 		return
 	}

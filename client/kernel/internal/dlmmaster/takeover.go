@@ -308,8 +308,13 @@ func (s *Space) dropFormer() (ok bool) {
 	if s.former == nil {
 		return true
 	}
-	if !s.release(append(slices.Collect(maps.Keys(s.former)), noLock)...) {
-		return false
+	for part := range slices.Chunk(append(slices.Collect(maps.Keys(s.former)), noLock), portion) { // other lockspaces share the queue
+		if !s.release(part...) {
+			return false
+		}
+		if s.former == nil { // another call has finished, and the numbers may be in use again
+			return true
+		}
 	}
 	for lock := range s.former {
 		if err := s.present.set(lock, gone); err != nil {
@@ -372,6 +377,9 @@ func (s *Space) resume() {
 		}
 		s.tell(k, cancelReply, granted)
 		s.add(k, k.recalledTask())
+	}
+	for _, k := range s.byNumber { // a replay may go on
+		s.noteGrant(k)
 	}
 	s.running, s.canceled = true, nil
 	for i := range s.unsent {

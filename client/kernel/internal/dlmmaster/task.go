@@ -77,7 +77,7 @@ func (s *Space) start(k *kernelLock) {
 			k.parked = true
 			return
 		}
-		err = k.lock.StartConvert(s.master.ctx, x.mode, x.flags|s.tryFlags(x), s.waitOption(k))
+		err = k.lock.StartConvert(s.master.ctx, x.mode, x.flags|s.replayFlags(k)|s.tryFlags(x), s.waitOption(k))
 	default:
 		err = k.lock.StartUnlock(x.flags)
 	}

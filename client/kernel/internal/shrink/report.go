@@ -56,6 +56,8 @@ func (s *Shrinker) describe(u *dlmmaster.Usage) (client.WaitKind, string) {
 		return client.WaitKernelLockspace, fmt.Sprintf("a request of the kernel for %q is rejected: %v", r.Resource, r.Err)
 	case s.Err() != nil:
 		return client.WaitLimit, fmt.Sprintf("the kernel waits (%v), and its caches cannot be dropped: %v", r.Err, s.Err())
+	case r.Reports > 0:
+		return client.WaitLimit, fmt.Sprintf("requests for its inodes wait until the lock servers have room for %d delegated locks (%v)", r.Reports, r.Err)
 	default:
 		return client.WaitLimit, fmt.Sprintf("the kernel has %d locks and waits for more (%v)", u.Locks, r.Err)
 	}

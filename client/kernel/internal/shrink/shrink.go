@@ -38,13 +38,15 @@ const (
 	firstPause, blockedPause, idlePause = 2 * time.Second, 30 * time.Second, 10 * time.Minute
 )
 
-// Config has what a Shrinker needs. All fields are required.
+// Config has what a Shrinker needs. All fields but OnHang are required.
 type Config struct {
 	// Usage describes the lockspaces of the kernel.
 	Usage func() []dlmmaster.Usage
 	// Spawn starts a step. Its result comes on the channel, which has room for it.
 	Spawn func(step string) <-chan error
-	Log   *slog.Logger
+	// OnHang is called when a step neither ends nor releases locks.
+	OnHang func()
+	Log    *slog.Logger
 }
 
 // Shrinker decides when and how far the kernel's caches are dropped. Ask and Blocked never block, and are safe for concurrent use.
@@ -69,7 +71,7 @@ type Shrinker struct {
 // New returns a shrinker that does nothing until Run is called.
 func New(cfg Config) *Shrinker { return &Shrinker{cfg: cfg, wake: make(chan struct{}, 1)} }
 
-// Ask passes on a request of the lock servers. It is for the kernels that have at least so many locks.
+// Ask passes on a request of the lock servers. It is for the kernels that have at least so many locks there.
 func (s *Shrinker) Ask(above uint64) {
 	s.above.Store(above)
 	s.signal()
@@ -114,6 +116,18 @@ func (s *Shrinker) count() (locks int) {
 	return locks
 }
 
+// isCause reports whether the locks of this node are in the way. Local ones are only while a recall has no room for them.
+func (s *Shrinker) isCause() bool {
+	atServers := 0
+	for _, u := range s.cfg.Usage() {
+		if u.Recalled {
+			return true
+		}
+		atServers += u.Locks - u.Local
+	}
+	return uint64(atServers) >= s.above.Load()
+}
+
 // unlocks measures the effect of a step. The number of locks would not: a scan takes new ones as fast as old ones are released.
 func (s *Shrinker) unlocks() (n int) {
 	for _, u := range s.cfg.Usage() {
@@ -125,7 +139,7 @@ func (s *Shrinker) unlocks() (n int) {
 // isDue reports whether an attempt is worth the caches of the machine.
 func (s *Shrinker) isDue(locks int, isBlocked bool) bool {
 	switch {
-	case locks == 0, !isBlocked && uint64(locks) < s.above.Load():
+	case locks == 0, !isBlocked && !s.isCause():
 		return false
 	case locks > s.inUse+s.inUse/enoughPart:
 		return true
@@ -139,7 +153,7 @@ func (s *Shrinker) isDue(locks int, isBlocked bool) bool {
 // first: its few locks are not worth its page cache.
 func (s *Shrinker) attempt(ctx context.Context, locks int) {
 	before, count := s.unlocks(), len(steps)
-	if uint64(locks) < s.above.Load() {
+	if !s.isCause() {
 		count = 1
 	}
 	for i := range count {
@@ -174,7 +188,12 @@ func (s *Shrinker) take(ctx context.Context, step, all int) {
 		hasEnded := s.hasEnded(step)
 		if now := s.unlocks(); now > last && now < all {
 			last, progress = now, time.Now()
-		} else if now >= all || hasEnded || time.Since(progress) >= stepTimeout {
+		} else if now >= all || hasEnded {
+			return
+		} else if time.Since(progress) >= stepTimeout {
+			if s.cfg.OnHang != nil {
+				s.cfg.OnHang()
+			}
 			return
 		}
 	}

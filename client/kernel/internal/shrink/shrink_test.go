@@ -96,8 +96,10 @@ func TestShrinker_TakesTheMildestStep(t *testing.T) {
 		"hang":  {map[string]int{steps[0]: -1, steps[1]: 10}, 2},
 	} {
 		run(t, c.leaves, func(t *testing.T, m *machine) {
+			hangs := make(chan bool, len(steps))
+			m.cfg.OnHang = func() { hangs <- true }
 			m.Ask(500)
-			if got := m.after(time.Minute); !slices.Equal(got, steps[:c.steps]) {
+			if got := m.after(time.Minute); !slices.Equal(got, steps[:c.steps]) || len(hangs) > 0 != (name == "hang") {
 				t.Errorf("%s: %q", name, got)
 			}
 		})
@@ -222,4 +224,27 @@ func TestSpawn(t *testing.T) {
 	if err := <-Spawn(file)("exit 1"); err == nil {
 		t.Error("a failure is not reported")
 	}
+}
+
+// TestShrinker_LocalLocks: they cost the caches only when a recall has no room for them, and then all steps are taken.
+func TestShrinker_LocalLocks(t *testing.T) {
+	run(t, map[string]int{steps[2]: 10}, func(t *testing.T, m *machine) {
+		m.with(func() { m.usage.Local = 990 })
+		m.Ask(500)
+		if got := m.after(time.Minute); len(got) > 0 {
+			t.Errorf("without a recall: %q", got)
+		}
+		m.with(func() {
+			m.usage.Recalled, m.usage.Refused = true, dlmmaster.Refused{Since: time.Now(), Err: gulmerr.ErrMaxLocks, Reports: 700}
+		})
+		m.Blocked()
+		if got := m.after(time.Minute); !slices.Equal(got, steps[:]) {
+			t.Errorf("with a recall: %q", got)
+		}
+		m.with(func() {
+			if len(m.waits) != 1 || !strings.Contains(m.waits[0].Text, "room for 700") {
+				t.Errorf("waits: %+v", m.waits)
+			}
+		})
+	})
 }

@@ -63,6 +63,9 @@ func describe(x *waits.Request, b *waits.Blocker) (text, end string) {
 	if l.GetRetained() {
 		return text, retainedEnd(l.GetHeldFor(), l.GetNode())
 	}
+	if l.GetNeedsRoom() > 0 {
+		return text, ", which " + roomNote(l)
+	}
 	return text, notWaiting
 }
 

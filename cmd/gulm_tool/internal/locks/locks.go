@@ -260,6 +260,8 @@ func lockNotes(index lockIndex, l *gulmv1.Lock) []string {
 		notes = append(notes, retainedNote(l.GetNode(), l.GetHeldFor()))
 	} else if l.GetCached() {
 		notes = append(notes, "cached")
+	} else if l.GetNeedsRoom() > 0 {
+		notes = append(notes, roomNote(l))
 	}
 
 	by, behind := index.blockers(l)
@@ -278,6 +280,11 @@ func lockNotes(index lockIndex, l *gulmv1.Lock) []string {
 		notes = append(notes, "behind "+lockID(behind)+" in the queue")
 	}
 	return notes
+}
+
+// roomNote returns why a delegation of inodes is not returned.
+func roomNote(l *gulmv1.Lock) string {
+	return fmt.Sprintf("waits for room to report %d delegated locks (max_locks, max_resources)", l.GetNeedsRoom())
 }
 
 // retainedNote returns what a retained lock or range of a node waits for; heldFor is the text of
@@ -344,6 +351,8 @@ type lockJSON struct {
 	Program *ProgramJSON `json:"program"`
 	// PID is the process that has requested a lock of the kernel's DLM last. Such a lock has session 0.
 	PID uint32 `json:"pid"`
+	// NeedsRoom is how many locks the holder of a delegation of inodes cannot report because of a limit.
+	NeedsRoom uint32 `json:"needs_room,omitempty"`
 }
 
 func locksToJSON(list *List) JSON {
@@ -369,7 +378,7 @@ func lockToJSON(index lockIndex, l *gulmv1.Lock, s *gulmv1.Session) lockJSON {
 		Granted: tool.Mode(l.GetGranted()), Requested: tool.Mode(l.GetRequested()), Token: l.GetToken(), AgeMs: l.GetAgeMs(),
 		Retained: l.GetRetained(), BlockedBy: []string{}, MoreBlockers: l.GetMoreBlockers(), HeldFor: l.GetHeldFor(),
 		Owner: l.GetOwner(), TimeoutMs: l.GetTimeoutMs(), Cached: l.GetCached(),
-		Process: s.GetProcess(), Program: ProgramToJSON(s), PID: l.GetPid(),
+		Process: s.GetProcess(), Program: ProgramToJSON(s), PID: l.GetPid(), NeedsRoom: l.GetNeedsRoom(),
 	}
 	by, behind := index.blockers(l)
 	for _, b := range by {

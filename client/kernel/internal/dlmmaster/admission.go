@@ -1,0 +1,113 @@
+package dlmmaster
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/inoderange"
+)
+
+// From level 3 on, any number of locks stay local. The servers cannot refuse a report, so this file asks them for room first. Until there is
+// room the delegation stays in use: the kernel may need locks in order to release others.
+
+// maxAllowance bounds the reports between two answers of the servers, whose limits may have been lowered since.
+const maxAllowance = 4096
+
+// admission is what a delegation knows of the room for its reports.
+type admission struct {
+	// admitted is for how many the servers have room reserved. A grant of the delegation ends that.
+	admitted int
+	// awaitsRoom: a request for room is under way, or is repeated after a pause.
+	awaitsRoom bool
+	// recalledSince: a recall has come since that request.
+	recalledSince bool
+	// unsettled: a change has begun and not succeeded, so excluded may be wrong.
+	unsettled bool
+	// refusedSince is zero unless the newest request was refused.
+	refusedSince time.Time
+}
+
+// servesOn reports whether a delegation that is wanted still grants new locks.
+func (a *admission) servesOn() bool { return a.awaitsRoom && !a.unsettled }
+
+// takeRoom takes the allowance in an answer of the servers, which have not counted the reports that are still under way.
+func (s *Space) takeRoom(room int) {
+	s.room, s.allowance = room, max(0, min(room, maxAllowance)-s.reporting)
+}
+
+// admits reports whether so many locks may be reported now. If not, advance is called when that may have changed.
+func (s *Space) admits(d *delegation, reports int) bool {
+	if d.returning || !s.shares || d.excluded == nil {
+		return true
+	}
+	if d.awaitsRoom {
+		return false
+	}
+	replays := time.Now().Before(s.allUntil)
+	for _, k := range d.parked {
+		s.exempt(k)
+		replays = replays || s.replayFlags(k) != 0
+	}
+	if more := max(0, reports-d.admitted); more <= s.allowance {
+		s.allowance -= more
+		d.admitted, d.refusedSince = 0, time.Time{}
+		return true
+	}
+	var flags client.Flag
+	if replays {
+		flags |= client.DuringRecovery
+	}
+	if len(d.parked) == 0 && !d.unsettled {
+		flags |= flagNoQueue
+	}
+	round := s.round
+	d.admitted, d.awaitsRoom, d.recalledSince = 0, true, false
+	d.lock.InodeTerms().Admit(reports, flags, func(room int, err error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if !s.isOver() && s.round == round {
+			s.endAdmission(d, reports, room, err)
+		}
+	})
+	return false
+}
+
+// endAdmission takes the answer to a request for room.
+func (s *Space) endAdmission(d *delegation, reports, room int, err error) {
+	goOn := func() {
+		d.awaitsRoom = false
+		s.advance(d)
+	}
+	switch now := time.Now(); {
+	case errors.Is(err, client.ErrLimit):
+		d.refusedSince, s.recallRefusedAt = cmp.Or(d.refusedSince, now), now
+		s.noteLimit()
+		s.showRefusal(Refused{Resource: inoderange.Delegation(d.number), Since: d.refusedSince, Err: err, Reports: reports})
+		s.after(time.Until(now.Truncate(repeatPause).Add(repeatPause)), goOn) // all repetitions share a log entry
+		return
+	case errors.Is(err, client.ErrTryFailed): // no request waits any more
+		if !d.recalledSince && !d.unsettled {
+			d.wanted, d.readers, d.refusedSince = false, false, time.Time{}
+		}
+	default: // the reports run into any other error, too
+		d.admitted = reports
+		s.takeRoom(room)
+	}
+	goOn()
+}
+
+// Unblock is for a kernel that hangs while it drops its caches. It may need to write under a shared delegation, whose return waits for the
+// room that the eviction is to make. So the requests that wait in this way pass the limits as a replay does.
+func (m *Master) Unblock() {
+	for _, s := range m.allSpaces() {
+		s.mu.Lock()
+		for _, d := range s.delegations {
+			for _, k := range d.parked {
+				k.unblocks = k.unblocks || d.awaitsRoom
+			}
+		}
+		s.mu.Unlock()
+	}
+}

@@ -14,12 +14,14 @@ type belongings struct {
 
 // choose adds what an owner has in the files that match; nil matches all.
 func (t *Table) choose(b *belongings, owner uint32, match func(File) bool) {
-	for slot := range slab.Slots(t.owners.Get(owner).shares, &t.shares, (*share).ownerLinks) {
+	for slot := t.owners.Get(owner).shares.Head; slot != 0; slot = t.shares.Get(slot).ofOwner.Next {
 		if match == nil || match(t.fileOf(t.shares.Get(slot).file)) {
 			b.shares = append(b.shares, slot)
 		}
 	}
-	t.chooseWaits(b, owner, match)
+	if t.owners.Get(owner).waits.Count > 0 {
+		t.chooseWaits(b, owner, match)
+	}
 }
 
 func (t *Table) chooseWaits(b *belongings, owner uint32, match func(File) bool) {
@@ -32,6 +34,7 @@ func (t *Table) chooseWaits(b *belongings, owner uint32, match func(File) bool) 
 
 // chooseGroup does that for all owners of a session or a retained entry.
 func (t *Table) chooseGroup(b *belongings, in group, match func(File) bool) {
+	b.shares = slices.Grow(b.shares, t.groups[in].Count)
 	for slot := range t.ownersOf(in) {
 		t.choose(b, slot, match)
 	}

@@ -54,11 +54,15 @@ func (d dueShare) Before(o dueShare) bool { return d.sum < o.sum }
 // dueShares returns the shares of an entry in the order of their release.
 func (t *Table) dueShares(in group) *slab.Heap[dueShare] {
 	if t.due[in] == nil {
-		var b belongings
-		t.chooseGroup(&b, in, nil)
-		all := make(slab.Heap[dueShare], 0, len(b.shares))
-		for _, slot := range b.shares {
-			all.Push(dueShare{t.shares.Get(slot).sum, slot})
+		count := 0
+		for owner := t.groups[in].Head; owner != 0; owner = t.owners.Get(owner).links.Next {
+			count += t.owners.Get(owner).shares.Count
+		}
+		all := make(slab.Heap[dueShare], 0, count)
+		for owner := t.groups[in].Head; owner != 0; owner = t.owners.Get(owner).links.Next {
+			for slot := t.owners.Get(owner).shares.Head; slot != 0; slot = t.shares.Get(slot).ofOwner.Next {
+				all.Push(dueShare{t.shares.Get(slot).sum, slot})
+			}
 		}
 		if t.due == nil {
 			t.due = map[group]*slab.Heap[dueShare]{}

@@ -1,16 +1,15 @@
 package slab
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 )
 
 // Groups lists numbers by name. It is sorted by name, and nil if empty, so equal contents make equal values.
-type Groups[N cmp.Ordered] []Group[N]
+type Groups[N uint32 | uint64] []Group[N]
 
 // Group is the numbers of one name, ascending. There is at least one.
-type Group[N cmp.Ordered] struct {
+type Group[N uint32 | uint64] struct {
 	Name    string
 	Numbers []N
 }

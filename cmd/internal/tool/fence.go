@@ -117,10 +117,13 @@ func AdviseIfDoubtful(err error, advice string) error {
 }
 
 // Nodes asks the master for all nodes.
-func (c *Cluster) Nodes(ctx context.Context) ([]*gulmv1.Node, error) {
+func (c *Cluster) Nodes(ctx context.Context) ([]*gulmv1.Node, error) { return c.nodesOrOnly(ctx, "") }
+
+// nodesOrOnly is Nodes, but may leave out the others if one has this name.
+func (c *Cluster) nodesOrOnly(ctx context.Context, name string) ([]*gulmv1.Node, error) {
 	var nodes []*gulmv1.Node
 	err := c.Master(ctx, Call{Again: true, Do: func(ctx context.Context, conn *grpc.ClientConn) error {
-		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{})
+		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Node: strings.ToValidUTF8(name, "?")})
 		nodes = reply.GetNodes()
 		return err
 	}})
@@ -132,7 +135,7 @@ func (c *Cluster) Nodes(ctx context.Context) ([]*gulmv1.Node, error) {
 func (c *Cluster) pending(ctx context.Context, name string) (*gulmv1.Node, error) {
 	ctx, cancel := c.env.Limit(ctx)
 	defer cancel()
-	nodes, err := c.Nodes(ctx)
+	nodes, err := c.nodesOrOnly(ctx, name)
 	if err != nil {
 		return nil, err
 	}

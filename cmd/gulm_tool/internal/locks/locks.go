@@ -108,7 +108,7 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 		if list, err = Receive(ctx, conn, req); err != nil {
 			return err
 		}
-		list.sessions, err = receiveSessions(ctx, conn)
+		list.sessions, err = receiveSessions(ctx, conn, list.sessionsRequest())
 		return err
 	}})
 	if err != nil {

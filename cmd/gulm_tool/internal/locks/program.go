@@ -62,9 +62,25 @@ func ProgramToJSON(s *gulmv1.Session) *ProgramJSON {
 	return out
 }
 
-// receiveSessions returns the sessions of all nodes by their numbers.
-func receiveSessions(ctx context.Context, conn *grpc.ClientConn) (map[uint64]*gulmv1.Session, error) {
-	reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{})
+// sessionsRequest asks for the sessions of the listed locks if those are few, on one resource. Otherwise it asks for all.
+func (l *List) sessionsRequest() *gulmv1.NodesRequest {
+	const most = 256 // of NodesRequest.Sessions
+	if len(l.Resources) != 1 {
+		return &gulmv1.NodesRequest{}
+	}
+	req := &gulmv1.NodesRequest{Lockspace: []byte(l.Resources[0].GetLockspace())}
+	for _, x := range l.Resources[0].GetLocks() {
+		if x.GetRetained() || len(req.Sessions) == most { // the session of a retained lock may have left the lockspace
+			return &gulmv1.NodesRequest{}
+		}
+		req.Sessions = append(req.Sessions, x.GetSession())
+	}
+	return req
+}
+
+// receiveSessions returns the requested sessions by their numbers.
+func receiveSessions(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.NodesRequest) (map[uint64]*gulmv1.Session, error) {
+	reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, req)
 	if err != nil {
 		return nil, err
 	}

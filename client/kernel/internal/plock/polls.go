@@ -4,14 +4,18 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"lock_gulmd/client"
 )
 
 const (
 	// pollGap is the pause between two refusals that ends a series.
 	pollGap = time.Second
 	// In one series, ownerConfirms refusals are confirmed for each owner, and seriesConfirms for all: a script has a new owner for each try.
+	// After that one new owner is confirmed in each pollGap, up to mostOwners.
 	ownerConfirms  = 2
 	seriesConfirms = 4
+	mostOwners     = 64
 	// mostSeries bounds the memory. Beyond it all series begin again.
 	mostSeries = 4096
 )
@@ -20,12 +24,16 @@ const (
 type target struct {
 	fs               uint32
 	file, start, end uint64
-	exclusive        bool
+	exclusive, test  bool
+}
+
+func targetOf(by claim, r client.Range, test bool) target {
+	return target{by.fs, by.file, r.Start, r.End, r.Kind == client.RangeWrite, test}
 }
 
 // series are the refusals of one target with no grant and no pollGap between them.
 type series struct {
-	last time.Time // by polls.now
+	last, lastConfirmed time.Time // by polls.now
 	// confirmed has the owner of each confirmed refusal.
 	confirmed []uint64
 }
@@ -53,8 +61,9 @@ func (p *polls) refused(t target, owner uint64) (confirm bool) {
 		s = series{}
 	}
 	own := slices.DeleteFunc(slices.Clone(s.confirmed), func(o uint64) bool { return o != owner })
-	if confirm = len(own) < ownerConfirms && len(s.confirmed) < seriesConfirms; confirm {
-		s.confirmed = append(s.confirmed, owner)
+	newcomer := len(own) == 0 && len(s.confirmed) < mostOwners && p.now().Sub(s.lastConfirmed) >= pollGap
+	if confirm = newcomer || len(own) < ownerConfirms && len(s.confirmed) < seriesConfirms; confirm {
+		s.confirmed, s.lastConfirmed = append(s.confirmed, owner), p.now()
 	}
 	s.last = p.now()
 	p.series[t] = s

@@ -84,6 +84,17 @@ func TestPoller_LeavesNoFalseConflicts(t *testing.T) {
 		holder.close(7)
 		gets(m[1].process(101), "another owner")
 
+		time.Sleep(slowShare * slowBudget)
+		poll()
+		for range 15 {
+			poller.want(t, 7, firstByte, tryAgain)
+			m[1].process(102).want(t, 7, firstByte, tryAgain)
+			time.Sleep(pollGap / 10)
+		}
+		holder.close(7)
+		gets(m[1].process(101), "beside two pollers")
+
+		time.Sleep(slowShare * slowBudget)
 		poll()
 		time.Sleep(pollGap)
 		holder.close(7)

@@ -43,7 +43,7 @@ func newRefusals(timeout time.Duration) refusals {
 
 // try is TryRangeLock, and returns ErrTryFailed after confirm.
 func (c *refusals) try(ctx context.Context, space *client.Lockspace, by claim, r client.Range) (err error) {
-	c.confirm(by, r, func() bool {
+	c.confirm(by.owner, targetOf(by, r, false), func() bool {
 		_, err = space.TryRangeLock(ctx, by.name(), r)
 		return errors.Is(err, client.ErrTryFailed)
 	}, func() bool {
@@ -55,7 +55,7 @@ func (c *refusals) try(ctx context.Context, space *client.Lockspace, by claim, r
 
 // test is RangeTest, and returns conflicts after confirm.
 func (c *refusals) test(ctx context.Context, space *client.Lockspace, by claim, r client.Range) (found []client.RangeConflict, err error) {
-	c.confirm(by, r, func() bool {
+	c.confirm(by.owner, targetOf(by, r, true), func() bool {
 		found, err = space.RangeTest(ctx, by.name(), r)
 		return len(found) > 0 && !isCertain(space, found[:1]) // the kernel is told the first
 	}, func() bool { return false })
@@ -71,8 +71,7 @@ func isCertain(space *client.Lockspace, found []client.RangeConflict) bool {
 //
 // The first call measures the network and the lock servers; in a delegated file it takes microseconds, and causes no pause.
 // It cannot measure the closing node, which gets more time unless the conflict is certain.
-func (c *refusals) confirm(by claim, r client.Range, conflicts, certain func() bool) {
-	wanted := target{by.fs, by.file, r.Start, r.End, r.Kind == client.RangeWrite}
+func (c *refusals) confirm(owner uint64, wanted target, conflicts, certain func() bool) {
 	refused := func() bool {
 		found := conflicts()
 		if !found {
@@ -81,7 +80,7 @@ func (c *refusals) confirm(by claim, r client.Range, conflicts, certain func() b
 		return found
 	}
 	began := time.Now()
-	if !refused() || time.Since(began) >= slowRefusal || !c.polls.refused(wanted, by.owner) {
+	if !refused() || time.Since(began) >= slowRefusal || !c.polls.refused(wanted, owner) {
 		return
 	}
 	defer c.polls.spend(time.Now())

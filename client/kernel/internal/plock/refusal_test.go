@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
 	"lock_gulmd/proto/spans"
 	"lock_gulmd/server/gulmtest"
 )
@@ -75,7 +74,7 @@ func TestRefusal_SameNode(t *testing.T) {
 func TestRefusal_EndsBeforeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := New(Config{Timeout: 100 * time.Millisecond}), time.Now()
-		s.refusals.confirm(claim{}, client.Range{}, func() bool { return true }, func() bool { return false })
+		s.refusals.confirm(0, target{}, func() bool { return true }, func() bool { return false })
 		if took := time.Since(began); took == 0 || took > s.cfg.Timeout/2 {
 			t.Errorf("confirmed after %v", took)
 		}

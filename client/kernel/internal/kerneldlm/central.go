@@ -285,18 +285,30 @@ func assignSlots(v *client.View) map[int]int {
 		}
 		slots[m.Number] = at
 	}
-	for _, m := range slices.Backward(v.Members) {
-		if journalOf(m) == client.NoJournal {
-			slots[m.Number] = min(slots[m.Number], lowestFree(slots))
-		}
-	}
+	reuseSlots(v, slots)
 	return slots
 }
 
-func lowestFree(slots map[int]int) int {
-	at, taken := 1, slices.Collect(maps.Values(slots))
-	for slices.Contains(taken, at) {
-		at++
+// reuseSlots pairs the last new members with the lowest slots of failed ones. A view that is repeated after some members have
+// told their journals gives the same pairs.
+func reuseSlots(v *client.View, slots map[int]int) {
+	isNew := func(m client.ViewMember) bool { return m.Joined == v.Number || journalOf(m) == client.NoJournal }
+	var free []int
+	for _, gone := range v.Gone {
+		journal := journalOf(gone)
+		isKept := slices.ContainsFunc(v.Members, func(m client.ViewMember) bool { return !isNew(m) && journalOf(m) == journal })
+		if journal != client.NoJournal && !isKept && !slices.Contains(free, journal+1) {
+			free = append(free, journal+1)
+		}
 	}
-	return at
+	slices.Sort(free)
+	for _, m := range slices.Backward(v.Members) {
+		if !isNew(m) || len(free) == 0 {
+			continue
+		}
+		if journalOf(m) == client.NoJournal && !slices.Contains(slices.Collect(maps.Values(slots)), free[0]) {
+			slots[m.Number] = min(slots[m.Number], free[0])
+		}
+		free = free[1:]
+	}
 }

@@ -39,6 +39,17 @@ func TestCentral_Slots(t *testing.T) {
 			client.View{Members: []client.ViewMember{member(2, 1), member(5, client.NoJournal), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, 0)}},
 			map[int]int{1: masterSlot, 2: 2, 5: 3, 6: 1},
 		},
+		"a daemon of release 0.2.0 has told its journal": {
+			client.View{
+				Number: 9, Gone: []client.ViewMember{member(2, 0), member(3, 1)},
+				Members: []client.ViewMember{member(4, client.NoJournal), member(5, client.NoJournal), {Number: 6, Journal: 4, Joined: 9}},
+			},
+			map[int]int{1: masterSlot, 4: 3, 5: 2, 6: 5},
+		},
+		"the standby has the lowest number": {
+			client.View{Number: 9, Members: []client.ViewMember{member(2, client.NoJournal), member(4, 0)}, Gone: []client.ViewMember{member(3, 1)}},
+			map[int]int{1: masterSlot, 2: 2, 4: 1},
+		},
 		"the standby has told its journal": {
 			client.View{Members: []client.ViewMember{member(2, 1), member(5, client.NoJournal), member(6, 0)}, Gone: []client.ViewMember{member(3, 0)}},
 			map[int]int{1: masterSlot, 2: 2, 5: 3, 6: 1},

@@ -63,6 +63,10 @@ type delegation struct {
 	taken []*kernelLock
 	// misses counts the writes at the servers since the last offer. The next one is requested when they reach patience.
 	misses, patience int
+	// released has the inodes of which the servers have unlocked a lock since the last offer, nil for none. Their exclusion may have ended.
+	released *inoderange.InodeSet
+	// refreshes counts the offers that were requested for such an inode since the last local grant.
+	refreshes int
 }
 
 // delegating is what a Space knows of delegations. The Space's mu guards it.

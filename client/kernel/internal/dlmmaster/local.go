@@ -64,6 +64,9 @@ func (s *Space) delegationOf(name string) *delegation {
 // startLocally carries out or parks the first task. It returns false if that is for the servers.
 func (s *Space) startLocally(k *kernelLock) bool {
 	switch x := &k.tasks[0]; {
+	case k.in == nil && x.kind == unlock:
+		s.noteUnlock(k)
+		return false
 	case k.in == nil:
 		return x.kind == request && s.requestLocally(k, x) || x.kind == convert && s.convertAtServers(k, x)
 	case x.kind == confirm:
@@ -114,7 +117,7 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 		k.parked = true
 	case s.mayGrant(d, k, x.mode):
 		s.grants++
-		d.used, d.grants = s.grants, d.grants+1
+		d.used, d.grants, d.refreshes = s.grants, d.grants+1, 0
 		s.addLocal(d, k, x.mode)
 		s.end(k, nil)
 		return true

@@ -242,6 +242,17 @@ func TestTakeBack_KeepsModesAndValues(t *testing.T) {
 	})
 }
 
+func TestTakeBack_ReusedInodeRecallsNothing(t *testing.T) {
+	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		old := makeInode(a, 9)
+		excludedInodes(a, b)
+		old[0].release()
+		old[1].release()
+		makeInode(a, 9)
+		a.wantLocal(6)
+	})
+}
+
 // The offer has an old value block of a lock that was weakened meanwhile. Its whole inode stays with the servers.
 func TestTakeBack_LeavesChangedInodes(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {

@@ -10,6 +10,9 @@ import (
 
 // This file makes locks of the servers local again, when no other node has a lock on their inodes.
 
+// maxRefreshes is how many offers in a row may leave a reused inode excluded.
+const maxRefreshes = 2
+
 // convertAtServers is startLocally for the conversion of a lock of the servers.
 func (s *Space) convertAtServers(k *kernelLock, x *task) bool {
 	inode, ok := inoderange.Delegable(k.name)
@@ -25,20 +28,45 @@ func (s *Space) convertAtServers(k *kernelLock, x *task) bool {
 	return false
 }
 
-// awaitOffer is for a request that only the servers can grant. Now and then a write asks them for the inodes that no other node uses any
-// more, less often in a range with many conflicts. It reports whether the request is parked.
+// awaitOffer is for a request that only the servers can grant. It reports whether the request is parked.
 func (s *Space) awaitOffer(d *delegation, k *kernelLock, mode client.Mode) bool {
-	if s.shares && d.isSteady() && conflict(mode, client.PR) {
-		if d.misses++; d.misses >= max(d.patience, s.pauses[d.number].length/firstPause) && (s.offered == nil || s.offered.phase != offering) {
-			d.misses, d.patience = 0, min(8*d.misses, longestPause)
-			d.phase, d.optional, s.offered = offering, true, d
-			s.convertDelegation(d, client.EX, takesBack)
-		}
+	if s.shares && d.isSteady() && (s.offered == nil || s.offered.phase != offering) && s.wantsOffer(d, k, mode) {
+		d.phase, d.optional, s.offered = offering, true, d
+		s.convertDelegation(d, client.EX, takesBack)
+		d.released = nil
 	}
 	if d.isChanging() {
 		d.park(k)
 	}
 	return k.parked
+}
+
+// wantsOffer counts such a request, and reports whether to ask for the inodes that no other node uses any more. A write does that now and
+// then, less often in a range with many conflicts. So does the reuse of an inode: if its exclusion has ended, the request would recall
+// this node's own delegation.
+func (s *Space) wantsOffer(d *delegation, k *kernelLock, mode client.Mode) bool {
+	if k.lock == nil && d.mode == client.EX && d.released != nil && d.released.Has(k.inode()) && d.refreshes < maxRefreshes {
+		d.refreshes++
+		return true
+	}
+	if !conflict(mode, client.PR) {
+		return false
+	}
+	if d.misses++; d.misses < max(d.patience, s.pauses[d.number].length/firstPause) {
+		return false
+	}
+	d.misses, d.patience = 0, min(8*d.misses, longestPause)
+	return true
+}
+
+// noteUnlock precedes the unlock of a lock of the servers. flock comes and goes while its inode stays.
+func (s *Space) noteUnlock(k *kernelLock) {
+	if d := s.delegationOf(k.name); d != nil && !k.isFlock() {
+		if d.released == nil {
+			d.released = new(inoderange.InodeSet)
+		}
+		d.released.Add(k.inode())
+	}
 }
 
 // idleLock returns an offered lock, or nil if it may have changed at the servers since. Results come in the order of the log, so any

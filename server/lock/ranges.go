@@ -135,7 +135,9 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 		return refuse(why)
 	}
 	skip := int(min(req.Skip, 1<<30))
-	t.releaseDueRanges(s, &req, skip+MaxConflicts+1)
+	if !delegated { // a new delegate tests the whole file, and gives the delegation back if anything is left there
+		t.releaseDueRanges(s, &req, skip+MaxConflicts+1)
+	}
 	found, more := t.ranges.Test(req.owner(s), req.file(), req.Span, skip, MaxConflicts)
 	if len(found) == 0 && skip == 0 {
 		reply := Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/proto/spans"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/reason"
@@ -139,6 +140,24 @@ func TestRelease_StepsKeepOtherRanges(t *testing.T) {
 	}
 }
 
+func TestRelease_NewDelegateLeavesStepsAlone(t *testing.T) {
+	c, a, b := atLevel(t, 3, state.Limits{})
+	c.askMany(a, byterange.ReleaseStep+10, func(i int) state.Request { return nthRange("one file", i) })
+	c.must(state.Logout{Session: a})
+	c.ask(b, lockOn(spans.Delegation("0"), lock.EX))
+	if r := c.ask(b, testOfFile()); r.Reason != reason.TryFailed || c.Locks().Releasing() != 10 {
+		t.Errorf("between steps: %+v, with %d ranges left", r, c.Locks().Releasing())
+	}
+	c.must(state.ContinueRelease{})
+	if r := c.ask(b, testOfFile()); r.Outcome != lock.Granted {
+		t.Errorf("after the last step: %+v", r)
+	}
+}
+
+func testOfFile() state.Request {
+	return state.Request{Op: state.OpRangeTest, Lockspace: 1, Name: []byte("0"), Mode: lock.EX, Range: state.Range{End: byterange.Max}}
+}
+
 func TestPurge_ManyOrphansInSteps(t *testing.T) {
 	const many = 5000
 	for level, left := range map[uint32]int{2: 0, 3: many - 4096} {
@@ -173,6 +192,14 @@ func BenchmarkLongestStep(b *testing.B) {
 			}
 		})
 	}
+	b.Run("test over 1M due ranges", func(b *testing.B) {
+		for b.Loop() {
+			c, a, other := atLevel(b, 3, state.Limits{})
+			c.askMany(a, 1_000_000, func(i int) state.Request { return nthRange("one file", i) })
+			c.apply(state.Logout{Session: a})
+			b.ReportMetric(c.askMany(other, 1, func(int) state.Request { return testOfFile() }).Seconds()*1000, "ms/entry")
+		}
+	})
 	b.Run("4M locks", func(b *testing.B) {
 		for b.Loop() {
 			c, a, _ := atLevel(b, 3, state.Limits{})

@@ -105,7 +105,7 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 
 	var list *List
 	err = c.Master(ctx, tool.Call{Again: true, Standby: true, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		if list, err = Receive(ctx, conn, req); err != nil {
+		if list, err = Receive(ctx, conn, req); err != nil || len(list.Resources) == 0 {
 			return err
 		}
 		list.sessions, err = receiveSessions(ctx, conn, list.sessionsRequest())

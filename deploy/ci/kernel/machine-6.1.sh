@@ -31,8 +31,18 @@ prepare_boot() {
 	chmod +x "$dir/first"
 }
 
+# cpu_of N: the host's CPU for a node. Its kernel and its programs take turns through ptrace, which is slow across CPUs.
+cpu_of() {
+	local range cpus=()
+	for range in $(sed -n 's/^Cpus_allowed_list://p' /proc/self/status | tr , ' '); do
+		mapfile -t -O "${#cpus[@]}" cpus < <(seq "${range%-*}" "${range#*-}")
+	done
+	echo "${cpus[($1 + $$) % ${#cpus[@]}]}"
+}
+
 run_machine() { # N MEGABYTES
-	TMPDIR=/dev/shm within setsid "$dir/pkg/usr/bin/linux.uml" "mem=$2M" rootfstype=hostfs rootflags=/ ro "init=$dir/first" con=null con0=null,fd:1 \
+	TMPDIR=/dev/shm within setsid taskset -c "$(cpu_of "$1")" "$dir/pkg/usr/bin/linux.uml" \
+		"mem=$2M" rootfstype=hostfs rootflags=/ ro "init=$dir/first" con=null con0=null,fd:1 \
 		"umid=node$1" "uml_dir=$dir/control/" "eth0=tuntap,tap0$1,$(mac 0 "$1")" "eth1=tuntap,tap1$1,$(mac 1 "$1")" \
 		"ubd0c=$dir/disk/a" "ubd1c=$dir/disk/b" "ubd2c=$dir/disk/c" "ubd3c=$dir/disk/d" "ubd4c=$dir/disk/e" "DIR=$dir" "NODE=$1"
 }

@@ -24,6 +24,7 @@ import (
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/timerslack"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/logqueue"
@@ -139,7 +140,7 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	}
 	log := slog.New(handler)
 	protect(log)
-	relaxTimers() // it waits for all threads, and takeTurn may leave one that waits for this server
+	timerslack.Set(timerSlack) // it waits for all threads, and takeTurn may leave one that waits for this server
 	if !takeTurn(log) {
 		return ExitOK
 	}

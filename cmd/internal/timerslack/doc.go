@@ -1,0 +1,2 @@
+// Package timerslack lets the kernel merge the timer wake-ups of this process.
+package timerslack

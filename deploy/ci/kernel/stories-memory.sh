@@ -69,6 +69,7 @@ full() { # story: a node wants more open files of another than max_locks allows:
 	on 1 "perl -e 'for (1 .. $few_locks) { open \$f[\$_], q(<), qq(/$u/open/\$_) or die } mkdir q(/run/opened); sleep' >/dev/null 2>&1 &
 		echo \$! >/run/holder"
 	soon 120 on 1 'rmdir /run/opened' # no limit binds locks that no other node wants
+	sleep 15 # for so long after a mount, a recall may belong to a journal replay and passes the limit
 	on 2 "perl -e 'utime undef, undef, qq(/$u/open/\$_) for $((few_locks / 2)) .. $few_locks' >/dev/null 2>&1 &"
 	soon 60 status_shows node_limit
 	gulm status >"$dir/full.log" || true

@@ -57,7 +57,7 @@ func (s *Space) share(d *delegation) {
 // sparseNeighbors returns the exclusive delegations that the reader of a sparse one is likely to want next.
 func (s *Space) sparseNeighbors(d *delegation) (all []*delegation) {
 	left, first := neighborLocks, d.number-d.number%groupRanges
-	for i := uint32(1); i < groupRanges && len(d.locks) <= sparseLocks; i++ {
+	for i := uint32(1); i < groupRanges && d.isSparse(); i++ {
 		other := s.delegations[first+(d.number+i)%groupRanges]
 		if other != nil && other.isSteady() && other.mode == client.EX && other.isSparse() && len(other.locks) <= left {
 			all, left = append(all, other), left-len(other.locks)

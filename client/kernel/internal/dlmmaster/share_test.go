@@ -367,3 +367,19 @@ func (m *mount) work(first uint64, rnd *rand.Rand) {
 		time.Sleep(time.Duration(rnd.IntN(2)) * time.Millisecond)
 	}
 }
+
+// A range without local locks is no sign of large files, so its readers do not wait for the kernel to weaken a neighbor's locks.
+func TestSharing_OnlySparseRangeTakesNeighbors(t *testing.T) {
+	for _, isEmpty := range []bool{false, true} {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+			neighbor, x := makeInode(a, inoderange.RangeInodes), a.hold(nameOfInode(1, 1))
+			if x.change(client.PR, 0); isEmpty {
+				x.release()
+			}
+			b.lock(x.name, client.PR, 0).want(granted, client.PR)
+			if asked := len(neighbor[1].wanted) > 0; asked == isEmpty {
+				t.Errorf("empty range: %v, callback for the neighbor: %v", isEmpty, asked)
+			}
+		})
+	}
+}

@@ -175,6 +175,34 @@ func TestPurge_ManyOrphansInSteps(t *testing.T) {
 	}
 }
 
+// A purge in steps invalidates nothing itself. It relies on the rise to level 3 for older orphans.
+func TestPurge_InvalidatesValuesOfOlderOrphans(t *testing.T) {
+	for _, many := range []int{2, 5000} {
+		c, a, b := atLevel(t, 2, state.Limits{})
+		modes := []lock.Mode{lock.EX, lock.PR}
+		c.askMany(a, many, func(i int) state.Request {
+			r := nthLock(i)
+			r.Mode, r.Flags = modes[i%2], r.Flags|lock.ValBlk
+			return r
+		})
+		c.askMany(b, 2, func(i int) state.Request {
+			r := nthLock(i)
+			r.Mode = lock.NL
+			return r
+		})
+		c.must(state.Logout{Session: a})
+		c.must(state.RaiseLevel{Term: 1, Level: 3})
+		c.ask(c.enter("a"), state.Request{Op: state.OpPurge})
+		c.must(state.ContinueRelease{})
+		for i, want := range []lock.Status{lock.ValNotValid, 0} {
+			r := c.ask(b, state.Request{Op: state.OpConvert, Lock: lock.ID(i + 1), Mode: lock.PR, Flags: lock.ValBlk})
+			if r.Outcome != lock.Granted || r.Status != want {
+				t.Errorf("%d orphans, after one in %v: %+v", many, modes[i], r)
+			}
+		}
+	}
+}
+
 // BenchmarkLongestStep reports the CPU time of the longest log entry. Run it with -benchtime 1x.
 func BenchmarkLongestStep(b *testing.B) {
 	for shape := range rangeShapes {

@@ -38,12 +38,15 @@ sharing() { # story: seconds and log entries for private, read-shared and write-
 	[[ ! -e $dir/rows ]] || perl deploy/ci/kernel/medians.pl "$dir/rows"
 }
 
-# measure_parts runs the parts on a new file system of type $u.
+# measure_parts runs the parts on a new file system of type $u. Each begins with new mounts, or it would pay for the locks that the
+# other nodes still cache from the part before.
 measure_parts() {
 	on 1 "wipefs -qaf /dev/ubdb; ${u}_make" >>"$dir/make.log"
-	each "1 2 3" "${u}_open"
-	for part in $PARTS; do "part_$part"; done
-	limit=900 each "1 2 3" "${u}_close"
+	for part in $PARTS; do
+		each "1 2 3" "${u}_open"
+		"part_$part"
+		limit=900 each "1 2 3" "${u}_close"
+	done
 	if [[ $u == gfs2 ]]; then clean_fsck; else on 1 ocfs2_check >"$dir/check.log" || die "fsck.ocfs2 finds faults, see check.log"; fi
 }
 

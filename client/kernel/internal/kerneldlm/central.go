@@ -292,7 +292,11 @@ func assignSlots(v *client.View) map[int]int {
 // reuseSlots pairs the last new members with the lowest slots of failed ones. A view that is repeated after some members have
 // told their journals gives the same pairs.
 func reuseSlots(v *client.View, slots map[int]int) {
-	isNew := func(m client.ViewMember) bool { return m.Joined == v.Number || journalOf(m) == client.NoJournal }
+	listed := v.Number
+	if v.Phase == client.ViewStopping {
+		listed--
+	}
+	isNew := func(m client.ViewMember) bool { return m.Joined == listed || journalOf(m) == client.NoJournal }
 	var free []int
 	for _, gone := range v.Gone {
 		journal := journalOf(gone)

@@ -46,6 +46,13 @@ func TestCentral_Slots(t *testing.T) {
 			},
 			map[int]int{1: masterSlot, 4: 3, 5: 2, 6: 5},
 		},
+		"the same, and the view is superseded": {
+			client.View{
+				Number: 10, Phase: client.ViewStopping, Gone: []client.ViewMember{member(2, 0), member(3, 1)},
+				Members: []client.ViewMember{member(4, client.NoJournal), member(5, client.NoJournal), {Number: 6, Journal: 4, Joined: 9}},
+			},
+			map[int]int{1: masterSlot, 4: 3, 5: 2, 6: 5},
+		},
 		"the standby has the lowest number": {
 			client.View{Number: 9, Members: []client.ViewMember{member(2, client.NoJournal), member(4, 0)}, Gone: []client.ViewMember{member(3, 1)}},
 			map[int]int{1: masterSlot, 2: 2, 4: 1},

@@ -31,9 +31,12 @@ type InodeTerms struct {
 	of   *claim
 	// Sharing: the servers are at level 3, where inodes can leave a delegation and return to it.
 	Sharing bool
-	// Offer answers a conversion with AdoptOrphan: the locks that the session may unlock at the servers and keep under the delegation.
-	Offer []inoderange.Offered
+	// offer is as the servers have sent it. A string keeps the type comparable.
+	offer string
 }
+
+// Offer answers a conversion with AdoptOrphan: the locks that the session may unlock at the servers and keep under the delegation.
+func (t *InodeTerms) Offer() []inoderange.Offered { return inoderange.ParseOffer([]byte(t.offer)) }
 
 // Admit asks the servers to reserve room for reports under the delegation, in place of an earlier reservation. flags are those of OP_ADMIT. It
 // does not wait: the goroutine of OnResult calls done with the new Room, or with ErrLimit, ErrTryFailed, or below level 3 ErrInvalid.
@@ -66,7 +69,7 @@ func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
 	if value, set := reply.GetValue(), len(inoderange.InodeSet{}); len(value) >= set {
 		l.ownExtras().inodes = &InodeTerms{
 			Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber()), of: l,
-			Sharing: reply.GetStatus()&inoderange.StatusSharing != 0, Offer: inoderange.ParseOffer(value[set:]),
+			Sharing: reply.GetStatus()&inoderange.StatusSharing != 0, offer: string(value[set:]),
 		}
 	}
 }

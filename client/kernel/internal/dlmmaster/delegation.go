@@ -252,7 +252,7 @@ func (s *Space) endDelegating(d *delegation, err error) {
 	case !s.takeTerms(d):
 		d.wanted = true
 	case was == offering:
-		s.takeOffer(d, d.lock.InodeTerms().Offer)
+		s.takeOffer(d, d.lock.InodeTerms().Offer())
 	case !optional && len(d.parked) > 0:
 		s.askAhead(d)
 	}

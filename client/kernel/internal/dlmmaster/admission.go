@@ -25,6 +25,8 @@ type admission struct {
 	recalledSince bool
 	// unsettled: a change has begun and not succeeded, so excluded may be wrong.
 	unsettled bool
+	// unblocks: the next request for room passes the limits; see Unblock.
+	unblocks bool
 	// refusedSince is zero unless the newest request was refused.
 	refusedSince time.Time
 }
@@ -45,7 +47,8 @@ func (s *Space) admits(d *delegation, reports int) bool {
 	if d.awaitsRoom {
 		return false
 	}
-	replays := time.Now().Before(s.allUntil)
+	replays := time.Now().Before(s.allUntil) || d.unblocks
+	d.unblocks = false
 	for _, k := range d.parked {
 		s.exempt(k)
 		replays = replays || s.replayFlags(k) != 0
@@ -106,6 +109,14 @@ func (m *Master) Unblock() {
 		for _, d := range s.delegations {
 			for _, k := range d.parked {
 				k.unblocks = k.unblocks || d.awaitsRoom
+			}
+		}
+		for _, k := range s.byLock { // those of the servers wait for this node's own reports
+			if len(k.tasks) == 0 || k.tasks[0].kind != request && k.tasks[0].kind != convert {
+				continue
+			}
+			if d := s.delegationOf(k.name); d != nil && d.awaitsRoom {
+				d.unblocks = true
 			}
 		}
 		s.mu.Unlock()

@@ -146,6 +146,34 @@ func TestAdmission_EvictionNeedsWrite(t *testing.T) {
 	})
 }
 
+// TestAdmission_EvictionNeedsWriteAtServers: the same for a lock of the servers that the node's own delegation covers.
+func TestAdmission_EvictionNeedsWriteAtServers(t *testing.T) {
+	runSmall(t, "max_locks", func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
+		reported := make([]*lkb, 10)
+		for i := range reported {
+			reported[i] = a.holdIn(nameOfInode(1, uint64(400+i)), client.PR)
+		}
+		a.reportCache()
+		for i := range uint64(300) {
+			a.holdIn(nameOfInode(0, i), client.PR)
+		}
+		reported[0].convert(client.EX, 0)
+		a.wantRecalled(true)
+		reported[0].wantNoResult()
+		a.space.master.Unblock()
+		reported[0].want(granted, client.EX)
+	})
+}
+
+// TestAdmission_UnblockIsForOwnRequests: a recall for which only another node waits keeps to the limits.
+func TestAdmission_UnblockIsForOwnRequests(t *testing.T) {
+	withoutRoom(t, func(a, _ *kernel, _ []*lkb, waiting *lkb) {
+		a.space.master.Unblock()
+		a.wantRecalled(true)
+		waiting.wantNoResult()
+	})
+}
+
 // TestAdmission_ManyRanges: any number of ranges stay delegated while they have locks, and few afterwards.
 func TestAdmission_ManyRanges(t *testing.T) {
 	runOn(t, gulmtest.ClusterOptions{Servers: 1}, func(t *testing.T, c *gulmtest.Cluster, a, _ *kernel) {

@@ -34,7 +34,7 @@ func TestUnits_TouchNoClusterFileSystem(t *testing.T) {
 	harmless := strings.Fields(`
 		Type RemainAfterExit NotifyAccess FileDescriptorStoreMax Restart RestartSec RestartPreventExitStatus SuccessExitStatus KillMode
 		TimeoutStartSec TimeoutStopSec TimeoutAbortSec WatchdogSec User Group AmbientCapabilities NoNewPrivileges
-		LimitCORE LimitNOFILE LimitMEMLOCK Nice OOMScoreAdjust Slice CPUWeight MemoryMin ManagedOOMPreference
+		LimitCORE LimitNOFILE LimitMEMLOCK Nice TimerSlackNSec OOMScoreAdjust Slice CPUWeight MemoryMin ManagedOOMPreference
 		RuntimeDirectory RuntimeDirectoryMode RuntimeDirectoryPreserve StateDirectory StateDirectoryMode SetCredential
 		ProtectHostname RestrictNamespaces RestrictSUIDSGID LockPersonality RestrictAddressFamilies`)
 	// These examine paths below /proc, /sys, /dev and /usr/lib/modules only.

@@ -85,13 +85,38 @@ grow() { # story: a GFS2 on a shared volume grows, and gets a journal for one mo
 mirror() { # story: a half of a Cluster MD fails, is written past, and comes back
 	local users=(md)
 	use 1 2 3
+	fail_leg
+	goes_on 1 2 3
+	readd_leg
+	each "1 2 3" stop
+	if (($(mismatches))); then # Linux 6.1 can miss writes; this is the manual's remedy
+		step "the legs differ"
+		fail_leg
+		each "2 3" md_close
+		on 1 'mdadm /dev/md0 --remove /dev/ubdd; mdadm --zero-superblock /dev/ubdd; mdadm /dev/md0 --add /dev/ubdd
+			until grep -q UU /proc/mdstat; do sleep 0.1; done'
+		check "mismatches after the repair" 0 "$(mismatches)"
+		on 1 md_close
+		use 1 2 3
+	fi
+	finish 1 2 3
+}
+
+fail_leg() {
 	on 1 'mdadm /dev/md0 --fail /dev/ubdd'
 	each "2 3" 'until grep -q U_ /proc/mdstat; do sleep 0.1; done'
-	goes_on 1 2 3
-	# Without --remove before: with it, the kernel does not copy what the other nodes have written meanwhile.
+}
+
+# Without --remove before: with it, the kernel does not copy what the other nodes have written meanwhile.
+readd_leg() {
 	on 1 'mdadm /dev/md0 --re-add /dev/ubdd'
-	each "1 2 3" 'until grep -q UU /proc/mdstat; do sleep 0.1; done'
-	finish 1 2 3
+	each "1 2 3" 'until grep -q UU /proc/mdstat; do sleep 0.1; done; mdadm --wait /dev/md0 || true'
+}
+
+# mismatches prints in how many sectors the legs differ.
+mismatches() {
+	on 1 'cd /sys/block/md0/md; until echo check 2>/dev/null >sync_action; do pause 0.5; done
+		while pause 0.5; [[ $(<sync_action) != idle ]]; do :; done; cat mismatch_cnt'
 }
 
 volumes() { # story: an active volume and a used group of Cluster LVM are refused to other nodes, and the last node removes it

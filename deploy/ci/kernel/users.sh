@@ -94,8 +94,8 @@ md_make() {
 	mdadm --stop /dev/md0
 }
 md_open() { mdadm --assemble /dev/md0 /dev/ubdc /dev/ubdd; }
-md_close() {
-	mdadm --wait /dev/md0 || true
+md_close() { # A node that has assembled the array during another one's write shows a pending resync until it writes itself.
+	until timeout 5 mdadm --wait /dev/md0 || (($? != 124)) || grep -q PENDING /proc/mdstat; do :; done
 	mdadm --stop /dev/md0
 }
 md_write() { block_write /dev/md0 $((NODE * 8192 + $1)) "$1"; }

@@ -1,3 +1,7 @@
+// These tests hold thousands of locks, so a check of the whole state after each request would take many minutes.
+
+//go:build !invariants
+
 package state_test
 
 import (

@@ -65,6 +65,8 @@ mingles() {
 only_append() {
 	mingles "$@"
 	each "$*" 'touch /run/stop; while [[ -e /run/writing.gfs2 || -e /run/writing.ocfs2 ]]; do pause 0.1; done; [[ ! -e /run/failed ]]'
+	# A replay adds the failed node's counts for df without a lock, so two nodes that replay at once can lose those of one.
+	each "$*" 'for d in /sys/fs/gfs2/*:*/statfs_sync; do [[ ! -e $d ]] || echo 1 >"$d"; done; sync'
 }
 
 shut_down() { # N

@@ -383,3 +383,16 @@ func TestSharing_OnlySparseRangeTakesNeighbors(t *testing.T) {
 		})
 	}
 }
+
+// Two nodes read an inode under shared delegations. Neither may write it until the other has released its lock.
+func TestSharing_WriteWaitsForLocalReader(t *testing.T) {
+	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y := a.holdIn(nameOfInode(1, 1), client.PR), b.holdIn(nameOfInode(1, 1), client.PR)
+		a.wantLocal(1)
+		b.wantLocal(1)
+		x.convert(client.EX, 0)
+		x.wantNoResult()
+		y.release()
+		x.want(granted, client.EX)
+	})
+}

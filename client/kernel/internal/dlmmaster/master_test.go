@@ -57,12 +57,14 @@ func runNodes(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T
 			})
 		}
 		ready.Wait()
+		defer func() { // also after t.Fatal, or the cluster would never close
+			for _, k := range kernels {
+				k.kill()
+			}
+			close(over)
+			ended.Wait()
+		}()
 		f(t, c, kernels)
-		for _, k := range kernels {
-			k.kill()
-		}
-		close(over)
-		ended.Wait()
 	})
 }
 

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/cmd/proctest"
@@ -21,7 +21,7 @@ import (
 // TestMain is a part of a local cluster when it is started as one.
 func TestMain(m *testing.M) {
 	fence.Supervise()
-	if name := filepath.Base(os.Args[0]); name == localcluster.ServerBinary || name == localcluster.AgentBinary {
+	if slices.Contains(ownBinaries, filepath.Base(os.Args[0])) {
 		os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, Extras{}))
 	}
 	os.Exit(m.Run())

@@ -33,17 +33,16 @@ const (
 )
 
 // startServers starts them with data in a new directory below dir, "" for the system's temporary one, and waits
-// until all vote. The cluster has so many nodes, n1 and so on. The caller must call Close.
-func startServers(ctx context.Context, dir string, nodes int) (*localServers, error) {
+// until all vote. cfg gives the nodes, and whether to use TLS. The caller must call Close.
+func startServers(ctx context.Context, dir string, cfg localcluster.Config) (*localServers, error) {
 	dir, err := os.MkdirTemp(dir, "lock_gulmd-bench-")
 	if err != nil {
 		return nil, err
 	}
-	c, err := localcluster.New(localcluster.Config{
-		Dir: dir, Nodes: localcluster.Names("n", nodes), Self: []string{localcluster.ServerBinary, localcluster.AgentBinary},
-		// The power switch knows no server, and a rehearsal of all fence devices would disturb the measurement.
-		Settings: `fence_servers = "no" fence_rehearsal_interval = 0.0`,
-	})
+	cfg.Dir, cfg.Self = dir, ownBinaries
+	// The power switch knows no server, and a rehearsal of all fence devices would disturb the measurement.
+	cfg.Settings = `fence_servers = "no" fence_rehearsal_interval = 0.0`
+	c, err := localcluster.New(cfg)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}

@@ -11,15 +11,21 @@ import (
 
 	"lock_gulmd/cmd/internal/daemon"
 	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence/process"
 )
+
+// ownBinaries are the binaries of a local cluster that Main stands in for.
+var ownBinaries = []string{localcluster.ServerBinary, localcluster.NodeBinary, localcluster.AgentBinary}
 
 // Main runs one command line of gulm_bench and returns the exit code. If the executable was started as a part of a local cluster, Main is that part.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, extras Extras) int {
 	switch filepath.Base(os.Args[0]) {
 	case localcluster.ServerBinary:
 		return daemon.Main(args, stdout, stderr)
+	case localcluster.NodeBinary:
+		return noded.MainSimulated(args, stdout, stderr)
 	case localcluster.AgentBinary:
 		return process.Main(stdin, stdout, stderr, args)
 	}

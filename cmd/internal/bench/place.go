@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -47,7 +48,7 @@ func (p *place) use(ctx context.Context, nodes int, do func(context.Context) err
 	case p.local && p.node != "":
 		return tool.Usage("--local and --node are mutually exclusive")
 	case p.local:
-		if p.servers, err = startServers(ctx, p.dir, nodes); err != nil {
+		if p.servers, err = startServers(ctx, p.dir, localcluster.Config{Nodes: localcluster.Names("n", nodes)}); err != nil {
 			return err
 		}
 		defer func() {

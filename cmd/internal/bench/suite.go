@@ -49,12 +49,15 @@ type suite struct {
 	rows   []Row
 }
 
-// features are workloads with asynchronous unlock or local hand-off. No rival has either, so they are not compared.
-var features = []struct {
+// workload is a load, and how its callers use their locks.
+type workload struct {
 	work string
 	Load
 	how options
-}{
+}
+
+// features are workloads with asynchronous unlock or local hand-off. No rival has either, so they are not compared.
+var features = []workload{
 	{"pairs, 1 caller", Load{Callers: 1, Sessions: 1}, options{}},
 	{"pairs, 16 callers", Load{Callers: 16, Sessions: 1}, options{}},
 	{"pairs, 256 callers", Load{Callers: 256, Sessions: 1}, options{}},
@@ -102,20 +105,27 @@ func (s *suite) runOwn(ctx context.Context) error {
 	return nil
 }
 
+// faultSeries is a way in which masters fail, and how often.
+type faultSeries struct {
+	work, target string
+	how          Fault
+	tries        int
+}
+
+func (e extent) faults() []faultSeries {
+	return []faultSeries{
+		{"master killed: outage", "median 50 ms, p99 300 ms", Kill, e.kills},
+		{"master stopped: outage", "1.2 s", Stop, e.others},
+		{"master shut down: outage", "30 ms", Shutdown, e.others},
+	}
+}
+
 // runOutages makes masters fail.
 func (s *suite) runOutages(ctx context.Context) error {
 	if s.others == 0 {
 		return nil
 	}
-	for _, fault := range []struct {
-		work, target string
-		how          Fault
-		tries        int
-	}{
-		{"master killed: outage", "median 50 ms, p99 300 ms", Kill, s.kills},
-		{"master stopped: outage", "1.2 s", Stop, s.others},
-		{"master shut down: outage", "30 ms", Shutdown, s.others},
-	} {
+	for _, fault := range s.faults() {
 		o, err := measureOutages(ctx, s.service(options{}), s.servers, fault.how, fault.tries)
 		if err != nil {
 			return fmt.Errorf("%s: %w", fault.work, err)
@@ -227,8 +237,9 @@ func suiteCommand(env *tool.Env, extras Extras) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "suite", Short: "Run the standard benchmarks and print a Markdown table", Example: "  gulm_bench suite >table.md",
 		Long: `Runs the standard benchmarks against lock servers on this host and prints a Markdown table. It takes
-less than ten minutes; keep the host otherwise idle. The binary built from cmd/gulm_bench/full also
-measures etcd, as "gulm_bench compare" does.`,
+about ten minutes; keep the host otherwise idle. Clients connect directly and without TLS, except in
+the last rows: those use gulm_noded and mutual TLS, like an installed cluster. The binary built from
+cmd/gulm_bench/full also measures etcd, as "gulm_bench compare" does.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if short {
@@ -242,6 +253,9 @@ measures etcd, as "gulm_bench compare" does.`,
 				return err
 			}
 			if err := s.runCrowds(cmd.Context()); err != nil {
+				return err
+			}
+			if err := s.use(cmd.Context(), localNodes, s.runInstalled); err != nil {
 				return err
 			}
 			return show(env, s.rows, s.print)

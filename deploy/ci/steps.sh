@@ -33,6 +33,15 @@ blocks() {
 
 # --- machines of User-Mode Linux and QEMU, in the network namespace $net ---
 
+# cpu_of N: the host's CPU for a User-Mode Linux. Its kernel and its programs take turns through ptrace, which is slow across CPUs.
+cpu_of() {
+	local range cpus=()
+	for range in $(sed -n 's/^Cpus_allowed_list://p' /proc/self/status | tr , ' '); do
+		mapfile -t -O "${#cpus[@]}" cpus < <(seq "${range%-*}" "${range#*-}")
+	done
+	echo "${cpus[($1 + $$) % ${#cpus[@]}]}"
+}
+
 # find_machine NAME sets kernel and traced: the processes that are the machine's kernel, and those that run in it.
 find_machine() {
 	local p

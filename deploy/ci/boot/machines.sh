@@ -188,7 +188,7 @@ power_on() {
 		n=${number[$m]}
 		rm -f "$dir/share/$m"/*
 		[[ -p $dir/$m.keyboard ]] || mkfifo "$dir/$m.keyboard"
-		TMPDIR=/dev/shm within setsid "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
+		TMPDIR=/dev/shm within setsid taskset -c "$(cpu_of "$n")" "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
 			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:$(printf %02x "$n")" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
 			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" "ubd3c=$dir/disk/sbd" </dev/null >>"$dir/$m.log" 2>&1 \
 			3<>"$dir/$m.keyboard" 4>"$dir/$m.screen" &

@@ -31,15 +31,6 @@ prepare_boot() {
 	chmod +x "$dir/first"
 }
 
-# cpu_of N: the host's CPU for a node. Its kernel and its programs take turns through ptrace, which is slow across CPUs.
-cpu_of() {
-	local range cpus=()
-	for range in $(sed -n 's/^Cpus_allowed_list://p' /proc/self/status | tr , ' '); do
-		mapfile -t -O "${#cpus[@]}" cpus < <(seq "${range%-*}" "${range#*-}")
-	done
-	echo "${cpus[($1 + $$) % ${#cpus[@]}]}"
-}
-
 run_machine() { # N MEGABYTES
 	TMPDIR=/dev/shm within setsid taskset -c "$(cpu_of "$1")" "$dir/pkg/usr/bin/linux.uml" \
 		"mem=$2M" rootfstype=hostfs rootflags=/ ro "init=$dir/first" con=null con0=null,fd:1 \

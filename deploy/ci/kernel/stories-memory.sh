@@ -55,9 +55,9 @@ scan() { # story: a node writes and reads ten times as many files as max_locks a
 	finish 1 2
 }
 
-full() { # story: a node wants more open files of another than max_locks allows: status says so, and a journal is replayed with a full table
+full() { # story: a node wants more open files of another than max_locks allows: status says so, and a journal is replayed with a full table (MASTER=servers only)
 	local before u
-	[[ $MASTER == servers ]] && file_systems_only || return 0
+	file_systems_only || return 0
 	use 1 2
 	u=${users[0]}
 	# A writer of node 1 that waits for a lock would keep the root directory from node 2.

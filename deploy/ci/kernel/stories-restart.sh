@@ -204,9 +204,8 @@ if ($what eq "connect") { # to the master, and as the master to the kernel
 PERL
 }
 
-anyuser() { # story: an ordinary user can pose neither as the kernel nor as its master (MASTER=servers)
+anyuser() { # story: an ordinary user can pose neither as the kernel nor as its master (MASTER=servers only)
 	local as='setpriv --reuid=65534 --regid=65534 --clear-groups' run='perl /run/user.pl' space filtered=''
-	[[ $MASTER == servers ]] || return 0
 	other_user >"$dir/user.pl"
 	use 1 2
 	space=$(on 1 'install -m 644 /share/user.pl /run/; cat /sys/kernel/dlm/*/id' | sed -n 1p)

@@ -87,9 +87,17 @@ mirror() { # story: a half of a Cluster MD fails, is written past, and comes bac
 	use 1 2 3
 	fail_leg
 	goes_on 1 2 3
+	each "1 2 3" stop
+	readd_leg
+	check "mismatches after a re-add without writers" 0 "$(mismatches)"
+	finish 1 2 3
+
+	use 1 2 3
+	fail_leg
+	goes_on 1 2 3
 	readd_leg
 	each "1 2 3" stop
-	if (($(mismatches))); then # Linux 6.1 can miss writes; this is the manual's remedy
+	if (($(mismatches))); then # Linux 6.1 can miss writes during a re-add; this is the manual's remedy
 		step "the legs differ"
 		fail_leg
 		each "2 3" md_close

@@ -94,6 +94,11 @@ func (c *Config) MethodsWithoutReboot(plan fence.Plan) (names []string) {
 	return names
 }
 
+const cureReboot = "clusters with several lock servers need methods that do: use a device that switches the power, with the action reboot"
+
+// IsMethodWithoutReboot reports whether this is the warning about one of MethodsWithoutReboot.
+func (f Fault) IsMethodWithoutReboot() bool { return f.Cure == cureReboot }
+
 // proofFaults returns warnings about methods of a node that do not reboot it, and about steps that are not
 // run as they are written.
 func (c *Config) proofFaults(n *Node, plan fence.Plan) (faults []Fault) {
@@ -107,8 +112,7 @@ func (c *Config) proofFaults(n *Node, plan fence.Plan) (faults []Fault) {
 	for i, m := range plan.Methods {
 		where := fmt.Sprintf("the method %q of node %q", m.Name, n.Name)
 		if slices.Contains(without, m.Name) {
-			warn(n.Methods[i].line, where+" does not reboot the node",
-				"clusters with several lock servers need methods that do: use a device that switches the power, with the action reboot")
+			warn(n.Methods[i].line, where+" does not reboot the node", cureReboot)
 		}
 		steps := m.Steps
 		for _, use := range n.Methods[i].Uses {

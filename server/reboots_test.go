@@ -20,6 +20,9 @@ func TestDiagnosis_FenceMethodDoesNotReboot(t *testing.T) {
 		if said := fmt.Sprint(w.status(w.Master()).GetWaits()); !strings.Contains(said, "of node n1") {
 			t.Errorf("status says %q", said)
 		}
+		if again := fmt.Sprint(w.status(w.Master()).GetConfigurationWarnings()); strings.Contains(again, "does not reboot") {
+			t.Errorf("status repeats the problem: %s", again)
+		}
 	})
 	bubble(t, gulmtest.ClusterOptions{Proves: "access", Servers: 1}, func(_ *testing.T, w *world) {
 		w.boot("n1")

@@ -23,13 +23,15 @@ func warningsToWire(all []ccs.Fault, limit int) (out []string) {
 	return out
 }
 
-// otherWarnings returns the configuration warnings that sharedOutlets does not report.
+// otherWarnings returns the configuration warnings that sharedOutlets and methodsWithoutReboot do not report.
 func (e *Edge) otherWarnings() []string {
 	if e.cfg.Warnings == nil {
 		return nil
 	}
 	shared := e.cfg.Cluster().SharedOutlets()
-	others := slices.DeleteFunc(slices.Clone(e.cfg.Warnings()), func(w ccs.Fault) bool { return slices.Contains(shared, w) })
+	others := slices.DeleteFunc(slices.Clone(e.cfg.Warnings()), func(w ccs.Fault) bool {
+		return slices.Contains(shared, w) || w.IsMethodWithoutReboot()
+	})
 	return warningsToWire(others, maxWarnings)
 }
 

@@ -55,7 +55,7 @@ func TestReal_config(t *testing.T) {
 	// Files with thousands of nodes are longer than a request may be.
 	tool(0, "config", "pull", pulled, "--yes")
 	replaceIn(t, pulled, "nodes.ccs", "nodes {", "nodes {\n"+strings.Repeat("# a long comment in place of a node\n", 60_000))
-	tool(0, "config", "apply", pulled)
+	tool(0, "config", "apply", pulled, "--timeout", "1m")
 	if r := tool(0, "config", "history"); strings.Count(r.Stdout, "\n") != 8 || !strings.Contains(r.Stdout, "first switch") {
 		t.Errorf("%+v", r)
 	}

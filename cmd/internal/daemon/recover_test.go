@@ -57,6 +57,9 @@ func TestRecover(t *testing.T) {
 		if err := recover(); err != nil {
 			return err.Error() // it still has a master, or lk2 is starting
 		}
+		if slices.Contains(reply.GetUnconfirmed(), "lk2") {
+			return "lk2 does not listen yet: " + reply.String()
+		}
 		return ""
 	})
 	if !slices.Equal(reply.GetUnconfirmed(), []string{"lk3"}) {

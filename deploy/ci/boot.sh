@@ -17,7 +17,7 @@
 #   home         both daemons restart while the file system is mounted at /home, /srv, /opt, /var/tmp and /tmp
 #   agents       stock fence agents work in the sandbox of the lock server
 #   softdog      the kernel's watchdog resets a partitioned machine before its journal is replayed
-#   idle         with watchdog_feed_idle it spares a machine that holds nothing
+#   idle         with watchdog_feed_idle it spares a machine that holds nothing; that setting needs dedicated lock servers
 #   sbd          sbd resets a partitioned machine before its journal is replayed
 #   packages     they install and upgrade beside pacemaker, sbd and fence-agents
 #   procedures   the commands for crm and pcs in deploy/docs/moving-from-pacemaker.md
@@ -34,6 +34,8 @@
 # EXPIRY=SECONDS (20) is how long a node may be silent. MASTER=servers lets the lock servers manage the locks of the DLM.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+[[ $* != idle ]] || LAYOUT=dedicated
 
 # shellcheck source=deploy/ci/steps.sh
 . deploy/ci/steps.sh
@@ -70,16 +72,16 @@ net=gulm-${dir##*.} switch=''
 trap clean EXIT
 if [[ $* == guide ]]; then
 	guide
-elif [[ $* == migration ]]; then
+elif [[ $* == migration || $* == idle ]]; then
 	cluster_up
 	install_volume
-	migration
+	"$1"
 else
-	for story in guide migration; do
+	for story in guide migration idle; do
 		[[ " $* " != *" $story "* ]] || DEBIAN=$DEBIAN EXPIRY=$EXPIRY deploy/ci/boot.sh $story
 	done
 	cluster_up
 	install_volume
-	for story in "$@"; do [[ $story == guide || $story == migration ]] || "$story"; done
+	for story in "$@"; do [[ $story =~ ^(guide|migration|idle)$ ]] || "$story"; done
 fi
 step "passed"

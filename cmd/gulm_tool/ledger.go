@@ -201,7 +201,7 @@ Exits with status 1 if there is an alarm.`,
 				}
 			}
 			if alarms > 0 {
-				return fmt.Errorf("%s from %d outlets: these nodes could not be fenced now", tool.Count(uint64(alarms), "alarm"), len(answers))
+				return fmt.Errorf("%s from %s: these nodes could not be fenced now", tool.Count(uint64(alarms), "alarm"), tool.Count(uint64(len(answers)), "outlet"))
 			}
 			return nil
 		},

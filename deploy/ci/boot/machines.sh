@@ -133,12 +133,13 @@ commands() {
 			mv "$1.new" "$1.status"
 		}
 		cd "/share/$(hostname)"
-		while sleep 0.2; do
+		exec 3<> <(:) # never readable: starting sleep this often would keep User-Mode Linux busy
+		while ! read -rt 0.2 -u 3; do
 			for f in *.run; do
 				[[ -e $f ]] || continue
 				f=${f%.run}
 				mv "$f.run" "$f.started"
-				run "$f" &
+				run "$f" 3>&- &
 			done
 		done
 	COMMANDS

@@ -24,7 +24,7 @@ writer() {
 		RequiresMountsFor=/data
 		After=gulm_noded.service
 		[Service]
-		ExecStart=/bin/bash -c 'for ((i = 1; ; i++)); do echo $$i >/data/%H.new && sync /data/%H.new && mv /data/%H.new /data/%H || exit; sleep 0.5; done'
+		ExecStart=/bin/bash -c 'for ((i = 1; ; i++)); do echo $$i >/data/%H.new && sync /data/%H.new && mv /data/%H.new /data/%H || exit; sleep 2; done'
 		[Install]
 		WantedBy=multi-user.target
 	UNIT

@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,12 +29,10 @@ func (f *farm) revoke(cert *x509.Certificate) {
 }
 
 // startCertified starts servers with TLS, and returns their master and the certificates of the servers and of fs01.
-// No two of them expire at the same time.
+// No two of them expire at the same time. The test runs alone: beside other clusters, a handshake under the race detector
+// can take longer than a client waits.
 func startCertified(t *testing.T, settings string) (f *farm, master string, issued map[string]*x509.Certificate) {
 	t.Helper()
-	if settings != clustertest.ShortExpiry { // beside other clusters, TLS under the race detector misses such deadlines
-		t.Parallel()
-	}
 	f = newSerialFarm(t, localcluster.Config{TLS: true, Settings: settings})
 	issued = map[string]*x509.Certificate{"fs01": f.renew(identity.Node, "fs01", f.ca, f.ca)}
 	// A login's parallel handshakes would show the old certificate while one of them reads the new files.
@@ -132,8 +132,17 @@ func TestCertificates_refusedHandshake(t *testing.T) {
 			t.Fatalf("the node is refused with %v", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second) // it retries until then
+	// Dial retries, and reports its last complete attempt. End it by attempts, not by time: a busy host delays handshakes.
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
 	defer cancel()
+	var attempts atomic.Int32
+	cfg.ProbeLimit = proctest.Deadline
+	cfg.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+		if attempts.Add(1) > 3 {
+			cancel()
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
 	_, err := client.Dial(ctx, cfg)
 	if err == nil || !strings.Contains(err.Error(), "unknown certificate authority") {
 		t.Errorf("the login ends with %v", err)

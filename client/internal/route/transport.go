@@ -31,7 +31,7 @@ const (
 
 // Connect returns a connection to one server. It connects when it is first used, and retries no calls:
 // the numbers of the requests make that safe on a new stream.
-func (l *Locator) Connect(w Way) (*grpc.ClientConn, error) {
+func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	cfg, addr := l.cfg, w.Addr
 	if cfg.TLS == nil && !cfg.Local && !endpoint.IsLoopback(addr) {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "server %s is not a loopback address, and Config.TLS is nil: set Config.TLS", addr)
@@ -55,6 +55,7 @@ func (l *Locator) Connect(w Way) (*grpc.ClientConn, error) {
 		}),
 		dial.WithRetry(l.Retry()),
 	}
+	options = append(options, more...)
 	if w.Forwards {
 		options = append(options, forward.Allow()...)
 	}

@@ -57,11 +57,14 @@ type Keeper struct {
 	master atomic.Pointer[masterConn]
 	// detour is the pause before a node with a forwarded stream tries to reach the master itself.
 	detour route.Pauses
+	// beatWanted has an element when the next heartbeat is not to wait for its interval.
+	beatWanted chan struct{}
+	relayed    relayed
 }
 
 // New returns a Keeper that has no stream before Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{Config: cfg, detour: route.Pauses{Min: detourMin, Max: detourMax}}
+	return &Keeper{Config: cfg, detour: route.Pauses{Min: detourMin, Max: detourMax}, beatWanted: make(chan struct{}, 1)}
 }
 
 // Master returns the address of the server with the stream, "" without one.

@@ -93,15 +93,10 @@ func (k *Keeper) runStream(ctx context.Context, w route.Way, r *route.Route) (us
 	defer silence.stop()
 	s := &stream{
 		keeper: k, masterConn: masterConn{w, conn}, firstBeat: r.Stretch(k.Live.Unanswered), silence: silence, late: make(chan struct{}, 1),
-		began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat), wanted: make(chan struct{}, 1), retry: k.Servers.Retry(),
+		began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat), retry: k.Servers.Retry(),
 	}
 	defer s.nextBeat.Stop()
-	s.answers = newSilenceTimer(r.Stretch(s.retry.Answer), func() {
-		select {
-		case s.late <- struct{}{}:
-		default:
-		}
-	})
+	s.answers = newSilenceTimer(r.Stretch(s.retry.Answer), func() { signal(s.late) })
 	defer s.answers.stop()
 	var seeking sync.WaitGroup
 	var found route.Way
@@ -159,9 +154,7 @@ type stream struct {
 	// firstBeat is how long the first heartbeat may be without an acknowledgement.
 	firstBeat time.Duration
 	// silence ends the stream unless the server acknowledges a heartbeat in time.
-	silence *silenceTimer
-	// wanted has an element when the server has asked for a heartbeat.
-	wanted   chan struct{}
+	silence  *silenceTimer
 	attached bool
 	// forwarded: a standby forwards the stream.
 	forwarded atomic.Bool
@@ -318,10 +311,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		s.silence.reset(s.firstBeat)
 	}
 	if message.GetBeatWanted() {
-		select {
-		case s.wanted <- struct{}{}:
-		default:
-		}
+		signal(k.beatWanted)
 	}
 	if beat := message.GetBeat(); beat != 0 && k.Live.Acknowledge(beat) {
 		s.useful = true
@@ -371,7 +361,7 @@ func (s *stream) write(ctx context.Context) {
 		}
 		select {
 		case <-s.nextBeat.C:
-		case <-s.wanted:
+		case <-k.beatWanted:
 			due = time.Time{}
 		case <-k.Session.Wake():
 			runtime.Gosched() // other callers can queue requests for the same message

@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/server/gulmtest"
 )
 
-// keeping is a cluster of one server and two machines, for programs that leave their locks to their machine.
+// keeping is a cluster of two machines and, by default, one server, for programs that leave their locks to their machine.
 type keeping struct {
 	*simulation
 	t *testing.T
@@ -23,7 +23,7 @@ func inKeeping(t *testing.T, opt gulmtest.ClusterOptions, test func(*keeping)) {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			k := &keeping{newSimulation(t, seed, dir, "", false), t}
-			opt.Servers, opt.Nodes = 1, 2
+			opt.Servers, opt.Nodes = max(opt.Servers, 1), 2
 			k.start(opt, 0)
 			defer k.cluster.Close()
 			time.Sleep(5 * time.Second) // the node daemons log in

@@ -1,0 +1,105 @@
+package stream
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+// relayedShare is the part of timing.Retry.Answer after which a relayed message without a reply brings the next heartbeat forward.
+const relayedShare = 4
+
+// relayed watches the streams that the node daemon relays to the master. Its own stream may carry only heartbeats, and would
+// notice a silent master up to one interval later. Not every relayed message has a reply, so a missing one only causes a heartbeat.
+type relayed struct {
+	mu sync.Mutex
+	// patience is how long a reply may be missing. interval is the least time between two reports, which bounds the additional
+	// load on a slow master.
+	patience, interval time.Duration
+	// overdue has one element when a heartbeat should be sent now.
+	overdue chan<- struct{}
+	// since is when the first message after the newest reply was sent, zero if none was.
+	since    time.Time
+	reported time.Time
+	// armed: check will be called. The timer outlasts replies, since resetting it for each message costs more.
+	armed bool
+}
+
+// WatchRelayed returns the option for a connection on which other streams lead to the master.
+func (k *Keeper) WatchRelayed() grpc.DialOption {
+	k.relayed.mu.Lock()
+	defer k.relayed.mu.Unlock()
+	k.relayed.patience, k.relayed.interval, k.relayed.overdue = k.Servers.Retry().Answer/relayedShare, k.Live.Beat, k.beatWanted
+	return grpc.WithChainStreamInterceptor(k.relayed.open)
+}
+
+func (r *relayed) sent() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.since.IsZero() {
+		r.since = time.Now()
+	}
+	if !r.armed {
+		r.armed = true
+		time.AfterFunc(r.patience, r.check)
+	}
+}
+
+func (r *relayed) answered() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.since = time.Time{}
+}
+
+func (r *relayed) check() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.since.IsZero() {
+		if left := max(r.patience-time.Since(r.since), r.interval-time.Since(r.reported)); left > 0 {
+			time.AfterFunc(left, r.check)
+			return
+		}
+		r.since, r.reported = time.Time{}, time.Now()
+		signal(r.overdue)
+	}
+	r.armed = false
+}
+
+func (r *relayed) open(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	r.sent() // opening waits for the connection
+	s, err := open(ctx, desc, conn, method, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return relayedStream{s, r}, nil
+}
+
+type relayedStream struct {
+	grpc.ClientStream
+	watch *relayed
+}
+
+// SendMsg implements grpc.ClientStream.
+func (s relayedStream) SendMsg(message any) error {
+	s.watch.sent()
+	return s.ClientStream.SendMsg(message)
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s relayedStream) RecvMsg(message any) error {
+	err := s.ClientStream.RecvMsg(message)
+	if err == nil {
+		s.watch.answered()
+	}
+	return err
+}
+
+// signal wakes the receiver of a channel with room for one element.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

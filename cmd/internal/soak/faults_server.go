@@ -185,19 +185,27 @@ func (f *fault) hungDisk(m *machine) error {
 func (f *fault) fullDisk(m *machine) error {
 	f.say("%s", m.Name)
 	filler := filepath.Join(m.mountPoint, "filler")
-	complaints := func() int {
-		return strings.Count(f.Process(m.service(roleServer).name()).Log(), "disk is full")
-	}
-	before := complaints()
+	const full, resumed = "disk is full", "disk has free space again"
+	log := func() string { return f.Process(m.service(roleServer).name()).Log() }
+	before := strings.Count(log(), full)
 	err := f.await(f.ctx, recoveryLimit, m.Name+" to notice its full disk", func(ctx context.Context) error {
 		// Again and again, since the server frees space when it trims its log.
-		if err := m.withFile(filler, fill); err != nil || complaints() > before {
+		if err := m.withFile(filler, fill); err != nil || strings.Count(log(), full) > before {
 			return err
 		}
 		// The server needs space only when its log outgrows its files.
 		return errors.Join(errors.New("its log does not say so"), f.growLog(ctx))
 	})
-	return errors.Join(err, sleep(f.ctx, f.longOnce(2*beyondExpiry)), m.withFile(filler, os.Remove))
+	if err = errors.Join(err, sleep(f.ctx, f.longOnce(2*beyondExpiry)), m.withFile(filler, os.Remove)); err != nil {
+		return err
+	}
+	// The server looks for space only now and then. Until it has, the next fault would overlap with this one.
+	return f.await(f.ctx, recoveryLimit, m.Name+" to resume", func(context.Context) error {
+		if text := log(); strings.LastIndex(text, resumed) < strings.LastIndex(text, full) {
+			return errors.New("its log does not say so")
+		}
+		return nil
+	})
 }
 
 // growLog adds 4 MiB to the log with few entries: reports of a manual fence that has failed, which change nothing else.

@@ -287,6 +287,7 @@ func TestRestore_refuses(t *testing.T) {
 		{func(e *Entry) { e.Session = 0 }, "session 0"},
 		{func(e *Entry) { e.Policy = Policies }, "policy 3 is unknown"},
 		{func(e *Entry) { e.Until = every + 1 }, "waits for 0x80"},
+		{func(e *Entry) { e.Until = Hold | Boot }, "waits for 0xa0, which is unknown"},
 		{func(e *Entry) { e.Until = Operator }, "waits for 0x2 under policy 0"},
 		{func(e *Entry) { e.Policy = PolicyManual }, "waits for 0x5 under policy 1"},
 		{func(e *Entry) { e.JID = -2 }, "journal -2"},

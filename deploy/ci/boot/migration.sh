@@ -13,6 +13,8 @@ migration() {
 old_cluster() {
 	hand_over
 	resources | sed 's/provider="gulm"/provider="pacemaker"/' >"$dir/share/resources"
+	# Pacemaker's shutdown can hang if it begins during the first election.
+	each on 'until crmadmin --status "$(uname -n)" 2>&1 | grep -E "S_(IDLE|NOT_DC)"; do sleep 2; done' >>"$dir/migration.log"
 	each on 'systemctl stop pacemaker'
 	each on 'systemctl stop corosync && sed -i "s/name: farm/name: old/" /etc/corosync/corosync.conf'
 	on fs1 'tunegfs2 -o locktable=old:data /dev/ubdc'

@@ -21,7 +21,8 @@ func TestReal_onlyStandbyReachable(t *testing.T) {
 	c := realCluster(t, 3, true)
 	c.StartServers()
 	var status statusJSON
-	if err := json.Unmarshal([]byte(eventually(t, "a master", succeeded, append(c.ToolArgs(), "status", "--json")...).Stdout), &status); err != nil {
+	hasStandby := func(r tooltest.Result) bool { return succeeded(r) && strings.Contains(r.Stdout, `"role": "standby"`) }
+	if err := json.Unmarshal([]byte(eventually(t, "a standby", hasStandby, append(c.ToolArgs(), "status", "--json")...).Stdout), &status); err != nil {
 		t.Fatal(err)
 	}
 	standby := status.Servers[slices.IndexFunc(status.Servers, func(s serverJSON) bool { return s.Role == "standby" })].Name

@@ -52,7 +52,7 @@ must_run() {
 use_race_detector() {
 	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
 	# shellcheck disable=SC2034 # the flags of go test, for the steps
-	race=(-race -vet=off -cpu 1 -short)
+	race=(-race -vet=off -cpu 1 -parallel 4 -short) # tests that otherwise mostly wait compete for the CPU here
 }
 
 tree_git() { git -c safe.directory="$root" "$@"; }

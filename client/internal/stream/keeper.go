@@ -64,7 +64,11 @@ type Keeper struct {
 
 // New returns a Keeper that has no stream before Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{Config: cfg, detour: route.Pauses{Min: detourMin, Max: detourMax}, beatWanted: make(chan struct{}, 1)}
+	wanted := make(chan struct{}, 1)
+	return &Keeper{
+		Config: cfg, detour: route.Pauses{Min: detourMin, Max: detourMax}, beatWanted: wanted,
+		relayed: relayed{patience: cfg.Servers.Retry().Answer / relayedShare, interval: cfg.Live.Beat, overdue: wanted},
+	}
 }
 
 // Master returns the address of the server with the stream, "" without one.

@@ -14,12 +14,13 @@ const relayedShare = 4
 // relayed watches the streams that the node daemon relays to the master. Its own stream may carry only heartbeats, and would
 // notice a silent master up to one interval later. Not every relayed message has a reply, so a missing one only causes a heartbeat.
 type relayed struct {
-	mu sync.Mutex
 	// patience is how long a reply may be missing. interval is the least time between two reports, which bounds the additional
 	// load on a slow master.
 	patience, interval time.Duration
 	// overdue has one element when a heartbeat should be sent now.
 	overdue chan<- struct{}
+
+	mu sync.Mutex
 	// since is when the first message after the newest reply was sent, zero if none was.
 	since    time.Time
 	reported time.Time
@@ -29,9 +30,6 @@ type relayed struct {
 
 // WatchRelayed returns the option for a connection on which other streams lead to the master.
 func (k *Keeper) WatchRelayed() grpc.DialOption {
-	k.relayed.mu.Lock()
-	defer k.relayed.mu.Unlock()
-	k.relayed.patience, k.relayed.interval, k.relayed.overdue = k.Servers.Retry().Answer/relayedShare, k.Live.Beat, k.beatWanted
 	return grpc.WithChainStreamInterceptor(k.relayed.open)
 }
 

@@ -26,7 +26,7 @@ func TestStream_RejectedMessageAcknowledgesNothing(t *testing.T) {
 		checktest.Err(t, err, nil)
 		for result, want := range map[error]error{nil: nil, route.ErrBehind: live.ErrLost} {
 			l := live.New(d, func(live.Change) {})
-			s := &stream{keeper: New(Config{Session: judge{err: result}, Live: l}), silence: newSilenceTimer(time.Hour, func() {})}
+			s := &stream{keeper: &Keeper{Config: Config{Session: judge{err: result}, Live: l}}, silence: newSilenceTimer(time.Hour, func() {})}
 			checktest.Err(t, s.handleMessage(&gulmv1.SessionReply{Beat: l.NextBeat()}), result)
 			checktest.Err(t, l.Check(), want)
 			s.silence.stop()

@@ -52,6 +52,7 @@ func TestIsolatedMaster_GivesNoFinalAnswer(t *testing.T) {
 				t.Errorf("%s is not answered with a majority", name)
 			}
 			w.Net.Partition([]string{lead}, w.others(lead))
+			time.Sleep(time.Nanosecond) // on the simulated clock, the last confirmation would be as new as the next call
 			if answered(t.Context(), r) {
 				t.Errorf("%s is answered without a majority", name)
 			}

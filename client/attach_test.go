@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // attachingServer answers the first message of a stream.
@@ -134,6 +135,20 @@ func TestHoldings_HaveThePositionOfOtherResults(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A correction would unlock what the withdrawal must retain.
+func TestAttach_PendingWithdrawalCountsAsLost(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		_, _, err := s.ls.Gulm().startWithdraw([]byte(s.hold(EX).Name()))
+		wantErr(t, err, nil)
+		s.attach("term: 2 applied: 2 seen_index: 2", nil)
+		s.attach("term: 3 applied: 2 lost: true differing {mode: MODE_EX}", gulmerr.ErrUnavailable)
+		s.wantSent("WITHDRAW")
+		report := s.ls.node.holdings()[0].GetHoldings()
+		wantEqual(t, "term", report.GetOthersTerm(), 2)
+		wantEqual(t, "index", report.GetOthersIndex(), witness.Unplaced)
+	})
 }
 
 func TestCorrections_AfterLostEntries(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // The servers may lose the newest entries of their log, if disks fail together with the power. Then a
@@ -41,16 +42,28 @@ func (n *Node) holdings() []*gulmv1.SessionRequest {
 		parts = append(parts, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{Locks: locks[:locksPerReport]}})
 		locks = locks[locksPerReport:]
 	}
+	if n.isWithdrawing() {
+		n.pipe.Others.Note()
+	}
 	others := n.pipe.Others.Position(n.seen.Term)
 	return append(parts, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{
 		Locks: locks, OthersTerm: others.Term, OthersIndex: others.Index, Doubts: n.doubts, Last: true,
 	}})
 }
 
-// resume prepares the session for a stream that the servers have attached.
-func (n *Node) resume(a *gulmv1.Attached) {
+// isWithdrawing reports whether the servers have yet to retain locks that this process has forgotten. These can be neither compared
+// nor corrected, so the withdrawal counts as a lost one.
+func (n *Node) isWithdrawing() bool {
+	return slices.ContainsFunc(n.pipe.Pending(), func(r *pipeline.Request) bool { return r.Msg.GetOp() == gulmv1.Op_OP_WITHDRAW })
+}
+
+// resume prepares the session for a stream that the servers have attached. After an error nothing has changed.
+func (n *Node) resume(a *gulmv1.Attached) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.isWithdrawing() && a.GetLost() {
+		return gulmerr.New(gulmerr.ErrUnavailable, "a withdrawal began after this node had reported its locks")
+	}
 	n.pipe.SpoilLostWrites(n.seen.Term, a.GetValuesLost())
 	n.pipe.LostTokens = a.GetLostTokens()
 	n.seenMore = n.seenMore && n.seen.Term == a.GetTerm()
@@ -76,6 +89,7 @@ func (n *Node) resume(a *gulmv1.Attached) {
 	n.pipe.Restart()
 	n.order = order.New(a, n.pipe.Numbered())
 	n.pipe.SetPaused(a.GetDoubt())
+	return nil
 }
 
 // corrections returns the requests after which the servers have all locks as this node has them, or had them before its

@@ -323,35 +323,43 @@ func (m *Mount) Unmount(ctx context.Context) error {
 
 // Withdraw gives up the lockspace as if the node had failed there only: its locks are retained until
 // another node has replayed its journal. The caller has stopped all I/O to the file system, and is
-// not fenced. For this process the locks and the lockspace end at once. The node can mount the file
+// not fenced, unless the servers lose log entries meanwhile. For this process the locks and the lockspace end at once. The node can mount the file
 // system again when its journal is recovered, or as the first mounter. Errors as for Unmount.
 func (m *Mount) Withdraw(ctx context.Context) error {
 	if err := m.stopReplays(ctx); err != nil {
 		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
 	}
 
-	ls := m.space
-	n := ls.node
-	n.mu.Lock()
-	var ends []context.CancelCauseFunc
-	if n.err == nil && m.phase == mountHeld {
-		ls.phase, ls.answered = spaceLeaving, make(chan struct{})
-		ends = ls.removeLocks(nil, ErrNoLockspace)
-	}
-	n.mu.Unlock()
+	answered, ends, err := m.startWithdraw()
 	for _, end := range ends {
 		end(ErrUnlocked)
 	}
+	if err == nil {
+		_, err = awaitAnswer(ctx, answered)
+	}
+	if err != nil {
+		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
+	}
+	m.space.node.log.Warn("withdrawn", "lockspace", m.space.name, "jid", m.jid)
+	return nil
+}
 
-	err := m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW}, func(err error) {
+// startWithdraw removes the locks and queues the request in one step, so that a report after log loss finds one or the other.
+// The caller ends the contexts of the locks.
+func (m *Mount) startWithdraw() (answered <-chan answer, ends []context.CancelCauseFunc, err error) {
+	ls, n := m.space, m.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.err != nil || m.phase != mountHeld {
+		return nil, nil, cmp.Or(n.err, error(ErrNotMounted))
+	}
+	ls.phase, ls.answered = spaceLeaving, make(chan struct{})
+	ends = ls.removeLocks(nil, ErrNoLockspace)
+	r := &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number}}
+	return n.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
 		m.handleEnd(err)
 		ls.remove(ErrNoLockspace)
-	})
-	if err != nil {
-		return fmt.Errorf("withdraw from %q: %w", ls.name, err)
-	}
-	n.log.Warn("withdrawn", "lockspace", ls.name, "jid", m.jid)
-	return nil
+	}), ends, nil
 }
 
 // handleEnd takes the answer to UNMOUNT or WITHDRAW.

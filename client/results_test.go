@@ -155,7 +155,7 @@ func TestDeclinedGrant_LeavesAKeptLockToTheNode(t *testing.T) {
 		wantErr(t, err, nil)
 		synctest.Wait()
 		n := s.ls.node
-		n.resume(&gulmv1.Attached{Term: 2, Applied: 2, SeenIndex: 1, Ordered: true, LostTokens: 10})
+		wantErr(t, n.resume(&gulmv1.Attached{Term: 2, Applied: 2, SeenIndex: 1, Ordered: true, LostTokens: 10}), nil)
 		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED mode: MODE_EX token: 10} index: 2")
 		pending(t, s.results)
 		if undo := n.pipe.Pending()[0].Msg; undo.GetOp() != gulmv1.Op_OP_UNLOCK || Flag(undo.GetFlags()) != AdoptOrphan {

@@ -30,7 +30,7 @@ func (n streamSession) Attach() *gulmv1.SessionRequest {
 
 func (n streamSession) Holdings() []*gulmv1.SessionRequest { return n.holdings() }
 
-func (n streamSession) Resume(a *gulmv1.Attached) { n.resume(a) }
+func (n streamSession) Resume(a *gulmv1.Attached) error { return n.resume(a) }
 
 func (n streamSession) Connected(addr string) {
 	n.events.Put(Event{Kind: EventConnected, At: time.Now(), Server: addr})

@@ -255,8 +255,7 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 		return nil, route.ErrBehind
 	}
 
-	session.Resume(first.GetAttached())
-	return first, nil
+	return first, session.Resume(first.GetAttached())
 }
 
 // attach binds the stream to the session.
@@ -293,7 +292,9 @@ func (s *stream) read() error {
 		}
 		s.answers.rest()
 		if message.GetAttached() != nil { // the servers take requests from now on
-			s.keeper.Session.Resume(message.GetAttached())
+			if err := s.keeper.Session.Resume(message.GetAttached()); err != nil {
+				return err
+			}
 		}
 		if err := s.handleMessage(message); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
@@ -26,6 +27,8 @@ type doubt struct {
 	suspected []string
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
+	// logouts counts those that are not committed yet. It rises before their holders are cleared, so read it after these.
+	logouts atomic.Int64
 
 	mu sync.Mutex
 	// cleared are the holders that have nothing which this log lacks, and accounted the nodes that had only such
@@ -173,7 +176,7 @@ func (t *term) nothingLost(d *state.Doubt) string {
 	}
 	waits := false
 	t.m.cfg.Machine.View(func(s *state.State) { waits = t.isIncomplete(s) || len(t.unaccounted(s)) > 0 })
-	if waits {
+	if waits || t.doubt.logouts.Load() > 0 {
 		return ""
 	}
 	return "every node is accounted for"

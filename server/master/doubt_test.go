@@ -67,6 +67,28 @@ func TestDoubt_WaitsForAllNodesAndARecoveredMajority(t *testing.T) {
 	})
 }
 
+func TestDoubt_OutlastsTheLogoutThatClearsAHolder(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		ends := func() bool { return r.nothingLost(r.state().Doubt()) != "" }
+		number := r.holder("n1")
+		r.openDoubt("n2", "n3", "n4")
+		time.Sleep(2 * rigExpiry)
+		for range cap(r.m.calls) {
+			r.m.calls <- struct{}{}
+		}
+		abandoned, cancel := context.WithCancel(r.ctx)
+		cancel()
+		done := make(chan bool, 1)
+		go func() { done <- succeeds(r.m.Logout(abandoned, state.Logout{Session: number})) }()
+		synctest.Wait()
+		early := ends()
+		<-r.m.calls
+		r.want("the logout is committed", <-done, true)
+		r.want("the doubt ends before it", early, false)
+		r.want("the doubt ends after it", ends(), true)
+	})
+}
+
 func TestDoubt_EndsEarlyOnlyIfAbsentLogsHaveNothingMore(t *testing.T) {
 	for _, more := range []bool{false, true} {
 		onRig(t, 3, func(r *rig) {

@@ -45,6 +45,30 @@ func (m *Master) Judged(session uint64) {
 	})
 }
 
+// Logout is Do for a logout. During a doubt it also clears the holder, unless its locks stay with the node.
+func (m *Master) Logout(ctx context.Context, logout state.Logout) (state.Result, error) {
+	t, err := m.master()
+	if err != nil {
+		return state.Result{}, err
+	}
+	keepsLocks, suspect := false, false
+	m.cfg.Machine.View(func(s *state.State) {
+		x, _ := s.Members().Session(logout.Session)
+		keepsLocks = logout.Ended && x.Program.OnEnd == member.KeepLocks
+		suspect = s.Doubt().Open() && s.Doubt().Predates(logout.Session)
+	})
+	if suspect {
+		// The session may leave a dirty journal. That stands for its lost locks only if it is dirty when the doubt ends.
+		t.doubt.logouts.Add(1)
+		defer t.doubt.logouts.Add(-1)
+		ctx = context.WithoutCancel(ctx)
+	}
+	if !keepsLocks {
+		m.Judged(logout.Session)
+	}
+	return m.Do(ctx, logout)
+}
+
 // ReleasedLost records that a session of a node which the state does not know holds nothing.
 func (m *Master) ReleasedLost(node string, session uint64) {
 	if t := m.serving.Load(); t != nil {

@@ -197,10 +197,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 			return nil, err
 		}
 	}
-	if !req.GetEnded() || found.Program.OnEnd != member.KeepLocks {
-		e.cfg.Master.Judged(found.Number) // it gives up all that it holds
-	}
-	result, err := e.cfg.Master.Do(ctx, logout)
+	result, err := e.cfg.Master.Logout(ctx, logout)
 	if err != nil {
 		return nil, err
 	}

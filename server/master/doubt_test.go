@@ -89,6 +89,19 @@ func TestDoubt_OutlastsTheLogoutThatClearsAHolder(t *testing.T) {
 	})
 }
 
+func TestDoubt_RefusedLogoutClearsNoHolder(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		number := r.holder("n1")
+		enter := state.Request{Seq: 2, Op: state.OpEnterView, Lockspace: 1}
+		r.apply(&state.Batch{Groups: []state.Group{{Session: number, Requests: []state.Request{enter}}}})
+		r.openDoubt()
+		result, err := r.m.Logout(r.ctx, state.Logout{Session: number})
+		r.must(err)
+		r.want("a member's logout is refused", errors.Is(Refused(result.Reason, "logout"), gulmerr.ErrInUse), true)
+		r.want("its node is unaccounted for", r.m.Unaccounted(r.state(), "n1"), true)
+	})
+}
+
 func TestDoubt_EndsEarlyOnlyIfAbsentLogsHaveNothingMore(t *testing.T) {
 	for _, more := range []bool{false, true} {
 		onRig(t, 3, func(r *rig) {

@@ -45,7 +45,8 @@ func (m *Master) Judged(session uint64) {
 	})
 }
 
-// Logout is Do for a logout. During a doubt it also clears the holder, unless its locks stay with the node.
+// Logout is Do for a logout. During a doubt it also clears the holder, unless its locks stay: with the node, or because
+// a lockspace's member cannot log out.
 func (m *Master) Logout(ctx context.Context, logout state.Logout) (state.Result, error) {
 	t, err := m.master()
 	if err != nil {
@@ -54,7 +55,7 @@ func (m *Master) Logout(ctx context.Context, logout state.Logout) (state.Result,
 	keepsLocks, suspect := false, false
 	m.cfg.Machine.View(func(s *state.State) {
 		x, _ := s.Members().Session(logout.Session)
-		keepsLocks = logout.Ended && x.Program.OnEnd == member.KeepLocks
+		keepsLocks = logout.Ended && x.Program.OnEnd == member.KeepLocks || !logout.Ended && s.Views().IsMember(logout.Session)
 		suspect = s.Doubt().Open() && s.Doubt().Predates(logout.Session)
 	})
 	if suspect {

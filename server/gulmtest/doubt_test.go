@@ -50,16 +50,18 @@ func forget(t *testing.T, seed *Seed) {
 		names, choices := c.Config.Lock.Servers, rnd.Uint64()
 		c.opt.Log.Info("fault", "what", "entries lost", "choices", choices)
 		rnd := (&Seed{N: choices}).Rand("loss")
+		w.slowMounts.Store(true) // a journal whose mount is lost may not be replayed, see safety.md
 		if len(names) == 1 {
 			copies = append(copies, c.CopyDisk(names[0]))
 			time.Sleep(time.Duration(rnd.IntN(400)) * time.Millisecond)
 			c.ForgetSince(names[0], copies[len(copies)-1])
-			if w.Journals == 0 { // a journal whose mount is lost may not be replayed, see safety.md
+			if w.Journals == 0 { // older copies lack mounts that are in use
 				forgetAgain(c, rnd, copies)
 			}
 		} else {
 			forgetOneOfThree(c, rnd)
 		}
+		w.slowMounts.Store(false)
 		w.hit("entries lost")
 	}
 	awaitWork(c, w)

@@ -47,6 +47,8 @@ type Workload struct {
 	kernel kernelLedger
 	// slowReplays keeps replays of journals from finishing.
 	slowReplays atomic.Bool
+	// slowMounts keeps nodes from using a new mount.
+	slowMounts atomic.Bool
 
 	mu         sync.Mutex
 	done       map[string]int         // completed rounds by node

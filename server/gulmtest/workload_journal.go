@@ -80,6 +80,9 @@ func (b *mountUse) joinAndMount(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for w.slowMounts.Load() && ctx.Err() == nil {
+		sleepCtx(ctx, 100*time.Millisecond)
+	}
 	if err := b.boot.Await(ctx); err != nil {
 		return err
 	}

@@ -323,7 +323,7 @@ func (m *Mount) Unmount(ctx context.Context) error {
 
 // Withdraw gives up the lockspace as if the node had failed there only: its locks are retained until
 // another node has replayed its journal. The caller has stopped all I/O to the file system, and is
-// not fenced, unless the servers lose log entries meanwhile. For this process the locks and the lockspace end at once. The node can mount the file
+// not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and the lockspace end at once. The node can mount the file
 // system again when its journal is recovered, or as the first mounter. Errors as for Unmount.
 func (m *Mount) Withdraw(ctx context.Context) error {
 	if err := m.stopReplays(ctx); err != nil {

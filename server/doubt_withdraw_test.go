@@ -74,3 +74,35 @@ func TestDoubt_WithdrawnLocksOutlastTheReplay(t *testing.T) {
 		})
 	}
 }
+
+// The only writer fails with a lock that the servers have lost. Its journal has to wait for the next first mounter, and so has the spectator.
+func TestDoubt_SpectatorWaitsForTheReplay(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 3}, func(t *testing.T, w *world) {
+		writer, spectator, next := w.boot("n1"), w.boot("n2"), w.boot("n3")
+		mountFirst := func(u *user, replay func()) {
+			mount, err := u.Mount(t.Context(), client.MountOptions{Journals: 2, OnRecover: func(context.Context, client.Recovery) error { return nil }})
+			if err == nil {
+				replay()
+				err = mount.OthersMayMount(t.Context())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		mountFirst(writer, func() {})
+		if _, err := spectator.Mount(t.Context(), client.MountOptions{Spectator: true}); err != nil {
+			t.Fatal(err)
+		}
+		w.LoseEntries(func() { writer.take("x", client.EX) })
+		x := spectator.startLock("x", client.PR)
+		mountFirst(next, func() {
+			if _, err := next.Lock(t.Context(), "journal", client.EX, client.DuringRecovery); err != nil {
+				t.Fatal(err)
+			}
+			if time.Sleep(expiry); x.answered() {
+				t.Fatal("the lock was granted before the journal was replayed")
+			}
+		})
+		x.granted(time.Minute)
+	})
+}

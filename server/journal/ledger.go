@@ -18,6 +18,7 @@ type Ledger struct {
 	spaces   []Space // by lockspace
 	index    uint64
 	stamp    int64
+	level    uint32
 	events   []Event
 	notes    []Note
 }
@@ -33,6 +34,9 @@ func (l *Ledger) Clone(entries *retained.Table) Ledger {
 
 // Begin says where in the log the following calls stand, and when.
 func (l *Ledger) Begin(index uint64, stamp int64) { l.index, l.stamp = index, stamp }
+
+// SetLevel says which level the cluster has during the following calls; without it the rules are those of level 1.
+func (l *Ledger) SetLevel(level uint32) { l.level = level }
 
 // TakeEvents returns what happened since it was last called; the caller owns it.
 func (l *Ledger) TakeEvents() []Event {
@@ -231,10 +235,18 @@ func (l *Ledger) Abandon(lockspace uint32, session uint64, policy retained.Polic
 // lockspace.
 func (l *Ledger) Distrust() {
 	for i := range l.spaces {
-		if p := &l.spaces[i]; p.hasReplayer() {
+		if p := &l.spaces[i]; l.isInUse(p) {
 			l.retained.SetLost(p.Lockspace, true)
 		}
 	}
+}
+
+// spectatorLevel is the cluster's level from which lost locks also block a lockspace that has only spectators.
+const spectatorLevel = 3
+
+// isInUse reports whether a mount may read the file system before all its journals are replayed.
+func (l *Ledger) isInUse(p *Space) bool {
+	return p.hasReplayer() || l.level >= spectatorLevel && slices.ContainsFunc(p.Mounts, func(m Mount) bool { return m.State == Mounted })
 }
 
 // remove removes a mount, and takes the journals from it that it has or replays.
@@ -242,7 +254,7 @@ func (l *Ledger) remove(p *Space, session uint64) Mount {
 	i := slices.IndexFunc(p.Mounts, func(m Mount) bool { return m.Session == session })
 	m := p.Mounts[i]
 	p.Mounts = slices.Delete(p.Mounts, i, i+1)
-	if !p.hasReplayer() {
+	if !l.isInUse(p) {
 		l.retained.SetLost(p.Lockspace, false) // the next mounter replays all journals before it begins
 	}
 

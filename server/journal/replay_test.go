@@ -57,3 +57,22 @@ func TestReplay_LostLocksLastWhileMounted(t *testing.T) {
 		}
 	}
 }
+
+func TestReplay_LostLocksBlockSpectatorsFromLevel3(t *testing.T) {
+	for level, want := range map[uint32]bool{2: false, 3: true} {
+		l := abandoned(false)
+		l.SetLevel(level)
+		l.Mount(MountRequest{Lockspace: 1, Session: 4, NodeID: member.NodeID{Node: "4", Incarnation: 1}, Spectator: true})
+		l.Distrust()
+		l.Unmount(1, 2)
+		l.Unmount(1, 3)
+		kept := l.retained.HasLost(1)
+		l.Distrust()
+		if kept != want || l.retained.HasLost(1) != want {
+			t.Errorf("level %d: lost locks block after the last writer: %v; after the next loss: %v", level, kept, l.retained.HasLost(1))
+		}
+		if l.Unmount(1, 4); l.retained.HasLost(1) {
+			t.Errorf("level %d: lost locks block without any mount", level)
+		}
+	}
+}

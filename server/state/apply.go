@@ -33,6 +33,7 @@ func (s *State) Apply(index uint64, stamp int64, c Command) Result {
 func (s *State) begin(index uint64, stamp int64) {
 	s.locks.SetLevel(s.Level())
 	s.locks.Begin(index, stamp)
+	s.journals.SetLevel(s.Level())
 	s.journals.Begin(index, stamp)
 	s.views.SetLevel(s.Level())
 	s.views.Begin(index, stamp)

@@ -23,6 +23,9 @@ func (m *machine) tell(name, key, value string) {
 		if d.asked == "" {
 			t.Errorf("node %d: %s: surplus event_done", m.number, name)
 		}
+		if d.asked == "leaving" && d.running {
+			t.Errorf("node %d: %s: left while it runs", m.number, name)
+		}
 		m.log = append(m.log, fmt.Sprintf("dlm: %s: group event done %s", name, value))
 		if d.asked == "leaving" || value != "0" {
 			d.left = true

@@ -26,7 +26,7 @@
 #
 # After procedures or pacemaker the machines belong to Pacemaker: only these can follow.
 #
-# It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, Go, current package lists (apt-get update), 5 GB of disk and
+# It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, gcc, libc6-dev, Go, current package lists (apt-get update), 5 GB of disk and
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
 # DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of release 0.1.0,

@@ -42,6 +42,13 @@ cpu_of() {
 	echo "${cpus[($1 + $$) % ${#cpus[@]}]}"
 }
 
+# prepare_uml DIRECTORY adds what run_uml needs to the unpacked package user-mode-linux.
+prepare_uml() { cc -O1 -Wall -shared -fPIC -o "$1/uml-timer.so" deploy/ci/kernel/uml-timer.c; }
+
+run_uml() { # DIRECTORY N ARGUMENT...
+	within setsid taskset -c "$(cpu_of "$2")" env TMPDIR=/dev/shm "LD_PRELOAD=$1/uml-timer.so" "$1/usr/bin/linux.uml" "${@:3}"
+}
+
 # find_machine NAME sets kernel and traced: the processes that are the machine's kernel, and those that run in it.
 find_machine() {
 	local p

@@ -62,6 +62,7 @@ image() {
 	cp -a "$DEBIAN" "$root"
 	(cd "$dir" && apt-get -q -o APT::Sandbox::User=root download user-mode-linux)
 	dpkg -x "$dir"/user-mode-linux_*.deb "$dir/uml"
+	prepare_uml "$dir/uml"
 	modules=$(echo "$dir"/uml/usr/lib/uml/modules/*)
 	mkdir -p "$root"/usr/lib/modules "$root"/{data,share} "$root/etc/gulm"
 	cp -a "$modules" "$root/usr/lib/modules/"
@@ -189,7 +190,7 @@ power_on() {
 		n=${number[$m]}
 		rm -f "$dir/share/$m"/*
 		[[ -p $dir/$m.keyboard ]] || mkfifo "$dir/$m.keyboard"
-		TMPDIR=/dev/shm within setsid taskset -c "$(cpu_of "$n")" "$dir/uml/usr/bin/linux.uml" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
+		run_uml "$dir/uml" "$n" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
 			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:$(printf %02x "$n")" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
 			"ubd0=$dir/disk/$m,$dir/root.img" "ubd1c=$dir/disk/shared" "ubd2c=$dir/disk/plain" "ubd3c=$dir/disk/sbd" </dev/null >>"$dir/$m.log" 2>&1 \
 			3<>"$dir/$m.keyboard" 4>"$dir/$m.screen" &

@@ -13,6 +13,7 @@ unpack_kernel() { # DIRECTORY
 }
 
 prepare_boot() {
+	prepare_uml "$dir/pkg"
 	cat >"$dir/first" <<-'INIT'
 		#!/bin/bash
 		export PATH=/usr/sbin:/usr/bin
@@ -32,8 +33,7 @@ prepare_boot() {
 }
 
 run_machine() { # N MEGABYTES
-	TMPDIR=/dev/shm within setsid taskset -c "$(cpu_of "$1")" "$dir/pkg/usr/bin/linux.uml" \
-		"mem=$2M" rootfstype=hostfs rootflags=/ ro "init=$dir/first" con=null con0=null,fd:1 \
+	run_uml "$dir/pkg" "$1" "mem=$2M" rootfstype=hostfs rootflags=/ ro "init=$dir/first" con=null con0=null,fd:1 \
 		"umid=node$1" "uml_dir=$dir/control/" "eth0=tuntap,tap0$1,$(mac 0 "$1")" "eth1=tuntap,tap1$1,$(mac 1 "$1")" \
 		"ubd0c=$dir/disk/a" "ubd1c=$dir/disk/b" "ubd2c=$dir/disk/c" "ubd3c=$dir/disk/d" "ubd4c=$dir/disk/e" "DIR=$dir" "NODE=$1"
 }

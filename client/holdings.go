@@ -61,7 +61,7 @@ func (n *Node) isWithdrawing() bool {
 func (n *Node) resume(a *gulmv1.Attached) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.isWithdrawing() && a.GetLost() {
+	if a.GetLost() && n.isWithdrawing() {
 		return gulmerr.New(gulmerr.ErrUnavailable, "a withdrawal began after this node had reported its locks")
 	}
 	n.pipe.SpoilLostWrites(n.seen.Term, a.GetValuesLost())

@@ -90,7 +90,7 @@ step_releases() {
 step_race() {
 	use_race_detector
 	run go test "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,daemon}
-	run go test "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{secrets,tool,reclaim} ./server/{master,rpc,session,machine}
+	run go test "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{secrets,tool,reclaim} ./server/{master,rpc/...,session,machine}
 	GULM_SEED=1 must_run TestSimulation "${race[@]}" ./server/gulmtest -schedules 1
 }
 

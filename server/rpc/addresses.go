@@ -1,15 +1,11 @@
 package rpc
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/replica"
 )
 
 // servers lists the lock servers in rank order, each with the address at which it answers.
@@ -46,21 +42,4 @@ func (e *Edge) target(server string) string {
 func (e *Edge) connectTarget(target string) (*grpc.ClientConn, error) {
 	server, _, _ := strings.Cut(target, " ")
 	return e.cfg.Connect(server)
-}
-
-// waitForMoves reports, on the master, the servers that have not answered at their configured addresses.
-func (e *Edge) waitForMoves() (out []*gulmv1.Wait) {
-	moving := e.cfg.Replica.Moving()
-	if len(moving) == 0 || !e.cfg.Master.Serving() {
-		return nil
-	}
-	for _, s := range e.cfg.Cluster().Servers() {
-		if address, _ := e.cfg.Addresses.Core(s); address != s.CoreAddr {
-			text := fmt.Sprintf("move of server %s: it runs at %s, and is configured at %s", s.Name, address, s.CoreAddr)
-			out = append(out, serverWait(diagnosis.KindServerAddress, s.Name, text))
-		} else if slices.Contains(moving, replica.Peer{Name: s.Name, RaftAddr: s.RaftAddr}) {
-			out = append(out, diagnosis.KindServerChange.Wait(fmt.Sprintf("server %s at its new address %s: restart it there", s.Name, s.RaftAddr), 0))
-		}
-	}
-	return out
 }

@@ -16,11 +16,9 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/text"
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/lock"
-	"lock_gulmd/server/master"
-	"lock_gulmd/server/replica"
 	"lock_gulmd/server/retained"
+	"lock_gulmd/server/rpc/internal/status"
 	"lock_gulmd/server/state"
 )
 
@@ -32,151 +30,13 @@ const (
 	bytesPerMessage     = 1 << 20
 )
 
-// mereAlarms are the kinds for which nothing waits.
-var mereAlarms = []diagnosis.Kind{
-	diagnosis.KindFenceNoReboot, diagnosis.KindSharedOutlet, diagnosis.KindLogDropped, diagnosis.KindNodeLog,
-	diagnosis.KindServerSettings, diagnosis.KindNodeSettings,
-}
-
 // Status returns this server's view of itself and the cluster.
 func (e *Edge) Status(ctx context.Context, req *gulmv1.StatusRequest) (*gulmv1.StatusReply, error) {
-	s := e.cfg.Replica.Status()
-	reply := &gulmv1.StatusReply{
-		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Term: s.Term, Master: s.Leader,
-		Quorate: s.Quorate, Quorum: e.quorum(s), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
-		UptimeMs: time.Since(e.started).Milliseconds(), Version: e.cfg.Version, Durability: e.cfg.Cluster().Lock.Durability,
-		Refusals: e.cfg.Refusals(), Level: e.cfg.Machine.Level, ClusterId: s.Cluster, KeyId: e.keyID(), DataLost: s.DataLost,
-		ClusterLeaseMs: e.cfg.Cluster().Lock.ClusterLease.Milliseconds(),
-	}
-	reply.Configuration, reply.DifferingFiles = e.cfg.Configured()
-	if !e.leasesOnly(caller(ctx)) { // they name fence devices
-		reply.ConfigurationWarnings = e.otherWarnings()
-	}
-	e.cfg.Machine.View(func(st *state.State) {
-		counts := st.Locks().Counts()
-		reply.Locks, reply.Waiters = uint64(counts.Locks), uint64(counts.Waiting+counts.Converting)
-		reply.Resources, reply.Lockspaces = uint64(counts.Resources), uint64(counts.Lockspaces)
-		ranges := counts.Ranges
-		reply.Ranges, reply.RangeWaiters, reply.RangeFiles = uint64(ranges.Ranges), uint64(ranges.Waiting), uint64(ranges.Files)
-		reply.Sessions, reply.Digest = services(st), st.Digest()
-		reply.Servers = e.serverStatus(s, st.ServersLeft())
-		reply.Breaker, reply.FaultyFences = e.breaker(st.Breaker()), e.faultyFences(st)
-		if text := e.cfg.Master.WaitingForDoubt(st); text != "" {
-			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(text, 0)}
-		}
-	})
-
-	if e.cfg.Credentials != nil {
-		reply.CertificateEndsMs = e.cfg.Credentials().Pair.Leaf.NotAfter.UnixMilli()
-	}
-	if e.cfg.Revocations != nil {
-		reply.Revocations = e.cfg.Revocations.Status()
-	}
-
-	reply.UnusedLocks = min(e.cfg.Master.UnusedLocks(), reply.GetLocks()) // the nodes may have unlocked some since
-	if !req.GetBrief() {
-		e.addCluster(reply)
-	}
-	for _, w := range e.serverWaits(s) {
-		if !req.GetBrief() || w.GetServer() == e.cfg.Server {
-			reply.Waits = append(reply.Waits, w)
-		}
-	}
-	for _, w := range reply.GetWaits() {
-		if !slices.Contains(mereAlarms, diagnosis.Kind(w.GetKind())) {
-			reply.WaitingFor = append(reply.WaitingFor, w.GetText())
-		}
-	}
-	return reply, nil
+	return e.model.Status(status.Scope{Brief: req.GetBrief(), LeasesOnly: e.leasesOnly(caller(ctx))}), nil
 }
 
-// addCluster adds nodes and lockspaces to a status, and what they wait for.
-func (e *Edge) addCluster(reply *gulmv1.StatusReply) {
-	spaces, journals := e.viewSpaces(), e.journalSpaces()
-	reply.KernelLockspaces, reply.DirtyJournals = ofKernels(spaces), dirtyJournals(journals)
-	reply.Nodes = e.nodes()
-	reply.PendingFences = pendingFences(reply.GetNodes())
-	reply.Counters = e.cfg.Master.Counters()
-	orReboot := func(node string) (text string) {
-		e.cfg.Machine.View(func(st *state.State) { text = e.orReboot(st, node) })
-		return text
-	}
-	reply.Waits = slices.Concat(
-		reply.GetWaits(),
-		waitForResume(reply.GetBreaker()),
-		waitForFailed(reply.GetNodes(), orReboot),
-		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
-		e.waitForReturns(),
-		e.waitForLogins(),
-		e.waitForPower(),
-		e.ineffectiveFences(reply.GetNodes()),
-		e.sharedOutlets(),
-		e.methodsWithoutReboot(),
-		waitForJournals(journals),
-		waitForMembers(spaces),
-		e.cfg.Master.NetworkWaits(),
-		e.waitForNames(),
-		e.reachedLimits(),
-		e.markSpectators(e.waitsOfNodes(reply.GetNodes())),
-		e.waitForWatchdogs(),
-	)
-}
-
-// quorum returns the majority of the servers that have a vote, or of the configured ones before there is a log.
-func (e *Edge) quorum(s replica.Status) uint32 {
-	voters := slices.DeleteFunc(slices.Clone(s.Peers), func(p replica.PeerStatus) bool { return !p.Voter })
-	if len(voters) == 0 {
-		return uint32(e.cfg.Cluster().Quorum())
-	}
-	return uint32(len(voters)/2 + 1)
-}
-
-func pendingFences(nodes []*gulmv1.Node) (out []*gulmv1.Fence) {
-	for _, n := range nodes {
-		if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
-			out = append(out, n.GetFence())
-		}
-	}
-	return out
-}
-
-// serverStatus returns what this server knows of all servers; left are the names of those
-// that have logged out.
-func (e *Edge) serverStatus(s replica.Status, left []string) []*gulmv1.ServerStatus {
-	contacts := map[string]time.Duration{}
-	votes := map[string]bool{}
-	for _, p := range s.Peers {
-		contacts[p.Name] = p.LastContact
-		votes[p.Name] = p.Voter
-	}
-
-	var out []*gulmv1.ServerStatus
-	for _, server := range e.cfg.Cluster().Servers() {
-		address, _ := e.cfg.Addresses.Core(server)
-		x := &gulmv1.ServerStatus{Name: server.Name, Address: address, LastContactMs: -1, NoVote: s.Leading && !votes[server.Name]}
-
-		// Only the master hears of all servers; a standby hears of the master.
-		contact, known := contacts[server.Name]
-		switch {
-		case server.Name == e.cfg.Server:
-			contact, known = 0, true
-		case !s.Leading && server.Name == s.Leader:
-			contact = s.LastContact
-		case !s.Leading:
-			known = false
-		}
-		if known && contact >= 0 {
-			x.LastContactMs = contact.Milliseconds()
-			x.Reachable = contact < master.ContactLimit
-		}
-
-		for _, name := range left {
-			x.LoggedOut = x.LoggedOut || name == server.Name
-		}
-		out = append(out, x)
-	}
-	return out
-}
+// WatchWaits notes when the waits of this server begin and end, so that their ages are right, until ctx ends.
+func (e *Edge) WatchWaits(ctx context.Context) { e.model.WatchWaits(ctx) }
 
 // Shutdown logs this server out and stops it.
 func (e *Edge) Shutdown(ctx context.Context, req *gulmv1.ShutdownRequest) (*gulmv1.ShutdownReply, error) {

@@ -7,6 +7,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/rpc/internal/status"
 	"lock_gulmd/server/state"
 )
 
@@ -93,7 +94,7 @@ func (e *Edge) Configure(ctx context.Context, req *gulmv1.ConfigureRequest) (*gu
 	var warnings []string
 	version, changes, err := e.cfg.Configure(ctx, Proposal{
 		Base: req.GetBase(), Comment: req.GetComment(), Operator: who, DryRun: req.GetDryRun(), Forget: req.GetForget(),
-		Files: files, Warn: func(fresh []ccs.Fault) { warnings = warningsToWire(fresh, len(fresh)) },
+		Files: files, Warn: func(fresh []ccs.Fault) { warnings = status.WarningsToWire(fresh, len(fresh)) },
 	})
 	if err != nil {
 		return nil, err

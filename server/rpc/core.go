@@ -3,8 +3,6 @@ package rpc
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -13,10 +11,10 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/text"
-	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
+	"lock_gulmd/server/rpc/internal/wire"
 	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
 )
@@ -33,7 +31,7 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 	}
 	s := e.cfg.Replica.Status()
 	reply := &gulmv1.LocateReply{
-		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: roleToWire(e.cfg.Master.Role(s)), Servers: e.servers(),
+		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: wire.Role(e.cfg.Master.Role(s)), Servers: e.servers(),
 		Level: e.cfg.Machine.ClusterLevel(), CannotForward: e.cfg.Replica.CannotReach(s.Leader),
 		ClusterId: s.Cluster, KeyId: e.keyID(),
 	}
@@ -232,51 +230,15 @@ func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.Nodes
 		return &gulmv1.NodesReply{FenceStops: e.cfg.Master.FenceStops(node)}, nil
 	}
 	if len(req.GetLockspace()) > 0 {
-		return e.members(req), nil
+		return e.model.Members(req), nil
 	}
 	if name := req.GetNode(); name != "" {
-		n, _ := e.node(name)
+		n, _ := e.model.Node(name)
 		if _, configured := e.cfg.Cluster().Node(name); configured || n.GetIncarnation() > 0 {
 			return &gulmv1.NodesReply{Nodes: []*gulmv1.Node{n}}, nil
 		}
 	}
-	return &gulmv1.NodesReply{Nodes: e.nodes()}, nil
-}
-
-// members lists the sessions that have joined the requested lockspace, and their nodes.
-func (e *Edge) members(req *gulmv1.NodesRequest) *gulmv1.NodesReply {
-	var wanted []lock.Session
-	for _, number := range req.GetSessions()[:min(len(req.GetSessions()), lock.MaxConflicts)] {
-		wanted = append(wanted, lock.Session(number))
-	}
-	slices.Sort(wanted)
-
-	reply := &gulmv1.NodesReply{}
-	e.cfg.Machine.View(func(s *state.State) {
-		var space lock.SpaceState
-		for sp := range s.Locks().Spaces(0) {
-			if sp.Name == string(req.GetLockspace()) {
-				space = *sp
-			}
-		}
-		listed := space.Members
-		if wanted != nil {
-			listed = slices.Compact(wanted)
-		}
-		byNode := map[string][]*member.Session{}
-		for _, number := range listed {
-			if x, ok := s.Members().Session(uint64(number)); ok && space.Joined(number) {
-				byNode[x.Node], reply.Members = append(byNode[x.Node], &x), append(reply.Members, x.Number)
-			}
-		}
-		for _, name := range slices.Sorted(maps.Keys(byNode)) {
-			if wanted == nil {
-				byNode[name] = slices.Collect(s.Members().SessionsOf(name))
-			}
-			reply.Nodes = append(reply.Nodes, e.nodeToWire(s, name, byNode[name]))
-		}
-	})
-	return reply
+	return &gulmv1.NodesReply{Nodes: e.model.Nodes()}, nil
 }
 
 // Watch sends all nodes, then every one that changes.
@@ -290,7 +252,7 @@ func (e *Edge) Watch(_ *gulmv1.WatchRequest, stream grpc.ServerStreamingServer[g
 		return e.notMaster()
 	}
 
-	nodes := e.nodes()
+	nodes := e.model.Nodes()
 	for i, n := range nodes {
 		if err := stream.Send(&gulmv1.WatchReply{Node: n, Index: index, Listed: i == len(nodes)-1}); err != nil {
 			return err
@@ -308,12 +270,10 @@ func (e *Edge) Watch(_ *gulmv1.WatchRequest, stream grpc.ServerStreamingServer[g
 			return err
 		}
 		for _, name := range changed {
-			n, index := e.node(name)
+			n, index := e.model.Node(name)
 			if err := stream.Send(&gulmv1.WatchReply{Node: n, Index: index}); err != nil {
 				return err
 			}
 		}
 	}
 }
-
-func roleToWire(r master.Role) gulmv1.ServerRole { return gulmv1.ServerRole(r) }

@@ -18,7 +18,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
-	"google.golang.org/grpc/status"
+	grpcstatus "google.golang.org/grpc/status"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/dial"
@@ -33,6 +33,7 @@ import (
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/rpc/internal/status"
 	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
 )
@@ -117,7 +118,7 @@ type Edge struct {
 	server  *grpc.Server
 	health  *health.Server
 	limiter *admission.Limiter
-	started time.Time
+	model   *status.Model
 	readers sync.WaitGroup
 	closing context.Context // ends when Close begins
 	end     context.CancelFunc
@@ -128,8 +129,6 @@ type Edge struct {
 	kernelQueries kernelQueries
 	listings      listings
 	tunnels       tunnels
-	history       waitHistory
-	rejections    rejections
 
 	gulmv1.UnimplementedLockServiceServer
 	gulmv1.UnimplementedCoreServiceServer
@@ -140,7 +139,8 @@ type Edge struct {
 
 // New returns an Edge that is ready to serve.
 func New(cfg Config) *Edge {
-	e := &Edge{cfg: cfg, log: cfg.Log, health: health.NewServer(), started: time.Now(), certificates: newCertificates()}
+	e := &Edge{cfg: cfg, log: cfg.Log, health: health.NewServer(), certificates: newCertificates()}
+	e.model = e.newModel()
 	e.forwarder = forward.New(e.connectTarget)
 	e.closing, e.end = context.WithCancel(context.Background())
 	e.listings.all = semaphore.NewWeighted(maxListings)
@@ -181,6 +181,22 @@ func New(cfg Config) *Edge {
 	return e
 }
 
+// newModel connects the status to the parts of the server.
+func (e *Edge) newModel() *status.Model {
+	cfg := &e.cfg
+	sources := status.Config{
+		Server: cfg.Server, Version: cfg.Version, Level: func() uint32 { return cfg.Machine.Level },
+		Machine: cfg.Machine, Master: cfg.Master, Replica: cfg.Replica, Hub: cfg.Hub, Addresses: cfg.Addresses,
+		Cluster: cfg.Cluster, Configured: cfg.Configured, Warnings: cfg.Warnings, KeyID: e.keyID,
+		Refusals: cfg.Refusals, Faults: cfg.Faults, LogQueues: cfg.LogQueues,
+		Credentials: cfg.Credentials, CertificateEnds: e.certificates.ends,
+	}
+	if cfg.Revocations != nil {
+		sources.Revocations = cfg.Revocations.Status
+	}
+	return status.New(sources)
+}
+
 // Serve accepts connections until Close; it returns why it ended before that.
 func (e *Edge) Serve(l net.Listener) error { return e.server.Serve(e.limiter.Listener(l)) }
 
@@ -191,7 +207,7 @@ func (e *Edge) Connections() int { return e.limiter.Connections() }
 func (e *Edge) countRefusal(reason string) {
 	e.cfg.Metrics.ConnectionsRefused.WithLabelValues("core", reason).Inc()
 	if reason == "limit" {
-		e.rejections.noteConnection()
+		e.model.NoteRejectedConnection()
 	}
 }
 
@@ -243,11 +259,11 @@ func (e *Edge) status(method string, err error) error {
 	if errors.Is(err, gulmerr.ErrNotMaster) && gulmerr.Meta(err, gulmerr.MetaAddress) == "" {
 		err = e.notMaster()
 	}
-	if _, isStatus := status.FromError(err); isStatus && !errors.Is(err, context.Canceled) {
+	if _, isStatus := grpcstatus.FromError(err); isStatus && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	st := gulmerr.ToStatus(err)
-	if status.Code(st) == codes.Internal {
+	if grpcstatus.Code(st) == codes.Internal {
 		e.log.Error("call failed", "call", method, "err", err)
 	}
 	return st

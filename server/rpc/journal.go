@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"context"
+
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/journal"
 )
@@ -14,4 +16,13 @@ func journalsToWire(in []journal.Event) []*gulmv1.JournalEvent {
 		})
 	}
 	return out
+}
+
+// Journals shows mounts and journals.
+func (e *Edge) Journals(_ context.Context, req *gulmv1.JournalsRequest) (*gulmv1.JournalsReply, error) {
+	list, err := selectLockspace(e.model.JournalSpaces(), req.GetLockspace(), "does not exist, or has no journals")
+	if err != nil {
+		return nil, err
+	}
+	return &gulmv1.JournalsReply{Lockspaces: list}, nil
 }

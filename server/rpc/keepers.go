@@ -27,16 +27,3 @@ func keepersFromWire(in []*gulmv1.Keepers) map[uint64]master.Keepers {
 	}
 	return out
 }
-
-// keepersToWire returns those of one session, nil for none.
-func keepersToWire(session uint64, all map[uint64]master.Keepers) *gulmv1.Keepers {
-	keepers, ok := all[session]
-	if !ok {
-		return nil
-	}
-	out := &gulmv1.Keepers{Session: session, Count: keepers.Count, HoldUntilMs: keepers.HoldUntilMs}
-	for _, p := range keepers.Processes {
-		out.Processes = append(out.Processes, &gulmv1.Keeper{Pid: p.PID, Name: []byte(p.Name)})
-	}
-	return out
-}

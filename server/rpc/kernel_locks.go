@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/lock"
+	"lock_gulmd/server/rpc/internal/wire"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
 )
@@ -74,7 +75,7 @@ func (x *kernelQueries) add(session uint64, part *gulmv1.KernelLocks) {
 	q.files = append(q.files, part.GetRangeFiles()[:min(len(part.GetRangeFiles()), room)]...)
 	q.truncated = q.truncated || part.GetTruncated()
 	for _, why := range part.GetMissing() {
-		q.missing = append(q.missing, fmt.Sprintf("node %s: %s", q.awaited[session], text.Clip(why, maxTroubleText)))
+		q.missing = append(q.missing, fmt.Sprintf("node %s: %s", q.awaited[session], text.Clip(why, wire.MaxText)))
 	}
 	if part.GetLast() {
 		q.finish(session)

@@ -73,7 +73,7 @@ func (e *Edge) Session(stream sessionStream) error {
 		}
 	}
 	err = e.send(ctx, stream, box)
-	e.rejections.noteStreamEnd(attach.GetNode(), err)
+	e.model.NoteStreamEnd(attach.GetNode(), err)
 	return err
 }
 

@@ -5,7 +5,6 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/lock"
-	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
@@ -66,20 +65,4 @@ func (e *Edge) Find(part string, limit int) (found []Found) {
 }
 
 // RecentFences returns the fences that ended after a moment or have not ended, by the node, in unix milliseconds.
-func (e *Edge) RecentFences(after int64) (all []*gulmv1.Fence) {
-	add := func(n *member.Node, f *member.Fence) {
-		if f.State != member.FenceNone && (f.Settled == 0 || f.Settled > after) {
-			all = append(all, fenceToWire(&member.Node{Name: n.Name, Fence: *f}))
-		}
-	}
-	e.cfg.Machine.View(func(s *state.State) {
-		for i := range s.Members().Nodes() {
-			n := &s.Members().Nodes()[i]
-			for k := range n.Ledger.Past {
-				add(n, &n.Ledger.Past[k])
-			}
-			add(n, &n.Fence)
-		}
-	})
-	return all
-}
+func (e *Edge) RecentFences(after int64) (all []*gulmv1.Fence) { return e.model.RecentFences(after) }

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/rpc/internal/status"
 	"lock_gulmd/server/state"
 )
 
@@ -107,7 +108,7 @@ func (e *Edge) RecoverCluster(stream grpc.ClientStreamingServer[gulmv1.RecoverCl
 	r.Restored = func(id string, versions []state.Configuration, c *ccs.Config) {
 		reply.ClusterId = id
 		reply.Configuration, _ = configurationToWire(&versions[len(versions)-1], versions) // it was just read
-		reply.Key, reply.Warnings = c.Source().Key, warningsToWire(c.Warnings(), len(c.Warnings()))
+		reply.Key, reply.Warnings = c.Source().Key, status.WarningsToWire(c.Warnings(), len(c.Warnings()))
 	}
 	reply.Fenced, err = e.cfg.Recover(r)
 	var unconfirmed *replica.UnconfirmedError

@@ -9,7 +9,6 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -70,14 +69,14 @@ func (e *Edge) loginRefused(node string, why reason.Reason) error {
 			"node %s: its earlier incarnation is fenced, but an abandoned fence attempt may still cut the machine off: it may log in after about %v",
 			node, left.Round(time.Second))
 	case reason.NotFenced:
-		if text := e.leaseInTheWay(node); text != "" {
+		if text := e.model.LeaseInTheWay(node); text != "" {
 			err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired; it may log in after the %s, or a reboot", node, text)
 			break
 		}
-		err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired and not fenced yet%s", node, e.conflictText(node))
+		err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired and not fenced yet%s", node, e.model.ConflictText(node))
 	case reason.StaleIncarnation:
 		err = gulmerr.New(gulmerr.ErrStaleIncarnation,
-			"node %s is logged in with another boot id: that incarnation must log out, or expire and be fenced, first%s", node, e.conflictText(node))
+			"node %s is logged in with another boot id: that incarnation must log out, or expire and be fenced, first%s", node, e.model.ConflictText(node))
 	case reason.NodeNumber:
 		return e.wrongNumber(node, &n)
 	case reason.FenceLied:
@@ -91,33 +90,6 @@ func (e *Edge) loginRefused(node string, why reason.Reason) error {
 
 	err.Meta = map[string]string{gulmerr.MetaIncarnation: strconv.FormatUint(n.Incarnation, 10)}
 	return err
-}
-
-// conflictText says, as the end of a sentence, whether two machines use a node's name.
-func (e *Edge) conflictText(node string) string {
-	c, _ := e.cfg.Master.Claim(node)
-	return conflictTexts[c.Conflict]
-}
-
-// conflictTexts are the ends of sentences about a refused login.
-var conflictTexts = [...]string{
-	master.NoConflict:       "",
-	master.PossibleConflict: "; it is not known to be a reboot of the same machine, so two machines may use this name",
-	master.TwoMachines:      "; two machines use this name: rename one of them",
-}
-
-// waitForNames lists the logins that are refused because two machines use one name, or may.
-func (e *Edge) waitForNames() (out []*gulmv1.Wait) {
-	for _, n := range e.cfg.Cluster().Nodes {
-		c, refused := e.cfg.Master.Claim(n.Name)
-		if !refused || c.Conflict == master.NoConflict {
-			continue
-		}
-		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node has not logged out and is not fenced%s",
-			n.Name, c.Address, c.BootID, conflictTexts[c.Conflict])
-		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
-	}
-	return out
 }
 
 // nodesInTheWay returns ErrLastQuorum if nodes are logged in that would be left without
@@ -192,36 +164,4 @@ func (e *Edge) ResumeFencing(ctx context.Context, req *gulmv1.ResumeFencingReque
 		return nil, err
 	}
 	return &gulmv1.ResumeFencingReply{}, e.cfg.Master.ResumeFencing(ctx, who)
-}
-
-func (e *Edge) breaker(b state.Breaker) *gulmv1.Breaker {
-	missing, loggedIn := e.cfg.Master.Missing()
-	return &gulmv1.Breaker{
-		Paused: b.Paused, Reason: b.Reason, Operator: b.Operator, SinceMs: b.Since, Overridden: b.Overridden, Trips: b.Trips,
-		Resumes: b.Resumes, Missing: uint32(len(missing)), MissingNodes: missing, LoggedIn: uint32(loggedIn),
-	}
-}
-
-// waitForResume describes a pause of automatic fencing.
-func waitForResume(b *gulmv1.Breaker) []*gulmv1.Wait {
-	if !b.GetPaused() {
-		return nil
-	}
-	who := ""
-	if b.GetOperator() != "" {
-		who = " by " + b.GetOperator()
-	}
-	text := fmt.Sprintf("automatic fencing is PAUSED%s: %s; %d of %d nodes are missing; their locks stay held; "+
-		"gulm_tool fence resume ends the pause", who, b.GetReason(), b.GetMissing(), b.GetLoggedIn())
-	return []*gulmv1.Wait{diagnosis.KindPaused.Wait(text, sinceMillis(b.GetSinceMs()))}
-}
-
-// services counts the sessions, without those of the lock servers themselves.
-func services(s *state.State) (n uint64) {
-	for _, x := range s.Members().Sessions() {
-		if !x.Flags.Has(member.Server) {
-			n++
-		}
-	}
-	return n
 }

@@ -5,14 +5,16 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
+	"lock_gulmd/server/rpc/internal/status"
+	"lock_gulmd/server/rpc/internal/wire"
 )
 
 // Limits of what is kept of the failing probes of one session. Longer reports are cut.
 const (
 	maxTroubles    = 8
 	maxTroubleName = 64
-	maxTroubleText = 256
 	// maxStopped is how many stopped programs of a node are shown.
 	maxStopped = 1024
 	// maxSilentPeers is how many other nodes may not answer a node, maxAddresses on how many addresses.
@@ -37,7 +39,7 @@ func usesFromWire(in map[string]string) map[string]string {
 		return nil
 	}
 	for lockspace, use := range in {
-		in[lockspace] = text.Clip(use, maxTroubleText)
+		in[lockspace] = text.Clip(use, wire.MaxText)
 	}
 	return in
 }
@@ -47,7 +49,7 @@ func silentPeersFromWire(in []*gulmv1.SilentPeer) []master.SilentPeer {
 	var out []master.SilentPeer
 	for _, p := range in[:min(len(in), maxSilentPeers)] {
 		peer := master.SilentPeer{
-			Number: p.GetNumber(), Incarnation: p.GetIncarnation(), Silent: millis(p.GetSilentMs()), Awaited: p.GetAwaited(), SlotUnknown: p.GetSlotUnknown(),
+			Number: p.GetNumber(), Incarnation: p.GetIncarnation(), Silent: wire.Millis(p.GetSilentMs()), Awaited: p.GetAwaited(), SlotUnknown: p.GetSlotUnknown(),
 		}
 		for _, address := range p.GetAddresses()[:min(len(p.GetAddresses()), maxAddresses)] {
 			peer.Addresses = append(peer.Addresses, text.Clip(address, maxTroubleName))
@@ -62,28 +64,20 @@ func troublesFromWire(in []*gulmv1.ProbeTrouble, now time.Time) []master.Trouble
 	var out []master.Trouble
 	for _, t := range in[:min(len(in), maxTroubles)] {
 		out = append(out, master.Trouble{
-			Probe: text.Clip(t.GetProbe(), maxTroubleName), Text: text.Clip(t.GetError(), maxTroubleText),
-			Since: now.Add(-millis(t.GetFailingMs())), Stops: now.Add(millis(t.GetStopsInMs())),
+			Probe: text.Clip(t.GetProbe(), maxTroubleName), Text: text.Clip(t.GetError(), wire.MaxText),
+			Since: now.Add(-wire.Millis(t.GetFailingMs())), Stops: now.Add(wire.Millis(t.GetStopsInMs())),
 		})
 	}
 	return out
 }
 
-// troublesToWire returns failing probes with their times relative to now.
-func troublesToWire(in []master.Trouble, now time.Time) []*gulmv1.ProbeTrouble {
-	var out []*gulmv1.ProbeTrouble
-	for _, t := range in {
-		out = append(out, &gulmv1.ProbeTrouble{
-			Probe: t.Probe, Error: t.Text, FailingMs: now.Sub(t.Since).Milliseconds(), StopsInMs: max(0, t.Stops.Sub(now).Milliseconds()),
-			SinceMs: t.Since.UnixMilli(),
+// nodeWaitsFromWire returns the waits that a heartbeat reports.
+func nodeWaitsFromWire(in []*gulmv1.Wait, now time.Time) (out []master.NodeWait) {
+	for _, w := range in[:min(len(in), status.MaxNodeWaits)] {
+		out = append(out, master.NodeWait{
+			Kind: diagnosis.FromNode(w.GetKind()), Lockspace: wire.Printable(w.GetLockspace()), Text: wire.Printable(w.GetText()),
+			Since: now.Add(-wire.Millis(w.GetAgeMs())),
 		})
 	}
 	return out
-}
-
-// maxMillis is the longest time that a node may report: a year.
-const maxMillis = int64(365 * 24 * time.Hour / time.Millisecond)
-
-func millis(n int64) time.Duration {
-	return time.Duration(min(max(n, 0), maxMillis)) * time.Millisecond
 }

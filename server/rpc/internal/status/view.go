@@ -1,7 +1,8 @@
-package rpc
+package status
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -16,25 +17,26 @@ import (
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
+	"lock_gulmd/server/rpc/internal/wire"
 	"lock_gulmd/server/state"
 )
 
-// nodes returns every node of the configuration, and those that only the state
+// Nodes returns every node of the configuration, and those that only the state
 // still knows, by name.
-func (e *Edge) nodes() []*gulmv1.Node {
+func (m *Model) Nodes() []*gulmv1.Node {
 	var out []*gulmv1.Node
-	e.cfg.Machine.View(func(s *state.State) {
+	m.cfg.Machine.View(func(s *state.State) {
 		sessions := map[string][]*member.Session{}
 		for i := range s.Members().Sessions() {
 			x := &s.Members().Sessions()[i]
 			sessions[x.Node] = append(sessions[x.Node], x)
 		}
-		for _, c := range e.cfg.Cluster().Nodes {
-			out = append(out, e.nodeToWire(s, c.Name, sessions[c.Name]))
+		for _, c := range m.cfg.Cluster().Nodes {
+			out = append(out, m.nodeToWire(s, c.Name, sessions[c.Name]))
 		}
 		for _, n := range s.Members().Nodes() {
-			if _, configured := e.cfg.Cluster().Node(n.Name); !configured {
-				out = append(out, e.nodeToWire(s, n.Name, sessions[n.Name]))
+			if _, configured := m.cfg.Cluster().Node(n.Name); !configured {
+				out = append(out, m.nodeToWire(s, n.Name, sessions[n.Name]))
 			}
 		}
 	})
@@ -42,22 +44,22 @@ func (e *Edge) nodes() []*gulmv1.Node {
 	return out
 }
 
-// node returns one node and the log index at which it was so.
-func (e *Edge) node(name string) (n *gulmv1.Node, index uint64) {
-	e.cfg.Machine.View(func(s *state.State) {
-		n, index = e.nodeToWire(s, name, slices.Collect(s.Members().SessionsOf(name))), s.Index()
+// Node returns one node and the log index at which it was so.
+func (m *Model) Node(name string) (n *gulmv1.Node, index uint64) {
+	m.cfg.Machine.View(func(s *state.State) {
+		n, index = m.nodeToWire(s, name, slices.Collect(s.Members().SessionsOf(name))), s.Index()
 	})
 	return n, index
 }
 
 // nodeToWire returns what the state and the master know of a node with these sessions.
-func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Session) *gulmv1.Node {
-	out := &gulmv1.Node{Name: name, LastBeatMs: -1, Server: e.cfg.Cluster().IsServer(name)}
-	out.CertificateEndsMs = e.certificates.ends(identity.ID{Cluster: e.cfg.Cluster().Name, Role: identity.Node, Name: name})
-	if c, ok := e.cfg.Cluster().Node(name); ok {
+func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Session) *gulmv1.Node {
+	out := &gulmv1.Node{Name: name, LastBeatMs: -1, Server: m.cfg.Cluster().IsServer(name)}
+	out.CertificateEndsMs = m.cfg.CertificateEnds(identity.ID{Cluster: m.cfg.Cluster().Name, Role: identity.Node, Name: name})
+	if c, ok := m.cfg.Cluster().Node(name); ok {
 		out.Address = c.Address()
 	}
-	out.Unaccounted = e.cfg.Master.Unaccounted(s, name)
+	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
 	n, known := s.Members().Node(name)
 	if !known {
 		return out
@@ -70,42 +72,42 @@ func (e *Edge) nodeToWire(s *state.State, name string, sessions []*member.Sessio
 	out.Awaiting, out.AwaitsBoot = s.RetainedBy(name, retained.Operator), s.RetainedBy(name, retained.Boot)
 	out.NoAgents = n.State == member.Expired && !s.NeedsAgents(name)
 	if n.State == member.Expired {
-		_, planned := e.cfg.Cluster().FencePlan(name)
+		_, planned := m.cfg.Cluster().FencePlan(name)
 		out.NoFenceMethod = !planned
 	}
 	if n.Fence.State != member.FenceNone {
 		out.Fence = fenceToWire(&n)
 	}
-	e.addLeases(s, &n, out)
+	m.addLeases(s, &n, out)
 	if n.State == member.Expired {
 		out.Locks = s.RetainedBy(name, retained.Blocked)
-		out.NeededForQuorum = e.needed(name, master.ServersAway(s))
+		out.NeededForQuorum = m.needed(name, master.ServersAway(s))
 	}
 	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))
 	for _, x := range sessions {
 		locks, _, _ := s.Locks().Held(lock.Session(x.Number))
 		out.Locks += uint64(locks)
 		w := &gulmv1.Session{
-			Session: x.Number, Process: x.Process, Locks: uint64(locks), Attached: e.cfg.Hub.Attached(x.Number),
+			Session: x.Number, Process: x.Process, Locks: uint64(locks), Attached: m.cfg.Hub.Attached(x.Number),
 			WatchdogMs: x.Watchdog, ExpiryMs: x.Expiry, LastBeatMs: -1,
 			Unimportant: x.Flags.Has(member.Unimportant), Locked: x.Flags.Has(member.Locked), Container: x.Flags.Has(member.Container),
 			Server: x.Flags.Has(member.Server), SinceMs: x.Since, Program: programToWire(&x.Program),
-			Stopped: slices.Contains(e.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
-			Keepers: keepersToWire(x.Number, e.cfg.Master.LastReport(x.Program.Daemon).Keepers),
+			Stopped: slices.Contains(m.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
+			Keepers: keepersToWire(x.Number, m.cfg.Master.LastReport(x.Program.Daemon).Keepers),
 		}
 		if !proves {
 			w.WatchdogMs = 0 // fence_node would rely on it
 		}
-		if at, ok := e.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {
+		if at, ok := m.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {
 			w.LastBeatMs = time.Since(at).Milliseconds()
 			if !w.Server || len(sessions) == 1 { // beside a node, its silence is not the machine's
 				out.LastBeatMs = max(out.LastBeatMs, w.LastBeatMs)
 			}
 		}
 		if w.Attached {
-			w.ForwardedBy = e.cfg.Master.ForwardedBy(x.Number)
+			w.ForwardedBy = m.cfg.Master.ForwardedBy(x.Number)
 		}
-		w.Troubles = troublesToWire(e.cfg.Master.LastReport(x.Number).Troubles, time.Now())
+		w.Troubles = troublesToWire(m.cfg.Master.LastReport(x.Number).Troubles, time.Now())
 		out.Sessions = append(out.Sessions, w)
 	}
 	return out
@@ -126,20 +128,20 @@ func fenceToWire(n *member.Node) *gulmv1.Fence {
 		SettledMs: f.Settled, Rounds: f.Rounds, By: f.By, Power: f.Power, Operator: f.Operator, AcknowledgedBy: f.AcknowledgedBy,
 	}
 	for _, a := range f.Attempts {
-		out.Attempts = append(out.Attempts, attemptToWire(a))
+		out.Attempts = append(out.Attempts, wire.Attempt(a))
 	}
 	return out
 }
 
 // needed reports, on the master, whether the quorum needs a node's lock server, so
 // that the node is not fenced. away are master.ServersAway.
-func (e *Edge) needed(node string, away []string) bool {
-	return e.cfg.Master.Serving() && !e.cfg.Master.QuorumWithout(node, away)
+func (m *Model) needed(node string, away []string) bool {
+	return m.cfg.Master.Serving() && !m.cfg.Master.QuorumWithout(node, away)
 }
 
 // orReboot names the reboot of an expired node among the ways to end its fence, if that is a proof.
-func (e *Edge) orReboot(s *state.State, node string) string {
-	if !e.cfg.Cluster().Lock.TrustReboot || !s.Members().RebootProves(node) {
+func (m *Model) orReboot(s *state.State, node string) string {
+	if !m.cfg.Cluster().Lock.TrustReboot || !s.Members().RebootProves(node) {
 		return ""
 	}
 	return "; or reboot " + node
@@ -149,9 +151,9 @@ func (e *Edge) orReboot(s *state.State, node string) string {
 const neededText = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
 
 // waitForReturns describes the nodes that have not come back since the whole cluster started.
-func (e *Edge) waitForReturns() (out []*gulmv1.Wait) {
-	e.cfg.Machine.View(func(s *state.State) {
-		timeLeft := e.cfg.Master.AwaitedIn(s)
+func (m *Model) waitForReturns() (out []*gulmv1.Wait) {
+	m.cfg.Machine.View(func(s *state.State) {
+		timeLeft := m.cfg.Master.AwaitedIn(s)
 		for _, n := range s.Members().Nodes() {
 			if left, awaited := timeLeft(&n); awaited {
 				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(n.Name, left), 0))
@@ -168,10 +170,10 @@ func awaitedText(node string, left time.Duration) string {
 }
 
 // waitForLogins describes the fenced nodes that cannot log in yet.
-func (e *Edge) waitForLogins() (out []*gulmv1.Wait) {
-	e.cfg.Machine.View(func(s *state.State) {
+func (m *Model) waitForLogins() (out []*gulmv1.Wait) {
+	m.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
-			if left, blocked := e.cfg.Master.LoginBlockedFor(s, &n); blocked {
+			if left, blocked := m.cfg.Master.LoginBlockedFor(s, &n); blocked {
 				text := fmt.Sprintf("settle time of node %s: it is fenced, but an abandoned fence attempt may still cut it off; "+
 					"it may log in after about %v and a check of its fence devices", n.Name, left.Round(time.Second))
 				out = append(out, nodeWait(diagnosis.KindLoginDelayed, n.Name, text, sinceMillis(n.Fence.Settled)))
@@ -183,8 +185,8 @@ func (e *Edge) waitForLogins() (out []*gulmv1.Wait) {
 
 // ineffectiveFences names the fenced nodes whose login was rejected, since they have not booted although their power
 // was reported as cut.
-func (e *Edge) ineffectiveFences(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
-	events := sync.OnceValue(func() []state.Event { return e.cfg.Machine.EventsAfter(0) })
+func (m *Model) ineffectiveFences(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+	events := sync.OnceValue(func() []state.Event { return m.cfg.Machine.EventsAfter(0) })
 	for _, n := range nodes {
 		lied := func(x state.Event) bool {
 			return x.Kind == state.FenceLied && x.Node == n.GetName() && x.Incarnation == n.GetIncarnation()
@@ -239,4 +241,65 @@ func waitForLocks(waiters uint64) []*gulmv1.Wait {
 		return nil
 	}
 	return []*gulmv1.Wait{diagnosis.KindContention.Wait(fmt.Sprintf("locks: %d requests wait, see gulm_tool locks --contended", waiters), 0)}
+}
+
+// Members lists the sessions that have joined the requested lockspace, and their nodes.
+func (m *Model) Members(req *gulmv1.NodesRequest) *gulmv1.NodesReply {
+	var wanted []lock.Session
+	for _, number := range req.GetSessions()[:min(len(req.GetSessions()), lock.MaxConflicts)] {
+		wanted = append(wanted, lock.Session(number))
+	}
+	slices.Sort(wanted)
+
+	reply := &gulmv1.NodesReply{}
+	m.cfg.Machine.View(func(s *state.State) {
+		var space lock.SpaceState
+		for sp := range s.Locks().Spaces(0) {
+			if sp.Name == string(req.GetLockspace()) {
+				space = *sp
+			}
+		}
+		listed := space.Members
+		if wanted != nil {
+			listed = slices.Compact(wanted)
+		}
+		byNode := map[string][]*member.Session{}
+		for _, number := range listed {
+			if x, ok := s.Members().Session(uint64(number)); ok && space.Joined(number) {
+				byNode[x.Node], reply.Members = append(byNode[x.Node], &x), append(reply.Members, x.Number)
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(byNode)) {
+			if wanted == nil {
+				byNode[name] = slices.Collect(s.Members().SessionsOf(name))
+			}
+			reply.Nodes = append(reply.Nodes, m.nodeToWire(s, name, byNode[name]))
+		}
+	})
+	return reply
+}
+
+// keepersToWire returns those of one session, nil for none.
+func keepersToWire(session uint64, all map[uint64]master.Keepers) *gulmv1.Keepers {
+	keepers, ok := all[session]
+	if !ok {
+		return nil
+	}
+	out := &gulmv1.Keepers{Session: session, Count: keepers.Count, HoldUntilMs: keepers.HoldUntilMs}
+	for _, p := range keepers.Processes {
+		out.Processes = append(out.Processes, &gulmv1.Keeper{Pid: p.PID, Name: []byte(p.Name)})
+	}
+	return out
+}
+
+// troublesToWire returns failing probes with their times relative to now.
+func troublesToWire(in []master.Trouble, now time.Time) []*gulmv1.ProbeTrouble {
+	var out []*gulmv1.ProbeTrouble
+	for _, t := range in {
+		out = append(out, &gulmv1.ProbeTrouble{
+			Probe: t.Probe, Error: t.Text, FailingMs: now.Sub(t.Since).Milliseconds(), StopsInMs: max(0, t.Stops.Sub(now).Milliseconds()),
+			SinceMs: t.Since.UnixMilli(),
+		})
+	}
+	return out
 }

@@ -1,4 +1,4 @@
-package rpc
+package status
 
 import (
 	"slices"
@@ -12,18 +12,18 @@ import (
 )
 
 // isSpectator reports whether a member says that it has a spectator mount, which has no journal and replays none.
-func (e *Edge) isSpectator(lockspace string, m view.Member) bool {
-	return strings.HasPrefix(e.cfg.Master.LastReport(m.Session).Uses[lockspace], kernelname.SpectatorUse)
+func (m *Model) isSpectator(lockspace string, x view.Member) bool {
+	return strings.HasPrefix(m.cfg.Master.LastReport(x.Session).Uses[lockspace], kernelname.SpectatorUse)
 }
 
 // markSpectators changes the kind of those recoveries among the waits that no member can complete.
-func (e *Edge) markSpectators(waits []*gulmv1.Wait) []*gulmv1.Wait {
+func (m *Model) markSpectators(waits []*gulmv1.Wait) []*gulmv1.Wait {
 	onlySpectators := map[string]bool{}
-	e.cfg.Machine.View(func(s *state.State) {
+	m.cfg.Machine.View(func(s *state.State) {
 		for _, v := range s.Views().All() {
 			name := s.Locks().Space(v.Lockspace).Name
 			onlySpectators[name] = v.Phase == view.Ready && len(v.Members) > 0 &&
-				!slices.ContainsFunc(v.Members, func(m view.Member) bool { return !e.isSpectator(name, m) })
+				!slices.ContainsFunc(v.Members, func(x view.Member) bool { return !m.isSpectator(name, x) })
 		}
 	})
 	for _, w := range waits {

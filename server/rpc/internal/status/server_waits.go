@@ -1,8 +1,9 @@
-package rpc
+package status
 
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/rpc/internal/wire"
 )
 
 const (
@@ -26,20 +28,20 @@ const (
 
 // serverWaits returns what this server waits for, and what it knows of the others. Records that name this
 // server are part of the diagnosis even if it is not the master. All get their age here.
-func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
+func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	var out []*gulmv1.Wait
-	switch disagreement := e.cfg.Master.Disagreement(); {
+	switch disagreement := m.cfg.Master.Disagreement(); {
 	case !s.Quorate:
 		out = append(out, diagnosis.KindQuorum.Wait("quorum: this server is part of no majority; requests wait, nothing is expired or fenced", 0))
 	case disagreement != "":
 		out = append(out, diagnosis.KindStatesDiffer.Wait("a majority of the lock servers with the same state: "+disagreement, 0))
-	case s.Leading && !e.cfg.Master.Serving():
+	case s.Leading && !m.cfg.Master.Serving():
 		out = append(out, diagnosis.KindTakeover.Wait("lock server "+s.Server+" to take over as master", 0))
 	}
 	out = append(out, waitForServers(s, time.Now())...)
 	out = append(out, waitForSpace(s)...)
 	for _, p := range s.Peers {
-		if from := e.cfg.Replica.CutOff(p.Name); len(from) > 0 {
+		if from := m.cfg.Replica.CutOff(p.Name); len(from) > 0 {
 			text := fmt.Sprintf("the client port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
 			out = append(out, serverWait(diagnosis.KindClientPort, p.Name, text))
 		}
@@ -54,29 +56,29 @@ func (e *Edge) serverWaits(s replica.Status) []*gulmv1.Wait {
 		}
 		out = append(out, serverWait(kind, s.Server, text))
 	}
-	for _, text := range e.cfg.Master.ServerSteps() {
+	for _, text := range m.cfg.Master.ServerSteps() {
 		out = append(out, diagnosis.KindServerChange.Wait(text, 0))
 	}
-	out = append(out, e.waitForMoves()...)
-	out = append(out, e.rejections.waits(s.Server)...)
-	for _, q := range e.cfg.LogQueues {
+	out = append(out, m.waitForMoves()...)
+	out = append(out, m.rejections.waits(s.Server)...)
+	for _, q := range m.cfg.LogQueues {
 		if warning := q.Warning(); warning != "" {
 			out = append(out, serverWait(diagnosis.KindLogDropped, s.Server, "lock server "+s.Server+" reports: "+warning))
 		}
 	}
-	if e.cfg.Faults != nil {
-		for _, fault := range e.cfg.Faults() {
-			out = append(out, serverWait(diagnosis.KindServerSettings, s.Server, "lock server "+s.Server+" reports: "+printable(fault)))
+	if m.cfg.Faults != nil {
+		for _, fault := range m.cfg.Faults() {
+			out = append(out, serverWait(diagnosis.KindServerSettings, s.Server, "lock server "+s.Server+" reports: "+wire.Printable(fault)))
 		}
 	}
-	e.history.setAges(out)
+	m.history.setAges(out)
 
-	logSize, logLimit := e.cfg.Replica.LogSize()
-	return append(out, e.history.stalls(s, logSize, logLimit)...)
+	logSize, logLimit := m.cfg.Replica.LogSize()
+	return append(out, m.history.stalls(s, logSize, logLimit)...)
 }
 
 // WatchWaits notes when the waits of this server begin and end, so that their ages are right, until ctx ends.
-func (e *Edge) WatchWaits(ctx context.Context) {
+func (m *Model) WatchWaits(ctx context.Context) {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
 	for {
@@ -84,7 +86,7 @@ func (e *Edge) WatchWaits(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			e.serverWaits(e.cfg.Replica.Status())
+			m.serverWaits(m.cfg.Replica.Status())
 		}
 	}
 }
@@ -180,4 +182,21 @@ func sinceMillis(stamp int64) time.Duration {
 		return 0
 	}
 	return time.Since(time.UnixMilli(stamp))
+}
+
+// waitForMoves reports, on the master, the servers that have not answered at their configured addresses.
+func (m *Model) waitForMoves() (out []*gulmv1.Wait) {
+	moving := m.cfg.Replica.Moving()
+	if len(moving) == 0 || !m.cfg.Master.Serving() {
+		return nil
+	}
+	for _, s := range m.cfg.Cluster().Servers() {
+		if address, _ := m.cfg.Addresses.Core(s); address != s.CoreAddr {
+			text := fmt.Sprintf("move of server %s: it runs at %s, and is configured at %s", s.Name, address, s.CoreAddr)
+			out = append(out, serverWait(diagnosis.KindServerAddress, s.Name, text))
+		} else if slices.Contains(moving, replica.Peer{Name: s.Name, RaftAddr: s.RaftAddr}) {
+			out = append(out, diagnosis.KindServerChange.Wait(fmt.Sprintf("server %s at its new address %s: restart it there", s.Name, s.RaftAddr), 0))
+		}
+	}
+	return out
 }

@@ -1,50 +1,31 @@
-package rpc
+package status
 
 import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/text"
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 )
 
 const (
-	// maxNodeWaits is how many waits are kept of a session, and shown of a node.
-	maxNodeWaits = 16
+	// MaxNodeWaits is how many waits are kept of a session, and shown of a node.
+	MaxNodeWaits = 16
 	// manyNodeWaits bounds the status: beyond that many, further nodes show one wait each.
 	manyNodeWaits = 512
 )
 
-// nodeWaitsFromWire returns the waits that a heartbeat reports.
-func nodeWaitsFromWire(in []*gulmv1.Wait, now time.Time) (out []master.NodeWait) {
-	for _, w := range in[:min(len(in), maxNodeWaits)] {
-		out = append(out, master.NodeWait{
-			Kind: diagnosis.FromNode(w.GetKind()), Lockspace: printable(w.GetLockspace()), Text: printable(w.GetText()),
-			Since: now.Add(-millis(w.GetAgeMs())),
-		})
-	}
-	return out
-}
-
-// printable makes a node's text one short line without control characters, whichever program displays it.
-func printable(s string) string {
-	return escape.Replace(text.Clip(s, maxTroubleText), func(string) string { return " " })
-}
-
 // waitsOfNodes returns what the nodes that are logged in have reported last. The name is that of the session's
 // login, so no node can speak for another. Applications behind a node daemon may belong to any user, and do not count.
-func (e *Edge) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 	for _, n := range nodes {
 		var reported []master.NodeWait
 		for _, s := range n.GetSessions() {
 			if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && s.GetProgram() == nil {
-				reported = append(reported, e.cfg.Master.LastReport(s.GetSession()).Waits...)
+				reported = append(reported, m.cfg.Master.LastReport(s.GetSession()).Waits...)
 			}
 		}
-		limit := maxNodeWaits
+		limit := MaxNodeWaits
 		if len(out) >= manyNodeWaits {
 			limit = 1
 		}

@@ -1,4 +1,4 @@
-package rpc
+package status
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/rpc/internal/wire"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
 )
@@ -24,7 +25,7 @@ func TestViewWaits_readyViewWaitsForNothing(t *testing.T) {
 
 func TestViewWaits_NamesWaitingJoinsAndLeaves(t *testing.T) {
 	const prefix = `change of the members of lockspace "fs": `
-	members := membersToWire([]view.Member{
+	members := wire.Members([]view.Member{
 		{NodeID: member.NodeID{Node: "n1"}},
 		{NodeID: member.NodeID{Node: "n2"}, Standing: view.Leaving},
 		{NodeID: member.NodeID{Node: "n3"}, Standing: view.Joining},

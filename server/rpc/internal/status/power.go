@@ -1,4 +1,4 @@
-package rpc
+package status
 
 import (
 	"fmt"
@@ -15,21 +15,21 @@ import (
 
 // waitForPower describes the machines that a fence has switched off, and the fences that wait for an earlier
 // power-on.
-func (e *Edge) waitForPower() (out []*gulmv1.Wait) {
-	cluster := e.cfg.Cluster()
-	e.cfg.Machine.View(func(s *state.State) {
+func (m *Model) waitForPower() (out []*gulmv1.Wait) {
+	cluster := m.cfg.Cluster()
+	m.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			switch {
 			case n.PowerOnDue():
 				out = append(out, waitForPowerOn(&n))
 			case n.State == member.Expired:
-				if left := e.cfg.Master.PowerOnSettlesIn(s, &n); left > 0 {
+				if left := m.cfg.Master.PowerOnSettlesIn(s, &n); left > 0 {
 					text := fmt.Sprintf("fence of node %s starts in at most %v: until then an earlier power-on could undo it", n.Name, left.Round(time.Second))
 					out = append(out, nodeWait(diagnosis.KindPowerOnLate, n.Name, text, sinceMillis(n.Fence.Wanted)))
 				}
 			case n.State == member.Fenced:
 				plan, _ := cluster.FencePlan(n.Name)
-				if o, off := leftOff(&n, e.cfg.Master.Refine(plan), cluster.IsServer(n.Name)); off {
+				if o, off := leftOff(&n, m.cfg.Master.Refine(plan), cluster.IsServer(n.Name)); off {
 					text := fmt.Sprintf("machine of node %s is off since its fence: outlet %v was switched off, and the lock servers do not switch it on", n.Name, o)
 					out = append(out, nodeWait(diagnosis.KindMachineOff, n.Name, text, sinceMillis(n.Fence.Settled)))
 				}

@@ -1,4 +1,4 @@
-package rpc
+package status
 
 import (
 	"errors"
@@ -16,13 +16,13 @@ import (
 )
 
 // reachedLimits describes the limits of cluster.ccs because of which requests are rejected now.
-func (e *Edge) reachedLimits() (out []*gulmv1.Wait) {
+func (m *Model) reachedLimits() (out []*gulmv1.Wait) {
 	add := func(reached bool, kind diagnosis.Kind, limit uint64) {
 		if reached {
 			out = append(out, kind.Wait(fmt.Sprintf("the limit %s = %d is reached", kind, limit), 0))
 		}
 	}
-	e.cfg.Machine.View(func(s *state.State) {
+	m.cfg.Machine.View(func(s *state.State) {
 		limits, full := s.Limits(), s.Locks().Full()
 		add(full.Locks, diagnosis.KindMaxLocks, limits.Locks)
 		add(full.Resources, diagnosis.KindMaxResources, limits.Resources)
@@ -140,3 +140,9 @@ func (r *rejections) waits(server string) (out []*gulmv1.Wait) {
 	}
 	return out
 }
+
+// NoteRejectedConnection records that a connection or call was rejected for a limit.
+func (m *Model) NoteRejectedConnection() { m.rejections.noteConnection() }
+
+// NoteStreamEnd records the error with which a node's stream has ended, if that is a limit.
+func (m *Model) NoteStreamEnd(node string, err error) { m.rejections.noteStreamEnd(node, err) }

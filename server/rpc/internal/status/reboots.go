@@ -1,4 +1,4 @@
-package rpc
+package status
 
 import (
 	"fmt"
@@ -12,13 +12,13 @@ import (
 const maxNamedMethods = 5
 
 // methodsWithoutReboot reports the fence methods that do not reboot their node in a cluster with several lock servers.
-func (e *Edge) methodsWithoutReboot() []*gulmv1.Wait {
-	cluster := e.cfg.Cluster()
+func (m *Model) methodsWithoutReboot() []*gulmv1.Wait {
+	cluster := m.cfg.Cluster()
 	var found []string
 	for i := range cluster.Nodes {
 		plan, _ := cluster.FencePlan(cluster.Nodes[i].Name)
-		for _, m := range cluster.MethodsWithoutReboot(e.cfg.Master.Refine(plan)) {
-			found = append(found, fmt.Sprintf("%s of node %s", m, plan.Node))
+		for _, method := range cluster.MethodsWithoutReboot(m.cfg.Master.Refine(plan)) {
+			found = append(found, fmt.Sprintf("%s of node %s", method, plan.Node))
 		}
 	}
 	if len(found) == 0 {

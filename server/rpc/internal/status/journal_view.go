@@ -1,7 +1,6 @@
-package rpc
+package status
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -9,23 +8,15 @@ import (
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/journal"
+	"lock_gulmd/server/rpc/internal/wire"
 	"lock_gulmd/server/state"
 )
 
-// Journals shows mounts and journals.
-func (e *Edge) Journals(_ context.Context, req *gulmv1.JournalsRequest) (*gulmv1.JournalsReply, error) {
-	list, err := selectLockspace(e.journalSpaces(), req.GetLockspace(), "does not exist, or has no journals")
-	if err != nil {
-		return nil, err
-	}
-	return &gulmv1.JournalsReply{Lockspaces: list}, nil
-}
-
-// journalSpaces are all lockspaces with journals.
-func (e *Edge) journalSpaces() []*gulmv1.JournalSpace {
+// JournalSpaces are all lockspaces with journals.
+func (m *Model) JournalSpaces() []*gulmv1.JournalSpace {
 	var out []*gulmv1.JournalSpace
 	now := time.Now().UnixMilli()
-	e.cfg.Machine.View(func(s *state.State) {
+	m.cfg.Machine.View(func(s *state.State) {
 		for i := range s.Journals().Spaces() {
 			p := &s.Journals().Spaces()[i]
 			dirty := s.Journals().Dirty(p)
@@ -37,10 +28,10 @@ func (e *Edge) journalSpaces() []*gulmv1.JournalSpace {
 				sp.Journals = append(sp.Journals, journalToWire(p, jid, &dirty[jid], now))
 			}
 			for k := range p.Mounts {
-				m := &p.Mounts[k]
+				x := &p.Mounts[k]
 				sp.Mounts = append(sp.Mounts, &gulmv1.MountInfo{
-					Node: m.Node, Incarnation: m.Incarnation, Session: m.Session, Spectator: m.Spectator, State: gulmv1.MountState(m.State),
-					Jid: int32(m.JID), AgeMs: max(0, now-m.Since), WaitsFor: mountWaits(p, m, dirty),
+					Node: x.Node, Incarnation: x.Incarnation, Session: x.Session, Spectator: x.Spectator, State: gulmv1.MountState(x.State),
+					Jid: int32(x.JID), AgeMs: max(0, now-x.Since), WaitsFor: mountWaits(p, x, dirty),
 				})
 			}
 			out = append(out, sp)
@@ -101,13 +92,13 @@ func waitForJournals(all []*gulmv1.JournalSpace) (out []*gulmv1.Wait) {
 		for _, j := range sp.GetJournals() {
 			if isDirty(j) {
 				what := fmt.Sprintf("journal %d of node %s in lockspace %q: %s", j.GetJid(), j.GetNode(), sp.GetLockspace(), j.GetWaitsFor())
-				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindJournal, j.GetNode(), what, millis(j.GetAgeMs()))))
+				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindJournal, j.GetNode(), what, wire.Millis(j.GetAgeMs()))))
 			}
 		}
 		for _, m := range sp.GetMounts() {
 			if m.GetState() == gulmv1.MountState_MOUNT_STATE_WAITING {
 				what := fmt.Sprintf("mount of lockspace %q on node %s: %s", sp.GetLockspace(), m.GetNode(), m.GetWaitsFor())
-				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindMount, m.GetNode(), what, millis(m.GetAgeMs()))))
+				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindMount, m.GetNode(), what, wire.Millis(m.GetAgeMs()))))
 			}
 		}
 	}

@@ -1,0 +1,36 @@
+package status
+
+import (
+	"fmt"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/master"
+)
+
+// ConflictText says, as the end of a sentence, whether two machines use a node's name.
+func (m *Model) ConflictText(node string) string {
+	c, _ := m.cfg.Master.Claim(node)
+	return conflictTexts[c.Conflict]
+}
+
+// conflictTexts are the ends of sentences about a refused login.
+var conflictTexts = [...]string{
+	master.NoConflict:       "",
+	master.PossibleConflict: "; it is not known to be a reboot of the same machine, so two machines may use this name",
+	master.TwoMachines:      "; two machines use this name: rename one of them",
+}
+
+// waitForNames lists the logins that are refused because two machines use one name, or may.
+func (m *Model) waitForNames() (out []*gulmv1.Wait) {
+	for _, n := range m.cfg.Cluster().Nodes {
+		c, refused := m.cfg.Master.Claim(n.Name)
+		if !refused || c.Conflict == master.NoConflict {
+			continue
+		}
+		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node has not logged out and is not fenced%s",
+			n.Name, c.Address, c.BootID, conflictTexts[c.Conflict])
+		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
+	}
+	return out
+}

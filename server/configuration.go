@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/datadir"
 	"lock_gulmd/server/internal/addresses"
+	"lock_gulmd/server/internal/stored"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/record"
@@ -28,7 +30,7 @@ const (
 	// storePeriod is the pause before a server tries again to store a version, as on a full disk.
 	storePeriod = time.Second
 	// AcceptedFile is the file in the data folder with the version that was in use last.
-	AcceptedFile = "config"
+	AcceptedFile = stored.AcceptedFile
 )
 
 // configuration holds the cluster's configuration as this server uses it: the newest version in
@@ -83,7 +85,7 @@ func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
 	c.current.Store(&version{Config: opt.Cluster})
 	c.differing.Store(&[]string{})
 
-	accepted, config, err := readAccepted(c.disk, c.keys, opt.Cluster.Source().Dir)
+	accepted, config, err := stored.LoadAccepted(c.disk, c.keys.all, opt.Cluster.Source().Dir)
 	if err != nil {
 		log.Error("configuration that was in use last cannot be read, the files count until the log is applied", "server", opt.Name, "err", err)
 	} else if config != nil {
@@ -93,32 +95,6 @@ func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
 	c.addresses = addresses.New(c.now().Servers())
 	c.addresses.SetLocal(opt.Cluster.Servers())
 	return c, nil
-}
-
-// readAccepted returns the version that was in use last, nil if there is none. dir has the files of
-// this machine.
-func readAccepted(disk replica.Files, keys *keyring, dir string) (state.Configuration, *ccs.Config, error) {
-	var accepted state.Configuration
-	data, err := disk.Load(AcceptedFile)
-	if data == nil || err != nil {
-		return accepted, nil, err
-	}
-	if err := record.Read(data, &accepted); err != nil {
-		return accepted, nil, err
-	}
-	config, err := readVersion(&accepted, keys.find(accepted.Key), dir)
-	return accepted, config, err
-}
-
-// readVersion returns a configuration that the state has. Files with secrets are looked for
-// beside the files of this machine.
-func readVersion(v *state.Configuration, key []byte, dir string) (*ccs.Config, error) {
-	source, err := ccs.Unpack(v.Files)
-	if err != nil {
-		return nil, err
-	}
-	source.Dir, source.Key, source.Accepted = dir, key, true
-	return ccs.Parse(source)
 }
 
 // ReadFiles returns what the configuration files in dir say. Their secrets may be sealed with a key
@@ -137,13 +113,7 @@ func ReadFiles(dir, dataDir string) (*ccs.Config, error) {
 // ReadAccepted returns the configuration that the server with this data folder used last, nil if there
 // is none or if it cannot be read. Files with secrets are looked for in dir.
 func ReadAccepted(dir, dataDir string) (*ccs.Config, error) {
-	disk := replica.NewFiles(dataDir, nil)
-	keys, err := openKeyring(disk, dir)
-	if err != nil {
-		return nil, err
-	}
-	_, config, err := readAccepted(disk, keys, dir)
-	return config, err
+	return datadir.ReadAccepted(dir, dataDir)
 }
 
 // now returns the present configuration.
@@ -171,7 +141,7 @@ func (c *configuration) follow(ctx context.Context, complete bool) {
 		}
 	}
 	c.newest = newest
-	config, err := readVersion(&newest, key, c.opt.Cluster.Source().Dir)
+	config, err := stored.ParseVersion(&newest, key, c.opt.Cluster.Source().Dir)
 	if err != nil {
 		c.log.Error("new configuration cannot be read, the one before stays in use", "server", c.opt.Name, "version", newest.Version, "err", err)
 		return
@@ -298,7 +268,7 @@ func (c *configuration) compareFiles(now *version) {
 	keys := changedKeys(files, now.Config)
 	base := max(1, files.Source().Version())
 	if i := slices.IndexFunc(history, func(v state.Configuration) bool { return v.Version == base }); i >= 0 && len(keys) > 0 {
-		origin, err := readVersion(&history[i], c.keys.find(history[i].Key), files.Source().Dir)
+		origin, err := stored.ParseVersion(&history[i], c.keys.find(history[i].Key), files.Source().Dir)
 		if err == nil && len(ccs.Changes(files, origin)) == 0 {
 			keys = nil
 		}

@@ -8,6 +8,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/stored"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -141,7 +142,7 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 		return gulmerr.New(gulmerr.ErrInvalid, "the configuration has %d bytes when it is compressed, at most %d are possible: name passwords once, in fence.ccs",
 			len(next.Files), maxConfiguration)
 	}
-	if _, err := readVersion(&next, key, config.Source().Dir); err != nil {
+	if _, err := stored.ParseVersion(&next, key, config.Source().Dir); err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
 	result, err := s.master.Do(ctx, state.Configure{

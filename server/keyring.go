@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/stored"
 	"lock_gulmd/server/replica"
 )
 
@@ -35,25 +36,19 @@ type keyring struct {
 }
 
 func openKeyring(files replica.Files, dir string) (*keyring, error) {
-	data, err := files.Load(KeyFile)
-	if err == nil && len(data)%ccs.KeySize != 0 {
-		err = fmt.Errorf("it has %d bytes", len(data))
-	}
+	keys, err := stored.LoadKeys(files)
 	if err != nil {
-		return nil, fmt.Errorf("%s in the data directory, with the key for the secrets in the configuration, cannot be read: %w; "+
-			"remove it, another server has the key too", KeyFile, err)
+		return nil, err
 	}
-	return &keyring{files: files, dir: dir, keys: slices.Collect(slices.Chunk(data, ccs.KeySize))}, nil
+	return &keyring{files: files, dir: dir, keys: keys}, nil
 }
 
 // keyID names a key without showing it.
 func keyID(key []byte) string { return ccs.KeyID(key) }
 
 // all returns the keys beside the configuration files, then those of the data folder, the newest last.
-func (k *keyring) all() (keys [][]byte) {
-	if k.dir != "" {
-		keys, _ = ccs.ReadKeys(k.dir) // the warnings name the passwords that this leaves sealed
-	}
+func (k *keyring) all() [][]byte {
+	keys := stored.KeysBeside(k.dir)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return append(keys, k.keys...)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/stored"
 	"lock_gulmd/server/rpc"
 	"lock_gulmd/server/state"
 )
@@ -37,7 +38,7 @@ func (s *Server) restoreConfiguration(st *state.State, r rpc.Recovery) (*ccs.Con
 		v.Files, v.Key = source.Pack(), keyID(key)
 	}
 
-	config, err := readVersion(&v, key, s.opt.Cluster.Source().Dir)
+	config, err := stored.ParseVersion(&v, key, s.opt.Cluster.Source().Dir)
 	switch {
 	case err != nil:
 		return nil, err

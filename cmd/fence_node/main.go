@@ -39,7 +39,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
 )
@@ -158,7 +158,7 @@ func load(o options, stderr io.Writer) (*ccs.Config, *fence.Runner, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	cfg, err := daemon.FenceConfig(dir)
+	cfg, err := serverconf.FenceConfig(dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -172,7 +172,7 @@ func load(o options, stderr io.Writer) (*ccs.Config, *fence.Runner, error) {
 	if o.verbose {
 		log = slog.New(slog.NewTextHandler(stderr, nil))
 	}
-	runner, faults := daemon.FenceRunner(dir, log)
+	runner, faults := serverconf.FenceRunner(dir, log)
 	for _, fault := range faults {
 		fmt.Fprintf(stderr, "fence_node: %s\n", fault)
 	}

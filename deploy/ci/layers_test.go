@@ -50,6 +50,23 @@ func TestLayers_planted(t *testing.T) {
 	}
 }
 
+// TestLayers_fenceNodeLinksNoServer follows indirect imports too, which TestLayers does not.
+func TestLayers_fenceNodeLinksNoServer(t *testing.T) {
+	linked, err := goList(theModule(t).root, "-json=ImportPath", "-deps", "./cmd/fence_node")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(linked, func(p listed) bool { return p.ImportPath == modulePath+"/fence" }) {
+		t.Fatalf("the imports of fence_node were not found: %v", linked)
+	}
+	for _, p := range linked {
+		isRaft := within(p.ImportPath, "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/boltdb")
+		if isRaft || within(p.ImportPath, modulePath+"/server/replica", modulePath+"/server/master") {
+			t.Errorf("fence_node links %s", p.ImportPath)
+		}
+	}
+}
+
 // refuseImport returns the rule of ARCHITECTURE.md that an import breaks, or "".
 func refuseImport(pkg, imported string) string {
 	inner, own := inModule(imported)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -55,7 +56,7 @@ func TestSealedFiles(t *testing.T) {
 
 	t.Setenv("GULM_DATA_DIR", f.Machine(server).DataDir)
 	proctest.Eventually(f.T, func() string { // the server stores it after it has begun to use it
-		config, err := FenceConfig(f.ConfigDir())
+		config, err := serverconf.FenceConfig(f.ConfigDir())
 		if err != nil {
 			return err.Error()
 		}

@@ -1,0 +1,36 @@
+// Package datadir reads the data directory of a lock server, for programs that must not link the server and Raft.
+package datadir
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/server/internal/stored"
+)
+
+// ReadAccepted returns the configuration that the server with this data directory used last, nil if there
+// is none or if it cannot be read. Files with secrets are looked for in dir.
+func ReadAccepted(dir, dataDir string) (*ccs.Config, error) {
+	files := directory(dataDir)
+	own, err := stored.LoadKeys(files)
+	if err != nil {
+		return nil, err
+	}
+	keys := func() [][]byte { return append(stored.KeysBeside(dir), own...) }
+	_, config, err := stored.LoadAccepted(files, keys, dir)
+	return config, err
+}
+
+// directory implements stored.Files.
+type directory string
+
+func (d directory) Load(name string) ([]byte, error) {
+	data, err := smallfile.Read(filepath.Join(string(d), name), smallfile.Text)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return data, err
+}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/rundir"
 	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -103,7 +102,7 @@ func (n *Node) keepLogin() error {
 	if n.witnesses, err = witness.Open(n.cfg.RunDir, n.takesOver); err != nil || n.takesOver {
 		return err
 	}
-	return rundir.ReplaceFile(path, n.loginID)
+	return smallfile.Replace(path, n.loginID)
 }
 
 // HasLogin reports whether the node daemon with this run folder is logged in, or has ended without a

@@ -168,12 +168,7 @@ func (r *Registry) save(e *entry) error {
 	if err != nil || string(data) == e.saved {
 		return err
 	}
-	path := filepath.Join(r.dir, e.ID)
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		_ = os.Remove(path + ".new")
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := smallfile.Replace(filepath.Join(r.dir, e.ID), data); err != nil {
 		return err
 	}
 	e.saved = string(data)

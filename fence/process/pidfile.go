@@ -49,15 +49,10 @@ func replaceFile(path, text string) error {
 	if err != nil {
 		return err
 	}
-	_, err = tmp.WriteString(text)
-	err = errors.Join(err, tmp.Chmod(0o644), tmp.Close())
-	if err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp.Name())
-	}
-	return err
+	return smallfile.ReplaceWith(path, tmp, func() error {
+		_, err := tmp.WriteString(text)
+		return errors.Join(err, tmp.Chmod(0o644))
+	})
 }
 
 // pidfilePath returns DIR/NODE.pid. A node name never leads out of the folder.

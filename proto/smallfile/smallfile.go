@@ -1,5 +1,5 @@
 // Package smallfile reads whole files with limits on size and time, so that a wrong path (a disk image, /dev/zero,
-// a FIFO) gives an error instead of using up the memory or blocking.
+// a FIFO) gives an error instead of using up the memory or blocking. It also replaces whole files atomically.
 package smallfile
 
 import (

@@ -1,4 +1,4 @@
-// Package rundir has two ways to change a file in the node daemon's run directory that other processes may be reading.
+// Package rundir encodes the files in the node daemon's run directory that change while other processes read them.
 package rundir
 
 import (

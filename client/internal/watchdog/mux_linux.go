@@ -15,7 +15,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/rundir"
 	"lock_gulmd/proto/smallfile"
 )
 
@@ -63,7 +62,7 @@ func (m *mux) gapLeft() time.Duration {
 // write sends a byte, and starts a gap.
 func (m *mux) write(b byte) error {
 	if m.stamp != "" {
-		_ = rundir.ReplaceFile(m.stamp, []byte(m.sinceBoot().String()))
+		_ = smallfile.Replace(m.stamp, []byte(m.sinceBoot().String()))
 	}
 	_, err := m.conn.Write([]byte{b})
 	return err

@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/proto/smallfile"
 )
 
 // CA is an authority whose errors fail the test.
@@ -123,8 +123,7 @@ func WriteCA(t testing.TB, path string, trusted ...*CA) {
 
 func replace(t testing.TB, path string, data []byte) {
 	t.Helper()
-	must(t, os.WriteFile(path+".new", data, 0o600))
-	must(t, os.Rename(path+".new", path))
+	must(t, smallfile.Replace(path, data))
 }
 
 func must(t testing.TB, err error) {

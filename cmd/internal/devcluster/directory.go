@@ -140,11 +140,7 @@ func (d *directory) save(m manifest) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(d.path, manifestFile)
-	if err := os.WriteFile(path+".new", append(text, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return smallfile.Replace(filepath.Join(d.path, manifestFile), append(text, '\n'))
 }
 
 // close unlocks the directory, and removes a temporary one.

@@ -63,12 +63,7 @@ func (r *Record[S]) save(dir string) error {
 	if err := makePrivate(dir); err != nil {
 		return err
 	}
-	path := filepath.Join(dir, recordFile)
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		_ = os.Remove(path + ".new") // it may not exist
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return smallfile.Replace(filepath.Join(dir, recordFile), data)
 }
 
 func makePrivate(dir string) error {

@@ -30,6 +30,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/proto/smallfile"
 )
 
 // Names of the binaries that a cluster runs.
@@ -219,11 +220,7 @@ func (c *Cluster) WriteConfig() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		// Running servers read these files, and must not see half of one.
-		path := filepath.Join(c.ConfigDir(), name)
-		if err := os.WriteFile(path+".new", []byte(files[name]), 0o600); err != nil {
-			return err
-		}
-		if err := os.Rename(path+".new", path); err != nil {
+		if err := smallfile.Replace(filepath.Join(c.ConfigDir(), name), []byte(files[name])); err != nil {
 			return err
 		}
 	}

@@ -279,12 +279,7 @@ func (p *programs) save(r *record) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(p.dir, recordDir, r.LoginID)
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		_ = os.Remove(path + ".new") // it may not exist
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return smallfile.Replace(filepath.Join(p.dir, recordDir, r.LoginID), data)
 }
 
 // forget removes a program whose session has ended.

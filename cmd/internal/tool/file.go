@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"lock_gulmd/proto/smallfile"
 )
 
 // File modes for keys and passwords, and for what all users may read.
@@ -34,18 +36,16 @@ func replaceFile(path string, mode fs.FileMode, write func(io.Writer) error, syn
 	if err != nil {
 		return err
 	}
-	defer os.Remove(tmp.Name()) // fails after the rename
-	err = write(tmp)
-	if err == nil {
-		err = tmp.Chmod(mode)
-	}
-	if err == nil {
-		err = sync(tmp)
-	}
-	if err := errors.Join(err, tmp.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp.Name(), path); err != nil {
+	err = smallfile.ReplaceWith(path, tmp, func() error {
+		if err := write(tmp); err != nil {
+			return err
+		}
+		if err := tmp.Chmod(mode); err != nil {
+			return err
+		}
+		return sync(tmp)
+	})
+	if err != nil {
 		return err
 	}
 

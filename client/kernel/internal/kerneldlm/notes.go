@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -128,9 +127,5 @@ func (n *notes) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, notesFile)
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return smallfile.Replace(filepath.Join(dir, notesFile), data)
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"lock_gulmd/proto/proctext"
 )
 
 // Prefixes of the names of the cgroups that this package makes.
@@ -55,17 +57,13 @@ func locate(member, mounts string) []cgroup {
 	if !ok || slices.Contains(strings.Split(path, "/"), "..") { // outside this cgroup namespace
 		return nil
 	}
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	var found []cgroup
-	for line := range strings.Lines(mounts) {
-		const root, mountPoint = 3, 4
-		before, after, _ := strings.Cut(line, " - ")
-		f := strings.Fields(before)
-		if !strings.HasPrefix(after, "cgroup2 ") || len(f) <= mountPoint {
+	for _, m := range proctext.Mounts(mounts) {
+		if m.Type != "cgroup2" {
 			continue
 		}
-		if below, ok := strings.CutPrefix(path+"/", strings.TrimSuffix(unescape.Replace(f[root]), "/")+"/"); ok {
-			found = append(found, cgroup(filepath.Join(unescape.Replace(f[mountPoint]), below)))
+		if below, ok := strings.CutPrefix(path+"/", strings.TrimSuffix(m.Root, "/")+"/"); ok {
+			found = append(found, cgroup(filepath.Join(m.Point, below)))
 		}
 	}
 	return found

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"lock_gulmd/proto/proctext"
 )
 
 // Process names one process of this boot, even after its PID has been reused.
@@ -43,18 +45,13 @@ func procPath(pid int, file string) string { return "/proc/" + strconv.Itoa(pid)
 // readStat returns false if there is no such process.
 func readStat(pid int) (stat, bool) {
 	text, err := os.ReadFile(procPath(pid, "stat"))
-	begin, end := bytes.IndexByte(text, '('), bytes.LastIndexByte(text, ')') // the name may have any character
-	if err != nil || begin < 0 || end < begin {
+	const name, state, parent, session, threads, started = 2, 3, 4, 6, 20, 22
+	const size, code, stack = 23, 26, 28
+	f := proctext.StatFields(string(text))
+	if err != nil || len(f) <= stack {
 		return stat{}, false
 	}
-	const first = 3 // the number in proc(5) of the field after the name
-	const state, parent, session, threads, started = 0, 4 - first, 6 - first, 20 - first, 22 - first
-	const size, code, stack = 23 - first, 26 - first, 28 - first
-	f := strings.Fields(string(text[end+1:]))
-	if len(f) <= stack {
-		return stat{}, false
-	}
-	s := stat{Named: Named{Process{PID: pid}, string(text[begin+1 : end])}}
+	s := stat{Named: Named{Process{PID: pid}, f[name]}}
 	s.parent, _ = strconv.Atoi(f[parent])
 	s.session, _ = strconv.Atoi(f[session])
 	s.Started, _ = strconv.ParseUint(f[started], 10, 64)

@@ -3,15 +3,15 @@
 package procstat
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
+
+	"lock_gulmd/proto/proctext"
 )
 
 // Stat is the part of a stat file that fencing needs.
@@ -86,15 +86,12 @@ func vanished(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH)
 }
 
-// parse reads the text of a stat file. The program's name is the second field, in
-// brackets, and may itself hold brackets and spaces; so the fields are counted from
-// the last closing bracket.
+// parse reads the text of a stat file.
 func parse(text []byte) (Stat, error) {
-	const state, parent, group, start = 0, 1, 2, 19 // fields 3, 4, 5 and 22 of proc(5)
+	const state, parent, group, start = 3, 4, 5, 22
 
-	end := bytes.LastIndexByte(text, ')')
-	fields := strings.Fields(string(text[end+1:]))
-	if end < 0 || len(fields) <= start || len(fields[state]) != 1 {
+	fields := proctext.StatFields(string(text))
+	if len(fields) <= start || len(fields[state]) != 1 {
 		return Stat{}, fmt.Errorf("unreadable process status %q", text)
 	}
 

@@ -7,13 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/localcluster"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/proctext"
 )
 
 // localServers are three lock servers for measurements, with their data in a temporary directory.
@@ -98,10 +98,10 @@ func (s *localServers) Used(server string) (processor time.Duration, memory int6
 	if err != nil {
 		return 0, 0, err
 	}
-	// The fields after the name, which may have spaces: 11 and 12 are clock ticks, 21 is pages.
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	const userTicks, systemTicks, residentPages = 14, 15, 24
+	fields := proctext.StatFields(string(stat))
 	var values [3]int64
-	for i, field := range []int{11, 12, 21} {
+	for i, field := range []int{userTicks, systemTicks, residentPages} {
 		if values[i], err = strconv.ParseInt(fields[field], 10, 64); err != nil {
 			return 0, 0, err
 		}

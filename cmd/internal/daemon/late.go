@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/proto/proctext"
 	"lock_gulmd/proto/smallfile"
 	"lock_gulmd/server/replica"
 )
@@ -140,25 +141,15 @@ func missingMount(dir, fstab, mountinfo string) string {
 		if len(fields) < 3 || strings.HasPrefix(line, "#") {
 			continue
 		}
-		at := filepath.Clean(unescape(fields[1]))
+		at := filepath.Clean(proctext.Unescape(fields[1]))
 		below := at != "/" && (dir == at || strings.HasPrefix(dir, at+"/"))
 		if below && len(at) > len(point) {
 			point = at
 		}
 	}
 
-	const mountPoint = 4 // field of mountinfo
-	isMounted := func(line string) bool {
-		fields := strings.Fields(line)
-		return len(fields) > mountPoint && unescape(fields[mountPoint]) == point
-	}
-	if slices.ContainsFunc(strings.Split(mountinfo, "\n"), isMounted) {
+	if slices.ContainsFunc(proctext.Mounts(mountinfo), func(m proctext.Mount) bool { return m.Point == point }) {
 		return ""
 	}
 	return point
-}
-
-// unescape replaces the codes that both files have for characters that separate fields.
-func unescape(path string) string {
-	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(path)
 }

@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/proctext"
 	"lock_gulmd/proto/smallfile"
 )
 
@@ -39,17 +40,15 @@ func findMounts(k Kernel, findOCFS2 func(device, disk string) string) []Mount {
 		return nil
 	}
 	var mounts []Mount
-	for line := range strings.Lines(table) {
-		const device, place, kind, disk = 2, 4, 0, 1
-		head, tail, _ := strings.Cut(line, " - ")
-		fields, source := strings.Fields(head), strings.Fields(tail)
-		if len(fields) <= place || len(source) <= disk || source[kind] != "gfs2" && source[kind] != "ocfs2" {
+	for _, line := range proctext.Mounts(table) {
+		isClustered := line.Type == "gfs2" || line.Type == "ocfs2"
+		if !isClustered || line.Source == "" {
 			continue
 		}
-		m := Mount{Type: strings.ToUpper(source[kind]), Path: unescapePath.Replace(fields[place]), Device: fields[device]}
+		m := Mount{Type: strings.ToUpper(line.Type), Path: line.Point, Device: line.Device}
 		name := findGFS2(k, m.Device)
-		if source[kind] == "ocfs2" {
-			name = findOCFS2(m.Device, unescapePath.Replace(source[disk]))
+		if line.Type == "ocfs2" {
+			name = findOCFS2(m.Device, line.Source)
 		}
 		if name != "" {
 			m.Lockspace = kernelname.Lockspace(name)
@@ -58,9 +57,6 @@ func findMounts(k Kernel, findOCFS2 func(device, disk string) string) []Mount {
 	}
 	return mounts
 }
-
-// unescapePath replaces what the kernel writes for other characters.
-var unescapePath = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
 // findGFS2 returns the lockspace of the GFS2 on a device, "" if there is none.
 func findGFS2(k Kernel, device string) string {

@@ -3,6 +3,8 @@ package fence
 import (
 	"context"
 	"time"
+
+	"lock_gulmd/proto/boot"
 )
 
 // Hooks follow a round over a plan. Each may be nil. All are called from the
@@ -92,6 +94,15 @@ type Permit struct {
 // verification, it must be taken before the verification begins.
 func PermitFor(d time.Duration) Permit {
 	return Permit{until: sinceBoot() + d, deadline: time.Now().Add(d)}
+}
+
+// sinceBoot is boot.Elapsed. Without that clock no permit would expire.
+func sinceBoot() time.Duration {
+	now := boot.Elapsed()
+	if now == 0 {
+		panic("fence: the clock since boot cannot be read")
+	}
+	return now
 }
 
 // CheckAt returns an error if the permit has expired at now. It is for a Fencer that runs in simulated time. One

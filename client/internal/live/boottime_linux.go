@@ -8,17 +8,17 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"lock_gulmd/proto/boot"
 )
 
 // SinceBoot returns the time since the machine was started, suspends included: the same for all
 // processes of the machine, also in containers with a time namespace of their own.
 func SinceBoot() time.Duration {
-	var now unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) != nil {
+	now := boot.Elapsed()
+	if now == 0 {
 		return 0
 	}
-	return time.Duration(now.Nano()) - namespaceOffset()
+	return now - namespaceOffset()
 }
 
 // namespaceOffset returns how far the clock of this process's time namespace is ahead. A process

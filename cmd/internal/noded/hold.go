@@ -5,9 +5,8 @@ import (
 	"math"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client"
+	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -25,13 +24,7 @@ func (h minHold) left() time.Duration {
 	if h.For == 0 {
 		return 0
 	}
-	return max(h.For-max(sinceBoot()-h.Since, 0), 0)
-}
-
-func sinceBoot() time.Duration {
-	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // every supported kernel has this clock
-	return time.Duration(now.Nano())
+	return max(h.For-max(boot.Elapsed()-h.Since, 0), 0)
 }
 
 // localService answers the calls that concern only this machine.
@@ -50,7 +43,7 @@ func (s localService) Hold(ctx context.Context, req *gulmv1.HoldRequest) (*gulmv
 	if ms < 0 || ms > int64(math.MaxInt64/time.Millisecond) {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "hold_ms is %d, which is negative or too large", ms)
 	}
-	return &gulmv1.HoldReply{}, s.forwarder.programs.setHold(r, minHold{sinceBoot(), time.Duration(ms) * time.Millisecond})
+	return &gulmv1.HoldReply{}, s.forwarder.programs.setHold(r, minHold{boot.Elapsed(), time.Duration(ms) * time.Millisecond})
 }
 
 // setHold records the hold of a program. After an error it keeps the earlier one.

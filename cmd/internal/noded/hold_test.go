@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/proto/boot"
 )
 
 // finishes waits for the end of a job, and until the daemon of its node has noticed that only the hold is left.
@@ -66,7 +67,7 @@ func TestMinHold_ends(t *testing.T) {
 }
 
 func TestMinHold_countsFromTheStart(t *testing.T) {
-	now := sinceBoot()
+	now := boot.Elapsed()
 	for _, c := range []struct {
 		hold        minHold
 		least, most time.Duration

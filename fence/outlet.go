@@ -29,9 +29,9 @@ func (o Outlet) String() string {
 	return o.Device + "/" + o.Plug
 }
 
-// timing lists parameters that do not decide which outlet is meant, most of them
+// timingKeys lists parameters that do not decide which outlet is meant, most of them
 // waiting times.
-var timing = map[string]bool{
+var timingKeys = map[string]bool{
 	"delay": true, "power_timeout": true, "power_wait": true, "login_timeout": true, "shell_timeout": true,
 	"retry_on": true, "verbose": true, "debug": true, "quiet": true, "method": true,
 }
@@ -44,7 +44,7 @@ func (s Step) Outlet() Outlet {
 	for _, p := range s.Params {
 		key := newerKey(p.Key)
 		switch {
-		case p.Secret, secretKey(key), timing[key]:
+		case p.Secret, secretKey(key), timingKeys[key]:
 			continue
 		case key == keyAction, key == keyOption, key == keyVerify:
 			continue

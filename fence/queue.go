@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"lock_gulmd/proto/timing"
 )
 
 // rehearsalPause is how long a device stays reserved after an agent of a fence. The next agent of that
@@ -181,11 +183,6 @@ func take(ctx context.Context, token chan struct{}) error {
 
 // pause waits for d. The error is that of ctx.
 func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	timing.Sleep(ctx, d)
 	return context.Cause(ctx)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/state"
 )
 
@@ -68,7 +69,7 @@ func (s *Server) eventsAfter(index uint64) (events []newEvent) {
 // servers only the master at the time of the event does.
 func (s *Server) runAlerts(ctx context.Context) {
 	index, ok := s.firstEvent(ctx)
-	for ; ok; ok = wait(ctx, eventPeriod) {
+	for ; ok; ok = timing.Sleep(ctx, eventPeriod) {
 		events := s.eventsAfter(index)
 		if len(events) == state.MaxEvents {
 			s.log.Warn("alert program is too slow, events may have been skipped", "server", s.opt.Name, "file", s.opt.AlertProgram)

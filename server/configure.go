@@ -8,6 +8,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/stored"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -24,7 +25,7 @@ const maxConfiguration = 900 << 10
 // the state has none, until ctx ends.
 func (s *Server) writeFirstConfiguration(ctx context.Context) {
 	logged := ""
-	for wait(ctx, configurationPeriod) {
+	for timing.Sleep(ctx, configurationPeriod) {
 		has := false
 		s.machine.View(func(st *state.State) { has = st.Configuration().Version > 0 })
 		if has || !s.master.Serving() {
@@ -41,7 +42,7 @@ func (s *Server) writeFirstConfiguration(ctx context.Context) {
 				s.log.Warn("first configuration not written, will retry", "server", s.opt.Name, "err", err)
 			}
 			logged = err.Error()
-			wait(ctx, keyPeriod)
+			timing.Sleep(ctx, keyPeriod)
 		}
 	}
 }

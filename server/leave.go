@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -60,7 +61,7 @@ func (s *Server) Stop(ctx context.Context, shutdown bool) {
 	if needed() {
 		s.log.Info("lock server is still needed and stops later", "server", s.opt.Name, "reason", err.Error())
 	}
-	for needed() && wait(patience, leavePause) {
+	for needed() && timing.Sleep(patience, leavePause) {
 		err = s.sendLeave(ctx, false)
 	}
 	if errors.Is(err, gulmerr.ErrLastQuorum) {

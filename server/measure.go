@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/monitor"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -62,7 +63,7 @@ func (s *Server) countEvents(ctx context.Context) {
 	s.metrics.NodesExpired.WithLabelValues("silence")
 	s.metrics.NodesExpired.WithLabelValues("operator")
 	index, ok := s.firstEvent(ctx)
-	for ; ok; ok = wait(ctx, eventPeriod) {
+	for ; ok; ok = timing.Sleep(ctx, eventPeriod) {
 		for _, e := range s.machine.EventsAfter(index) {
 			index = e.Index
 			s.countEvent(&e)

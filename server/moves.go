@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/replica"
 )
@@ -52,7 +53,7 @@ func (s *Server) followMoves(ctx context.Context) {
 		book.Recall(stored.Servers)
 	}
 	logged := map[string]addresses.Place{}
-	for more := true; more; more = wait(ctx, searchPeriod) {
+	for more := true; more; more = timing.Sleep(ctx, searchPeriod) {
 		found := book.Search(ctx, s.answersAt)
 		displaced := book.Displaced()
 		for name, p := range found {

@@ -24,6 +24,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/replica"
 )
@@ -99,7 +100,7 @@ func (s siteStream) Dial(address string, timeout time.Duration) (net.Conn, error
 
 // slowDial makes a server's own calls slower than those of its clients.
 func (s *site) slowDial(ctx context.Context, address string) (net.Conn, error) {
-	if !wait(ctx, 300*time.Millisecond) {
+	if !timing.Sleep(ctx, 300*time.Millisecond) {
 		return nil, ctx.Err()
 	}
 	return s.dial(ctx, address)

@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/internal/revocations"
 	"lock_gulmd/server/machine"
@@ -357,7 +358,7 @@ func (s *Server) watchRole(ctx context.Context) {
 			s.edge.SetServing(role == master.Serving)
 			last = role
 		}
-		if !wait(ctx, rolePeriod) {
+		if !timing.Sleep(ctx, rolePeriod) {
 			return
 		}
 	}
@@ -365,20 +366,8 @@ func (s *Server) watchRole(ctx context.Context) {
 
 // checkCertificates ends the connections of callers and servers whose certificates are revoked.
 func (s *Server) checkCertificates(ctx context.Context) {
-	for wait(ctx, certificatePeriod) {
+	for timing.Sleep(ctx, certificatePeriod) {
 		s.edge.CheckCertificates()
 		s.replica.VerifyPeers()
-	}
-}
-
-// wait waits for d, and reports false if ctx ended meanwhile.
-func wait(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // followPause is the wait before another server is asked when one that was followed has stopped.
@@ -98,10 +99,8 @@ func followEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 		case !gone || req.AfterIndex == 0:
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, followPause) {
 			return nil
-		case <-time.After(followPause):
 		}
 	}
 }

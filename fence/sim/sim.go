@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/timing"
 )
 
 // Behaviour says how the switch fences a node. The fields combine: first Delay passes,
@@ -292,12 +293,7 @@ func (s *Switch) takeBehaviour(node string) Behaviour {
 // cause of ctx.
 func wait(ctx context.Context, b Behaviour) error {
 	if b.Delay > 0 {
-		timer := time.NewTimer(b.Delay)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		}
+		timing.Sleep(ctx, b.Delay)
 	}
 	if b.Hang {
 		<-ctx.Done()

@@ -8,10 +8,10 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"time"
 
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/agent"
+	"lock_gulmd/proto/timing"
 )
 
 //go:embed metadata.xml
@@ -72,11 +72,7 @@ func run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	}
 
 	fmt.Fprintf(stdout, "waiting until the watchdog of %s must have fired: %s\n", in.node, describeWait(in.times))
-	timer := time.NewTimer(in.times.Wait())
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+	if !timing.Sleep(ctx, in.times.Wait()) {
 		return errors.New("stopped before the watchdog must have fired")
 	}
 	fmt.Fprintln(stdout, "Success: the watchdog must have fired")

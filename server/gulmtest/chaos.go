@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence/sim"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -124,7 +125,7 @@ func (x *Chaos) bootNodes(ctx context.Context) {
 				x.Workload.Boot(name)
 			}
 		}
-		sleepCtx(ctx, time.Duration(rnd.IntN(int(bootLimit/3))))
+		timing.Sleep(ctx, time.Duration(rnd.IntN(int(bootLimit/3))))
 	}
 }
 
@@ -496,7 +497,7 @@ func (x *Chaos) replicasAgree() bool {
 // restartServers starts servers whose machine was fenced late, as an operator does.
 func (x *Chaos) restartServers(ctx context.Context) {
 	for ctx.Err() == nil {
-		sleepCtx(ctx, bootLimit)
+		timing.Sleep(ctx, bootLimit)
 		if ctx.Err() == nil {
 			x.superviseServers()
 			x.restartServer()

@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -51,7 +52,7 @@ func (s *statusCheck) run(ctx context.Context) {
 	s.failing = map[*client.Node]time.Time{}
 	started := map[*client.Node]bool{}
 	var notWell time.Time // when the status last named a problem, or was not read
-	for ; ctx.Err() == nil; sleepCtx(ctx, probePeriod) {
+	for ; ctx.Err() == nil; timing.Sleep(ctx, probePeriod) {
 		var present []*client.Node
 		for _, name := range s.cluster.NodeNames() {
 			if n := s.cluster.Node(name); n.Up() {
@@ -107,7 +108,7 @@ func (s *statusCheck) probe(ctx context.Context, n *client.Node) {
 		}
 	}
 	var space *client.Lockspace
-	for ; ctx.Err() == nil && n.Err() == nil; sleepCtx(ctx, probePeriod) {
+	for ; ctx.Err() == nil && n.Err() == nil; timing.Sleep(ctx, probePeriod) {
 		setFailing(time.Now())
 		if space == nil {
 			space, _ = n.Join(ctx, "status probe", client.JoinOptions{}) // a failure counts like one of the lock

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // Workload is what the nodes of a campaign do: they take locks in all modes and byte ranges,
@@ -115,7 +116,7 @@ func (w *Workload) run(ctx context.Context, boot *Boot) {
 	}
 	all.Wait()
 	if ctx.Err() == nil {
-		sleepCtx(ctx, 20*time.Second)
+		timing.Sleep(ctx, 20*time.Second)
 	}
 }
 
@@ -244,7 +245,7 @@ func (x *worker) work(ctx, ask context.Context) {
 			x.w.done[name]++
 			x.w.mu.Unlock()
 		}
-		sleepCtx(ask, p.rest)
+		timing.Sleep(ask, p.rest)
 	}
 }
 
@@ -329,7 +330,7 @@ func (x *worker) writeAll(ctx context.Context, l *client.Lock, writes []time.Dur
 	defer disk.Released(h, l.Name())
 
 	for _, wait := range writes {
-		sleepCtx(ctx, wait)
+		timing.Sleep(ctx, wait)
 		if err := x.Host.Await(ctx); err != nil {
 			return err
 		}
@@ -360,14 +361,4 @@ func (x *worker) write(l *client.Lock, mode Mode) error {
 		return err
 	}
 	return disk.Write(write)
-}
-
-// sleepCtx sleeps for d or until ctx ends.
-func sleepCtx(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }

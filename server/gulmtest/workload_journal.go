@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // mountUse is one mount of one boot, with the workers that use it until it ends.
@@ -46,7 +47,7 @@ func (w *Workload) runMounted(ctx context.Context, boot *Boot, n *client.Node) {
 			err = b.workUntilLeaving(ctx)
 			ls = b.ls
 		} else {
-			sleepCtx(ctx, time.Second)
+			timing.Sleep(ctx, time.Second)
 		}
 		if sessionEnded(err) {
 			return
@@ -81,7 +82,7 @@ func (b *mountUse) joinAndMount(ctx context.Context) error {
 		return err
 	}
 	for w.slowMounts.Load() && ctx.Err() == nil {
-		sleepCtx(ctx, 100*time.Millisecond)
+		timing.Sleep(ctx, 100*time.Millisecond)
 	}
 	if err := b.boot.Await(ctx); err != nil {
 		return err
@@ -125,7 +126,7 @@ func (b *mountUse) replayAll(ctx context.Context) error {
 		case ctx.Err() != nil || errors.Is(err, ErrFenced) || errors.Is(err, ErrHostDown) || sessionEnded(b.node.Err()):
 			return client.ErrNoSession
 		default:
-			sleepCtx(ctx, 200*time.Millisecond) // in doubt: once it is safe again
+			timing.Sleep(ctx, 200*time.Millisecond) // in doubt: once it is safe again
 		}
 	}
 	return b.mount.OthersMayMount(ctx)
@@ -144,7 +145,7 @@ func (b *mountUse) replay(ctx, valid context.Context, jid int, left string, step
 	}
 
 	for ; steps > 0 || b.w.slowReplays.Load(); steps-- {
-		sleepCtx(ctx, 250*time.Millisecond)
+		timing.Sleep(ctx, 250*time.Millisecond)
 		if err := b.mayReplay(ctx, valid); err != nil {
 			_ = disk.EndReplay(b.holder, jid, false) // a dead one's has ended: the disk knows
 			return err
@@ -283,7 +284,7 @@ func (b *mountUse) unmount(ctx context.Context) error {
 		if err == nil || errors.Is(err, client.ErrNotMounted) || sessionEnded(err) || ctx.Err() != nil {
 			return err
 		}
-		sleepCtx(ctx, time.Second)
+		timing.Sleep(ctx, time.Second)
 	}
 }
 
@@ -301,7 +302,7 @@ func (b *mountUse) withdraw(ctx context.Context) error {
 		if err == nil || errors.Is(err, client.ErrNotMounted) || sessionEnded(err) || ctx.Err() != nil {
 			return err
 		}
-		sleepCtx(ctx, time.Second)
+		timing.Sleep(ctx, time.Second)
 	}
 }
 
@@ -330,6 +331,6 @@ func (b *mountUse) flush(ctx context.Context, h Holder, l *client.Lock) error {
 		if sessionEnded(err) {
 			return err
 		}
-		sleepCtx(ctx, 200*time.Millisecond)
+		timing.Sleep(ctx, 200*time.Millisecond)
 	}
 }

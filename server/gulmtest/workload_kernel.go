@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -216,9 +217,9 @@ func (x *kernelWorker) hold() {
 	if x.Host.Await(x.ctx) == nil && (!x.w.Careful || l.Valid() == nil) {
 		disk.Granted(x.holder, l.Name(), mode, x.token)
 	}
-	sleepCtx(x.ctx, x.plan.hold)
+	timing.Sleep(x.ctx, x.plan.hold)
 	disk.Released(x.holder, l.Name())
 	if mode.Compatible(PW) {
-		sleepCtx(x.ctx, x.plan.idle)
+		timing.Sleep(x.ctx, x.plan.idle)
 	}
 }

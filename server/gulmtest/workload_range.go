@@ -8,6 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // fileBytes is the length of a file whose byte ranges workers lock. The disk knows each byte as a resource.
@@ -61,7 +62,7 @@ func (x *worker) useRange(ctx context.Context, name string, r client.Range, toke
 	}
 
 	for at := r.Start; at <= r.End; at++ {
-		sleepCtx(ctx, writes[at])
+		timing.Sleep(ctx, writes[at])
 		if err := x.Host.Await(ctx); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // valueResources is how many resources useValues works with.
@@ -18,7 +19,7 @@ func (w *Workload) useValues(ctx context.Context, boot *Boot, n *client.Node) {
 	ls, err := n.Join(ctx, "values", client.JoinOptions{KeepValues: true})
 	rnd := w.Seed.Rand("values of " + boot.Node().Name + boot.bootID)
 	for ls != nil && ctx.Err() == nil && !sessionEnded(err) {
-		sleepCtx(ctx, time.Duration(rnd.IntN(1000))*time.Millisecond)
+		timing.Sleep(ctx, time.Duration(rnd.IntN(1000))*time.Millisecond)
 		err = w.replaceValue(ctx, ls, rnd.IntN(valueResources))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // participant is one membership of a boot in a lockspace whose members must never go on with different
@@ -30,7 +31,7 @@ const nearViews = 4
 func (w *Workload) takePart(ctx context.Context, boot *Boot, n *client.Node) {
 	rnd := w.Seed.Rand(fmt.Sprintf("views %s/%s", boot.Node().Name, boot.bootID))
 	for ctx.Err() == nil && !sessionEnded(n.Err()) {
-		sleepCtx(ctx, time.Duration(rnd.IntN(5000))*time.Millisecond)
+		timing.Sleep(ctx, time.Duration(rnd.IntN(5000))*time.Millisecond)
 		stay := time.Duration(5+rnd.IntN(40)) * time.Second
 		ls, err := n.Join(ctx, "members", client.JoinOptions{})
 		if err != nil {
@@ -61,7 +62,7 @@ func (p *participant) follow(ctx context.Context, v client.View) {
 		if sessionEnded(p.ls.Node().Err()) {
 			return
 		}
-		sleepCtx(ctx, 100*time.Millisecond)
+		timing.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -121,6 +122,6 @@ func (p *participant) leave(ctx context.Context) {
 			p.w.hit("member left")
 			return
 		}
-		sleepCtx(ctx, 100*time.Millisecond)
+		timing.Sleep(ctx, 100*time.Millisecond)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -221,12 +222,8 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 		}
 
 		// raft also takes the answers of doubtful servers, at once and each time.
-		if round > 2 {
-			select {
-			case <-time.After(election.CommitPoll):
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+		if round > 2 && !timing.Sleep(ctx, election.CommitPoll) {
+			return ctx.Err()
 		}
 	}
 }

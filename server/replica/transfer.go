@@ -158,9 +158,7 @@ func (r *Replica) AwaitSuccessor(ctx context.Context) {
 		if _, err := r.findSuccessor(r.leadershipNow(), nil); !errors.Is(err, errBehind) {
 			return
 		}
-		select {
-		case <-time.After(successorPoll):
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, successorPoll) {
 			return
 		}
 	}

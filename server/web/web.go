@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 )
 
 // Readers are the roles that may read what names nodes and locks.
@@ -138,10 +139,8 @@ func (p *Port) Run(ctx context.Context) {
 			p.cfg.Log.Warn("http port cannot be opened", "server", p.cfg.Server, "address", p.cfg.Address, "err", err)
 			logged = text
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, listenPause) {
 			return
-		case <-time.After(listenPause):
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"lock_gulmd/proto/timing"
 )
 
 // Grace is how long a probe may take to return after its context has ended.
@@ -168,12 +170,7 @@ func (r *probeRunner) pause(ctx context.Context) {
 	if !r.failingSince.IsZero() {
 		pause = min(pause, max(r.Bound/4, time.Second))
 	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	timing.Sleep(ctx, pause)
 }
 
 // end ends the present attempt and waits a moment for it.

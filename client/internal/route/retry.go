@@ -48,15 +48,7 @@ func (p *Pauses) Wait(ctx context.Context) bool {
 	p.next = min(max(p.next, p.Min), p.Max)
 	d := p.next/2 + rand.N(p.next/2+1)
 	p.next *= 2
-
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return timing.Sleep(ctx, d)
 }
 
 // Reset makes the next pause the shortest one.

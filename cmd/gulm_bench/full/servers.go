@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/cmd/internal/bench"
 	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -94,10 +95,8 @@ func (s *servers) poll(ctx context.Context, check func(context.Context) error) e
 				return fmt.Errorf("%s: %s has exited: %s", s.name, m.Name, log[max(0, len(log)-logTail):])
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("%s is not ready: %v: %w", s.name, err, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

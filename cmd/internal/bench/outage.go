@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/timing"
 )
 
 // Servers are the servers of a lock service that may be made to fail.
@@ -158,14 +159,10 @@ func newOutages(service, fault string, outages []time.Duration) *Outages {
 
 // sleep waits for d, or returns why ctx has ended before.
 func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !timing.Sleep(ctx, d) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // printOutages prints them with a bar for each.

@@ -17,6 +17,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/proto/timing"
 )
 
 // fakeServer is an instance whose leaving and closing last as long as a test
@@ -65,7 +66,7 @@ func (f *fakeServer) Err() error {
 }
 
 func (f *fakeServer) Stop(ctx context.Context, _ bool) {
-	pause(ctx, f.leave)
+	timing.Sleep(ctx, f.leave)
 	f.mu.Lock()
 	f.left = true
 	f.mu.Unlock()
@@ -74,18 +75,11 @@ func (f *fakeServer) Stop(ctx context.Context, _ bool) {
 
 func (f *fakeServer) Close(ctx context.Context) error {
 	f.end(nil)
-	pause(ctx, f.close)
+	timing.Sleep(ctx, f.close)
 	f.mu.Lock()
 	f.closed = true
 	f.mu.Unlock()
 	return errors.Join(f.closeErr, ctx.Err())
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func TestStop(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 // stepLimit bounds each wait of the story. It only ends a demo that hangs: a step may include a failover, several
@@ -74,10 +75,8 @@ func (s *story) work(ctx context.Context) error {
 			return err
 		}
 	}
-	select {
-	case <-ctx.Done():
+	if !timing.Sleep(ctx, time.Second) {
 		return ctx.Err()
-	case <-time.After(time.Second):
 	}
 
 	for _, name := range s.c.Nodes {

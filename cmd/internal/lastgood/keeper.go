@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -53,12 +54,7 @@ func (k *Keeper[S]) Start(ctx context.Context, faults []string) {
 	k.Show(Shorten(faults))
 	_, _ = InTime(func() bool { k.save(); return true })
 	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(keepPeriod):
-			}
+		for timing.Sleep(ctx, keepPeriod) {
 			k.save()
 			if len(faults) > 0 {
 				faults = k.recheck(faults)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -91,10 +92,8 @@ func (c *Cluster) Wait(ctx context.Context, what string, check func(context.Cont
 		if last == nil || ctx.Err() == nil { // a check that was cut off says nothing about the cluster
 			last = err
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, pollPeriod) {
 			return fmt.Errorf("waited %v for %s: %w: %w; the logs are in %s", time.Since(began).Round(time.Millisecond), what, ctx.Err(), last, c.Path("log"))
-		case <-time.After(pollPeriod):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -63,11 +64,7 @@ func (f *forwarder) master(ctx context.Context) (string, error) {
 		if err := f.node.Err(); err != nil {
 			return "", gulmerr.New(gulmerr.ErrUnavailable, "session of the node daemon is over: %v", err)
 		}
-		timer := time.NewTimer(masterPeriod)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !timing.Sleep(ctx, masterPeriod) {
 			return "", gulmerr.New(gulmerr.ErrUnavailable, "node daemon has no connection to a master of the lock servers")
 		}
 	}

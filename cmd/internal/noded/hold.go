@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // minHold is the minimum time for which a session outlives the start of its job; see client.WithMinHold.
@@ -115,10 +116,8 @@ func (d *nodeDaemon) releaseHolds(ctx context.Context) {
 		}
 		d.log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", d.programs.holdLeft(r))
 		for d.forwarder.endSession(ctx, r) != nil {
-			select {
-			case <-ctx.Done():
+			if !timing.Sleep(ctx, retryPeriod) {
 				return // the logout of the node fails, too, and says why
-			case <-time.After(retryPeriod):
 			}
 		}
 		d.programs.forget(r)

@@ -22,6 +22,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/timing"
 )
 
 // Folders in the run folder.
@@ -410,16 +411,7 @@ func (p *programs) end(r *record) {
 }
 
 // pause returns false if the daemon ends meanwhile.
-func (p *programs) pause(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-p.ctx.Done():
-		return false
-	}
-}
+func (p *programs) pause(d time.Duration) bool { return timing.Sleep(p.ctx, d) }
 
 // fail records that a program has ended whose end means the failure of the node.
 func (p *programs) fail(r *record) {

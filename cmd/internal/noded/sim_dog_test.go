@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -82,7 +83,7 @@ func (d *simDog) start() (stop func()) {
 	ctx, cancel := context.WithCancel(m.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ; ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
+		for ; ctx.Err() == nil; timing.Sleep(ctx, 250*time.Millisecond) {
 			if d.expired() {
 				m.sim.hit("reset by the watchdog")
 				m.boot.Node().Kill()
@@ -173,7 +174,7 @@ func (g *guard) Fence(ctx context.Context, plan fence.Plan, hooks fence.Hooks) e
 		hooks.End(a)
 		return err
 	}
-	sleep(ctx, plan.Expiry+plan.Watchdog)
+	timing.Sleep(ctx, plan.Expiry+plan.Watchdog)
 	if a.Outcome = fence.OutcomeOK; ctx.Err() != nil {
 		a.Outcome = fence.OutcomeFailed
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -79,12 +80,12 @@ func (m *machine) runJob(l *jobLock, how string, length time.Duration) {
 	defer l.leave(m)
 	m.sim.hit("job: " + how)
 	muteHolders[how](j)
-	sleep(m.ctx, length)
+	timing.Sleep(m.ctx, length)
 }
 
 // keepRunningJobs boots a machine whenever it is off, and runs one job after the other on it.
 func (s *simulation) keepRunningJobs(ctx context.Context, name string, l *jobLock) {
-	for rnd := s.seed.Rand("jobs of " + name); ctx.Err() == nil; sleep(ctx, 500*time.Millisecond) {
+	for rnd := s.seed.Rand("jobs of " + name); ctx.Err() == nil; timing.Sleep(ctx, 500*time.Millisecond) {
 		s.work.Boot(name)
 		if m := s.machine(name); m != nil && m.ctx.Err() == nil {
 			m.runJob(l, muteWays[rnd.IntN(len(muteWays))], []time.Duration{200 * time.Millisecond, time.Second, 25 * time.Second}[rnd.IntN(3)])

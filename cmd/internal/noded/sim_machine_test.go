@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -175,7 +176,7 @@ func (c *countedConn) Close() error {
 // awaitDisconnect is a planted fault: it returns when a process has had no connection for a while.
 func (m *machine) awaitDisconnect(ctx context.Context, p *simulated) error {
 	for !isClosed(p.ended) {
-		sleep(ctx, 100*time.Millisecond)
+		timing.Sleep(ctx, 100*time.Millisecond)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -213,7 +214,7 @@ func (m *machine) run(ctx context.Context, programs int) {
 			if m.runDaemon(powered) && isClosed(m.shutdown) {
 				return
 			}
-			sleep(powered, time.Duration(100+restarts.IntN(m.sim.downtime))*time.Millisecond)
+			timing.Sleep(powered, time.Duration(100+restarts.IntN(m.sim.downtime))*time.Millisecond)
 		}
 	})
 	for slot := range programs {
@@ -224,7 +225,7 @@ func (m *machine) run(ctx context.Context, programs int) {
 				plan := planProgram(rnd, fmt.Sprintf("p%d.%d.%d", m.number, slot, i))
 				m.sim.log.Debug("operation", "actor", actor, "plan", plan)
 				m.runProgram(ctx, slot, plan)
-				sleep(ctx, time.Duration(rnd.IntN(500))*time.Millisecond)
+				timing.Sleep(ctx, time.Duration(rnd.IntN(500))*time.Millisecond)
 			}
 		})
 	}
@@ -466,7 +467,7 @@ func (m *machine) live(ctx context.Context, node *client.Node, d, ending time.Du
 		case <-ctx.Done():
 			return
 		case <-m.shutdown:
-			sleep(ctx, ending)
+			timing.Sleep(ctx, ending)
 			return
 		case e, open := <-node.Events():
 			if open && e.Kind != client.EventExpired {
@@ -476,15 +477,5 @@ func (m *machine) live(ctx context.Context, node *client.Node, d, ending time.Du
 			m.sim.sessionEnded(m.name, e.Err)
 			return
 		}
-	}
-}
-
-// sleep sleeps for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/state"
 )
@@ -111,11 +112,11 @@ func (k *keptLock) use(ctx, ask context.Context, m *machine, node *client.Node, 
 			if node.Err() != nil {
 				return
 			}
-			sleep(ask, 100*time.Millisecond)
+			timing.Sleep(ask, 100*time.Millisecond)
 			continue
 		}
 		k.set(m)
-		sleep(ask, hold)
+		timing.Sleep(ask, hold)
 		if ctx.Err() != nil {
 			m.sim.hit("lock left to the next program")
 			return

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -123,10 +124,8 @@ func awaitTurn(ctx context.Context, manager systemd.Manager, loggedIn *atomic.Bo
 		return waits
 	}
 	for began := time.Now(); !loggedIn.Load() && time.Since(began) < logoutTimeout || mustWait(); {
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, time.Second) {
 			return
-		case <-time.After(time.Second):
 		}
 	}
 }

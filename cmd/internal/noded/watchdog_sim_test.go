@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -359,7 +360,7 @@ func (g *guard) causeOutage(what string, m *machine, away time.Duration) {
 // keepWriting boots a machine whenever it is off, and runs jobs on it with idle times between them.
 func (g *guard) keepWriting(ctx context.Context, name string) {
 	var keeper *machine // has an orphan
-	for rnd := g.seed.Rand("jobs of " + name); ctx.Err() == nil; sleep(ctx, time.Duration(rnd.IntN(20_000))*time.Millisecond) {
+	for rnd := g.seed.Rand("jobs of " + name); ctx.Err() == nil; timing.Sleep(ctx, time.Duration(rnd.IntN(20_000))*time.Millisecond) {
 		length, leaves := upTo(rnd, 10_000), rnd.IntN(4) == 0
 		g.work.Boot(name)
 		if m := g.machine(name); m.ctx.Err() == nil && g.writeOnce(m, length, leaves, keeper == m) {
@@ -390,7 +391,7 @@ func (g *guard) writeOnce(m *machine, length time.Duration, leaves, kept bool) (
 	if !kept {
 		g.write(m, 1)
 	}
-	sleep(m.ctx, length)
+	timing.Sleep(m.ctx, length)
 	if leaves {
 		g.hit("lock left to the machine")
 		return true

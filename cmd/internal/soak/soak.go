@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/proto/timing"
 )
 
 const clusterName = "soak"
@@ -214,12 +215,10 @@ func (s *soak) voters() []string {
 }
 
 func sleep(ctx context.Context, length time.Duration) error {
-	select {
-	case <-time.After(length):
-		return nil
-	case <-ctx.Done():
+	if !timing.Sleep(ctx, length) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 func lastLine(text string) string {

@@ -12,6 +12,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -226,12 +227,5 @@ func (c *Cluster) CheckCluster(s Server, name string) error {
 
 // pause waits for d. It returns false if ctx ended first.
 func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return timing.Sleep(ctx, d) && ctx.Err() == nil
 }

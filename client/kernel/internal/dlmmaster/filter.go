@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"lock_gulmd/proto/timing"
 )
 
 // The kernel checks no peer. A user could connect to its port from the master's address, or listen at the master's port while no daemon
@@ -87,9 +89,7 @@ func (f *Filter) Run(ctx context.Context) {
 			logged = err.Error()
 			f.log.Warn("local users can pose as the dlm master to the kernel", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(filterPeriod):
+		if timing.Sleep(ctx, filterPeriod) {
 			err = f.keep(ctx)
 		}
 	}

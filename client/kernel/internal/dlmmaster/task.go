@@ -7,6 +7,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // task is a request to the lock servers.
@@ -309,9 +310,7 @@ func (s *Space) repeat(k *kernelLock, pause time.Duration) {
 func (s *Space) after(pause time.Duration, f func()) {
 	round := s.round
 	s.master.running.Go(func() {
-		select {
-		case <-time.After(pause):
-		case <-s.master.ctx.Done():
+		if !timing.Sleep(s.master.ctx, pause) {
 			return
 		}
 		s.mu.Lock()

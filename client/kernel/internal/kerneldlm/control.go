@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/client/kernel/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // Folders of the kernel.
@@ -160,7 +161,7 @@ func (c *Controller) receive(events chan<- Event) {
 		if c.ready.Load() {
 			c.Log.Warn("uevents of the kernel are not received", "err", err)
 		}
-		if !pause(c.ctx, retryPause) {
+		if !timing.Sleep(c.ctx, retryPause) {
 			return
 		}
 	}
@@ -236,7 +237,7 @@ func (c *Controller) findOwn() (own, error) {
 // askOwn asks the lock servers.
 func (c *Controller) askOwn() (own, error) {
 	dlm := c.servers.KernelDLM()
-	for ; dlm == 0 && pause(c.ctx, pollPeriod); dlm = c.servers.KernelDLM() { // the servers say so at once
+	for ; dlm == 0 && timing.Sleep(c.ctx, pollPeriod); dlm = c.servers.KernelDLM() { // the servers say so at once
 	}
 	nodes, err := c.clusterFor(dlm).Nodes(c.ctx)
 	if err != nil {
@@ -367,7 +368,7 @@ func (c *Controller) handle(e Event) {
 // initialization, and none follows, so only the module's removal ends the wait.
 func (c *Controller) awaitModule() {
 	for d := pollPeriod; !c.exists(dlmConfig) && c.exists(dlmModule); d = min(d+pollPeriod, retryPause) {
-		if !pause(c.ctx, d) {
+		if !timing.Sleep(c.ctx, d) {
 			return
 		}
 	}
@@ -473,14 +474,4 @@ func (c *Controller) rmdir(path string) error {
 func (c *Controller) exists(dir string) bool {
 	_, err := c.Kernel.ReadDir(dir)
 	return err == nil
-}
-
-// pause returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

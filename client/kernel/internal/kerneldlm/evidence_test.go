@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // cannedKernel gives fixed answers.
@@ -31,7 +32,7 @@ func (k cannedKernel) ReadFile(name string) (string, error) { return k.files[fil
 func (k cannedKernel) Log() ([]string, error) { return k.log, nil }
 
 func (k cannedKernel) Ping(ctx context.Context, _ []netip.Addr, _ time.Duration) ([]netip.Addr, error) {
-	pause(ctx, k.pingTime)
+	timing.Sleep(ctx, k.pingTime)
 	return k.answered, k.pingErr
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // expiry is the expiry time of the simulated cluster.
@@ -46,7 +47,7 @@ func (m *machine) CheckPort(ctx context.Context, _ client.KernelDLM, address net
 	if answers {
 		return nil
 	}
-	pause(ctx, within)
+	timing.Sleep(ctx, within)
 	return errors.New("no answer")
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -42,7 +43,7 @@ func (c *Controller) watchPeers() {
 			}
 			failing = err != nil
 		}
-		if !pause(c.ctx, pingPeriod-time.Since(began)) {
+		if !timing.Sleep(c.ctx, pingPeriod-time.Since(began)) {
 			return
 		}
 		round := time.Since(began)

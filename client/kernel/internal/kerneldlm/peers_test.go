@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/timing"
 )
 
 // pings is what a machine knows of the others.
@@ -47,7 +48,7 @@ func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.
 		return nil, nil
 	}
 	if len(answered) < len(addresses) {
-		pause(ctx, within)
+		timing.Sleep(ctx, within)
 	}
 	return answered, nil
 }

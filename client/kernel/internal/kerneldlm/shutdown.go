@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // A kernel that releases its last lockspace waits until each former member has closed the connection, or its entry in comms is
@@ -61,7 +62,7 @@ func (c *Controller) prepareShutdown(nodes []client.NodeInfo) error {
 
 // watchShutdown sends the states of all nodes while the kernel may wait for one of them, until Close.
 func (c *Controller) watchShutdown(states chan<- []client.NodeInfo) {
-	for pause(c.ctx, shutdownPoll) {
+	for timing.Sleep(c.ctx, shutdownPoll) {
 		c.mu.Lock()
 		waits := c.mayAwaitPeers()
 		c.mu.Unlock()

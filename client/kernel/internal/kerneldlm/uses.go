@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/proctext"
 	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/timing"
 )
 
 // Mount is a cluster file system that is mounted on this machine.
@@ -96,7 +97,7 @@ const usesPeriod = 3 * time.Second
 
 func (c *Controller) watchUses() {
 	var waits map[nodewait.Key]string
-	for pause(c.ctx, usesPeriod) {
+	for timing.Sleep(c.ctx, usesPeriod) {
 		waits = c.pollWaits(waits)
 		c.servers.ShowKernelUses(c.uses())
 	}

@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // A GFS2 that withdraws after an error leaves its lockspace with a dirty journal. Up to Linux 6.18 it first asks the other kernels
@@ -167,7 +168,7 @@ func (s *space) stopHiding() error {
 	if !hiding {
 		return nil
 	}
-	if !pause(s.ctx, enterPause) { // the kernel's thread removes the members even if it wakes up after the stop
+	if !timing.Sleep(s.ctx, enterPause) { // the kernel's thread removes the members even if it wakes up after the stop
 		return s.ctx.Err()
 	}
 	s.mu.Lock()

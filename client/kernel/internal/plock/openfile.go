@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/timing"
 )
 
 // heldSpans is what one owner holds, by inode number.
@@ -154,12 +155,10 @@ func (s *Server) waitFor(ctx context.Context, space *client.Lockspace, r *record
 		if pause == retryPeriod {
 			s.cfg.Log.Warn("fcntl lock of an open file is in a cycle of waits, and blocks until another thread unlocks", "resource", c.name())
 		}
-		select {
-		case <-time.After(pause):
-			ask()
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, pause) {
 			return context.Cause(ctx)
 		}
+		ask()
 	}
 	return err
 }

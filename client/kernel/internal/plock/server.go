@@ -12,6 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/proto/timing"
 )
 
 // Spaces are the lockspaces of the kernel's DLM that this node has joined.
@@ -163,10 +164,8 @@ func (s *Server) open() bool {
 			failed = true
 			s.cfg.Log.Error("fcntl requests cannot be answered yet", "err", err)
 		}
-		select {
-		case <-s.ctx.Done():
+		if !timing.Sleep(s.ctx, time.Second) {
 			return false
-		case <-time.After(time.Second):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -22,12 +23,7 @@ const (
 // Report shows in waits why requests of the kernel do not reach the queues of the lock servers, until ctx ends.
 func (s *Shrinker) Report(ctx context.Context, waits *nodewait.List) {
 	var before map[nodewait.Key]string
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(reportPeriod):
-		}
+	for timing.Sleep(ctx, reportPeriod) {
 		now := map[nodewait.Key]string{}
 		for _, u := range s.cfg.Usage() {
 			if kind, text := s.describe(&u); text != "" {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/proto/timing"
 )
 
 // DropCaches is the usual file for Spawn.
@@ -179,12 +180,7 @@ func (s *Shrinker) take(ctx context.Context, step, all int) {
 	if s.hasEnded(step) {
 		s.running[step] = s.cfg.Spawn(steps[step])
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(settlePeriod):
-		}
+	for timing.Sleep(ctx, settlePeriod) {
 		hasEnded := s.hasEnded(step)
 		if now := s.unlocks(); now > last && now < all {
 			last, progress = now, time.Now()

@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 // ServerAddCommand builds "gulm_tool server add".
@@ -158,10 +159,7 @@ func (c *configurer) moveServer(ctx context.Context, name, address string) error
 	case runsAt(status, to):
 		next = "lock server %s already runs at its new address\n"
 	default:
-		select {
-		case <-ctx.Done():
-		case <-time.After(notice):
-		}
+		timing.Sleep(ctx, notice)
 		next = "restart lock server %s at its new address now\n"
 	}
 	_, err = fmt.Fprintf(c.messages(), next, name)
@@ -178,10 +176,8 @@ func (c *configurer) learned(ctx context.Context, server tool.Server, version ui
 		if err != nil || status.GetConfiguration() >= version {
 			return status
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, learnPause) {
 			return nil
-		case <-time.After(learnPause):
 		}
 	}
 }

@@ -33,6 +33,13 @@ const (
 	unitPeriod = 3 * time.Second
 )
 
+// HasLockspaces reports whether this machine's kernel has DLM lockspaces, and so may wait for a daemon. It asks the kernel itself,
+// and needs no settings.
+func HasLockspaces() bool {
+	lockspaces, _ := os.ReadDir("/sys/kernel/dlm") // it is missing without the module
+	return len(lockspaces) > 0
+}
+
 // StartForUnit is Start for the main process of the caller's unit, which may be of a release that has no bridge.
 func StartForUnit() error {
 	pid, err := strconv.Atoi(os.Getenv("MAINPID"))

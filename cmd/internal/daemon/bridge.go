@@ -13,16 +13,10 @@ const unitName = "lock_gulmd.service"
 // bridgeDir returns the unit's RuntimeDirectory=, which its hooks know without the settings; "" outside a unit.
 func bridgeDir() string { return os.Getenv("RUNTIME_DIRECTORY") }
 
-// hasLockspaces reports whether this machine's kernel may wait for a lock server.
-func hasLockspaces() bool {
-	lockspaces, _ := os.ReadDir("/sys/kernel/dlm") // it is missing without the module
-	return len(lockspaces) > 0
-}
-
 // takeTurn returns when this process may open the data directory. It returns false in a bridge that is not needed.
 func takeTurn(log *slog.Logger) bool {
 	if bridge.For() != 0 {
-		return bridgeDir() != "" && bridge.Await(bridgeDir(), unitName, hasLockspaces, log)
+		return bridgeDir() != "" && bridge.Await(bridgeDir(), unitName, bridge.HasLockspaces, log)
 	}
 	if bridgeDir() != "" {
 		bridge.Relieve(bridgeDir(), leaveLimit+closeLimit)

@@ -95,7 +95,7 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 		return hookStatus(systemd.System().ExpediteRestart(unitName))
 	}
 	if slices.Equal(args, []string{bridge.Hook}) {
-		if !hasLockspaces() {
+		if !bridge.HasLockspaces() {
 			return ExitOK
 		}
 		return hookStatus(bridge.StartForUnit())

@@ -2,7 +2,6 @@ package noded
 
 import (
 	"log/slog"
-	"os"
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
@@ -32,12 +31,6 @@ func openDLM(s *Settings, showWaits func([]client.NodeWait), log *slog.Logger) (
 	}
 	dlm.ShowWaitsWith(showWaits)
 	return dlm, nil
-}
-
-// kernelHasLockspaces asks the kernel itself, for a daemon that cannot read its own record of them.
-func kernelHasLockspaces() bool {
-	lockspaces, _ := os.ReadDir("/sys/kernel/dlm") // it is missing without the module
-	return len(lockspaces) > 0
 }
 
 // startDLM returns when file systems can be mounted, or the daemon ends.

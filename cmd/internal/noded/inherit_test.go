@@ -339,7 +339,7 @@ func TestRestart_GoesOnWithoutAWatchdogThatIsGone(t *testing.T) {
 
 func TestRestart_GoesOnWithoutAnUnusedDLM(t *testing.T) {
 	s := &Settings{RunDir: t.TempDir(), KernelDLM: true}
-	if kernelHasLockspaces() {
+	if bridge.HasLockspaces() {
 		proctest.Missing(t, "this host's kernel has lockspaces")
 	}
 	if err := os.WriteFile(filepath.Join(s.RunDir, "kernel.json"), []byte("{"), 0o600); err != nil {

@@ -232,7 +232,7 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	}
 	if d.dlm, err = openDLM(s, d.showKernelWaits, log); err != nil {
 		// Lockspaces without a daemon would block the other members until this machine is fenced.
-		if !s.inherits || kernelHasLockspaces() {
+		if !s.inherits || bridge.HasLockspaces() {
 			d.programs.close()
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -149,8 +150,8 @@ func newCache(ls *Lockspace, options *Cache) *cache {
 		return nil
 	}
 	c := &cache{Cache: *options, space: ls, began: time.Now(), names: map[string]*cachedName{}, wake: make(chan struct{}, 1)}
-	setDefault(&c.Size, DefaultCacheSize)
-	setDefault(&c.Idle, DefaultCacheIdle)
+	c.Size = cmp.Or(c.Size, DefaultCacheSize)
+	c.Idle = cmp.Or(c.Idle, DefaultCacheIdle)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -237,14 +238,14 @@ func (c Config) withDefaults() (Config, error) {
 			c.Dialer = dialUnix
 		}
 	}
-	setDefault(&c.MaxInFlight, DefaultMaxInFlight)
-	setDefault(&c.BatchLimit, DefaultBatchLimit)
+	c.MaxInFlight = cmp.Or(c.MaxInFlight, DefaultMaxInFlight)
+	c.BatchLimit = cmp.Or(c.BatchLimit, DefaultBatchLimit)
 	c.explicit = timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit}
-	setDefault(&c.PauseMin, DefaultPauseMin)
-	setDefault(&c.PauseMax, max(DefaultPauseMax, c.PauseMin))
-	setDefault(&c.ProbeLimit, DefaultProbeLimit)
-	setDefault(&c.CallLimit, DefaultCallLimit)
-	setDefault(&c.Watchdog.Timeout, DefaultWatchdogTimeout)
+	c.PauseMin = cmp.Or(c.PauseMin, DefaultPauseMin)
+	c.PauseMax = cmp.Or(c.PauseMax, max(DefaultPauseMax, c.PauseMin))
+	c.ProbeLimit = cmp.Or(c.ProbeLimit, DefaultProbeLimit)
+	c.CallLimit = cmp.Or(c.CallLimit, DefaultCallLimit)
+	c.Watchdog.Timeout = cmp.Or(c.Watchdog.Timeout, DefaultWatchdogTimeout)
 	c.Servers = slices.Clone(c.Servers)
 	c.TLS = route.WithServerCheck(c.TLS, c.Cluster)
 
@@ -266,13 +267,6 @@ func (c *Config) route() *route.Config {
 	return &route.Config{
 		Cluster: c.Cluster, Node: c.Node, Servers: c.Servers, Local: c.local, Socket: c.Socket, RunDir: c.RunDir, TLS: c.TLS, Dialer: c.Dialer, Log: c.Log,
 		PauseMin: c.PauseMin, PauseMax: c.PauseMax, ProbeLimit: c.ProbeLimit, CallLimit: c.CallLimit, Explicit: c.explicit,
-	}
-}
-
-// setDefault replaces the zero value of a field.
-func setDefault[T int | time.Duration](field *T, value T) {
-	if *field == 0 {
-		*field = value
 	}
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -50,9 +51,9 @@ func (p Probe) withDefaults() (Probe, error) {
 	if p.Name == "" || p.Run == nil || p.Every < 0 || p.Limit < 0 || p.Bound < 0 || p.Doubt < 0 {
 		return p, fmt.Errorf("client: probe %q in Config.Probes needs a Name and a Run, and no negative time: %w", p.Name, ErrInvalid)
 	}
-	setDefault(&p.Every, DefaultProbeEvery)
-	setDefault(&p.Limit, DefaultProbeTry)
-	setDefault(&p.Bound, DefaultProbeBound)
+	p.Every = cmp.Or(p.Every, DefaultProbeEvery)
+	p.Limit = cmp.Or(p.Limit, DefaultProbeTry)
+	p.Bound = cmp.Or(p.Bound, DefaultProbeBound)
 	return p, nil
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -52,7 +53,7 @@ type WatchdogInfo struct {
 // Inspect looks at Path without opening it, which would arm the watchdog. The error says why Dial would fail or
 // run without a watchdog.
 func (w Watchdog) Inspect() (WatchdogInfo, error) {
-	setDefault(&w.Timeout, DefaultWatchdogTimeout)
+	w.Timeout = cmp.Or(w.Timeout, DefaultWatchdogTimeout)
 	if err := w.check(); err != nil {
 		return WatchdogInfo{}, err
 	}

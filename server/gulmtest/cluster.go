@@ -1,6 +1,7 @@
 package gulmtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -114,10 +115,10 @@ type serverHost struct {
 // whose nodes n1, n2, ... are switched off.
 func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 	t.Helper()
-	defaultTo(&opt.Servers, 3)
-	defaultTo(&opt.Nodes, 3)
-	defaultTo(&opt.HeartbeatRate, 2*time.Second)
-	defaultTo(&opt.AllowedMisses, 2)
+	opt.Servers = cmp.Or(opt.Servers, 3)
+	opt.Nodes = cmp.Or(opt.Nodes, 3)
+	opt.HeartbeatRate = cmp.Or(opt.HeartbeatRate, 2*time.Second)
+	opt.AllowedMisses = cmp.Or(opt.AllowedMisses, 2)
 
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
@@ -176,13 +177,6 @@ func (c *Cluster) newMemory(name string) *replica.Memory {
 		})
 	}
 	return m
-}
-
-func defaultTo[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
 }
 
 // translate turns the address of the configuration into one of the Network.

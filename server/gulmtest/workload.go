@@ -1,6 +1,7 @@
 package gulmtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,8 +80,8 @@ func (w *Workload) Rounds(node string) int {
 
 // Boot switches a node on with this workload; false if it is on already.
 func (w *Workload) Boot(node string) bool {
-	defaultTo(&w.Resources, 4)
-	defaultTo(&w.Workers, 2)
+	w.Resources = cmp.Or(w.Resources, 4)
+	w.Workers = cmp.Or(w.Workers, 2)
 	program := w.run
 	if w.Program != nil {
 		program = w.Program

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -199,44 +200,37 @@ type hooks struct {
 	faults       func(*disk)                    // replace stores beneath the guards
 }
 
-func setDefault[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
-}
-
 func (c Config) withDefaults() Config {
-	setDefault(&c.LogStore, LogStoreWAL)
-	setDefault(&c.HeartbeatTimeout, DefaultHeartbeatTimeout)
-	setDefault(&c.ElectionTimeout, max(DefaultElectionTimeout, c.HeartbeatTimeout))
-	setDefault(&c.LeaderLease, max(DefaultLeaderLease, c.HeartbeatTimeout))
-	setDefault(&c.CommitTimeout, DefaultCommitTimeout)
-	setDefault(&c.RPCTimeout, DefaultRPCTimeout)
-	setDefault(&c.HelloTimeout, DefaultHelloTimeout)
+	c.LogStore = cmp.Or(c.LogStore, LogStoreWAL)
+	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, DefaultHeartbeatTimeout)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(DefaultElectionTimeout, c.HeartbeatTimeout))
+	c.LeaderLease = cmp.Or(c.LeaderLease, max(DefaultLeaderLease, c.HeartbeatTimeout))
+	c.CommitTimeout = cmp.Or(c.CommitTimeout, DefaultCommitTimeout)
+	c.RPCTimeout = cmp.Or(c.RPCTimeout, DefaultRPCTimeout)
+	c.HelloTimeout = cmp.Or(c.HelloTimeout, DefaultHelloTimeout)
 	if c.Expiry == nil {
 		c.Expiry = func() time.Duration { return DefaultExpiry }
 	}
-	setDefault(&c.MaxHandshakes, DefaultMaxHandshakes)
+	c.MaxHandshakes = cmp.Or(c.MaxHandshakes, DefaultMaxHandshakes)
 
-	setDefault(&c.StoreStallLimit, DefaultStoreStallLimit)
-	setDefault(&c.TransferContact, DefaultTransferContact)
+	c.StoreStallLimit = cmp.Or(c.StoreStallLimit, DefaultStoreStallLimit)
+	c.TransferContact = cmp.Or(c.TransferContact, DefaultTransferContact)
 
-	setDefault(&c.SnapshotInterval, DefaultSnapshotInterval)
-	setDefault(&c.SnapshotThreshold, DefaultSnapshotThreshold)
-	setDefault(&c.SnapshotBytes, DefaultSnapshotBytes)
-	setDefault(&c.TrailingLogs, DefaultTrailingLogs)
-	setDefault(&c.MaxAppendEntries, DefaultMaxAppendEntries)
+	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, DefaultSnapshotInterval)
+	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, DefaultSnapshotThreshold)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
+	c.TrailingLogs = cmp.Or(c.TrailingLogs, DefaultTrailingLogs)
+	c.MaxAppendEntries = cmp.Or(c.MaxAppendEntries, DefaultMaxAppendEntries)
 
-	setDefault(&c.MaxInFlight, DefaultMaxInFlight)
-	setDefault(&c.MaxInFlightBytes, DefaultMaxInFlightBytes)
-	setDefault(&c.MaxCommand, DefaultMaxCommand)
+	c.MaxInFlight = cmp.Or(c.MaxInFlight, DefaultMaxInFlight)
+	c.MaxInFlightBytes = cmp.Or(c.MaxInFlightBytes, DefaultMaxInFlightBytes)
+	c.MaxCommand = cmp.Or(c.MaxCommand, DefaultMaxCommand)
 
-	setDefault(&c.MaxLog, DefaultMaxLog)
-	setDefault(&c.MinFree, DefaultMinFree)
-	setDefault(&c.WarnFree, DefaultWarnFree)
+	c.MaxLog = cmp.Or(c.MaxLog, DefaultMaxLog)
+	c.MinFree = cmp.Or(c.MinFree, DefaultMinFree)
+	c.WarnFree = cmp.Or(c.WarnFree, DefaultWarnFree)
 
-	setDefault(&c.hooks.segmentSize, storage.SegmentSize)
+	c.hooks.segmentSize = cmp.Or(c.hooks.segmentSize, storage.SegmentSize)
 
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

@@ -144,7 +144,7 @@ func await(ctx context.Context, wait func(context.Context) error, needed ...*loc
 		watching.Go(func() {
 			select {
 			case <-p.Done():
-				cancel(fmt.Errorf("%s has exited (%v): %s", p.Name, p.Cmd.ProcessState, lastLine(p.Log())))
+				cancel(fmt.Errorf("%s has exited (%v): %s", p.Name, p.Cmd.ProcessState, localcluster.LastLine(p.Log())))
 			case <-ctx.Done():
 			}
 		})
@@ -153,11 +153,6 @@ func await(ctx context.Context, wait func(context.Context) error, needed ...*loc
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil
-}
-
-func lastLine(text string) string {
-	text = strings.TrimSpace(text)
-	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
 // Directory returns the cluster's directory. Path may name it by an alias that exists only while the cluster runs.

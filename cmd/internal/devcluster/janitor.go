@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/noded"
 )
 
@@ -53,7 +54,7 @@ func (j *janitor) stop() error {
 	_, _ = j.stdin.Write([]byte{0}) // if it has exited, Wait says how
 	_ = j.stdin.Close()
 	if err := j.cmd.Wait(); err != nil {
-		return fmt.Errorf("clean up: %w: %s", err, lastLine(j.stderr.String()))
+		return fmt.Errorf("clean up: %w: %s", err, localcluster.LastLine(j.stderr.String()))
 	}
 	return nil
 }

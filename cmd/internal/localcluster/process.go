@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -151,4 +152,10 @@ func killAll(all []*Process) {
 			<-p.done
 		}
 	}
+}
+
+// LastLine returns the last line of a log that is not blank. It usually says why a process has exited.
+func LastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
 }

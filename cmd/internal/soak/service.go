@@ -88,7 +88,7 @@ func (v *service) watch(proc *localcluster.Process) {
 	if status := proc.Cmd.ProcessState.ExitCode(); proc == v.doomed && status != 2 && status != 3 { // RestartPreventExitStatus=
 		v.m.s.logf("  %s has exited (%v)", v.name(), proc.Cmd.ProcessState)
 	} else if !mayExit(v.role, v.m.excused, v.disabled) {
-		v.m.s.violated(fmt.Errorf("%s exited by itself (%v): %s", v.name(), proc.Cmd.ProcessState, lastLine(proc.Log())))
+		v.m.s.violated(fmt.Errorf("%s exited by itself (%v): %s", v.name(), proc.Cmd.ProcessState, localcluster.LastLine(proc.Log())))
 	}
 	v.m.s.after(v.delay, v.restart)
 }

@@ -220,8 +220,3 @@ func sleep(ctx context.Context, length time.Duration) error {
 	}
 	return nil
 }
-
-func lastLine(text string) string {
-	text = strings.TrimSpace(text)
-	return text[strings.LastIndexByte(text, '\n')+1:]
-}

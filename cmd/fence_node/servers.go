@@ -94,7 +94,7 @@ func (s *servers) attempts() (attempts []fence.Attempt) {
 				continue
 			}
 			for _, a := range run.GetAttempts() {
-				_, action, _ := strings.Cut(a.GetAgent(), " ") // see record
+				action := fence.ActionOf(a.GetAgent())
 				attempts = append(attempts, fence.Attempt{Device: a.GetDevice(), Action: action, Outcome: fence.Outcome(a.GetOutcome())})
 			}
 		}
@@ -147,7 +147,7 @@ func (s *servers) record(report fence.Report) {
 			f.By = a.Method + "/" + a.Device
 		}
 		f.Attempts = append(f.Attempts, &gulmv1.FenceAttempt{
-			Method: a.Method, Device: a.Device, Agent: a.Agent + " " + a.Action, Outcome: string(a.Outcome),
+			Method: a.Method, Device: a.Device, Agent: fence.AgentText(a.Agent, a.Action), Outcome: string(a.Outcome),
 			StartMs: a.Start.UnixMilli(), DurationMs: a.Duration.Milliseconds(), Output: strings.TrimSpace(a.Reason + "\n" + a.Tail), Late: a.Late,
 		})
 	}

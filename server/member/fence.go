@@ -71,7 +71,11 @@ type Fence struct {
 
 // Attempt is one run of one agent.
 type Attempt struct {
-	Method, Device, Agent, Outcome, Output string
+	Method, Device string
+	// Agent is the agent's name, a space and the action, such as "fence_ipmilan off". fence.AgentText writes it, and
+	// fence.ActionOf reads it.
+	Agent           string
+	Outcome, Output string
 	// Start is unix milliseconds, Duration milliseconds.
 	Start, Duration int64
 	// Open is true from the start of an agent to the report of its end.

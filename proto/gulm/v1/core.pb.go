@@ -1815,14 +1815,15 @@ func (x *Fence) GetAcknowledgedBy() string {
 }
 
 type FenceAttempt struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Method     string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
-	Device     string                 `protobuf:"bytes,2,opt,name=device,proto3" json:"device,omitempty"`
-	Agent      string                 `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
-	Outcome    string                 `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	StartMs    int64                  `protobuf:"varint,5,opt,name=start_ms,json=startMs,proto3" json:"start_ms,omitempty"`
-	DurationMs int64                  `protobuf:"varint,6,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
-	Output     string                 `protobuf:"bytes,7,opt,name=output,proto3" json:"output,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Method string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	Device string                 `protobuf:"bytes,2,opt,name=device,proto3" json:"device,omitempty"`
+	// The agent's name, a space and the action, such as "fence_ipmilan off".
+	Agent      string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
+	Outcome    string `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	StartMs    int64  `protobuf:"varint,5,opt,name=start_ms,json=startMs,proto3" json:"start_ms,omitempty"`
+	DurationMs int64  `protobuf:"varint,6,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	Output     string `protobuf:"bytes,7,opt,name=output,proto3" json:"output,omitempty"`
 	// The agent runs, or its end was not reported.
 	Running bool `protobuf:"varint,27,opt,name=running,proto3" json:"running,omitempty"`
 	// The device may still execute its command.

@@ -221,12 +221,12 @@ func (x *explainer) step(method string, s *gulmv1.StepTimeouts) term {
 	}
 
 	t.usual = unbounded
-	if r, ok := x.seen[s.GetDevice()+" "+s.GetAgent()+" "+s.GetAction()]; ok {
+	if r, ok := x.seen[s.GetDevice()+" "+fence.AgentText(s.GetAgent(), s.GetAction())]; ok {
 		t.Text += fmt.Sprintf("; measured: %v to %v", r.fastest, r.slowest)
 		t.usual = r.slowest // the next run may be quicker than all before
 		for _, action := range s.GetRuns() {
 			if action != s.GetAction() {
-				t.usual += x.seen[s.GetDevice()+" "+s.GetAgent()+" "+action].slowest
+				t.usual += x.seen[s.GetDevice()+" "+fence.AgentText(s.GetAgent(), action)].slowest
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package status
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lock_gulmd/fence"
@@ -67,11 +66,11 @@ func leftOff(n *member.Node, plan fence.Plan, server bool) (fence.Outlet, bool) 
 	for _, known := range n.Ledger.Outlets {
 		o := fence.Outlet{Device: known.Device, Plug: known.Plug, Print: known.Print}
 		switchedOn := slices.ContainsFunc(n.Fence.Attempts, func(a member.Attempt) bool {
-			return strings.HasSuffix(a.Agent, " on") && fence.Outcome(a.Outcome).OK() && a.Start >= known.Stamp
+			return fence.ActionOf(a.Agent) == "on" && fence.Outcome(a.Outcome).OK() && a.Start >= known.Stamp
 		})
 		reboots := slices.ContainsFunc(plan.Feeds(), func(f fence.Feed) bool { return f.Device == o.Device })
 		switchedOff := slices.ContainsFunc(n.Fence.Attempts, func(a member.Attempt) bool {
-			return a.Device == o.Device && strings.HasSuffix(a.Agent, " off") && fence.Outcome(a.Outcome).OK()
+			return a.Device == o.Device && fence.ActionOf(a.Agent) == "off" && fence.Outcome(a.Outcome).OK()
 		})
 		power := fence.Power(known.Power)
 		if (power == fence.PowerOff || power == fence.PowerNone && switchedOff) && known.On && !switchedOn && plan.CutsPower(o) && (server || reboots) {

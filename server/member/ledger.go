@@ -29,7 +29,7 @@ const OutcomeCut = "cut off"
 type Ledger struct {
 	// Past are earlier fences, oldest first.
 	Past []Fence
-	// Outlets are what the node's fence devices said, by device and print.
+	// Outlets are what the node's fence devices said, by device and print. Some are no outlets; see Outlet.
 	Outlets []Outlet
 	// Manual are fences by hand, oldest first.
 	Manual []ManualFence
@@ -45,9 +45,11 @@ type Ledger struct {
 	PowerOn PowerOn
 }
 
-// Outlet is what a fence device last said of the node's power.
+// Outlet is what a fence device last said of the node's power. The ledger also keeps a Finding and an SBDOutlet in this
+// form, so a reader selects the outlets that the configuration has.
 type Outlet struct {
-	// Device, Plug and Print name the outlet; see fence.Outlet.
+	// Device, Plug and Print name the outlet; see fence.Outlet. If Print is "found/on" or "found/off", Plug is an
+	// incarnation (Finding.IsOf). If it ends in "/sbd", Plug is a session (Ledger.SBDSession).
 	Device, Plug, Print string
 	// Power is the last answer, "on" and "off" among others, and Stamp when it
 	// came.
@@ -76,10 +78,11 @@ type ManualFence struct {
 	Attempts []Attempt
 }
 
-// The answers of outlets that decide something, as in package fence.
+// Answers of outlets, as in package fence. Only on and off decide something.
 const (
-	powerOn  = "on"
-	powerOff = "off"
+	powerOn      = "on"
+	powerOff     = "off"
+	powerAnswers = "answers"
 )
 
 func (l Ledger) clone() Ledger {

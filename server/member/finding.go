@@ -1,0 +1,70 @@
+package member
+
+import (
+	"slices"
+	"strconv"
+)
+
+// Two facts about a node have no field in the ledger. Each is kept as an Outlet that no configuration has, so that
+// servers of level 1 store it too, and none shows it:
+//
+//	fact                       Device        Print                   Plug
+//	a fence found it on        ""            "found/on"              the incarnation
+//	a fence found it off       ""            "found/off"             the incarnation
+//	its sbd has answered       the outlet's  the outlet's + "/sbd"   the session
+//
+// The ledger has one Outlet for each Device and Print, so it keeps the newest of each.
+
+// Finding is how a fence found a machine that may be meant to be off. The values stand in the log.
+type Finding string
+
+// The findings.
+const (
+	FoundOn Finding = "found/on"
+	// FoundOff is also for a machine whose devices did not answer.
+	FoundOff Finding = "found/off"
+)
+
+// sbdSuffix follows the Print of a real outlet, which has only hexadecimal digits.
+const sbdSuffix = "/sbd"
+
+// Outlet returns the record of the finding for an incarnation, for SeeOutlets. stamp is unix milliseconds.
+func (f Finding) Outlet(incarnation uint64, stamp int64) Outlet {
+	return numberOutlet("", string(f), incarnation, stamp)
+}
+
+// IsOf reports whether the node's newest finding of this kind is about an incarnation.
+func (f Finding) IsOf(n *Node, incarnation uint64) bool {
+	number, found := n.Ledger.numberAt("", string(f))
+	return found && number == incarnation
+}
+
+// SBDOutlet returns the record, for SeeOutlets, that the sbd behind an outlet has answered a ping that began in a session.
+// Session 0 withdraws the answer. device and fingerprint are the outlet's Device and Print, and stamp is unix milliseconds.
+func SBDOutlet(device, fingerprint string, session uint64, stamp int64) Outlet {
+	return numberOutlet(device, fingerprint+sbdSuffix, session, stamp)
+}
+
+// SBDSession returns the session of the newest SBDOutlet for an outlet, 0 if there is none.
+func (l *Ledger) SBDSession(device, fingerprint string) uint64 {
+	session, _ := l.numberAt(device, fingerprint+sbdSuffix)
+	return session
+}
+
+// numberOutlet returns an Outlet that only carries a number. It is neither on nor off, so it never becomes On or Wrong.
+func numberOutlet(device, name string, number uint64, stamp int64) Outlet {
+	return Outlet{Device: device, Print: name, Plug: strconv.FormatUint(number, 10), Power: powerAnswers, Stamp: stamp}
+}
+
+// numberAt returns the number of a numberOutlet, and whether the ledger has one.
+func (l *Ledger) numberAt(device, name string) (number uint64, found bool) {
+	i := slices.IndexFunc(l.Outlets, func(o Outlet) bool { return o.Device == device && o.Print == name })
+	if i < 0 {
+		return 0, false
+	}
+	number, err := strconv.ParseUint(l.Outlets[i].Plug, 10, 64)
+	if err != nil {
+		return 0, false
+	}
+	return number, true
+}

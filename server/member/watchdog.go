@@ -1,6 +1,10 @@
 package member
 
-import "slices"
+import (
+	"slices"
+
+	"lock_gulmd/proto/watchdogms"
+)
 
 // WatchdogUse says what a login means for the watchdog that the servers know. The numbers stand in the log; all but
 // the first need level 2.
@@ -21,14 +25,13 @@ const (
 	WatchdogWithdrawn
 )
 
-// VoidWatchdog is the timeout by which a process withdraws a watchdog at level 1, where timeouts only grow. No device
-// reports it, since it is odd. Servers that do not know it wait for a day.
-const VoidWatchdog = MaxWatchdog - 1
+// VoidWatchdog is the timeout by which a process withdraws a watchdog at level 1, where timeouts only grow.
+const VoidWatchdog = watchdogms.Void
 
-// mayFeedIdle reports whether the session's node daemon has the idle mode or has asked for it, which an odd timeout says at
+// mayFeedIdle reports whether the session's node daemon has the idle mode or has asked for it, which its timeout says at
 // any level. The entry that started that mode may be lost.
 func (s *Session) mayFeedIdle() bool {
-	return s.FeedsIdle || s.Watchdog%2 == 1 && s.Watchdog != VoidWatchdog
+	return s.FeedsIdle || watchdogms.AsksIdle(s.Watchdog)
 }
 
 // noteWatchdog records what a login says about the watchdog of its session.

@@ -12,13 +12,12 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/watchdogms"
 )
 
 const (
 	// PromiseLevel is the level from which the servers record a gulmv1.WatchdogUse.
 	PromiseLevel = 2
-	// VoidMs withdraws a watchdog below that level; see LoginRequest.watchdog_ms.
-	VoidMs = 86_399_999
 	// withdrawMinimum is how long a withdrawal is tried even if the context of the login has ended.
 	withdrawMinimum = 2 * time.Second
 	// firstLook is the shortest time after which a node looks whether its promise has to be repeated.
@@ -30,16 +29,15 @@ const (
 // promise is what a node tells the servers about its watchdog.
 type promise struct {
 	use gulmv1.WatchdogUse
-	// ms is how long the machine can outlive its locks, 0 without a watchdog.
+	// ms is how long the machine can outlive its locks, 0 without a watchdog. It also has the mode; see package watchdogms.
 	ms int64
 }
 
-// promiseOf returns the promise for a watchdog with this timeout. One for the idle mode has an odd time, which servers of any
-// level record; see LoginRequest.watchdog_ms.
+// promiseOf returns the promise for a watchdog with this timeout.
 func promiseOf(timeout time.Duration, idle bool) promise {
-	ms := 2 * timeout.Milliseconds()
+	ms := watchdogms.Encode(timeout.Milliseconds(), idle)
 	if idle {
-		return promise{gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE, min(ms+1, VoidMs-2)}
+		return promise{gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE, ms}
 	}
 	return promise{gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS, ms}
 }
@@ -56,7 +54,10 @@ func (n promiser) mayAskIdle(known *gulmv1.KnownWatchdog) bool {
 	if n.idle == nil {
 		return false
 	}
-	if ms := known.GetWatchdogMs(); ms > 0 && ms%2 == 0 || known == nil && n.TookOver {
+	ms := known.GetWatchdogMs()
+	promisedReset := ms > 0 && ms != watchdogms.Void && !watchdogms.AsksIdle(ms)
+	mayHavePromised := known == nil && n.TookOver
+	if promisedReset || mayHavePromised {
 		n.Log.Warn("watchdog also resets this machine while it is idle, until the node daemon is stopped and started")
 		return false
 	}
@@ -158,7 +159,7 @@ func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) 
 	}
 	for _, node := range reply.GetNodes() {
 		if node.GetName() == n.Node && slices.ContainsFunc(node.GetSessions(), promised) {
-			_, err = n.announce(ctx, promise{ms: VoidMs})
+			_, err = n.announce(ctx, promise{ms: watchdogms.Void})
 		}
 	}
 	return err
@@ -225,7 +226,7 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 	}
 
 	known := reply.GetWatchdog()
-	if n.feeder != nil && known.GetWatchdogMs() == VoidMs {
+	if n.feeder != nil && known.GetWatchdogMs() == watchdogms.Void {
 		n.setWatchdogAlarm(errVoidWatchdog)
 	} else if n.feeder != nil {
 		n.setWatchdogAlarm(nil)

@@ -50,7 +50,8 @@ type ViewMember struct {
 	Incarnation uint64
 	// Joined is the view in which it became a member.
 	Joined uint64
-	// Journal is what the member gave last to ConfirmView, NoJournal if it gave none.
+	// Journal is what the member gave last to ConfirmView, NoJournal if it gave none. In a lockspace of the kernel's DLM,
+	// a node daemon adds 1000, also to NoJournal, if its withdrawal must be reported to the other kernels as a failure.
 	Journal int
 	// Withdrawn: it has not failed, but left without cleaning up; only in View.Gone.
 	Withdrawn bool

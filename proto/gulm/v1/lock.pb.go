@@ -1571,7 +1571,9 @@ type Request struct {
 	// MOUNT only: how many journals the file system has, 1 to 1024; 0 for a
 	// spectator that does not know. Its flags are those of MountFlag.
 	Journals uint32 `protobuf:"varint,23,opt,name=journals,proto3" json:"journals,omitempty"`
-	// RECOVERED only.
+	// RECOVERED, and CONFIRM_VIEW with VIEW_FLAG_JOURNAL. In a lockspace of the kernel's DLM, a node daemon confirms with its
+	// journal plus 1000, or 999 without one, if its withdrawal must be reported to the other kernels as a failure. The
+	// servers only pass that on.
 	Jid uint32 `protobuf:"varint,24,opt,name=jid,proto3" json:"jid,omitempty"`
 	// RANGE_*: the session's number for the process or open file, the same as `owner`;
 	// the first and the last offset, 0 to 2^63-1.

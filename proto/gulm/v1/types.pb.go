@@ -1010,7 +1010,8 @@ type ViewMember struct {
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The view in which it became a member, 0 while it is joining.
 	Joined uint64 `protobuf:"varint,4,opt,name=joined,proto3" json:"joined,omitempty"`
-	// One more than the number of its journal, 0 if it has told none.
+	// One more than the number of its journal, 0 if it has told none. The journal is as in Request.jid of
+	// CONFIRM_VIEW, so it may have the mark of a withdrawal.
 	Journal  uint32       `protobuf:"varint,5,opt,name=journal,proto3" json:"journal,omitempty"`
 	Standing ViewStanding `protobuf:"varint,6,opt,name=standing,proto3,enum=gulm.v1.ViewStanding" json:"standing,omitempty"`
 	// It has done what the phase asks for.

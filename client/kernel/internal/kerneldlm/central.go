@@ -193,7 +193,7 @@ func (c *centralViews) restartAlone() bool {
 
 // ConfirmView implements Views. The others learn the journal before any kernel starts with it.
 func (c *centralViews) ConfirmView(ctx context.Context, v client.View, told int) error {
-	if told >= needsReport {
+	if _, marked := unmarkJournal(told); marked {
 		return c.Views.ConfirmView(ctx, v, told)
 	}
 	c.mu.Lock()

@@ -128,7 +128,7 @@ func (s *space) removeMember(m member, gone []client.ViewMember, now client.Node
 	switch {
 	case i < 0: // it has left cleanly
 	case gone[i].Withdrawn && (!s.exists(s.fileSystem()) || !m.Known || !hasSlot && !m.Recovered): // it has no journal of GFS2
-	case gone[i].Withdrawn && gone[i].Journal < needsReport && !s.hasNewGFS2(s.table()): // its GFS2 has asked this one for the replay
+	case gone[i].Withdrawn && !asksForReport(gone[i]) && !s.hasNewGFS2(s.table()): // its GFS2 has asked this one for the replay
 	case gone[i].Withdrawn && hasSlot && isUp:
 		if err := s.reportWithdrawal(gone[i]); err != nil {
 			return err

@@ -31,12 +31,27 @@ const noNode = "0"
 // of release 0.1.0, which also call some unmounts a withdrawal, never send it.
 const needsReport = 999
 
+// markJournal returns what a member tells as its journal, which may be NoJournal, if its withdrawal needs a report.
+func markJournal(journal int) int { return journal - client.NoJournal + needsReport }
+
+// unmarkJournal returns the journal in what a member has told, and whether that is from markJournal.
+func unmarkJournal(told int) (journal int, marked bool) {
+	if told < needsReport {
+		return told, false
+	}
+	return told - needsReport + client.NoJournal, true
+}
+
 // journalOf returns the journal of a member without that mark.
 func journalOf(m client.ViewMember) int {
-	if m.Journal >= needsReport {
-		return m.Journal - needsReport + client.NoJournal
-	}
-	return m.Journal
+	journal, _ := unmarkJournal(m.Journal)
+	return journal
+}
+
+// asksForReport reports whether a member has marked its journal.
+func asksForReport(m client.ViewMember) bool {
+	_, marked := unmarkJournal(m.Journal)
+	return marked
 }
 
 // hasNewGFS2 reports whether a file system withdraws in the way of Linux 6.19.
@@ -55,7 +70,7 @@ func (s *space) askForReport() {
 	}
 	journal, _ := s.journal()
 	// No view has number 0, so this confirms nothing. It fails only if the membership or the session has ended, and LeaveViews follows.
-	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, journal-client.NoJournal+needsReport)
+	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, markJournal(journal))
 }
 
 // acknowledgeWithdrawal lets a GFS2 continue that has stopped using the disk after an error, and waits until that is known.

@@ -1,0 +1,19 @@
+package kerneldlm
+
+import "testing"
+
+func TestMarkJournal(t *testing.T) {
+	for journal, told := range map[int]int{-1: 999, 0: 1000, 191: 1191} {
+		if got := markJournal(journal); got != told {
+			t.Errorf("markJournal(%d) = %d, want %d", journal, got, told)
+		}
+		if got, marked := unmarkJournal(told); got != journal || !marked {
+			t.Errorf("unmarkJournal(%d) = %d, %v", told, got, marked)
+		}
+	}
+	for _, plain := range []int{-1, 0, 191, 998} {
+		if got, marked := unmarkJournal(plain); got != plain || marked {
+			t.Errorf("unmarkJournal(%d) = %d, %v", plain, got, marked)
+		}
+	}
+}

@@ -166,7 +166,7 @@ func viewMembers(in []*gulmv1.ViewMember) []ViewMember {
 	for _, m := range in {
 		out = append(out, ViewMember{
 			Node: m.GetNode(), Number: int(m.GetNumber()), Incarnation: m.GetIncarnation(), Joined: m.GetJoined(),
-			Journal: int(m.GetJournal()) - 1, Withdrawn: m.GetStanding() == gulmv1.ViewStanding_VIEW_STANDING_WITHDRAWING,
+			Journal: m.JournalNumber(), Withdrawn: m.GetStanding() == gulmv1.ViewStanding_VIEW_STANDING_WITHDRAWING,
 			Confirmed: m.GetConfirmed(),
 		})
 	}

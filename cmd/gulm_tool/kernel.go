@@ -32,8 +32,8 @@ func usedFor(sp *gulmv1.LockspaceInfo) string { return tool.Line(cmp.Or(sp.GetUs
 // kernelMember names a member with its journal, and what it does if it does not just use the lockspace.
 func kernelMember(m *gulmv1.ViewMember) string {
 	var notes []string
-	if m.GetJournal() > 0 {
-		notes = append(notes, fmt.Sprintf("journal %d", m.GetJournal()-1))
+	if journal := m.JournalNumber(); journal >= 0 {
+		notes = append(notes, fmt.Sprintf("journal %d", journal))
 	}
 	switch m.GetStanding() {
 	case gulmv1.ViewStanding_VIEW_STANDING_PRESENT:

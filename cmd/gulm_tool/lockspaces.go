@@ -87,8 +87,8 @@ func printLockspaces(w io.Writer, reply *gulmv1.LockspacesReply, members bool) e
 
 func memberRow(m *gulmv1.ViewMember, state string) []string {
 	jid, joined := "-", "-"
-	if m.GetJournal() > 0 {
-		jid = strconv.Itoa(int(m.GetJournal()) - 1)
+	if journal := m.JournalNumber(); journal >= 0 {
+		jid = strconv.Itoa(journal)
 	}
 	if m.GetJoined() > 0 {
 		joined = strconv.FormatUint(m.GetJoined(), 10)
@@ -145,7 +145,7 @@ func lockspacesToJSON(list []*gulmv1.LockspaceInfo) lockspacesJSON {
 		out := []memberJSON{}
 		for _, m := range in {
 			out = append(out, memberJSON{
-				m.GetNode(), m.GetNumber(), m.GetIncarnation(), m.GetJoined(), int(m.GetJournal()) - 1, viewStanding(m.GetStanding()), m.GetConfirmed(),
+				m.GetNode(), m.GetNumber(), m.GetIncarnation(), m.GetJoined(), m.JournalNumber(), viewStanding(m.GetStanding()), m.GetConfirmed(),
 			})
 		}
 		return out

@@ -20,6 +20,14 @@ const (
 // Views returns the views of lockspaces, for reading only.
 func (s *State) Views() *view.Table { return &s.views }
 
+// toldJournal returns view.Member.Journal for a request with OpConfirmView.
+func toldJournal(req *Request) uint32 {
+	if req.Flags&ViewJournal == 0 {
+		return 0
+	}
+	return req.JID + 1
+}
+
 // viewRequest carries out a request about a view.
 func (s *State) viewRequest(session lock.Session, req *Request) lock.Reply {
 	sp := s.locks.Space(req.Lockspace)
@@ -44,11 +52,7 @@ func (s *State) viewRequest(session lock.Session, req *Request) lock.Reply {
 			s.views.Renew(req.Lockspace)
 		}
 	case OpConfirmView:
-		journal := uint32(0)
-		if req.Flags&ViewJournal != 0 {
-			journal = req.JID + 1
-		}
-		reply = noted(s.views.Confirm(req.Lockspace, uint64(session), req.View, req.Phase, journal))
+		reply = noted(s.views.Confirm(req.Lockspace, uint64(session), req.View, req.Phase, toldJournal(req)))
 	default:
 		reply = s.leaveView(session, req)
 	}

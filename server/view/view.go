@@ -50,7 +50,8 @@ type Member struct {
 	Number uint32
 	// Joined is the view in which it became a member, 0 while it is joining.
 	Joined uint64
-	// Journal is one more than the number of the journal that the member has told, 0 for none.
+	// Journal is one more than the number of the journal that the member has told, 0 for none. It is sent as it is, and
+	// read with gulmv1.ViewMember.JournalNumber.
 	Journal  uint32
 	Standing Standing
 	// Confirmed: it has done what the phase asks for.

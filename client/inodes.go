@@ -35,7 +35,7 @@ type InodeTerms struct {
 	offer string
 }
 
-// Offer answers a conversion with AdoptOrphan: the locks that the session may unlock at the servers and keep under the delegation.
+// Offer answers a conversion with inoderange.FlagsTakeBack: the locks that the session may unlock at the servers and keep under the delegation.
 func (t *InodeTerms) Offer() []inoderange.Offered { return inoderange.ParseOffer([]byte(t.offer)) }
 
 // Admit asks the servers to reserve room for reports under the delegation, in place of an earlier reservation. flags are those of OP_ADMIT. It

@@ -5,6 +5,17 @@ import "encoding/binary"
 // StatusSharing is in the status of each grant of a delegation from level 3 on.
 const StatusSharing = 0x80
 
+// From level 3 on, two combinations of gulm.v1.Flag name conversions of a delegation. A request has exactly these flags, and
+// the second one does not have its usual meaning.
+const (
+	// FlagsSettle, DELEGATION with REPORT, converts an exclusive delegation, and excludes the inodes with granted locks. The
+	// holder has no other locks on those.
+	FlagsSettle = 0x8000000 | 0x10000000
+	// FlagsTakeBack, DELEGATION with ORPHAN, converts a delegation to EX, and covers and lists the inodes that only its
+	// session locks.
+	FlagsTakeBack = 0x8000000 | 0x4000
+)
+
 // HasCopy reports whether the value block of a resource that can be delegated only repeats what is on the disk. That is OCFS2's lock
 // for an inode: it leaves EX only after a checkpoint, always writes the block then, and reads the inode if it finds zeros.
 func HasCopy[T string | []byte](name T) bool { return len(name) == ocfs2Name && name[0] == 'M' }

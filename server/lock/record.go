@@ -29,7 +29,7 @@ type lockRecord struct {
 	next, prev uint32 // in its queue
 	after      uint32 // next in the list of its session or retained entry
 	before     uint32
-	flags      Flags  // of the newest request, and keptFlags of the first
+	flags      Flags  // of the newest request, and keptFlags of the first; Orphan if it was taken over
 	entry      uint32 // number of the retained entry that it belongs to, 0 for a session's
 	wait       uint32 // slot of its waitRecord, 0 for most locks
 

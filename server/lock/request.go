@@ -46,6 +46,7 @@ const (
 	NoOrder Flags = 0x2000
 	// Orphan takes over an orphan of the node that has exactly this name and
 	// mode, instead of making a lock. With Unlock a lock that was taken over becomes an orphan again.
+	// With Delegation it means something else: see inoderange.FlagsTakeBack.
 	Orphan Flags = 0x4000
 	// AltPR and AltCW take PR or CW if the wanted mode is not free (AltMode).
 	AltPR Flags = 0x8000
@@ -63,10 +64,11 @@ const (
 	// recovery.go. The caller decides who may use it.
 	Recovery Flags = 0x2000000
 	// Cached is for a lock that its session may keep although nothing uses it. It belongs to the
-	// lock until the session answers a blocking callback with InUse; see tries.go.
+	// lock until the session answers a blocking callback with InUse; see tries.go. In the log it also selects
+	// MayBeUnused in place of InUse, and ReleaseEarlier in place of Purge.
 	Cached Flags = 0x4000000
 	// Delegation requests or converts the delegation of a range of inodes, and Report enters a lock that was granted
-	// under one; see inodes.go. Neither stays with the lock.
+	// under one; see inodes.go. Neither stays with the lock. Both together are inoderange.FlagsSettle.
 	Delegation Flags = 0x8000000
 	Report     Flags = 0x10000000
 	// AwaitReports lets a request with NoQueue wait until the delegations of its inode have ended. It does not stay with the lock.

@@ -14,11 +14,10 @@ import (
 // sharingLevel is the level from which readers share a delegation, and inodes return to one.
 const sharingLevel = 3
 
+// Flags for the conversion of a delegation.
 const (
-	// settles converts an exclusive delegation, and excludes the inodes with granted locks. The holder has no other locks on those.
-	settles = Delegation | Report
-	// takesBack converts a delegation to EX, and covers and lists the inodes that only its session locks.
-	takesBack = Delegation | Orphan
+	settles   Flags = inoderange.FlagsSettle
+	takesBack Flags = inoderange.FlagsTakeBack
 )
 
 const (

@@ -427,7 +427,7 @@ type Request struct {
 	// Journals is how many the file system has, for OpMount; JID is the journal
 	// of OpRecovered, whose Value says why it failed.
 	Journals, JID uint32
-	// WaitOptions are for OpLock and OpConvert, the Owner also for OpQuery.
+	// WaitOptions are for OpLock and OpConvert, the Owner also for OpQuery. For OpAdmit, Owner is the number of reports.
 	lock.WaitOptions
 	// Node is for OpDrop; not kept by Apply.
 	Node []byte

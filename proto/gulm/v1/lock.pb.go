@@ -1539,7 +1539,7 @@ type Request struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Op    Op                     `protobuf:"varint,2,opt,name=op,proto3,enum=gulm.v1.Op" json:"op,omitempty"`
-	// Number of the lock, chosen by the session. It may be used again after an UNLOCK.
+	// Number of the lock, chosen by the session. It may be used again after an UNLOCK. PURGE: see OP_PURGE.
 	Lock uint64 `protobuf:"varint,3,opt,name=lock,proto3" json:"lock,omitempty"`
 	// Number of the lockspace, from the reply to JOIN. LOCK and LEAVE only.
 	Lockspace uint32 `protobuf:"varint,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
@@ -1564,6 +1564,7 @@ type Request struct {
 	// LOCK, CONVERT and QUERY: the lock owner, a number that the session chooses for a
 	// thread, process or transaction; 0 for none. An owner unlocks its locks only after all
 	// its waiting requests have ended; a cycle of such waits ends with DEADLOCK.
+	// ADMIT: no owner, but the number of reports.
 	Owner uint64 `protobuf:"varint,19,opt,name=owner,proto3" json:"owner,omitempty"`
 	// With FLAG_TIMEOUT: the request is denied with TIMED_OUT after this time, by the
 	// master's clock. A new master starts the timeout again.

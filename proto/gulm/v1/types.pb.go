@@ -118,7 +118,7 @@ const (
 	// Ignore the order of the queues.
 	Flag_FLAG_NOORDER Flag = 8192
 	// Adopt an orphan of exactly this name and mode. UNLOCK: a lock that was taken over becomes an orphan
-	// again.
+	// again. With DELEGATION it has nothing to do with orphans; see there.
 	Flag_FLAG_ORPHAN Flag = 16384
 	// Grant PR or CW if the requested mode is not available (status ALTMODE).
 	Flag_FLAG_ALTPR Flag = 32768
@@ -134,7 +134,7 @@ const (
 	Flag_FLAG_RECOVERY Flag = 33554432
 	// The session may keep the lock although nothing uses it. Then it unlocks it at the first blocking
 	// callback, or answers with IN_USE. Until then a request with NOQUEUE that only this lock keeps from being
-	// granted is QUEUED, for a second at most.
+	// granted is QUEUED, for a second at most. OP_PURGE and OP_IN_USE give it other meanings.
 	Flag_FLAG_CACHED Flag = 67108864
 	// From level 2 on, alone, with LOCK and CONVERT to PR or EX: the resource is the delegation of a range of 512 inodes, see
 	// client/kernel/DESIGN.md. GRANTED at once, or TRY_FAILED. The reply's `value` has a bit for each excluded inode, and its `number`
@@ -145,7 +145,7 @@ const (
 	// the inodes with granted locks; with ORPHAN it appends to `value` the locks that the session may take back (proto/inoderange).
 	Flag_FLAG_DELEGATION Flag = 134217728
 	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
-	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive.
+	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive. With CONVERT: see DELEGATION.
 	Flag_FLAG_REPORT Flag = 268435456
 	// From level 2 on, with NOQUEUE: the request is QUEUED until the delegations of its inode have ended, and then granted or
 	// denied. Without this it fails at once, and the delegations are recalled all the same.

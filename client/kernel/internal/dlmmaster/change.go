@@ -2,7 +2,7 @@ package dlmmaster
 
 import (
 	"lock_gulmd/client"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/inoderange"
 )
 
 // From level 3 on, inodes leave a delegation (share.go) and return to it (takeback.go). This file has the steps that both take.
@@ -24,8 +24,8 @@ const (
 
 // Flags for the conversion of a delegation.
 const (
-	settles   = client.Flag(gulmv1.Flag_FLAG_REPORT)
-	takesBack = client.AdoptOrphan
+	settles   = client.Flag(inoderange.FlagsSettle)
+	takesBack = client.Flag(inoderange.FlagsTakeBack)
 )
 
 // isSteady reports whether a change can begin.

@@ -201,10 +201,15 @@ func (ls *Lockspace) askAboutRange(ctx context.Context, name string) (room int, 
 		return 0, err
 	}
 	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
-	if reply.GetNumber() == 0 { // below level 2
-		return maxSpans, err
+	return roomOf(reply.GetNumber()), err
+}
+
+// roomOf returns how many ranges this node may serve, by the number in the reply to a test of a delegated file.
+func roomOf(number uint32) int {
+	if number == 0 { // below level 2
+		return maxSpans
 	}
-	return int(reply.GetNumber() - 1), err
+	return int(number - 1)
 }
 
 // giveBack leaves a file to the servers. They are told its ranges first, those that are held before those that wait.

@@ -142,12 +142,15 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 	if len(found) == 0 && skip == 0 {
 		reply := Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}
 		if delegated && t.level >= 2 {
-			reply.Number = 1 + t.servedRoom(req.Lockspace)
+			reply.Number = roomNumber(t.servedRoom(req.Lockspace))
 		}
 		return reply
 	}
 	return Reply{Outcome: Refused, Reason: reason.TryFailed, Conflicts: found, More: more}
 }
+
+// roomNumber returns Reply.Number for the test of a delegated file. It is never 0, which says that the servers set no limit.
+func roomNumber(room uint32) uint32 { return room + 1 }
 
 // RangeClose gives up all that an owner holds and waits for in one file, as the
 // kernel does when a process closes it, or in all files of the lockspace without

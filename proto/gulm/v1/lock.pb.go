@@ -1782,7 +1782,8 @@ type Reply struct {
 	Outcome Outcome                `protobuf:"varint,2,opt,name=outcome,proto3,enum=gulm.v1.Outcome" json:"outcome,omitempty"`
 	Mode    Mode                   `protobuf:"varint,3,opt,name=mode,proto3,enum=gulm.v1.Mode" json:"mode,omitempty"`
 	Token   uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
-	Number  uint32                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	// Depends on the operation and the outcome; see there. RANGE_TEST: one more than the room for ranges, 0 if that is not told.
+	Number uint32 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	// REFUSED only: one of package gulmerr's reasons.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	// GRANTED only: bits of Status.

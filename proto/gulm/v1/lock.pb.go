@@ -1577,7 +1577,8 @@ type Request struct {
 	// servers only pass that on.
 	Jid uint32 `protobuf:"varint,24,opt,name=jid,proto3" json:"jid,omitempty"`
 	// RANGE_*: the session's number for the process or open file, the same as `owner`;
-	// the first and the last offset, 0 to 2^63-1.
+	// the first and the last offset, 0 to 2^63-1. For fcntl locks, a node daemon puts the process ID into the lower 32 bits
+	// of the owner, where other nodes read it.
 	RangeOwner uint64 `protobuf:"varint,11,opt,name=range_owner,json=rangeOwner,proto3" json:"range_owner,omitempty"`
 	RangeStart uint64 `protobuf:"varint,12,opt,name=range_start,json=rangeStart,proto3" json:"range_start,omitempty"`
 	RangeEnd   uint64 `protobuf:"varint,13,opt,name=range_end,json=rangeEnd,proto3" json:"range_end,omitempty"`

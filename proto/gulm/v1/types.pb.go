@@ -1292,8 +1292,9 @@ type Lock struct {
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// 0 for a lock of the kernel's DLM, whose number is unique on its node and in its lockspace.
 	Session uint64 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
-	Lock    uint64 `protobuf:"varint,3,opt,name=lock,proto3" json:"lock,omitempty"`
-	Queue   Queue  `protobuf:"varint,4,opt,name=queue,proto3,enum=gulm.v1.Queue" json:"queue,omitempty"`
+	// From 2^63 on: a lock that a node daemon holds for its kernel's DLM. The lower 32 bits are the kernel's number.
+	Lock  uint64 `protobuf:"varint,3,opt,name=lock,proto3" json:"lock,omitempty"`
+	Queue Queue  `protobuf:"varint,4,opt,name=queue,proto3,enum=gulm.v1.Queue" json:"queue,omitempty"`
 	// Held mode; NL while waiting.
 	Granted Mode `protobuf:"varint,5,opt,name=granted,proto3,enum=gulm.v1.Mode" json:"granted,omitempty"`
 	// Requested mode; the held one when granted.

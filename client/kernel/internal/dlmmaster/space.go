@@ -146,7 +146,7 @@ func (s *Space) Close() {
 	}
 }
 
-// ofServers returns the number by which the lock servers know a lock of the kernel.
+// ofServers returns the number by which the lock servers know a lock of the kernel. gulm_tool shows its lower half.
 func (s *Space) ofServers(lock uint32) uint64 {
 	return client.FirstOwnNumber | uint64(s.id)<<32 | uint64(lock)
 }

@@ -86,7 +86,7 @@ func (s *Space) idleLock(o inoderange.Offered) *kernelLock {
 // buffer of a local lock; see toldValue.
 func (k *kernelLock) canRecover(o inoderange.Offered) bool {
 	if k.newest.internal&isUserLock != 0 {
-		return k.newest.valueNumber&1 == 0
+		return !isWriteNumber(k.newest.valueNumber)
 	}
 	return inoderange.HasCopy(k.name) || !o.Invalid && bytes.Equal(bytes.TrimRight(o.Value, "\x00"), bytes.TrimRight(k.lock.Value(), "\x00"))
 }

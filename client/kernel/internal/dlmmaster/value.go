@@ -43,6 +43,9 @@ func nextNumber(before uint32, mode client.Mode) uint32 {
 	return before&^1 + 2
 }
 
+// isWriteNumber reports whether nextNumber has numbered a grant of PW or EX.
+func isWriteNumber(number uint32) bool { return number&1 != 0 }
+
 // numberGrant numbers a grant to a lock that had the mode before, and notes one of PW or EX before the kernel can get it.
 func (s *Space) numberGrant(k *kernelLock, before client.Mode, m *message) {
 	flags := client.Flag(m.flags)
@@ -182,7 +185,7 @@ func (t *told) isIdle() bool { return t.requested == noMode && t.flags&flagCance
 
 // localValue returns the block of a told lock that was the only one on its resource, or nil unless its newest request has written it.
 func (t *told) localValue() []byte {
-	wasWriter := t.valueNumber&1 != 0 && t.granted < int8(client.PW)
+	wasWriter := isWriteNumber(t.valueNumber) && t.granted < int8(client.PW)
 	if !wasWriter || !t.isIdle() || client.Flag(t.flags)&writeFlags != client.Value || len(t.value) == 0 {
 		return nil
 	}

@@ -131,8 +131,8 @@ type message struct {
 	pid            uint32
 	flags, status  uint32
 	internal       uint32 // passed back as it is
-	valueNumber    uint32
-	granted        int32 // modes, -1 for none
+	valueNumber    uint32 // odd after a grant of PW or EX; see nextNumber and isWriteNumber
+	granted        int32  // modes, -1 for none
 	requested      int32
 	wanted         int32 // by others
 	callbacks      uint32

@@ -36,14 +36,24 @@ type ownerNumbers struct {
 	used    map[uint64]bool
 }
 
+// unused returns a number for a new owner with a process ID. It is never 0.
+func (n *ownerNumbers) unused(pid uint32) uint64 {
+	number := uint64(pid)
+	for number == 0 || n.used[number] {
+		number += 1 << 32
+	}
+	return number
+}
+
+// pidOf returns the process ID in the number of an owner, which may be of another node.
+func pidOf(owner client.RangeOwner) uint32 { return uint32(owner) }
+
 // add counts a holding of an owner and returns the owner's number, which is a new one if it is given as 0.
 func (n *ownerNumbers) add(owner, number uint64, pid uint32) uint64 {
 	o := n.ofOwner[owner]
 	if o == nil {
 		if number == 0 {
-			for number = uint64(pid); number == 0 || n.used[number]; {
-				number += 1 << 32
-			}
+			number = n.unused(pid)
 		}
 		o = &ownerNumber{number: number}
 		n.ofOwner[owner], n.used[number] = o, true

@@ -112,7 +112,7 @@ func (r *record) cancels(w *record) bool {
 // node as a negative number. -1, the pid of locks that belong to an open file, stays as it is.
 func (r *record) setConflict(c *client.RangeConflict, session uint64, node int32) {
 	r.result, r.node = 1, otherNode
-	r.pid, r.start, r.end, r.exclusive = uint32(c.Owner), c.Start, c.End, c.Kind == client.RangeWrite
+	r.pid, r.start, r.end, r.exclusive = pidOf(c.Owner), c.Start, c.End, c.Kind == client.RangeWrite
 	if c.Session == session || r.pid == noPID {
 		r.node = node
 	}

@@ -229,10 +229,18 @@ type lockNames interface {
 // session's. Those of the kernel's DLM are as in its files of debugfs, also if the lock servers manage them: they end with the
 // kernel's number.
 func lockID(l lockNames) string {
-	if l.GetSession() == 0 || l.GetLock() >= client.FirstOwnNumber {
-		return fmt.Sprintf("%s/kernel/%x", tool.Line(l.GetNode()), uint32(l.GetLock()))
+	if number, isKernel := kernelNumber(l.GetSession(), l.GetLock()); isKernel {
+		return fmt.Sprintf("%s/kernel/%x", tool.Line(l.GetNode()), number)
 	}
 	return fmt.Sprintf("%s/%d/%d", tool.Line(l.GetNode()), l.GetSession(), l.GetLock())
+}
+
+// kernelNumber returns the kernel's number of a lock, if it is one of the kernel's DLM; see gulm.v1.Lock.
+func kernelNumber(session, lock uint64) (number uint32, isKernel bool) {
+	if session != 0 && lock < client.FirstOwnNumber {
+		return 0, false
+	}
+	return uint32(lock), true
 }
 
 // modes returns the granted and the requested mode of a lock, as far as it has them.

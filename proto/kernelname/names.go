@@ -123,3 +123,11 @@ func ocfs2StandsFor(name []byte) (text string, inode uint64) {
 
 // SpectatorUse precedes the use that a node reports for a lockspace, such as "GFS2 /srv", if its mount is a spectator.
 const SpectatorUse = "spectator "
+
+// MarkSpectator returns what a node reports as the use of a lockspace that it has mounted as a spectator.
+func MarkSpectator(use string) string { return SpectatorUse + use }
+
+// CutSpectator returns a reported use without the mark of MarkSpectator, and whether it had that.
+func CutSpectator(reported string) (use string, spectator bool) {
+	return strings.CutPrefix(reported, SpectatorUse)
+}

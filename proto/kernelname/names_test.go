@@ -58,3 +58,14 @@ func TestLockspace_LongNames(t *testing.T) {
 		seen[got] = true
 	}
 }
+
+func TestMarkSpectator(t *testing.T) {
+	if got := MarkSpectator("GFS2 /srv"); got != "spectator GFS2 /srv" {
+		t.Errorf("got %q", got)
+	}
+	for reported, want := range map[string]bool{"spectator GFS2 /srv": true, "GFS2 /srv": false} {
+		if use, spectator := CutSpectator(reported); use != "GFS2 /srv" || spectator != want {
+			t.Errorf("CutSpectator(%q) = %q, %v", reported, use, spectator)
+		}
+	}
+}

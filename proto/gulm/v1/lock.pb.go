@@ -564,7 +564,7 @@ type SessionRequest struct {
 	// Of a node daemon: a part of the answer to SessionReply.kernel_locks.
 	KernelLocks *KernelLocks `protobuf:"bytes,70,opt,name=kernel_locks,json=kernelLocks,proto3" json:"kernel_locks,omitempty"`
 	// With a heartbeat of a node daemon: for what the machine uses lockspaces of the kernel's DLM, such as "GFS2 /data", by
-	// lockspace; up to 64. They are only in the master's memory.
+	// lockspace; up to 64. They are only in the master's memory. The prefix "spectator " says that the mount replays no journal.
 	KernelUses map[string]string `protobuf:"bytes,71,rep,name=kernel_uses,json=kernelUses,proto3" json:"kernel_uses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How many locks the session keeps that no caller uses: with each heartbeat, and of a program of a node daemon when it has
 	// changed. For display.

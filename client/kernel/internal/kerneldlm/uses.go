@@ -125,7 +125,7 @@ func (c *Controller) uses() map[string]string {
 	}
 	for _, name := range lockspaces {
 		if space := kernelname.Lockspace(name); c.isSpectator(c.Cluster + ":" + name) {
-			uses[space] = kernelname.SpectatorUse + cmp.Or(uses[space], "GFS2")
+			uses[space] = kernelname.MarkSpectator(cmp.Or(uses[space], "GFS2"))
 		}
 	}
 	return uses

@@ -81,7 +81,8 @@ func ofKernels(spaces []*gulmv1.LockspaceInfo) []*gulmv1.LockspaceInfo {
 func (m *Model) usedFor(lockspace string, v *view.View) string {
 	for i := range v.Members {
 		if use := m.cfg.Master.LastReport(v.Members[i].Session).Uses[lockspace]; use != "" {
-			return strings.TrimPrefix(use, kernelname.SpectatorUse)
+			use, _ = kernelname.CutSpectator(use)
+			return use
 		}
 	}
 	return ""

@@ -2,7 +2,6 @@ package status
 
 import (
 	"slices"
-	"strings"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/kernelname"
@@ -13,7 +12,8 @@ import (
 
 // isSpectator reports whether a member says that it has a spectator mount, which has no journal and replays none.
 func (m *Model) isSpectator(lockspace string, x view.Member) bool {
-	return strings.HasPrefix(m.cfg.Master.LastReport(x.Session).Uses[lockspace], kernelname.SpectatorUse)
+	_, spectator := kernelname.CutSpectator(m.cfg.Master.LastReport(x.Session).Uses[lockspace])
+	return spectator
 }
 
 // markSpectators changes the kind of those recoveries among the waits that no member can complete.

@@ -77,8 +77,9 @@ type Session struct {
 	Number      uint64
 	Node        string
 	Incarnation uint64
-	LoginID     LoginID
-	Process     string
+	// LoginID is the text "forgotten client" if the session only stands for a login that may be lost; see State.LoginPresumed.
+	LoginID LoginID
+	Process string
 	// Expiry is the silence, in milliseconds, after which the session was told
 	// that its node may be expired; it must never become shorter.
 	Expiry int64

@@ -53,7 +53,7 @@ const (
 	JournalRecovered
 	// JournalFailed: Text says why the replay has failed.
 	JournalFailed
-	// ConfigurationChanged: By is the operator, Text the version and the comment.
+	// ConfigurationChanged: By is the operator, Text the version and the comment; see ConfigurationVersion.
 	ConfigurationChanged
 	// UpgradeFinished: Text is the release whose additions are in use from now on.
 	UpgradeFinished
@@ -108,12 +108,7 @@ func (e *Event) Describe() string {
 	if e.Kind == 0 || int(e.Kind) >= len(eventTexts) {
 		return e.Kind.String()
 	}
-	if e.By == RebootOperator || strings.HasPrefix(e.By, returnedInTerm) || strings.HasPrefix(e.Text, returnedInTerm) { // stored, so reworded here
-		plain := *e
-		plain.By = strings.Replace(strings.TrimPrefix(e.By, RebootOperator), returnedInTerm, "the restart of its lock server in term ", 1)
-		plain.Text = strings.Replace(e.Text, returnedInTerm, "its lock server restarted in term ", 1)
-		e = &plain
-	}
+	e = e.reworded()
 	after := func(word, text string) string {
 		if text == "" {
 			return ""
@@ -140,6 +135,45 @@ next:
 	return b.String()
 }
 
+// reworded returns the event with plain words in place of RebootOperator and of a returnReason, whose stored forms cannot change.
+func (e *Event) reworded() *Event {
+	if e.By != RebootOperator && !strings.HasPrefix(e.By, returnedInTerm) && !strings.HasPrefix(e.Text, returnedInTerm) {
+		return e
+	}
+	plain := *e
+	plain.By = strings.Replace(strings.TrimPrefix(e.By, RebootOperator), returnedInTerm, "the restart of its lock server in term ", 1)
+	plain.Text = strings.Replace(e.Text, returnedInTerm, "its lock server restarted in term ", 1)
+	return &plain
+}
+
+// returnedInTerm begins a returnReason.
+const returnedInTerm = "its return as a lock server in term "
+
+// returnReason returns the stored reason for the end of an incarnation whose lock server has restarted.
+func returnReason(term uint64) string { return returnedInTerm + strconv.FormatUint(term, 10) }
+
+// versionFormat begins the Text of ConfigurationChanged.
+const versionFormat = "version %d"
+
+// configurationText returns the Text of ConfigurationChanged.
+func configurationText(version uint64, comment string) string {
+	text := fmt.Sprintf(versionFormat, version)
+	if comment != "" {
+		text += ": " + comment
+	}
+	return text
+}
+
+// ConfigurationVersion returns the version that an event of the kind ConfigurationChanged is about. It returns false for other
+// kinds, and if the text was so long that its beginning is not kept.
+func (e *Event) ConfigurationVersion() (version uint64, ok bool) {
+	if e.Kind != ConfigurationChanged {
+		return 0, false
+	}
+	_, err := fmt.Sscanf(e.Text, versionFormat, &version)
+	return version, err == nil
+}
+
 // Event is a step that operators ask about afterwards. All servers have the same.
 type Event struct {
 	// Index is the log index of the command that brought it about; several events may share one.
@@ -152,7 +186,8 @@ type Event struct {
 	// Lockspace and JID are those of a journal.
 	Lockspace string
 	JID       uint32
-	// By and Text depend on the kind.
+	// By and Text depend on the kind. They stand in snapshots, and two of their forms are read again: that of
+	// configurationText by ConfigurationVersion, and that of returnReason by Describe.
 	By, Text string
 }
 
@@ -254,11 +289,7 @@ func (s *State) noteCommand(c Command, r *Result) {
 	case ResumeFencing:
 		s.note(Event{Kind: FencingResumed, By: c.Operator, Text: c.Reason})
 	case Configure:
-		text := fmt.Sprintf("version %d", c.Version)
-		if c.Comment != "" {
-			text += ": " + c.Comment
-		}
-		s.note(Event{Kind: ConfigurationChanged, By: c.Operator, Text: text})
+		s.note(Event{Kind: ConfigurationChanged, By: c.Operator, Text: configurationText(c.Version, c.Comment)})
 	case RaiseLevel:
 		if s.disks.Cluster != "" { // else the cluster is being founded
 			s.note(Event{Kind: UpgradeFinished, Text: c.Release})

@@ -178,9 +178,6 @@ func (s *State) reboot(req member.LoginRequest, index uint64, stamp int64) Resul
 // RebootOperator stands in the records as the operator of an expiry that follows from a reboot.
 const RebootOperator = "the node itself"
 
-// returnedInTerm begins the stored reason for the end of an incarnation whose lock server has restarted.
-const returnedInTerm = "its return as a lock server in term "
-
 // ReturnEndsFence reports whether an expired node needs no fence once it is back: it was a lock
 // server and nothing else, was expired for its silence, and left nothing that waits for the fence.
 // The only harm that its earlier incarnation could do is in the log, which refuses old terms. While a
@@ -242,7 +239,7 @@ func (s *State) entering(c Command) (n member.Node) {
 func (s *State) serverReturned(c ServerEntered, index uint64, stamp int64) {
 	n, _ := s.members.Node(c.Server)
 	id := member.NodeID{Node: n.Name, Incarnation: n.Incarnation}
-	by := fmt.Sprintf(returnedInTerm+"%d", s.term)
+	by := returnReason(s.term)
 	if s.ReturnEndsLogin(c.Server, c.BootID) {
 		s.expire(Expire{Term: s.term, NodeID: id, Seen: index, Reason: by, Operator: RebootOperator}, index, stamp)
 		s.settleFence(s.term, id, member.FenceSucceeded, by, stamp)

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"fmt"
 	"io"
 	"slices"
 
@@ -45,8 +44,8 @@ func backupOf(st *state.State, name string) (*Backup, error) {
 		b.Nodes = append(b.Nodes, n.Name)
 	}
 	for _, e := range st.Events() {
-		if e.Kind == state.ConfigurationChanged {
-			_, _ = fmt.Sscanf(e.Text, "version %d", &b.LastChange) // the text is part of a released level
+		if version, ok := e.ConfigurationVersion(); ok {
+			b.LastChange = version
 		}
 	}
 	for _, v := range st.Configurations() {

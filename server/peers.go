@@ -24,6 +24,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
@@ -286,9 +287,7 @@ func (p *peers) currentRefusals() []string {
 		if len(r.keys) > 0 {
 			text = "their files differ in " + strings.Join(r.keys, ", ") + "; make them the same, and restart the one that was wrong"
 		}
-		pair := []string{p.opt.Name, peer}
-		slices.Sort(pair)
-		out = append(out, fmt.Sprintf("lock servers %s and %s refuse each other: %s", pair[0], pair[1], text))
+		out = append(out, diagnosis.RefusalText(p.opt.Name, peer, text))
 	}
 	return out
 }

@@ -139,7 +139,7 @@ func (c *Cluster) reasons(skipRecords bool) (out []string) {
 	var order []string
 	pairs, records := sides{}, ofKind(c.Waits(), KindEmptyDirectory)
 	for _, text := range c.Refusals() {
-		pair, why, ok := strings.Cut(strings.TrimPrefix(text, "lock servers "), " refuse each other: ")
+		pair, why, ok := cutRefusal(text)
 		switch {
 		case !ok:
 			out = append(out, text)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"lock_gulmd/proto/endpoint"
@@ -132,10 +133,21 @@ func (s *layer) brokenPaths() (out []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, address := range slices.Sorted(maps.Keys(s.broken)) {
-		out = append(out, fmt.Sprintf("network: lock server %s does not answer %s on %s, but on another address", s.broken[address].server, s.cfg.Server, address))
+		out = append(out, brokenPathText(s.cfg.Server, s.broken[address].server, address))
 	}
 	return out
 }
+
+// brokenPathPrefix tells a broken path from the other sentences of Status.Waits.
+const brokenPathPrefix = "network: "
+
+// brokenPathText says that a server does not reach a peer at an address.
+func brokenPathText(server, peer, address string) string {
+	return brokenPathPrefix + fmt.Sprintf("lock server %s does not answer %s on %s, but on another address", peer, server, address)
+}
+
+// IsBrokenPath reports whether a sentence of Status.Waits is about a broken path to another server.
+func IsBrokenPath(wait string) bool { return strings.HasPrefix(wait, brokenPathPrefix) }
 
 // pause waits, and returns false once the layer is closed.
 func (s *layer) pause(d time.Duration) bool {

@@ -47,7 +47,7 @@ type Status struct {
 	// DataLost: the disk is empty, although the cluster is known to have run.
 	DataLost bool
 	// Waits says in sentences, for operators, which paths to other servers are broken, and what a server without a cluster waits for,
-	// and what to do.
+	// and what to do. The former begin with "network: "; see IsBrokenPath.
 	Waits []string
 
 	// Doubtful: this server's disk may have forgotten what it acknowledged. It has

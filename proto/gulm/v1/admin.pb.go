@@ -210,7 +210,8 @@ type StatusReply struct {
 	Breaker *Breaker `protobuf:"bytes,60,opt,name=breaker,proto3" json:"breaker,omitempty"`
 	// Counters of this process, by name; they begin at 0 when it starts.
 	Counters map[string]uint64 `protobuf:"bytes,61,rep,name=counters,proto3" json:"counters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Why this server and others refuse each other at the moment, one sentence for each pair.
+	// Why this server and others refuse each other at the moment, one sentence for each pair. Tools group them by
+	// the reason, so the form is fixed: "lock servers A and B refuse each other: REASON", with the names in order.
 	Refusals []string `protobuf:"bytes,80,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	// True if this server is the master and grants nothing, since committed entries may be lost.
 	InDoubt bool `protobuf:"varint,81,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`

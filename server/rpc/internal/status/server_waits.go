@@ -49,7 +49,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	for _, text := range s.Waits {
 		kind := diagnosis.KindUnknown
 		switch {
-		case strings.HasPrefix(text, "network: "):
+		case replica.IsBrokenPath(text):
 			kind = diagnosis.KindPathDown
 		case s.Cluster == "":
 			kind = diagnosis.KindEmptyDirectory

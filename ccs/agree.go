@@ -15,9 +15,18 @@ import (
 type Setting struct {
 	// Key is a path such as "cluster/lock_gulm/heartbeat_rate".
 	Key string
-	// Value is as in the files; a secret is shown as a short hash.
+	// Value is as in the files; a secret is shown as "secret:" and a short hash. See IsSecret.
 	Value string
 }
+
+// secretMark begins the Value of a secret.
+const secretMark = "secret:"
+
+// secretValue returns the Value of a secret with a hash.
+func secretValue(hash string) string { return secretMark + hash[:4] }
+
+// IsSecret reports whether Value has the form of a secret's hash.
+func (s Setting) IsSecret() bool { return strings.HasPrefix(s.Value, secretMark) }
 
 // Digest is the SHA-256, in hexadecimal, of everything that must be the same
 // on all servers: what [Config.Settings] lists, with defaults filled in.
@@ -52,7 +61,7 @@ func (c *Config) Settings() []Setting {
 			if v.secret {
 				hash, ok := hashes[v.text]
 				if !ok {
-					hash = "secret:" + c.slowHash(v.text)[:4]
+					hash = secretValue(c.slowHash(v.text))
 					hashes[v.text] = hash
 				}
 				v.text = hash

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"lock_gulmd/ccs"
@@ -41,11 +39,6 @@ type configFolder struct {
 	version uint64
 }
 
-// versionLine is the last line of a file that "config pull" has written. It is not the first one, so
-// that faults have the line numbers of the file. It ends like the text before it, with or without a line
-// feed.
-var versionLine = regexp.MustCompile(`(?:^|\n)# version ([0-9]+) of the cluster's configuration(\s*)$`)
-
 // readFolder reads the files of a folder.
 func readFolder(dir string) (*configFolder, error) {
 	f := &configFolder{dir: dir, files: &gulmv1.ConfigurationFiles{}}
@@ -55,19 +48,19 @@ func readFolder(dir string) (*configFolder, error) {
 		if err != nil {
 			return nil, &tool.Advised{Err: gulmerr.New(gulmerr.ErrBadConfig, "%v", err), Advice: "name a directory with the three files of the configuration; gulm_tool config pull DIR writes them"}
 		}
-		text := string(data)
-		if at := versionLine.FindStringSubmatchIndex(text); at != nil {
-			version, err := strconv.ParseUint(text[at[2]:at[3]], 10, 64)
-			if err != nil || f.version != 0 && f.version != version {
+		text, version := ccs.CutVersion(data)
+		if len(text) < len(data) { // it names a version, which may be 0
+			tooLarge := version == math.MaxUint64
+			differs := f.version != 0 && f.version != version
+			if tooLarge || differs {
 				return nil, &tool.Advised{
-					Err:    gulmerr.New(gulmerr.ErrBadConfig, "%s has files of several versions: %s is of version %s, %s of version %d", dir, file.name, text[at[2]:at[3]], named, f.version),
+					Err:    gulmerr.New(gulmerr.ErrBadConfig, "%s has files of several versions: %s is of version %d, %s of version %d", dir, file.name, version, named, f.version),
 					Advice: "write the current version to another directory with gulm_tool config pull DIR, and repeat your changes there",
 				}
 			}
 			f.version, named = version, file.name
-			text = text[:at[0]] + text[at[4]:at[5]]
 		}
-		*file.text(f.files) = text
+		*file.text(f.files) = string(text)
 	}
 	return f, nil
 }
@@ -86,12 +79,8 @@ func (f *configFolder) write(version uint64) error {
 		return err
 	}
 	for _, file := range configFiles {
-		text, ended := strings.CutSuffix(*file.text(f.files), "\n")
-		text += fmt.Sprintf("\n# version %d of the cluster's configuration", version)
-		if ended {
-			text += "\n"
-		}
-		if err := replaceConfigFile(filepath.Join(f.dir, file.name), text); err != nil {
+		text := ccs.WithVersion([]byte(*file.text(f.files)), version)
+		if err := replaceConfigFile(filepath.Join(f.dir, file.name), string(text)); err != nil {
 			return err
 		}
 	}

@@ -120,7 +120,8 @@ func AfterBootstrap(ctx context.Context, env *tool.Env, cluster *tool.Cluster) e
 		}
 	} else { // the files of init are older than any that name a version
 		for _, file := range configFiles {
-			*file.text(now.GetFiles()) = versionLine.ReplaceAllString(*file.text(now.GetFiles()), "$2")
+			text, _ := ccs.CutVersion([]byte(*file.text(now.GetFiles())))
+			*file.text(now.GetFiles()) = string(text)
 		}
 		if _, err := c.ask(ctx, carriedOver(now, now.GetFiles())); err != nil {
 			return err

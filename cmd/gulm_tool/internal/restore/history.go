@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"strings"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
@@ -121,7 +120,7 @@ func (d *Directory) Succeeds(files ccs.Source) bool {
 func settingsHash(c *ccs.Config) string {
 	h := sha256.New()
 	for _, s := range c.Settings() {
-		if !strings.HasPrefix(s.Value, "secret:") {
+		if !s.IsSecret() {
 			fmt.Fprintf(h, "%q=%q\n", s.Key, s.Value)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/pflag"
@@ -229,8 +228,7 @@ func (s *Settings) adoptSockets(runDir string) {
 			continue
 		}
 		owner, group := strconv.Itoa(int(stat.Uid)), strconv.Itoa(int(stat.Gid))
-		rest, isLockspace := strings.CutPrefix(entry.Name(), "lockspace-")
-		if name, complete := strings.CutSuffix(rest, ".sock"); isLockspace && complete {
+		if name, ok := lockspaceOfSocket(entry.Name()); ok {
 			s.Sockets = append(s.Sockets, SocketSettings{name, owner, group, settings.Mode(info.Mode().Perm())})
 		} else if entry.Name() == nodeSocket && info.Mode().Perm()&0o070 != 0 {
 			s.Group = group

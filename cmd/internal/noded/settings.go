@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -148,12 +149,27 @@ func readSettingsWithout(flags *pflag.FlagSet, ignore map[string]bool) (*Setting
 	return s, l
 }
 
+// The name of a lockspace's socket is between these. A daemon that inherits its settings reads the lockspace from it.
+const socketPrefix, socketSuffix = "lockspace-", ".sock"
+
+// socketName returns the file name of the socket for a lockspace.
+func socketName(lockspace string) string { return socketPrefix + lockspace + socketSuffix }
+
+// lockspaceOfSocket returns the lockspace in a socketName, and false for another name.
+func lockspaceOfSocket(name string) (lockspace string, ok bool) {
+	rest, ok := strings.CutPrefix(name, socketPrefix)
+	if !ok {
+		return "", false
+	}
+	return strings.CutSuffix(rest, socketSuffix)
+}
+
 // sockets returns all sockets.
 func (s *Settings) sockets() []*socket {
 	all := []*socket{{name: nodeSocket, group: s.Group, mode: defaultMode}}
 	for _, x := range s.Sockets {
 		all = append(all, &socket{
-			name: "lockspace-" + x.Lockspace + ".sock", lockspaces: []string{x.Lockspace}, owner: x.Owner, group: x.Group, mode: os.FileMode(x.Mode),
+			name: socketName(x.Lockspace), lockspaces: []string{x.Lockspace}, owner: x.Owner, group: x.Group, mode: os.FileMode(x.Mode),
 		})
 	}
 	return all

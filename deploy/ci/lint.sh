@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Runs golangci-lint on the new Go files, shellcheck on the new scripts, and pyflakes and mypy on new Python files, committed or not.
+# actionlint checks all workflow files.
 #
 #   deploy/ci/lint.sh           the files created after 22a83ccc
 #   deploy/ci/lint.sh COMMIT    only those created after another commit, such as main
 #
-# It needs git, shellcheck, pyflakes3 and mypy. The version of golangci-lint is pinned in deploy/ci/internal/go.mod; the first run compiles it.
+# It needs git, shellcheck, pyflakes3 and mypy. golangci-lint and actionlint are pinned in deploy/ci/internal/go.mod; the first run compiles them.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here/../.."
@@ -83,6 +84,12 @@ if ! command -v shellcheck >/dev/null; then
 	status=1
 elif ((${#scripts[@]})); then
 	shellcheck --external-sources --source-path=SCRIPTDIR --format=gcc "${scripts[@]}" || status=1
+fi
+
+if [[ -d .github/workflows ]]; then
+	echo "actionlint: .github/workflows"
+	actionlint=$(go tool -C "$here/internal" -n actionlint)
+	"$actionlint" -oneline || status=1
 fi
 
 golangci=$(go tool -C "$here/internal" -n golangci-lint)

@@ -52,7 +52,7 @@ func TestNewFiles(t *testing.T) {
 }
 
 func TestLint_ReportsNewFilesOnly(t *testing.T) {
-	proctest.Long(t) // it compiles golangci-lint
+	proctest.Long(t) // it compiles golangci-lint and actionlint
 	for _, tool := range []string{"shellcheck", "pyflakes3", "mypy"} {
 		proctest.Need(t, tool)
 	}
@@ -71,6 +71,7 @@ func TestLint_ReportsNewFilesOnly(t *testing.T) {
 
 	r.must("mv", "a/before.go", "a/moved.go")
 	r.write("a/clean.go", "package a\n")
+	r.borrow(".github/workflows/ci.yml")
 	r.write("clean.py", "n: int = 1\n")
 	r.write("clean.sh", "#!/bin/sh\nls \"$1\"\n")
 	r.must("deploy/ci/lint.sh", base)
@@ -85,8 +86,12 @@ func TestLint_ReportsNewFilesOnly(t *testing.T) {
 		"nested/a/deep.go": unchecked("", "Deep"),
 	}
 	scripts := map[string]string{"new.sh": unquoted, "no-suffix": unquoted}
+	workflows := map[string]string{
+		".github/workflows/key.yml":   "on: push\njobs:\n  a:\n    runs-on: ubuntu-24.04\n    timeout: 90\n    steps:\n      - run: .ci/run\n",
+		".github/workflows/input.yml": "on: push\njobs:\n  a:\n    runs-on: ubuntu-24.04\n    steps:\n      - uses: actions/checkout@v4\n        with: {depth: 0}\n",
+	}
 	// Each tool alone must make the script fail.
-	for _, files := range []map[string]string{planted, scripts, {"unused.py": "import os\n"}, {"mistyped.py": "n: int = ''\n"}} {
+	for _, files := range []map[string]string{planted, scripts, workflows, {"unused.py": "import os\n"}, {"mistyped.py": "n: int = ''\n"}} {
 		for name, text := range files {
 			r.write(name, text)
 		}

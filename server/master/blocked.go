@@ -14,12 +14,13 @@ const fenceBlockedPeriod = 500 * time.Millisecond
 
 // Reasons of fenceBlocked.
 const (
-	blockedByPause  = "automatic fencing is paused"
-	blockedByReturn = "the lock server is back and held no locks"
-	blockedByBoot   = "the machine has booted again and is about to log in"
-	blockedByStart  = "the cluster has just started, the machine has time to come back"
-	blockedByOn     = "an earlier power-on may still take effect"
-	blockedByQuorum = "without this machine the lock servers have no quorum; start another server, or run gulm_tool ack NODE"
+	blockedByRecovery = "the recovered cluster needs a majority of the lock servers first"
+	blockedByPause    = "automatic fencing is paused"
+	blockedByReturn   = "the lock server is back and held no locks"
+	blockedByBoot     = "the machine has booted again and is about to log in"
+	blockedByStart    = "the cluster has just started, the machine has time to come back"
+	blockedByOn       = "an earlier power-on may still take effect"
+	blockedByQuorum   = "without this machine the lock servers have no quorum; start another server, or run gulm_tool ack NODE"
 )
 
 // fenceBlocked returns why the fence of an incarnation must not begin at the moment, ""

@@ -15,40 +15,6 @@ import (
 // between two checks whether an expired node waits for more than its leases.
 const leaseRetry = time.Second
 
-// runningTime returns how long this server has run since the term began, without the
-// time in which it stood still. It may go back by up to stallLimit, when that turns out
-// to have been part of a stall.
-func (b *beats) runningTime() time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.runningTimeAt(time.Now())
-}
-
-// runningTimeAt is for callers that hold mu.
-func (b *beats) runningTimeAt(now time.Time) time.Duration {
-	if sincePulse := now.Sub(b.pulse); sincePulse <= b.stallLimit {
-		return b.ran + sincePulse
-	}
-	return b.ran
-}
-
-// lastHeardAt returns when any of the given sessions was last heard of, in running time.
-func (b *beats) lastHeardAt(all []uint64) time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := time.Now()
-	at := b.runningTimeAt(now)
-	if stalled := now.Sub(b.pulse) > b.stallLimit; stalled || len(all) == 0 {
-		return at
-	}
-
-	silent := now.Sub(b.contact(all[0]).timer)
-	for _, s := range all[1:] {
-		silent = min(silent, now.Sub(b.contact(s).timer))
-	}
-	return max(at-max(silent, 0), 0)
-}
-
 // endLeases releases what expired nodes held under retained.PolicyLease when the lease has
 // ended. One worker for each incarnation that is in such a lockspace.
 func (e *expiry) endLeases(ctx context.Context) error {
@@ -145,8 +111,7 @@ func leaseLimit(l state.Lease, expiry time.Duration) time.Duration {
 	return timing.LeaseEnd(time.Duration(l.Time)*time.Millisecond, expiry)
 }
 
-// LeaseLeft returns how much of a lease of an expired incarnation is left by the clock of this
-// master, false if this server does not serve. Call it in the View that n is from.
-func (m *Master) LeaseLeft(s *state.State, n *member.Node, l state.Lease) (time.Duration, bool) {
-	return m.left(s, n.Fence.Heard+leaseLimit(l, m.longestExpiry(s)).Milliseconds()), m.Serving()
+// lastHeardAt returns at which clock any of the given sessions was last heard of, rounded up.
+func (e *expiry) lastHeardAt(sessions []uint64) int64 {
+	return e.clockAtStart + (e.beats.lastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
 }

@@ -117,17 +117,3 @@ func (f *fencing) devicesAnswer(ctx context.Context, node string, devices map[st
 	})
 	return all && err == nil
 }
-
-// LoginBlockedFor returns how long the login of a fenced node stays blocked at least, false if
-// it is not blocked. A server that does not serve knows what the master has written down last.
-// Call it in the View that n is from.
-func (m *Master) LoginBlockedFor(s *state.State, n *member.Node) (time.Duration, bool) {
-	if !n.Ledger.Held {
-		return 0, false
-	}
-	if n.Ledger.BlockedUntil == 0 { // the master is about to write it down
-		wait, _ := m.devices.settleTime(n)
-		return wait, true
-	}
-	return m.left(s, n.Ledger.BlockedUntil), true
-}

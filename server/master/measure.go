@@ -5,7 +5,6 @@ import (
 
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
-	"lock_gulmd/server/member"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/state"
 )
@@ -84,14 +83,25 @@ func (m *Master) measure(a *machine.Applied) {
 	}
 }
 
-// countLate counts a heartbeat that came after a silence of more than half of the expiry time.
-func (e *expiry) countLate(session uint64, silent time.Duration) {
-	if silent <= e.settings.expiry/2 {
-		return
-	}
-	var x member.Session
-	e.view(func(s *state.State) { x, _ = s.Members().Session(session) })
-	if x.Node != "" {
-		e.metrics.HeartbeatsLate.WithLabelValues(x.Node).Inc()
+// Counters returns what this process counted as master since it started, by
+// name: nodes expired for their silence and by force, sessions ended alone, earlier
+// incarnations ended by a reboot, pauses and resumptions of fencing, logins refused
+// because a fence had not cut the power, and ends of leases of expired nodes.
+func (m *Master) Counters() map[string]uint64 {
+	c := &m.counters
+	return map[string]uint64{
+		"nodes_expired":       c.expired.Load(),
+		"nodes_force_expired": c.forced.Load(),
+		"sessions_ended":      c.ended.Load(),
+		"reboots_proved":      c.reboots.Load(),
+		"fencing_pauses":      c.trips.Load(),
+		"fencing_resumes":     c.resumes.Load(),
+		"fence_lies":          c.lies.Load(),
+		"leases_ended":        c.leases.Load(),
 	}
 }
+
+// SlowestRound returns how long the slowest round to a majority took lately, a
+// commit or a confirmation that this server is the master; 0 if it made none in
+// the last nine to ten minutes.
+func (m *Master) SlowestRound() time.Duration { return m.rounds.worst() }

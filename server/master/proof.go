@@ -12,9 +12,6 @@ import (
 	"lock_gulmd/server/member"
 )
 
-// Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
-func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.refine(plan) }
-
 func (d *devices) refine(plan fence.Plan) fence.Plan {
 	if r, ok := d.fencer.(fence.Refiner); ok {
 		return r.Refine(plan)

@@ -54,8 +54,3 @@ func (r *rounds) worst() (worst time.Duration) {
 	}
 	return worst
 }
-
-// SlowestRound returns how long the slowest round to a majority took lately, a
-// commit or a confirmation that this server is the master; 0 if it made none in
-// the last nine to ten minutes.
-func (m *Master) SlowestRound() time.Duration { return m.rounds.worst() }

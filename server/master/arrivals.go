@@ -1,0 +1,56 @@
+package master
+
+import (
+	"sync"
+	"time"
+
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// Awaited returns how long a node still has to come back after a start of the whole cluster
+// before it is fenced, false if it is not awaited or this server does not serve. Call it in
+// the View that n is from.
+func (m *Master) Awaited(s *state.State, n *member.Node) (time.Duration, bool) {
+	return m.AwaitedIn(s)(n)
+}
+
+// AwaitedIn returns Awaited for any number of nodes of one View. It looks at the waiting requests at most once.
+func (m *Master) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bool) {
+	t := m.serving.Load()
+	awaited := sync.OnceValue(func() map[string]bool { return t.arrivals.awaited(s) })
+	return func(n *member.Node) (time.Duration, bool) {
+		if t == nil || !n.Awaited || !awaited()[n.Name] {
+			return 0, false
+		}
+		return m.left(s, s.ReturnBy()), true
+	}
+}
+
+// Claim returns the newest attempt to log in as a node that its present incarnation is in the
+// way of, false if there was none lately or this server does not serve.
+func (m *Master) Claim(node string) (Claim, bool) {
+	t := m.serving.Load()
+	if t == nil {
+		return Claim{}, false
+	}
+	return t.arrivals.claimOf(node)
+}
+
+// Replaces returns the incarnation that a login may replace because the machine has booted
+// since, 0 if there is none: then the login waits for the fence. req.Replaces names the
+// incarnation, the login comes from the same machine, and the incarnation has lost its locks by
+// its own clock. With trust_reboot = no there is none. address is where the login comes from.
+func (m *Master) Replaces(req member.LoginRequest, address string) uint64 {
+	if t := m.serving.Load(); t != nil {
+		return t.arrivals.replaces(req, address)
+	}
+	return 0
+}
+
+// Rebooted counts and logs that a login proved the end of an earlier incarnation.
+func (m *Master) Rebooted(node string, earlier member.Node) {
+	m.counters.reboots.Add(1)
+	m.cfg.Log.Warn("node rebooted, its earlier incarnation has ended", "server", m.cfg.Server, "node", node,
+		"incarnation", earlier.Incarnation, "boot_id", earlier.BootID)
+}

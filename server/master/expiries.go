@@ -1,0 +1,119 @@
+package master
+
+import (
+	"context"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/state"
+)
+
+// ForceExpire expires a logged-in node at an operator's request, also while automatic
+// fencing is paused; the node is then fenced if it holds anything that requires it. Its
+// heartbeats are not acknowledged any more, unless the state refuses. Errors as for Do,
+// and ErrInvalid without an operator or a reason, ErrUnknownNode, ErrWrongState.
+func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) error {
+	t, err := m.master()
+	if err != nil {
+		return err
+	}
+	if operator == "" || why == "" {
+		return gulmerr.New(gulmerr.ErrInvalid, "force-expiring node %s requires an operator and a reason (both are recorded)", node)
+	}
+	n, known := m.reader.node(node)
+	if !known {
+		return gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
+	}
+
+	all := m.reader.sessions(node)
+	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
+	t.beats.forceStopAcks(all)
+	result, err := t.do(ctx, state.Expire{
+		Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.expiry.lastHeardAt(all),
+		Alive: true,
+	})
+	if err == nil {
+		err = Refused(result.Reason, "node %s, which is %v", node, n.State)
+	}
+	if err != nil {
+		// If the outcome is unknown the term ends soon, and all deadlines with it.
+		t.beats.resumeAcks(all)
+		return err
+	}
+
+	m.counters.forced.Add(1)
+	m.cfg.Log.Warn("node expired", "server", m.cfg.Server, "node", node, "incarnation", n.Incarnation, "operator", operator,
+		"reason", "forced: "+why)
+	return nil
+}
+
+// Missing returns the nodes that were missing and not fenced when this master last looked,
+// and how many were logged in, all missing ones included; nothing if it does not serve.
+func (m *Master) Missing() (missing []string, loggedIn int) {
+	if t := m.serving.Load(); t != nil {
+		return t.expiry.lastCensus()
+	}
+	return nil, 0
+}
+
+// PauseFencing pauses automatic expiry and fencing at an operator's request. Errors as
+// for Do.
+func (m *Master) PauseFencing(ctx context.Context, operator, why string) error {
+	return m.changeBreaker(ctx, func(term uint64) state.Command {
+		return state.PauseFencing{Term: term, Operator: operator, Reason: why}
+	}, "automatic fencing is paused", operator, why)
+}
+
+// ResumeFencing ends a pause at an operator's request. Errors as for Do, and
+// ErrNotPending if fencing is not paused.
+func (m *Master) ResumeFencing(ctx context.Context, operator string) error {
+	return m.changeBreaker(ctx, func(term uint64) state.Command {
+		return state.ResumeFencing{Term: term, Operator: operator}
+	}, "automatic fencing is resumed", operator, "")
+}
+
+// changeBreaker commits an operator's pause or its end.
+func (m *Master) changeBreaker(ctx context.Context, command func(term uint64) state.Command, message, operator, why string) error {
+	t, err := m.master()
+	if err != nil {
+		return err
+	}
+	result, err := t.do(ctx, command(t.number))
+	switch {
+	case err != nil:
+		return err
+	case result.Reason == reason.NotPending:
+		return gulmerr.New(gulmerr.ErrNotPending, "automatic fencing is not paused")
+	case result.Reason != reason.None:
+		return Refused(result.Reason, "automatic fencing")
+	}
+	m.counters.countBreaker(command(t.number))
+	m.cfg.Log.Warn(message, "server", m.cfg.Server, "operator", operator, "reason", why)
+	return nil
+}
+
+// LeaseLeft returns how much of a lease of an expired incarnation is left by the clock of this
+// master, false if this server does not serve. Call it in the View that n is from.
+func (m *Master) LeaseLeft(s *state.State, n *member.Node, l state.Lease) (time.Duration, bool) {
+	return m.left(s, n.Fence.Heard+leaseLimit(l, LongestExpiry(m.cfg.Cluster(), s)).Milliseconds()), m.Serving()
+}
+
+// NetworkWaits says which members of kernel lockspaces did not reach each other when this master last looked, and
+// why no node is fenced for it; nothing if this server does not serve. The caller does not change the records.
+func (m *Master) NetworkWaits() []*gulmv1.Wait {
+	if t := m.serving.Load(); t != nil {
+		return t.expiry.lastNetworkWaits()
+	}
+	return nil
+}
+
+// Unreachable returns the texts of NetworkWaits.
+func (m *Master) Unreachable() (texts []string) {
+	for _, w := range m.NetworkWaits() {
+		texts = append(texts, w.GetText())
+	}
+	return texts
+}

@@ -1,0 +1,158 @@
+package master
+
+import (
+	"context"
+	"time"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/retained"
+	"lock_gulmd/server/state"
+)
+
+// FenceLied counts and logs that a node came back whose power had been cut.
+func (m *Master) FenceLied(node string) {
+	m.counters.lies.Add(1)
+	n, _ := m.reader.node(node)
+	m.cfg.Log.Error("node was fenced by cutting its power and comes back with the same boot id: its fence method does not fence",
+		"server", m.cfg.Server, "node", node, "incarnation", n.Incarnation, "boot_id", n.BootID, "by", n.Fence.By)
+}
+
+// Trust returns what the ledger knows of an outlet of a node.
+func (m *Master) Trust(node string, o fence.Outlet) fence.Trust { return m.devices.trust(node, o) }
+
+// awaitsBoot reports whether a node has logged out and left locks behind until its machine has booted.
+func (m *Master) awaitsBoot(n *member.Node) (awaits bool) {
+	m.cfg.Machine.View(func(s *state.State) {
+		awaits = n.State == member.LoggedOut && s.RetainedBy(n.Name, retained.Boot) > 0
+	})
+	return awaits
+}
+
+// Acknowledge confirms a node's fence at an operator's request: the fence of the given
+// incarnation, or with 0 the pending one. If the fence has succeeded already, it
+// releases the locks that wait for the operator as well (retained.PolicyManual). While a doubt is
+// open it accounts for a node that is not logged in. Errors as for Do, and ErrUnknownNode,
+// ErrNotPending.
+func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint64, operator string) error {
+	t, err := m.master()
+	if err != nil {
+		return err
+	}
+	n, known := m.reader.node(node)
+	unaccounted := false
+	m.cfg.Machine.View(func(s *state.State) { unaccounted = m.Unaccounted(s, node) })
+	if !known && !unaccounted {
+		return gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
+	}
+	if incarnation == 0 {
+		incarnation = n.Incarnation
+		if n.State != member.Expired && n.Fence.State != member.FenceNone && !m.awaitsBoot(&n) {
+			incarnation = n.Fence.Incarnation // fenced, and its locks wait for the operator
+		}
+	}
+
+	result, err := t.do(ctx, state.FenceAcknowledged{
+		Term: t.number, NodeID: member.NodeID{Node: node, Incarnation: incarnation}, Operator: operator,
+	})
+	if err == nil {
+		err = Refused(result.Reason, "node %s, which is %v", node, n.State)
+	}
+	if err == nil {
+		m.cfg.Log.Info("fence acknowledged", "server", m.cfg.Server, "node", node, "incarnation", incarnation, "operator", operator)
+	}
+	return err
+}
+
+// LoginBlockedFor returns how long the login of a fenced node stays blocked at least, false if
+// it is not blocked. A server that does not serve knows what the master has written down last.
+// Call it in the View that n is from.
+func (m *Master) LoginBlockedFor(s *state.State, n *member.Node) (time.Duration, bool) {
+	if !n.Ledger.Held {
+		return 0, false
+	}
+	if n.Ledger.BlockedUntil == 0 { // the master is about to write it down
+		wait, _ := m.devices.settleTime(n)
+		return wait, true
+	}
+	return m.left(s, n.Ledger.BlockedUntil), true
+}
+
+// PowerOnSettlesIn returns how long the fence of a node still waits for an earlier on, 0 if it does not. Call it
+// in the View that n is from.
+func (m *Master) PowerOnSettlesIn(s *state.State, n *member.Node) time.Duration {
+	return m.left(s, n.Ledger.PowerOn.Settles())
+}
+
+// manualCommand returns the command that records a fence by hand, with the power-on that it has left undone.
+func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceManual {
+	if t := m.serving.Load(); t != nil {
+		return t.fencing.manualCommand(node, f)
+	}
+	return state.FenceManual{Node: node, ManualFence: f}
+}
+
+// Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
+func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.refine(plan) }
+
+// Rehearse tests the fence devices of a node, or with "" of all nodes that are logged
+// in, and returns their answers, by node. Errors: ErrNotMaster, ErrUnknownNode,
+// ErrUnavailable if this server cannot test devices.
+func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error) {
+	t, err := m.master()
+	if err != nil {
+		return nil, err
+	}
+	return t.fencing.rehearseNow(ctx, node)
+}
+
+// NoteManual records a fence that an operator ran by hand in the ledger. Errors as for
+// Do, and ErrUnknownNode.
+func (m *Master) NoteManual(ctx context.Context, node string, f member.ManualFence) error {
+	result, err := m.Do(ctx, m.manualCommand(node, f))
+	if err == nil {
+		err = Refused(result.Reason, "node %s", node)
+	}
+	if err == nil {
+		m.cfg.Log.Info("fence by hand", "server", m.cfg.Server, "node", node, "operator", f.Operator, "fenced", f.Fenced, "by", f.By)
+	}
+	return err
+}
+
+// deliver reports whether the present master has recorded the end of an attempt.
+func (m *Master) deliver(ctx context.Context, x Report) bool {
+	if m.Serving() {
+		return m.Record(ctx, x) == nil
+	}
+	return m.cfg.Report != nil && m.cfg.Report(ctx, x) == nil
+}
+
+// Record commits the end of an attempt that an earlier master began. Errors as for Do, and
+// ErrNotPending if the attempt still counts as running, or is not known.
+func (m *Master) Record(ctx context.Context, x Report) error {
+	t, err := m.master()
+	if err != nil {
+		return err
+	}
+	result, err := t.do(ctx, state.FenceReported{Term: t.number, NodeID: x.NodeID, Attempt: x.Attempt})
+	if err != nil {
+		return err
+	}
+	if result.Reason == reason.None {
+		t.log.Info("end of an earlier fence attempt recorded", "node", x.Node, "incarnation", x.Incarnation,
+			"method", x.Method, "device", x.Device, "outcome", x.Outcome, "late", x.Late)
+	}
+	return Refused(result.Reason, "fence attempt of %s", x.Node)
+}
+
+// FenceStops reports whether every fence method of a node stops its machine, so that none of its processes
+// runs on when its locks move. Under fence_command the methods of nodes.ccs still decide: they are all
+// that the configuration says about how the node is fenced.
+func (m *Master) FenceStops(node string) bool {
+	methods := *m.cfg.Cluster()
+	methods.Lock.FenceCommand = ""
+	plan, _ := methods.FencePlan(node)
+	return m.Refine(plan).Stops()
+}

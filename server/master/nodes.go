@@ -1,0 +1,110 @@
+package master
+
+import (
+	"slices"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// Forwarded records that a session has a new stream, which a lock server forwards to this one, "" if it comes directly.
+func (m *Master) Forwarded(session uint64, server string) {
+	if t := m.serving.Load(); t != nil {
+		t.beats.setForwarder(session, server)
+	}
+}
+
+// ForwardedBy returns the lock server that forwards the stream of an attached session, "" for none.
+func (m *Master) ForwardedBy(session uint64) string {
+	t := m.serving.Load()
+	if t == nil {
+		return ""
+	}
+	return t.beats.forwarder(session)
+}
+
+// LoggedIn records the first sign of life of a new session. If its node is refused, the session is expired
+// soon, and must not believe before that it is safe: its heartbeats are not acknowledged.
+func (m *Master) LoggedIn(node string, session uint64) {
+	if t := m.serving.Load(); t != nil {
+		t.beats.received(node, session, 0)
+		t.doubt.noteLogin(node, session)
+	}
+}
+
+// Number returns what the configuration says about the number of a node.
+func (m *Master) Number(node string) member.Numbering {
+	cluster := m.cfg.Cluster()
+	number := member.Numbering{Greatest: uint32(cluster.GreatestID())}
+	if n, ok := cluster.Node(node); ok {
+		number.Own = uint32(n.ID)
+	}
+	return number
+}
+
+// LimitsOf returns the limits that a configuration sets.
+func LimitsOf(c *ccs.Config) state.Limits {
+	lock := &c.Lock
+	return state.Limits{
+		Locks: uint64(lock.MaxLocks), Resources: uint64(lock.MaxResources), Lockspaces: uint64(lock.MaxLockspaces),
+		Sessions: uint64(lock.MaxSessions), InFlight: uint64(lock.MaxRequestsInFlight),
+	}
+}
+
+// FailingProbes returns how many probes fail of each session that has any; nothing if this server does not
+// serve.
+func (m *Master) FailingProbes() map[uint64]int {
+	t := m.serving.Load()
+	if t == nil {
+		return nil
+	}
+	return t.sessionReports.failingProbes()
+}
+
+// UnusedLocks returns how many locks the nodes keep that no caller uses; 0 if this server does not serve.
+func (m *Master) UnusedLocks() (all uint64) {
+	t := m.serving.Load()
+	if t == nil {
+		return 0
+	}
+	return t.sessionReports.unusedLocks()
+}
+
+// Reported records what a session has said with its heartbeat. When a probe begins to fail and when it succeeds again is
+// logged once.
+func (m *Master) Reported(session uint64, now SessionReport) {
+	t := m.serving.Load()
+	if t == nil {
+		return
+	}
+	before := t.sessionReports.replace(session, now)
+	without := func(list, others []Trouble) []Trouble {
+		return slices.DeleteFunc(slices.Clone(list), func(t Trouble) bool {
+			return slices.ContainsFunc(others, func(o Trouble) bool { return o.Probe == t.Probe })
+		})
+	}
+	began, ended := without(now.Troubles, before.Troubles), without(before.Troubles, now.Troubles)
+	if len(began) == 0 && len(ended) == 0 {
+		return
+	}
+
+	var x member.Session
+	m.cfg.Machine.View(func(s *state.State) { x, _ = s.Members().Session(session) })
+	log := t.log.With("node", x.Node, "incarnation", x.Incarnation, "session", session, "process", x.Process)
+	for _, p := range began {
+		log.Warn("probe of a node fails", "probe", p.Probe, "dur", time.Since(p.Since), "stops_in", time.Until(p.Stops), "err", p.Text)
+	}
+	for _, p := range ended {
+		log.Info("probe of a node succeeds again", "probe", p.Probe, "dur", time.Since(p.Since))
+	}
+}
+
+// LastReport returns what a session reported last, for reading only; nothing if this server does not serve.
+func (m *Master) LastReport(session uint64) SessionReport {
+	if t := m.serving.Load(); t != nil {
+		return t.sessionReports.of(session)
+	}
+	return SessionReport{}
+}

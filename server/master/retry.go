@@ -1,0 +1,29 @@
+package master
+
+import (
+	"context"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/fence"
+)
+
+// configurationCheck is how often a pending fence checks whether the configuration has changed.
+const configurationCheck = time.Second
+
+// fencePause returns the wait after all fence methods of a node failed in the given round
+// (0, 1, ...).
+func (f *fencing) fencePause(round int) time.Duration {
+	lock := &f.cluster().Lock
+	backoff := fence.Backoff{First: lock.FenceRetryPause, Max: lock.FenceRetryPauseMax}
+	return backoff.Pause(round + 2) // it counts the rounds to come from 1
+}
+
+// pauseFence waits for d, or until the configuration differs from the one before the failed round: that may be what the fence needs.
+func (f *fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
+	for until := time.Now().Add(d); f.cluster() == before && time.Now().Before(until); {
+		if !sleep(ctx, min(time.Until(until), configurationCheck)) {
+			return
+		}
+	}
+}

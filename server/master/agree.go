@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
@@ -116,7 +117,7 @@ func (t *term) awaitAgreement(from uint64) error {
 			t.m.disagreement.Store(&text)
 			t.log.Error("states of the servers differ, nothing is granted", "reason", text)
 		}
-		if !sleep(t.ctx, pause) {
+		if !timing.Sleep(t.ctx, pause) {
 			return t.ctx.Err()
 		}
 	}
@@ -127,7 +128,7 @@ func (t *term) awaitAgreement(from uint64) error {
 // the term ends.
 func (t *term) watchAgreement(ctx context.Context) error {
 	told := map[string]bool{}
-	for sleep(ctx, t.m.cfg.CheckInterval) {
+	for timing.Sleep(ctx, t.m.cfg.CheckInterval) {
 		c := t.compareStates(0)
 		if len(c.differ) > 0 && !c.agreed() {
 			return errDisagreement

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -84,7 +85,7 @@ func (f *fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 			logged = why
 			log.Warn("fence waits", "reason", why)
 		}
-		sleep(ctx, fenceBlockedPeriod)
+		timing.Sleep(ctx, fenceBlockedPeriod)
 	}
 	return false
 }
@@ -128,6 +129,6 @@ func (f *fencing) handOver(ctx context.Context, log *slog.Logger) {
 			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack <node>",
 				"err", err)
 		}
-		sleep(ctx, f.fencePause(round))
+		timing.Sleep(ctx, f.fencePause(round))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/state"
 )
 
@@ -36,7 +37,7 @@ func (m *Master) HoldLeft(s *state.State, until int64) time.Duration { return m.
 
 // endHolds ends the minimum holds whose time is over.
 func (t *term) endHolds(ctx context.Context) error {
-	for t.cluster().LeasesOnly() && sleep(ctx, t.lookPeriod()) {
+	for t.cluster().LeasesOnly() && timing.Sleep(ctx, t.lookPeriod()) {
 		var end int64
 		t.view(func(s *state.State) { _, end = s.Holds() })
 		if now := t.clock(); end != 0 && end <= now {

@@ -31,13 +31,13 @@ func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 			return
 		}
 		if waits == waitsForOthers {
-			sleep(ctx, leaseRetry)
+			timing.Sleep(ctx, leaseRetry)
 			continue
 		}
 
 		silent := time.Duration(e.clock()-n.Fence.Heard) * time.Millisecond
 		if left := leaseLimit(next, e.longestExpiry()) - silent; left > 0 {
-			sleep(ctx, left)
+			timing.Sleep(ctx, left)
 			continue
 		}
 		e.commitLeaseEnd(ctx, log, l, silent)
@@ -59,9 +59,9 @@ func (e *expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.
 	switch {
 	case err != nil:
 		log.Warn("committing lease expiry failed, will retry", "err", err)
-		sleep(ctx, leaseRetry)
+		timing.Sleep(ctx, leaseRetry)
 	case result.Reason != reason.None:
-		sleep(ctx, leaseRetry) // released meanwhile, or a newer term has begun
+		timing.Sleep(ctx, leaseRetry) // released meanwhile, or a newer term has begun
 	case len(result.Ended) > 0:
 		e.counters.leases.Add(1)
 		log.Info("lease ended, node released without a fence", "dur", silent)

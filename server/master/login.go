@@ -37,7 +37,7 @@ func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 			f.blockLogin(ctx, log, l, wait)
 			continue
 		case left > 0:
-			sleep(ctx, min(left, timing.MinClockStep))
+			timing.Sleep(ctx, min(left, timing.MinClockStep))
 			continue
 		}
 
@@ -60,7 +60,7 @@ func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 			return
 		}
 		log.Warn("committing that the node may log in failed, will retry", "err", err)
-		sleep(ctx, time.Second)
+		timing.Sleep(ctx, time.Second)
 	}
 }
 
@@ -68,7 +68,7 @@ func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 func (f *fencing) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID, wait time.Duration) {
 	c := state.LoginBlocked{Term: f.number, NodeID: l, Clock: f.clock(), Time: wait.Milliseconds()}
 	if _, err := f.do(ctx, c); err != nil {
-		sleep(ctx, time.Second)
+		timing.Sleep(ctx, time.Second)
 		return
 	}
 	log.Warn("node fenced; login blocked until an abandoned fence attempt can no longer take effect", "dur", wait)

@@ -6,12 +6,13 @@ import (
 	"context"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/state"
 )
 
 // next writes a command of the next level every second.
 func (t *term) next(ctx context.Context) error {
-	for sleep(ctx, time.Second) {
+	for timing.Sleep(ctx, time.Second) {
 		if _, err := t.do(ctx, state.Count{Term: t.number}); err != nil {
 			return err
 		}

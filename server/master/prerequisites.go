@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -25,14 +26,14 @@ func (f *fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 		plan = plan.Prerequisites()
 		switch {
 		case len(plan.Methods) == 0:
-			sleep(ctx, firstRehearsal) // the configuration may change
+			timing.Sleep(ctx, firstRehearsal) // the configuration may change
 		case f.prerequisitesKnown(l, plan):
 			round = 1
-			sleep(ctx, prerequisiteCheck)
+			timing.Sleep(ctx, prerequisiteCheck)
 		default:
 			_, _ = f.rehearsePlan(ctx, l, plan) // errors are logged there
 			round++
-			sleep(ctx, retry.Pause(round))
+			timing.Sleep(ctx, retry.Pause(round))
 		}
 	}
 }
@@ -128,7 +129,7 @@ func (f *fencing) outwaitPings(ctx context.Context, node string) bool {
 	if at, ok := last.(time.Time); ok {
 		wait = time.Until(at.Add(startLimit + fence.PingTime))
 	}
-	return sleep(ctx, wait)
+	return timing.Sleep(ctx, wait)
 }
 
 // mayPing returns the permit for a ping of an incarnation, as long as this server is the master and the node is in the given state.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 )
 
@@ -79,5 +80,5 @@ func (f *fencing) outwaitReopen(ctx context.Context, log *slog.Logger, l member.
 		return true
 	}
 	log.Warn("fence waits", "reason", "an earlier on may still give the node its access back", "dur", left)
-	return sleep(ctx, left)
+	return timing.Sleep(ctx, left)
 }

@@ -6,6 +6,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/timing"
 )
 
 // configurationCheck is how often a pending fence checks whether the configuration has changed.
@@ -22,7 +23,7 @@ func (f *fencing) fencePause(round int) time.Duration {
 // pauseFence waits for d, or until the configuration differs from the one before the failed round: that may be what the fence needs.
 func (f *fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
 	for until := time.Now().Add(d); f.cluster() == before && time.Now().Before(until); {
-		if !sleep(ctx, min(time.Until(until), configurationCheck)) {
+		if !timing.Sleep(ctx, min(time.Until(until), configurationCheck)) {
 			return
 		}
 	}

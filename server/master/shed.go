@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/state"
 )
@@ -12,7 +13,7 @@ import (
 // without a command and an answer: a session that has no stream at that moment is asked the next time.
 func (t *term) shedLocks(ctx context.Context) error {
 	above := false
-	for sleep(ctx, t.m.cfg.Cluster().Lock.DropInterval) {
+	for timing.Sleep(ctx, t.m.cfg.Cluster().Lock.DropInterval) {
 		locks, high := 0, t.m.cfg.Cluster().Lock.HighLocks
 		var pressure lock.Pressure
 		t.m.cfg.Machine.View(func(s *state.State) { locks, pressure = s.Locks().Counts().Locks, s.Locks().Pressure() })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -51,7 +52,7 @@ func isPresent(p *replica.PeerStatus) bool {
 func (t *term) foundersLevel() (level uint32, release string) {
 	for began := time.Now(); ; {
 		level, release = commonLevel(t.m.cfg.Replica.Status().Peers)
-		if level != 0 || time.Since(began) > upgradePeriod || !sleep(t.ctx, time.Millisecond) {
+		if level != 0 || time.Since(began) > upgradePeriod || !timing.Sleep(t.ctx, time.Millisecond) {
 			return level, release
 		}
 	}
@@ -61,7 +62,7 @@ func (t *term) foundersLevel() (level uint32, release string) {
 // time. In a new cluster there is no old program to go back to.
 func (t *term) raiseLevel(ctx context.Context) error {
 	var next raising
-	for sleep(ctx, upgradePeriod) {
+	for timing.Sleep(ctx, upgradePeriod) {
 		level, release := commonLevel(t.m.cfg.Replica.Status().Peers)
 		if level != next.level {
 			next = raising{level, release, time.Now().Add(raiseDelay)}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/internal/tick"
 	"lock_gulmd/server/replica/internal/election"
 )
 
@@ -77,7 +78,7 @@ func (r *Replica) judgeLeader(of sighting, silence time.Duration) {
 	}
 	r.succession.setSilent(silent)
 	if of.leader == "" || silence >= allowed || !r.layer.isConnected(of.leader) {
-		wakeUp(r.succession.wake)
+		tick.WakeUp(r.succession.wake)
 	}
 	// What a majority of trusted servers cannot decide is left to raft's own election.
 	if of.leader != "" && silence < 2*allowed+r.turn(of.leader, of.term)*allowed/turnShare {

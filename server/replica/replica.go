@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/internal/tick"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
@@ -177,7 +178,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 		return err
 	}
 
-	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { wakeUp(r.succession.wake) })
+	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { tick.WakeUp(r.succession.wake) })
 	r.layer.met = r.probes.forgetEarlierStart
 	settings := r.cfg.forElection()
 	settings.Reach = r.reachReport

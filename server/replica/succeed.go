@@ -174,14 +174,6 @@ func (s *succession) answered(server string) {
 	delete(s.asked, server)
 }
 
-// wakeUp wakes the receiver of a channel with room for one element.
-func wakeUp(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // lostLeader reports whether this follower has lost its leader: it is silent for longer than the measured
 // delays explain, or its process has ended.
 func (r *Replica) lostLeader(leader string) bool {

@@ -1,0 +1,22 @@
+package tick
+
+import (
+	"testing"
+	"time"
+)
+
+func TestLater(t *testing.T) {
+	early, late := time.Unix(1, 0), time.Unix(2, 0)
+	if !Later(early, late).Equal(late) || !Later(late, early).Equal(late) {
+		t.Error("the earlier time was returned")
+	}
+}
+
+func TestWakeUp_DoesNotBlock(t *testing.T) {
+	c := make(chan struct{}, 1)
+	WakeUp(c)
+	WakeUp(c)
+	if len(c) != 1 {
+		t.Errorf("%d wake-ups are pending, want 1", len(c))
+	}
+}

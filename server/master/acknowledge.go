@@ -15,8 +15,8 @@ import (
 // share the next, with all callers of Verify: so the cost does not grow with the number of nodes.
 func (e *expiry) acknowledge(ctx context.Context) error {
 	slack := timing.SiblingSilence(e.settings.expiry)
-	for e.beats.awaitWork(ctx) {
-		pending, confirming := e.beats.takePending()
+	for e.beats.AwaitWork(ctx) {
+		pending, confirming := e.beats.TakePending()
 		began := time.Now()
 		if err := e.verify(ctx); err != nil {
 			return err
@@ -29,9 +29,9 @@ func (e *expiry) acknowledge(ctx context.Context) error {
 			continue
 		}
 
-		e.recordServerContacts(e.beats.serverSessions())
-		e.beats.acknowledgeSafe(pending, slack, e.sendAck)
-		e.beats.askSiblings(slack, e.askForBeat)
+		e.recordServerContacts(e.beats.ServerSessions())
+		e.beats.AcknowledgeSafe(pending, slack, e.sendAck)
+		e.beats.AskSiblings(slack, e.askForBeat)
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func (e *expiry) recordServerContacts(sessions []member.Session) {
 	now, ages := time.Now(), e.serverContacts()
 	for _, x := range sessions {
 		if age, ok := ages[x.Node]; ok {
-			e.beats.recordContact(x.Node, x.Number, now.Add(-age))
+			e.beats.RecordContact(x.Node, x.Number, now.Add(-age))
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
+	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/replica"
@@ -65,7 +66,7 @@ func (d *desk) restart() {
 	r.endLoops()
 	r.tenure = &tenure{
 		reader: reader{d}, leader: d, number: d.state.Term() + 1, log: slog.New(slog.DiscardHandler), metrics: metrics.New(), began: time.Now(),
-		server: "lk1", settings: settingsOf(r.config), beats: newBeats(timing.StallLimit(r.config.Lock.HeartbeatRate)),
+		server: "lk1", settings: settingsOf(r.config), beats: heartbeat.New(r.config.Lock.HeartbeatRate),
 	}
 	r.term, r.standbys = &term{}, []string{"lk2", "lk3"}
 	r.ctx, r.cancel = context.WithCancel(r.t.Context())
@@ -80,7 +81,7 @@ func (d *desk) restart() {
 		d.down[name] = time.Time{}
 	}
 	r.apply(state.BeginTerm{Term: r.number, Server: r.server, Await: r.timeToReturn(d.state).Milliseconds()})
-	r.loop(r.watchStalls)
+	r.beginPulse()
 }
 
 // lockServers is what a test of a rule does to the lock servers.
@@ -137,10 +138,10 @@ func (r *rig) beatFor(d time.Duration, node string, sessions ...uint64) bool {
 	unanswered := 0
 	for end := time.Now().Add(d); time.Now().Before(end) && r.stateOf(node) == member.LoggedIn; r.watch(r.lookPeriod()) {
 		for _, number := range sessions {
-			r.beats.received(node, number, 1)
+			r.beats.Received(node, number, 1)
 			unanswered++
 		}
-		r.beats.acknowledgeSafe(first(r.beats.takePending()), timing.SiblingSilence(rigExpiry), func(uint64, uint64) { unanswered-- })
+		r.beats.AcknowledgeSafe(first(r.beats.TakePending()), timing.SiblingSilence(rigExpiry), func(uint64, uint64) { unanswered-- })
 	}
 	return unanswered == 0
 }

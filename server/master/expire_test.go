@@ -56,7 +56,7 @@ func TestHeartbeat_NeedsAConfirmationThatBeganLater(t *testing.T) {
 		number := r.holder("n1")
 		outbox := r.m.cfg.Hub.Attach(number, session.Message{})
 		r.m.Alive("n1", number, 1)
-		confirmed := r.beats.awaitConfirmation()
+		confirmed := r.beats.AwaitConfirmation()
 		r.loop(r.acknowledge)
 		synctest.Wait()
 		r.m.Alive("n1", number, 2)
@@ -89,7 +89,7 @@ func TestExpiry_OldContactDoesNotShortenGrace(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.holder("n1")
 		r.look()
-		r.beats.recordContact("n1", number, time.Now().Add(-time.Hour))
+		r.beats.RecordContact("n1", number, time.Now().Add(-time.Hour))
 		r.wantExpiry(rigExpiry)
 	})
 }

@@ -30,7 +30,7 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 
 	all := m.reader.sessions(node)
 	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
-	t.beats.forceStopAcks(all)
+	t.beats.ForceStopAcks(all)
 	result, err := t.do(ctx, state.Expire{
 		Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.expiry.lastHeardAt(all),
 		Alive: true,
@@ -40,7 +40,7 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 	}
 	if err != nil {
 		// If the outcome is unknown the term ends soon, and all deadlines with it.
-		t.beats.resumeAcks(all)
+		t.beats.ResumeAcks(all)
 		return err
 	}
 

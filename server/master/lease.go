@@ -113,5 +113,5 @@ func leaseLimit(l state.Lease, expiry time.Duration) time.Duration {
 
 // lastHeardAt returns at which clock any of the given sessions was last heard of, rounded up.
 func (e *expiry) lastHeardAt(sessions []uint64) int64 {
-	return e.clockAtStart + (e.beats.lastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
+	return e.clockAtStart + (e.beats.LastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -19,12 +20,12 @@ func BenchmarkLook(b *testing.B) {
 			b.Fatal(r.Reason)
 		}
 	}
-	t := &expiry{tenure: &tenure{beats: newBeats(time.Minute), settings: settings{expiry: testLimit}}}
+	t := &expiry{tenure: &tenure{beats: heartbeat.New(2 * time.Second), settings: settings{expiry: rigExpiry}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}}}
 		l.readSessions(s)
-		t.beats.measure(l.sessions, time.Second)
+		t.beats.Measure(l.sessions, time.Second)
 		for i := range s.Members().Nodes() {
 			t.addNode(l, &s.Members().Nodes()[i])
 		}

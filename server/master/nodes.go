@@ -12,7 +12,7 @@ import (
 // Forwarded records that a session has a new stream, which a lock server forwards to this one, "" if it comes directly.
 func (m *Master) Forwarded(session uint64, server string) {
 	if t := m.serving.Load(); t != nil {
-		t.beats.setForwarder(session, server)
+		t.beats.SetForwarder(session, server)
 	}
 }
 
@@ -22,14 +22,14 @@ func (m *Master) ForwardedBy(session uint64) string {
 	if t == nil {
 		return ""
 	}
-	return t.beats.forwarder(session)
+	return t.beats.Forwarder(session)
 }
 
 // LoggedIn records the first sign of life of a new session. If its node is refused, the session is expired
 // soon, and must not believe before that it is safe: its heartbeats are not acknowledged.
 func (m *Master) LoggedIn(node string, session uint64) {
 	if t := m.serving.Load(); t != nil {
-		t.beats.received(node, session, 0)
+		t.beats.Received(node, session, 0)
 		t.doubt.noteLogin(node, session)
 	}
 }

@@ -64,10 +64,7 @@ func TestReturn_GraceDoesNotDelayTheProofOfAReboot(t *testing.T) {
 		req.Replaces = 1
 		r.want("replaces", r.replaces(req, ""), uint64(1))
 
-		r.beats.mu.Lock()
-		r.beats.pulse = time.Now().Add(-rigExpiry)
-		r.beats.mu.Unlock()
-		r.beats.recordPulse()
+		r.stall()
 		r.want("after a stall", r.replaces(req, ""), uint64(0))
 		time.Sleep(timing.LostSilence(rigExpiry))
 		r.want("later", r.replaces(req, ""), uint64(1))

@@ -7,6 +7,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/boot"
+	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
@@ -57,7 +58,7 @@ func (r *rig) login(node string, changes ...func(*member.LoginRequest)) uint64 {
 	}
 	number := r.apply(state.Login{LoginRequest: req}).Login.Number
 	if r.m == nil { // on a desk
-		r.beats.received(node, number, 0)
+		r.beats.Received(node, number, 0)
 	} else {
 		r.m.LoggedIn(node, number)
 	}
@@ -112,7 +113,7 @@ func (r *rig) fail(node string) member.NodeID {
 
 // getsAcks reports whether a heartbeat would be acknowledged after a confirmation. It is no sign of life.
 func (r *rig) getsAcks(session uint64) (acknowledged bool) {
-	r.beats.acknowledgeSafe(map[uint64]beat{session: {number: 1}}, 0, func(uint64, uint64) { acknowledged = true })
+	r.beats.AcknowledgeSafe(map[uint64]heartbeat.Beat{session: {Number: 1}}, 0, func(uint64, uint64) { acknowledged = true })
 	return acknowledged
 }
 

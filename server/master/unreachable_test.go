@@ -50,12 +50,7 @@ func TestUnreachable_OnlyASettledCutFences(t *testing.T) {
 		"new group":          func(p *partition) { p.verdicts = nil },
 		"silent member":      func(p *partition) { time.Sleep(rigExpiry * 2 / 3); p.sessions[0] = 99 },
 		"another suspect":    func(p *partition) { p.holder("n3"); p.look(); time.Sleep(2 * rigExpiry) },
-		"stalled master": func(p *partition) {
-			p.beats.mu.Lock()
-			p.beats.pulse = time.Time{}
-			p.beats.mu.Unlock()
-			p.beats.recordPulse()
-		},
+		"stalled master":     func(p *partition) { p.stall() },
 	} {
 		onRig(t, 1, func(r *rig) {
 			p := newPartition(r)

@@ -1,4 +1,4 @@
-package master
+package heartbeat
 
 import (
 	"context"
@@ -10,9 +10,9 @@ import (
 	"lock_gulmd/server/member"
 )
 
-// beats records when each session was last heard of, and the heartbeats that wait for
+// Beats records when each session was last heard of, and the heartbeats that wait for
 // an acknowledgement.
-type beats struct {
+type Beats struct {
 	// wake has an element when something waits for a confirmation that this server is the master. gathered
 	// fires at the next multiple of ackPause since began when a heartbeat waits for others.
 	wake     chan struct{}
@@ -29,7 +29,7 @@ type beats struct {
 	// machines has the sessions by node, and servers those of lock servers, as of the last look at the state.
 	machines map[string]*siblings
 	servers  []member.Session
-	pending  map[uint64]beat // newest heartbeat to be acknowledged, by session
+	pending  map[uint64]Beat // newest heartbeat to be acknowledged, by session
 	// gathering: gathered will fire.
 	gathering bool
 	// confirming are closed after the next confirmation that this server is the master.
@@ -42,11 +42,11 @@ type beats struct {
 	steadySince time.Time
 }
 
-// beat is a heartbeat that waits for its acknowledgement.
-type beat struct {
-	number uint64
-	at     time.Time // when it arrived
-	node   string
+// Beat is a heartbeat that waits for its acknowledgement.
+type Beat struct {
+	Number uint64
+	At     time.Time // when it arrived
+	Node   string
 }
 
 // contact is what this server knows of a session's signs of life.
@@ -90,15 +90,15 @@ func (c *contact) timerAt(now time.Time) time.Time {
 	return c.timer
 }
 
-// beatsFor returns the beats of a term with this heartbeat rate.
-func beatsFor(rate time.Duration) *beats {
+// New returns the beats of a term with this heartbeat rate.
+func New(rate time.Duration) *Beats {
 	b := newBeats(timing.StallLimit(rate))
 	b.ackPause = timing.AckPause(rate)
 	return b
 }
 
-// awaitWork waits until something needs a confirmation, and reports false if ctx ends first.
-func (b *beats) awaitWork(ctx context.Context) bool {
+// AwaitWork waits until something needs a confirmation, and reports false if ctx ends first.
+func (b *Beats) AwaitWork(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -108,10 +108,10 @@ func (b *beats) awaitWork(ctx context.Context) bool {
 	return true
 }
 
-func newBeats(stallLimit time.Duration) *beats {
-	b := &beats{
+func newBeats(stallLimit time.Duration) *Beats {
+	b := &Beats{
 		wake: make(chan struct{}, 1), gathered: time.NewTimer(time.Hour), stallLimit: stallLimit, ackPause: timing.AckPause(time.Hour), began: time.Now(),
-		contacts: map[uint64]*contact{}, machines: map[string]*siblings{}, pending: map[uint64]beat{},
+		contacts: map[uint64]*contact{}, machines: map[string]*siblings{}, pending: map[uint64]Beat{},
 		pulse: time.Now(), steadySince: time.Now(),
 	}
 	b.gathered.Stop()
@@ -120,7 +120,7 @@ func newBeats(stallLimit time.Duration) *beats {
 
 // contact returns the session's record; the timer of an unknown session starts
 // now. The caller holds mu.
-func (b *beats) contact(session uint64) *contact {
+func (b *Beats) contact(session uint64) *contact {
 	c := b.contacts[session]
 	if c == nil {
 		now := time.Now()
@@ -130,9 +130,9 @@ func (b *beats) contact(session uint64) *contact {
 	return c
 }
 
-// received records a sign of life of a node's session, and returns how long it was silent before. If it is a
+// Received records a sign of life of a node's session, and returns how long it was silent before. If it is a
 // heartbeat, with a number other than 0, it is acknowledged later.
-func (b *beats) received(node string, session, number uint64) (silent time.Duration) {
+func (b *Beats) Received(node string, session, number uint64) (silent time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -146,8 +146,8 @@ func (b *beats) received(node string, session, number uint64) (silent time.Durat
 		return silent
 	}
 
-	if number > b.pending[session].number {
-		b.pending[session] = beat{number, now, node}
+	if number > b.pending[session].Number {
+		b.pending[session] = Beat{number, now, node}
 	}
 	switch {
 	case !c.acknowledged, c.asked: // a login waits for it, or a node that was cut off and whose locks are in doubt soon
@@ -160,8 +160,8 @@ func (b *beats) received(node string, session, number uint64) (silent time.Durat
 	return silent
 }
 
-// recordContact records an answer of a lock server that arrived at the given time.
-func (b *beats) recordContact(node string, session uint64, at time.Time) {
+// RecordContact records an answer of a lock server that arrived at the given time.
+func (b *Beats) RecordContact(node string, session uint64, at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.contact(session)
@@ -170,22 +170,22 @@ func (b *beats) recordContact(node string, session uint64, at time.Time) {
 	b.machine(node).noteArrival(at)
 }
 
-// isHeard reports whether a session has given a sign of life to this master.
-func (b *beats) isHeard(session uint64) bool {
+// IsHeard reports whether a session has given a sign of life to this master.
+func (b *Beats) IsHeard(session uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.contacts[session]
 	return c != nil && !c.message.IsZero()
 }
 
-// enterQueue says that a session waits for this server, until leaveQueue.
-func (b *beats) enterQueue(session uint64) {
+// EnterQueue says that a session waits for this server, until leaveQueue.
+func (b *Beats) EnterQueue(session uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.contact(session).queued++
 }
 
-func (b *beats) leaveQueue(session uint64) {
+func (b *Beats) LeaveQueue(session uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.contact(session)
@@ -193,8 +193,8 @@ func (b *beats) leaveQueue(session uint64) {
 	c.timer = time.Now()
 }
 
-// lastHeard returns since when no message of a session has arrived, as far as this term knows; false if the session is unknown.
-func (b *beats) lastHeard(session uint64) (time.Time, bool) {
+// LastHeard returns since when no message of a session has arrived, as far as this term knows; false if the session is unknown.
+func (b *Beats) LastHeard(session uint64) (time.Time, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c := b.contacts[session]; c != nil {
@@ -203,8 +203,8 @@ func (b *beats) lastHeard(session uint64) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// lastMessage returns when a message of any of the given sessions last came.
-func (b *beats) lastMessage(sessions []member.Session) (at time.Time) {
+// LastMessage returns when a message of any of the given sessions last came.
+func (b *Beats) LastMessage(sessions []member.Session) (at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, x := range sessions {
@@ -215,10 +215,10 @@ func (b *beats) lastMessage(sessions []member.Session) (at time.Time) {
 	return at
 }
 
-// recordPulse shows that this server's own goroutines run. After a stall longer than
+// RecordPulse shows that this server's own goroutines run. After a stall longer than
 // stallLimit every session counts as heard of just now, since what looks like silence
 // may have been the stall. It returns how long the stall was, 0 if there was none.
-func (b *beats) recordPulse() (stall time.Duration) {
+func (b *Beats) RecordPulse() (stall time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -236,17 +236,17 @@ func (b *beats) recordPulse() (stall time.Duration) {
 	return gap
 }
 
-// steadyFor returns for how long this server has served without standing still.
-func (b *beats) steadyFor() time.Duration {
+// SteadyFor returns for how long this server has served without standing still.
+func (b *Beats) SteadyFor() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return time.Since(b.steadySince)
 }
 
-// stopAcks stops the acknowledgement of heartbeats for all the given sessions, which
+// StopAcks stops the acknowledgement of heartbeats for all the given sessions, which
 // are those of one node, if session was silent for longer than limit. It returns false
 // and changes nothing if it was not, or if this server cannot trust its own time.
-func (b *beats) stopAcks(session uint64, limit time.Duration, all []uint64) bool {
+func (b *Beats) StopAcks(session uint64, limit time.Duration, all []uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -259,33 +259,33 @@ func (b *beats) stopAcks(session uint64, limit time.Duration, all []uint64) bool
 	return true
 }
 
-// forceStopAcks stops the acknowledgement of heartbeats unconditionally.
-func (b *beats) forceStopAcks(all []uint64) {
+// ForceStopAcks stops the acknowledgement of heartbeats unconditionally.
+func (b *Beats) ForceStopAcks(all []uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.setAcksStopped(all, true)
 }
 
-// resumeAcks starts the acknowledgement of heartbeats again: the node is not expired.
-func (b *beats) resumeAcks(all []uint64) {
+// ResumeAcks starts the acknowledgement of heartbeats again: the node is not expired.
+func (b *Beats) ResumeAcks(all []uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.setAcksStopped(all, false)
 }
 
 // setAcksStopped changes the given sessions. The caller holds mu.
-func (b *beats) setAcksStopped(all []uint64, stopped bool) {
+func (b *Beats) setAcksStopped(all []uint64, stopped bool) {
 	for _, s := range all {
 		c := b.contact(s)
 		c.acksStopped, c.expiring = stopped, c.expiring && stopped
 	}
 }
 
-// measure takes over the sessions that a look at the state has found, and sets how long each was silent, without those that
+// Measure takes over the sessions that a look at the state has found, and sets how long each was silent, without those that
 // wait for this server. All others are forgotten. Until now the silence of a session that did not fail its node before did not delay
 // the acknowledgements of the node's other sessions. If it has been silent for longer than slack, which would have delayed them, it
 // counts as heard of just now.
-func (b *beats) measure(sessions []watched, slack time.Duration) {
+func (b *Beats) Measure(sessions []Watched, slack time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -302,10 +302,10 @@ func (b *beats) measure(sessions []watched, slack time.Duration) {
 			b.servers, m.server = append(b.servers, *x.Session), c
 		}
 
-		if !x.alone && !c.failsNode && now.Sub(c.timer) > slack {
+		if !x.Alone && !c.failsNode && now.Sub(c.timer) > slack {
 			c.timer = now
 		}
-		c.failsNode = !x.alone
+		c.failsNode = !x.Alone
 	}
 	b.contacts = contacts
 	for _, x := range b.servers {
@@ -315,23 +315,23 @@ func (b *beats) measure(sessions []watched, slack time.Duration) {
 		}
 	}
 	for i := range sessions {
-		sessions[i].silent = now.Sub(contacts[sessions[i].Number].timerAt(now))
+		sessions[i].Silent = now.Sub(contacts[sessions[i].Number].timerAt(now))
 	}
 	if len(b.pending) > 0 {
 		tick.WakeUp(b.wake) // they may have waited for a session that has ended
 	}
 }
 
-// serverSessions returns the sessions of lock servers.
-func (b *beats) serverSessions() []member.Session {
+// ServerSessions returns the sessions of lock servers.
+func (b *Beats) ServerSessions() []member.Session {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.servers
 }
 
-// awaitConfirmation returns a channel that is closed when a majority has confirmed,
+// AwaitConfirmation returns a channel that is closed when a majority has confirmed,
 // after this call, that this server is the master.
-func (b *beats) awaitConfirmation() <-chan struct{} {
+func (b *Beats) AwaitConfirmation() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	confirmed := make(chan struct{})
@@ -340,23 +340,23 @@ func (b *beats) awaitConfirmation() <-chan struct{} {
 	return confirmed
 }
 
-// takePending returns the heartbeats to be acknowledged and the channels to be closed
+// TakePending returns the heartbeats to be acknowledged and the channels to be closed
 // after the next confirmation, and forgets both.
-func (b *beats) takePending() (map[uint64]beat, []chan struct{}) {
+func (b *Beats) TakePending() (map[uint64]Beat, []chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	pending, confirming := b.pending, b.confirming
-	b.pending, b.confirming, b.gathering = map[uint64]beat{}, nil, false
+	b.pending, b.confirming, b.gathering = map[uint64]Beat{}, nil, false
 	b.gathered.Stop()
 	return pending, confirming
 }
 
-// acknowledgeSafe calls acknowledge for those of the pending heartbeats, by session, that their nodes may rely upon. A
+// AcknowledgeSafe calls acknowledge for those of the pending heartbeats, by session, that their nodes may rely upon. A
 // node may not while it is being expired. Nor may it if one of its other
 // sessions had been silent for longer than slack when the heartbeat arrived: that
 // silence may expire the node, and every session has to know before. The heartbeat then
 // stays pending until the next one arrives, from any session, or the next look at the state.
-func (b *beats) acknowledgeSafe(pending map[uint64]beat, slack time.Duration, acknowledge func(session, number uint64)) {
+func (b *Beats) AcknowledgeSafe(pending map[uint64]Beat, slack time.Duration, acknowledge func(session, number uint64)) {
 	b.mu.Lock() // held while acknowledge runs, so that stopAcks cannot come between
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -365,29 +365,29 @@ func (b *beats) acknowledgeSafe(pending map[uint64]beat, slack time.Duration, ac
 		if c.acksStopped {
 			continue
 		}
-		if b.machine(p.node).mayFail(p.at.Add(-slack), now) {
-			if p.number > b.pending[session].number {
+		if b.machine(p.Node).mayFail(p.At.Add(-slack), now) {
+			if p.Number > b.pending[session].Number {
 				b.pending[session] = p
 			}
 			continue
 		}
 		c.acknowledged = true
-		acknowledge(session, p.number)
+		acknowledge(session, p.Number)
 	}
 }
 
-// watched is a session that has to give signs of life.
-type watched struct {
+// Watched is a session that has to give signs of life.
+type Watched struct {
 	*member.Session
-	// alone: its silence ends only the session itself. That must not be earlier than lease, the longest one of its
+	// Alone: its silence ends only the session itself. That must not be earlier than lease, the longest one of its
 	// locks, which are released then.
-	alone bool
-	lease time.Duration
-	// seen is the log index of the last command in which it took part.
-	seen uint64
-	// allowed is how long it may be silent, and silent how long it was; 0 if it waits for this server.
-	allowed, silent time.Duration
+	Alone bool
+	Lease time.Duration
+	// Seen is the log index of the last command in which it took part.
+	Seen uint64
+	// Allowed is how long it may be Silent, and silent how long it was; 0 if it waits for this server.
+	Allowed, Silent time.Duration
 }
 
-// late reports whether the session was silent for longer than it may be.
-func (w *watched) late() bool { return w.silent > w.allowed }
+// Late reports whether the session was silent for longer than it may be.
+func (w *Watched) Late() bool { return w.Silent > w.Allowed }

@@ -1,4 +1,4 @@
-package master
+package heartbeat
 
 import (
 	"testing"
@@ -12,12 +12,12 @@ func TestBeats_SilentForwarder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, expiry = 3 * time.Second, 6 * time.Second
 		b := newBeats(time.Hour)
-		b.received("n1", 1, 1)
-		b.setForwarder(1, "lk2")
+		b.Received("n1", 1, 1)
+		b.SetForwarder(1, "lk2")
 		silences := map[string]time.Duration{"lk2": 0}
 		look := func(silence time.Duration) bool {
 			silences["lk2"] = silence
-			b.spareForwarded(func() map[string]time.Duration { return silences }, limit)
+			b.SpareForwarded(func() map[string]time.Duration { return silences }, limit)
 			return len(b.late(expiry, 1)) > 0
 		}
 		for _, step := range []struct {
@@ -36,7 +36,7 @@ func TestBeats_SilentForwarder(t *testing.T) {
 			}
 		}
 
-		b.received("n1", 1, 2)
+		b.Received("n1", 1, 2)
 		time.Sleep(5 * time.Second)
 		look(limit + 1)
 		time.Sleep(5 * time.Second)

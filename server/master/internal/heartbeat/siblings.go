@@ -1,4 +1,4 @@
-package master
+package heartbeat
 
 import "time"
 
@@ -13,7 +13,7 @@ type siblings struct {
 }
 
 // machine returns the sessions of a node. The caller holds mu.
-func (b *beats) machine(node string) *siblings {
+func (b *Beats) machine(node string) *siblings {
 	m := b.machines[node]
 	if m == nil {
 		m = &siblings{}
@@ -53,17 +53,17 @@ func (m *siblings) mayFail(before, now time.Time) bool {
 	return false
 }
 
-// askSiblings calls ask, once, for the sessions whose silence delays the first heartbeat of a stream; see acknowledgeSafe. A login
+// AskSiblings calls ask, once, for the sessions whose silence delays the first heartbeat of a stream; see acknowledgeSafe. A login
 // would otherwise take up to a heartbeat period.
-func (b *beats) askSiblings(slack time.Duration, ask func(session uint64)) {
+func (b *Beats) AskSiblings(slack time.Duration, ask func(session uint64)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for session, p := range b.pending {
 		if b.contact(session).acknowledged {
 			continue
 		}
-		for _, c := range b.machine(p.node).contacts {
-			if c.failsNode && !c.asked && p.at.Sub(c.timer) > slack {
+		for _, c := range b.machine(p.Node).contacts {
+			if c.failsNode && !c.asked && p.At.Sub(c.timer) > slack {
 				c.asked = true
 				ask(c.session)
 			}

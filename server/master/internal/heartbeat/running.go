@@ -1,26 +1,26 @@
-package master
+package heartbeat
 
 import "time"
 
-// runningTime returns how long this server has run since the term began, without the
+// RunningTime returns how long this server has run since the term began, without the
 // time in which it stood still. It may go back by up to stallLimit, when that turns out
 // to have been part of a stall.
-func (b *beats) runningTime() time.Duration {
+func (b *Beats) RunningTime() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.runningTimeAt(time.Now())
 }
 
 // runningTimeAt is for callers that hold mu.
-func (b *beats) runningTimeAt(now time.Time) time.Duration {
+func (b *Beats) runningTimeAt(now time.Time) time.Duration {
 	if sincePulse := now.Sub(b.pulse); sincePulse <= b.stallLimit {
 		return b.ran + sincePulse
 	}
 	return b.ran
 }
 
-// lastHeardAt returns when any of the given sessions was last heard of, in running time.
-func (b *beats) lastHeardAt(all []uint64) time.Duration {
+// LastHeardAt returns when any of the given sessions was last heard of, in running time.
+func (b *Beats) LastHeardAt(all []uint64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()

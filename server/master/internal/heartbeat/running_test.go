@@ -1,4 +1,4 @@
-package master
+package heartbeat
 
 import (
 	"testing"
@@ -7,10 +7,10 @@ import (
 )
 
 // run passes the time d without a stall.
-func (b *beats) run(d time.Duration) {
+func (b *Beats) run(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		time.Sleep(min(b.stallLimit/2, time.Until(end)))
-		b.recordPulse()
+		b.RecordPulse()
 	}
 }
 
@@ -21,7 +21,7 @@ func TestBeats_RunningTimeLeavesOutStalls(t *testing.T) {
 		b := newBeats(time.Second)
 		reads := func(want time.Duration) {
 			t.Helper()
-			if got := b.runningTime(); got != want {
+			if got := b.RunningTime(); got != want {
 				t.Fatalf("running time is %v, want %v", got, want)
 			}
 		}
@@ -31,7 +31,7 @@ func TestBeats_RunningTimeLeavesOutStalls(t *testing.T) {
 		reads(10900 * time.Millisecond)
 		time.Sleep(time.Hour) // not noticed yet
 		reads(10 * time.Second)
-		if b.recordPulse() == 0 {
+		if b.RecordPulse() == 0 {
 			t.Fatal("a stall of an hour was not noticed")
 		}
 		reads(10 * time.Second)
@@ -47,13 +47,13 @@ func TestBeats_LastHeardAt(t *testing.T) {
 		b := newBeats(time.Second)
 		hears := func(want time.Duration, all ...uint64) {
 			t.Helper()
-			if got := b.lastHeardAt(all); got != want {
+			if got := b.LastHeardAt(all); got != want {
 				t.Fatalf("sessions %v were heard of at %v, want %v", all, got, want)
 			}
 		}
-		b.received("n", 1, 1)
+		b.Received("n", 1, 1)
 		b.run(3 * time.Second)
-		b.received("n", 2, 1)
+		b.Received("n", 2, 1)
 		b.run(4 * time.Second)
 		hears(0, 1)
 		hears(3*time.Second, 1, 2)
@@ -62,7 +62,7 @@ func TestBeats_LastHeardAt(t *testing.T) {
 		hears(7 * time.Second)
 		time.Sleep(time.Hour)
 		hears(7*time.Second, 1, 2)
-		b.recordPulse()
+		b.RecordPulse()
 		b.run(2 * time.Second)
 		hears(7*time.Second, 1, 2)
 	})

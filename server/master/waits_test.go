@@ -1,0 +1,27 @@
+package master
+
+import (
+	"container/heap"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/server/lock"
+	"lock_gulmd/server/retained"
+)
+
+// TestTiming_Deadlines: a request is denied exactly when its timeout is over.
+func TestTiming_Deadlines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &deadlines{known: map[lock.Watching]struct{}{}}
+		now := time.Now()
+		heap.Push(&d.heap, deadline{now.Add(3 * time.Second), lock.Watching{}})
+		table := lock.New(lock.Limits{}, &retained.Table{}) // without waiting requests
+		if d.takeExpired(table, now.Add(3*time.Second-instant)); len(d.heap) != 1 {
+			t.Error("over a tick too early")
+		}
+		if d.takeExpired(table, now.Add(3*time.Second)); len(d.heap) != 0 {
+			t.Error("not over when the time is")
+		}
+	})
+}

@@ -60,7 +60,7 @@ func isMeantToBeOff(s *state.State, node string) bool {
 // since a later round could not tell who has switched the machine off.
 func (f *fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Plan) (bool, error) {
 	meant := false
-	f.view(func(s *state.State) { meant = isMeantToBeOff(s, l.Node) })
+	f.View(func(s *state.State) { meant = isMeantToBeOff(s, l.Node) })
 	if !meant || f.devices.rehearser == nil {
 		return false, nil
 	}
@@ -68,7 +68,7 @@ func (f *fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Pla
 	if err != nil {
 		return false, err
 	}
-	return found == foundOff, f.doOrRefuse(ctx, found.command(f.number, l), l)
+	return found == foundOff, f.doOrRefuse(ctx, found.command(f.Number, l), l)
 }
 
 // find asks the power outlets of a machine. One method whose outlets are all off outweighs the others: the PDU of a

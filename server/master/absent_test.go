@@ -12,21 +12,21 @@ import (
 // seenOn logs n1 in, and lets its outlet report on.
 func (r *rig) seenOn() uint64 {
 	number := r.holder("n1")
-	r.recordSighting(r.ctx, r.log, fence.Sighting{Node: "n1", Outlet: r.outlet(), Power: fence.PowerOn})
+	r.recordSighting(r.Ctx, r.Log, fence.Sighting{Node: "n1", Outlet: r.outlet(), Power: fence.PowerOn})
 	return number
 }
 
 // suspectLogin expires n1, which is not logged in, after possible log loss.
 func (r *rig) suspectLogin() member.NodeID {
-	r.apply(state.OpenDoubt{Term: r.number})
-	r.apply(state.Expire{Term: r.number, NodeID: member.NodeID{Node: "n1"}, Seen: ^uint64(0)})
+	r.apply(state.OpenDoubt{Term: r.Number})
+	r.apply(state.Expire{Term: r.Number, NodeID: member.NodeID{Node: "n1"}, Seen: ^uint64(0)})
 	return member.NodeID{Node: "n1", Incarnation: r.record("n1").Incarnation}
 }
 
 func TestAbsent_StaysOffIfFoundOff(t *testing.T) {
 	logOut := func(r *rig, number uint64) { r.apply(state.Logout{Session: number}) }
 	acknowledge := func(r *rig, _ uint64) {
-		r.apply(state.FenceAcknowledged{Term: r.number, NodeID: r.expire("n1"), Operator: "alice"})
+		r.apply(state.FenceAcknowledged{Term: r.Number, NodeID: r.expire("n1"), Operator: "alice"})
 	}
 	for name, tt := range map[string]struct {
 		leave func(*rig, uint64)
@@ -88,7 +88,7 @@ func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
 			machine := r.standbys[0]
 			r.enter(machine)
 			number := r.login(machine)
-			r.want("rehearsed", succeeds(r.m.Rehearse(r.ctx, machine)), true)
+			r.want("rehearsed", succeeds(r.m.Rehearse(r.Ctx, machine)), true)
 			r.stop(machine)
 			r.apply(state.Logout{Session: number})
 			if returns {

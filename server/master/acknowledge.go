@@ -14,14 +14,14 @@ import (
 // that it is safe. Heartbeats wait a moment for others, and all that arrive during one confirmation
 // share the next, with all callers of Verify: so the cost does not grow with the number of nodes.
 func (e *expiry) acknowledge(ctx context.Context) error {
-	slack := timing.SiblingSilence(e.settings.expiry)
-	for e.beats.AwaitWork(ctx) {
-		pending, confirming := e.beats.TakePending()
+	slack := timing.SiblingSilence(e.Settings.Expiry)
+	for e.Beats.AwaitWork(ctx) {
+		pending, confirming := e.Beats.TakePending()
 		began := time.Now()
-		if err := e.verify(ctx); err != nil {
+		if err := e.Verify(ctx); err != nil {
 			return err
 		}
-		e.rounds.record(time.Since(began))
+		e.Rounds.Record(time.Since(began))
 		for _, confirmed := range confirming {
 			close(confirmed)
 		}
@@ -29,9 +29,9 @@ func (e *expiry) acknowledge(ctx context.Context) error {
 			continue
 		}
 
-		e.recordServerContacts(e.beats.ServerSessions())
-		e.beats.AcknowledgeSafe(pending, slack, e.sendAck)
-		e.beats.AskSiblings(slack, e.askForBeat)
+		e.recordServerContacts(e.Beats.ServerSessions())
+		e.Beats.AcknowledgeSafe(pending, slack, e.sendAck)
+		e.Beats.AskSiblings(slack, e.askForBeat)
 	}
 	return nil
 }
@@ -42,22 +42,22 @@ func (e *expiry) recordServerContacts(sessions []member.Session) {
 	if len(sessions) == 0 {
 		return
 	}
-	now, ages := time.Now(), e.serverContacts()
+	now, ages := time.Now(), e.ServerContacts()
 	for _, x := range sessions {
 		if age, ok := ages[x.Node]; ok {
-			e.beats.RecordContact(x.Node, x.Number, now.Add(-age))
+			e.Beats.RecordContact(x.Node, x.Number, now.Add(-age))
 		}
 	}
 }
 
 // countLate counts a heartbeat that came after a silence of more than half of the expiry time.
 func (e *expiry) countLate(session uint64, silent time.Duration) {
-	if silent <= e.settings.expiry/2 {
+	if silent <= e.Settings.Expiry/2 {
 		return
 	}
 	var x member.Session
-	e.view(func(s *state.State) { x, _ = s.Members().Session(session) })
+	e.View(func(s *state.State) { x, _ = s.Members().Session(session) })
 	if x.Node != "" {
-		e.metrics.HeartbeatsLate.WithLabelValues(x.Node).Inc()
+		e.Metrics.HeartbeatsLate.WithLabelValues(x.Node).Inc()
 	}
 }

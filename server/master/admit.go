@@ -3,17 +3,18 @@ package master
 import (
 	"context"
 
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/state"
 )
 
 // letIn commits that a new disk takes the place of an old one.
 func (t *arranger) letIn(ctx context.Context, r state.Replacement) error {
-	result, err := t.do(ctx, state.ReplaceDisk{Term: t.number, Replacement: r, Clock: t.clock()})
+	result, err := t.Do(ctx, state.ReplaceDisk{Term: t.Number, Replacement: r, Clock: t.Clock()})
 	if err == nil {
-		err = Refused(result.Reason, "disk %s of server %s", r.Generation, r.Server)
+		err = tenure.Refused(result.Reason, "disk %s of server %s", r.Generation, r.Server)
 	}
 	if err == nil {
-		t.log.Info("new disk admitted", "peer", r.Server, "operator", r.Operator)
+		t.Log.Info("new disk admitted", "peer", r.Server, "operator", r.Operator)
 	}
 	return err
 }
@@ -24,9 +25,9 @@ func (t *arranger) admit(ctx context.Context, d state.Disk) error {
 	if err := t.takeVote(ctx, d.Server); err != nil {
 		return err
 	}
-	result, err := t.do(ctx, state.AdmitDisk{Term: t.number, Disk: d})
+	result, err := t.Do(ctx, state.AdmitDisk{Term: t.Number, Disk: d})
 	if err == nil {
-		err = Refused(result.Reason, "disk of server %s", d.Server)
+		err = tenure.Refused(result.Reason, "disk of server %s", d.Server)
 	}
 	return err
 }

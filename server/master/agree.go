@@ -98,7 +98,7 @@ func (t *term) awaitAgreement(from uint64) error {
 	logged := ""
 	for pause := time.Millisecond; ; pause = min(2*pause, agreePause) {
 		// A confirmation brings the newest state of a majority.
-		if err := t.m.cfg.Replica.VerifyLeader(t.ctx); err != nil {
+		if err := t.m.cfg.Replica.VerifyLeader(t.Ctx); err != nil {
 			return err
 		}
 		c := t.compareStates(from)
@@ -115,10 +115,10 @@ func (t *term) awaitAgreement(from uint64) error {
 		if text := c.String(); len(c.differ) > 0 && text != logged {
 			logged = text
 			t.m.disagreement.Store(&text)
-			t.log.Error("states of the servers differ, nothing is granted", "reason", text)
+			t.Log.Error("states of the servers differ, nothing is granted", "reason", text)
 		}
-		if !timing.Sleep(t.ctx, pause) {
-			return t.ctx.Err()
+		if !timing.Sleep(t.Ctx, pause) {
+			return t.Ctx.Err()
 		}
 	}
 }
@@ -139,8 +139,8 @@ func (t *term) watchAgreement(ctx context.Context) error {
 				continue
 			}
 			told[p.Name] = true
-			t.log.Error("state of a server differs from that of the majority, it has to stop", "peer", p.Name, "index", p.Applied)
-			if _, err := t.do(ctx, state.Check{Index: p.Applied, Digest: digest}); err != nil {
+			t.Log.Error("state of a server differs from that of the majority, it has to stop", "peer", p.Name, "index", p.Applied)
+			if _, err := t.Do(ctx, state.Check{Index: p.Applied, Digest: digest}); err != nil {
 				return err
 			}
 		}

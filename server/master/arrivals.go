@@ -50,7 +50,7 @@ func (m *Master) Replaces(req member.LoginRequest, address string) uint64 {
 
 // Rebooted counts and logs that a login proved the end of an earlier incarnation.
 func (m *Master) Rebooted(node string, earlier member.Node) {
-	m.counters.reboots.Add(1)
+	m.lasting.Counters.Reboots.Add(1)
 	m.cfg.Log.Warn("node rebooted, its earlier incarnation has ended", "server", m.cfg.Server, "node", node,
 		"incarnation", earlier.Incarnation, "boot_id", earlier.BootID)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -32,16 +33,16 @@ func (f *fencing) fenceBlocked(l member.NodeID) string {
 	incomplete, paused, awaited, returns := false, false, false, false
 	var away []string
 	var onSettles int64
-	f.view(func(s *state.State) {
+	f.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		incomplete = f.isIncomplete(s)
 		paused = s.Breaker().Paused && n.Fence.Operator == ""
 		awaited = f.arrivals.awaited(s)[l.Node]
 		returns = s.ReturnEndsFence(l.Node)
-		away = ServersAway(s)
+		away = tenure.ServersAway(s)
 		onSettles = n.Ledger.PowerOn.Settles()
 	})
-	expected := f.returns.expected(l, f.follows(l.Node)) // also while it waits for another reason, to see it come back
+	expected := f.returns.expected(l, f.Follows(l.Node)) // also while it waits for another reason, to see it come back
 	switch {
 	case incomplete:
 		return blockedByRecovery
@@ -49,13 +50,13 @@ func (f *fencing) fenceBlocked(l member.NodeID) string {
 		return blockedByPause
 	case awaited:
 		return blockedByStart
-	case returns && f.follows(l.Node):
+	case returns && f.Follows(l.Node):
 		return blockedByReturn // it is about to enter, which ends the fence
 	case f.arrivals.hasRebooted(l), expected:
 		return blockedByBoot
-	case f.clock() < onSettles:
+	case f.Clock() < onSettles:
 		return blockedByOn
-	case !quorumWithout(f.servers(), l.Node, away, ContactLimit):
+	case !tenure.QuorumWithout(f.Servers(), l.Node, away, tenure.ContactLimit):
 		return blockedByQuorum
 	}
 	return ""
@@ -70,7 +71,7 @@ func (f *fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 		f.waitWithoutAgents(ctx, log, l)
 		return false
 	}
-	if l.Node == f.server {
+	if l.Node == f.Server {
 		f.handOver(ctx, log)
 		return false
 	}
@@ -93,7 +94,7 @@ func (f *fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 // needsAgents reports whether an expired node is to be fenced by agents. The answer does
 // not change until the fence has succeeded.
 func (f *fencing) needsAgents(l member.NodeID) (needs bool) {
-	f.view(func(s *state.State) { needs = s.NeedsAgents(l.Node) })
+	f.View(func(s *state.State) { needs = s.NeedsAgents(l.Node) })
 	return needs
 }
 
@@ -101,7 +102,7 @@ func (f *fencing) needsAgents(l member.NodeID) (needs bool) {
 // until ctx ends.
 func (f *fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	leasesOnly := false
-	f.view(func(s *state.State) { leasesOnly = s.Unfenced(l.Node) })
+	f.View(func(s *state.State) { leasesOnly = s.Unfenced(l.Node) })
 	if leasesOnly {
 		log.Warn("node is not fenced by agents: its locks stay retained until its lease ends")
 	} else {
@@ -117,12 +118,12 @@ func (f *fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 func (f *fencing) handOver(ctx context.Context, log *slog.Logger) {
 	for round := 0; ctx.Err() == nil; round++ {
 		var expired []string
-		f.view(func(s *state.State) {
+		f.View(func(s *state.State) {
 			for _, l := range s.Members().Pending() {
 				expired = append(expired, l.Node)
 			}
 		})
-		err := f.transfer(ctx, expired...)
+		err := f.Transfer(ctx, expired...)
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
 		} else if ctx.Err() == nil {

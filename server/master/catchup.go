@@ -1,6 +1,10 @@
 package master
 
-import "slices"
+import (
+	"slices"
+
+	"lock_gulmd/server/master/internal/tenure"
+)
 
 // catchingUp returns the lock servers that answer, but have no vote yet or have not applied what is
 // committed: with one of them in a majority, lock requests would wait for it.
@@ -8,7 +12,7 @@ func (l *lineup) catchingUp(applied uint64) []string {
 	var servers []string
 	for _, p := range l.peers {
 		// One without a vote has just been let in, and may not have answered yet.
-		answers := (p.LastContact >= 0 || !p.Voter) && p.LastContact < ContactLimit
+		answers := (p.LastContact >= 0 || !p.Voter) && p.LastContact < tenure.ContactLimit
 		// One with a new disk stays logged out until it has started to follow.
 		counts := p.Voter && !slices.Contains(l.away, p.Name) && (!p.Doubtful || p.Counts) && p.Applied+caughtUpLag >= applied
 		if answers && (!counts || p.Space.Full()) && !p.Self && l.wants(p.Name) {

@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
-	"lock_gulmd/server/master/internal/heartbeat"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/replica"
@@ -20,8 +20,8 @@ import (
 
 // desk stands in for the cluster: lk1 leads, and a command is applied at once.
 type desk struct {
-	leader // nil: tests on a desk run no workers and hand nothing over
-	r      *rig
+	tenure.Leader // nil: tests on a desk run no workers and hand nothing over
+	r             *rig
 
 	mu    sync.Mutex
 	state *state.State
@@ -29,25 +29,25 @@ type desk struct {
 	down map[string]time.Time
 }
 
-func (d *desk) cluster() *ccs.Config         { return d.r.config }
-func (d *desk) verify(context.Context) error { return nil }
+func (d *desk) Cluster() *ccs.Config         { return d.r.config }
+func (d *desk) Verify(context.Context) error { return nil }
 
-func (d *desk) view(read func(*state.State)) {
+func (d *desk) View(read func(*state.State)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	read(d.state)
 }
 
-func (d *desk) do(_ context.Context, c state.Command) (result state.Result, _ error) {
-	d.view(func(s *state.State) { result = s.Apply(s.Index()+1, time.Now().UnixMilli(), c) })
+func (d *desk) Do(_ context.Context, c state.Command) (result state.Result, _ error) {
+	d.View(func(s *state.State) { result = s.Apply(s.Index()+1, time.Now().UnixMilli(), c) })
 	return result, nil
 }
 
-func (d *desk) servers() (s replica.Status) {
+func (d *desk) Servers() (s replica.Status) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, name := range d.r.config.Lock.Servers {
-		p := replica.PeerStatus{Name: name, Voter: true, Self: name == d.r.server}
+		p := replica.PeerStatus{Name: name, Voter: true, Self: name == d.r.Server}
 		if at, down := d.down[name]; down && at.IsZero() {
 			p.LastContact = -1
 		} else if down {
@@ -58,29 +58,29 @@ func (d *desk) servers() (s replica.Status) {
 	return s
 }
 
-func (d *desk) silence(server string) { d.view(func(*state.State) { d.down[server] = time.Now() }) }
-func (d *desk) revive(server string)  { d.view(func(*state.State) { delete(d.down, server) }) }
+func (d *desk) silence(server string) { d.View(func(*state.State) { d.down[server] = time.Now() }) }
+func (d *desk) revive(server string)  { d.View(func(*state.State) { delete(d.down, server) }) }
 
 func (d *desk) restart() {
 	r := d.r
 	r.endLoops()
-	r.tenure = &tenure{
-		reader: reader{d}, leader: d, number: d.state.Term() + 1, log: slog.New(slog.DiscardHandler), metrics: metrics.New(), began: time.Now(),
-		server: "lk1", settings: settingsOf(r.config), beats: heartbeat.New(r.config.Lock.HeartbeatRate),
-	}
-	r.term, r.standbys = &term{}, []string{"lk2", "lk3"}
-	r.ctx, r.cancel = context.WithCancel(r.t.Context())
-	r.arrivals = newArrivals(r.tenure, time.Time{})
-	r.expiry = &expiry{tenure: r.tenure, arrivals: r.arrivals, sessionReports: &sessionReports{}, counters: &counters{}}
+	ctx, cancel := context.WithCancel(r.t.Context())
+	r.Tenure = tenure.New(ctx, tenure.Config{
+		Source: d, Leader: d, Lasting: tenure.NewLasting(), Server: "lk1", Number: d.state.Term() + 1, Log: slog.New(slog.DiscardHandler), Metrics: metrics.New(),
+	})
+	r.FixSettings()
+	r.term, r.standbys = &term{cancel: cancel}, []string{"lk2", "lk3"}
+	r.arrivals = newArrivals(r.Tenure, time.Time{})
+	r.expiry = &expiry{Tenure: r.Tenure, arrivals: r.arrivals, sessionReports: &sessionReports{}}
 	r.suspectsItself = func() bool { return false }
 	r.fencing = &fencing{
-		tenure: r.tenure, arrivals: r.arrivals, isIncomplete: func(*state.State) bool { return false }, returns: newReturns(),
-		devices: &devices{r.reader, r.power, r.power}, departure: make(departure, 1), reports: &reports{},
+		Tenure: r.Tenure, arrivals: r.arrivals, isIncomplete: func(*state.State) bool { return false }, returns: newReturns(),
+		devices: &devices{r.Reader, r.power, r.power}, reports: &reports{},
 	}
 	for name := range d.down {
 		d.down[name] = time.Time{}
 	}
-	r.apply(state.BeginTerm{Term: r.number, Server: r.server, Await: r.timeToReturn(d.state).Milliseconds()})
+	r.apply(state.BeginTerm{Term: r.Number, Server: r.Server, Await: r.timeToReturn(d.state).Milliseconds()})
 	r.beginPulse()
 }
 
@@ -99,7 +99,7 @@ func (r raftServers) silence(server string) { r.stop(server) }
 
 func (r raftServers) revive(server string) {
 	r.start(server)
-	r.await(server, func() bool { return r.follows(server) })
+	r.await(server, func() bool { return r.Follows(server) })
 }
 
 func (r raftServers) restart() {
@@ -125,7 +125,7 @@ func onDesk(t *testing.T, test func(r *rig, servers lockServers)) {
 			d := &desk{r: r, state: state.New(), down: map[string]time.Time{}}
 			d.restart()
 			defer r.endLoops()
-			r.apply(state.RaiseLevel{Term: r.number, Level: codec.Newest, Release: "test"})
+			r.apply(state.RaiseLevel{Term: r.Number, Level: codec.Newest, Release: "test"})
 			test(r, d)
 		})
 	})
@@ -136,12 +136,12 @@ func onDesk(t *testing.T, test func(r *rig, servers lockServers)) {
 func (r *rig) beatFor(d time.Duration, node string, sessions ...uint64) bool {
 	r.t.Helper()
 	unanswered := 0
-	for end := time.Now().Add(d); time.Now().Before(end) && r.stateOf(node) == member.LoggedIn; r.watch(r.lookPeriod()) {
+	for end := time.Now().Add(d); time.Now().Before(end) && r.stateOf(node) == member.LoggedIn; r.watch(r.LookPeriod()) {
 		for _, number := range sessions {
-			r.beats.Received(node, number, 1)
+			r.Beats.Received(node, number, 1)
 			unanswered++
 		}
-		r.beats.AcknowledgeSafe(first(r.beats.TakePending()), timing.SiblingSilence(rigExpiry), func(uint64, uint64) { unanswered-- })
+		r.Beats.AcknowledgeSafe(first(r.Beats.TakePending()), timing.SiblingSilence(rigExpiry), func(uint64, uint64) { unanswered-- })
 	}
 	return unanswered == 0
 }

@@ -15,8 +15,8 @@ import (
 // watch looks for late nodes for some time.
 func (r *rig) watch(d time.Duration) {
 	r.t.Helper()
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(r.lookPeriod()) {
-		r.must(r.expireSuspects(r.ctx))
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(r.LookPeriod()) {
+		r.must(r.expireSuspects(r.Ctx))
 	}
 }
 
@@ -56,7 +56,7 @@ func TestHeartbeat_NeedsAConfirmationThatBeganLater(t *testing.T) {
 		number := r.holder("n1")
 		outbox := r.m.cfg.Hub.Attach(number, session.Message{})
 		r.m.Alive("n1", number, 1)
-		confirmed := r.beats.AwaitConfirmation()
+		confirmed := r.Beats.AwaitConfirmation()
 		r.loop(r.acknowledge)
 		synctest.Wait()
 		r.m.Alive("n1", number, 2)
@@ -89,7 +89,7 @@ func TestExpiry_OldContactDoesNotShortenGrace(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.holder("n1")
 		r.look()
-		r.beats.RecordContact("n1", number, time.Now().Add(-time.Hour))
+		r.Beats.RecordContact("n1", number, time.Now().Add(-time.Hour))
 		r.wantExpiry(rigExpiry)
 	})
 }
@@ -107,7 +107,7 @@ func TestExpiry_NotWhileTheQueueIsFull(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		g := group(r.holder("n1"), 2, 3)
 		r.batches.queue.capacity = 1
-		r.must(r.m.Submit(r.ctx, "n1", g))
+		r.must(r.m.Submit(r.Ctx, "n1", g))
 		blocked := r.loop(func(context.Context) error { return r.m.Submit(r.within(2*rigExpiry), "n1", g) })
 		r.watch(2 * rigExpiry)
 		if err := <-blocked; err == nil {
@@ -164,7 +164,7 @@ func TestExpiry_RefusedAfterARequestInFlight(t *testing.T) {
 			r.loops.Go(func() { r.join(number, retained.PolicyLease, rigExpiry) })
 			synctest.Wait()
 			for _, survives := range []bool{true, false} {
-				r.must(r.expireSuspects(r.ctx))
+				r.must(r.expireSuspects(r.Ctx))
 				r.want("logged in", r.stateOf("n1") == member.LoggedIn, survives)
 				r.want("gets acknowledgements", r.getsAcks(number), survives)
 			}
@@ -191,7 +191,7 @@ func TestExpiry_AwaitedNodeHasTimeAfterAStart(t *testing.T) {
 			r.stop("lk1")
 			r.start("lk1")
 			r.newTerm()
-			r.must(r.m.cfg.Replica.Barrier(r.ctx))
+			r.must(r.m.cfg.Replica.Barrier(r.Ctx))
 			r.state().Doubt().Former = recovered
 			r.elect()
 			r.watch(2 * rigExpiry)
@@ -204,14 +204,14 @@ func TestExpiry_AwaitedNodeHasTimeAfterAStart(t *testing.T) {
 func TestLease_EndsAfterLastContactAndLongestExpiry(t *testing.T) {
 	for _, forced := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
-			r.apply(state.ClockAdvanced{Term: r.number, Clock: time.Hour.Milliseconds()})
+			r.apply(state.ClockAdvanced{Term: r.Number, Clock: time.Hour.Milliseconds()})
 			r.elect()
-			r.want("the clock continues", r.clock() >= time.Hour.Milliseconds(), true)
+			r.want("the clock continues", r.Clock() >= time.Hour.Milliseconds(), true)
 			r.login("n2", promised(3*rigExpiry))
 			number := r.join(r.login("n1"), retained.PolicyLease, 2*rigExpiry)
 			r.wantWait("the lease", 3*rigExpiry, func() {
 				if forced {
-					r.must(r.m.ForceExpire(r.ctx, "n1", "alice", "test"))
+					r.must(r.m.ForceExpire(r.Ctx, "n1", "alice", "test"))
 					r.want("gets acknowledgements", r.getsAcks(number), false)
 				} else {
 					r.wantExpiry(rigExpiry)
@@ -225,11 +225,11 @@ func TestLease_EndsAfterLastContactAndLongestExpiry(t *testing.T) {
 func TestPause_OnlyItsOperatorEndsIt(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.holder("n1")
-		r.must(r.m.PauseFencing(r.ctx, "alice", "test"))
+		r.must(r.m.PauseFencing(r.Ctx, "alice", "test"))
 		onCommit(r, func(c state.Command) { r.t.Errorf("%T during a pause", c) })
 		r.watch(2 * rigExpiry)
 		onCommit(r, func(state.Command) {})
-		r.must(r.m.ResumeFencing(r.ctx, "alice"))
+		r.must(r.m.ResumeFencing(r.Ctx, "alice"))
 		r.wantExpiry(0)
 	})
 }
@@ -242,7 +242,7 @@ func TestBreaker_PausesUntilVanishedNodesAreDealtWith(t *testing.T) {
 		r.fail("n3")
 		r.watch(5 * rigExpiry)
 		r.want("long after the window", r.stateOf("n1"), member.LoggedIn)
-		r.must(r.m.Acknowledge(r.ctx, "n2", 0, "alice"))
+		r.must(r.m.Acknowledge(r.Ctx, "n2", 0, "alice"))
 		r.wantExpiry(rigExpiry)
 	})
 }

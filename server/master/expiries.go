@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
@@ -23,28 +25,28 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 	if operator == "" || why == "" {
 		return gulmerr.New(gulmerr.ErrInvalid, "force-expiring node %s requires an operator and a reason (both are recorded)", node)
 	}
-	n, known := m.reader.node(node)
+	n, known := m.reader.Node(node)
 	if !known {
 		return gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
 	}
 
-	all := m.reader.sessions(node)
+	all := m.reader.Sessions(node)
 	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
-	t.beats.ForceStopAcks(all)
-	result, err := t.do(ctx, state.Expire{
-		Term: t.number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.expiry.lastHeardAt(all),
+	t.Beats.ForceStopAcks(all)
+	result, err := t.Do(ctx, state.Expire{
+		Term: t.Number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.expiry.lastHeardAt(all),
 		Alive: true,
 	})
 	if err == nil {
-		err = Refused(result.Reason, "node %s, which is %v", node, n.State)
+		err = tenure.Refused(result.Reason, "node %s, which is %v", node, n.State)
 	}
 	if err != nil {
 		// If the outcome is unknown the term ends soon, and all deadlines with it.
-		t.beats.ResumeAcks(all)
+		t.Beats.ResumeAcks(all)
 		return err
 	}
 
-	m.counters.forced.Add(1)
+	m.lasting.Counters.Forced.Add(1)
 	m.cfg.Log.Warn("node expired", "server", m.cfg.Server, "node", node, "incarnation", n.Incarnation, "operator", operator,
 		"reason", "forced: "+why)
 	return nil
@@ -81,16 +83,16 @@ func (m *Master) changeBreaker(ctx context.Context, command func(term uint64) st
 	if err != nil {
 		return err
 	}
-	result, err := t.do(ctx, command(t.number))
+	result, err := t.Do(ctx, command(t.Number))
 	switch {
 	case err != nil:
 		return err
 	case result.Reason == reason.NotPending:
 		return gulmerr.New(gulmerr.ErrNotPending, "automatic fencing is not paused")
 	case result.Reason != reason.None:
-		return Refused(result.Reason, "automatic fencing")
+		return tenure.Refused(result.Reason, "automatic fencing")
 	}
-	m.counters.countBreaker(command(t.number))
+	m.lasting.Counters.CountBreaker(command(t.Number))
 	m.cfg.Log.Warn(message, "server", m.cfg.Server, "operator", operator, "reason", why)
 	return nil
 }
@@ -98,7 +100,7 @@ func (m *Master) changeBreaker(ctx context.Context, command func(term uint64) st
 // LeaseLeft returns how much of a lease of an expired incarnation is left by the clock of this
 // master, false if this server does not serve. Call it in the View that n is from.
 func (m *Master) LeaseLeft(s *state.State, n *member.Node, l state.Lease) (time.Duration, bool) {
-	return m.left(s, n.Fence.Heard+leaseLimit(l, LongestExpiry(m.cfg.Cluster(), s)).Milliseconds()), m.Serving()
+	return m.left(s, n.Fence.Heard+leaseLimit(l, tenure.LongestExpiry(m.cfg.Cluster(), s)).Milliseconds()), m.Serving()
 }
 
 // NetworkWaits says which members of kernel lockspaces did not reach each other when this master last looked, and
@@ -117,3 +119,8 @@ func (m *Master) Unreachable() (texts []string) {
 	}
 	return texts
 }
+
+// LongestExpiry returns for how long any node may trust its locks after its last sign of life.
+// A session keeps the expiry time that it was told at its login, also if the configuration has
+// a shorter one since.
+func LongestExpiry(c *ccs.Config, s *state.State) time.Duration { return tenure.LongestExpiry(c, s) }

@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/heartbeat"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -16,7 +17,7 @@ import (
 // for more than half of what it is allowed.
 func TestTiming_Missing(t *testing.T) {
 	n := member.Node{Name: "n1", Incarnation: 1}
-	tm := &expiry{tenure: &tenure{settings: settings{expiry: rigExpiry}}}
+	tm := &expiry{Tenure: &tenure.Tenure{Settings: tenure.Settings{Expiry: rigExpiry}}}
 	half := timing.MissingSilence(rigExpiry)
 	for silent, missing := range map[time.Duration]bool{half: false, half + instant: true} {
 		l := &look{
@@ -37,7 +38,7 @@ func TestTiming_Window(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const window = 30 * time.Second
 		cluster := &ccs.Config{Lock: ccs.LockGulm{BreakerPercent: 100, BreakerWindow: window}}
-		tm := &expiry{tenure: &tenure{reader: reader{parts{&Config{Cluster: func() *ccs.Config { return cluster }}}}}}
+		tm := &expiry{Tenure: &tenure.Tenure{Reader: tenure.Reader{Source: parts{&Config{Cluster: func() *ccs.Config { return cluster }}}}}}
 		l := member.NodeID{Node: "n1", Incarnation: 1}
 		count := func(b state.Breaker, back ...member.NodeID) *census {
 			c := &census{
@@ -70,7 +71,7 @@ func TestTiming_Window(t *testing.T) {
 		if c := count(state.Breaker{Paused: true}, l); c.missing["n1"] || len(c.over) != 1 {
 			t.Errorf("a tick later, paused, and the node is back: %+v", c)
 		}
-		tm = &expiry{tenure: tm.tenure} // another master
+		tm = &expiry{Tenure: tm.Tenure} // another master
 		if c := count(state.Breaker{}); !c.missing["n1"] || len(c.over) != 0 {
 			t.Errorf("a new master: %+v", c)
 		}

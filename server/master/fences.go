@@ -6,6 +6,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
@@ -14,8 +15,8 @@ import (
 
 // FenceLied counts and logs that a node came back whose power had been cut.
 func (m *Master) FenceLied(node string) {
-	m.counters.lies.Add(1)
-	n, _ := m.reader.node(node)
+	m.lasting.Counters.Lies.Add(1)
+	n, _ := m.reader.Node(node)
 	m.cfg.Log.Error("node was fenced by cutting its power and comes back with the same boot id: its fence method does not fence",
 		"server", m.cfg.Server, "node", node, "incarnation", n.Incarnation, "boot_id", n.BootID, "by", n.Fence.By)
 }
@@ -41,7 +42,7 @@ func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint6
 	if err != nil {
 		return err
 	}
-	n, known := m.reader.node(node)
+	n, known := m.reader.Node(node)
 	unaccounted := false
 	m.cfg.Machine.View(func(s *state.State) { unaccounted = m.Unaccounted(s, node) })
 	if !known && !unaccounted {
@@ -54,11 +55,11 @@ func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint6
 		}
 	}
 
-	result, err := t.do(ctx, state.FenceAcknowledged{
-		Term: t.number, NodeID: member.NodeID{Node: node, Incarnation: incarnation}, Operator: operator,
+	result, err := t.Do(ctx, state.FenceAcknowledged{
+		Term: t.Number, NodeID: member.NodeID{Node: node, Incarnation: incarnation}, Operator: operator,
 	})
 	if err == nil {
-		err = Refused(result.Reason, "node %s, which is %v", node, n.State)
+		err = tenure.Refused(result.Reason, "node %s, which is %v", node, n.State)
 	}
 	if err == nil {
 		m.cfg.Log.Info("fence acknowledged", "server", m.cfg.Server, "node", node, "incarnation", incarnation, "operator", operator)
@@ -113,7 +114,7 @@ func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error)
 func (m *Master) NoteManual(ctx context.Context, node string, f member.ManualFence) error {
 	result, err := m.Do(ctx, m.manualCommand(node, f))
 	if err == nil {
-		err = Refused(result.Reason, "node %s", node)
+		err = tenure.Refused(result.Reason, "node %s", node)
 	}
 	if err == nil {
 		m.cfg.Log.Info("fence by hand", "server", m.cfg.Server, "node", node, "operator", f.Operator, "fenced", f.Fenced, "by", f.By)
@@ -136,15 +137,15 @@ func (m *Master) Record(ctx context.Context, x Report) error {
 	if err != nil {
 		return err
 	}
-	result, err := t.do(ctx, state.FenceReported{Term: t.number, NodeID: x.NodeID, Attempt: x.Attempt})
+	result, err := t.Do(ctx, state.FenceReported{Term: t.Number, NodeID: x.NodeID, Attempt: x.Attempt})
 	if err != nil {
 		return err
 	}
 	if result.Reason == reason.None {
-		t.log.Info("end of an earlier fence attempt recorded", "node", x.Node, "incarnation", x.Incarnation,
+		t.Log.Info("end of an earlier fence attempt recorded", "node", x.Node, "incarnation", x.Incarnation,
 			"method", x.Method, "device", x.Device, "outcome", x.Outcome, "late", x.Late)
 	}
-	return Refused(result.Reason, "fence attempt of %s", x.Node)
+	return tenure.Refused(result.Reason, "fence attempt of %s", x.Node)
 }
 
 // FenceStops reports whether every fence method of a node stops its machine, so that none of its processes

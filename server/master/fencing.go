@@ -4,20 +4,20 @@ import (
 	"sync"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/state"
 )
 
 // fencing does all that a term does with fence devices: fences, power-ons, rehearsals, and the wait for late agents.
 // It learns of expired nodes only from the state.
 type fencing struct {
-	*tenure
+	*tenure.Tenure
 	arrivals *arrivals
 	// isIncomplete reports whether this is a recovered cluster that must not touch any machine yet.
 	isIncomplete func(*state.State) bool
-	// devices, departure and reports outlive the term.
-	devices   *devices
-	departure departure
-	reports   *reports
+	// devices and reports outlive the term.
+	devices *devices
+	reports *reports
 
 	returns returns
 	// pinged has the time of the newest permit for a ping of sbd, by node.
@@ -26,7 +26,7 @@ type fencing struct {
 
 // devices are the fence devices as one server knows them.
 type devices struct {
-	reader
+	tenure.Reader
 	fencer fence.Fencer
 	// rehearser is nil if the devices cannot be asked.
 	rehearser fence.Rehearser
@@ -34,6 +34,6 @@ type devices struct {
 
 // incomplete is isIncomplete outside of a view.
 func (f *fencing) incomplete() (is bool) {
-	f.view(func(s *state.State) { is = f.isIncomplete(s) })
+	f.View(func(s *state.State) { is = f.isIncomplete(s) })
 	return is
 }

@@ -20,14 +20,14 @@ func (m *Master) AddHold(c *state.Logout, ms int64) error {
 		return err
 	}
 	holds := 0
-	t.view(func(s *state.State) { holds, _ = s.Holds() })
+	t.View(func(s *state.State) { holds, _ = s.Holds() })
 	switch {
-	case !t.cluster().LeasesOnly():
+	case !t.Cluster().LeasesOnly():
 		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster")
-	case holds >= t.cluster().Lock.MaxSessions:
+	case holds >= t.Cluster().Lock.MaxSessions:
 		return gulmerr.New(gulmerr.ErrMaxSessions, "the lock servers keep %d minimum holds, no more are allowed (max_sessions)", holds)
 	}
-	c.Clock = t.clock()
+	c.Clock = t.Clock()
 	c.HoldUntil = c.Clock + min(ms, maxHold)
 	return nil
 }
@@ -37,11 +37,11 @@ func (m *Master) HoldLeft(s *state.State, until int64) time.Duration { return m.
 
 // endHolds ends the minimum holds whose time is over.
 func (t *term) endHolds(ctx context.Context) error {
-	for t.cluster().LeasesOnly() && timing.Sleep(ctx, t.lookPeriod()) {
+	for t.Cluster().LeasesOnly() && timing.Sleep(ctx, t.LookPeriod()) {
 		var end int64
-		t.view(func(s *state.State) { _, end = s.Holds() })
-		if now := t.clock(); end != 0 && end <= now {
-			if _, err := t.do(ctx, state.EndHolds{Term: t.number, Clock: now}); err != nil {
+		t.View(func(s *state.State) { _, end = s.Holds() })
+		if now := t.Clock(); end != 0 && end <= now {
+			if _, err := t.Do(ctx, state.EndHolds{Term: t.Number, Clock: now}); err != nil {
 				return err
 			}
 		}

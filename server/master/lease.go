@@ -18,13 +18,13 @@ const leaseRetry = time.Second
 // endLeases releases what expired nodes held under retained.PolicyLease when the lease has
 // ended. One worker for each incarnation that is in such a lockspace.
 func (e *expiry) endLeases(ctx context.Context) error {
-	return e.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.LeaseExpired() }, e.endLeasesOf)
+	return e.RunWorkers(ctx, func(s *state.State) []member.NodeID { return s.LeaseExpired() }, e.endLeasesOf)
 }
 
 // endLeasesOf ends the leases of one incarnation, the shortest first.
 func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
-	log := e.log.With("node", l.Node, "incarnation", l.Incarnation)
-	n, _ := e.node(l.Node)
+	log := e.Log.With("node", l.Node, "incarnation", l.Incarnation)
+	n, _ := e.Node(l.Node)
 	for ctx.Err() == nil {
 		next, waits := e.nextLease(l)
 		if waits == noLease {
@@ -35,8 +35,8 @@ func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 			continue
 		}
 
-		silent := time.Duration(e.clock()-n.Fence.Heard) * time.Millisecond
-		if left := leaseLimit(next, e.longestExpiry()) - silent; left > 0 {
+		silent := time.Duration(e.Clock()-n.Fence.Heard) * time.Millisecond
+		if left := leaseLimit(next, e.LongestExpiry()) - silent; left > 0 {
 			timing.Sleep(ctx, left)
 			continue
 		}
@@ -49,11 +49,11 @@ func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 func (e *expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.NodeID, silent time.Duration) {
 	// The state refuses commands of an old term; asking a majority first only saves a
 	// deposed master the attempt.
-	err := e.verify(ctx)
+	err := e.Verify(ctx)
 	var result state.Result
 	if err == nil {
 		// With the term's context: the worker's own ends as soon as this is applied.
-		result, err = e.do(e.ctx, state.LeaseEnded{Term: e.number, NodeID: l, Silent: silent.Milliseconds()})
+		result, err = e.Do(e.Ctx, state.LeaseEnded{Term: e.Number, NodeID: l, Silent: silent.Milliseconds()})
 	}
 
 	switch {
@@ -63,10 +63,10 @@ func (e *expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.
 	case result.Reason != reason.None:
 		timing.Sleep(ctx, leaseRetry) // released meanwhile, or a newer term has begun
 	case len(result.Ended) > 0:
-		e.counters.leases.Add(1)
+		e.Counters.Leases.Add(1)
 		log.Info("lease ended, node released without a fence", "dur", silent)
 	default:
-		e.counters.leases.Add(1)
+		e.Counters.Leases.Add(1)
 		log.Info("lease ended, locks released without a fence", "dur", silent)
 	}
 }
@@ -86,7 +86,7 @@ const (
 // nextLease returns what an expired incarnation waits for, and the lease that ends next
 // if it waits for one.
 func (e *expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) {
-	e.view(func(s *state.State) {
+	e.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		expired := n.Incarnation == l.Incarnation && n.State == member.Expired
 		if expired && s.ClusterLease() > 0 && len(s.LeasesJoined(l.Node)) == 0 {
@@ -113,5 +113,5 @@ func leaseLimit(l state.Lease, expiry time.Duration) time.Duration {
 
 // lastHeardAt returns at which clock any of the given sessions was last heard of, rounded up.
 func (e *expiry) lastHeardAt(sessions []uint64) int64 {
-	return e.clockAtStart + (e.beats.LastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
+	return e.ClockAtStart + (e.Beats.LastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
 }

@@ -1,9 +1,12 @@
 package master
 
 import (
+	"slices"
 	"testing"
 
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/state"
 )
 
 func TestLineup_CheckWithoutNamesTheObstacle(t *testing.T) {
@@ -32,5 +35,25 @@ func TestLineup_CheckWithoutNamesTheObstacle(t *testing.T) {
 		if err := l.checkWithout("lk3"); (err == nil) != (c.want == "") || err != nil && err.Error() != prefix+c.want {
 			t.Errorf("%+v: %v, want %q", c.lk2, err, c.want)
 		}
+	}
+}
+
+// TestLineup_catchingUp: servers that answer, but would hold up a majority.
+func TestLineup_catchingUp(t *testing.T) {
+	const applied = 1000
+	l := lineup{self: "lk1", away: []string{"gone"}, peers: []replica.PeerStatus{
+		{Name: "lk1", Voter: true, Self: true},
+		{Name: "ready", Voter: true, Applied: applied - caughtUpLag},
+		{Name: "won the election", Voter: true, Applied: applied, Doubtful: true, Counts: true},
+		{Name: "late", Voter: true, Applied: applied - caughtUpLag - 1},
+		{Name: "doubtful", Voter: true, Applied: applied, Doubtful: true},
+		{Name: "new", Applied: applied},
+		{Name: "down", LastContact: tenure.ContactLimit},
+		{Name: "never heard of", Voter: true, LastContact: -1},
+		{Name: "just let in", LastContact: -1},
+		{Name: "gone"},
+	}, disks: state.Disks{Admitted: []state.Disk{{Server: "late"}, {Server: "admitted"}}, Replacements: []state.Replacement{{Disk: state.Disk{Server: "new"}}, {Disk: state.Disk{Server: "let in"}}}}}
+	if got, want := l.catchingUp(applied), []string{"late", "doubtful", "new", "just let in", "gone", "admitted", "let in"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -20,18 +20,18 @@ const maxDeviceChecks = 3
 // unblockLogins lets fenced nodes log in again whose login is blocked: an abandoned
 // fence attempt may still cut them off. One worker for each.
 func (f *fencing) unblockLogins(ctx context.Context) error {
-	return f.runWorkers(ctx, func(s *state.State) []member.NodeID { return s.Members().Held() }, f.unblockLogin)
+	return f.RunWorkers(ctx, func(s *state.State) []member.NodeID { return s.Members().Held() }, f.unblockLogin)
 }
 
 // unblockLogin waits until the login of a node is no longer blocked, then asks the devices
 // whether they still answer, and commits that the node may log in. A new master goes on from
 // the time that the last one has written down.
 func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
-	log := f.log.With("node", l.Node, "incarnation", l.Incarnation)
+	log := f.Log.With("node", l.Node, "incarnation", l.Incarnation)
 	for ctx.Err() == nil {
-		n, _ := f.node(l.Node)
+		n, _ := f.Node(l.Node)
 		wait, devices := f.devices.settleTime(&n)
-		left := time.Duration(n.Ledger.BlockedUntil-f.clock()) * time.Millisecond
+		left := time.Duration(n.Ledger.BlockedUntil-f.Clock()) * time.Millisecond
 		switch {
 		case n.Ledger.BlockedUntil == 0, left > wait: // or the end of an attempt was reported since
 			f.blockLogin(ctx, log, l, wait)
@@ -52,7 +52,7 @@ func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 	}
 
 	for ctx.Err() == nil {
-		result, err := f.do(ctx, state.FenceReleased{Term: f.number, NodeID: l})
+		result, err := f.Do(ctx, state.FenceReleased{Term: f.Number, NodeID: l})
 		if err == nil {
 			if result.Reason == reason.None {
 				log.Info("node may log in again")
@@ -66,8 +66,8 @@ func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 
 // blockLogin commits that the login of a fenced node stays blocked for some time from now on.
 func (f *fencing) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID, wait time.Duration) {
-	c := state.LoginBlocked{Term: f.number, NodeID: l, Clock: f.clock(), Time: wait.Milliseconds()}
-	if _, err := f.do(ctx, c); err != nil {
+	c := state.LoginBlocked{Term: f.Number, NodeID: l, Clock: f.Clock(), Time: wait.Milliseconds()}
+	if _, err := f.Do(ctx, c); err != nil {
 		timing.Sleep(ctx, time.Second)
 		return
 	}
@@ -85,13 +85,13 @@ func (d *devices) settleTime(n *member.Node) (wait time.Duration, devices map[st
 			devices[a.Device] = true
 		}
 	}
-	wait = d.cluster().Lock.FenceSettleTime
+	wait = d.Cluster().Lock.FenceSettleTime
 	if !n.Fence.Cut {
 		return wait, devices
 	}
 
 	longest := time.Duration(0)
-	plan, _ := d.cluster().FencePlan(n.Name)
+	plan, _ := d.Cluster().FencePlan(n.Name)
 	for _, method := range d.refine(plan).Methods {
 		for _, s := range method.Steps {
 			longest = max(longest, s.Timeout)
@@ -104,7 +104,7 @@ func (d *devices) settleTime(n *member.Node) (wait time.Duration, devices map[st
 // whether all the given ones answer. A device that answers has carried out every earlier
 // command.
 func (f *fencing) devicesAnswer(ctx context.Context, node string, devices map[string]bool) bool {
-	plan, ok := f.cluster().FencePlan(node)
+	plan, ok := f.Cluster().FencePlan(node)
 	if !ok || f.devices.rehearser == nil {
 		return true
 	}
@@ -113,7 +113,7 @@ func (f *fencing) devicesAnswer(ctx context.Context, node string, devices map[st
 		if devices[x.Outlet.Device] && x.Power == fence.PowerNone {
 			all = false
 		}
-		f.recordSighting(ctx, f.log, x)
+		f.recordSighting(ctx, f.Log, x)
 	})
 	return all && err == nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/server/master/internal/heartbeat"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -20,12 +21,12 @@ func BenchmarkLook(b *testing.B) {
 			b.Fatal(r.Reason)
 		}
 	}
-	t := &expiry{tenure: &tenure{beats: heartbeat.New(2 * time.Second), settings: settings{expiry: rigExpiry}}}
+	t := &expiry{Tenure: &tenure.Tenure{Beats: heartbeat.New(2 * time.Second), Settings: tenure.Settings{Expiry: rigExpiry}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}}}
 		l.readSessions(s)
-		t.beats.Measure(l.sessions, time.Second)
+		t.Beats.Measure(l.sessions, time.Second)
 		for i := range s.Members().Nodes() {
 			t.addNode(l, &s.Members().Nodes()[i])
 		}

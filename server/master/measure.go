@@ -88,20 +88,20 @@ func (m *Master) measure(a *machine.Applied) {
 // incarnations ended by a reboot, pauses and resumptions of fencing, logins refused
 // because a fence had not cut the power, and ends of leases of expired nodes.
 func (m *Master) Counters() map[string]uint64 {
-	c := &m.counters
+	c := &m.lasting.Counters
 	return map[string]uint64{
-		"nodes_expired":       c.expired.Load(),
-		"nodes_force_expired": c.forced.Load(),
-		"sessions_ended":      c.ended.Load(),
-		"reboots_proved":      c.reboots.Load(),
-		"fencing_pauses":      c.trips.Load(),
-		"fencing_resumes":     c.resumes.Load(),
-		"fence_lies":          c.lies.Load(),
-		"leases_ended":        c.leases.Load(),
+		"nodes_expired":       c.Expired.Load(),
+		"nodes_force_expired": c.Forced.Load(),
+		"sessions_ended":      c.Ended.Load(),
+		"reboots_proved":      c.Reboots.Load(),
+		"fencing_pauses":      c.Trips.Load(),
+		"fencing_resumes":     c.Resumes.Load(),
+		"fence_lies":          c.Lies.Load(),
+		"leases_ended":        c.Leases.Load(),
 	}
 }
 
 // SlowestRound returns how long the slowest round to a majority took lately, a
 // commit or a confirmation that this server is the master; 0 if it made none in
 // the last nine to ten minutes.
-func (m *Master) SlowestRound() time.Duration { return m.rounds.worst() }
+func (m *Master) SlowestRound() time.Duration { return m.lasting.Rounds.Worst() }

@@ -12,7 +12,7 @@ import (
 // Forwarded records that a session has a new stream, which a lock server forwards to this one, "" if it comes directly.
 func (m *Master) Forwarded(session uint64, server string) {
 	if t := m.serving.Load(); t != nil {
-		t.beats.SetForwarder(session, server)
+		t.Beats.SetForwarder(session, server)
 	}
 }
 
@@ -22,14 +22,14 @@ func (m *Master) ForwardedBy(session uint64) string {
 	if t == nil {
 		return ""
 	}
-	return t.beats.Forwarder(session)
+	return t.Beats.Forwarder(session)
 }
 
 // LoggedIn records the first sign of life of a new session. If its node is refused, the session is expired
 // soon, and must not believe before that it is safe: its heartbeats are not acknowledged.
 func (m *Master) LoggedIn(node string, session uint64) {
 	if t := m.serving.Load(); t != nil {
-		t.beats.Received(node, session, 0)
+		t.Beats.Received(node, session, 0)
 		t.doubt.noteLogin(node, session)
 	}
 }
@@ -92,7 +92,7 @@ func (m *Master) Reported(session uint64, now SessionReport) {
 
 	var x member.Session
 	m.cfg.Machine.View(func(s *state.State) { x, _ = s.Members().Session(session) })
-	log := t.log.With("node", x.Node, "incarnation", x.Incarnation, "session", session, "process", x.Process)
+	log := t.Log.With("node", x.Node, "incarnation", x.Incarnation, "session", session, "process", x.Process)
 	for _, p := range began {
 		log.Warn("probe of a node fails", "probe", p.Probe, "dur", time.Since(p.Since), "stops_in", time.Until(p.Stops), "err", p.Text)
 	}

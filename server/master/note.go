@@ -34,6 +34,6 @@ func (m *Master) Note(a *machine.Applied) {
 			level = slog.LevelError
 			attrs = append(attrs, "err", n.Text)
 		}
-		t.log.Log(t.ctx, level, n.Kind.String(), attrs...)
+		t.Log.Log(t.Ctx, level, n.Kind.String(), attrs...)
 	}
 }

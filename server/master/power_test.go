@@ -15,7 +15,7 @@ var rigFeed = member.Feed{Method: "power", Device: "switch"}
 // switchedOff fences n1, and returns the worker that has to switch it on.
 func (r *rig) switchedOff() *powerOn {
 	r.tryFence(r.fail("n1"))
-	return &powerOn{fencing: r.fencing, id: n1, switcher: r.power, log: r.log}
+	return &powerOn{fencing: r.fencing, id: n1, switcher: r.power, log: r.Log}
 }
 
 func (r *rig) failAgain() member.NodeID {
@@ -33,7 +33,7 @@ func TestPowerOn_NeedsACommitWithinItsPermit(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			p := r.switchedOff()
 			change(r)
-			r.want(name+": succeeds", p.switchOn(r.ctx, r.plan(), rigFeed, false) == nil, name == "in time")
+			r.want(name+": succeeds", p.switchOn(r.Ctx, r.plan(), rigFeed, false) == nil, name == "in time")
 			r.want(name+": off", r.power.Off("n1"), name != "in time")
 		})
 	}
@@ -48,7 +48,7 @@ func TestPowerOn_WaitsUntilDueAndSettled(t *testing.T) {
 		"late off by hand": func(r *rig) {
 			late := attemptOf(offAttempt)
 			late.Late = true
-			r.must(r.m.NoteManual(r.ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{late}}))
+			r.must(r.m.NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{late}}))
 		},
 	} {
 		onRig(t, 1, func(r *rig) {
@@ -69,7 +69,7 @@ func TestPowerOn_NextFenceOutwaitsIt(t *testing.T) {
 			r.wantWait("the fence", want, func() {
 				r.loop(func(ctx context.Context) error { return p.switchOn(ctx, r.plan(), rigFeed, false) })
 				time.Sleep(time.Millisecond)
-				r.waitUntilFenceable(r.within(2*time.Minute), r.log, r.failAgain())
+				r.waitUntilFenceable(r.within(2*time.Minute), r.Log, r.failAgain())
 			})
 		})
 	}
@@ -78,8 +78,8 @@ func TestPowerOn_NextFenceOutwaitsIt(t *testing.T) {
 // The method may have been a hypervisor's, whose on would resume a suspended machine.
 func TestPowerOn_RemovedMethodStaysOff(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.apply(state.FenceBegin{Term: r.number, NodeID: r.fail("n1")})
-		r.want("agent starts", succeeds(r.beginAttempt(r.ctx, r.log, n1, offAttempt, []member.Feed{{Method: "removed", Device: "vm"}})), true)
+		r.apply(state.FenceBegin{Term: r.Number, NodeID: r.fail("n1")})
+		r.want("agent starts", succeeds(r.beginAttempt(r.Ctx, r.Log, n1, offAttempt, []member.Feed{{Method: "removed", Device: "vm"}})), true)
 		r.want("after a fence by hand", r.m.manualCommand("n1", member.ManualFence{Fenced: true}).StayOff, []string{"removed"})
 		r.tryFence(n1)
 		r.want("owed", r.record("n1").Ledger.PowerOn.Owed, []member.Feed{rigFeed})

@@ -22,7 +22,7 @@ const prerequisiteCheck = 2 * time.Second
 func (f *fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 	retry := fence.Backoff{First: prerequisiteCheck}
 	for round := 1; ctx.Err() == nil; {
-		plan, _ := f.cluster().RehearsalPlan(l.Node)
+		plan, _ := f.Cluster().RehearsalPlan(l.Node)
 		plan = plan.Prerequisites()
 		switch {
 		case len(plan.Methods) == 0:
@@ -42,7 +42,7 @@ func (f *fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 // agrees with the node's watchdog for each other step.
 func (f *fencing) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
 	known := true
-	f.view(func(s *state.State) {
+	f.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		for _, m := range plan.Methods {
 			for _, step := range m.Steps {
@@ -115,12 +115,12 @@ func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet)
 }
 
 // pingsEnd returns when the last ping of a former master has ended: its permit was taken before this server was elected.
-func (f *fencing) pingsEnd() time.Time { return f.began.Add(startLimit + fence.PingTime) }
+func (f *fencing) pingsEnd() time.Time { return f.Began.Add(startLimit + fence.PingTime) }
 
 // outwaitPings delays a fence_command that may use SBD until the pings of this and any former master have ended: it knows
 // nothing of them, and cannot cancel them. It reports false if ctx ended.
 func (f *fencing) outwaitPings(ctx context.Context, node string) bool {
-	cluster := f.cluster()
+	cluster := f.Cluster()
 	if plan, _ := cluster.RehearsalPlan(node); cluster.Lock.FenceCommand == "" || len(plan.Prerequisites().Methods) == 0 {
 		return true
 	}
@@ -136,11 +136,11 @@ func (f *fencing) outwaitPings(ctx context.Context, node string) bool {
 func (f *fencing) mayPing(l member.NodeID, want member.State) func(context.Context) (fence.Permit, error) {
 	return func(ctx context.Context) (fence.Permit, error) {
 		permit := fence.PermitFor(startLimit)
-		if err := f.verify(ctx); err != nil {
+		if err := f.Verify(ctx); err != nil {
 			return permit, err
 		}
 		f.pinged.Store(l.Node, time.Now()) // before the state is read: a fence reads it after the node has expired
-		if n, _ := f.node(l.Node); n.Incarnation != l.Incarnation || n.State != want {
+		if n, _ := f.Node(l.Node); n.Incarnation != l.Incarnation || n.State != want {
 			return permit, errors.New("the node is " + n.State.String())
 		}
 		return permit, nil
@@ -154,7 +154,7 @@ func (f *fencing) recordAnswer(ctx context.Context, log *slog.Logger, session ui
 		f.recordSighting(ctx, log, x)
 		return
 	}
-	_, err := f.do(ctx, state.FenceSeen{Term: f.number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answerRecord(x.Outlet, session, x.Start)}})
+	_, err := f.Do(ctx, state.FenceSeen{Term: f.Number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answerRecord(x.Outlet, session, x.Start)}})
 	if err != nil && ctx.Err() == nil {
 		log.Warn("answer of a fence device is not in the ledger", "device", x.Outlet.Device, "err", err)
 	}

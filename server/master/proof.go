@@ -23,7 +23,7 @@ func (d *devices) refine(plan fence.Plan) fence.Plan {
 // leftSuspended reports whether the attempts of a pending fence, also those of former masters, have left open
 // whether the machine is suspended.
 func (f *fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
-	n, _ := f.node(l.Node)
+	n, _ := f.Node(l.Node)
 	attempts := make([]fence.Attempt, len(n.Fence.Attempts))
 	for i, a := range n.Fence.Attempts {
 		_, action, _ := strings.Cut(a.Agent, " ") // see agentText
@@ -36,11 +36,11 @@ func (f *fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
 // since that was decided, and the node may have failed meanwhile.
 func (f *fencing) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (fence.Permit, error) {
 	permit := fence.PermitFor(startLimit)
-	if err := f.verify(ctx); err != nil {
+	if err := f.Verify(ctx); err != nil {
 		return fence.Permit{}, err
 	}
 	cut, why := f.accessCut(l.Node, o)
-	if n, _ := f.node(l.Node); !cut || why != "" || n.State != member.LoggedIn || n.Incarnation != l.Incarnation {
+	if n, _ := f.Node(l.Node); !cut || why != "" || n.State != member.LoggedIn || n.Incarnation != l.Incarnation {
 		return fence.Permit{}, fmt.Errorf("incarnation %d of node %s is no longer logged in and cut off", l.Incarnation, l.Node)
 	}
 	return permit, nil
@@ -50,7 +50,7 @@ func (f *fencing) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet
 // its access back; 0 if none can have been sent. Until then the port's off proves nothing. Such an on is not in
 // the ledger, but it is sent only while the ledger has the outlet as cut by a fence that is known to have ended.
 func (f *fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
-	n, _ := f.node(l.Node)
+	n, _ := f.Node(l.Node)
 	past := n.Ledger.Past
 	if len(n.Fence.Attempts) > 0 || len(past) == 0 { // attempts follow the wait
 		return 0
@@ -59,7 +59,7 @@ func (f *fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
 		return 0
 	}
 
-	cluster := f.cluster()
+	cluster := f.Cluster()
 	plan, _ := cluster.FencePlan(l.Node)
 	for _, method := range f.devices.refine(plan).Methods {
 		for _, s := range method.Steps {

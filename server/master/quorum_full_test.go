@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/replica"
 )
 
@@ -17,7 +18,7 @@ func TestFullDisk_IsNoRedundancy(t *testing.T) {
 		}
 		l := lineup{self: "lk1", peers: peers}
 		for what, got := range map[string]bool{
-			"a quorum without lk3": quorumWithout(replica.Status{Peers: peers}, "lk3", nil, ContactLimit),
+			"a quorum without lk3": tenure.QuorumWithout(replica.Status{Peers: peers}, "lk3", nil, tenure.ContactLimit),
 			"lk3 may be removed":   l.checkWithout("lk3") == nil,
 			"lk2 is not named":     !slices.Contains(l.catchingUp(0), "lk2"),
 		} {

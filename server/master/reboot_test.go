@@ -22,7 +22,7 @@ func TestReboot_ReplacesOnlyTheSameSilentMachine(t *testing.T) {
 			if name == "other machine" {
 				hardware = "other"
 			}
-			r.settings.trustReboot = name != "untrusted"
+			r.Settings.TrustReboot = name != "untrusted"
 			for i := range timing.LostSilence(rigExpiry) / time.Second {
 				r.want(name+": before the locks are lost", r.claim(hardware), false)
 				time.Sleep(time.Second)
@@ -44,7 +44,7 @@ func TestReboot_ClaimWaitsAgainAfterAForcedExpiry(t *testing.T) {
 		r.holder("n1")
 		r.claim("n1")
 		time.Sleep(2 * time.Second)
-		r.must(r.m.ForceExpire(r.ctx, "n1", "alice", "test"))
+		r.must(r.m.ForceExpire(r.Ctx, "n1", "alice", "test"))
 		for range 2 { // the first claim lapses
 			r.wantWait("the login", timing.LostSilence(rigExpiry), func() { r.await("the login", func() bool { return r.claim("n1") }) })
 			time.Sleep(2 * claimPeriod)

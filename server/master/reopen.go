@@ -38,7 +38,7 @@ func (f *fencing) reopen(ctx context.Context, log *slog.Logger, l member.NodeID,
 // accessCut reports whether a fence has cut the access of a node by an outlet. If that must
 // stay so, it says why.
 func (f *fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) {
-	f.view(func(s *state.State) {
+	f.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			for _, known := range n.Ledger.Outlets {
 				switch {
@@ -47,7 +47,7 @@ func (f *fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) 
 					why = "it is also that of node " + n.Name + ", which is cut off: correct nodes.ccs"
 				default:
 					cut = true
-					if n.CutOff() && !(n.Fence.Rebooted && f.cluster().Lock.TrustReboot) {
+					if n.CutOff() && !(n.Fence.Rebooted && f.Cluster().Lock.TrustReboot) {
 						why = "reboot the machine, or confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
 					}
 				}

@@ -35,8 +35,8 @@ func TestReopen_OnlyForALiveNodeAfterItsReboot(t *testing.T) {
 			l := r.cutOff()
 			change(r)
 			x := &Rehearsal{Sighting: fence.Sighting{Outlet: r.outlet()}}
-			r.want(name+": permit", succeeds(r.mayReopen(r.ctx, l, x.Outlet)), name == "rebooted")
-			r.want(name+": reopened", r.reopen(r.ctx, r.log, l, r.plan(), x), name == "rebooted")
+			r.want(name+": permit", succeeds(r.mayReopen(r.Ctx, l, x.Outlet)), name == "rebooted")
+			r.want(name+": reopened", r.reopen(r.Ctx, r.Log, l, r.plan(), x), name == "rebooted")
 			r.want(name+": alarm", x.Alarm != "", name != "rebooted" && name != "not cut")
 		})
 	}
@@ -60,7 +60,7 @@ func TestReopen_NextFenceOutwaitsIt(t *testing.T) {
 			r.cutOff()
 			r.power.Set("n1", sim.Behaviour{})
 			r.record("n1").Fence.Rebooted, r.record("n1").Fence.AcknowledgedBy = tt.rebooted, tt.operator
-			r.wantWait("the fence", tt.want, func() { r.fenceNode(r.within(2*settled), r.ctx, r.expire("n1")) })
+			r.wantWait("the fence", tt.want, func() { r.fenceNode(r.within(2*settled), r.Ctx, r.expire("n1")) })
 		})
 	}
 }

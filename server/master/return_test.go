@@ -20,7 +20,7 @@ func TestReturn_EveryStartHasTheBootDelay(t *testing.T) {
 			r.holder("n1", func(req *member.LoginRequest) { req.BootID, req.Replaces = bootID, r.record("n1").Incarnation })
 		}
 		forced := member.NodeID{Node: "n1", Incarnation: 3}
-		r.apply(state.Expire{Term: r.number, NodeID: forced, Seen: ^uint64(0), Operator: "alice"})
+		r.apply(state.Expire{Term: r.Number, NodeID: forced, Seen: ^uint64(0), Operator: "alice"})
 		servers.restart()
 		r.want("an operator's fence waits", r.fenceBlocked(forced), "")
 	})
@@ -74,9 +74,9 @@ func TestReturn_GraceDoesNotDelayTheProofOfAReboot(t *testing.T) {
 func TestReturn_DelaySurvivesAMasterThatFailsInItsTakeover(t *testing.T) {
 	onDesk(t, func(r *rig, _ lockServers) {
 		r.config.Lock.FenceStartDelay, r.masterSeen = time.Hour, time.Now()
-		r.apply(state.OpenDoubt{Term: r.number + 1})
+		r.apply(state.OpenDoubt{Term: r.Number + 1})
 		r.want("no term has begun since", r.timeToReturn(r.state()), time.Hour)
-		r.apply(state.BeginTerm{Term: r.number + 1, Server: r.server})
+		r.apply(state.BeginTerm{Term: r.Number + 1, Server: r.Server})
 		r.want("one has", r.timeToReturn(r.state()), time.Duration(0))
 	})
 }
@@ -86,9 +86,9 @@ func TestReturn_DelaySurvivesALeaderThatNeverTakesOver(t *testing.T) {
 		r.config.Lock.FenceStartDelay = time.Hour
 		failOver := func() time.Duration {
 			time.Sleep(time.Second) // all have seen this leader
-			r.must(r.transfer(r.ctx))
+			r.must(r.Transfer(r.Ctx))
 			r.newTerm()
-			r.must(r.m.cfg.Replica.Barrier(r.ctx))
+			r.must(r.m.cfg.Replica.Barrier(r.Ctx))
 			r.masterSeen, r.firstTerm = r.m.cfg.Replica.OtherLed(), r.m.cfg.Replica.FirstTerm()
 			return r.timeToReturn(r.state())
 		}

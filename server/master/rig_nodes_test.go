@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/server/master/internal/heartbeat"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
@@ -19,15 +20,15 @@ var n1 = member.NodeID{Node: "n1", Incarnation: 1}
 // apply commits a command that the state must accept.
 func (r *rig) apply(c state.Command) state.Result {
 	r.t.Helper()
-	result, err := r.leader.do(r.ctx, c)
+	result, err := r.Leader.Do(r.Ctx, c)
 	r.must(err)
-	r.must(Refused(result.Reason, "%T", c))
+	r.must(tenure.Refused(result.Reason, "%T", c))
 	return result
 }
 
 // state returns the master's state itself, for use while nothing is being committed.
 func (r *rig) state() (s *state.State) {
-	r.view(func(current *state.State) { s = current })
+	r.View(func(current *state.State) { s = current })
 	return s
 }
 
@@ -37,7 +38,7 @@ func (r *rig) record(node string) *member.Node {
 	return &nodes[slices.IndexFunc(nodes, func(n member.Node) bool { return n.Name == node })]
 }
 
-func (r *rig) stateOf(node string) member.State { return first(r.node(node)).State }
+func (r *rig) stateOf(node string) member.State { return first(r.Node(node)).State }
 
 func (r *rig) hasSession(number uint64) bool {
 	_, known := r.state().Members().Session(number)
@@ -58,7 +59,7 @@ func (r *rig) login(node string, changes ...func(*member.LoginRequest)) uint64 {
 	}
 	number := r.apply(state.Login{LoginRequest: req}).Login.Number
 	if r.m == nil { // on a desk
-		r.beats.Received(node, number, 0)
+		r.Beats.Received(node, number, 0)
 	} else {
 		r.m.LoggedIn(node, number)
 	}
@@ -86,7 +87,7 @@ func (r *rig) join(session uint64, policy retained.Policy, lease time.Duration) 
 	seq := r.requests[session]
 	join := state.Request{Seq: seq, Op: state.OpJoin, Name: fmt.Appendf(nil, "fs%d-%d", session, seq), Policy: policy, Lease: uint32(lease.Milliseconds())}
 	result := r.apply(&state.Batch{Groups: []state.Group{{Session: session, Requests: []state.Request{join}}}})
-	r.must(Refused(result.Replies[0].Reason, "join"))
+	r.must(tenure.Refused(result.Replies[0].Reason, "join"))
 	return session
 }
 
@@ -100,7 +101,7 @@ func (r *rig) enter(server string) {
 func (r *rig) expire(node string) member.NodeID {
 	r.t.Helper()
 	id := member.NodeID{Node: node, Incarnation: r.record(node).Incarnation}
-	r.apply(state.Expire{Term: r.number, NodeID: id, Seen: ^uint64(0), Reason: "silent"})
+	r.apply(state.Expire{Term: r.Number, NodeID: id, Seen: ^uint64(0), Reason: "silent"})
 	return id
 }
 
@@ -113,7 +114,7 @@ func (r *rig) fail(node string) member.NodeID {
 
 // getsAcks reports whether a heartbeat would be acknowledged after a confirmation. It is no sign of life.
 func (r *rig) getsAcks(session uint64) (acknowledged bool) {
-	r.beats.AcknowledgeSafe(map[uint64]heartbeat.Beat{session: {Number: 1}}, 0, func(uint64, uint64) { acknowledged = true })
+	r.Beats.AcknowledgeSafe(map[uint64]heartbeat.Beat{session: {Number: 1}}, 0, func(uint64, uint64) { acknowledged = true })
 	return acknowledged
 }
 

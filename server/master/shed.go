@@ -23,7 +23,7 @@ func (t *term) shedLocks(ctx context.Context) error {
 		}
 
 		if !above {
-			t.log.Warn("too many locks, asking nodes to release cached locks", "locks", locks, "high", high)
+			t.Log.Warn("too many locks, asking nodes to release cached locks", "locks", locks, "high", high)
 		}
 		above = true
 		t.m.cfg.Hub.ShedAbove(uint64(pressure.Share / 2))

@@ -18,20 +18,20 @@ func TestTakeover_BarrierAndConfigurationComeFirst(t *testing.T) {
 		r.want("founded", r.state().Disks().Cluster != "", true)
 		r.newTerm()
 		onCommit(r, func(state.ServerLeft) { time.Sleep(time.Second) })
-		earlier, err := r.batches.write(r.ctx, state.ServerLeft{Server: "lk2"})
+		earlier, err := r.batches.write(r.Ctx, state.ServerLeft{Server: "lk2"})
 		r.must(err)
 		r.m.cfg.FollowConfiguration = func(context.Context) { r.config.Lock.HeartbeatRate *= 2 }
 		r.must(r.takeover())
-		_, index, err := earlier.Wait(r.ctx)
+		_, index, err := earlier.Wait(r.Ctx)
 		r.must(err)
-		r.want("last entry before the term", r.before, index)
-		r.want("expiry", r.settings.expiry, 2*rigExpiry)
+		r.want("last entry before the term", r.Before, index)
+		r.want("expiry", r.Settings.Expiry, 2*rigExpiry)
 	})
 }
 
 func TestTakeover_RefusedAfterANewerTerm(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.apply(state.BeginTerm{Term: r.number + 5, Server: "lk2"})
+		r.apply(state.BeginTerm{Term: r.Number + 5, Server: "lk2"})
 		r.newTerm()
 		r.want("has taken over", r.takeover() == nil, false)
 	})
@@ -48,7 +48,7 @@ func TestTakeover_NeedsAgreementOfAMajority(t *testing.T) {
 			}
 			r.want("the term ends", errors.Is(r.watchAgreement(r.within(3*time.Second)), errDisagreement), !tt.serves)
 			r.newTerm()
-			r.ctx = r.within(3 * time.Second)
+			r.Ctx = r.within(3 * time.Second)
 			r.want("takes over", r.takeover() == nil, tt.serves)
 			r.want("stops", r.servers[r.m.cfg.Server].failed.Load(), tt.outvoted)
 		})
@@ -68,7 +68,7 @@ func TestTerm_FailedBatchEndsItAndItsStreams(t *testing.T) {
 				r.stop(r.m.cfg.Server)
 			}
 			r.want("the stream is open at first", succeeds(outbox.Take()), true)
-			r.must(r.m.Submit(r.ctx, "n1", g))
+			r.must(r.m.Submit(r.Ctx, "n1", g))
 			time.Sleep(rigExpiry / 2)
 			r.want("serves", r.m.Serving(), false)
 			r.want("the stream is open", succeeds(outbox.Take()), false)
@@ -84,11 +84,11 @@ func TestTerm_BeginsAgainWithAChangedExpiry(t *testing.T) {
 		var config atomic.Pointer[ccs.Config]
 		config.Store(r.config)
 		r.m.cfg.Cluster = config.Load
-		r.loops.Go(func() { r.m.Run(r.ctx) })
+		r.loops.Go(func() { r.m.Run(r.Ctx) })
 		r.await("the takeover", r.m.Serving)
 		changed := *r.config
 		changed.Lock.HeartbeatRate *= 2
 		config.Store(&changed)
-		r.await("the new expiry", func() bool { now := r.m.serving.Load(); return now != nil && now.settings.expiry == 2*rigExpiry })
+		r.await("the new expiry", func() bool { now := r.m.serving.Load(); return now != nil && now.Settings.Expiry == 2*rigExpiry })
 	})
 }

@@ -21,7 +21,7 @@ func wantOnlyIfConfirmed[C state.Command](r *rig, step func(context.Context), be
 	time.Sleep(time.Second)
 	r.want("proposed without a confirmation", proposed.Load(), false)
 	between()
-	step(r.ctx)
+	step(r.Ctx)
 	r.want("proposed with a confirmation", proposed.Load(), true)
 }
 
@@ -49,7 +49,7 @@ func TestUnconfirmed_EndsNoLease(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
 		r.join(r.login("n1"), retained.PolicyLease, rigExpiry)
 		id := r.expire("n1")
-		wantOnlyIfConfirmed[state.LeaseEnded](r, func(ctx context.Context) { r.commitLeaseEnd(ctx, r.log, id, time.Hour) }, func() {
+		wantOnlyIfConfirmed[state.LeaseEnded](r, func(ctx context.Context) { r.commitLeaseEnd(ctx, r.Log, id, time.Hour) }, func() {
 			r.want("state", r.stateOf("n1"), member.Expired)
 		})
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
@@ -25,7 +26,7 @@ func newPartition(r *rig) *partition {
 		result := r.apply(&state.Batch{Groups: []state.Group{{Session: p.sessions[i], Requests: []state.Request{
 			{Seq: 1, Op: state.OpJoin, Name: []byte("fs")}, {Seq: 2, Op: state.OpEnterView, Lockspace: 1},
 		}}}})
-		r.must(Refused(result.Replies[1].Reason, "entry into the view"))
+		r.must(tenure.Refused(result.Replies[1].Reason, "entry into the view"))
 	}
 	v := r.state().Views().View(1)
 	v.Phase, v.Members[0].Standing, v.Members[1].Standing = view.Ready, view.Present, view.Present
@@ -60,7 +61,7 @@ func TestUnreachable_OnlyASettledCutFences(t *testing.T) {
 			p.report()
 			change(p)
 			p.report()
-			r.must(r.expireSuspects(r.ctx))
+			r.must(r.expireSuspects(r.Ctx))
 			fenced := name == "settled"
 			r.want(name+": n1", r.stateOf("n1"), member.LoggedIn)
 			r.want(name+": n2 is expired as a live node", r.record("n2").Fence.Alive, fenced)

@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
@@ -44,7 +45,7 @@ func commonLevel(peers []replica.PeerStatus) (level uint32, release string) {
 }
 
 func isPresent(p *replica.PeerStatus) bool {
-	return p.Self || p.LastContact >= 0 && p.LastContact < ContactLimit
+	return p.Self || p.LastContact >= 0 && p.LastContact < tenure.ContactLimit
 }
 
 // foundersLevel is commonLevel for a cluster that is being founded. All its servers ran a moment ago, so it
@@ -52,7 +53,7 @@ func isPresent(p *replica.PeerStatus) bool {
 func (t *term) foundersLevel() (level uint32, release string) {
 	for began := time.Now(); ; {
 		level, release = commonLevel(t.m.cfg.Replica.Status().Peers)
-		if level != 0 || time.Since(began) > upgradePeriod || !timing.Sleep(t.ctx, time.Millisecond) {
+		if level != 0 || time.Since(began) > upgradePeriod || !timing.Sleep(t.Ctx, time.Millisecond) {
 			return level, release
 		}
 	}
@@ -83,7 +84,7 @@ func (t *term) raiseLevel(ctx context.Context) error {
 			continue
 		}
 		if err := t.raiseTo(ctx, level, release, ""); err != nil && ctx.Err() == nil {
-			t.log.Warn("upgrade not finished, will retry", "cluster_level", level, "err", err)
+			t.Log.Warn("upgrade not finished, will retry", "cluster_level", level, "err", err)
 		}
 	}
 	return nil
@@ -91,12 +92,12 @@ func (t *term) raiseLevel(ctx context.Context) error {
 
 // raiseTo puts a level in force, for an operator or unasked.
 func (t *term) raiseTo(ctx context.Context, level uint32, release, operator string) error {
-	result, err := t.do(ctx, state.RaiseLevel{Term: t.number, Level: level, Release: release})
+	result, err := t.Do(ctx, state.RaiseLevel{Term: t.Number, Level: level, Release: release})
 	if err == nil {
-		err = Refused(result.Reason, "level %d", level)
+		err = tenure.Refused(result.Reason, "level %d", level)
 	}
 	if err == nil {
-		t.log.Info("upgrade finished", "cluster_level", level, "version", release, "operator", operator)
+		t.Log.Info("upgrade finished", "cluster_level", level, "version", release, "operator", operator)
 	}
 	return err
 }
@@ -119,12 +120,12 @@ func (m *Master) HoldUpgrade(ctx context.Context, operator string) error {
 	if err != nil {
 		return err
 	}
-	result, err := t.do(ctx, state.HoldLevel{Term: t.number, Operator: operator})
+	result, err := t.Do(ctx, state.HoldLevel{Term: t.Number, Operator: operator})
 	if err == nil {
-		err = Refused(result.Reason, "hold by %s", operator)
+		err = tenure.Refused(result.Reason, "hold by %s", operator)
 	}
 	if err == nil {
-		t.log.Info("upgrade held", "operator", operator)
+		t.Log.Info("upgrade held", "operator", operator)
 	}
 	return err
 }
@@ -142,11 +143,11 @@ func (m *Master) FinishUpgrade(ctx context.Context, shown uint32, operator strin
 	m.cfg.Machine.View(func(s *state.State) { held = s.Upgrade().Held != "" })
 	switch {
 	case level == 0 && shown == 0 && held:
-		result, err := t.do(ctx, state.HoldLevel{Term: t.number})
+		result, err := t.Do(ctx, state.HoldLevel{Term: t.Number})
 		if err != nil {
 			return err
 		}
-		return Refused(result.Reason, "end the hold")
+		return tenure.Refused(result.Reason, "end the hold")
 	case level == 0:
 		return gulmerr.New(gulmerr.ErrWrongState, "there is no upgrade to finish: no lock server supports more than level %d, which the cluster has", m.cfg.Machine.ClusterLevel())
 	case err != nil:

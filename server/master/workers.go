@@ -8,10 +8,10 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// runWorkers keeps one worker running for each incarnation that list returns. It compares
+// RunWorkers keeps one worker running for each incarnation that list returns. It compares
 // them again after each change of the state, so a missed message can delay a worker but
 // never lose one.
-func (t *term) runWorkers(ctx context.Context, list func(*state.State) []member.NodeID, work func(context.Context, member.NodeID)) error {
+func (t *term) RunWorkers(ctx context.Context, list func(*state.State) []member.NodeID, work func(context.Context, member.NodeID)) error {
 	watcher := t.m.cfg.Hub.Watch()
 	defer t.m.cfg.Hub.Unwatch(watcher)
 	workers := map[member.NodeID]context.CancelFunc{}

@@ -1,4 +1,4 @@
-package master
+package tenure
 
 import (
 	"context"
@@ -30,16 +30,16 @@ func ServersAway(s *state.State) []string {
 	return away
 }
 
-// quorumWithout counts the servers that were heard of within a time. One whose acknowledgements do
+// QuorumWithout counts the servers that were heard of within a time. One whose acknowledgements do
 // not count for the log, since its disk may have forgotten something, does not count here.
-func quorumWithout(s replica.Status, node string, away []string, within time.Duration) bool {
+func QuorumWithout(s replica.Status, node string, away []string, within time.Duration) bool {
 	isServer := slices.ContainsFunc(s.Peers, func(p replica.PeerStatus) bool { return p.Voter && p.Name == node })
-	return !isServer || spareServers(s, append(slices.Clone(away), node), within) >= 0
+	return !isServer || SpareServers(s, append(slices.Clone(away), node), within) >= 0
 }
 
-// spareServers returns how many of the servers that count may fail before the others have no quorum, less
+// SpareServers returns how many of the servers that count may fail before the others have no quorum, less
 // than 0 if they have none now. Those that are away do not count.
-func spareServers(s replica.Status, away []string, within time.Duration) int {
+func SpareServers(s replica.Status, away []string, within time.Duration) int {
 	voters, reachable := 0, 0
 	for _, p := range s.Peers {
 		if !p.Voter {
@@ -54,30 +54,30 @@ func spareServers(s replica.Status, away []string, within time.Duration) int {
 	return reachable - (voters/2 + 1)
 }
 
-// confirmQuorumWithout reports whether the other lock servers have a quorum without the given
+// ConfirmQuorumWithout reports whether the other lock servers have a quorum without the given
 // one, by what they have answered since the call: one that failed a moment ago does not count.
 // Those called others do not count. It waits for those that were heard of lately, up to ContactLimit.
 // The caller has begun a departure, which ends when the state knows that the server is away.
-func (r reader) confirmQuorumWithout(ctx context.Context, node string, others ...string) bool {
+func (r Reader) ConfirmQuorumWithout(ctx context.Context, node string, others ...string) bool {
 	var away []string
-	r.view(func(s *state.State) { away = append(ServersAway(s), others...) })
+	r.View(func(s *state.State) { away = append(ServersAway(s), others...) })
 	for began := time.Now(); ; {
-		s := r.servers()
-		if quorumWithout(s, node, away, time.Since(began)) {
+		s := r.Servers()
+		if QuorumWithout(s, node, away, time.Since(began)) {
 			return true
 		}
-		if hopeless := !quorumWithout(s, node, away, ContactLimit); hopeless || !timing.Sleep(ctx, contactPoll) {
+		if hopeless := !QuorumWithout(s, node, away, ContactLimit); hopeless || !timing.Sleep(ctx, contactPoll) {
 			return false
 		}
 	}
 }
 
-// departure has one element while a lock server logs out or is about to be cut off, and room for no more.
-type departure chan struct{}
+// Departure has one element while a lock server logs out or is about to be cut off, and room for no more.
+type Departure chan struct{}
 
-// begin waits until no other lock server is logging out or about to be cut off: two of
-// them must not count on each other. end follows. The error is ctx's.
-func (d departure) begin(ctx context.Context) error {
+// Begin waits until no other lock server is logging out or about to be cut off: two of
+// them must not count on each other. End follows. The error is ctx's.
+func (d Departure) Begin(ctx context.Context) error {
 	select {
 	case d <- struct{}{}:
 		return nil
@@ -86,4 +86,4 @@ func (d departure) begin(ctx context.Context) error {
 	}
 }
 
-func (d departure) end() { <-d }
+func (d Departure) End() { <-d }

@@ -1,4 +1,4 @@
-package master
+package tenure
 
 import (
 	"sync"
@@ -11,16 +11,16 @@ const (
 	roundSlot  = time.Minute
 )
 
-// rounds records how long rounds to a majority took: commits of the master's own
+// Rounds records how long rounds to a majority took: commits of the master's own
 // commands, and confirmations that it is the master.
-type rounds struct {
+type Rounds struct {
 	mu      sync.Mutex
 	slowest [roundSlots]time.Duration // newest slot first
 	slot    time.Time                 // beginning of the newest slot
 }
 
-// record adds a round that succeeded.
-func (r *rounds) record(took time.Duration) {
+// Record adds a round that succeeded.
+func (r *Rounds) Record(took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.advance(time.Now())
@@ -29,7 +29,7 @@ func (r *rounds) record(took time.Duration) {
 
 // advance drops slots that are too old, until the newest one contains now. The caller
 // holds mu.
-func (r *rounds) advance(now time.Time) {
+func (r *Rounds) advance(now time.Time) {
 	if r.slot.IsZero() {
 		r.slot = now
 	}
@@ -44,8 +44,8 @@ func (r *rounds) advance(now time.Time) {
 	}
 }
 
-// worst returns the slowest round of the last ten minutes, 0 if there was none.
-func (r *rounds) worst() (worst time.Duration) {
+// Worst returns the slowest round of the last ten minutes, 0 if there was none.
+func (r *Rounds) Worst() (worst time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.advance(time.Now())

@@ -1,0 +1,23 @@
+package tenure
+
+import (
+	"testing"
+
+	"lock_gulmd/server/replica"
+)
+
+// TestQuorumWithout_doubtfulServer: after an election in doubt the servers that won it must be able to
+// fence the machine of the one that is missing. Otherwise the doubt never ends, and no disk is trusted
+// again.
+func TestQuorumWithout_doubtfulServer(t *testing.T) {
+	for _, counts := range []bool{false, true} {
+		s := replica.Status{Peers: []replica.PeerStatus{
+			{Name: "lk1", Voter: true, Self: true},
+			{Name: "lk2", Voter: true, Doubtful: true, Counts: counts},
+			{Name: "lk3", Voter: true, LastContact: -1},
+		}}
+		if got := QuorumWithout(s, "lk3", nil, ContactLimit); got != counts {
+			t.Errorf("acknowledgements count: %v, quorum without lk3: %v", counts, got)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/heartbeat"
+	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -17,8 +18,8 @@ import (
 // for more than half of what it is allowed.
 func TestTiming_Missing(t *testing.T) {
 	n := member.Node{Name: "n1", Incarnation: 1}
-	tm := &expiry{Tenure: &tenure.Tenure{Settings: tenure.Settings{Expiry: rigExpiry}}}
-	half := timing.MissingSilence(rigExpiry)
+	tm := &expiry{Tenure: &tenure.Tenure{Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
+	half := timing.MissingSilence(rigtest.Expiry)
 	for silent, missing := range map[time.Duration]bool{half: false, half + instant: true} {
 		l := &look{
 			sessions: []heartbeat.Watched{{Session: &member.Session{Number: 1, Node: "n1"}, Silent: silent}},

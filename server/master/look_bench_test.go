@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/server/master/internal/heartbeat"
+	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -21,7 +22,7 @@ func BenchmarkLook(b *testing.B) {
 			b.Fatal(r.Reason)
 		}
 	}
-	t := &expiry{Tenure: &tenure.Tenure{Beats: heartbeat.New(2 * time.Second), Settings: tenure.Settings{Expiry: rigExpiry}}}
+	t := &expiry{Tenure: &tenure.Tenure{Beats: heartbeat.New(2 * time.Second), Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}}}

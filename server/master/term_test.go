@@ -9,31 +9,32 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
 )
 
 func TestTakeover_BarrierAndConfigurationComeFirst(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.want("founded", r.state().Disks().Cluster != "", true)
-		r.newTerm()
-		onCommit(r, func(state.ServerLeft) { time.Sleep(time.Second) })
+		r.Want("founded", r.State().Disks().Cluster != "", true)
+		r.NewTerm()
+		rigtest.OnCommit(r.Rig, func(state.ServerLeft) { time.Sleep(time.Second) })
 		earlier, err := r.batches.write(r.Ctx, state.ServerLeft{Server: "lk2"})
-		r.must(err)
-		r.m.cfg.FollowConfiguration = func(context.Context) { r.config.Lock.HeartbeatRate *= 2 }
-		r.must(r.takeover())
+		r.Must(err)
+		r.m.cfg.FollowConfiguration = func(context.Context) { r.Config.Lock.HeartbeatRate *= 2 }
+		r.Must(r.takeover())
 		_, index, err := earlier.Wait(r.Ctx)
-		r.must(err)
-		r.want("last entry before the term", r.Before, index)
-		r.want("expiry", r.Settings.Expiry, 2*rigExpiry)
+		r.Must(err)
+		r.Want("last entry before the term", r.Before, index)
+		r.Want("expiry", r.Settings.Expiry, 2*rigtest.Expiry)
 	})
 }
 
 func TestTakeover_RefusedAfterANewerTerm(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.apply(state.BeginTerm{Term: r.Number + 5, Server: "lk2"})
-		r.newTerm()
-		r.want("has taken over", r.takeover() == nil, false)
+		r.Apply(state.BeginTerm{Term: r.Number + 5, Server: "lk2"})
+		r.NewTerm()
+		r.Want("has taken over", r.takeover() == nil, false)
 	})
 }
 
@@ -43,14 +44,14 @@ func TestTakeover_NeedsAgreementOfAMajority(t *testing.T) {
 		serves, outvoted bool
 	}{{[2]uint64{0, 1}, true, false}, {[2]uint64{1, 2}, false, false}, {[2]uint64{1, 1}, false, true}} {
 		onRig(t, 3, func(r *rig) {
-			for i, name := range r.standbys {
-				r.servers[name].skew.Store(tt.skews[i])
+			for i, name := range r.Standbys {
+				r.Machines[name].Skew.Store(tt.skews[i])
 			}
-			r.want("the term ends", errors.Is(r.watchAgreement(r.within(3*time.Second)), errDisagreement), !tt.serves)
-			r.newTerm()
-			r.Ctx = r.within(3 * time.Second)
-			r.want("takes over", r.takeover() == nil, tt.serves)
-			r.want("stops", r.servers[r.m.cfg.Server].failed.Load(), tt.outvoted)
+			r.Want("the term ends", errors.Is(r.watchAgreement(r.Within(3*time.Second)), errDisagreement), !tt.serves)
+			r.NewTerm()
+			r.Ctx = r.Within(3 * time.Second)
+			r.Want("takes over", r.takeover() == nil, tt.serves)
+			r.Want("stops", r.Machines[r.m.cfg.Server].Failed.Load(), tt.outvoted)
 		})
 	}
 }
@@ -58,37 +59,37 @@ func TestTakeover_NeedsAgreementOfAMajority(t *testing.T) {
 func TestTerm_FailedBatchEndsItAndItsStreams(t *testing.T) {
 	for _, inFlight := range []bool{false, true} {
 		onRig(t, 3, func(r *rig) {
-			g := group(r.holder("n1"), 2, 3)
-			r.newTerm()
-			ended := r.loop(func(context.Context) error { return r.run() })
-			r.await("the takeover", r.m.Serving)
+			g := group(r.Holder("n1"), 2, 3)
+			r.NewTerm()
+			ended := r.Loop(func(context.Context) error { return r.run() })
+			r.Await("the takeover", r.m.Serving)
 			outbox := r.m.cfg.Hub.Attach(g.Session, session.Message{})
-			r.stop(r.standbys...)
+			r.Stop(r.Standbys...)
 			if !inFlight {
-				r.stop(r.m.cfg.Server)
+				r.Stop(r.m.cfg.Server)
 			}
-			r.want("the stream is open at first", succeeds(outbox.Take()), true)
-			r.must(r.m.Submit(r.Ctx, "n1", g))
-			time.Sleep(rigExpiry / 2)
-			r.want("serves", r.m.Serving(), false)
-			r.want("the stream is open", succeeds(outbox.Take()), false)
+			r.Want("the stream is open at first", rigtest.Succeeds(outbox.Take()), true)
+			r.Must(r.m.Submit(r.Ctx, "n1", g))
+			time.Sleep(rigtest.Expiry / 2)
+			r.Want("serves", r.m.Serving(), false)
+			r.Want("the stream is open", rigtest.Succeeds(outbox.Take()), false)
 			r.cancel()
-			r.want("the outcome is unknown", errors.Is(<-ended, gulmerr.ErrUnavailable), inFlight)
+			r.Want("the outcome is unknown", errors.Is(<-ended, gulmerr.ErrUnavailable), inFlight)
 		})
 	}
 }
 
 func TestTerm_BeginsAgainWithAChangedExpiry(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.newTerm()
+		r.NewTerm()
 		var config atomic.Pointer[ccs.Config]
-		config.Store(r.config)
+		config.Store(r.Config)
 		r.m.cfg.Cluster = config.Load
-		r.loops.Go(func() { r.m.Run(r.Ctx) })
-		r.await("the takeover", r.m.Serving)
-		changed := *r.config
+		r.Loops.Go(func() { r.m.Run(r.Ctx) })
+		r.Await("the takeover", r.m.Serving)
+		changed := *r.Config
 		changed.Lock.HeartbeatRate *= 2
 		config.Store(&changed)
-		r.await("the new expiry", func() bool { now := r.m.serving.Load(); return now != nil && now.Settings.Expiry == 2*rigExpiry })
+		r.Await("the new expiry", func() bool { now := r.m.serving.Load(); return now != nil && now.Settings.Expiry == 2*rigtest.Expiry })
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -21,14 +22,14 @@ type partition struct {
 func newPartition(r *rig) *partition {
 	p := &partition{rig: r}
 	for i, node := range []string{"n1", "n2"} {
-		p.sessions[i] = r.login(node)
-		p.says[1-i] = SilentPeer{Number: r.record(node).Number, Incarnation: 1, Silent: rigExpiry, Addresses: []string{node}, Awaited: true}
-		result := r.apply(&state.Batch{Groups: []state.Group{{Session: p.sessions[i], Requests: []state.Request{
+		p.sessions[i] = r.Login(node)
+		p.says[1-i] = SilentPeer{Number: r.Record(node).Number, Incarnation: 1, Silent: rigtest.Expiry, Addresses: []string{node}, Awaited: true}
+		result := r.Apply(&state.Batch{Groups: []state.Group{{Session: p.sessions[i], Requests: []state.Request{
 			{Seq: 1, Op: state.OpJoin, Name: []byte("fs")}, {Seq: 2, Op: state.OpEnterView, Lockspace: 1},
 		}}}})
-		r.must(tenure.Refused(result.Replies[1].Reason, "entry into the view"))
+		r.Must(tenure.Refused(result.Replies[1].Reason, "entry into the view"))
 	}
-	v := r.state().Views().View(1)
+	v := r.State().Views().View(1)
 	v.Phase, v.Members[0].Standing, v.Members[1].Standing = view.Ready, view.Present, view.Present
 	return p
 }
@@ -45,27 +46,27 @@ func TestUnreachable_OnlyASettledCutFences(t *testing.T) {
 		"settled":            func(*partition) {},
 		"old incarnation":    func(p *partition) { p.says[0].Incarnation = 0 },
 		"one-sided":          func(p *partition) { p.says[0].Silent = 0 },
-		"short":              func(p *partition) { p.says[0].Silent = rigExpiry - 1 },
+		"short":              func(p *partition) { p.says[0].Silent = rigtest.Expiry - 1 },
 		"unused network":     func(p *partition) { p.says[0].Awaited, p.says[1].Awaited = false, false },
 		"assigning journals": func(p *partition) { p.says[0].SlotUnknown, p.says[1].SlotUnknown = true, true },
 		"new group":          func(p *partition) { p.verdicts = nil },
-		"silent member":      func(p *partition) { time.Sleep(rigExpiry * 2 / 3); p.sessions[0] = 99 },
-		"another suspect":    func(p *partition) { p.holder("n3"); p.look(); time.Sleep(2 * rigExpiry) },
-		"stalled master":     func(p *partition) { p.stall() },
+		"silent member":      func(p *partition) { time.Sleep(rigtest.Expiry * 2 / 3); p.sessions[0] = 99 },
+		"another suspect":    func(p *partition) { p.Holder("n3"); p.look(); time.Sleep(2 * rigtest.Expiry) },
+		"stalled master":     func(p *partition) { p.Stall() },
 	} {
 		onRig(t, 1, func(r *rig) {
 			p := newPartition(r)
 			p.report()
 			r.look()
-			time.Sleep(rigExpiry)
+			time.Sleep(rigtest.Expiry)
 			p.report()
 			change(p)
 			p.report()
-			r.must(r.expireSuspects(r.Ctx))
+			r.Must(r.expireSuspects(r.Ctx))
 			fenced := name == "settled"
-			r.want(name+": n1", r.stateOf("n1"), member.LoggedIn)
-			r.want(name+": n2 is expired as a live node", r.record("n2").Fence.Alive, fenced)
-			r.want(name+": n2 gets acknowledgements", r.getsAcks(p.sessions[1]), !fenced)
+			r.Want(name+": n1", r.StateOf("n1"), member.LoggedIn)
+			r.Want(name+": n2 is expired as a live node", r.Record("n2").Fence.Alive, fenced)
+			r.Want(name+": n2 gets acknowledgements", r.GetsAcks(p.sessions[1]), !fenced)
 		})
 	}
 }

@@ -4,9 +4,28 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/server/master/internal/arrival"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
+
+// Conflict says whether two machines use the name of one node.
+type Conflict = arrival.Conflict
+
+// The conflicts.
+const (
+	// NoConflict: the machine has booted again, and waits only until its earlier incarnation
+	// has lost its locks, or for the fence if reboots are not trusted.
+	NoConflict = arrival.NoConflict
+	// PossibleConflict: it is not known whether it is the same machine.
+	PossibleConflict = arrival.PossibleConflict
+	// TwoMachines use the name.
+	TwoMachines = arrival.TwoMachines
+)
+
+// Claim is an attempt to log in with the name of a node whose earlier incarnation has not
+// ended.
+type Claim = arrival.Claim
 
 // Awaited returns how long a node still has to come back after a start of the whole cluster
 // before it is fenced, false if it is not awaited or this server does not serve. Call it in
@@ -18,7 +37,7 @@ func (m *Master) Awaited(s *state.State, n *member.Node) (time.Duration, bool) {
 // AwaitedIn returns Awaited for any number of nodes of one View. It looks at the waiting requests at most once.
 func (m *Master) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bool) {
 	t := m.serving.Load()
-	awaited := sync.OnceValue(func() map[string]bool { return t.arrivals.awaited(s) })
+	awaited := sync.OnceValue(func() map[string]bool { return t.arrivals.Awaited(s) })
 	return func(n *member.Node) (time.Duration, bool) {
 		if t == nil || !n.Awaited || !awaited()[n.Name] {
 			return 0, false
@@ -34,7 +53,7 @@ func (m *Master) Claim(node string) (Claim, bool) {
 	if t == nil {
 		return Claim{}, false
 	}
-	return t.arrivals.claimOf(node)
+	return t.arrivals.ClaimOf(node)
 }
 
 // Replaces returns the incarnation that a login may replace because the machine has booted
@@ -43,7 +62,7 @@ func (m *Master) Claim(node string) (Claim, bool) {
 // its own clock. With trust_reboot = no there is none. address is where the login comes from.
 func (m *Master) Replaces(req member.LoginRequest, address string) uint64 {
 	if t := m.serving.Load(); t != nil {
-		return t.arrivals.replaces(req, address)
+		return t.arrivals.Replaces(req, address)
 	}
 	return 0
 }

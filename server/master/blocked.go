@@ -37,7 +37,7 @@ func (f *fencing) fenceBlocked(l member.NodeID) string {
 		n, _ := s.Members().Node(l.Node)
 		incomplete = f.isIncomplete(s)
 		paused = s.Breaker().Paused && n.Fence.Operator == ""
-		awaited = f.arrivals.awaited(s)[l.Node]
+		awaited = f.arrivals.Awaited(s)[l.Node]
 		returns = s.ReturnEndsFence(l.Node)
 		away = tenure.ServersAway(s)
 		onSettles = n.Ledger.PowerOn.Settles()
@@ -52,7 +52,7 @@ func (f *fencing) fenceBlocked(l member.NodeID) string {
 		return blockedByStart
 	case returns && f.Follows(l.Node):
 		return blockedByReturn // it is about to enter, which ends the fence
-	case f.arrivals.hasRebooted(l), expected:
+	case f.arrivals.HasRebooted(l), expected:
 		return blockedByBoot
 	case f.Clock() < onSettles:
 		return blockedByOn

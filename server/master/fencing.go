@@ -5,14 +5,23 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
+
+// returning says which machines are on their way back, and must not be fenced.
+type returning interface {
+	// Awaited returns the nodes that have time to come back after a start of the whole cluster.
+	Awaited(*state.State) map[string]bool
+	// HasRebooted reports whether the machine of an incarnation has booted since.
+	HasRebooted(member.NodeID) bool
+}
 
 // fencing does all that a term does with fence devices: fences, power-ons, rehearsals, and the wait for late agents.
 // It learns of expired nodes only from the state.
 type fencing struct {
 	*tenure.Tenure
-	arrivals *arrivals
+	arrivals returning
 	// isIncomplete reports whether this is a recovered cluster that must not touch any machine yet.
 	isIncomplete func(*state.State) bool
 	// devices and reports outlive the term.

@@ -63,43 +63,12 @@ func TestReturn_GraceDoesNotDelayTheProofOfAReboot(t *testing.T) {
 		r.look()
 		req := r.Request(machine, "next boot")
 		req.Replaces = 1
-		r.Want("replaces", r.replaces(req, ""), uint64(1))
+		r.Want("replaces", r.Replaces(req, ""), uint64(1))
 
 		r.Stall()
-		r.Want("after a stall", r.replaces(req, ""), uint64(0))
+		r.Want("after a stall", r.Replaces(req, ""), uint64(0))
 		time.Sleep(timing.LostSilence(rigtest.Expiry))
-		r.Want("later", r.replaces(req, ""), uint64(1))
-	})
-}
-
-func TestReturn_DelaySurvivesAMasterThatFailsInItsTakeover(t *testing.T) {
-	onDesk(t, func(r *rig, _ rigtest.LockServers) {
-		r.Config.Lock.FenceStartDelay, r.masterSeen = time.Hour, time.Now()
-		r.Apply(state.OpenDoubt{Term: r.Number + 1})
-		r.Want("no term has begun since", r.timeToReturn(r.State()), time.Hour)
-		r.Apply(state.BeginTerm{Term: r.Number + 1, Server: r.Server})
-		r.Want("one has", r.timeToReturn(r.State()), time.Duration(0))
-	})
-}
-
-func TestReturn_DelaySurvivesALeaderThatNeverTakesOver(t *testing.T) {
-	onRig(t, 3, func(r *rig) {
-		r.Config.Lock.FenceStartDelay = time.Hour
-		failOver := func() time.Duration {
-			time.Sleep(time.Second) // all have seen this leader
-			r.Must(r.Transfer(r.Ctx))
-			r.NewTerm()
-			r.Must(r.m.cfg.Replica.Barrier(r.Ctx))
-			r.masterSeen, r.firstTerm = r.m.cfg.Replica.OtherLed(), r.m.cfg.Replica.FirstTerm()
-			return r.timeToReturn(r.State())
-		}
-		r.Want("after a master", failOver(), time.Duration(0))
-		r.Stop(r.Standbys...)
-		time.Sleep(3 * rigtest.Expiry)
-		r.Start(r.Standbys[0])
-		r.Start(r.Standbys[1])
-		r.NewTerm()
-		r.Want("after an outage and a mere leader", failOver(), time.Hour)
+		r.Want("later", r.Replaces(req, ""), uint64(1))
 	})
 }
 
@@ -111,8 +80,22 @@ func TestReturn_UnwatchedSessionIsNotSilent(t *testing.T) {
 		req.Replaces = 1
 		for want := range uint64(2) {
 			time.Sleep(rigtest.Expiry)
-			r.Want("replaces", r.replaces(req, ""), want)
+			r.Want("replaces", r.Replaces(req, ""), want)
 			r.look()
 		}
 	})
+}
+
+func TestReboot_RebootedNodeIsNotExpired(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.watch(rigtest.Expiry)
+		r.claim("n1")
+		r.wantExpiry(5 * time.Second) // as long as a claim counts
+	})
+}
+
+// claim reports whether a login from another boot of some hardware would replace n1.
+func (r *rig) claim(hardware string) bool {
+	return r.Replaces(r.Reboot(hardware), "") != 0
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/server/master/internal/arrival"
 	"lock_gulmd/server/member"
 )
 
@@ -31,7 +32,7 @@ func (r *returns) expected(id member.NodeID, answers bool) bool {
 		r.since[id] = time.Now()
 	}
 	at, back := r.since[id]
-	return back && time.Since(at) < returnGrace
+	return back && time.Since(at) < arrival.ReturnGrace
 }
 
 // forget is for an incarnation whose fence is over.

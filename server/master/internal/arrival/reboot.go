@@ -1,4 +1,4 @@
-package master
+package arrival
 
 import (
 	"time"
@@ -8,7 +8,9 @@ import (
 	"lock_gulmd/server/state"
 )
 
-func (a *arrivals) replaces(req member.LoginRequest, address string) uint64 {
+// Replaces returns the incarnation that a login from address may replace because its machine has booted since, 0 if
+// there is none.
+func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 	var n member.Node
 	var sessions []member.Session
 	sameMachine := false
@@ -44,7 +46,7 @@ func (a *arrivals) replaces(req member.LoginRequest, address string) uint64 {
 
 // locksLost reports whether an incarnation has lost its locks by its own clock. claimed is
 // since when another boot of the node wants to log in.
-func (a *arrivals) locksLost(n *member.Node, sessions []member.Session, claimed time.Time) bool {
+func (a *Arrivals) locksLost(n *member.Node, sessions []member.Session, claimed time.Time) bool {
 	limit := time.Duration(0)
 	for i := range sessions {
 		limit = max(limit, timing.LostSilence(a.AllowedSilence(&sessions[i])))
@@ -66,6 +68,6 @@ func (a *arrivals) locksLost(n *member.Node, sessions []member.Session, claimed 
 	return true
 }
 
-// returnGrace is how long the fence of a machine that is back waits for the login that proves
+// ReturnGrace is how long the fence of a machine that is back waits for the login that proves
 // its reboot.
-const returnGrace = 3 * time.Second
+const ReturnGrace = 3 * time.Second

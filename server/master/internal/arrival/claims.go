@@ -1,4 +1,4 @@
-package master
+package arrival
 
 import (
 	"log/slog"
@@ -132,9 +132,9 @@ func (x *claims) of(node string) (Claim, bool) {
 	return c, known && time.Since(c.last) <= claimPeriod
 }
 
-// hasRebooted reports whether the machine of an incarnation has booted since, so that its next
+// HasRebooted reports whether the machine of an incarnation has booted since, so that its next
 // login ends the incarnation and no fence is needed.
-func (a *arrivals) hasRebooted(id member.NodeID) bool {
+func (a *Arrivals) HasRebooted(id member.NodeID) bool {
 	c, lately := a.claims.of(id.Node)
 	same := c.incarnation == id.Incarnation && !c.copied && time.Since(c.lastSame) <= claimPeriod
 	return lately && same && a.Settings.TrustReboot
@@ -142,12 +142,14 @@ func (a *arrivals) hasRebooted(id member.NodeID) bool {
 
 // needsFence reports whether a machine wants to log in with the name of a node and can do so only
 // after its earlier incarnation is fenced.
-func (a *arrivals) needsFence(node string) bool {
+func (a *Arrivals) needsFence(node string) bool {
 	c, lately := a.claims.of(node)
 	return lately && (c.Conflict != NoConflict || !a.Settings.TrustReboot) || a.claims.fromSameBoot(node)
 }
 
-func (a *arrivals) claimOf(node string) (Claim, bool) {
+// ClaimOf returns the newest attempt to log in that a node's present incarnation is in the way of, false if there
+// was none lately.
+func (a *Arrivals) ClaimOf(node string) (Claim, bool) {
 	n, _ := a.Node(node)
 	c, lately := a.claims.of(node)
 	return c, lately && c.incarnation == n.Incarnation

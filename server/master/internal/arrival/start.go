@@ -1,4 +1,4 @@
-package master
+package arrival
 
 import (
 	"slices"
@@ -11,9 +11,9 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// arrivals knows which machines are on their way back, after a start of the whole cluster or a reboot. Expiry and
+// Arrivals knows which machines are on their way back, after a start of the whole cluster or a reboot. Expiry and
 // fencing both wait for them.
-type arrivals struct {
+type Arrivals struct {
 	*tenure.Tenure
 	// masterSeen is when this server had last seen a master before the term, zero if it has seen none since its start.
 	masterSeen time.Time
@@ -21,17 +21,18 @@ type arrivals struct {
 	firstTerm uint64
 	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
 	predecessor string
-	// firstBack is when nodesBack first found a session, nil before.
+	// firstBack is when NodesBack first found a session, nil before.
 	firstBack atomic.Pointer[time.Time]
 	claims    claims
 }
 
-func newArrivals(t *tenure.Tenure, masterSeen time.Time) *arrivals {
-	return &arrivals{Tenure: t, masterSeen: masterSeen, claims: claims{byNode: map[string]Claim{}, sameBoot: map[string]time.Time{}}}
+// New returns the arrivals of a term. masterSeen is when this server last saw a master, zero if it has seen none.
+func New(t *tenure.Tenure, masterSeen time.Time) *Arrivals {
+	return &Arrivals{Tenure: t, masterSeen: masterSeen, claims: claims{byNode: map[string]Claim{}, sameBoot: map[string]time.Time{}}}
 }
 
-// begin returns how long nodes have to come back. The takeover calls it with the state before the term.
-func (a *arrivals) begin(s *state.State, firstTerm uint64) time.Duration {
+// Begin returns how long nodes have to come back. The takeover calls it with the state before the term.
+func (a *Arrivals) Begin(s *state.State, firstTerm uint64) time.Duration {
 	a.firstTerm = firstTerm
 	await := a.timeToReturn(s)
 	if await == 0 {
@@ -45,7 +46,7 @@ func (a *arrivals) begin(s *state.State, firstTerm uint64) time.Duration {
 // since its own start, or for so long that every node may have lost its locks. While a doubt is
 // open each change of masters takes that long, so only the doubt's first master, or one that has
 // started since, gives them time. A cluster that was recovered from one server gives none.
-func (a *arrivals) timeToReturn(s *state.State) time.Duration {
+func (a *Arrivals) timeToReturn(s *state.State) time.Duration {
 	seen, d := a.masterSeen, s.Doubt()
 	if d.Former {
 		return 0 // every node is expired, and none of them is spared
@@ -57,16 +58,16 @@ func (a *arrivals) timeToReturn(s *state.State) time.Duration {
 	return a.Cluster().Lock.FenceStartDelay
 }
 
-// awaited returns the nodes that are not fenced yet because they have time to come back after
+// Awaited returns the nodes that are not fenced yet because they have time to come back after
 // a start of the whole cluster: they have given no sign of life since, and neither their own
 // login nor a request of a living session waits for their fence. For a node that was expired before, see
 // resumesAtStart.
-func (a *arrivals) awaited(s *state.State) map[string]bool {
+func (a *Arrivals) Awaited(s *state.State) map[string]bool {
 	if s.ReturnBy() == 0 {
 		return nil
 	}
 	awaited := map[string]bool{}
-	back := a.nodesBack(s)
+	back := a.NodesBack(s)
 	for _, n := range s.Members().Nodes() {
 		if n.State == member.Expired && (n.Fence.Operator != "" || resumesAtStart(&n.Fence, back, s.Doubt().Open())) {
 			continue
@@ -106,9 +107,9 @@ func resumesAtStart(f *member.Fence, nodesBack, inDoubt bool) bool {
 	})
 }
 
-// nodesBack reports whether a session that uses locks came more than returnGrace ago. Machines that boot together come
+// NodesBack reports whether a session that uses locks came more than returnGrace ago. Machines that boot together come
 // back together, so the others get that moment.
-func (a *arrivals) nodesBack(s *state.State) bool {
+func (a *Arrivals) NodesBack(s *state.State) bool {
 	uses := func(x member.Session) bool {
 		return !x.Expired && !x.Flags.Has(member.Server) && a.Beats.IsHeard(x.Number)
 	}
@@ -117,5 +118,5 @@ func (a *arrivals) nodesBack(s *state.State) bool {
 	}
 	now := time.Now()
 	a.firstBack.CompareAndSwap(nil, &now)
-	return now.Sub(*a.firstBack.Load()) > returnGrace
+	return now.Sub(*a.firstBack.Load()) > ReturnGrace
 }

@@ -107,8 +107,9 @@ func TestExpiry_ForwardedSessionGetsTimeAfterItsForwarderFails(t *testing.T) {
 
 func TestExpiry_NotWhileTheQueueIsFull(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		g := group(r.Holder("n1"), 2, 3)
-		r.batches.queue.capacity = 1
+		r.maxQueued = 1
+		r.Elect()
+		g := rigtest.Group(r.Holder("n1"), 2, 3)
 		r.Must(r.m.Submit(r.Ctx, "n1", g))
 		blocked := r.Loop(func(context.Context) error { return r.m.Submit(r.Within(2*rigtest.Expiry), "n1", g) })
 		r.watch(2 * rigtest.Expiry)

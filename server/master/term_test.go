@@ -19,7 +19,7 @@ func TestTakeover_BarrierAndConfigurationComeFirst(t *testing.T) {
 		r.Want("founded", r.State().Disks().Cluster != "", true)
 		r.NewTerm()
 		rigtest.OnCommit(r.Rig, func(state.ServerLeft) { time.Sleep(time.Second) })
-		earlier, err := r.batches.write(r.Ctx, state.ServerLeft{Server: "lk2"})
+		earlier, err := r.batches.Write(r.Ctx, state.ServerLeft{Server: "lk2"})
 		r.Must(err)
 		r.m.cfg.FollowConfiguration = func(context.Context) { r.Config.Lock.HeartbeatRate *= 2 }
 		r.Must(r.takeover())
@@ -59,7 +59,7 @@ func TestTakeover_NeedsAgreementOfAMajority(t *testing.T) {
 func TestTerm_FailedBatchEndsItAndItsStreams(t *testing.T) {
 	for _, inFlight := range []bool{false, true} {
 		onRig(t, 3, func(r *rig) {
-			g := group(r.Holder("n1"), 2, 3)
+			g := rigtest.Group(r.Holder("n1"), 2, 3)
 			r.NewTerm()
 			ended := r.Loop(func(context.Context) error { return r.run() })
 			r.Await("the takeover", r.m.Serving)

@@ -153,3 +153,12 @@ func (r *Rig) Reboot(hardware string) member.LoginRequest {
 	req.Replaces, req.Hardware = 1, boot.NamedHardware(hardware)
 	return req
 }
+
+// Group makes a group of a session with requests from to to-1.
+func Group(session uint64, from, to int) state.Group {
+	g := state.Group{Session: session}
+	for seq := from; seq < to; seq++ {
+		g.Requests = append(g.Requests, state.Request{Seq: uint64(seq)})
+	}
+	return g
+}

@@ -1,4 +1,4 @@
-package master
+package batch
 
 import (
 	"context"
@@ -6,17 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/state"
 )
-
-// group makes a group of a session with requests from to to-1.
-func group(session uint64, from, to int) state.Group {
-	g := state.Group{Session: session}
-	for seq := from; seq < to; seq++ {
-		g.Requests = append(g.Requests, state.Request{Seq: uint64(seq)})
-	}
-	return g
-}
 
 func push(t *testing.T, q *queue, node string, g state.Group) {
 	t.Helper()
@@ -41,10 +33,10 @@ func take(q *queue, limit int) (b batch) {
 // which they went in, also if a group is split.
 func TestQueue_KeepsOrder(t *testing.T) {
 	q := newQueue(1000, 2)
-	push(t, q, "n1", group(1, 1, 6))
-	push(t, q, "n2", group(2, 1, 2*turn+2))
-	push(t, q, "n1", group(1, 6, 7))
-	push(t, q, "n1", group(3, 1, 4))
+	push(t, q, "n1", rigtest.Group(1, 1, 6))
+	push(t, q, "n2", rigtest.Group(2, 1, 2*turn+2))
+	push(t, q, "n1", rigtest.Group(1, 6, 7))
+	push(t, q, "n1", rigtest.Group(3, 1, 4))
 
 	got := map[uint64][]uint64{}
 	for groups := takeApplied(q, 8); groups != nil; groups = takeApplied(q, 8) {
@@ -80,10 +72,10 @@ func TestQueue_KeepsOrder(t *testing.T) {
 func TestQueue_BusyNodeDelaysOthersByOneTurn(t *testing.T) {
 	q := newQueue(1<<16, 2)
 	for session := range uint64(48) {
-		push(t, q, "busy", group(session+1, 1, 1025))
+		push(t, q, "busy", rigtest.Group(session+1, 1, 1025))
 	}
-	push(t, q, "quiet", group(100, 1, 2))
-	push(t, q, "busy", group(101, 1, 2))
+	push(t, q, "quiet", rigtest.Group(100, 1, 2))
+	push(t, q, "busy", rigtest.Group(101, 1, 2))
 
 	entryWith := func(session uint64) int {
 		for entry := 1; ; entry++ {
@@ -108,15 +100,15 @@ func TestQueue_BusyNodeDelaysOthersByOneTurn(t *testing.T) {
 // of them is applied; others need not wait for that.
 func TestQueue_EntriesInFlightLeaveRoomForOtherNodes(t *testing.T) {
 	q := newQueue(1<<16, 2)
-	push(t, q, "busy", group(1, 1, 1001))
+	push(t, q, "busy", rigtest.Group(1, 1, 1001))
 	first := take(q, 64)
 	take(q, 64)
-	push(t, q, "busy", group(2, 1, 2))
+	push(t, q, "busy", rigtest.Group(2, 1, 2))
 	if b := take(q, 64); b.groups != nil {
 		t.Errorf("requests of a node are in a third entry: %v", b.groups)
 	}
 
-	push(t, q, "quiet", group(3, 1, 2))
+	push(t, q, "quiet", rigtest.Group(3, 1, 2))
 	if b := take(q, 64); len(b.groups) != 1 || b.groups[0].Session != 3 {
 		t.Errorf("the quiet node's entry carries %v", b.groups)
 	}
@@ -131,17 +123,17 @@ func TestQueue_EntriesInFlightLeaveRoomForOtherNodes(t *testing.T) {
 func TestQueue_FullQueueAdmitsQuietSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue(100, 2)
-		push(t, q, "n1", group(1, 1, 65))
-		push(t, q, "n1", group(1, 65, 129))
+		push(t, q, "n1", rigtest.Group(1, 1, 65))
+		push(t, q, "n1", rigtest.Group(1, 65, 129))
 		waits := make(chan error, 1)
-		go func() { waits <- q.push(context.Background(), "n1", group(1, 129, 140), func() {}) }()
+		go func() { waits <- q.push(context.Background(), "n1", rigtest.Group(1, 129, 140), func() {}) }()
 		synctest.Wait()
 		if len(waits) > 0 {
 			t.Fatal("a session with a full queue does not wait")
 		}
 
-		push(t, q, "n2", group(2, 1, 2))
-		push(t, q, "n1", group(3, 1, 2))
+		push(t, q, "n2", rigtest.Group(2, 1, 2))
+		push(t, q, "n1", rigtest.Group(3, 1, 2))
 		for q.length > 0 {
 			takeApplied(q, 8)
 			synctest.Wait()
@@ -151,9 +143,9 @@ func TestQueue_FullQueueAdmitsQuietSessions(t *testing.T) {
 		}
 
 		ctx, cancel := context.WithCancel(t.Context())
-		push(t, q, "n1", group(1, 1, 101))
+		push(t, q, "n1", rigtest.Group(1, 1, 101))
 		cancel()
-		if err := q.push(ctx, "n1", group(1, 1, 2), func() {}); err == nil {
+		if err := q.push(ctx, "n1", rigtest.Group(1, 1, 2), func() {}); err == nil {
 			t.Error("a request is queued in a full queue")
 		}
 	})

@@ -1,4 +1,4 @@
-package master
+package batch
 
 import (
 	"context"
@@ -31,10 +31,10 @@ const busyNodes = 4
 // does not wait: it shares an entry anyway.
 const patience = 25 * time.Millisecond
 
-// batcher gathers the requests of all streams into log entries. While entries
+// Batcher gathers the requests of all streams into log entries. While entries
 // are in flight the next one fills up; no request waits for a timer, unless no node would notice.
-type batcher struct {
-	cfg     batchConfig
+type Batcher struct {
+	cfg     Config
 	queue   *queue
 	wake    chan struct{}
 	slots   chan struct{} // one element for each entry in flight
@@ -44,15 +44,15 @@ type batcher struct {
 	small atomic.Bool
 }
 
-// batchConfig is what a batcher needs.
-type batchConfig struct {
-	maxBatch, maxInFlight, maxQueued int
-	machine                          *machine.Machine
-	metrics                          *metrics.Metrics
-	propose                          func(entry []byte) (*replica.Future, error)
-	callBack                         func([]lock.Event)
-	// applied gets the result of each entry.
-	applied func(value any)
+// Config is what a batcher needs.
+type Config struct {
+	MaxBatch, MaxInFlight, MaxQueued int
+	Machine                          *machine.Machine
+	Metrics                          *metrics.Metrics
+	Propose                          func(entry []byte) (*replica.Future, error)
+	CallBack                         func([]lock.Event)
+	// Applied gets the result of each entry.
+	Applied func(value any)
 }
 
 // writtenBatch is an entry in flight.
@@ -62,24 +62,25 @@ type writtenBatch struct {
 	began  time.Time
 }
 
-func newBatcher(cfg batchConfig) *batcher {
-	return &batcher{
-		cfg: cfg, queue: newQueue(cfg.maxQueued, cfg.maxInFlight), wake: make(chan struct{}, 1),
-		slots: make(chan struct{}, busyNodes*cfg.maxInFlight), written: make(chan writtenBatch, busyNodes*cfg.maxInFlight),
+// New returns a Batcher. Requests reach the log while Propose and Finish run.
+func New(cfg Config) *Batcher {
+	return &Batcher{
+		cfg: cfg, queue: newQueue(cfg.MaxQueued, cfg.MaxInFlight), wake: make(chan struct{}, 1),
+		slots: make(chan struct{}, busyNodes*cfg.MaxInFlight), written: make(chan writtenBatch, busyNodes*cfg.MaxInFlight),
 	}
 }
 
-// nudge looks again whether a request that is kept out of the log still has to wait.
-func (b *batcher) nudge() { tick.WakeUp(b.wake) }
+// Nudge looks again whether a request that is kept out of the log still has to wait.
+func (b *Batcher) Nudge() { tick.WakeUp(b.wake) }
 
-// submit queues a group of a session of node. It waits while the queue is full.
-func (b *batcher) submit(ctx context.Context, node string, g state.Group) error {
+// Submit queues a group of a session of node. It waits while the queue is full.
+func (b *Batcher) Submit(ctx context.Context, node string, g state.Group) error {
 	return b.queue.push(ctx, node, g, func() { tick.WakeUp(b.wake) })
 }
 
-// propose writes the queued requests to the log, with as many entries in flight as
+// Propose writes the queued requests to the log, with as many entries in flight as
 // there are slots.
-func (b *batcher) propose(ctx context.Context) error {
+func (b *Batcher) Propose(ctx context.Context) error {
 	defer close(b.written)
 	late := time.NewTimer(0)
 	defer late.Stop()
@@ -103,7 +104,7 @@ func (b *batcher) propose(ctx context.Context) error {
 			case b.slots <- struct{}{}:
 			}
 
-			b.queue.take(&next, b.cfg.maxBatch)
+			b.queue.take(&next, b.cfg.MaxBatch)
 			if next.groups == nil {
 				<-b.slots
 				break
@@ -118,9 +119,9 @@ func (b *batcher) propose(ctx context.Context) error {
 				break
 			}
 			began := time.Now()
-			f, err := b.write(ctx, &state.Batch{Groups: next.groups})
+			f, err := b.Write(ctx, &state.Batch{Groups: next.groups})
 			if err != nil {
-				return translate(err)
+				return Translate(err)
 			}
 			b.written <- writtenBatch{next, f, began}
 			last, next = next.groups, batch{}
@@ -128,16 +129,16 @@ func (b *batcher) propose(ctx context.Context) error {
 	}
 }
 
-func (b *batcher) isFull(entry *batch) bool { return entry.weight >= b.cfg.maxBatch }
+func (b *Batcher) isFull(entry *batch) bool { return entry.weight >= b.cfg.MaxBatch }
 
 // callBackEarly asks the holders of what is requested to give way, while the requests are being committed. So a lock that
 // goes from node to node waits for one log entry, not for two. If the requests are lost, a holder has given way for nothing.
 // It returns whether all requests have time.
-func (b *batcher) callBackEarly(last, groups []state.Group) (haveTime bool) {
-	b.cfg.machine.View(func(s *state.State) {
+func (b *Batcher) callBackEarly(last, groups []state.Group) (haveTime bool) {
+	b.cfg.Machine.View(func(s *state.State) {
 		var events []lock.Event
 		if events, haveTime = s.EarlyCallbacks(last, groups); len(events) > 0 {
-			b.cfg.callBack(events) // in this order with what is applied
+			b.cfg.CallBack(events) // in this order with what is applied
 		}
 		haveTime = haveTime || joinMovingQueue(s, last, groups)
 	})
@@ -155,35 +156,35 @@ func joinMovingQueue(s *state.State, last, groups []state.Group) bool {
 	})
 }
 
-// write proposes a command. It waits while the log is full. Everything that a master writes
+// Write proposes a command. It waits while the log is full. Everything that a master writes
 // passes here: a command that older servers of the cluster might not know is codec.ErrLevel.
-func (b *batcher) write(ctx context.Context, c state.Command) (*replica.Future, error) {
-	entry, err := codec.EncodeFor(b.cfg.machine.ClusterLevel(), time.Now().UnixMilli(), c)
+func (b *Batcher) Write(ctx context.Context, c state.Command) (*replica.Future, error) {
+	entry, err := codec.EncodeFor(b.cfg.Machine.ClusterLevel(), time.Now().UnixMilli(), c)
 	if err != nil {
 		return nil, err
 	}
 	for {
-		f, err := b.cfg.propose(entry)
+		f, err := b.cfg.Propose(entry)
 		if !errors.Is(err, replica.ErrBusy) || !timing.Sleep(ctx, busyPause) {
 			return f, err
 		}
 	}
 }
 
-// finish waits for the entries in the order in which they were written, and frees their
+// Finish waits for the entries in the order in which they were written, and frees their
 // slots. An entry that failed ends the term: it is unknown whether its requests were
 // applied, so the sessions must send them again to the next master.
-func (b *batcher) finish(ctx context.Context) error {
+func (b *Batcher) Finish(ctx context.Context) error {
 	for w := range b.written {
 		value, _, err := w.future.Wait(ctx)
 		if err != nil {
-			return translate(err)
+			return Translate(err)
 		}
-		metrics.Since(b.cfg.metrics.LogCommit, w.began)
+		metrics.Since(b.cfg.Metrics.LogCommit, w.began)
 		for _, at := range w.arrived {
-			metrics.Since(b.cfg.metrics.RequestDuration, at)
+			metrics.Since(b.cfg.Metrics.RequestDuration, at)
 		}
-		b.cfg.applied(value)
+		b.cfg.Applied(value)
 		<-b.slots
 		b.queue.applied(w.batch)
 		if !b.isFull(&w.batch) {
@@ -194,8 +195,8 @@ func (b *batcher) finish(ctx context.Context) error {
 	return nil
 }
 
-// translate converts errors of the replica to those of package gulmerr.
-func translate(err error) error {
+// Translate converts errors of the replica to those of package gulmerr.
+func Translate(err error) error {
 	switch {
 	case err == nil:
 		return nil

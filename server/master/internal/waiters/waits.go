@@ -1,4 +1,4 @@
-package master
+package waiters
 
 import (
 	"container/heap"
@@ -20,13 +20,19 @@ const (
 	spareDeadlines = 4096
 )
 
-// waiters ends waits: it denies requests that have timed out or are in a deadlock, and continues long releases.
-type waiters struct {
+// Waiters watches the waiting requests of one term.
+type Waiters struct {
 	*tenure.Tenure
 	wakeups wakeups
 	deny    func(context.Context, state.Deny) (denied bool, err error)
 	// clone returns a copy of the state.
 	clone func() *state.State
+}
+
+// New returns the waiters of a term. deny proposes a denial and reports whether it took effect, and clone copies
+// the state.
+func New(t *tenure.Tenure, deny func(context.Context, state.Deny) (bool, error), clone func() *state.State) *Waiters {
+	return &Waiters{Tenure: t, wakeups: newWakeups(), deny: deny, clone: clone}
 }
 
 // wakeups wakes the loops that watch waiting requests: those with an owner or a
@@ -45,20 +51,20 @@ func (w wakeups) send() {
 	tick.WakeUp(w.deadlocks)
 }
 
-// applied wakes the loops for which a log entry has left something to do; value is its
+// Applied wakes the loops for which a log entry has left something to do; value is its
 // result.
-func (w wakeups) applied(value any) {
+func (t *Waiters) Applied(value any) {
 	r, ok := value.(state.Result)
 	if ok && r.Watched {
-		w.send()
+		t.wakeups.send()
 	}
 	if ok && r.Releasing {
-		tick.WakeUp(w.releases)
+		tick.WakeUp(t.wakeups.releases)
 	}
 }
 
-// continueReleases releases locks that were too many for one log entry, so that other requests come in between.
-func (t *waiters) continueReleases(ctx context.Context) error {
+// ContinueReleases releases locks that were too many for one log entry, so that other requests come in between.
+func (t *Waiters) ContinueReleases(ctx context.Context) error {
 	for {
 		left := 0
 		t.View(func(s *state.State) { left = s.Locks().Releasing() })
@@ -76,9 +82,9 @@ func (t *waiters) continueReleases(ctx context.Context) error {
 	}
 }
 
-// denyTimedOut denies requests that have waited for their timeout. The time counts from
+// DenyTimedOut denies requests that have waited for their timeout. The time counts from
 // when this master learned of the wait, so it starts again with a new master.
-func (t *waiters) denyTimedOut(ctx context.Context) error {
+func (t *Waiters) DenyTimedOut(ctx context.Context) error {
 	d := &deadlines{known: map[lock.Watching]struct{}{}}
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -105,7 +111,7 @@ func (t *waiters) denyTimedOut(ctx context.Context) error {
 }
 
 // denyWaits denies requests whose timeout is over, up to maxDenials in one log entry.
-func (t *waiters) denyWaits(ctx context.Context, over []lock.Watching) error {
+func (t *Waiters) denyWaits(ctx context.Context, over []lock.Watching) error {
 	for len(over) > 0 {
 		n := min(len(over), maxDenials)
 		d := state.Deny{Term: t.Number, Session: uint64(over[0].Session), Lock: over[0].ID, Since: over[0].Since, Reason: reason.TimedOut}

@@ -1,4 +1,4 @@
-package master
+package waiters
 
 import (
 	"container/heap"
@@ -17,7 +17,7 @@ func TestTiming_Deadlines(t *testing.T) {
 		now := time.Now()
 		heap.Push(&d.heap, deadline{now.Add(3 * time.Second), lock.Watching{}})
 		table := lock.New(lock.Limits{}, &retained.Table{}) // without waiting requests
-		if d.takeExpired(table, now.Add(3*time.Second-instant)); len(d.heap) != 1 {
+		if d.takeExpired(table, now.Add(3*time.Second-time.Nanosecond)); len(d.heap) != 1 {
 			t.Error("over a tick too early")
 		}
 		if d.takeExpired(table, now.Add(3*time.Second)); len(d.heap) != 0 {

@@ -1,4 +1,4 @@
-package master
+package waiters
 
 import (
 	"context"
@@ -27,10 +27,10 @@ type deadlock struct {
 	text string
 }
 
-// denyDeadlocks searches for deadlocks whenever the waiting requests have changed, and
+// DenyDeadlocks searches for deadlocks whenever the waiting requests have changed, and
 // denies one request of each. The state checks the cycle again, so a denial that comes
 // too late has no effect.
-func (t *waiters) denyDeadlocks(ctx context.Context) error {
+func (t *Waiters) DenyDeadlocks(ctx context.Context) error {
 	var unresolved []string // descriptions of deadlocks that were logged already
 	for {
 		select {
@@ -58,13 +58,13 @@ func (t *waiters) denyDeadlocks(ctx context.Context) error {
 
 // quickSearch searches while the state is blocked. It reports whether it found all
 // deadlocks within its budget.
-func (t *waiters) quickSearch() (cycles []deadlock, complete bool) {
+func (t *Waiters) quickSearch() (cycles []deadlock, complete bool) {
 	t.View(func(s *state.State) { cycles, complete = searchDeadlocks(s, quickBudget) })
 	return cycles, complete
 }
 
 // fullSearch searches a copy of the state.
-func (t *waiters) fullSearch() []deadlock {
+func (t *Waiters) fullSearch() []deadlock {
 	cycles, complete := searchDeadlocks(t.clone(), fullBudget)
 	if !complete {
 		t.Log.Warn("too many requests wait to find all deadlocks among them")
@@ -82,7 +82,7 @@ func searchDeadlocks(s *state.State, budget int) (cycles []deadlock, complete bo
 
 // resolveDeadlocks denies one request of each deadlock. It returns the descriptions of
 // those in which every request opted out, and logs them unless they are in logged.
-func (t *waiters) resolveDeadlocks(ctx context.Context, cycles []deadlock, logged []string) (unresolved []string, err error) {
+func (t *Waiters) resolveDeadlocks(ctx context.Context, cycles []deadlock, logged []string) (unresolved []string, err error) {
 	for i := range cycles {
 		c := &cycles[i]
 		d, ok := c.Denial()

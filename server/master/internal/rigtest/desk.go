@@ -119,10 +119,5 @@ func OnDesk[R any](t *testing.T, wrap func(*Rig) R, test func(R, LockServers)) {
 // OnServers is OnRaft with three servers, for a test that silences or restarts them.
 func OnServers[R any](t *testing.T, wrap func(*Rig) R, test func(R, LockServers)) {
 	t.Helper()
-	var servers LockServers
-	remember := func(r *Rig) R {
-		servers = raftServers{r}
-		return wrap(r)
-	}
-	OnRaft(t, 3, remember, func(wrapped R) { test(wrapped, servers) })
+	onRaft(t, 3, wrap, func(r *Rig, wrapped R) { test(wrapped, raftServers{r}) })
 }

@@ -85,6 +85,11 @@ func newRig(t *testing.T, servers int) *Rig {
 // rig's Subject, and returns what the test gets.
 func OnRaft[R any](t *testing.T, servers int, wrap func(*Rig) R, test func(R)) {
 	t.Helper()
+	onRaft(t, servers, wrap, func(_ *Rig, wrapped R) { test(wrapped) })
+}
+
+func onRaft[R any](t *testing.T, servers int, wrap func(*Rig) R, test func(*Rig, R)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, servers)
 		wrapped := wrap(r)
@@ -95,7 +100,7 @@ func OnRaft[R any](t *testing.T, servers int, wrap func(*Rig) R, test func(R)) {
 			r.Start(name)
 		}
 		r.Elect()
-		test(wrapped)
+		test(r, wrapped)
 	})
 }
 

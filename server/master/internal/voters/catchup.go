@@ -1,4 +1,4 @@
-package master
+package voters
 
 import (
 	"slices"
@@ -31,4 +31,11 @@ func (l *lineup) catchingUp(applied uint64) []string {
 		}
 	}
 	return servers
+}
+
+// CatchingUp returns the lock servers that would hold up a majority at this moment. self is the master, and has applied
+// the log up to the given index.
+func CatchingUp(r tenure.Reader, self string, applied uint64) []string {
+	l := lineupOf(r, self)
+	return l.catchingUp(applied)
 }

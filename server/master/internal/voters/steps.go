@@ -1,4 +1,4 @@
-package master
+package voters
 
 import (
 	"context"
@@ -25,8 +25,8 @@ const (
 	absentLimit = time.Second
 )
 
-// voterList changes which servers take part in the replicated log.
-type voterList interface {
+// List changes which servers take part in the replicated log.
+type List interface {
 	ShowDisk(server string) (replica.ShownDisk, error)
 	Feed(ctx context.Context, server string) error
 	Add(ctx context.Context, server string) error
@@ -34,17 +34,22 @@ type voterList interface {
 	Dismiss(server string) error
 }
 
-// arranger adds, replaces and removes lock servers.
-type arranger struct {
+// Arranger adds, replaces and removes lock servers.
+type Arranger struct {
 	*tenure.Tenure
-	list                voterList
+	list                List
 	followConfiguration func(context.Context)
 	// stepWaits has what the next step with a lock server waits for, by server.
 	stepWaits sync.Map
 }
 
-// describeSteps says what is still to be done. t is nil on a standby.
-func describeSteps(r tenure.Reader, self string, t *arranger) []string {
+// New returns the Arranger of a term. followConfiguration returns when the term reads the newest configuration.
+func New(t *tenure.Tenure, list List, followConfiguration func(context.Context)) *Arranger {
+	return &Arranger{Tenure: t, list: list, followConfiguration: followConfiguration}
+}
+
+// DescribeSteps says what is still to be done. t is nil on a standby.
+func DescribeSteps(r tenure.Reader, self string, t *Arranger) []string {
 	l := lineupOf(r, self)
 	var out []string
 	for _, s := range l.steps() {
@@ -59,10 +64,10 @@ func describeSteps(r tenure.Reader, self string, t *arranger) []string {
 	return out
 }
 
-// arrangeServers makes the lock servers those that the state wants, one step at a time. Each step
+// ArrangeServers makes the lock servers those that the state wants, one step at a time. Each step
 // follows from the state and from the servers that have a vote, so a new master goes on where the
 // last one stopped.
-func (t *arranger) arrangeServers(ctx context.Context) error {
+func (t *Arranger) ArrangeServers(ctx context.Context) error {
 	for timing.Sleep(ctx, stepPeriod) {
 		t.followConfiguration(ctx)
 		for t.takeStep(ctx) {
@@ -72,7 +77,7 @@ func (t *arranger) arrangeServers(ctx context.Context) error {
 }
 
 // takeStep takes the first step that is possible, and reports whether there was one.
-func (t *arranger) takeStep(ctx context.Context) bool {
+func (t *Arranger) takeStep(ctx context.Context) bool {
 	l := lineupOf(t.Reader, t.Server)
 	steps := l.steps()
 	for _, s := range steps {
@@ -92,7 +97,7 @@ func (t *arranger) takeStep(ctx context.Context) bool {
 }
 
 // carryOut takes one step. An error says what it waits for.
-func (t *arranger) carryOut(ctx context.Context, l *lineup, s step) error {
+func (t *Arranger) carryOut(ctx context.Context, l *lineup, s step) error {
 	switch s.kind {
 	case handOver:
 		return t.Transfer(ctx)
@@ -121,7 +126,7 @@ func (t *arranger) carryOut(ctx context.Context, l *lineup, s step) error {
 }
 
 // giveVote gives a server that has no vote yet one when it has caught up.
-func (t *arranger) giveVote(ctx context.Context, l *lineup, server string) error {
+func (t *Arranger) giveVote(ctx context.Context, l *lineup, server string) error {
 	if p := l.peer(server); p.LastContact < 0 || p.LastContact >= tenure.ContactLimit {
 		return fmt.Errorf("server %s does not answer", server)
 	}
@@ -143,7 +148,7 @@ func (t *arranger) giveVote(ctx context.Context, l *lineup, server string) error
 }
 
 // remove takes a server out of the cluster for good.
-func (t *arranger) remove(ctx context.Context, l *lineup, server string) error {
+func (t *Arranger) remove(ctx context.Context, l *lineup, server string) error {
 	if l.peer(server).Voter && l.voters() <= len(l.servers) {
 		return errors.New("the servers that are to be added come first")
 	}
@@ -161,7 +166,7 @@ func (t *arranger) remove(ctx context.Context, l *lineup, server string) error {
 }
 
 // takeVote takes the vote of a server, if it has one and the others can do without it.
-func (t *arranger) takeVote(ctx context.Context, server string) error {
+func (t *Arranger) takeVote(ctx context.Context, server string) error {
 	if err := t.Departure.Begin(ctx); err != nil {
 		return err
 	}
@@ -194,7 +199,7 @@ func (t *arranger) takeVote(ctx context.Context, server string) error {
 // replaceLost lets the empty disk of a server in that has lost its own, without an operator. It does
 // so only if the configuration says so, all other servers are complete, and it has not done so
 // within a day.
-func (t *arranger) replaceLost(ctx context.Context, l *lineup) bool {
+func (t *Arranger) replaceLost(ctx context.Context, l *lineup) bool {
 	if !t.Cluster().Lock.ReplaceServers {
 		return false
 	}
@@ -215,6 +220,6 @@ func (t *arranger) replaceLost(ctx context.Context, l *lineup) bool {
 	if err != nil {
 		return false
 	}
-	err = t.letIn(ctx, state.Replacement{Disk: state.Disk{Server: lost, Generation: shown.Generation}})
+	err = t.LetIn(ctx, state.Replacement{Disk: state.Disk{Server: lost, Generation: shown.Generation}})
 	return err == nil
 }

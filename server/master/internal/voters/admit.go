@@ -1,4 +1,4 @@
-package master
+package voters
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// letIn commits that a new disk takes the place of an old one.
-func (t *arranger) letIn(ctx context.Context, r state.Replacement) error {
+// LetIn commits that a new disk takes the place of an old one.
+func (t *Arranger) LetIn(ctx context.Context, r state.Replacement) error {
 	result, err := t.Do(ctx, state.ReplaceDisk{Term: t.Number, Replacement: r, Clock: t.Clock()})
 	if err == nil {
 		err = tenure.Refused(result.Reason, "disk %s of server %s", r.Generation, r.Server)
@@ -21,7 +21,7 @@ func (t *arranger) letIn(ctx context.Context, r state.Replacement) error {
 
 // admit makes a disk that of its server. The old one, if there is any, loses its vote before.
 // The order matters: after that no majority can rest on what the old disk had promised.
-func (t *arranger) admit(ctx context.Context, d state.Disk) error {
+func (t *Arranger) admit(ctx context.Context, d state.Disk) error {
 	if err := t.takeVote(ctx, d.Server); err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package master
+package voters
 
 import (
 	"slices"
@@ -55,5 +55,27 @@ func TestLineup_catchingUp(t *testing.T) {
 	}, disks: state.Disks{Admitted: []state.Disk{{Server: "late"}, {Server: "admitted"}}, Replacements: []state.Replacement{{Disk: state.Disk{Server: "new"}}, {Disk: state.Disk{Server: "let in"}}}}}
 	if got, want := l.catchingUp(applied), []string{"late", "doubtful", "new", "just let in", "gone", "admitted", "let in"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestLineup_WhoIsReady(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*replica.PeerStatus)
+		want   bool
+	}{
+		"healthy":        {func(*replica.PeerStatus) {}, true},
+		"no vote":        {func(p *replica.PeerStatus) { p.Voter = false }, true},
+		"unheard":        {func(p *replica.PeerStatus) { p.LastContact = -1 }, false},
+		"doubtful":       {func(p *replica.PeerStatus) { p.Doubtful = true }, false},
+		"lagging":        {func(p *replica.PeerStatus) { p.MatchIndex, p.Applied = 1, 1 }, false},
+		"unknown digest": {func(p *replica.PeerStatus) { p.Applied++ }, true},
+		"older":          {func(p *replica.PeerStatus) { p.Level = 1 }, true},
+	} {
+		p := replica.PeerStatus{Name: "lk2", Voter: true, Level: 2, MatchIndex: 100, Applied: 100}
+		tt.change(&p)
+		l := lineup{committed: 100}
+		if got := l.isReady(p); got != tt.want {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
 	}
 }

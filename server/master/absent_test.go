@@ -82,24 +82,3 @@ func TestAbsent_StaysOffWithoutDeferredPowerOn(t *testing.T) {
 		})
 	}
 }
-
-func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
-	for _, returns := range []bool{false, true} {
-		onRig(t, 3, func(r *rig) {
-			machine := r.Standbys[0]
-			r.Enter(machine)
-			number := r.Login(machine)
-			r.Want("rehearsed", rigtest.Succeeds(r.m.Rehearse(r.Ctx, machine)), true)
-			r.Stop(machine)
-			r.Apply(state.Logout{Session: number})
-			if returns {
-				r.Login(machine)
-			}
-			r.Power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
-			r.watch(2 * rigtest.Expiry)
-			r.tryFence(member.NodeID{Node: machine, Incarnation: 1})
-			r.Want("state", r.StateOf(machine), member.Fenced)
-			r.Want("is powered on", r.Record(machine).PowerOnDue(), returns)
-		})
-	}
-}

@@ -7,11 +7,16 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/expiry"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
 )
+
+// Breaker says when automatic expiry and fencing are paused; see ccs.LockGulm.
+// The zero value never pauses.
+type Breaker = expiry.Breaker
 
 // ForceExpire expires a logged-in node at an operator's request, also while automatic
 // fencing is paused; the node is then fenced if it holds anything that requires it. Its
@@ -22,32 +27,11 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 	if err != nil {
 		return err
 	}
-	if operator == "" || why == "" {
-		return gulmerr.New(gulmerr.ErrInvalid, "force-expiring node %s requires an operator and a reason (both are recorded)", node)
-	}
-	n, known := m.reader.Node(node)
-	if !known {
-		return gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
-	}
-
-	all := m.reader.Sessions(node)
-	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
-	t.Beats.ForceStopAcks(all)
-	result, err := t.Do(ctx, state.Expire{
-		Term: t.Number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: t.expiry.lastHeardAt(all),
-		Alive: true,
-	})
-	if err == nil {
-		err = tenure.Refused(result.Reason, "node %s, which is %v", node, n.State)
-	}
+	id, err := t.expiry.Force(ctx, node, operator, why)
 	if err != nil {
-		// If the outcome is unknown the term ends soon, and all deadlines with it.
-		t.Beats.ResumeAcks(all)
 		return err
 	}
-
-	m.lasting.Counters.Forced.Add(1)
-	m.cfg.Log.Warn("node expired", "server", m.cfg.Server, "node", node, "incarnation", n.Incarnation, "operator", operator,
+	m.cfg.Log.Warn("node expired", "server", m.cfg.Server, "node", node, "incarnation", id.Incarnation, "operator", operator,
 		"reason", "forced: "+why)
 	return nil
 }
@@ -56,7 +40,7 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 // and how many were logged in, all missing ones included; nothing if it does not serve.
 func (m *Master) Missing() (missing []string, loggedIn int) {
 	if t := m.serving.Load(); t != nil {
-		return t.expiry.lastCensus()
+		return t.expiry.LastCensus()
 	}
 	return nil, 0
 }
@@ -100,14 +84,14 @@ func (m *Master) changeBreaker(ctx context.Context, command func(term uint64) st
 // LeaseLeft returns how much of a lease of an expired incarnation is left by the clock of this
 // master, false if this server does not serve. Call it in the View that n is from.
 func (m *Master) LeaseLeft(s *state.State, n *member.Node, l state.Lease) (time.Duration, bool) {
-	return m.left(s, n.Fence.Heard+leaseLimit(l, tenure.LongestExpiry(m.cfg.Cluster(), s)).Milliseconds()), m.Serving()
+	return m.left(s, n.Fence.Heard+expiry.LeaseLimit(l, tenure.LongestExpiry(m.cfg.Cluster(), s)).Milliseconds()), m.Serving()
 }
 
 // NetworkWaits says which members of kernel lockspaces did not reach each other when this master last looked, and
 // why no node is fenced for it; nothing if this server does not serve. The caller does not change the records.
 func (m *Master) NetworkWaits() []*gulmv1.Wait {
 	if t := m.serving.Load(); t != nil {
-		return t.expiry.lastNetworkWaits()
+		return t.expiry.LastNetworkWaits()
 	}
 	return nil
 }

@@ -1,13 +1,32 @@
 package master
 
 import (
-	"slices"
-	"time"
-
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/master/internal/expiry"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
+
+// SessionReport is what a session says with a heartbeat. It is not in the state: a new master learns it with the next
+// heartbeats.
+type SessionReport = expiry.SessionReport
+
+// Trouble is a failing probe of a node, as the node reported it with its newest
+// heartbeat.
+type Trouble = expiry.Trouble
+
+// Keepers are some of the processes that keep the locks of a finished program, and how many there are.
+type Keepers = expiry.Keepers
+
+// Keeper is a process on a node.
+type Keeper = expiry.Keeper
+
+// NodeWait is a wait that a node has reported with its newest heartbeat.
+type NodeWait = expiry.NodeWait
+
+// SilentPeer is another member of a kernel lockspace that does not answer a node daemon, as its newest heartbeat
+// says.
+type SilentPeer = expiry.SilentPeer
 
 // Forwarded records that a session has a new stream, which a lock server forwards to this one, "" if it comes directly.
 func (m *Master) Forwarded(session uint64, server string) {
@@ -60,7 +79,7 @@ func (m *Master) FailingProbes() map[uint64]int {
 	if t == nil {
 		return nil
 	}
-	return t.sessionReports.failingProbes()
+	return t.expiry.FailingProbes()
 }
 
 // UnusedLocks returns how many locks the nodes keep that no caller uses; 0 if this server does not serve.
@@ -69,42 +88,21 @@ func (m *Master) UnusedLocks() (all uint64) {
 	if t == nil {
 		return 0
 	}
-	return t.sessionReports.unusedLocks()
+	return t.expiry.UnusedLocks()
 }
 
 // Reported records what a session has said with its heartbeat. When a probe begins to fail and when it succeeds again is
 // logged once.
 func (m *Master) Reported(session uint64, now SessionReport) {
-	t := m.serving.Load()
-	if t == nil {
-		return
-	}
-	before := t.sessionReports.replace(session, now)
-	without := func(list, others []Trouble) []Trouble {
-		return slices.DeleteFunc(slices.Clone(list), func(t Trouble) bool {
-			return slices.ContainsFunc(others, func(o Trouble) bool { return o.Probe == t.Probe })
-		})
-	}
-	began, ended := without(now.Troubles, before.Troubles), without(before.Troubles, now.Troubles)
-	if len(began) == 0 && len(ended) == 0 {
-		return
-	}
-
-	var x member.Session
-	m.cfg.Machine.View(func(s *state.State) { x, _ = s.Members().Session(session) })
-	log := t.Log.With("node", x.Node, "incarnation", x.Incarnation, "session", session, "process", x.Process)
-	for _, p := range began {
-		log.Warn("probe of a node fails", "probe", p.Probe, "dur", time.Since(p.Since), "stops_in", time.Until(p.Stops), "err", p.Text)
-	}
-	for _, p := range ended {
-		log.Info("probe of a node succeeds again", "probe", p.Probe, "dur", time.Since(p.Since))
+	if t := m.serving.Load(); t != nil {
+		t.expiry.Reported(session, now)
 	}
 }
 
 // LastReport returns what a session reported last, for reading only; nothing if this server does not serve.
 func (m *Master) LastReport(session uint64) SessionReport {
 	if t := m.serving.Load(); t != nil {
-		return t.sessionReports.of(session)
+		return t.expiry.LastReport(session)
 	}
 	return SessionReport{}
 }

@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"fmt"
@@ -22,7 +22,7 @@ func BenchmarkLook(b *testing.B) {
 			b.Fatal(r.Reason)
 		}
 	}
-	t := &expiry{Tenure: &tenure.Tenure{Beats: heartbeat.New(2 * time.Second), Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
+	t := &Expiry{Tenure: &tenure.Tenure{Beats: heartbeat.New(2 * time.Second), Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}}}

@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"testing"
@@ -18,7 +18,7 @@ import (
 // for more than half of what it is allowed.
 func TestTiming_Missing(t *testing.T) {
 	n := member.Node{Name: "n1", Incarnation: 1}
-	tm := &expiry{Tenure: &tenure.Tenure{Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
+	tm := &Expiry{Tenure: &tenure.Tenure{Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
 	half := timing.MissingSilence(rigtest.Expiry)
 	for silent, missing := range map[time.Duration]bool{half: false, half + instant: true} {
 		l := &look{
@@ -39,7 +39,7 @@ func TestTiming_Window(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const window = 30 * time.Second
 		cluster := &ccs.Config{Lock: ccs.LockGulm{BreakerPercent: 100, BreakerWindow: window}}
-		tm := &expiry{Tenure: &tenure.Tenure{Reader: tenure.Reader{Source: parts{&Config{Cluster: func() *ccs.Config { return cluster }}}}}}
+		tm := &Expiry{Tenure: &tenure.Tenure{Reader: tenure.Reader{Source: configured{cluster: cluster}}}}
 		l := member.NodeID{Node: "n1", Incarnation: 1}
 		count := func(b state.Breaker, back ...member.NodeID) *census {
 			c := &census{
@@ -72,7 +72,7 @@ func TestTiming_Window(t *testing.T) {
 		if c := count(state.Breaker{Paused: true}, l); c.missing["n1"] || len(c.over) != 1 {
 			t.Errorf("a tick later, paused, and the node is back: %+v", c)
 		}
-		tm = &expiry{Tenure: tm.Tenure} // another master
+		tm = &Expiry{Tenure: tm.Tenure} // another master
 		if c := count(state.Breaker{}); !c.missing["n1"] || len(c.over) != 0 {
 			t.Errorf("a new master: %+v", c)
 		}
@@ -111,3 +111,14 @@ func TestBreaker_trips(t *testing.T) {
 		}
 	}
 }
+
+// instant is one tick, the smallest step of the clock, for tests of exact deadlines.
+const instant = time.Nanosecond
+
+// configured is a source that has only a configuration.
+type configured struct {
+	tenure.Source
+	cluster *ccs.Config
+}
+
+func (c configured) Cluster() *ccs.Config { return c.cluster }

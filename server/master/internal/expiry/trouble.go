@@ -1,11 +1,14 @@
-package master
+package expiry
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
 )
 
 // Trouble is a failing probe of a node, as the node reported it with its newest
@@ -84,7 +87,9 @@ func (x *sessionReports) of(session uint64) SessionReport {
 	return x.bySession[session]
 }
 
-func (x *sessionReports) failingProbes() map[uint64]int {
+// FailingProbes returns how many probes fail of each session that has any.
+func (e *Expiry) FailingProbes() map[uint64]int {
+	x := e.sessionReports
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	failing := map[uint64]int{}
@@ -96,7 +101,9 @@ func (x *sessionReports) failingProbes() map[uint64]int {
 	return failing
 }
 
-func (x *sessionReports) unusedLocks() (all uint64) {
+// UnusedLocks returns how many locks the nodes keep that no caller uses.
+func (e *Expiry) UnusedLocks() (all uint64) {
+	x := e.sessionReports
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, report := range x.bySession {
@@ -111,3 +118,31 @@ func (x *sessionReports) keepSessions(exists func(session uint64) bool) {
 	defer x.mu.Unlock()
 	maps.DeleteFunc(x.bySession, func(session uint64, _ SessionReport) bool { return !exists(session) })
 }
+
+// Reported records what a session has said with its heartbeat. When a probe begins to fail and when it succeeds again is
+// logged once.
+func (e *Expiry) Reported(session uint64, now SessionReport) {
+	before := e.sessionReports.replace(session, now)
+	without := func(list, others []Trouble) []Trouble {
+		return slices.DeleteFunc(slices.Clone(list), func(t Trouble) bool {
+			return slices.ContainsFunc(others, func(o Trouble) bool { return o.Probe == t.Probe })
+		})
+	}
+	began, ended := without(now.Troubles, before.Troubles), without(before.Troubles, now.Troubles)
+	if len(began) == 0 && len(ended) == 0 {
+		return
+	}
+
+	var x member.Session
+	e.View(func(s *state.State) { x, _ = s.Members().Session(session) })
+	log := e.Log.With("node", x.Node, "incarnation", x.Incarnation, "session", session, "process", x.Process)
+	for _, p := range began {
+		log.Warn("probe of a node fails", "probe", p.Probe, "dur", time.Since(p.Since), "stops_in", time.Until(p.Stops), "err", p.Text)
+	}
+	for _, p := range ended {
+		log.Info("probe of a node succeeds again", "probe", p.Probe, "dur", time.Since(p.Since))
+	}
+}
+
+// LastReport returns what a session reported last, for reading only.
+func (e *Expiry) LastReport(session uint64) SessionReport { return e.sessionReports.of(session) }

@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"testing"
@@ -7,7 +7,6 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
 )
 
 func TestReturn_EveryStartHasTheBootDelay(t *testing.T) {
@@ -20,10 +19,6 @@ func TestReturn_EveryStartHasTheBootDelay(t *testing.T) {
 			r.Want("before the "+bootID+" boot", r.StateOf("n1"), member.LoggedIn)
 			r.Holder("n1", func(req *member.LoginRequest) { req.BootID, req.Replaces = bootID, r.Record("n1").Incarnation })
 		}
-		forced := member.NodeID{Node: "n1", Incarnation: 3}
-		r.Apply(state.Expire{Term: r.Number, NodeID: forced, Seen: ^uint64(0), Operator: "alice"})
-		servers.Restart()
-		r.Want("an operator's fence waits", r.fenceBlocked(forced), "")
 	})
 }
 
@@ -90,12 +85,7 @@ func TestReboot_RebootedNodeIsNotExpired(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
 		r.watch(rigtest.Expiry)
-		r.claim("n1")
+		r.Replaces(r.Reboot("n1"), "")
 		r.wantExpiry(5 * time.Second) // as long as a claim counts
 	})
-}
-
-// claim reports whether a login from another boot of some hardware would replace n1.
-func (r *rig) claim(hardware string) bool {
-	return r.Replaces(r.Reboot(hardware), "") != 0
 }

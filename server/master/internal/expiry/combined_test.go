@@ -1,13 +1,10 @@
-package master
+package expiry
 
 import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/master/internal/rigtest"
-	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -84,50 +81,6 @@ func TestS5_LoginDuringTheExpiryOfAServer(t *testing.T) {
 			}
 			r.Want("is expired", r.Beats.StopAcks(s.session.Number, s.limit, s.all), !inTime)
 			r.Want("acknowledged", r.beatFor(r.LookPeriod(), machine, r.Login(machine)), inTime)
-		})
-	}
-}
-
-func TestCombined_SilentServerDoesNotProlongADoubt(t *testing.T) {
-	onRig(t, 3, func(r *rig) {
-		machine, number := r.Combined()
-		r.Stop(machine)
-		time.Sleep(2 * tenure.ContactLimit)
-		r.openDoubt()
-		r.Want("before its node has shown its locks", r.doubt.isAccounted(r.State(), machine), false)
-		r.m.Judged(number)
-		r.Want("if that is no node daemon", r.doubt.isAccounted(r.State(), machine), false)
-		r.m.SetPrograms(number, nil)
-		r.Want("if it is", r.doubt.isAccounted(r.State(), machine), true)
-	})
-}
-
-func TestRehearsal_OnlyMessagesContradictAnOutlet(t *testing.T) {
-	for name, event := range map[string]func(r *rig, machine string, number uint64){
-		"server slack":     func(*rig, string, uint64) {},
-		"silent forwarder": func(r *rig, _ string, number uint64) { r.Beats.SetForwarder(number, "gone") },
-		"queue":            func(r *rig, _ string, number uint64) { time.Sleep(time.Second); r.Beats.LeaveQueue(number) },
-		"buffered message": func(r *rig, machine string, number uint64) { r.Beats.Received(machine, number, 1) },
-		"heartbeat":        func(r *rig, machine string, number uint64) { r.beatFor(2*time.Second, machine, number) },
-		"stall": func(r *rig, _ string, _ uint64) {
-			time.Sleep(time.Second)
-			r.Stall()
-		},
-	} {
-		onDesk(t, func(r *rig, servers rigtest.LockServers) {
-			machine, number := r.Combined()
-			r.look()
-			servers.Silence(machine)
-			r.Power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
-			r.Loops.Go(func() {
-				time.Sleep(10 * time.Millisecond)
-				event(r, machine, number)
-				time.Sleep(time.Second)
-				r.look()
-			})
-			answers, err := r.rehearseNode(r.Ctx, member.NodeID{Node: machine, Incarnation: 1})
-			r.Must(err)
-			r.Want(name+": outlet is another machine's", r.devices.trust(machine, answers[0].Outlet) == fence.TrustWrong, name == "heartbeat")
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"context"
@@ -25,19 +25,24 @@ type expected interface {
 	HasRebooted(member.NodeID) bool
 }
 
-// expiry decides which nodes are alive: it acknowledges heartbeats, expires late nodes and ends their leases.
-type expiry struct {
+// Streams reaches the sessions. No method blocks.
+type Streams interface {
+	// Acknowledge acknowledges a heartbeat.
+	Acknowledge(session, number uint64)
+	// AskForBeat asks a session for a heartbeat.
+	AskForBeat(session uint64)
+}
+
+// Expiry decides which nodes are alive: it acknowledges heartbeats, expires late nodes and ends their leases.
+type Expiry struct {
 	*tenure.Tenure
 	arrivals       expected
 	sessionReports *sessionReports
-	// sendAck acknowledges a heartbeat. It does not block.
-	sendAck func(session, number uint64)
-	// askForBeat asks a session for a heartbeat. It does not block.
-	askForBeat func(session uint64)
+	streams        Streams
 	// suspectsItself reports, for a bounded time, that nodes may be silent because they cannot reach this server.
 	suspectsItself func() bool
 
-	// breaker and verdicts, which are about cut networks by lockspace, are used by the loop expireLate only.
+	// breaker and verdicts, which are about cut networks by lockspace, are used by the loop ExpireLate only.
 	breaker  breaker
 	verdicts map[string]verdict
 
@@ -47,9 +52,15 @@ type expiry struct {
 	unreachable atomic.Pointer[networkWaits]
 }
 
-// watchStalls notices when this server itself stood still. It waits for the clock only,
+// New returns the Expiry of a term. suspectsItself reports, for a bounded time, that nodes may be silent because
+// they cannot reach this server.
+func New(t *tenure.Tenure, arrivals expected, streams Streams, suspectsItself func() bool) *Expiry {
+	return &Expiry{Tenure: t, arrivals: arrivals, sessionReports: newSessionReports(), streams: streams, suspectsItself: suspectsItself}
+}
+
+// WatchStalls notices when this server itself stood still. It waits for the clock only,
 // so a majority that takes long to answer is not mistaken for a stall.
-func (e *expiry) watchStalls(ctx context.Context) error {
+func (e *Expiry) WatchStalls(ctx context.Context) error {
 	for timing.Sleep(ctx, e.LookPeriod()) {
 		if stall := e.Beats.RecordPulse(); stall > 0 {
 			e.Metrics.MasterLate.Inc()
@@ -59,8 +70,8 @@ func (e *expiry) watchStalls(ctx context.Context) error {
 	return nil
 }
 
-// expireLate looks for late nodes and expires them, until ctx ends.
-func (e *expiry) expireLate(ctx context.Context) error {
+// ExpireLate looks for late nodes and expires them, until ctx ends.
+func (e *Expiry) ExpireLate(ctx context.Context) error {
 	e.look() // the grace period of all sessions begins now, not with the first period
 	for timing.Sleep(ctx, e.LookPeriod()) {
 		if err := e.expireSuspects(ctx); err != nil {
@@ -108,7 +119,7 @@ func (l *look) of(node string) []heartbeat.Watched {
 
 // expireSuspects looks once, and expires what is late if a majority confirms that this
 // server is the master.
-func (e *expiry) expireSuspects(ctx context.Context) error {
+func (e *Expiry) expireSuspects(ctx context.Context) error {
 	l := e.look()
 	if e.suspectsItself() {
 		return nil
@@ -157,7 +168,7 @@ func (e *expiry) expireSuspects(ctx context.Context) error {
 }
 
 // look reads the state and the beats, and returns which nodes and sessions are late.
-func (e *expiry) look() *look {
+func (e *Expiry) look() *look {
 	l := &look{census: census{missing: map[string]bool{}, known: map[string]bool{}, back: map[member.NodeID]bool{}, fenced: map[member.NodeID]bool{}}}
 	var nodes []member.Node
 	e.View(func(s *state.State) {
@@ -204,7 +215,7 @@ func (l *look) readSessions(s *state.State) {
 
 // addNode adds a node to the known, missing and suspected ones, and those of its late
 // sessions that end alone to ended.
-func (e *expiry) addNode(l *look, n *member.Node) {
+func (e *Expiry) addNode(l *look, n *member.Node) {
 	sessions := l.of(n.Name)
 	var limit time.Duration // the longest, since with a shorter one the node would be expired before all sessions know
 	for i := range sessions {
@@ -242,7 +253,7 @@ func (e *expiry) addNode(l *look, n *member.Node) {
 }
 
 // endSessions ends late sessions whose silence does not expire their node.
-func (e *expiry) endSessions(ctx context.Context, ended []suspect) error {
+func (e *Expiry) endSessions(ctx context.Context, ended []suspect) error {
 	if len(ended) == 0 {
 		return nil
 	}
@@ -276,7 +287,7 @@ func (e *expiry) endSessions(ctx context.Context, ended []suspect) error {
 // error if the state refuses because the suspected session gave a sign of life or is
 // gone. Signs of life of the node's other sessions change nothing: one silent session
 // is enough to doubt the machine.
-func (e *expiry) expireNode(ctx context.Context, s suspect, why string) (bool, error) {
+func (e *Expiry) expireNode(ctx context.Context, s suspect, why string) (bool, error) {
 	n := s.node
 	id := member.NodeID{Node: n.Name, Incarnation: n.Incarnation}
 	result, err := e.Do(ctx, state.Expire{
@@ -301,7 +312,7 @@ func (e *expiry) expireNode(ctx context.Context, s suspect, why string) (bool, e
 func describe(x *member.Session) string { return fmt.Sprintf("session %d (%s)", x.Number, x.Process) }
 
 // withoutRebooted returns the late nodes whose machine has not booted since.
-func (e *expiry) withoutRebooted(late []suspect) []suspect {
+func (e *Expiry) withoutRebooted(late []suspect) []suspect {
 	return slices.DeleteFunc(late, func(s suspect) bool {
 		return e.arrivals.HasRebooted(member.NodeID{Node: s.node.Name, Incarnation: s.node.Incarnation})
 	})

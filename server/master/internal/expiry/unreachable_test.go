@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"fmt"
@@ -36,8 +36,8 @@ func newPartition(r *rig) *partition {
 
 func (p *partition) report() {
 	for i, session := range p.sessions {
-		p.m.Alive(fmt.Sprint("n", i+1), session, 1)
-		p.m.Reported(session, SessionReport{Silent: []SilentPeer{p.says[i]}})
+		p.Beats.Received(fmt.Sprint("n", i+1), session, 1)
+		p.Reported(session, SessionReport{Silent: []SilentPeer{p.says[i]}})
 	}
 }
 

@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"context"
@@ -80,7 +80,7 @@ func (c *census) readVanished(s *state.State) {
 // countMissing adds the nodes that vanished within the window to a census. While
 // fencing is paused because of them the window does not end: a node then counts until it
 // has logged in again, or until it is fenced and only a few others are missing.
-func (e *expiry) countMissing(c *census) {
+func (e *Expiry) countMissing(c *census) {
 	c.listUnfenced()
 	waitForNodes := c.breaker.Paused && c.breaker.Operator == ""
 	few := len(c.unfenced) < breakerFloor
@@ -120,7 +120,7 @@ func (c *census) listUnfenced() {
 
 // forgetVanished removes incarnations whose window has ended from the state's list, so
 // that no later master counts them.
-func (e *expiry) forgetVanished(ctx context.Context, over []member.NodeID) error {
+func (e *Expiry) forgetVanished(ctx context.Context, over []member.NodeID) error {
 	if len(over) == 0 {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (e *expiry) forgetVanished(ctx context.Context, over []member.NodeID) error
 // mayExpire decides whether nodes may be expired now: not while fencing is paused, and
 // not if too many are missing, which pauses it. It also ends a pause when few enough
 // have been missing for long enough.
-func (e *expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
+func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	c := &l.census
 	b := l.breaker
 	limits := breakerLimits(e.Cluster())
@@ -166,7 +166,7 @@ func (e *expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 // withoutFence returns the late nodes that hold nothing that requires a fence. They are
 // expired also while fencing is paused: their leases end in any case, and their machines
 // are not touched.
-func (e *expiry) withoutFence(late []suspect) []suspect {
+func (e *Expiry) withoutFence(late []suspect) []suspect {
 	e.View(func(s *state.State) {
 		late = slices.DeleteFunc(late, func(x suspect) bool { return !s.Unfenced(x.node.Name) })
 	})
@@ -175,7 +175,7 @@ func (e *expiry) withoutFence(late []suspect) []suspect {
 
 // changeBreaker commits a pause or its end. It is no error if the state refuses because
 // an operator was faster.
-func (e *expiry) changeBreaker(ctx context.Context, c state.Command, message, why string) error {
+func (e *Expiry) changeBreaker(ctx context.Context, c state.Command, message, why string) error {
 	result, err := e.Do(ctx, c)
 	switch {
 	case err != nil:
@@ -189,7 +189,8 @@ func (e *expiry) changeBreaker(ctx context.Context, c state.Command, message, wh
 	return nil
 }
 
-func (e *expiry) lastCensus() (missing []string, loggedIn int) {
+// LastCensus returns the nodes that were missing and not fenced at the last look, and how many were logged in.
+func (e *Expiry) LastCensus() (missing []string, loggedIn int) {
 	if e.missing.Load() != nil {
 		return *e.missing.Load(), int(e.loggedIn.Load())
 	}
@@ -203,4 +204,11 @@ func breakerLimits(c *ccs.Config) Breaker {
 	}
 	lock := &c.Lock
 	return Breaker{Nodes: lock.BreakerNodes, Percent: lock.BreakerPercent, Window: lock.BreakerWindow}
+}
+
+// BreakerTrips reports whether a configuration pauses fencing with so many missing nodes, so many of which are not
+// fenced yet, of all that were logged in.
+func BreakerTrips(c *ccs.Config, missing, unfenced, of int) bool {
+	limits := breakerLimits(c)
+	return limits.trips(missing, unfenced, of)
 }

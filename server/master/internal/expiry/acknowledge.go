@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"context"
@@ -9,11 +9,11 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// acknowledge answers heartbeats. A majority has to confirm that this server is the
+// Acknowledge answers heartbeats. A majority has to confirm that this server is the
 // master after a heartbeat arrived: a deposed master that wakes up must not tell a node
 // that it is safe. Heartbeats wait a moment for others, and all that arrive during one confirmation
 // share the next, with all callers of Verify: so the cost does not grow with the number of nodes.
-func (e *expiry) acknowledge(ctx context.Context) error {
+func (e *Expiry) Acknowledge(ctx context.Context) error {
 	slack := timing.SiblingSilence(e.Settings.Expiry)
 	for e.Beats.AwaitWork(ctx) {
 		pending, confirming := e.Beats.TakePending()
@@ -30,15 +30,15 @@ func (e *expiry) acknowledge(ctx context.Context) error {
 		}
 
 		e.recordServerContacts(e.Beats.ServerSessions())
-		e.Beats.AcknowledgeSafe(pending, slack, e.sendAck)
-		e.Beats.AskSiblings(slack, e.askForBeat)
+		e.Beats.AcknowledgeSafe(pending, slack, e.streams.Acknowledge)
+		e.Beats.AskSiblings(slack, e.streams.AskForBeat)
 	}
 	return nil
 }
 
 // recordServerContacts takes the answers of the other servers to the replicated log as
 // signs of life of their sessions, which are the given ones.
-func (e *expiry) recordServerContacts(sessions []member.Session) {
+func (e *Expiry) recordServerContacts(sessions []member.Session) {
 	if len(sessions) == 0 {
 		return
 	}
@@ -50,8 +50,8 @@ func (e *expiry) recordServerContacts(sessions []member.Session) {
 	}
 }
 
-// countLate counts a heartbeat that came after a silence of more than half of the expiry time.
-func (e *expiry) countLate(session uint64, silent time.Duration) {
+// CountLate counts a heartbeat that came after a silence of more than half of the expiry time.
+func (e *Expiry) CountLate(session uint64, silent time.Duration) {
 	if silent <= e.Settings.Expiry/2 {
 		return
 	}

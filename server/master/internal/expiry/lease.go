@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"context"
@@ -15,14 +15,14 @@ import (
 // between two checks whether an expired node waits for more than its leases.
 const leaseRetry = time.Second
 
-// endLeases releases what expired nodes held under retained.PolicyLease when the lease has
+// EndLeases releases what expired nodes held under retained.PolicyLease when the lease has
 // ended. One worker for each incarnation that is in such a lockspace.
-func (e *expiry) endLeases(ctx context.Context) error {
+func (e *Expiry) EndLeases(ctx context.Context) error {
 	return e.RunWorkers(ctx, func(s *state.State) []member.NodeID { return s.LeaseExpired() }, e.endLeasesOf)
 }
 
 // endLeasesOf ends the leases of one incarnation, the shortest first.
-func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
+func (e *Expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 	log := e.Log.With("node", l.Node, "incarnation", l.Incarnation)
 	n, _ := e.Node(l.Node)
 	for ctx.Err() == nil {
@@ -36,7 +36,7 @@ func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 		}
 
 		silent := time.Duration(e.Clock()-n.Fence.Heard) * time.Millisecond
-		if left := leaseLimit(next, e.LongestExpiry()) - silent; left > 0 {
+		if left := LeaseLimit(next, e.LongestExpiry()) - silent; left > 0 {
 			timing.Sleep(ctx, left)
 			continue
 		}
@@ -46,7 +46,7 @@ func (e *expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 
 // commitLeaseEnd commits that the leases have ended which are not longer than the given
 // silence, or waits for leaseRetry.
-func (e *expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.NodeID, silent time.Duration) {
+func (e *Expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.NodeID, silent time.Duration) {
 	// The state refuses commands of an old term; asking a majority first only saves a
 	// deposed master the attempt.
 	err := e.Verify(ctx)
@@ -85,7 +85,7 @@ const (
 
 // nextLease returns what an expired incarnation waits for, and the lease that ends next
 // if it waits for one.
-func (e *expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) {
+func (e *Expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) {
 	e.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
 		expired := n.Incarnation == l.Incarnation && n.State == member.Expired
@@ -106,12 +106,12 @@ func (e *expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) 
 	return next, waits
 }
 
-// leaseLimit is how long an incarnation must have been silent for a lease to end.
-func leaseLimit(l state.Lease, expiry time.Duration) time.Duration {
+// LeaseLimit is how long an incarnation must have been silent for a lease to end.
+func LeaseLimit(l state.Lease, expiry time.Duration) time.Duration {
 	return timing.LeaseEnd(time.Duration(l.Time)*time.Millisecond, expiry)
 }
 
 // lastHeardAt returns at which clock any of the given sessions was last heard of, rounded up.
-func (e *expiry) lastHeardAt(sessions []uint64) int64 {
+func (e *Expiry) lastHeardAt(sessions []uint64) int64 {
 	return e.ClockAtStart + (e.Beats.LastHeardAt(sessions) + time.Millisecond - 1).Milliseconds()
 }

@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"context"

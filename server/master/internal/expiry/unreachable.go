@@ -1,4 +1,4 @@
-package master
+package expiry
 
 import (
 	"fmt"
@@ -87,7 +87,7 @@ type cut struct {
 // findCut puts together what the members of a lockspace say of each other. A pair counts only if both say that the other
 // one is silent: a firewall that drops the questions to one of them fences neither. While the members change, one that waits for
 // the other is enough, since the view would never become ready.
-func (e *expiry) findCut(sp viewSpace, expiry time.Duration) (c cut) {
+func (e *Expiry) findCut(sp viewSpace, expiry time.Duration) (c cut) {
 	members := sp.members
 	for i := range members {
 		for j := i + 1; j < len(members); j++ {
@@ -138,7 +138,7 @@ func describePath(a, b *view.Member, there, back SilentPeer) string {
 }
 
 // describeServers says on which addresses lock servers do not answer nodes, although they do on others.
-func (e *expiry) describeServers(l *look) (out []*gulmv1.Wait) {
+func (e *Expiry) describeServers(l *look) (out []*gulmv1.Wait) {
 	nodes := map[string][]string{} // by address
 	for _, x := range l.sessions {
 		for _, address := range e.sessionReports.silentPeer(&view.Member{Session: x.Number}, &view.Member{}).Addresses {
@@ -175,7 +175,7 @@ type verdict struct {
 
 // addUnreachable adds nodes to the suspects that give signs of life, but keep members of a kernel lockspace waiting,
 // since the network between them is cut. It adds those of one lockspace: their fence may be enough for the others.
-func (e *expiry) addUnreachable(l *look) {
+func (e *Expiry) addUnreachable(l *look) {
 	expiry := max(e.Settings.Expiry, l.longest)
 	var waits []*gulmv1.Wait
 	verdicts := map[string]verdict{}
@@ -251,7 +251,7 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 
 // fencedWith returns a node outside a group that could not replay the journal of a node in it, "" if there is none. That
 // happens when a path breaks between the members' check of their paths and the end of slot assignment, in any lockspace.
-func (e *expiry) fencedWith(l *look, group []uint32) string {
+func (e *Expiry) fencedWith(l *look, group []uint32) string {
 	for _, sp := range l.spaces {
 		for _, lost := range sp.members {
 			if !slices.Contains(group, lost.Number) {
@@ -270,7 +270,7 @@ func (e *expiry) fencedWith(l *look, group []uint32) string {
 
 // isSettled reports whether a group is to be fenced now: for the whole expiry time this server has listened, and the group
 // has been cut off. For half of it the group was the same, as the members notice a cut, and its end, at different times.
-func (e *expiry) isSettled(v *verdict, c *cut, members []view.Member, expiry time.Duration) bool {
+func (e *Expiry) isSettled(v *verdict, c *cut, members []view.Member, expiry time.Duration) bool {
 	group, _ := view.Separate(numbersOf(members), c.silent)
 	return len(group) > 0 && slices.Equal(group, v.group) && time.Since(v.since) >= expiry/2-e.LookPeriod() && e.Beats.SteadyFor() >= expiry
 }
@@ -284,7 +284,7 @@ func numbersOf(members []view.Member) []uint32 {
 }
 
 // suspectGroup adds a group of members to the suspects.
-func (e *expiry) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
+func (e *Expiry) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
 	for _, m := range sp.members {
 		if !slices.Contains(v.group, m.Number) {
 			continue
@@ -305,7 +305,9 @@ func (e *expiry) suspectGroup(l *look, sp viewSpace, v *verdict, c *cut) {
 
 type networkWaits []*gulmv1.Wait
 
-func (e *expiry) lastNetworkWaits() []*gulmv1.Wait {
+// LastNetworkWaits says which members of kernel lockspaces did not reach each other at the last look. The caller does
+// not change the records.
+func (e *Expiry) LastNetworkWaits() []*gulmv1.Wait {
 	if e.unreachable.Load() != nil {
 		return *e.unreachable.Load()
 	}

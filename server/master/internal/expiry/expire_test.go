@@ -1,7 +1,6 @@
-package master
+package expiry
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
-	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
 )
 
@@ -34,40 +32,6 @@ func (r *rig) wantExpiryOf(node string, after time.Duration) {
 	r.Want("just before the expiry", r.StateOf(node), member.LoggedIn)
 	r.watch(2 * time.Second)
 	r.Want("after the expiry", r.StateOf(node), member.Expired)
-}
-
-func TestHeartbeat_NeedsAMajority(t *testing.T) {
-	for _, deposed := range []bool{false, true} {
-		onRig(t, 1, func(r *rig) {
-			number := r.Holder("n1")
-			outbox := r.m.cfg.Hub.Attach(number, session.Message{})
-			if deposed {
-				r.Depose()
-			}
-			r.m.Alive("n1", number, 1)
-			r.Loop(r.acknowledge)
-			r.Want("verified", r.m.Verify(r.Within(time.Second)) == nil, !deposed)
-			synctest.Wait()
-			r.Want("acknowledged", rigtest.First(outbox.Take()).Beat == 1, !deposed)
-		})
-	}
-}
-
-func TestHeartbeat_NeedsAConfirmationThatBeganLater(t *testing.T) {
-	onRig(t, 3, func(r *rig) {
-		number := r.Holder("n1")
-		outbox := r.m.cfg.Hub.Attach(number, session.Message{})
-		r.m.Alive("n1", number, 1)
-		confirmed := r.Beats.AwaitConfirmation()
-		r.Loop(r.acknowledge)
-		synctest.Wait()
-		r.m.Alive("n1", number, 2)
-		<-confirmed
-		synctest.Wait()
-		r.Want("after the first confirmation", rigtest.First(outbox.Take()).Beat, uint64(1))
-		time.Sleep(time.Second)
-		r.Want("after the second", rigtest.First(outbox.Take()).Beat, uint64(2))
-	})
 }
 
 func TestExpiry_WaitsWhileTheMasterSuspectsItself(t *testing.T) {
@@ -100,22 +64,7 @@ func TestExpiry_ForwardedSessionGetsTimeAfterItsForwarderFails(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.Holder("n1")
 		r.watch(rigtest.Expiry / 2)
-		r.m.Forwarded(number, "gone")
-		r.wantExpiry(rigtest.Expiry)
-	})
-}
-
-func TestExpiry_NotWhileTheQueueIsFull(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		r.maxQueued = 1
-		r.Elect()
-		g := rigtest.Group(r.Holder("n1"), 2, 3)
-		r.Must(r.m.Submit(r.Ctx, "n1", g))
-		blocked := r.Loop(func(context.Context) error { return r.m.Submit(r.Within(2*rigtest.Expiry), "n1", g) })
-		r.watch(2 * rigtest.Expiry)
-		if err := <-blocked; err == nil {
-			t.Error("the queue was not full")
-		}
+		r.Beats.SetForwarder(number, "gone")
 		r.wantExpiry(rigtest.Expiry)
 	})
 }
@@ -128,7 +77,7 @@ func TestExpiry_ServersAndProgramsNeedNoHeartbeats(t *testing.T) {
 		r.Holder("n2")
 		r.look()
 		time.Sleep(2 * rigtest.Expiry)
-		r.m.Alive("n1", daemon, 1)
+		r.Beats.Received("n1", daemon, 1)
 		r.Want("missing", r.look().missing, map[string]bool{"n2": true})
 	})
 }
@@ -146,7 +95,7 @@ func TestExpiry_LastCheckFollowsTheConfirmation(t *testing.T) {
 				done := r.Loop(r.expireSuspects)
 				synctest.Wait()
 				if beats {
-					r.m.Alive("n1", number, 1)
+					r.Beats.Received("n1", number, 1)
 				}
 				r.Must(<-done)
 				r.Want("logged in", r.StateOf("n1") == member.LoggedIn, beats)
@@ -185,25 +134,6 @@ func TestExpiry_SessionEndsAloneAfterItsLease(t *testing.T) {
 	})
 }
 
-func TestExpiry_AwaitedNodeHasTimeAfterAStart(t *testing.T) {
-	for _, recovered := range []bool{false, true} {
-		onRig(t, 1, func(r *rig) {
-			r.Holder("n1")
-			pending := r.Fail("n2")
-			r.Config.Lock.FenceStartDelay = time.Minute
-			r.Stop("lk1")
-			r.Start("lk1")
-			r.NewTerm()
-			r.Must(r.m.cfg.Replica.Barrier(r.Ctx))
-			r.State().Doubt().Former = recovered
-			r.Elect()
-			r.watch(2 * rigtest.Expiry)
-			r.Want("expired", r.StateOf("n1") == member.Expired, recovered)
-			r.Want("fence may begin", r.fenceBlocked(pending) == "", recovered)
-		})
-	}
-}
-
 func TestLease_EndsAfterLastContactAndLongestExpiry(t *testing.T) {
 	for _, forced := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
@@ -214,7 +144,7 @@ func TestLease_EndsAfterLastContactAndLongestExpiry(t *testing.T) {
 			number := r.Join(r.Login("n1"), retained.PolicyLease, 2*rigtest.Expiry)
 			r.WantWait("the lease", 3*rigtest.Expiry, func() {
 				if forced {
-					r.Must(r.m.ForceExpire(r.Ctx, "n1", "alice", "test"))
+					r.Want("expired", rigtest.Succeeds(r.Force(r.Ctx, "n1", "alice", "test")), true)
 					r.Want("gets acknowledgements", r.GetsAcks(number), false)
 				} else {
 					r.wantExpiry(rigtest.Expiry)
@@ -228,11 +158,11 @@ func TestLease_EndsAfterLastContactAndLongestExpiry(t *testing.T) {
 func TestPause_OnlyItsOperatorEndsIt(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
-		r.Must(r.m.PauseFencing(r.Ctx, "alice", "test"))
+		r.PauseFencing()
 		rigtest.OnCommit(r.Rig, func(c state.Command) { r.T.Errorf("%T during a pause", c) })
 		r.watch(2 * rigtest.Expiry)
 		rigtest.OnCommit(r.Rig, func(state.Command) {})
-		r.Must(r.m.ResumeFencing(r.Ctx, "alice"))
+		r.Apply(state.ResumeFencing{Term: r.Number, Operator: "alice"})
 		r.wantExpiry(0)
 	})
 }
@@ -245,7 +175,7 @@ func TestBreaker_PausesUntilVanishedNodesAreDealtWith(t *testing.T) {
 		r.Fail("n3")
 		r.watch(5 * rigtest.Expiry)
 		r.Want("long after the window", r.StateOf("n1"), member.LoggedIn)
-		r.Must(r.m.Acknowledge(r.Ctx, "n2", 0, "alice"))
+		r.Rig.Acknowledge("n2")
 		r.wantExpiry(rigtest.Expiry)
 	})
 }

@@ -1,0 +1,41 @@
+package expiry
+
+import (
+	"context"
+
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// Force expires a logged-in node at an operator's request, and returns the incarnation. Its heartbeats are not
+// acknowledged any more, unless the state refuses.
+func (e *Expiry) Force(ctx context.Context, node, operator, why string) (member.NodeID, error) {
+	if operator == "" || why == "" {
+		return member.NodeID{}, gulmerr.New(gulmerr.ErrInvalid, "force-expiring node %s requires an operator and a reason (both are recorded)", node)
+	}
+	n, known := e.Node(node)
+	if !known {
+		return member.NodeID{}, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
+	}
+
+	all := e.Sessions(node)
+	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
+	e.Beats.ForceStopAcks(all)
+	result, err := e.Do(ctx, state.Expire{
+		Term: e.Number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: e.lastHeardAt(all),
+		Alive: true,
+	})
+	if err == nil {
+		err = tenure.Refused(result.Reason, "node %s, which is %v", node, n.State)
+	}
+	if err != nil {
+		// If the outcome is unknown the term ends soon, and all deadlines with it.
+		e.Beats.ResumeAcks(all)
+		return id, err
+	}
+
+	e.Counters.Forced.Add(1)
+	return id, nil
+}

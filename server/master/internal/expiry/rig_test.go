@@ -1,0 +1,39 @@
+package expiry
+
+import (
+	"testing"
+	"time"
+
+	"lock_gulmd/server/master/internal/arrival"
+	"lock_gulmd/server/master/internal/rigtest"
+	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/session"
+	"lock_gulmd/server/state"
+)
+
+type rig struct {
+	*rigtest.Rig
+	*tenure.Tenure
+	*arrival.Arrivals
+	*Expiry
+}
+
+func newRig(base *rigtest.Rig) *rig {
+	r := &rig{Rig: base}
+	base.Subject.NewTerm = func() {
+		r.Tenure, r.Arrivals = r.Term, arrival.New(r.Term, r.MasterSeen())
+		r.Expiry = New(r.Term, r.Arrivals, session.NewHub(0), func() bool { return false })
+	}
+	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
+	return r
+}
+
+func onRig(t *testing.T, servers int, test func(*rig)) {
+	t.Helper()
+	rigtest.OnRaft(t, servers, newRig, test)
+}
+
+func onDesk(t *testing.T, test func(*rig, rigtest.LockServers)) {
+	t.Helper()
+	rigtest.OnDesk(t, newRig, test)
+}

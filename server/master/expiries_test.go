@@ -77,7 +77,7 @@ func TestExpiry_AwaitedNodeHasTimeAfterAStart(t *testing.T) {
 			r.Elect()
 			r.watch(2 * rigtest.Expiry)
 			r.Want("expired", r.StateOf("n1") == member.Expired, recovered)
-			r.Loop(r.fencing.fenceExpired)
+			r.Loop(r.fencing.FenceExpired)
 			time.Sleep(time.Second)
 			r.Want("fence has begun", r.Power.Off(pending.Node), recovered)
 		})

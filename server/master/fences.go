@@ -6,12 +6,20 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/fencing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
+
+// Rehearsal is the answer of one outlet of a node.
+type Rehearsal = fencing.Rehearsal
+
+// Report is the end of a fence attempt that its master could not record: its term was over, or
+// the fence was.
+type Report = fencing.Report
 
 // FenceLied counts and logs that a node came back whose power had been cut.
 func (m *Master) FenceLied(node string) {
@@ -22,7 +30,7 @@ func (m *Master) FenceLied(node string) {
 }
 
 // Trust returns what the ledger knows of an outlet of a node.
-func (m *Master) Trust(node string, o fence.Outlet) fence.Trust { return m.devices.trust(node, o) }
+func (m *Master) Trust(node string, o fence.Outlet) fence.Trust { return m.devices.Trust(node, o) }
 
 // awaitsBoot reports whether a node has logged out and left locks behind until its machine has booted.
 func (m *Master) awaitsBoot(n *member.Node) (awaits bool) {
@@ -75,7 +83,7 @@ func (m *Master) LoginBlockedFor(s *state.State, n *member.Node) (time.Duration,
 		return 0, false
 	}
 	if n.Ledger.BlockedUntil == 0 { // the master is about to write it down
-		wait, _ := m.devices.settleTime(n)
+		wait, _ := m.devices.SettleTime(n)
 		return wait, true
 	}
 	return m.left(s, n.Ledger.BlockedUntil), true
@@ -90,13 +98,13 @@ func (m *Master) PowerOnSettlesIn(s *state.State, n *member.Node) time.Duration 
 // manualCommand returns the command that records a fence by hand, with the power-on that it has left undone.
 func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceManual {
 	if t := m.serving.Load(); t != nil {
-		return t.fencing.manualCommand(node, f)
+		return t.fencing.ManualCommand(node, f)
 	}
 	return state.FenceManual{Node: node, ManualFence: f}
 }
 
 // Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
-func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.refine(plan) }
+func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.Refine(plan) }
 
 // Rehearse tests the fence devices of a node, or with "" of all nodes that are logged
 // in, and returns their answers, by node. Errors: ErrNotMaster, ErrUnknownNode,
@@ -106,7 +114,7 @@ func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error)
 	if err != nil {
 		return nil, err
 	}
-	return t.fencing.rehearseNow(ctx, node)
+	return t.fencing.RehearseNow(ctx, node)
 }
 
 // NoteManual records a fence that an operator ran by hand in the ledger. Errors as for
@@ -157,3 +165,12 @@ func (m *Master) FenceStops(node string) bool {
 	plan, _ := methods.FencePlan(node)
 	return m.Refine(plan).Stops()
 }
+
+// SBDAnswered reports whether the node's sbd has answered for an outlet, and cannot have stopped cleanly since.
+func SBDAnswered(s *state.State, n *member.Node, o fence.Outlet) bool {
+	return fencing.SBDAnswered(s, n, o)
+}
+
+// WatchdogProves reports whether waiting for a node's watchdog is a fence. One that is fed while the node daemon is idle
+// is none after a possible loss of entries: the login of a process that the daemon does not see may be among them.
+func WatchdogProves(s *state.State, g member.Guard) bool { return fencing.WatchdogProves(s, g) }

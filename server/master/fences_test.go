@@ -39,9 +39,9 @@ func TestRehearsal_OnlyMessagesContradictAnOutlet(t *testing.T) {
 				time.Sleep(time.Second)
 				r.watch(0)
 			})
-			answers, err := r.rehearseNode(r.Ctx, member.NodeID{Node: machine, Incarnation: 1})
+			answers, err := r.m.Rehearse(r.Ctx, machine)
 			r.Must(err)
-			r.Want(name+": outlet is another machine's", r.devices.trust(machine, answers[0].Outlet) == fence.TrustWrong, name == "heartbeat")
+			r.Want(name+": outlet is another machine's", r.m.Trust(machine, answers[0].Outlet) == fence.TrustWrong, name == "heartbeat")
 		})
 	}
 }
@@ -60,9 +60,57 @@ func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
 			}
 			r.Power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
 			r.watch(2 * rigtest.Expiry)
-			r.tryFence(member.NodeID{Node: machine, Incarnation: 1})
+			r.Loop(r.fencing.FenceExpired)
+			time.Sleep(time.Second)
 			r.Want("state", r.StateOf(machine), member.Fenced)
 			r.Want("is powered on", r.Record(machine).PowerOnDue(), returns)
+		})
+	}
+}
+
+func TestFence_AcknowledgementNamesTheIncarnationAndStopsTheAgent(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Fail("n1")
+		r.Power.Set("n1", sim.Behaviour{Hang: true})
+		r.Loop(r.fencing.FenceExpired)
+		r.Await("the agent", func() bool { return len(rigtest.First(r.m.reader.Node("n1")).Fence.Attempts) > 0 })
+		r.Want("another incarnation is accepted", r.m.Acknowledge(r.Ctx, "n1", 2, "alice") == nil, false)
+		r.Must(r.m.Acknowledge(r.Ctx, "n1", 1, "alice"))
+		r.Await("the end of the agent", func() bool { return r.Power.Calls()[0].Done })
+	})
+}
+
+func TestFenceStops_NotBehindAFabric(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.UseAgent("fence_apc")
+		r.Want("processes stop with the power", r.m.FenceStops("n1"), true)
+		cfg := r.m.cfg
+		cfg.Fencer = rigtest.Fabric{Switch: r.Power}
+		r.Want("processes stop behind a fabric", New(cfg).FenceStops("n1"), false)
+	})
+}
+
+func TestFence_RecoveredClusterWaitsForItsMajority(t *testing.T) {
+	for _, incomplete := range []bool{false, true} {
+		onRig(t, 1, func(r *rig) {
+			r.Fail("n1")
+			if incomplete {
+				r.MakeIncomplete()
+			}
+			r.Loop(r.fencing.FenceExpired)
+			time.Sleep(time.Second)
+			r.Want("fenced", r.StateOf("n1") == member.Fenced, !incomplete)
+		})
+	}
+}
+
+func TestNoteManual_DelaysThePowerOnAfterALateOff(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		onRig(t, 1, func(r *rig) {
+			r.Fail("n1")
+			off := member.Attempt{Method: "power", Device: "switch", Agent: "fence_sim off", Late: late}
+			r.Must(r.m.NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{off}}))
+			r.Want("the power-on waits", r.Record("n1").Ledger.PowerOn.NotBefore > r.Clock(), late)
 		})
 	}
 }

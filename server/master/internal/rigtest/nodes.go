@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/fence/sim"
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/master/internal/tenure"
@@ -161,4 +162,14 @@ func Group(session uint64, from, to int) state.Group {
 		g.Requests = append(g.Requests, state.Request{Seq: uint64(seq)})
 	}
 	return g
+}
+
+// Fabric is a switch whose metadata shows that it cuts only the access to the storage.
+type Fabric struct{ *sim.Switch }
+
+// Refine implements fence.Refiner.
+func (Fabric) Refine(plan fence.Plan) fence.Plan {
+	plan = sim.Plan(plan.Node)
+	plan.Methods[0].Name, plan.Methods[0].Steps[0].Declared = "power", fence.KindAccess
+	return plan
 }

@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -58,7 +58,7 @@ func isMeantToBeOff(s *state.State, node string) bool {
 
 // leavesOff reports whether a fence must not power its machine on. The finding is committed before any off is sent,
 // since a later round could not tell who has switched the machine off.
-func (f *fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Plan) (bool, error) {
+func (f *Fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Plan) (bool, error) {
 	meant := false
 	f.View(func(s *state.State) { meant = isMeantToBeOff(s, l.Node) })
 	if !meant || f.devices.rehearser == nil {
@@ -73,13 +73,13 @@ func (f *fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Pla
 
 // find asks the power outlets of a machine. One method whose outlets are all off outweighs the others: the PDU of a
 // machine that was shut down is still on. An outlet that has no status action counts as on.
-func (d *devices) find(ctx context.Context, plan fence.Plan) (finding, error) {
-	plan = d.refine(plan)
+func (d *Devices) find(ctx context.Context, plan fence.Plan) (finding, error) {
+	plan = d.Refine(plan)
 	mayBeOn, asked := false, false
 	for _, m := range plan.Methods {
 		one := plan
 		m.Steps = slices.DeleteFunc(slices.Clone(m.Steps), func(s fence.Step) bool {
-			return !plan.CutsPower(s.Outlet()) || d.trust(plan.Node, s.Outlet()) == fence.TrustWrong
+			return !plan.CutsPower(s.Outlet()) || d.Trust(plan.Node, s.Outlet()) == fence.TrustWrong
 		})
 		one.Methods = []fence.Method{m}
 		answers := map[fence.Power]bool{}

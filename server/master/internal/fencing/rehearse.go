@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -36,9 +36,9 @@ type Rehearsal struct {
 	Alarm string
 }
 
-// rehearseNodes tests the fence devices of each live node every fence_rehearsal_interval, so that
+// RehearseNodes tests the fence devices of each live node every fence_rehearsal_interval, so that
 // a fault is known before the node has to be fenced.
-func (f *fencing) rehearseNodes(ctx context.Context) error {
+func (f *Fencing) RehearseNodes(ctx context.Context) error {
 	if f.devices.rehearser == nil {
 		<-ctx.Done()
 		return nil
@@ -63,7 +63,7 @@ func (f *fencing) rehearseNodes(ctx context.Context) error {
 
 // awaitRehearsal waits for fence_rehearsal_interval, which may change meanwhile, but no longer
 // than pause, unless there is no interval. It reports false if ctx ended.
-func (f *fencing) awaitRehearsal(ctx context.Context, pause time.Duration) bool {
+func (f *Fencing) awaitRehearsal(ctx context.Context, pause time.Duration) bool {
 	for began := time.Now(); ; {
 		left := intervalCheck
 		if interval := f.Cluster().Lock.FenceRehearsalInterval; interval > 0 {
@@ -91,7 +91,7 @@ func loggedIn(s *state.State) []member.NodeID {
 
 // rehearseNode asks all outlets of a node for their state, and records the answers in
 // the ledger. It returns them also if that fails.
-func (f *fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
+func (f *Fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
 	if f.Cluster().LeasesOnly() {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func (f *fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsa
 }
 
 // rehearsePlan is rehearseNode for the steps of a plan.
-func (f *fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
+func (f *Fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
 	log := f.Log.With("node", l.Node, "incarnation", l.Incarnation)
 	var session uint64
 	f.View(func(s *state.State) {
@@ -181,7 +181,7 @@ func alarmOf(x *Rehearsal) string {
 // awaitSign waits until an incarnation has given a sign of life after the given moment,
 // and returns false if it does not within the expiry time. Only a node that does is proof
 // that an answer of "off" is wrong: a node that has just lost its power is still logged in.
-func (f *fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Time) bool {
+func (f *Fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Time) bool {
 	for until := after.Add(f.Settings.Expiry); ; {
 		if f.heardOf(l, after) {
 			return true
@@ -193,7 +193,7 @@ func (f *fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Tim
 }
 
 // heardOf reports whether a message of an incarnation has arrived after the given moment.
-func (f *fencing) heardOf(l member.NodeID, after time.Time) bool {
+func (f *Fencing) heardOf(l member.NodeID, after time.Time) bool {
 	var sessions []member.Session
 	f.View(func(s *state.State) {
 		for x := range s.Members().SessionsOf(l.Node) {
@@ -206,7 +206,8 @@ func (f *fencing) heardOf(l member.NodeID, after time.Time) bool {
 	return f.Beats.LastMessage(sessions).After(after)
 }
 
-func (f *fencing) rehearseNow(ctx context.Context, node string) ([]Rehearsal, error) {
+// RehearseNow tests the fence devices of a node, or with "" of all nodes that are logged in.
+func (f *Fencing) RehearseNow(ctx context.Context, node string) ([]Rehearsal, error) {
 	if f.devices.rehearser == nil {
 		return nil, gulmerr.New(gulmerr.ErrUnavailable, "this server cannot test fence devices")
 	}

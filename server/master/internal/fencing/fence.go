@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -21,10 +21,10 @@ import (
 // agent may be started.
 const startLimit = 5 * time.Second
 
-// fenceExpired fences expired nodes, with one worker for each node, so that a node that
+// FenceExpired fences expired nodes, with one worker for each node, so that a node that
 // cannot be fenced delays no other. The worker is stopped when the fence is no longer
 // pending, for example because an operator acknowledged it.
-func (f *fencing) fenceExpired(loop context.Context) error {
+func (f *Fencing) FenceExpired(loop context.Context) error {
 	pending := func(s *state.State) []member.NodeID { return s.Members().Pending() }
 	return f.RunWorkers(loop, pending, func(ctx context.Context, l member.NodeID) {
 		agents, cancel := outlast(loop, ctx, func() time.Duration { return f.timeToFinish(l) })
@@ -35,7 +35,7 @@ func (f *fencing) fenceExpired(loop context.Context) error {
 
 // timeToFinish returns how long an agent may go on after its fence has ended without it. A fence_command that is
 // overtaken by a reboot may be between its off and its on, and only it knows how to finish. Its timeout bounds it.
-func (f *fencing) timeToFinish(l member.NodeID) time.Duration {
+func (f *Fencing) timeToFinish(l member.NodeID) time.Duration {
 	if n, _ := f.Node(l.Node); n.Fence.State == member.FenceSucceeded && f.Cluster().Lock.FenceCommand != "" {
 		return math.MaxInt64
 	}
@@ -44,7 +44,7 @@ func (f *fencing) timeToFinish(l member.NodeID) time.Duration {
 
 // fenceNode runs the node's fence methods, round after round, until one of them
 // succeeds or ctx ends. Agents run with the other context.
-func (f *fencing) fenceNode(ctx, agents context.Context, l member.NodeID) {
+func (f *Fencing) fenceNode(ctx, agents context.Context, l member.NodeID) {
 	log := f.Log.With("node", l.Node, "incarnation", l.Incarnation)
 	defer f.returns.forget(l)
 	began := time.Now()
@@ -70,7 +70,7 @@ func (f *fencing) fenceNode(ctx, agents context.Context, l member.NodeID) {
 
 // fenceOnce runs the node's fence methods once and returns the proof of the one that
 // succeeded.
-func (f *fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID) (state.FenceSucceeded, error) {
+func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.NodeID) (state.FenceSucceeded, error) {
 	var proof state.FenceSucceeded // none
 	plan, ok := f.Cluster().FencePlan(l.Node)
 	if !ok {
@@ -108,7 +108,7 @@ func (f *fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 }
 
 // runMethods runs a plan and records what it does. With defers it ends at the proof, and the power-on is owed.
-func (f *fencing) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, defers bool) (state.FenceSucceeded, error) {
+func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, defers bool) (state.FenceSucceeded, error) {
 	proof := state.FenceSucceeded{Term: f.Number, NodeID: l}
 	var method string
 	var started int64 // when the newest attempt was recorded
@@ -120,7 +120,7 @@ func (f *fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			started = a.Start.UnixMilli()
 			if defers && !plan.LeaveOff {
-				return f.beginAttempt(ctx, log, l, a, feedsOf(f.devices.refine(plan).OwedAfter(a.Method, a.Device)))
+				return f.beginAttempt(ctx, log, l, a, feedsOf(f.devices.Refine(plan).OwedAfter(a.Method, a.Device)))
 			}
 			return f.beginAttempt(ctx, log, l, a, nil)
 		},
@@ -136,21 +136,21 @@ func (f *fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 			f.recordAttempt(ctx, log, l, a, started)
 		},
 		Seen:  func(x fence.Sighting) { f.recordAnswer(ctx, log, session, x) },
-		Trust: func(o fence.Outlet) fence.Trust { return f.devices.trust(l.Node, o) },
+		Trust: func(o fence.Outlet) fence.Trust { return f.devices.Trust(l.Node, o) },
 	})
-	for _, m := range f.devices.refine(plan).Methods {
+	for _, m := range f.devices.Refine(plan).Methods {
 		if m.Name == method && m.Power {
 			proof.Power = true
 		}
 	}
 	if defers {
-		proof.StayOff = state.Box(f.devices.stayOff(f.devices.refine(plan), l.Node, method)...)
+		proof.StayOff = state.Box(f.devices.stayOff(f.devices.Refine(plan), l.Node, method)...)
 	}
 	return proof, err
 }
 
 // doOrRefuse commits a step of a node's fence. A refusal by the state is an error.
-func (f *fencing) doOrRefuse(ctx context.Context, c state.Command, l member.NodeID) error {
+func (f *Fencing) doOrRefuse(ctx context.Context, c state.Command, l member.NodeID) error {
 	result, err := f.Do(ctx, c)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (f *fencing) doOrRefuse(ctx context.Context, c state.Command, l member.Node
 // beginAttempt records that an agent is about to start, with the power-on that it makes owed, and then verifies that
 // this server is the master. If the server stands still after that for longer than the
 // permit is valid, the agent is not started.
-func (f *fencing) beginAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, owed []member.Feed) (fence.Permit, error) {
+func (f *Fencing) beginAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, owed []member.Feed) (fence.Permit, error) {
 	if why := f.fenceBlocked(l); why != "" {
 		return fence.Permit{}, errors.New(why)
 	}
@@ -182,7 +182,7 @@ func (f *fencing) beginAttempt(ctx context.Context, log *slog.Logger, l member.N
 
 // commitStart commits that an agent is about to start. It does not if that would cut off a lock
 // server without which the others have no quorum.
-func (f *fencing) commitStart(ctx context.Context, c state.FenceStarted) error {
+func (f *Fencing) commitStart(ctx context.Context, c state.FenceStarted) error {
 	if f.IsVoter(c.Node) {
 		if err := f.Departure.Begin(ctx); err != nil {
 			return err
@@ -207,7 +207,7 @@ func attemptOf(a fence.Attempt) member.Attempt {
 
 // recordAttempt writes the end of an attempt into the ledger. The fence goes on if that
 // fails, and the end is reported later: an attempt without one keeps the node from logging in.
-func (f *fencing) recordAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, started int64) {
+func (f *Fencing) recordAttempt(ctx context.Context, log *slog.Logger, l member.NodeID, a fence.Attempt, started int64) {
 	end := attemptOf(a)
 	result, err := f.Do(ctx, state.FenceAttempted{Term: f.Number, NodeID: l, Attempt: end})
 	if err == nil && result.Reason == reason.None {
@@ -224,7 +224,7 @@ func (f *fencing) recordAttempt(ctx context.Context, log *slog.Logger, l member.
 
 // recordSighting writes what an outlet answered during a fence into the ledger. No sign
 // of life of the node goes with it.
-func (f *fencing) recordSighting(ctx context.Context, log *slog.Logger, x fence.Sighting) {
+func (f *Fencing) recordSighting(ctx context.Context, log *slog.Logger, x fence.Sighting) {
 	_, err := f.Do(ctx, state.FenceSeen{Term: f.Number, Node: x.Node, Outlets: []member.Outlet{outletOf(x)}})
 	if err != nil && ctx.Err() == nil {
 		log.Warn("answer of a fence device is not in the ledger", "device", x.Outlet.Device, "err", err)
@@ -239,7 +239,8 @@ func outletOf(x fence.Sighting) member.Outlet {
 	}
 }
 
-func (r *devices) trust(node string, o fence.Outlet) fence.Trust {
+// Trust returns what the ledger knows of an outlet of a node.
+func (r *Devices) Trust(node string, o fence.Outlet) fence.Trust {
 	trust := fence.TrustUnknown
 	if plan, _ := r.Cluster().FencePlan(node); plan.NeedsAnswer(o) {
 		r.View(func(s *state.State) {
@@ -273,7 +274,7 @@ func attemptText(a fence.Attempt) string {
 
 // commitProof commits that a fence succeeded, and tries again until the term ends. If
 // it ends first, the fence stays pending and the next master fences the node again.
-func (f *fencing) commitProof(ctx context.Context, log *slog.Logger, proof state.FenceSucceeded) {
+func (f *Fencing) commitProof(ctx context.Context, log *slog.Logger, proof state.FenceSucceeded) {
 	for {
 		// With the term's context: the worker is stopped as soon as the proof is applied,
 		// which may be before its result arrives here.

@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -14,14 +14,14 @@ const configurationCheck = time.Second
 
 // fencePause returns the wait after all fence methods of a node failed in the given round
 // (0, 1, ...).
-func (f *fencing) fencePause(round int) time.Duration {
+func (f *Fencing) fencePause(round int) time.Duration {
 	lock := &f.Cluster().Lock
 	backoff := fence.Backoff{First: lock.FenceRetryPause, Max: lock.FenceRetryPauseMax}
 	return backoff.Pause(round + 2) // it counts the rounds to come from 1
 }
 
 // pauseFence waits for d, or until the configuration differs from the one before the failed round: that may be what the fence needs.
-func (f *fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
+func (f *Fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
 	for until := time.Now().Add(d); f.Cluster() == before && time.Now().Before(until); {
 		if !timing.Sleep(ctx, min(time.Until(until), configurationCheck)) {
 			return

@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -13,7 +13,8 @@ import (
 	"lock_gulmd/server/member"
 )
 
-func (d *devices) refine(plan fence.Plan) fence.Plan {
+// Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
+func (d *Devices) Refine(plan fence.Plan) fence.Plan {
 	if r, ok := d.fencer.(fence.Refiner); ok {
 		return r.Refine(plan)
 	}
@@ -22,7 +23,7 @@ func (d *devices) refine(plan fence.Plan) fence.Plan {
 
 // leftSuspended reports whether the attempts of a pending fence, also those of former masters, have left open
 // whether the machine is suspended.
-func (f *fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
+func (f *Fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
 	n, _ := f.Node(l.Node)
 	attempts := make([]fence.Attempt, len(n.Fence.Attempts))
 	for i, a := range n.Fence.Attempts {
@@ -34,7 +35,7 @@ func (f *fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
 
 // mayReopen returns the permit to give an incarnation its access back by an outlet. The device may have been busy
 // since that was decided, and the node may have failed meanwhile.
-func (f *fencing) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (fence.Permit, error) {
+func (f *Fencing) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet) (fence.Permit, error) {
 	permit := fence.PermitFor(startLimit)
 	if err := f.Verify(ctx); err != nil {
 		return fence.Permit{}, err
@@ -49,7 +50,7 @@ func (f *fencing) mayReopen(ctx context.Context, l member.NodeID, o fence.Outlet
 // reopenSettles returns for how long after the expiry of a node, or after a failover, an on may still give it
 // its access back; 0 if none can have been sent. Until then the port's off proves nothing. Such an on is not in
 // the ledger, but it is sent only while the ledger has the outlet as cut by a fence that is known to have ended.
-func (f *fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
+func (f *Fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
 	n, _ := f.Node(l.Node)
 	past := n.Ledger.Past
 	if len(n.Fence.Attempts) > 0 || len(past) == 0 { // attempts follow the wait
@@ -61,7 +62,7 @@ func (f *fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
 
 	cluster := f.Cluster()
 	plan, _ := cluster.FencePlan(l.Node)
-	for _, method := range f.devices.refine(plan).Methods {
+	for _, method := range f.devices.Refine(plan).Methods {
 		for _, s := range method.Steps {
 			o := s.Outlet()
 			if slices.ContainsFunc(n.Ledger.Outlets, func(known member.Outlet) bool { return known.Cut && known.Print == o.Print }) {
@@ -74,7 +75,7 @@ func (f *fencing) reopenSettles(l member.NodeID) (wait time.Duration) {
 
 // outwaitReopen waits until no on can give the node its access back any more, and returns false if ctx ends first.
 // The fence has been pending in this term since began.
-func (f *fencing) outwaitReopen(ctx context.Context, log *slog.Logger, l member.NodeID, began time.Time) bool {
+func (f *Fencing) outwaitReopen(ctx context.Context, log *slog.Logger, l member.NodeID, began time.Time) bool {
 	left := f.reopenSettles(l) - time.Since(began)
 	if left <= 0 {
 		return true

@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -19,7 +19,7 @@ const prerequisiteCheck = 2 * time.Second
 
 // watchPrerequisites tests SBD and the watchdog of a node right after its login, and again whenever the ledger
 // is out of date. It ignores fence_rehearsal_interval, because SBD does not count without an answer.
-func (f *fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
+func (f *Fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 	retry := fence.Backoff{First: prerequisiteCheck}
 	for round := 1; ctx.Err() == nil; {
 		plan, _ := f.Cluster().RehearsalPlan(l.Node)
@@ -40,7 +40,7 @@ func (f *fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 
 // prerequisitesKnown reports whether the node's sbd has answered for each SBD step of a plan, and the ledger
 // agrees with the node's watchdog for each other step.
-func (f *fencing) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
+func (f *Fencing) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
 	known := true
 	f.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
@@ -115,11 +115,11 @@ func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet)
 }
 
 // pingsEnd returns when the last ping of a former master has ended: its permit was taken before this server was elected.
-func (f *fencing) pingsEnd() time.Time { return f.Began.Add(startLimit + fence.PingTime) }
+func (f *Fencing) pingsEnd() time.Time { return f.Began.Add(startLimit + fence.PingTime) }
 
 // outwaitPings delays a fence_command that may use SBD until the pings of this and any former master have ended: it knows
 // nothing of them, and cannot cancel them. It reports false if ctx ended.
-func (f *fencing) outwaitPings(ctx context.Context, node string) bool {
+func (f *Fencing) outwaitPings(ctx context.Context, node string) bool {
 	cluster := f.Cluster()
 	if plan, _ := cluster.RehearsalPlan(node); cluster.Lock.FenceCommand == "" || len(plan.Prerequisites().Methods) == 0 {
 		return true
@@ -133,7 +133,7 @@ func (f *fencing) outwaitPings(ctx context.Context, node string) bool {
 }
 
 // mayPing returns the permit for a ping of an incarnation, as long as this server is the master and the node is in the given state.
-func (f *fencing) mayPing(l member.NodeID, want member.State) func(context.Context) (fence.Permit, error) {
+func (f *Fencing) mayPing(l member.NodeID, want member.State) func(context.Context) (fence.Permit, error) {
 	return func(ctx context.Context) (fence.Permit, error) {
 		permit := fence.PermitFor(startLimit)
 		if err := f.Verify(ctx); err != nil {
@@ -149,7 +149,7 @@ func (f *fencing) mayPing(l member.NodeID, want member.State) func(context.Conte
 
 // recordAnswer is recordSighting for a sighting that may have an answer of the node's sbd. session is what sbdSession
 // returned before the ping.
-func (f *fencing) recordAnswer(ctx context.Context, log *slog.Logger, session uint64, x fence.Sighting) {
+func (f *Fencing) recordAnswer(ctx context.Context, log *slog.Logger, session uint64, x fence.Sighting) {
 	if !x.Answered {
 		f.recordSighting(ctx, log, x)
 		return

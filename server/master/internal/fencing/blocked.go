@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -29,7 +29,7 @@ const (
 // if it may. The machine of a server that the quorum needs is not fenced: the agent
 // would be stopped with this term, perhaps between off and on, and no master could
 // commit that it succeeded.
-func (f *fencing) fenceBlocked(l member.NodeID) string {
+func (f *Fencing) fenceBlocked(l member.NodeID) string {
 	incomplete, paused, awaited, returns := false, false, false, false
 	var away []string
 	var onSettles int64
@@ -66,7 +66,7 @@ func (f *fencing) fenceBlocked(l member.NodeID) string {
 // false if ctx ends before. It waits while fenceBlocked has a reason, and until ctx ends
 // if agents have nothing to do for the node, or if it is this server's own machine:
 // another master has to fence that.
-func (f *fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l member.NodeID) bool {
+func (f *Fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l member.NodeID) bool {
 	if !f.needsAgents(l) {
 		f.waitWithoutAgents(ctx, log, l)
 		return false
@@ -93,14 +93,14 @@ func (f *fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 
 // needsAgents reports whether an expired node is to be fenced by agents. The answer does
 // not change until the fence has succeeded.
-func (f *fencing) needsAgents(l member.NodeID) (needs bool) {
+func (f *Fencing) needsAgents(l member.NodeID) (needs bool) {
 	f.View(func(s *state.State) { needs = s.NeedsAgents(l.Node) })
 	return needs
 }
 
 // waitWithoutAgents logs what a node waits for that is not fenced by agents, and waits
 // until ctx ends.
-func (f *fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member.NodeID) {
+func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	leasesOnly := false
 	f.View(func(s *state.State) { leasesOnly = s.Unfenced(l.Node) })
 	if leasesOnly {
@@ -115,7 +115,7 @@ func (f *fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 // an agent started here would end this server before its success is committed. It tries
 // until ctx ends, which a successful transfer brings about. A server whose machine is to be fenced,
 // too, does not get it: it would hand over again, and none would ever be fenced.
-func (f *fencing) handOver(ctx context.Context, log *slog.Logger) {
+func (f *Fencing) handOver(ctx context.Context, log *slog.Logger) {
 	for round := 0; ctx.Err() == nil; round++ {
 		var expired []string
 		f.View(func(s *state.State) {

@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -27,8 +27,8 @@ type Report struct {
 	member.Attempt
 }
 
-// reports are the ends of attempts that the present master must still learn.
-type reports struct {
+// Reports are the ends of attempts that the present master must still learn.
+type Reports struct {
 	mu      sync.Mutex
 	waiting []waitingReport
 }
@@ -38,7 +38,7 @@ type waitingReport struct {
 	since time.Time
 }
 
-func (r *reports) add(x Report) {
+func (r *Reports) add(x Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.waiting) < maxReports {
@@ -46,9 +46,9 @@ func (r *reports) add(x Report) {
 	}
 }
 
-// deliverAll tells the present master, which may be this server, the ends of attempts that
+// DeliverAll tells the present master, which may be this server, the ends of attempts that
 // are not recorded, until ctx ends.
-func (r *reports) deliverAll(ctx context.Context, deliver func(context.Context, Report) bool) {
+func (r *Reports) DeliverAll(ctx context.Context, deliver func(context.Context, Report) bool) {
 	for timing.Sleep(ctx, reportPeriod) {
 		r.mu.Lock()
 		waiting := slices.Clone(r.waiting)

@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"sync"
@@ -17,32 +17,42 @@ type returning interface {
 	HasRebooted(member.NodeID) bool
 }
 
-// fencing does all that a term does with fence devices: fences, power-ons, rehearsals, and the wait for late agents.
-// It learns of expired nodes only from the state.
-type fencing struct {
+// Fencing runs the fence devices during one term.
+type Fencing struct {
 	*tenure.Tenure
 	arrivals returning
 	// isIncomplete reports whether this is a recovered cluster that must not touch any machine yet.
 	isIncomplete func(*state.State) bool
 	// devices and reports outlive the term.
-	devices *devices
-	reports *reports
+	devices *Devices
+	reports *Reports
 
 	returns returns
 	// pinged has the time of the newest permit for a ping of sbd, by node.
 	pinged sync.Map
 }
 
-// devices are the fence devices as one server knows them.
-type devices struct {
+// New returns the Fencing of a term. isIncomplete reports whether this is a recovered cluster that must not touch any
+// machine yet.
+func New(t *tenure.Tenure, arrivals returning, isIncomplete func(*state.State) bool, d *Devices, r *Reports) *Fencing {
+	return &Fencing{Tenure: t, arrivals: arrivals, isIncomplete: isIncomplete, devices: d, reports: r, returns: newReturns()}
+}
+
+// Devices are the fence devices as one server knows them.
+type Devices struct {
 	tenure.Reader
 	fencer fence.Fencer
 	// rehearser is nil if the devices cannot be asked.
 	rehearser fence.Rehearser
 }
 
+// NewDevices returns the devices of a server. rehearser may be nil.
+func NewDevices(r tenure.Reader, fencer fence.Fencer, rehearser fence.Rehearser) *Devices {
+	return &Devices{Reader: r, fencer: fencer, rehearser: rehearser}
+}
+
 // incomplete is isIncomplete outside of a view.
-func (f *fencing) incomplete() (is bool) {
+func (f *Fencing) incomplete() (is bool) {
 	f.View(func(s *state.State) { is = f.isIncomplete(s) })
 	return is
 }

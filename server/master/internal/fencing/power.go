@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 // powerOnGrace is how long a newer fence lets a running on finish. One that is killed costs the settle time.
 const powerOnGrace = 5 * time.Second
 
-// defersPowerOn reports whether fences end at their proof, and leave the power-on to powerOnNodes.
-func (d *devices) defersPowerOn(s *state.State) bool {
+// defersPowerOn reports whether fences end at their proof, and leave the power-on to PowerOnNodes.
+func (d *Devices) defersPowerOn(s *state.State) bool {
 	_, can := d.fencer.(fence.PowerSwitcher)
 	return can && s.Level() >= 2
 }
@@ -32,7 +32,7 @@ func feedsOf(feeds []fence.Feed) (out []member.Feed) {
 }
 
 // stayOff returns the methods that must not switch a node on after the given one has proved its fence.
-func (d *devices) stayOff(plan fence.Plan, node, proof string) []string {
+func (d *Devices) stayOff(plan fence.Plan, node, proof string) []string {
 	n, _ := d.Node(node)
 	var owed []fence.Feed
 	for _, f := range n.Ledger.PowerOn.Owed {
@@ -51,9 +51,9 @@ func outlast(parent, ctx context.Context, howLong func() time.Duration) (context
 	return longer, func() { stop(); cancel() }
 }
 
-// powerOnNodes switches on the machines that fences have switched off, with one worker for each. A pause of
+// PowerOnNodes switches on the machines that fences have switched off, with one worker for each. A pause of
 // fencing does not stop it.
-func (f *fencing) powerOnNodes(loop context.Context) error {
+func (f *Fencing) PowerOnNodes(loop context.Context) error {
 	switcher, ok := f.devices.fencer.(fence.PowerSwitcher)
 	if !ok {
 		<-loop.Done()
@@ -75,7 +75,7 @@ func (f *fencing) powerOnNodes(loop context.Context) error {
 
 // powerOn is the worker for one machine.
 type powerOn struct {
-	fencing  *fencing
+	fencing  *Fencing
 	id       member.NodeID
 	switcher fence.PowerSwitcher
 	log      *slog.Logger
@@ -151,7 +151,7 @@ func (p *powerOn) switchOn(ctx context.Context, plan fence.Plan, feed member.Fee
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			// The permit runs from before the commit, however long that takes: Until counts from here.
 			permit, now := fence.PermitFor(startLimit), f.Clock()
-			until = now + (startLimit + f.devices.refine(plan).PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
+			until = now + (startLimit + f.devices.Refine(plan).PowerOnTimeout(fence.Feed(feed)) + settle).Milliseconds()
 			err := f.doOrRefuse(ctx, state.PowerOnStarted{Term: f.Number, NodeID: p.id, Feed: feed, Clock: now, Until: until}, p.id)
 			if err == nil {
 				p.log.Info("fence agent starts", "method", a.Method, "device", a.Device, "agent", a.Agent, "action", a.Action)
@@ -185,7 +185,8 @@ func (p *powerOn) settle(ctx context.Context, feed member.Feed, failure error) b
 	return p.fencing.doOrRefuse(ctx, c, p.id) == nil && failure == nil
 }
 
-func (f *fencing) manualCommand(node string, manual member.ManualFence) state.FenceManual {
+// ManualCommand returns the command that records a fence by hand, with the power-on that it has left undone.
+func (f *Fencing) ManualCommand(node string, manual member.ManualFence) state.FenceManual {
 	c := state.FenceManual{Node: node, ManualFence: manual}
 	defers := false
 	f.View(func(s *state.State) { defers = f.devices.defersPowerOn(s) })
@@ -207,7 +208,7 @@ func (f *fencing) manualCommand(node string, manual member.ManualFence) state.Fe
 		}
 	}
 	plan, _ := f.Cluster().FencePlan(node)
-	plan = f.devices.refine(plan)
+	plan = f.devices.Refine(plan)
 	c.PowerOn = feedsOf(plan.LeftOff(report))
 	if manual.Fenced {
 		c.StayOff = f.devices.stayOff(plan, node, report.Method)

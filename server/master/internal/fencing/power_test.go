@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -16,7 +16,7 @@ var rigFeed = member.Feed{Method: "power", Device: "switch"}
 // switchedOff fences n1, and returns the worker that has to switch it on.
 func (r *rig) switchedOff() *powerOn {
 	r.tryFence(r.Fail("n1"))
-	return &powerOn{fencing: r.fencing, id: rigtest.N1, switcher: r.Power, log: r.Log}
+	return &powerOn{fencing: r.Fencing, id: rigtest.N1, switcher: r.Power, log: r.Log}
 }
 
 func (r *rig) failAgain() member.NodeID {
@@ -51,7 +51,7 @@ func TestPowerOn_WaitsUntilDueAndSettled(t *testing.T) {
 		"late off by hand": func(r *rig) {
 			late := attemptOf(offAttempt)
 			late.Late = true
-			r.Must(r.m.NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{late}}))
+			r.Apply(r.ManualCommand("n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{late}}))
 		},
 	} {
 		onRig(t, 1, func(r *rig) {
@@ -83,7 +83,7 @@ func TestPowerOn_RemovedMethodStaysOff(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Apply(state.FenceBegin{Term: r.Number, NodeID: r.Fail("n1")})
 		r.Want("agent starts", rigtest.Succeeds(r.beginAttempt(r.Ctx, r.Log, rigtest.N1, offAttempt, []member.Feed{{Method: "removed", Device: "vm"}})), true)
-		r.Want("after a fence by hand", r.m.manualCommand("n1", member.ManualFence{Fenced: true}).StayOff, []string{"removed"})
+		r.Want("after a fence by hand", r.ManualCommand("n1", member.ManualFence{Fenced: true}).StayOff, []string{"removed"})
 		r.tryFence(rigtest.N1)
 		r.Want("owed", r.Record("n1").Ledger.PowerOn.Owed, []member.Feed{rigFeed})
 	})

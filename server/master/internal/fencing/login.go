@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -17,20 +17,20 @@ import (
 // failed for good.
 const maxDeviceChecks = 3
 
-// unblockLogins lets fenced nodes log in again whose login is blocked: an abandoned
+// UnblockLogins lets fenced nodes log in again whose login is blocked: an abandoned
 // fence attempt may still cut them off. One worker for each.
-func (f *fencing) unblockLogins(ctx context.Context) error {
+func (f *Fencing) UnblockLogins(ctx context.Context) error {
 	return f.RunWorkers(ctx, func(s *state.State) []member.NodeID { return s.Members().Held() }, f.unblockLogin)
 }
 
 // unblockLogin waits until the login of a node is no longer blocked, then asks the devices
 // whether they still answer, and commits that the node may log in. A new master goes on from
 // the time that the last one has written down.
-func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
+func (f *Fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 	log := f.Log.With("node", l.Node, "incarnation", l.Incarnation)
 	for ctx.Err() == nil {
 		n, _ := f.Node(l.Node)
-		wait, devices := f.devices.settleTime(&n)
+		wait, devices := f.devices.SettleTime(&n)
 		left := time.Duration(n.Ledger.BlockedUntil-f.Clock()) * time.Millisecond
 		switch {
 		case n.Ledger.BlockedUntil == 0, left > wait: // or the end of an attempt was reported since
@@ -65,7 +65,7 @@ func (f *fencing) unblockLogin(ctx context.Context, l member.NodeID) {
 }
 
 // blockLogin commits that the login of a fenced node stays blocked for some time from now on.
-func (f *fencing) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID, wait time.Duration) {
+func (f *Fencing) blockLogin(ctx context.Context, log *slog.Logger, l member.NodeID, wait time.Duration) {
 	c := state.LoginBlocked{Term: f.Number, NodeID: l, Clock: f.Clock(), Time: wait.Milliseconds()}
 	if _, err := f.Do(ctx, c); err != nil {
 		timing.Sleep(ctx, time.Second)
@@ -74,11 +74,11 @@ func (f *fencing) blockLogin(ctx context.Context, log *slog.Logger, l member.Nod
 	log.Warn("node fenced; login blocked until an abandoned fence attempt can no longer take effect", "dur", wait)
 }
 
-// settleTime returns how long the login of a fenced node is blocked, and the devices
+// SettleTime returns how long the login of a fenced node is blocked, and the devices
 // that may still carry out an abandoned attempt. If the end of an attempt was never
 // reported, its agent may still run: then the longest time limit of the node's agents
 // counts as well.
-func (d *devices) settleTime(n *member.Node) (wait time.Duration, devices map[string]bool) {
+func (d *Devices) SettleTime(n *member.Node) (wait time.Duration, devices map[string]bool) {
 	devices = map[string]bool{}
 	for _, a := range n.Fence.Attempts {
 		if a.Late {
@@ -92,7 +92,7 @@ func (d *devices) settleTime(n *member.Node) (wait time.Duration, devices map[st
 
 	longest := time.Duration(0)
 	plan, _ := d.Cluster().FencePlan(n.Name)
-	for _, method := range d.refine(plan).Methods {
+	for _, method := range d.Refine(plan).Methods {
 		for _, s := range method.Steps {
 			longest = max(longest, s.Timeout)
 		}
@@ -103,7 +103,7 @@ func (d *devices) settleTime(n *member.Node) (wait time.Duration, devices map[st
 // devicesAnswer asks the fence devices of a node for its power state, and reports
 // whether all the given ones answer. A device that answers has carried out every earlier
 // command.
-func (f *fencing) devicesAnswer(ctx context.Context, node string, devices map[string]bool) bool {
+func (f *Fencing) devicesAnswer(ctx context.Context, node string, devices map[string]bool) bool {
 	plan, ok := f.Cluster().FencePlan(node)
 	if !ok || f.devices.rehearser == nil {
 		return true

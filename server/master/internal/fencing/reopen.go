@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 // outlet in x, and what was fenced has ended: the machine has booted since, or an operator
 // has acknowledged it. Then it returns true, and the outlet reports on. If the access stays
 // cut, the alarm of x says why.
-func (f *fencing) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, x *Rehearsal) bool {
+func (f *Fencing) reopen(ctx context.Context, log *slog.Logger, l member.NodeID, plan fence.Plan, x *Rehearsal) bool {
 	cut, why := f.accessCut(l.Node, x.Outlet)
 	if !cut {
 		return false
@@ -37,7 +37,7 @@ func (f *fencing) reopen(ctx context.Context, log *slog.Logger, l member.NodeID,
 
 // accessCut reports whether a fence has cut the access of a node by an outlet. If that must
 // stay so, it says why.
-func (f *fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) {
+func (f *Fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) {
 	f.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			for _, known := range n.Ledger.Outlets {

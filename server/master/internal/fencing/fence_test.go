@@ -1,4 +1,4 @@
-package master
+package fencing
 
 import (
 	"context"
@@ -72,7 +72,7 @@ func TestFence_WaitsWhileBlocked(t *testing.T) {
 	for name, fail := range map[string]func(*rig){
 		"nothing":    func(r *rig) { r.Fail("n1") },
 		"incomplete": func(r *rig) { r.Fail("n1"); r.MakeIncomplete() },
-		"paused":     func(r *rig) { r.Fail("n1"); r.Must(r.m.PauseFencing(r.Ctx, "alice", "test")) },
+		"paused":     func(r *rig) { r.Fail("n1"); r.PauseFencing() },
 		"rebooted":   func(r *rig) { r.Fail("n1"); r.Replaces(r.Reboot("n1"), "") },
 		"manual":     func(r *rig) { r.Join(r.Login("n1"), retained.PolicyManual, 0); r.Expire("n1") },
 	} {
@@ -81,18 +81,6 @@ func TestFence_WaitsWhileBlocked(t *testing.T) {
 			r.Want(name, r.waitUntilFenceable(r.Within(time.Second), r.Log, rigtest.N1), name == "nothing")
 		})
 	}
-}
-
-func TestFence_AcknowledgementNamesTheIncarnationAndStopsTheAgent(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		r.Fail("n1")
-		r.Power.Set("n1", sim.Behaviour{Hang: true})
-		r.Loop(r.fenceExpired)
-		r.Await("the agent", func() bool { return len(rigtest.First(r.m.reader.Node("n1")).Fence.Attempts) > 0 })
-		r.Want("another incarnation is accepted", r.m.Acknowledge(r.Ctx, "n1", 2, "alice") == nil, false)
-		r.Must(r.m.Acknowledge(r.Ctx, "n1", 1, "alice"))
-		r.Await("the end of the agent", func() bool { return r.Power.Calls()[0].Done })
-	})
 }
 
 func TestFence_NextMasterKnowsOfASuspension(t *testing.T) {
@@ -109,25 +97,15 @@ func TestFence_NextMasterKnowsOfASuspension(t *testing.T) {
 	}
 }
 
-// fabric is a switch whose metadata shows that it cuts only the access to the storage.
-type fabric struct{ *sim.Switch }
-
-func (fabric) Refine(plan fence.Plan) fence.Plan {
-	plan = sim.Plan(plan.Node)
-	plan.Methods[0].Name, plan.Methods[0].Steps[0].Declared = "power", fence.KindAccess
-	return plan
-}
-
 func TestFence_FabricIsNoProofOfPowerLoss(t *testing.T) {
 	for _, power := range []bool{true, false} {
 		onRig(t, 1, func(r *rig) {
 			r.UseAgent("fence_apc")
 			if !power {
-				r.devices.fencer = fabric{r.Power}
+				r.devices.fencer = rigtest.Fabric{Switch: r.Power}
 			}
 			r.tryFence(r.Fail("n1"))
 			r.Want("power was cut", r.Record("n1").Fence.Power, power)
-			r.Want("processes have stopped", r.m.FenceStops("n1"), power)
 		})
 	}
 }
@@ -147,11 +125,11 @@ func TestTrust_FollowsWhatTheOutletSaidOfALiveNode(t *testing.T) {
 		} {
 			r.Power.Set("n1", sim.Behaviour{Power: tt.power})
 			if tt.alive {
-				time.AfterFunc(time.Second, func() { r.m.Alive("n1", number, 1) })
+				time.AfterFunc(time.Second, func() { r.Beats.Received("n1", number, 1) })
 			}
 			r.Want("rehearsed", rigtest.Succeeds(r.rehearseNode(r.Ctx, rigtest.N1)), true)
-			r.Want(fmt.Sprint(tt), r.m.Trust("n1", r.Outlet()), tt.want)
-			r.Want("another outlet", r.m.Trust("n1", fence.Outlet{Device: "switch", Print: "other"}), fence.TrustUnknown)
+			r.Want(fmt.Sprint(tt), r.devices.Trust("n1", r.Outlet()), tt.want)
+			r.Want("another outlet", r.devices.Trust("n1", fence.Outlet{Device: "switch", Print: "other"}), fence.TrustUnknown)
 		}
 	})
 }
@@ -162,7 +140,7 @@ func TestTrust_SBDMustAnswerInThisSession(t *testing.T) {
 		number := r.Holder("n1")
 		for session, want := range map[uint64]fence.Trust{number: fence.TrustSeen, number + 1: fence.TrustUnknown} {
 			r.recordAnswer(r.Ctx, r.Log, session, fence.Sighting{Node: "n1", Outlet: r.Outlet(), Power: fence.PowerOn, Answered: true})
-			r.Want("trust", r.m.Trust("n1", r.Outlet()), want)
+			r.Want("trust", r.devices.Trust("n1", r.Outlet()), want)
 		}
 	})
 }
@@ -215,10 +193,10 @@ func TestWatchdog_IdleOneProvesNothingInDoubt(t *testing.T) {
 			proves := func() bool { return withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog == time.Second }
 			r.Want("expiry", withWatchdog(r.Plan(), r.State(), rigtest.N1).Expiry, time.Minute)
 			r.Want("before", proves(), true)
-			r.openDoubt()
+			r.Apply(state.OpenDoubt{Term: r.Number + 1})
 			r.Want("in doubt", proves(), use == member.WatchdogAlways)
 			r.Want("has asked to be fed while idle", WatchdogProves(r.State(), member.Guard{Timeout: 1000, AsksIdle: true}), false)
-			r.Want("expired", rigtest.Succeeds(r.doubt.expireUnheard(r.Ctx, "n1", "test")), true)
+			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Unknown: use == member.WatchdogFeedIdle})
 			r.Apply(state.CloseDoubt{Term: r.Number})
 			r.Want("after an expiry for unknown locks", proves(), use == member.WatchdogAlways)
 		})
@@ -238,7 +216,7 @@ func TestLogin_BlockedUntilLateAgentsHaveSettled(t *testing.T) {
 			case "unreported":
 				r.Want("agent starts", rigtest.Succeeds(r.beginAttempt(r.Ctx, r.Log, rigtest.N1, offAttempt, nil)), true)
 			}
-			r.Must(r.m.Acknowledge(r.Ctx, "n1", 0, "alice"))
+			r.Acknowledge("n1")
 			if !r.Record("n1").Ledger.Held {
 				r.T.Fatalf("%s: the login is not blocked", name)
 			}

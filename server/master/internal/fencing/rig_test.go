@@ -1,0 +1,39 @@
+package fencing
+
+import (
+	"testing"
+	"time"
+
+	"lock_gulmd/server/master/internal/arrival"
+	"lock_gulmd/server/master/internal/rigtest"
+	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/state"
+)
+
+type rig struct {
+	*rigtest.Rig
+	*tenure.Tenure
+	*arrival.Arrivals
+	*Fencing
+}
+
+func newRig(base *rigtest.Rig) *rig {
+	r := &rig{Rig: base}
+	isIncomplete := func(s *state.State) bool { return len(s.Doubt().FormerServers) > 0 }
+	base.Subject.NewTerm = func() {
+		r.Tenure, r.Arrivals = r.Term, arrival.New(r.Term, r.MasterSeen())
+		r.Fencing = New(r.Term, r.Arrivals, isIncomplete, NewDevices(r.Reader, r.Power, r.Power), &Reports{})
+	}
+	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
+	return r
+}
+
+func onRig(t *testing.T, servers int, test func(*rig)) {
+	t.Helper()
+	rigtest.OnRaft(t, servers, newRig, test)
+}
+
+func onDesk(t *testing.T, test func(*rig, rigtest.LockServers)) {
+	t.Helper()
+	rigtest.OnDesk(t, newRig, test)
+}

@@ -4,15 +4,22 @@ import (
 	"context"
 	"time"
 
+	"lock_gulmd/server/master/internal/logloss"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
+
+// Position is a place in the log as a node has seen it.
+type Position = logloss.Position
+
+// ProgramSeen is what a node daemon has passed on to one of its programs.
+type ProgramSeen = logloss.ProgramSeen
 
 // DoubtOver returns a channel that is closed when no doubt is open. It is nil if this server does not
 // serve.
 func (m *Master) DoubtOver() <-chan struct{} {
 	if t := m.serving.Load(); t != nil {
-		return t.doubt.ended()
+		return t.doubt.Ended()
 	}
 	return nil
 }
@@ -22,7 +29,7 @@ func (m *Master) DoubtOver() <-chan struct{} {
 // if the disks of all servers have forgotten them, so that no doubt was opened, those before this term.
 func (m *Master) SeenUpTo(s *state.State, term, index uint64) (seen uint64, known bool) {
 	if t := m.serving.Load(); t != nil {
-		return t.doubt.seenUpTo(s, term, index)
+		return t.doubt.SeenUpTo(s, term, index)
 	}
 	return s.Doubt().SeenUpTo(term, index)
 }
@@ -36,14 +43,14 @@ func (m *Master) Refuse(ctx context.Context, node, why string, expiry time.Durat
 	if err != nil {
 		return err
 	}
-	return t.doubt.refuseHolder(ctx, node, why, expiry)
+	return t.doubt.RefuseHolder(ctx, node, why, expiry)
 }
 
 // Unaccounted reports whether a node may hold something that the servers have lost. It is false if
 // this server does not serve.
 func (m *Master) Unaccounted(s *state.State, node string) bool {
 	t := m.serving.Load()
-	return t != nil && t.doubt.waitsFor(s, node)
+	return t != nil && t.doubt.WaitsFor(s, node)
 }
 
 // WaitingForDoubt describes the open doubt for operators: what is waited for, and until when. It is
@@ -53,13 +60,13 @@ func (m *Master) WaitingForDoubt(s *state.State) string {
 	if t == nil || !s.Doubt().Open() {
 		return ""
 	}
-	return t.doubt.describe(s)
+	return t.doubt.Describe(s)
 }
 
 // Judged records that all that a session holds is known here, or that it is about to hold nothing.
 func (m *Master) Judged(session uint64) {
 	if t := m.serving.Load(); t != nil {
-		t.doubt.judged(session)
+		t.doubt.Judged(session)
 	}
 }
 
@@ -70,20 +77,20 @@ func (m *Master) Logout(ctx context.Context, logout state.Logout) (state.Result,
 	if err != nil {
 		return state.Result{}, err
 	}
-	return t.doubt.logout(ctx, logout, m.Do)
+	return t.doubt.Logout(ctx, logout, m.Do)
 }
 
 // ReleasedLost records that a session of a node which the state does not know holds nothing.
 func (m *Master) ReleasedLost(node string, session uint64) {
 	if t := m.serving.Load(); t != nil {
-		t.doubt.releasedLost(node, session)
+		t.doubt.ReleasedLost(node, session)
 	}
 }
 
 // SetPrograms records all programs of a node daemon, which has proved that the session is its own.
 func (m *Master) SetPrograms(daemon uint64, programs []uint64) {
 	if t := m.serving.Load(); t != nil {
-		t.doubt.setPrograms(daemon, programs)
+		t.doubt.SetPrograms(daemon, programs)
 	}
 }
 
@@ -91,7 +98,7 @@ func (m *Master) SetPrograms(daemon uint64, programs []uint64) {
 // without a process, and is nil if the daemon does not know. Call it before Judged and SetPrograms for the same message.
 func (m *Master) Vouch(s *state.State, daemon *member.Session, left *Position, programs []ProgramSeen) {
 	if t := m.serving.Load(); t != nil && s.Doubt().Open() {
-		t.doubt.vouch(s, daemon, left, programs)
+		t.doubt.Vouch(s, daemon, left, programs)
 	}
 }
 
@@ -103,14 +110,14 @@ func (m *Master) AwaitInvalidation(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.doubt.awaitInvalidation(ctx, t.done)
+	return t.doubt.AwaitInvalidation(ctx, t.done)
 }
 
 // Incomplete reports whether this server is the master of a recovered cluster that must not serve nodes
 // yet.
 func (m *Master) Incomplete() (incomplete bool) {
 	if t := m.serving.Load(); t != nil {
-		m.cfg.Machine.View(func(s *state.State) { incomplete = t.doubt.isIncomplete(s) })
+		m.cfg.Machine.View(func(s *state.State) { incomplete = t.doubt.IsIncomplete(s) })
 	}
 	return incomplete
 }

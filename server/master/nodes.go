@@ -49,7 +49,7 @@ func (m *Master) ForwardedBy(session uint64) string {
 func (m *Master) LoggedIn(node string, session uint64) {
 	if t := m.serving.Load(); t != nil {
 		t.Beats.Received(node, session, 0)
-		t.doubt.noteLogin(node, session)
+		t.doubt.NoteLogin(node, session)
 	}
 }
 

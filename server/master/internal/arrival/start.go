@@ -107,7 +107,7 @@ func resumesAtStart(f *member.Fence, nodesBack, inDoubt bool) bool {
 	})
 }
 
-// NodesBack reports whether a session that uses locks came more than returnGrace ago. Machines that boot together come
+// NodesBack reports whether a session that uses locks came more than ReturnGrace ago. Machines that boot together come
 // back together, so the others get that moment.
 func (a *Arrivals) NodesBack(s *state.State) bool {
 	uses := func(x member.Session) bool {

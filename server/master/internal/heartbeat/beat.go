@@ -178,7 +178,7 @@ func (b *Beats) IsHeard(session uint64) bool {
 	return c != nil && !c.message.IsZero()
 }
 
-// EnterQueue says that a session waits for this server, until leaveQueue.
+// EnterQueue says that a session waits for this server, until LeaveQueue.
 func (b *Beats) EnterQueue(session uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -357,7 +357,7 @@ func (b *Beats) TakePending() (map[uint64]Beat, []chan struct{}) {
 // silence may expire the node, and every session has to know before. The heartbeat then
 // stays pending until the next one arrives, from any session, or the next look at the state.
 func (b *Beats) AcknowledgeSafe(pending map[uint64]Beat, slack time.Duration, acknowledge func(session, number uint64)) {
-	b.mu.Lock() // held while acknowledge runs, so that stopAcks cannot come between
+	b.mu.Lock() // held while acknowledge runs, so that StopAcks cannot come between
 	defer b.mu.Unlock()
 	now := time.Now()
 	for session, p := range pending {

@@ -53,7 +53,7 @@ func (m *siblings) mayFail(before, now time.Time) bool {
 	return false
 }
 
-// AskSiblings calls ask, once, for the sessions whose silence delays the first heartbeat of a stream; see acknowledgeSafe. A login
+// AskSiblings calls ask, once, for the sessions whose silence delays the first heartbeat of a stream; see AcknowledgeSafe. A login
 // would otherwise take up to a heartbeat period.
 func (b *Beats) AskSiblings(slack time.Duration, ask func(session uint64)) {
 	b.mu.Lock()

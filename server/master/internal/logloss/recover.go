@@ -1,4 +1,4 @@
-package master
+package logloss
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 // Until then no node is served or fenced.
 
 // noteMajority records when a majority of the servers first took part.
-func (t *doubt) noteMajority() {
+func (t *Doubt) noteMajority() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.majority.IsZero() {
@@ -25,15 +25,15 @@ func (t *doubt) noteMajority() {
 	}
 }
 
-// isIncomplete reports whether this is a recovered cluster that must not serve nodes yet.
-func (t *doubt) isIncomplete(s *state.State) bool {
+// IsIncomplete reports whether this is a recovered cluster that must not serve nodes yet.
+func (t *Doubt) IsIncomplete(s *state.State) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(s.Doubt().FormerServers) > 0 && (t.majority.IsZero() || time.Since(t.majority) <= tenure.LongestExpiry(t.Cluster(), s))
 }
 
-// waitingForMajority is WaitingForDoubt for an incomplete cluster.
-func (t *doubt) waitingForMajority(s *state.State) string {
+// waitingForMajority is Describe for an incomplete cluster.
+func (t *Doubt) waitingForMajority(s *state.State) string {
 	t.mu.Lock()
 	since := t.majority
 	t.mu.Unlock()
@@ -47,10 +47,10 @@ func (t *doubt) waitingForMajority(s *state.State) string {
 
 // spareServers ends the fences of lock servers that have come to take part since the recovery, and have found
 // that nothing uses locks on their machines.
-func (t *doubt) spareServers(ctx context.Context) error {
+func (t *Doubt) spareServers(ctx context.Context) error {
 	var spared []member.NodeID
 	t.View(func(s *state.State) {
-		if !s.Doubt().Former || t.isIncomplete(s) {
+		if !s.Doubt().Former || t.IsIncomplete(s) {
 			return
 		}
 		t.mu.Lock()

@@ -1,4 +1,4 @@
-package master
+package logloss
 
 import (
 	"context"
@@ -31,7 +31,8 @@ type ProgramSeen struct {
 	Seen *Position
 }
 
-func (t *doubt) judged(session uint64) {
+// Judged records that all that a session holds is known here, or that it is about to hold nothing.
+func (t *Doubt) Judged(session uint64) {
 	t.View(func(s *state.State) {
 		if x, known := s.Members().Session(session); known && s.Doubt().Open() {
 			t.clear(holder{x.Node, session})
@@ -40,7 +41,8 @@ func (t *doubt) judged(session uint64) {
 	})
 }
 
-func (t *doubt) logout(ctx context.Context, logout state.Logout, commit func(context.Context, state.Command) (state.Result, error)) (state.Result, error) {
+// Logout commits a logout with commit. During a doubt it also clears the holder, unless its locks stay.
+func (t *Doubt) Logout(ctx context.Context, logout state.Logout, commit func(context.Context, state.Command) (state.Result, error)) (state.Result, error) {
 	keepsLocks, suspect := false, false
 	t.View(func(s *state.State) {
 		x, _ := s.Members().Session(logout.Session)
@@ -54,31 +56,35 @@ func (t *doubt) logout(ctx context.Context, logout state.Logout, commit func(con
 		ctx = context.WithoutCancel(ctx)
 	}
 	if !keepsLocks {
-		t.judged(logout.Session)
+		t.Judged(logout.Session)
 	}
 	return commit(ctx, logout)
 }
 
-func (t *doubt) releasedLost(node string, session uint64) { t.clear(holder{node, session}) }
+// ReleasedLost records that a session of a node which the state does not know holds nothing.
+func (t *Doubt) ReleasedLost(node string, session uint64) { t.clear(holder{node, session}) }
 
-func (t *doubt) clear(h holder) {
+func (t *Doubt) clear(h holder) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cleared[h] = true
 }
 
-func (t *doubt) setPrograms(daemon uint64, programs []uint64) {
+// SetPrograms records all programs of a node daemon.
+func (t *Doubt) SetPrograms(daemon uint64, programs []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.programs[daemon] = programs
 }
 
-func (t *doubt) vouch(s *state.State, daemon *member.Session, left *Position, programs []ProgramSeen) {
+// Vouch takes the positions of a node daemon for the holders that cannot speak. left is nil if the daemon does not know
+// what its machine holds without a process. Call it while a doubt is open, before Judged and SetPrograms.
+func (t *Doubt) Vouch(s *state.State, daemon *member.Session, left *Position, programs []ProgramSeen) {
 	isKnown := func(p *Position) (known bool) {
 		if p == nil || p.Term < s.Doubt().BeforeTerm { // a holder that cannot speak keeps its position through many terms
 			return p != nil
 		}
-		_, known = t.seenUpTo(s, p.Term, p.Index)
+		_, known = t.SeenUpTo(s, p.Term, p.Index)
 		return known
 	}
 	t.mu.Lock()
@@ -97,7 +103,7 @@ func (t *doubt) vouch(s *state.State, daemon *member.Session, left *Position, pr
 
 // unaccounted returns the nodes that may hold something that the servers have lost, by name: of the
 // configuration, and those that only the state still knows.
-func (t *doubt) unaccounted(s *state.State) []string {
+func (t *Doubt) unaccounted(s *state.State) []string {
 	nodes := t.fencedNodes()
 	for _, n := range s.Members().Nodes() {
 		if n.State == member.LoggedIn || n.State == member.Expired {
@@ -112,7 +118,7 @@ func (t *doubt) unaccounted(s *state.State) []string {
 // isAccounted reports whether a node holds nothing that the servers have lost: it was fenced or
 // acknowledged since, or all its holders are cleared. A lock server holds nothing. If it
 // answers it speaks for its machine, unless a node daemon runs there. If it does not, only a node daemon can.
-func (t *doubt) isAccounted(s *state.State, node string) bool {
+func (t *Doubt) isAccounted(s *state.State, node string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, settled := slices.BinarySearch(s.Doubt().Settled, node); settled {
@@ -143,7 +149,7 @@ func (t *doubt) isAccounted(s *state.State, node string) bool {
 }
 
 // unknownBehind names the holders behind a node daemon that are not cleared. The caller holds mu.
-func (t *doubt) unknownBehind(s *state.State, daemon *member.Session) (names []string) {
+func (t *Doubt) unknownBehind(s *state.State, daemon *member.Session) (names []string) {
 	if t.leftUnknown[daemon.Number] {
 		names = append(names, "the kernel or an ended application")
 	}
@@ -163,7 +169,7 @@ func (t *doubt) unknownBehind(s *state.State, daemon *member.Session) (names []s
 }
 
 // unknownHolders names the holders of a node for which its daemon cannot vouch, as "backup[4711] on fs01".
-func (t *doubt) unknownHolders(s *state.State, node string) (names []string) {
+func (t *Doubt) unknownHolders(s *state.State, node string) (names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for x := range s.Members().SessionsOf(node) {
@@ -179,7 +185,7 @@ func (t *doubt) unknownHolders(s *state.State, node string) (names []string) {
 
 // repeatLogouts ends the sessions of programs that their node daemon does not list: their logout is lost, and no one else
 // would end them. A daemon records a program before it logs it in, so only a login in this term can be newer than the list.
-func (t *doubt) repeatLogouts(ctx context.Context) error {
+func (t *Doubt) repeatLogouts(ctx context.Context) error {
 	var gone []uint64
 	t.View(func(s *state.State) {
 		t.mu.Lock()
@@ -205,7 +211,7 @@ func (t *doubt) repeatLogouts(ctx context.Context) error {
 }
 
 // fencedNodes returns the names of the nodes that may log in and can be fenced, or all of a leases-only cluster.
-func (t *doubt) fencedNodes() (names []string) {
+func (t *Doubt) fencedNodes() (names []string) {
 	for _, n := range t.Cluster().Nodes {
 		if len(n.Methods) > 0 || t.Cluster().LeasesOnly() {
 			names = append(names, n.Name)

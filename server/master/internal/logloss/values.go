@@ -1,4 +1,4 @@
-package master
+package logloss
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // closeDoubt commits the end of a doubt. Nodes can show what they hold, but not what a session wrote that has ended
 // since. So only the logs of the missing servers keep the value blocks valid. The blocks are invalidated first, since the
 // end of the doubt grants locks.
-func (t *doubt) closeDoubt(ctx context.Context, d *state.Doubt, why string) (state.Result, error) {
+func (t *Doubt) closeDoubt(ctx context.Context, d *state.Doubt, why string) (state.Result, error) {
 	if !t.allLogsShown(d) {
 		if err := t.invalidateValues(ctx); err != nil {
 			return state.Result{}, err
@@ -24,15 +24,15 @@ func (t *doubt) closeDoubt(ctx context.Context, d *state.Doubt, why string) (sta
 
 // noteLoss is for a session that has seen entries of a term which this log lacks. That may be the only sign of the
 // loss: no doubt is opened if all disks have forgotten the entries. While one is open, closeDoubt decides.
-func (t *doubt) noteLoss(s *state.State, term uint64) {
+func (t *Doubt) noteLoss(s *state.State, term uint64) {
 	if !s.Doubt().Open() && s.Locks().Counters().ValuesLost <= term {
 		t.lossNoted.Store(true)
 		tick.WakeUp(t.lossSeen)
 	}
 }
 
-// invalidateAfterLosses invalidates the value blocks after noteLoss.
-func (t *doubt) invalidateAfterLosses(ctx context.Context) error {
+// InvalidateAfterLosses invalidates the value blocks after noteLoss.
+func (t *Doubt) InvalidateAfterLosses(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
@@ -45,7 +45,8 @@ func (t *doubt) invalidateAfterLosses(ctx context.Context) error {
 	return nil
 }
 
-func (t *doubt) awaitInvalidation(ctx context.Context, termDone <-chan struct{}) error {
+// AwaitInvalidation waits until the value blocks are invalidated, if a session has revealed a loss.
+func (t *Doubt) AwaitInvalidation(ctx context.Context, termDone <-chan struct{}) error {
 	if !t.lossNoted.Load() {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (t *doubt) awaitInvalidation(ctx context.Context, termDone <-chan struct{})
 
 // invalidateValues commits that no value block is valid. At level 1 it can only warn: no command of that level
 // invalidates the block of a lock that is held.
-func (t *doubt) invalidateValues(ctx context.Context) error {
+func (t *Doubt) invalidateValues(ctx context.Context) error {
 	result, err := t.Do(ctx, state.InvalidateValues{Term: t.Number})
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package master
+package logloss
 
 import (
 	"context"
@@ -20,12 +20,8 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// A doubt is open when the servers may have lost committed entries (state.OpenDoubt). It ends when
-// every node has shown that it holds nothing that is not known here, or is fenced. The master asks:
-// what another one has learned does not count, since that may be lost, too. Fences are in the state.
-
-// logs says what the lock servers have shown of their logs.
-type logs interface {
+// Logs says what the lock servers have shown of their logs.
+type Logs interface {
 	ShownLog(server string) (replica.LogEnd, bool)
 	HasMajority(former []string) bool
 }
@@ -35,13 +31,13 @@ type attendance interface {
 	NodesBack(*state.State) bool
 }
 
-// doubt is what a term knows about the nodes while a doubt is open.
-type doubt struct {
+// Doubt is what a term knows about the nodes while a doubt is open.
+type Doubt struct {
 	*tenure.Tenure
 	arrivals attendance
-	logs     logs
+	logs     Logs
 
-	// lossSeen wakes invalidateAfterLosses.
+	// lossSeen wakes InvalidateAfterLosses.
 	lossSeen chan struct{}
 	// lossNoted is set before that, and lossHandled is closed when the value blocks are invalidated.
 	lossNoted   atomic.Bool
@@ -51,7 +47,7 @@ type doubt struct {
 
 	began time.Time
 	over  chan struct{} // closed when no doubt is open
-	// suspected are the nodes that were refused only because their holders stayed unknown. Only resolveDoubt uses it.
+	// suspected are the nodes that were refused only because their holders stayed unknown. Only ResolveDoubt uses it.
 	suspected []string
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
@@ -100,21 +96,24 @@ func (r *refusal) isOver(longest time.Duration) bool {
 	return time.Since(r.at) > max(longest, r.expiry)
 }
 
-func newDoubt(t *tenure.Tenure, a attendance, l logs) *doubt {
-	return &doubt{
+// New returns the Doubt of a term. It has work only if the state has an open doubt, or a session reveals a loss.
+func New(t *tenure.Tenure, a attendance, l Logs) *Doubt {
+	return &Doubt{
 		Tenure: t, arrivals: a, logs: l, lossSeen: make(chan struct{}, 1), lossHandled: make(chan struct{}),
 		began: time.Now(), over: make(chan struct{}), cleared: map[holder]bool{}, accounted: map[string]bool{}, refused: map[string]refusal{},
 		programs: map[uint64][]uint64{}, names: map[holder]string{}, leftUnknown: map[uint64]bool{}, attached: map[string]time.Time{},
 	}
 }
 
-// begin lets the waits of a doubt count from now, the end of the takeover.
-func (t *doubt) begin() { t.began = time.Now() }
+// Begin lets the waits of a doubt count from now, the end of the takeover.
+func (t *Doubt) Begin() { t.began = time.Now() }
 
-// ended returns a channel that is closed when no doubt is open.
-func (t *doubt) ended() <-chan struct{} { return t.over }
+// Ended returns a channel that is closed when no doubt is open.
+func (t *Doubt) Ended() <-chan struct{} { return t.over }
 
-func (t *doubt) seenUpTo(s *state.State, term, index uint64) (seen uint64, known bool) {
+// SeenUpTo returns up to which log index a session has seen this log, if the master of a term told it of everything up
+// to index. known is false if it has seen entries that are lost.
+func (t *Doubt) SeenUpTo(s *state.State, term, index uint64) (seen uint64, known bool) {
 	seen, known = s.Doubt().SeenUpTo(term, index)
 	if known && term > 0 && term < t.Number && index > t.Before {
 		seen, known = t.Before, false
@@ -125,8 +124,8 @@ func (t *doubt) seenUpTo(s *state.State, term, index uint64) (seen uint64, known
 	return seen, known
 }
 
-// resolveDoubt ends the open doubt, if there is one, as soon as nothing that is lost can matter.
-func (t *doubt) resolveDoubt(ctx context.Context) error {
+// ResolveDoubt ends the open doubt, if there is one, as soon as nothing that is lost can matter.
+func (t *Doubt) ResolveDoubt(ctx context.Context) error {
 	var d state.Doubt
 	t.View(func(s *state.State) { d = *s.Doubt() })
 	if !d.Open() {
@@ -174,7 +173,7 @@ func (t *doubt) resolveDoubt(ctx context.Context) error {
 }
 
 // spareSuspected acknowledges heartbeats again if the missing servers have ended the doubt before the expiry.
-func (t *doubt) spareSuspected() {
+func (t *Doubt) spareSuspected() {
 	for _, node := range t.suspected {
 		t.mu.Lock()
 		delete(t.refused, node)
@@ -185,9 +184,9 @@ func (t *doubt) spareSuspected() {
 	}
 }
 
-// nothingLost returns why a doubt can end, "" if it cannot yet. Unless all logs are known it lasts for
+// nothingLost returns why a doubt can end, "" if it cannot yet. Unless all Logs are known it lasts for
 // one expiry at least: a node that hears of an earlier master only has given up its locks by then.
-func (t *doubt) nothingLost(d *state.Doubt) string {
+func (t *Doubt) nothingLost(d *state.Doubt) string {
 	if t.allLogsShown(d) {
 		return "the missing lock servers have no later entries"
 	}
@@ -198,7 +197,7 @@ func (t *doubt) nothingLost(d *state.Doubt) string {
 		return t.leasesOver()
 	}
 	waits := false
-	t.View(func(s *state.State) { waits = t.isIncomplete(s) || len(t.unaccounted(s)) > 0 })
+	t.View(func(s *state.State) { waits = t.IsIncomplete(s) || len(t.unaccounted(s)) > 0 })
 	if waits || t.logouts.Load() > 0 {
 		return ""
 	}
@@ -207,7 +206,7 @@ func (t *doubt) nothingLost(d *state.Doubt) string {
 
 // allLogsShown reports whether this server opened the doubt, and every server that was absent has
 // shown since, before it took anything, that its log had no entry that is not in this one.
-func (t *doubt) allLogsShown(d *state.Doubt) bool {
+func (t *Doubt) allLogsShown(d *state.Doubt) bool {
 	for _, server := range d.Absent {
 		end, shown := t.logs.ShownLog(server)
 		if !shown || !end.Ours || end.Index >= d.Index {
@@ -219,7 +218,7 @@ func (t *doubt) allLogsShown(d *state.Doubt) bool {
 
 // noteServers records which lock servers answer. The replicated log must not be asked while the state
 // is being looked at.
-func (t *doubt) noteServers() {
+func (t *Doubt) noteServers() {
 	answering, daemons := map[string]bool{}, map[string]bool{}
 	for _, p := range t.Servers().Peers {
 		answering[p.Name] = p.Self || p.LastContact >= 0 && p.LastContact < tenure.ContactLimit
@@ -238,13 +237,13 @@ func (t *doubt) noteServers() {
 // expireForgotten expires nodes that hold something unknown, and one node that is not logged in and
 // has not come since the cluster started: its login may be lost. It refuses nodes with holders that have stayed unknown
 // for too long. The breaker limits how many of the latter two are fenced at a time.
-func (t *doubt) expireForgotten(ctx context.Context) error {
+func (t *Doubt) expireForgotten(ctx context.Context) error {
 	if t.Cluster().LeasesOnly() {
 		return nil
 	}
 	due, unknown := map[string]string{}, map[string]string{} // with the reason
 	t.View(func(s *state.State) {
-		if s.Breaker().Paused || t.isIncomplete(s) {
+		if s.Breaker().Paused || t.IsIncomplete(s) {
 			return
 		}
 		longest := tenure.LongestExpiry(t.Cluster(), s)
@@ -290,13 +289,13 @@ func (t *doubt) expireForgotten(ctx context.Context) error {
 
 // patienceLeft returns how long the holders of a living node may still be unknown: they may continue or end by
 // themselves, or an operator ends them. They get the time that machines get to boot.
-func (t *doubt) patienceLeft(s *state.State) time.Duration {
+func (t *Doubt) patienceLeft(s *state.State) time.Duration {
 	return max(max(t.Cluster().Lock.FenceStartDelay, tenure.LongestExpiry(t.Cluster(), s))-time.Since(t.began), 0)
 }
 
 // lacksDaemon reports whether a node daemon runs on the machine of a lock server, and the state does not
 // have its login.
-func (t *doubt) lacksDaemon(s *state.State, server string) bool {
+func (t *Doubt) lacksDaemon(s *state.State, server string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.daemons[server] && s.Members().FirstSession(server, func(x *member.Session) bool {
@@ -305,7 +304,7 @@ func (t *doubt) lacksDaemon(s *state.State, server string) bool {
 }
 
 // refusalOf returns why a node is refused, false if it is not.
-func (t *doubt) refusalOf(node string) (refusal, bool) {
+func (t *Doubt) refusalOf(node string) (refusal, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r, refused := t.refused[node]
@@ -314,7 +313,7 @@ func (t *doubt) refusalOf(node string) (refusal, bool) {
 
 // expireUnheard expires a node: its present incarnation, or one whose login may be lost. It is no
 // error if the state refuses, as it does while fencing is paused or if the node is expired already.
-func (t *doubt) expireUnheard(ctx context.Context, node, why string) (reason.Reason, error) {
+func (t *Doubt) expireUnheard(ctx context.Context, node, why string) (reason.Reason, error) {
 	id := member.NodeID{Node: node}
 	if n, _ := t.Node(node); n.State == member.LoggedIn {
 		id.Incarnation = n.Incarnation
@@ -327,7 +326,9 @@ func (t *doubt) expireUnheard(ctx context.Context, node, why string) (reason.Rea
 	return result.Reason, err
 }
 
-func (t *doubt) refuseHolder(ctx context.Context, node, why string, expiry time.Duration) error {
+// RefuseHolder stops acknowledging a node that holds something which the servers have lost. It returns ErrNodeExpired
+// once the node knows that its locks are lost and is expired, and ErrUnavailable until then. expiry is what the node was told.
+func (t *Doubt) RefuseHolder(ctx context.Context, node, why string, expiry time.Duration) error {
 	r, first := t.refuse(node, why, expiry)
 	if first {
 		t.Log.Error("node holds something that the servers have lost, it is expired soon", "node", node, "reason", why)
@@ -345,7 +346,7 @@ func (t *doubt) refuseHolder(ctx context.Context, node, why string, expiry time.
 }
 
 // refuse stops acknowledging the heartbeats of a node.
-func (t *doubt) refuse(node, why string, expiry time.Duration) (r refusal, first bool) {
+func (t *Doubt) refuse(node, why string, expiry time.Duration) (r refusal, first bool) {
 	t.mu.Lock()
 	r, known := t.refused[node]
 	if !known {
@@ -361,20 +362,23 @@ func (t *doubt) refuse(node, why string, expiry time.Duration) (r refusal, first
 	return r, !known
 }
 
-func (t *doubt) noteLogin(node string, session uint64) {
+// NoteLogin keeps a new session of a refused node from being acknowledged.
+func (t *Doubt) NoteLogin(node string, session uint64) {
 	_, refused := t.refusalOf(node)
-	t.View(func(s *state.State) { refused = refused && t.waitsFor(s, node) })
+	t.View(func(s *state.State) { refused = refused && t.WaitsFor(s, node) })
 	if refused {
 		t.Beats.ForceStopAcks([]uint64{session})
 	}
 }
 
-func (t *doubt) waitsFor(s *state.State, node string) bool {
+// WaitsFor reports whether an open doubt waits for a node.
+func (t *Doubt) WaitsFor(s *state.State, node string) bool {
 	return s.Doubt().Open() && slices.Contains(t.unaccounted(s), node)
 }
 
-func (t *doubt) describe(s *state.State) string {
-	if t.isIncomplete(s) {
+// Describe says for operators what the open doubt waits for, and until when.
+func (t *Doubt) Describe(s *state.State) string {
+	if t.IsIncomplete(s) {
 		return t.waitingForMajority(s)
 	}
 	text := "committed entries may be lost, so nothing is granted yet"
@@ -401,7 +405,7 @@ func (t *doubt) describe(s *state.State) string {
 const maxNamedHolders = 8
 
 // waitingForHolders names the holders for which the daemons of these nodes cannot vouch.
-func (t *doubt) waitingForHolders(s *state.State, nodes []string) string {
+func (t *Doubt) waitingForHolders(s *state.State, nodes []string) string {
 	var names []string
 	for _, node := range nodes {
 		names = append(names, t.unknownHolders(s, node)...)
@@ -439,7 +443,7 @@ func remedies(s *state.State, nodes []string) (text string) {
 // returnBy is state.State.ReturnBy for the nodes that an open doubt waits for. It is 0 if all of them were known to have
 // failed, and hold up living sessions. A fenced node has to be fenced again, since a later login may be lost. While the
 // doubt waits for others, that would only interrupt its boot.
-func (t *doubt) returnBy(s *state.State) int64 {
+func (t *Doubt) returnBy(s *state.State) int64 {
 	mayBeBooting := func(node string) bool {
 		n, _ := s.Members().Node(node)
 		return n.State != member.Expired && (n.State != member.Fenced || n.Fence.State == member.FenceLeaseEnded)
@@ -452,7 +456,7 @@ func (t *doubt) returnBy(s *state.State) int64 {
 
 // feedsIdle reports whether a node's watchdog resets it only while its node daemon holds something, or may do so.
 // It is false below the level at which an expiry can record that.
-func (t *doubt) feedsIdle(l member.NodeID) (feeds bool) {
+func (t *Doubt) feedsIdle(l member.NodeID) (feeds bool) {
 	t.View(func(s *state.State) {
 		g := s.Members().Guard(l)
 		feeds = g.FeedsIdle || g.AsksIdle && s.Level() >= codec.Level(state.Expire{Unknown: true})

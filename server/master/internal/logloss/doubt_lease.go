@@ -1,4 +1,4 @@
-package master
+package logloss
 
 import (
 	"context"
@@ -17,14 +17,14 @@ import (
 // outwaitLeases restarts that wait while a lost lease may still be renewed: by the old cluster after a recovery, or by
 // the heartbeats of a node that is not accounted for. Such a node is expired, which ends its jobs. A session that is
 // newer than the doubt renews nothing, since a node daemon kills the jobs of its earlier sessions.
-func (t *doubt) outwaitLeases(ctx context.Context) error {
+func (t *Doubt) outwaitLeases(ctx context.Context) error {
 	if !t.Cluster().LeasesOnly() {
 		return nil
 	}
 	var old []member.Session
 	incomplete := false
 	t.View(func(s *state.State) {
-		incomplete = t.isIncomplete(s)
+		incomplete = t.IsIncomplete(s)
 		nodes := t.unaccounted(s)
 		for _, x := range s.Members().Sessions() {
 			if s.Doubt().Predates(x.Number) && slices.Contains(nodes, x.Node) {
@@ -45,7 +45,7 @@ func (t *doubt) outwaitLeases(ctx context.Context) error {
 }
 
 // refuseRenewals stops acknowledging the nodes of these sessions once they have had an expiry time to report.
-func (t *doubt) refuseRenewals(sessions []member.Session) {
+func (t *Doubt) refuseRenewals(sessions []member.Session) {
 	const why = "it has not shown what it holds since entries were lost"
 	for _, x := range sessions {
 		if x.Expired || !t.Beats.IsHeard(x.Number) {
@@ -65,7 +65,7 @@ func (t *doubt) refuseRenewals(sessions []member.Session) {
 }
 
 // expireRefused expires the refused nodes that know that their locks are lost. Their next incarnations report anew.
-func (t *doubt) expireRefused(ctx context.Context) error {
+func (t *Doubt) expireRefused(ctx context.Context) error {
 	var nodes []member.Node
 	t.View(func(s *state.State) { nodes = slices.Clone(s.Members().Nodes()) })
 	for _, n := range nodes {
@@ -86,7 +86,7 @@ func (t *doubt) expireRefused(ctx context.Context) error {
 }
 
 // leasesLeft returns how long a lost lease may still last. A message may be one look newer than is known.
-func (t *doubt) leasesLeft() time.Duration {
+func (t *Doubt) leasesLeft() time.Duration {
 	now := t.Beats.RunningTime()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,10 +94,10 @@ func (t *doubt) leasesLeft() time.Duration {
 }
 
 // leasesOver is nothingLost for a leases-only cluster.
-func (t *doubt) leasesOver() (why string) {
+func (t *Doubt) leasesOver() (why string) {
 	t.View(func(s *state.State) {
 		switch {
-		case t.isIncomplete(s):
+		case t.IsIncomplete(s):
 		case len(t.unreported(s)) == 0:
 			why = "every machine has reported"
 		case t.leasesLeft() == 0:
@@ -108,7 +108,7 @@ func (t *doubt) leasesOver() (why string) {
 }
 
 // unreported names the machines that may still run a job under a lost lock. Those that only match a pattern cannot be counted.
-func (t *doubt) unreported(s *state.State) []string {
+func (t *Doubt) unreported(s *state.State) []string {
 	names := append(t.unaccounted(s), t.Cluster().Unfenced...)
 	for _, n := range s.Members().Nodes() {
 		if s.Doubt().MayBeReplaced(&n) || !slices.Contains(s.Doubt().Settled, n.Name) && !t.speaksForJobs(s, &n) {
@@ -120,7 +120,7 @@ func (t *doubt) unreported(s *state.State) []string {
 }
 
 // speaksForJobs reports whether the report of a node covers its jobs: it must come from a node daemon.
-func (t *doubt) speaksForJobs(s *state.State, n *member.Node) bool {
+func (t *Doubt) speaksForJobs(s *state.State, n *member.Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return s.Members().FirstSession(n.Name, func(x *member.Session) bool {
@@ -129,8 +129,8 @@ func (t *doubt) speaksForJobs(s *state.State, n *member.Node) bool {
 	}) != nil
 }
 
-// waitingForLeases ends the sentence of WaitingForDoubt. It is "" unless the doubt waits for the cluster's lease.
-func (t *doubt) waitingForLeases(s *state.State) string {
+// waitingForLeases ends the sentence of Describe. It is "" unless the doubt waits for the cluster's lease.
+func (t *Doubt) waitingForLeases(s *state.State) string {
 	if !t.Cluster().LeasesOnly() {
 		return ""
 	}

@@ -1,0 +1,7 @@
+// Package logloss accounts for every node after the servers may have lost committed entries, which the code calls a
+// doubt (state.OpenDoubt).
+//
+// Its rule: nothing is granted until every node has shown that it holds nothing that this log lacks, or is fenced.
+// Each master asks for itself: what another one has learned does not count, since that may be lost, too. Fences are
+// in the state.
+package logloss

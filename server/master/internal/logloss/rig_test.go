@@ -1,0 +1,26 @@
+package logloss
+
+import (
+	"testing"
+
+	"lock_gulmd/server/master/internal/arrival"
+	"lock_gulmd/server/master/internal/rigtest"
+)
+
+type rig struct {
+	*rigtest.Rig
+	*Doubt
+}
+
+func onRig(t *testing.T, servers int, test func(*rig)) {
+	t.Helper()
+	rigtest.OnRaft(t, servers, func(base *rigtest.Rig) *rig {
+		r := &rig{Rig: base}
+		base.Subject.NewTerm = func() { r.Doubt = New(r.Term, arrival.New(r.Term, r.MasterSeen()), r.Replica) }
+		base.Subject.LoggedIn = func(node string, session uint64) {
+			r.Beats.Received(node, session, 0)
+			r.NoteLogin(node, session)
+		}
+		return r
+	}, test)
+}

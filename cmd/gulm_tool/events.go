@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -59,7 +60,7 @@ func listEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 	if env.JSON {
 		out := eventsJSON{Server: server, Events: []eventJSON{}}
 		for _, e := range all {
-			out.Events = append(out.Events, eventToJSON(e))
+			out.Events = append(out.Events, wirejson.Of(e))
 		}
 		return env.PrintJSON(out)
 	}
@@ -86,7 +87,7 @@ func followEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 					printEvent(env.Stdout, e)
 					continue
 				}
-				if err := env.PrintJSONLine(eventToJSON(e)); err != nil {
+				if err := env.PrintJSONLine(wirejson.Of(e)); err != nil {
 					return err
 				}
 			}
@@ -154,24 +155,4 @@ type eventsJSON struct {
 	// Server is the one whose answer this is.
 	Server string      `json:"server"`
 	Events []eventJSON `json:"events"`
-}
-
-type eventJSON struct {
-	Index       uint64 `json:"index"`
-	StampMs     int64  `json:"stamp_ms"`
-	Kind        string `json:"kind"`
-	Description string `json:"description"`
-	Node        string `json:"node"`
-	Incarnation uint64 `json:"incarnation"`
-	Lockspace   string `json:"lockspace"`
-	JID         uint32 `json:"jid"`
-	By          string `json:"by"`
-	Text        string `json:"text"`
-}
-
-func eventToJSON(e *gulmv1.ClusterEvent) eventJSON {
-	return eventJSON{
-		Index: e.GetIndex(), StampMs: e.GetStampMs(), Kind: e.GetKind(), Description: e.GetDescription(), Node: e.GetNode(),
-		Incarnation: e.GetIncarnation(), Lockspace: e.GetLockspace(), JID: e.GetJid(), By: e.GetBy(), Text: e.GetText(),
-	}
 }

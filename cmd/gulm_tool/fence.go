@@ -175,23 +175,3 @@ func printPause(env *tool.Env, paused bool) error {
 	_, err := fmt.Fprintln(env.Stdout, text)
 	return err
 }
-
-// breakerJSON is whether automatic fencing is paused, and why.
-type breakerJSON struct {
-	Paused     bool   `json:"paused"`
-	Reason     string `json:"reason"`
-	Operator   string `json:"operator"`
-	SinceMs    int64  `json:"since_ms"`
-	Overridden bool   `json:"overridden"`
-	Trips      uint64 `json:"trips"`
-	Resumes    uint64 `json:"resumes"`
-	Missing    uint32 `json:"missing"`
-	LoggedIn   uint32 `json:"logged_in"`
-}
-
-func breakerToJSON(b *gulmv1.Breaker) breakerJSON {
-	return breakerJSON{
-		b.GetPaused(), b.GetReason(), b.GetOperator(), b.GetSinceMs(), b.GetOverridden(), b.GetTrips(), b.GetResumes(), b.GetMissing(),
-		b.GetLoggedIn(),
-	}
-}

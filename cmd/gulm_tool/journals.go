@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -42,7 +43,7 @@ func journals(ctx context.Context, env *tool.Env, lockspace string) error {
 	}
 
 	if env.JSON {
-		return env.PrintJSON(journalsToJSON(reply))
+		return env.PrintJSON(wirejson.Of(reply))
 	}
 	return printJournals(env.Stdout, reply)
 }
@@ -96,62 +97,4 @@ func mountState(m *gulmv1.MountInfo) string {
 		word += ", spectator"
 	}
 	return word
-}
-
-// journalsJSON is the object of "gulm_tool journals --json".
-type journalsJSON struct {
-	Lockspaces []journalSpaceJSON `json:"lockspaces"`
-}
-
-type journalSpaceJSON struct {
-	Policy    string        `json:"policy"`
-	Lockspace string        `json:"lockspace"`
-	Journals  []journalJSON `json:"journals"`
-	Mounts    []mountJSON   `json:"mounts"`
-}
-
-type journalJSON struct {
-	JID         uint32 `json:"jid"`
-	State       string `json:"state"`
-	Node        string `json:"node"`
-	Incarnation uint64 `json:"incarnation"`
-	Recoverer   string `json:"recoverer"`
-	AgeMs       int64  `json:"age_ms"`
-	Begun       uint32 `json:"begun"`
-	Error       string `json:"error"`
-	WaitsFor    string `json:"waits_for"`
-}
-
-type mountJSON struct {
-	Node        string `json:"node"`
-	Incarnation uint64 `json:"incarnation"`
-	Session     uint64 `json:"session"`
-	Spectator   bool   `json:"spectator"`
-	State       string `json:"state"`
-	JID         int32  `json:"jid"`
-	AgeMs       int64  `json:"age_ms"`
-	WaitsFor    string `json:"waits_for"`
-}
-
-func journalsToJSON(reply *gulmv1.JournalsReply) journalsJSON {
-	out := journalsJSON{Lockspaces: []journalSpaceJSON{}}
-	for _, sp := range reply.GetLockspaces() {
-		s := journalSpaceJSON{Lockspace: sp.GetLockspace(), Policy: tool.Policy(sp.GetPolicy()), Journals: []journalJSON{}, Mounts: []mountJSON{}}
-
-		for _, j := range sp.GetJournals() {
-			s.Journals = append(s.Journals, journalJSON{
-				j.GetJid(), tool.JournalState(j.GetState()), j.GetNode(), j.GetIncarnation(), j.GetRecoverer(), j.GetAgeMs(), j.GetBegun(),
-				j.GetError(), j.GetWaitsFor(),
-			})
-		}
-
-		for _, m := range sp.GetMounts() {
-			s.Mounts = append(s.Mounts, mountJSON{
-				m.GetNode(), m.GetIncarnation(), m.GetSession(), m.GetSpectator(), tool.MountState(m.GetState()), m.GetJid(), m.GetAgeMs(),
-				m.GetWaitsFor(),
-			})
-		}
-		out.Lockspaces = append(out.Lockspaces, s)
-	}
-	return out
 }

@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -22,9 +24,10 @@ func TestLease_fence(t *testing.T) {
 	if err := printLedgers(&out, []*gulmv1.FenceLedger{{Node: "fs01", Fence: f}}); err != nil || !strings.Contains(out.String(), "lease ended") {
 		t.Errorf("fence list says %q, %v", out.String(), err)
 	}
-	if got := leasesToJSON(&gulmv1.Node{Leases: []*gulmv1.Lease{{Lockspace: "app", TimeMs: 30_000, LeftMs: 12_000, Locks: 2}}}); len(got) != 1 ||
-		got[0] != (leaseJSON{"app", 30_000, 12_000, 2}) {
-		t.Errorf("for programs it is %+v", got)
+	n := &gulmv1.Node{Leases: []*gulmv1.Lease{{Lockspace: "app", TimeMs: 30_000, LeftMs: 12_000, Locks: 2}}}
+	got, err := json.Marshal(wirejson.Of(n))
+	if err != nil || !bytes.Contains(got, []byte(`"leases":[{"lockspace":"app","time_ms":30000,"left_ms":12000,"locks":2}]`)) {
+		t.Errorf("for programs it is %s, %v", got, err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -35,7 +36,7 @@ the latest fence of every other node, and the fence devices that have failed.`,
 			}
 
 			if env.JSON {
-				return env.PrintJSON(ledgersJSON{ledgersToJSON(nodes)})
+				return env.PrintJSON(ledgersJSON{wirejson.List(nodes)})
 			}
 			return printLedgers(env.Stdout, nodes)
 		},
@@ -57,7 +58,7 @@ of its fence devices, and manual fences.`,
 			}
 
 			if env.JSON {
-				return env.PrintJSON(ledgersToJSON(nodes)[0])
+				return env.PrintJSON(wirejson.Of(nodes[0]))
 			}
 			return printLedger(env.Stdout, nodes[0])
 		},
@@ -226,7 +227,7 @@ func rehearse(ctx context.Context, env *tool.Env, node string) (answers []*gulmv
 
 func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 	if env.JSON {
-		return env.PrintJSON(rehearsalJSON{rehearsalToJSON(answers)})
+		return env.PrintJSON(rehearsalJSON{wirejson.List(answers)})
 	}
 	if len(answers) == 0 {
 		_, err := fmt.Fprintln(env.Stdout, "no fence device was tested: no node is logged in, or none has a device that reports its status")

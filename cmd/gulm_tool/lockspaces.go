@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -44,7 +45,7 @@ func lockspaces(ctx context.Context, env *tool.Env, name string) error {
 	}
 
 	if env.JSON {
-		return env.PrintJSON(lockspacesToJSON(reply.GetLockspaces()))
+		return env.PrintJSON(wirejson.Of(reply))
 	}
 	return printLockspaces(env.Stdout, reply, name != "")
 }
@@ -104,61 +105,4 @@ func viewPhase(p gulmv1.ViewPhase) string {
 // viewStanding returns the word for what a member does.
 func viewStanding(s gulmv1.ViewStanding) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "VIEW_STANDING_"))
-}
-
-// lockspacesJSON is the object of "gulm_tool lockspaces --json".
-type lockspacesJSON struct {
-	Lockspaces []lockspaceJSON `json:"lockspaces"`
-}
-
-type lockspaceJSON struct {
-	Lockspace string   `json:"lockspace"`
-	Policy    string   `json:"policy"`
-	Nodes     []string `json:"nodes"`
-	// UsedFor is what a lockspace of the kernel's DLM is used for, such as "GFS2 /data"; empty if it is not known.
-	UsedFor string    `json:"used_for"`
-	View    *viewJSON `json:"view"`
-}
-
-type viewJSON struct {
-	Number   uint64       `json:"number"`
-	Phase    string       `json:"phase"`
-	AgeMs    int64        `json:"age_ms"`
-	Members  []memberJSON `json:"members"`
-	Gone     []memberJSON `json:"gone"`
-	WaitsFor []string     `json:"waits_for"`
-}
-
-type memberJSON struct {
-	Node        string `json:"node"`
-	Number      uint32 `json:"number"`
-	Incarnation uint64 `json:"incarnation"`
-	Joined      uint64 `json:"joined"`
-	// JID is the member's journal, -1 for none.
-	JID       int    `json:"jid"`
-	State     string `json:"state"`
-	Confirmed bool   `json:"confirmed"`
-}
-
-func lockspacesToJSON(list []*gulmv1.LockspaceInfo) lockspacesJSON {
-	members := func(in []*gulmv1.ViewMember) []memberJSON {
-		out := []memberJSON{}
-		for _, m := range in {
-			out = append(out, memberJSON{
-				m.GetNode(), m.GetNumber(), m.GetIncarnation(), m.GetJoined(), m.JournalNumber(), viewStanding(m.GetStanding()), m.GetConfirmed(),
-			})
-		}
-		return out
-	}
-	out := lockspacesJSON{Lockspaces: []lockspaceJSON{}}
-	for _, sp := range list {
-		s := lockspaceJSON{Lockspace: sp.GetLockspace(), Policy: tool.Policy(sp.GetPolicy()), Nodes: append([]string{}, sp.GetNodes()...), UsedFor: sp.GetUsedFor()}
-		if v := sp.GetView(); v != nil {
-			s.View = &viewJSON{
-				v.GetNumber(), viewPhase(v.GetPhase()), v.GetAgeMs(), members(v.GetMembers()), members(v.GetGone()), append([]string{}, v.GetWaitsFor()...),
-			}
-		}
-		out.Lockspaces = append(out.Lockspaces, s)
-	}
-	return out
 }

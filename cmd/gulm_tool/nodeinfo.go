@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -48,7 +49,7 @@ prints the node as one object.`,
 				env.WarnNoMaster(v.Best)
 			}
 			if env.JSON {
-				err = env.PrintJSON(nodeToJSON(v.Best.GetNodes()[i]))
+				err = env.PrintJSON(wirejson.Of(v.Best.GetNodes()[i]))
 			} else {
 				err = printNode(env.Stdout, v.Best.GetNodes()[i], waitsFor(v, args[0]))
 			}

@@ -138,7 +138,7 @@ func TestRealServer(t *testing.T) {
 	if err := waiter.Node().Logout(ctx); err != nil {
 		t.Error(err)
 	}
-	var status statusJSON
+	var status parsedStatus
 	if err := json.Unmarshal([]byte(run(args("status", "--json")...).Stdout), &status); err != nil || status.Sessions != 0 || status.Locks != 0 {
 		t.Errorf("%v: %+v", err, status)
 	}

@@ -303,7 +303,7 @@ func TestRemedies_ofDiagnosis(t *testing.T) {
 		c.Servers[0].Set(func(s *tooltest.Script) {
 			s.Status.Waits = []*gulmv1.Wait{{Kind: string(kind), Node: "fs01", Server: "lk2", Lockspace: "night jobs"}}
 		})
-		var status statusJSON
+		var status parsedStatus
 		if err := json.Unmarshal([]byte(on(c, "status", "--json").Stdout), &status); err != nil {
 			t.Fatal(err)
 		}

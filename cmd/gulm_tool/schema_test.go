@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
@@ -21,6 +22,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -97,7 +99,6 @@ var withoutJSON = []string{"completion", "ctdb-lock", "demo", "dev", "getstats",
 // schemaOf returns the schema of an object. It allows no other keys than those of today.
 func schemaOf(t testing.TB, object any) *jsonschema.Schema {
 	t.Helper()
-	number, small := &jsonschema.Schema{Types: []string{"integer", "string"}}, &jsonschema.Schema{Type: "integer"} // text above 2^53
 	level := &jsonschema.Schema{Type: "string"}
 	for l := diagnosis.Well; l <= diagnosis.Stopped; l++ {
 		word, err := l.MarshalText()
@@ -106,10 +107,13 @@ func schemaOf(t testing.TB, object any) *jsonschema.Schema {
 		}
 		level.Enum = append(level.Enum, string(word))
 	}
-	s, err := jsonschema.ForType(reflect.TypeOf(object), &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{
+	number, small := &jsonschema.Schema{Types: []string{"integer", "string"}}, &jsonschema.Schema{Type: "integer"} // text above 2^53
+	known := map[reflect.Type]*jsonschema.Schema{
 		reflect.TypeFor[int64](): number, reflect.TypeFor[uint64](): number, reflect.TypeFor[uint32](): small,
 		reflect.TypeFor[diagnosis.Level](): level,
-	}})
+	}
+	addMessages(t, known, reflect.TypeOf(object))
+	s, err := jsonschema.ForType(reflect.TypeOf(object), &jsonschema.ForOptions{TypeSchemas: known})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,6 +123,69 @@ func schemaOf(t testing.TB, object any) *jsonschema.Schema {
 		}
 	})
 	return s
+}
+
+// addMessages adds the schemas of the objects of package wirejson that are part of a type.
+func addMessages(t testing.TB, known map[reflect.Type]*jsonschema.Schema, typ reflect.Type) {
+	switch typ.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		addMessages(t, known, typ.Elem())
+	case reflect.Struct:
+		if object, ok := reflect.Zero(typ).Interface().(interface{ Message() protoreflect.Message }); ok {
+			known[typ] = messageSchema(t, object.Message())
+			return
+		}
+		for i := range typ.NumField() {
+			if f := typ.Field(i); f.IsExported() {
+				addMessages(t, known, f.Type)
+			}
+		}
+	}
+}
+
+// messageSchema returns the schema of a message. It is the one definition of a node, for example, in all schemas.
+func messageSchema(t testing.TB, m protoreflect.Message) *jsonschema.Schema {
+	s := &jsonschema.Schema{
+		Type: "object", Properties: map[string]*jsonschema.Schema{}, AdditionalProperties: &jsonschema.Schema{Not: &jsonschema.Schema{}},
+	}
+	for _, key := range wirejson.Keys(m.Descriptor()) {
+		s.Properties[key.Name] = keySchema(t, m, key)
+		s.Required = append(s.Required, key.Name)
+		s.PropertyOrder = append(s.PropertyOrder, key.Name)
+	}
+	return s
+}
+
+func keySchema(t testing.TB, m protoreflect.Message, key wirejson.Key) *jsonschema.Schema {
+	f := key.Field
+	switch {
+	case f == nil:
+		return schemaOf(t, key.Value(m))
+	case f.IsMap():
+		return &jsonschema.Schema{Type: "object", AdditionalProperties: elementSchema(t, m.NewField(f).Map().NewValue())}
+	case f.IsList():
+		return &jsonschema.Schema{Type: "array", Items: elementSchema(t, m.NewField(f).List().NewElement())}
+	}
+	s := elementSchema(t, m.NewField(f))
+	if f.HasPresence() {
+		if s.Type != "" {
+			s.Type, s.Types = "", []string{s.Type}
+		}
+		s.Types = append([]string{"null"}, s.Types...)
+	}
+	return s
+}
+
+// elementSchema returns the schema of the values that have the same type as one.
+func elementSchema(t testing.TB, value protoreflect.Value) *jsonschema.Schema {
+	switch x := value.Interface().(type) {
+	case protoreflect.Message:
+		return messageSchema(t, x)
+	case protoreflect.EnumNumber, []byte:
+		return &jsonschema.Schema{Type: "string"}
+	default:
+		return schemaOf(t, x)
+	}
 }
 
 // eachSchema calls f for a schema and for those of its parts.

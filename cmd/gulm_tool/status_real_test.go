@@ -20,12 +20,12 @@ func TestReal_onlyStandbyReachable(t *testing.T) {
 	t.Parallel()
 	c := realCluster(t, 3, true)
 	c.StartServers()
-	var status statusJSON
+	var status parsedStatus
 	hasStandby := func(r tooltest.Result) bool { return succeeded(r) && strings.Contains(r.Stdout, `"role": "standby"`) }
 	if err := json.Unmarshal([]byte(eventually(t, "a standby", hasStandby, append(c.ToolArgs(), "status", "--json")...).Stdout), &status); err != nil {
 		t.Fatal(err)
 	}
-	standby := status.Servers[slices.IndexFunc(status.Servers, func(s serverJSON) bool { return s.Role == "standby" })].Name
+	standby := status.Servers[slices.IndexFunc(status.Servers, func(s parsedServer) bool { return s.Role == "standby" })].Name
 
 	// In the tool's files, the others have addresses of the cluster's network at which nothing listens.
 	dir := t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 )
 
 // noMaster makes all servers but those stopped lose their master.
@@ -150,9 +151,24 @@ func TestStatus_fiveServers(t *testing.T) {
 	}
 }
 
+// parsedStatus has the keys of "status --json" that tests read.
+type parsedStatus struct {
+	Quorate         bool
+	Master          string
+	Problems        []diagnosis.Problem
+	Servers         []parsedServer
+	Nodes           []struct{ Name string }
+	Sessions, Locks uint64
+}
+
+type parsedServer struct {
+	Name, Address, Role, Digest, Through string
+	Reachable                            bool
+}
+
 func TestStatus_oneObject(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
-	var got statusJSON
+	var got parsedStatus
 	dec := json.NewDecoder(strings.NewReader(on(c, "status", "--json").Stdout))
 	if err := dec.Decode(&got); err != nil || dec.More() {
 		t.Fatalf("not one object: %v", err)

@@ -24,11 +24,3 @@ func troubleWords(s *gulmv1.Session) []string {
 	}
 	return out
 }
-
-func troublesToJSON(s *gulmv1.Session) []troubleJSON {
-	out := []troubleJSON{}
-	for _, t := range s.GetTroubles() {
-		out = append(out, troubleJSON{t.GetProbe(), t.GetError(), t.GetSinceMs(), t.GetStopsInMs()})
-	}
-	return out
-}

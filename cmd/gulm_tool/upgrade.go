@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -44,7 +45,7 @@ func upgradeStatusCommand(env *tool.Env) *cobra.Command {
 			case err != nil:
 				return err
 			case env.JSON:
-				return env.PrintJSON(upgradeToJSON(reply))
+				return env.PrintJSON(wirejson.Of(reply))
 			}
 			return printUpgrade(env.Stdout, reply)
 		},
@@ -183,36 +184,4 @@ func upgradeText(r *gulmv1.UpgradeReply) string {
 	}
 	left := (time.Duration(r.GetRaiseInMs()) * time.Millisecond).Round(time.Second)
 	return fmt.Sprintf("the upgrade to %s finishes in %v; until then each lock server can be downgraded", next, left)
-}
-
-// upgradeJSON is the object of "gulm_tool upgrade status --json".
-type upgradeJSON struct {
-	// Level is that of the cluster. NextLevel is that of its newest lock server, 0 if it is no higher.
-	Level       uint32          `json:"level"`
-	NextLevel   uint32          `json:"next_level"`
-	NextVersion string          `json:"next_version"`
-	Servers     []installedJSON `json:"servers"`
-	// Obstacle is why the upgrade cannot be finished yet.
-	Obstacle string `json:"obstacle"`
-	HeldBy   string `json:"held_by"`
-	// FinishInMs is -1 if the master does not finish the upgrade unasked.
-	FinishInMs int64 `json:"finish_in_ms"`
-}
-
-// installedJSON is the program of one lock server.
-type installedJSON struct {
-	Name    string `json:"name"`
-	Level   uint32 `json:"level"`
-	Version string `json:"version"`
-}
-
-func upgradeToJSON(r *gulmv1.UpgradeReply) upgradeJSON {
-	out := upgradeJSON{
-		Level: r.GetLevel(), NextLevel: r.GetNextLevel(), NextVersion: r.GetNextVersion(), Servers: []installedJSON{},
-		Obstacle: r.GetObstacle(), HeldBy: r.GetHeldBy(), FinishInMs: r.GetRaiseInMs(),
-	}
-	for _, s := range r.GetServers() {
-		out.Servers = append(out.Servers, installedJSON{s.GetName(), s.GetLevel(), s.GetVersion()})
-	}
-	return out
 }

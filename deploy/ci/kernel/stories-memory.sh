@@ -26,7 +26,7 @@ make_files() {
 }
 
 # status_shows KIND: gulm_tool status reports a problem of this kind.
-status_shows() { { gulm status --json || true; } | jq -e --arg kind "$1" '[.. | objects | select(.kind == $kind)] | length > 0'; }
+status_shows() { { gulm status --json || true; } | jq -e --arg kind "$1" '[del(.waits) | .. | objects | select(.kind == $kind)] | length > 0'; }
 
 # table_locks prints how many locks the servers have.
 table_locks() { { gulm status --json || true; } | jq -e '.locks'; }

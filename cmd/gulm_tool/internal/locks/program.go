@@ -55,6 +55,7 @@ func ProgramToJSON(s *gulmv1.Session) *ProgramJSON {
 		return nil
 	}
 	out := &ProgramJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: OnEnd(p), Stopped: s.GetStopped(), KeeperCount: s.GetKeepers().GetCount()}
+	out.Daemon, out.Lockspaces = p.GetDaemon(), append([]string{}, p.GetLockspaces()...)
 	out.HoldUntilMs = s.GetKeepers().GetHoldUntilMs()
 	for _, k := range s.GetKeepers().GetProcesses() {
 		out.Keepers = append(out.Keepers, KeeperJSON{k.GetPid(), string(k.GetName())})
@@ -100,6 +101,10 @@ type ProgramJSON struct {
 	User    string `json:"user"`
 	OnEnd   string `json:"on_end"`
 	Stopped bool   `json:"stopped"`
+	// Daemon is the session of its node daemon.
+	Daemon uint64 `json:"daemon"`
+	// Lockspaces are the only ones that it may join; none for all.
+	Lockspaces []string `json:"lockspaces"`
 	// Keepers are up to 8 of the KeeperCount processes that keep the locks of a finished program.
 	Keepers     []KeeperJSON `json:"keepers,omitempty"`
 	KeeperCount uint32       `json:"keeper_count,omitempty"`

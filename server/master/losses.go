@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/master/internal/logloss"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -32,6 +33,21 @@ func (m *Master) SeenUpTo(s *state.State, term, index uint64) (seen uint64, know
 		return t.doubt.SeenUpTo(s, term, index)
 	}
 	return s.Doubt().SeenUpTo(term, index)
+}
+
+// MustReport reports whether a session that attaches has seen entries that are lost, so that it has to say what it holds.
+func (m *Master) MustReport(s *state.State, a *gulmv1.Attach) bool { return m.judge.MustReport(s, a) }
+
+// CompareHoldings compares what a session holds with the state. It returns the locks that the state has otherwise, or,
+// in lost, what the session holds and the state does not know.
+func (m *Master) CompareHoldings(s *state.State, session uint64, h *gulmv1.Holdings) (differing []*gulmv1.HeldLock, lost string) {
+	return m.judge.Compare(s, session, h)
+}
+
+// LostHolder returns the node of a session that holds something which the servers have lost, and whether Refuse must be
+// called for it. If not, the session is only told that it has ended.
+func (m *Master) LostHolder(s *state.State, a *gulmv1.Attach) (node string, refuse bool) {
+	return logloss.LostHolder(m.cfg.Cluster(), s, a)
 }
 
 // Refuse is for a node that holds something that the servers have lost; why says what. Its heartbeats

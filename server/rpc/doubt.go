@@ -3,15 +3,12 @@ package rpc
 import (
 	"context"
 	"fmt"
-	"math"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/session"
@@ -29,14 +26,9 @@ func (e *Edge) askHoldings(stream sessionStream, a *gulmv1.Attach) (*gulmv1.Hold
 	if !e.cfg.Master.Serving() {
 		return nil, e.notMaster()
 	}
-	known := false
-	e.cfg.Machine.View(func(s *state.State) {
-		_, known = e.cfg.Master.SeenUpTo(s, a.GetSeenTerm(), a.GetSeenIndex())
-		if known && a.GetSeenMore() && s.Doubt().Open() { // without a doubt this is an ordinary failover
-			_, known = s.Doubt().SeenUpTo(a.GetSeenTerm(), math.MaxUint64)
-		}
-	})
-	if known {
+	must := false
+	e.cfg.Machine.View(func(s *state.State) { must = e.cfg.Master.MustReport(s, a) })
+	if !must {
 		return nil, nil
 	}
 
@@ -61,43 +53,6 @@ func (e *Edge) askHoldings(stream sessionStream, a *gulmv1.Attach) (*gulmv1.Hold
 	}
 }
 
-// compareHoldings compares what a session holds with the state. It returns the locks that the state
-// has otherwise, or, in lost, what the session holds and the state does not know.
-func (e *Edge) compareHoldings(s *state.State, number uint64, h *gulmv1.Holdings) (differing []*gulmv1.HeldLock, lost string) {
-	for _, d := range h.GetDoubts() {
-		if !s.Doubt().Follows(d.GetTerm(), d.GetIndex()) {
-			return nil, fmt.Sprintf("what came after log index %d", d.GetIndex())
-		}
-	}
-	if _, known := e.cfg.Master.SeenUpTo(s, h.GetOthersTerm(), h.GetOthersIndex()); !known {
-		return nil, "a lockspace, a mount or a byte range"
-	}
-
-	locks := make([]lock.Known, 0, len(h.GetLocks()))
-	unnamed := false
-	for _, l := range h.GetLocks() {
-		known := lock.Known{ID: lock.ID(l.GetLock()), Mode: small[lock.Mode](l.GetMode()), Waits: l.GetWaits()}
-		unnamed = unnamed || l.GetLockspace() == 0
-		if l.GetLockspace() == 0 || !s.Locks().IsElsewhere(lock.Session(number), known.ID, l.GetLockspace(), l.GetName()) {
-			locks = append(locks, known)
-		} else if !known.Waits || known.Mode != lock.NL {
-			return nil, fmt.Sprintf("lock %d of session %d", known.ID, number)
-		}
-	}
-	if unnamed {
-		e.log.Warn("client of an older version: its locks are compared by number only, upgrade it", "session", number)
-	}
-	differ, unknown := s.Locks().Compare(lock.Session(number), locks)
-	if unknown != 0 {
-		return nil, fmt.Sprintf("lock %d of session %d", unknown, number)
-	}
-	for _, l := range differ {
-		differing = append(differing, &gulmv1.HeldLock{
-			Lock: uint64(l.ID), Mode: gulmv1.Mode(l.Mode), Waits: l.Waits, Lockspace: s.Locks().SpaceOf(lock.Session(number), l.ID),
-		})
-	}
-	return differing, ""
-}
 
 // takePrograms tells the master what a node daemon says about the other holders on its machine. The sender has proved
 // that the session is its own.
@@ -129,16 +84,9 @@ func positionFromWire(p *gulmv1.Position) *master.Position {
 // refuseNode refuses the node of a session that holds something which the state does not know. The
 // session has proved to be the node's, by its login ID or by its certificate.
 func (e *Edge) refuseNode(ctx context.Context, a *gulmv1.Attach, lost string) error {
-	node, over := a.GetNode(), false
-	e.cfg.Machine.View(func(s *state.State) {
-		x, known := s.Members().Session(a.GetSession())
-		if known {
-			node = x.Node
-		}
-		_, settled := slices.BinarySearch(s.Doubt().Settled, node)
-		over = !known && (settled || !s.Doubt().Open() || s.ClusterLease() > 0) // no fence follows, so the node may as well stop its jobs now
-	})
-	if _, configured := e.cfg.Cluster().Node(node); !configured || over {
+	node, refuse := "", false
+	e.cfg.Machine.View(func(s *state.State) { node, refuse = e.cfg.Master.LostHolder(s, a) })
+	if !refuse {
 		return e.confirmed(ctx, gulmerr.New(gulmerr.ErrNodeExpired, "session %d of node %s has ended: stop all I/O", a.GetSession(), node))
 	}
 	if err := checkName(ctx, node); err != nil {

@@ -100,7 +100,7 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 		var found member.Session
 		found, err = e.sessionToAttach(ctx, s, a)
 		if held != nil && (err == nil || errors.Is(err, gulmerr.ErrNoSession)) {
-			attached.Differing, lost = e.compareHoldings(s, a.GetSession(), held)
+			attached.Differing, lost = e.cfg.Master.CompareHoldings(s, a.GetSession(), held)
 		}
 		if err != nil || lost != "" {
 			return

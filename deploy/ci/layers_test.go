@@ -12,6 +12,9 @@ var topLevel = []string{"proto", "fence", "ccs", "client", "server", "cmd", "dep
 // simulator runs clients and servers together, and is in no binary.
 const simulator = "server/gulmtest"
 
+// masterParts has the packages of which server/master consists.
+const masterParts = "server/master/internal"
+
 func TestLayers(t *testing.T) {
 	for _, file := range theModule(t).sources {
 		if layerOf(file.pkg) < 0 {
@@ -41,6 +44,11 @@ func TestLayers_planted(t *testing.T) {
 		{"cmd/gulm_tool", modulePath + "/" + simulator, false},
 		{"server/replica/internal/guard", "github.com/hashicorp/raft", true},
 		{"server/master", "github.com/hashicorp/raft", false},
+		{masterParts + "/fencing", modulePath + "/" + masterParts + "/tenure", true},
+		{masterParts + "/fencing", modulePath + "/" + masterParts + "/expiry", false},
+		{masterParts + "/fencing", modulePath + "/" + masterParts + "/logloss", false},
+		{masterParts + "/expiry", modulePath + "/" + masterParts + "/fencing", false},
+		{masterParts + "/batch", modulePath + "/server/master", false},
 		{"ccs", "github.com/spf13/viper", true},
 		{"proto/text", "github.com/spf13/viper", false},
 	} {
@@ -83,6 +91,11 @@ func refuseImport(pkg, imported string) string {
 		return "it is for tests only"
 	case layerOf(inner) > layerOf(pkg):
 		return "that directory comes later in " + strings.Join(topLevel, ", ")
+	case within(pkg, masterParts+"/fencing") && within(inner, masterParts+"/expiry", masterParts+"/logloss"),
+		within(pkg, masterParts+"/expiry") && within(inner, masterParts+"/fencing"):
+		return "expiry and fencing meet only in the state"
+	case within(pkg, masterParts) && inner == "server/master":
+		return "the parts of the master name what they need from it"
 	case within(pkg, "client/internal") && inner == "client":
 		return "the parts of client name what they need from it"
 	case within(pkg, "client") && !within(inner, "client", "proto"), within(pkg, "server") && within(inner, "client"):

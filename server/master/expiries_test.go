@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/session"
@@ -82,4 +83,15 @@ func TestExpiry_AwaitedNodeHasTimeAfterAStart(t *testing.T) {
 			r.Want("fence has begun", r.Power.Off(pending.Node), recovered)
 		})
 	}
+}
+
+// A node that an operator expires may be alive, and has not lost its locks yet.
+func TestForceExpire_NextBootWaitsUntilTheLocksAreLost(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.Must(r.m.ForceExpire(r.Ctx, "n1", "alice", "test"))
+		r.WantWait("the login", timing.LostSilence(rigtest.Expiry), func() {
+			r.Await("the login", func() bool { return r.m.Replaces(r.Reboot("n1"), "") != 0 })
+		})
+	})
 }

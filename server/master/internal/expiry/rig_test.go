@@ -1,6 +1,7 @@
 package expiry
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -25,6 +26,7 @@ func newRig(base *rigtest.Rig) *rig {
 		r.Expiry = New(r.Term, r.Arrivals, session.NewHub(0), func() bool { return false })
 	}
 	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
+	base.Subject.Pulse = func(ctx context.Context) { _ = r.WatchStalls(ctx) }
 	return r
 }
 

@@ -63,6 +63,8 @@ type Subject struct {
 	TakeOver func()
 	// Await returns for how long the default takeover lets nodes come back.
 	Await func(*state.State) time.Duration
+	// Pulse shows that the master runs in time, until its context ends.
+	Pulse func(context.Context)
 	// LoggedIn records the first sign of life of a session.
 	LoggedIn func(node string, session uint64)
 }
@@ -71,6 +73,7 @@ func newRig(t *testing.T, servers int) *Rig {
 	r := &Rig{T: t, Power: &sim.Switch{PoweredOn: func(string) {}}, Machines: map[string]*Machine{}, requests: map[uint64]uint64{}}
 	r.Subject = Subject{
 		TakeOver: r.takeOver,
+		Pulse:    r.pulse,
 		Await:    func(*state.State) time.Duration { return 0 },
 		LoggedIn: func(node string, session uint64) { r.Term.Beats.Received(node, session, 0) },
 	}
@@ -214,16 +217,17 @@ func OnCommit[C state.Command](r *Rig, f func(C)) {
 	r.Machines[r.Term.Server].applying.Store(&hook)
 }
 
-// beginPulse shows that the master runs in time, until the term ends or Stall is called.
+// beginPulse runs the pulse until the term ends or Stall is called.
 func (r *Rig) beginPulse() {
-	t := r.Term
-	ctx, cancel := context.WithCancel(t.Ctx)
+	ctx, cancel := context.WithCancel(r.Term.Ctx)
 	r.endPulse = cancel
-	r.Loops.Go(func() {
-		for timing.Sleep(ctx, t.LookPeriod()) {
-			t.Beats.RecordPulse()
-		}
-	})
+	r.Loops.Go(func() { r.Subject.Pulse(ctx) })
+}
+
+func (r *Rig) pulse(ctx context.Context) {
+	for timing.Sleep(ctx, r.Term.LookPeriod()) {
+		r.Term.Beats.RecordPulse()
+	}
 }
 
 // Stall lets the master stand still for longer than it may, and notice that.

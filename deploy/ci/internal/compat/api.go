@@ -41,9 +41,16 @@ func apiBreaks(old, now api) []string {
 			breaks = append(breaks, path+": package removed")
 			continue
 		}
+		moved := movesOf(old[path], now[path])
+		for _, message := range moved.breaks() {
+			breaks = append(breaks, path+": "+message)
+		}
 		for _, change := range apidiff.Changes(old[path], now[path]).Changes {
 			line := path + ": " + change.Message
-			if !change.Compatible && !slices.ContainsFunc(allowed, func(a *regexp.Regexp) bool { return a.MatchString(line) }) {
+			if change.Compatible || moved.explain(change.Message) {
+				continue
+			}
+			if !slices.ContainsFunc(allowed, func(a *regexp.Regexp) bool { return a.MatchString(line) }) {
 				breaks = append(breaks, line)
 			}
 		}

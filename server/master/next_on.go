@@ -13,7 +13,7 @@ import (
 // next writes a command of the next level every second.
 func (t *term) next(ctx context.Context) error {
 	for timing.Sleep(ctx, time.Second) {
-		if _, err := t.Do(ctx, state.Count{Term: t.number}); err != nil {
+		if _, err := t.Do(ctx, state.Count{Term: t.Number}); err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,6 @@ func (e *Edge) askHoldings(stream sessionStream, a *gulmv1.Attach) (*gulmv1.Hold
 	}
 }
 
-
 // takePrograms tells the master what a node daemon says about the other holders on its machine. The sender has proved
 // that the session is its own.
 func (e *Edge) takePrograms(s *state.State, sender *member.Session, message *gulmv1.SessionRequest) {

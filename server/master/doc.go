@@ -7,5 +7,5 @@
 // serve. What remains to be done, such as pending fences, is derived from the state,
 // never from memory, so it does not matter at which step the previous master failed.
 //
-// Every goroutine belongs to a term and ends with it.
+// Every goroutine ends with its term, except the one that tells the next master how fence attempts have ended.
 package master

@@ -185,6 +185,7 @@ func (b *Beats) EnterQueue(session uint64) {
 	b.contact(session).queued++
 }
 
+// LeaveQueue ends the wait that EnterQueue began, and restarts the timer of the session.
 func (b *Beats) LeaveQueue(session uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -32,6 +32,7 @@ func (b *Beats) SpareForwarded(silences func() map[string]time.Duration, limit t
 	}
 }
 
+// Forwarder returns the lock server that forwards the stream of a session, "" for none.
 func (b *Beats) Forwarder(session uint64) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

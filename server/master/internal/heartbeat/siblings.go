@@ -3,7 +3,7 @@ package heartbeat
 import "time"
 
 // siblings are the sessions of one machine, as of the last look at the state. Heartbeats do not wait for the state,
-// which may be busy. beats.mu guards them.
+// which may be busy. Beats.mu guards them.
 type siblings struct {
 	contacts []*contact
 	// server is the one of contacts that belongs to the machine's lock server, nil if none does.

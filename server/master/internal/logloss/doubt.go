@@ -45,8 +45,9 @@ type Doubt struct {
 	// staleValues logs that value blocks cannot be invalidated.
 	staleValues sync.Once
 
-	began time.Time
-	over  chan struct{} // closed when no doubt is open
+	// waitsSince is the end of the takeover, from which the waits of a doubt count. It is never before Began.
+	waitsSince time.Time
+	over       chan struct{} // closed when no doubt is open
 	// suspected are the nodes that were refused only because their holders stayed unknown. Only ResolveDoubt uses it.
 	suspected []string
 	// attached is when refuseRenewals first found each node. Only it uses this.
@@ -100,13 +101,13 @@ func (r *refusal) isOver(longest time.Duration) bool {
 func New(t *tenure.Tenure, a attendance, l Logs) *Doubt {
 	return &Doubt{
 		Tenure: t, arrivals: a, logs: l, lossSeen: make(chan struct{}, 1), lossHandled: make(chan struct{}),
-		began: time.Now(), over: make(chan struct{}), cleared: map[holder]bool{}, accounted: map[string]bool{}, refused: map[string]refusal{},
+		waitsSince: time.Now(), over: make(chan struct{}), cleared: map[holder]bool{}, accounted: map[string]bool{}, refused: map[string]refusal{},
 		programs: map[uint64][]uint64{}, names: map[holder]string{}, leftUnknown: map[uint64]bool{}, attached: map[string]time.Time{},
 	}
 }
 
 // Begin lets the waits of a doubt count from now, the end of the takeover.
-func (t *Doubt) Begin() { t.began = time.Now() }
+func (t *Doubt) Begin() { t.waitsSince = time.Now() }
 
 // Ended returns a channel that is closed when no doubt is open.
 func (t *Doubt) Ended() <-chan struct{} { return t.over }
@@ -164,7 +165,7 @@ func (t *Doubt) ResolveDoubt(ctx context.Context) error {
 		if result.Reason != reason.None {
 			return fmt.Errorf("end of the doubt is refused: %v", result.Reason)
 		}
-		t.Log.Warn("locks are granted again", "reason", why, "dur", time.Since(t.began))
+		t.Log.Warn("locks are granted again", "reason", why, "dur", time.Since(t.waitsSince))
 		t.spareSuspected()
 		close(t.over)
 		return nil
@@ -190,7 +191,7 @@ func (t *Doubt) nothingLost(d *state.Doubt) string {
 	if t.allLogsShown(d) {
 		return "the missing lock servers have no later entries"
 	}
-	if time.Since(t.began) <= t.LongestExpiry() {
+	if time.Since(t.waitsSince) <= t.LongestExpiry() {
 		return ""
 	}
 	if t.Cluster().LeasesOnly() {
@@ -253,7 +254,7 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 				unfenced++
 			}
 		}
-		waited := t.returnBy(s) == 0 && time.Since(t.began) > longest
+		waited := t.returnBy(s) == 0 && time.Since(t.waitsSince) > longest
 		mayFence := waited && !expiry.BreakerTrips(t.Cluster(), len(s.Vanished())+1, unfenced, len(t.fencedNodes()))
 		for _, node := range t.unaccounted(s) {
 			n, _ := s.Members().Node(node)
@@ -290,7 +291,7 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 // patienceLeft returns how long the holders of a living node may still be unknown: they may continue or end by
 // themselves, or an operator ends them. They get the time that machines get to boot.
 func (t *Doubt) patienceLeft(s *state.State) time.Duration {
-	return max(max(t.Cluster().Lock.FenceStartDelay, tenure.LongestExpiry(t.Cluster(), s))-time.Since(t.began), 0)
+	return max(max(t.Cluster().Lock.FenceStartDelay, tenure.LongestExpiry(t.Cluster(), s))-time.Since(t.waitsSince), 0)
 }
 
 // lacksDaemon reports whether a node daemon runs on the machine of a lock server, and the state does not
@@ -391,7 +392,7 @@ func (t *Doubt) Describe(s *state.State) string {
 	}
 	nodes := t.unaccounted(s)
 	if len(nodes) == 0 {
-		left := tenure.LongestExpiry(t.Cluster(), s) - time.Since(t.began)
+		left := tenure.LongestExpiry(t.Cluster(), s) - time.Since(t.waitsSince)
 		return text + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
 	}
 	text += fmt.Sprintf("; waits until node %s has attached or rebooted, or is fenced", strings.Join(nodes, ", "))

@@ -86,4 +86,5 @@ func (d Departure) Begin(ctx context.Context) error {
 	}
 }
 
+// End lets the next server depart.
 func (d Departure) End() { <-d }

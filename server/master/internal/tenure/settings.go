@@ -16,6 +16,7 @@ type Settings struct {
 	TrustReboot, FenceServers bool
 }
 
+// SettingsOf returns the settings that a term takes from a configuration.
 func SettingsOf(c *ccs.Config) Settings {
 	return Settings{
 		HeartbeatRate: c.Lock.HeartbeatRate, Expiry: c.Expiry(), TrustReboot: c.Lock.TrustReboot, FenceServers: c.Lock.FenceServers,
@@ -39,6 +40,7 @@ func (t *Tenure) LongestExpiry() (longest time.Duration) {
 	return longest
 }
 
+// LookPeriod returns how often the loops of a term look at the state.
 func (t *Tenure) LookPeriod() time.Duration { return timing.LookPeriod(t.Settings.HeartbeatRate) }
 
 // AllowedSilence returns the silence that a session is allowed as far as it alone is concerned.

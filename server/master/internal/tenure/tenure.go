@@ -14,8 +14,7 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// Leader is what only the master of a term can do. Together with Source it is all that the parts need of
-// the cluster.
+// Leader is what only the master of a term can do.
 type Leader interface {
 	// Do commits one command. A rejection by the state is in the result.
 	Do(context.Context, state.Command) (state.Result, error)
@@ -90,6 +89,7 @@ func (t *Tenure) FixSettings() {
 // term began, and the running time since; see state.State.Clock.
 func (t *Tenure) Clock() int64 { return t.ClockAtStart + t.Beats.RunningTime().Milliseconds() }
 
+// TimeLeft returns the time until a deadline on the state's clock, 0 if that has passed.
 func (t *Tenure) TimeLeft(s *state.State, until int64) time.Duration {
 	return time.Duration(max(until-max(s.Clock(), t.Clock()), 0)) * time.Millisecond
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the commands of deploy/docs/servers.md, upgrading.md and disaster-recovery.md from the pages, on a cluster with a history: a node was added,
-# a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
+# Runs the commands of deploy/docs/servers.md, maintenance.md, upgrading.md and disaster-recovery.md from the pages. Most stories use a cluster with a
+# history: a node was added, a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
 #
 #   deploy/ci/procedures.sh             all stories, one to three minutes each
 #   deploy/ci/procedures.sh STORY...    these; `list` shows all
@@ -20,6 +20,8 @@ source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 . deploy/ci/procedures/servers.sh
 # shellcheck source=procedures/disasters.sh
 . deploy/ci/procedures/disasters.sh
+# shellcheck source=procedures/maintenance.sh
+. deploy/ci/procedures/maintenance.sh
 
 # follow PAGE HEADING N [SERVER] runs a block of commands in the present directory, for another server than lk1 if one is given.
 follow() {

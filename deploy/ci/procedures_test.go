@@ -18,6 +18,7 @@ func TestProcedures_CoverPages(t *testing.T) {
 	}
 	for page, script := range map[string]string{
 		"servers.md": "procedures/servers.sh", "upgrading.md": "procedures/servers.sh", "disaster-recovery.md": "procedures/disasters.sh",
+		"maintenance.md": "procedures/maintenance.sh",
 	} {
 		stories := text(script)
 		for _, block := range commandBlocks(text("../docs/" + page)) {

@@ -71,7 +71,7 @@ func (c *Cluster) noMaster() finding {
 	case lost, answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
 		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
 		f.details = distinct(ofKind(c.Waits(), KindEmptyDirectory))
-		if !lost && len(empty) == answering && !slices.ContainsFunc(f.details, func(text string) bool { return !strings.Contains(text, " to answer") }) {
+		if !lost && len(empty) == answering && !slices.ContainsFunc(f.details, func(text string) bool { return !awaitsAnswer(text) }) {
 			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
 			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
 		}
@@ -190,3 +190,6 @@ func (c *Cluster) unknownServers() (all []finding) {
 	}
 	return all
 }
+
+// awaitsAnswer reports whether the text of a KindEmptyDirectory is about a server that does not answer; see Wait.text.
+func awaitsAnswer(text string) bool { return strings.Contains(text, " to answer") }

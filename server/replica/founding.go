@@ -257,11 +257,11 @@ func (r *registry) waits() []string {
 		case known && s.hello.Roster.Cluster != "":
 			return []string{Roster(s.hello.Roster).newDiskText(r.cfg.Server)}
 		case (!known || s.err != nil) && len(former) > 0:
-			out = append(out, fmt.Sprintf("server %s to answer: it may still have the data", p.Name))
+			out = append(out, answerWait(p.Name)+": it may still have the data")
 		case !known:
-			out = append(out, fmt.Sprintf("server %s to answer: the cluster bootstraps when all servers have an empty data directory", p.Name))
+			out = append(out, answerWait(p.Name)+": the cluster bootstraps when all servers have an empty data directory")
 		case s.err != nil:
-			out = append(out, fmt.Sprintf("server %s to answer (%v): the cluster bootstraps when all servers have an empty data directory; without it: gulm_tool bootstrap --without %s", p.Name, s.err, escape.ShellWord(p.Name)))
+			out = append(out, fmt.Sprintf("%s (%v): the cluster bootstraps when all servers have an empty data directory; without it: gulm_tool bootstrap --without %s", answerWait(p.Name), s.err, escape.ShellWord(p.Name)))
 		case s.refusal.Code != handshake.VerdictUnfounded:
 			out = append(out, s.refusal.Text)
 		case s.hello.Former != "":
@@ -275,3 +275,7 @@ func (r *registry) waits() []string {
 	}
 	return out
 }
+
+// answerWait begins the sentences of Status.Waits about a server that does not answer. The diagnosis of every release
+// chooses its remedy by these words.
+func answerWait(server string) string { return "server " + server + " to answer" }

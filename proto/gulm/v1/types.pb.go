@@ -1304,7 +1304,7 @@ type Lock struct {
 	AgeMs int64 `protobuf:"varint,8,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// True if it is retained, because the node failed or withdrew; false for an orphan.
 	Retained bool `protobuf:"varint,9,opt,name=retained,proto3" json:"retained,omitempty"`
-	// What a retained lock waits for, for display: a fence, an operator or a journal.
+	// What a retained lock waits for, for display: a fence, an operator or a journal. Tools recognize "fence of node NAME".
 	HeldFor string `protobuf:"bytes,40,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
 	// The first locks that block a queued request, holders before the request ahead of it in
 	// the queue; and whether there are more.
@@ -1670,7 +1670,7 @@ type RangeLock struct {
 	// The first ranges that block it, and whether there are more.
 	Blockers     []*RangeConflict `protobuf:"bytes,12,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	MoreBlockers bool             `protobuf:"varint,13,opt,name=more_blockers,json=moreBlockers,proto3" json:"more_blockers,omitempty"`
-	// What a retained range waits for, for display.
+	// What a retained range waits for, as in Lock.
 	HeldFor string `protobuf:"bytes,70,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
 	// Timeout of a request, 0 for none.
 	TimeoutMs     uint32 `protobuf:"varint,75,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
@@ -1925,7 +1925,7 @@ type Wait struct {
 	// One of the kinds in package server/diagnosis, such as "max_locks". A reader treats a kind
 	// that it does not know as a warning.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// One sentence, for display only.
+	// One sentence, for display. Only one form is read: "server NAME to answer", from a server with an empty data directory.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// The node, lockspace and lock server concerned; each may be empty. A lock server's waits
 	// that name itself count even if another one is the master.

@@ -49,8 +49,11 @@ func blockedText(node string, until retained.Condition) string {
 	if until&retained.Operator != 0 {
 		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, escape.Operands(node))
 	}
-	return "fence of node " + node
+	return heldForFence(node)
 }
+
+// heldForFence returns Lock.held_for of a lock that waits only for a fence. gulm_tool recognizes these words.
+func heldForFence(node string) string { return "fence of node " + node }
 
 // journalWaits says what must happen before a journal is clean, "" if nothing.
 func journalWaits(p *journal.Space, jid int, dirty *journal.Dirty) string {

@@ -13,3 +13,9 @@ func TestBrokenPathText(t *testing.T) {
 		}
 	}
 }
+
+func TestAnswerWait(t *testing.T) {
+	if got := answerWait("lk2"); got != "server lk2 to answer" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -54,7 +54,7 @@ func (l *Locator) WatchPaths(ctx context.Context) {
 
 		var report []*gulmv1.SilentPeer
 		if len(silent) > 0 {
-			report = []*gulmv1.SilentPeer{{Addresses: silent}}
+			report = []*gulmv1.SilentPeer{silentServers(silent)}
 		}
 		l.mu.Lock()
 		l.silent = report
@@ -95,4 +95,10 @@ func (l *Locator) Silent() []*gulmv1.SilentPeer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.silent
+}
+
+// silentServers returns the report of lock servers' addresses that do not answer. It has the form of a peer with number 0,
+// which no node has.
+func silentServers(addresses []string) *gulmv1.SilentPeer {
+	return &gulmv1.SilentPeer{Addresses: addresses}
 }

@@ -47,7 +47,7 @@ func apiBreaks(old, now api) []string {
 		}
 		for _, change := range apidiff.Changes(old[path], now[path]).Changes {
 			line := path + ": " + change.Message
-			if change.Compatible || moved.explain(change.Message) {
+			if change.Compatible || moved.explain(change.Message) || slices.Contains(breaks, line) {
 				continue
 			}
 			if !slices.ContainsFunc(allowed, func(a *regexp.Regexp) bool { return a.MatchString(line) }) {

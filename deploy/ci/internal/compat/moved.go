@@ -8,6 +8,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // moves are the types of a package that have gone to another one and left an alias. No application notices that, but
@@ -28,10 +29,15 @@ func movesOf(old, now *types.Package) moves {
 	for _, name := range old.Scope().Names() {
 		before, wasType := old.Scope().Lookup(name).(*types.TypeName)
 		after, isType := now.Scope().Lookup(name).(*types.TypeName)
-		if !wasType || !isType || !before.Exported() || before.IsAlias() {
+		if !wasType || !isType || !before.Exported() {
 			continue
 		}
-		if target, ok := types.Unalias(after.Type()).(*types.Named); ok && target.Obj().Pkg() != now {
+		target, isNamed := types.Unalias(after.Type()).(*types.Named)
+		if !isNamed || target.Obj().Pkg() == now {
+			continue
+		}
+		// A release may have the alias already. If its target is internal, no other comparison covers that.
+		if !before.IsAlias() || strings.Contains(target.String(), "/internal/") {
 			m.names[target.String()] = name
 		}
 	}
@@ -62,7 +68,7 @@ func (m moves) explain(message string) bool {
 func (m moves) breaks() []string {
 	var breaks []string
 	for _, name := range slices.Sorted(maps.Values(m.names)) {
-		old := m.old.Scope().Lookup(name).Type()
+		old := types.Unalias(m.old.Scope().Lookup(name).Type())
 		before, after := m.members(m.old, old), m.members(m.now, types.Unalias(m.now.Scope().Lookup(name).Type()))
 		for _, member := range slices.Sorted(maps.Keys(before)) {
 			if now, kept := after[member]; !kept {
@@ -84,10 +90,8 @@ func (m moves) members(pkg *types.Package, t types.Type) map[string]string {
 		all[" (comparable)"] = ""
 	}
 	if fields, ok := t.Underlying().(*types.Struct); ok {
-		for field := range fields.Fields() {
-			if field.Exported() {
-				all["."+field.Name()] = describe(field.Type())
-			}
+		for _, field := range exportedFields(fields) {
+			all["."+field.Name()] = describe(field.Type())
 		}
 	} else {
 		all[""] = describe(t.Underlying())
@@ -102,13 +106,26 @@ func (m moves) members(pkg *types.Package, t types.Type) map[string]string {
 	return all
 }
 
+// exportedFields returns those of a struct, with those that it gets from embedded structs which have no exported name.
+func exportedFields(s *types.Struct) []*types.Var {
+	var all []*types.Var
+	for field := range s.Fields() {
+		if field.Exported() {
+			all = append(all, field)
+		} else if inner, ok := field.Type().Underlying().(*types.Struct); ok && field.Embedded() {
+			all = append(all, exportedFields(inner)...)
+		}
+	}
+	return all
+}
+
 // changedConstants names the constants of an old type that have other values now.
 func (m moves) changedConstants(old types.Type) []string {
 	var breaks []string
 	for _, name := range m.old.Scope().Names() {
 		before, was := m.old.Scope().Lookup(name).(*types.Const)
 		after, is := m.now.Scope().Lookup(name).(*types.Const)
-		if !was || !is || !before.Exported() || before.Type() != old {
+		if !was || !is || !before.Exported() || types.Unalias(before.Type()) != old {
 			continue
 		}
 		if before.Val().Kind() != after.Val().Kind() || constant.Compare(before.Val(), token.NEQ, after.Val()) {

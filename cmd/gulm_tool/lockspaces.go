@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/kernelname"
 )
 
 func lockspacesCommand(env *tool.Env) *cobra.Command {
@@ -74,10 +75,10 @@ func printLockspaces(w io.Writer, reply *gulmv1.LockspacesReply, members bool) e
 		}
 		rows := [][]string{{"MEMBER", "NUMBER", "SINCE VIEW", "JOURNAL", "STATE"}}
 		for _, m := range sp.GetView().GetMembers() {
-			rows = append(rows, memberRow(m, viewStanding(m.GetStanding())))
+			rows = append(rows, memberRow(sp, m, viewStanding(m.GetStanding())))
 		}
 		for _, m := range sp.GetView().GetGone() {
-			rows = append(rows, memberRow(m, "gone, is being recovered"))
+			rows = append(rows, memberRow(sp, m, "gone, is being recovered"))
 		}
 		if err := tool.Table(w, "", rows); err != nil {
 			return err
@@ -86,9 +87,13 @@ func printLockspaces(w io.Writer, reply *gulmv1.LockspacesReply, members bool) e
 	return nil
 }
 
-func memberRow(m *gulmv1.ViewMember, state string) []string {
+func memberRow(sp *gulmv1.LockspaceInfo, m *gulmv1.ViewMember, state string) []string {
 	jid, joined := "-", "-"
-	if journal := m.JournalNumber(); journal >= 0 {
+	journal := m.JournalNumber()
+	if _, ofKernel := kernelname.Kernel(sp.GetLockspace()); ofKernel {
+		journal, _ = kernelname.UnmarkJournal(journal)
+	}
+	if journal >= 0 {
 		jid = strconv.Itoa(journal)
 	}
 	if m.GetJoined() > 0 {

@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/proto/kernelname"
 )
 
 // cluster returns the lock servers as the kernel's DLM is to see them.
@@ -193,7 +194,7 @@ func (c *centralViews) restartAlone() bool {
 
 // ConfirmView implements Views. The others learn the journal before any kernel starts with it.
 func (c *centralViews) ConfirmView(ctx context.Context, v client.View, told int) error {
-	if _, marked := unmarkJournal(told); marked {
+	if _, marked := kernelname.UnmarkJournal(told); marked {
 		return c.Views.ConfirmView(ctx, v, told)
 	}
 	c.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/timing"
 )
 
@@ -26,31 +27,15 @@ import (
 // noNode is a nodeid that no node has.
 const noNode = "0"
 
-// needsReport is the lowest journal number that says that a withdrawing member's GFS2 has not asked for the replay. It stands for
-// NoJournal, 1000 for journal 0, and so on; GFS2 has at most 192. Lock servers of every version pass such a number on, and daemons
-// of release 0.1.0, which also call some unmounts a withdrawal, never send it.
-const needsReport = 999
-
-// markJournal returns what a member tells as its journal, which may be NoJournal, if its withdrawal needs a report.
-func markJournal(journal int) int { return journal - client.NoJournal + needsReport }
-
-// unmarkJournal returns the journal in what a member has told, and whether that is from markJournal.
-func unmarkJournal(told int) (journal int, marked bool) {
-	if told < needsReport {
-		return told, false
-	}
-	return told - needsReport + client.NoJournal, true
-}
-
 // journalOf returns the journal of a member without that mark.
 func journalOf(m client.ViewMember) int {
-	journal, _ := unmarkJournal(m.Journal)
+	journal, _ := kernelname.UnmarkJournal(m.Journal)
 	return journal
 }
 
 // asksForReport reports whether a member has marked its journal.
 func asksForReport(m client.ViewMember) bool {
-	_, marked := unmarkJournal(m.Journal)
+	_, marked := kernelname.UnmarkJournal(m.Journal)
 	return marked
 }
 
@@ -70,7 +55,7 @@ func (s *space) askForReport() {
 	}
 	journal, _ := s.journal()
 	// No view has number 0, so this confirms nothing. It fails only if the membership or the session has ended, and LeaveViews follows.
-	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, markJournal(journal))
+	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, kernelname.MarkJournal(journal))
 }
 
 // acknowledgeWithdrawal lets a GFS2 continue that has stopped using the disk after an error, and waits until that is known.

@@ -50,13 +50,15 @@ func readFolder(dir string) (*configFolder, error) {
 		}
 		text, version := ccs.CutVersion(data)
 		if len(text) < len(data) { // it names a version, which may be 0
-			tooLarge := version == math.MaxUint64
-			differs := f.version != 0 && f.version != version
-			if tooLarge || differs {
-				return nil, &tool.Advised{
-					Err:    gulmerr.New(gulmerr.ErrBadConfig, "%s has files of several versions: %s is of version %d, %s of version %d", dir, file.name, version, named, f.version),
-					Advice: "write the current version to another directory with gulm_tool config pull DIR, and repeat your changes there",
-				}
+			var err error
+			switch {
+			case version == math.MaxUint64:
+				err = gulmerr.New(gulmerr.ErrBadConfig, "%s: the version in its last line is too large", filepath.Join(dir, file.name))
+			case f.version != 0 && f.version != version:
+				err = gulmerr.New(gulmerr.ErrBadConfig, "%s has files of several versions: %s is of version %d, %s of version %d", dir, file.name, version, named, f.version)
+			}
+			if err != nil {
+				return nil, &tool.Advised{Err: err, Advice: "write the current version to another directory with gulm_tool config pull DIR, and repeat your changes there"}
 			}
 			f.version, named = version, file.name
 		}

@@ -3,7 +3,6 @@ package fencing
 import (
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"lock_gulmd/fence"
@@ -15,45 +14,24 @@ import (
 // node has logged out while its lock server could not. Its owner may be working on it, so it is powered on
 // only if this fence has found it on.
 
-// finding is how a fence found such a machine. The ledger keeps the newest of each like an answerRecord: as an outlet
-// that no configuration has, with the incarnation as its plug.
-type finding string
-
-const (
-	foundOn  finding = "found/on"
-	foundOff finding = "found/off" // or its devices did not answer
-)
-
-// command returns what records the finding for an incarnation.
-func (x finding) command(term uint64, l member.NodeID) state.FenceSeen {
-	return state.FenceSeen{Term: term, Node: l.Node, Outlets: []member.Outlet{{
-		Print: string(x), Plug: strconv.FormatUint(l.Incarnation, 10), Power: string(fence.PowerAnswers), Stamp: time.Now().UnixMilli(),
-	}}}
-}
-
-// isOf reports whether the finding is recorded for an incarnation.
-func (x finding) isOf(n *member.Node, incarnation uint64) bool {
-	return lastAnswer(n, fence.Outlet{Print: string(x)}).Plug == strconv.FormatUint(incarnation, 10)
-}
-
 // isMeantToBeOff reports whether an expired node had logged out, or was left off by its last fence, and has not been
 // found on since.
 func isMeantToBeOff(s *state.State, node string) bool {
 	n, _ := s.Members().Node(node)
-	if foundOn.isOf(&n, n.Incarnation) {
+	if member.FoundOn.IsOf(&n, n.Incarnation) {
 		return false
 	}
 	if !s.LoginPresumed(node) {
 		return n.Departure == member.CleanDeparture && !s.UsesLocks(node)
 	}
 	past := n.Ledger.Past
-	if foundOff.isOf(&n, n.Incarnation) || len(past) == 0 {
+	if member.FoundOff.IsOf(&n, n.Incarnation) || len(past) == 0 {
 		return true
 	}
 	last := &past[len(past)-1]
 	loggedOut := last.Incarnation != n.Incarnation-1
 	acknowledged := last.State == member.FenceAcknowledged || last.AcknowledgedBy != ""
-	return loggedOut || acknowledged || foundOff.isOf(&n, last.Incarnation)
+	return loggedOut || acknowledged || member.FoundOff.IsOf(&n, last.Incarnation)
 }
 
 // leavesOff reports whether a fence must not power its machine on. The finding is committed before any off is sent,
@@ -68,12 +46,14 @@ func (f *Fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Pla
 	if err != nil {
 		return false, err
 	}
-	return found == foundOff, f.doOrRefuse(ctx, found.command(f.Number, l), l)
+	record := found.Outlet(l.Incarnation, time.Now().UnixMilli())
+	seen := state.FenceSeen{Term: f.Number, Node: l.Node, Outlets: []member.Outlet{record}}
+	return found == member.FoundOff, f.doOrRefuse(ctx, seen, l)
 }
 
 // find asks the power outlets of a machine. One method whose outlets are all off outweighs the others: the PDU of a
 // machine that was shut down is still on. An outlet that has no status action counts as on.
-func (d *Devices) find(ctx context.Context, plan fence.Plan) (finding, error) {
+func (d *Devices) find(ctx context.Context, plan fence.Plan) (member.Finding, error) {
 	plan = d.Refine(plan)
 	mayBeOn, asked := false, false
 	for _, m := range plan.Methods {
@@ -88,11 +68,11 @@ func (d *Devices) find(ctx context.Context, plan fence.Plan) (finding, error) {
 			mayBeOn = mayBeOn || x.Power != fence.PowerOff && x.Power != fence.PowerNone
 		})
 		if err != nil || len(answers) == 1 && answers[fence.PowerOff] {
-			return foundOff, err
+			return member.FoundOff, err
 		}
 	}
 	if asked && !mayBeOn {
-		return foundOff, nil
+		return member.FoundOff, nil
 	}
-	return foundOn, nil
+	return member.FoundOn, nil
 }

@@ -166,7 +166,8 @@ func (f *Fencing) beginAttempt(ctx context.Context, log *slog.Logger, l member.N
 		return fence.Permit{}, errors.New(why)
 	}
 	started := state.FenceStarted{
-		Term: f.Number, NodeID: l, Method: a.Method, Device: a.Device, Agent: agentText(a), Start: a.Start.UnixMilli(), PowerOn: state.Box(owed...),
+		Term: f.Number, NodeID: l, Method: a.Method, Device: a.Device, Agent: fence.AgentText(a.Agent, a.Action),
+		Start: a.Start.UnixMilli(), PowerOn: state.Box(owed...),
 	}
 	if err := f.commitStart(ctx, started); err != nil {
 		return fence.Permit{}, err
@@ -195,12 +196,10 @@ func (f *Fencing) commitStart(ctx context.Context, c state.FenceStarted) error {
 	return f.doOrRefuse(ctx, c, c.NodeID)
 }
 
-func agentText(a fence.Attempt) string { return a.Agent + " " + a.Action }
-
 // attemptOf converts an attempt to the ledger's form.
 func attemptOf(a fence.Attempt) member.Attempt {
 	return member.Attempt{
-		Method: a.Method, Device: a.Device, Agent: agentText(a), Outcome: string(a.Outcome), Output: attemptText(a),
+		Method: a.Method, Device: a.Device, Agent: fence.AgentText(a.Agent, a.Action), Outcome: string(a.Outcome), Output: attemptText(a),
 		Start: a.Start.UnixMilli(), Duration: a.Duration.Milliseconds(), Late: a.Late,
 	}
 }

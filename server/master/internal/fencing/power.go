@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"lock_gulmd/fence"
@@ -196,9 +195,8 @@ func (f *Fencing) ManualCommand(node string, manual member.ManualFence) state.Fe
 
 	report := fence.Report{Node: node, Fenced: manual.Fenced}
 	for _, a := range manual.Attempts {
-		_, action, _ := strings.Cut(a.Agent, " ") // see agentText
 		report.Attempts = append(report.Attempts, fence.Attempt{
-			Method: a.Method, Device: a.Device, Action: action, Outcome: fence.Outcome(a.Outcome), Late: a.Late,
+			Method: a.Method, Device: a.Device, Action: fence.ActionOf(a.Agent), Outcome: fence.Outcome(a.Outcome), Late: a.Late,
 		})
 		if manual.Fenced {
 			report.Method = a.Method // the round has ended with the method that succeeded

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strconv"
 	"time"
 
 	"lock_gulmd/fence"
@@ -83,24 +82,13 @@ func sbdSession(s *state.State, l member.NodeID) (number uint64) {
 	return number
 }
 
-// answerRecord returns the ledger's record that the sbd behind an outlet has answered a ping that began in a session;
-// with 0 it withdraws the answer. The record has the form of an outlet that no configuration has, with the session as
-// its plug, so that servers of level 1 store it too, and none shows it.
-func answerRecord(o fence.Outlet, session uint64, at time.Time) member.Outlet {
-	return member.Outlet{
-		Device: o.Device, Print: answerPrint(o), Plug: strconv.FormatUint(session, 10), Power: string(fence.PowerAnswers), Stamp: at.UnixMilli(),
-	}
-}
-
-func answerPrint(o fence.Outlet) string { return o.Print + "/sbd" }
-
 // SBDAnswered reports whether the node's sbd has answered for an outlet, and cannot have stopped cleanly since.
 func SBDAnswered(s *state.State, n *member.Node, o fence.Outlet) bool {
 	if n.State != member.LoggedIn && n.State != member.Expired {
 		return false
 	}
 	session := sbdSession(s, member.NodeID{Node: n.Name, Incarnation: n.Incarnation})
-	return session != 0 && lastAnswer(n, fence.Outlet{Device: o.Device, Print: answerPrint(o)}).Plug == strconv.FormatUint(session, 10)
+	return session != 0 && n.Ledger.SBDSession(o.Device, o.Print) == session
 }
 
 // withdrawals returns the records for each sbd that has failed a test. Only a live node loses its answer: one that has
@@ -108,7 +96,7 @@ func SBDAnswered(s *state.State, n *member.Node, o fence.Outlet) bool {
 func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet) {
 	for _, x := range answers {
 		if x.Live && !x.Answered && x.Power == fence.PowerNone && plan.NeedsAnswer(x.Outlet) {
-			records = append(records, answerRecord(x.Outlet, 0, x.Start))
+			records = append(records, member.SBDOutlet(x.Outlet.Device, x.Outlet.Print, 0, x.Start.UnixMilli()))
 		}
 	}
 	return records
@@ -154,7 +142,8 @@ func (f *Fencing) recordAnswer(ctx context.Context, log *slog.Logger, session ui
 		f.recordSighting(ctx, log, x)
 		return
 	}
-	_, err := f.Do(ctx, state.FenceSeen{Term: f.Number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answerRecord(x.Outlet, session, x.Start)}})
+	answer := member.SBDOutlet(x.Outlet.Device, x.Outlet.Print, session, x.Start.UnixMilli())
+	_, err := f.Do(ctx, state.FenceSeen{Term: f.Number, Node: x.Node, Outlets: []member.Outlet{outletOf(x), answer}})
 	if err != nil && ctx.Err() == nil {
 		log.Warn("answer of a fence device is not in the ledger", "device", x.Outlet.Device, "err", err)
 	}

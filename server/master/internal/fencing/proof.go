@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"lock_gulmd/fence"
@@ -27,8 +26,7 @@ func (f *Fencing) leftSuspended(plan fence.Plan, l member.NodeID) bool {
 	n, _ := f.Node(l.Node)
 	attempts := make([]fence.Attempt, len(n.Fence.Attempts))
 	for i, a := range n.Fence.Attempts {
-		_, action, _ := strings.Cut(a.Agent, " ") // see agentText
-		attempts[i] = fence.Attempt{Device: a.Device, Action: action, Outcome: fence.Outcome(a.Outcome)}
+		attempts[i] = fence.Attempt{Device: a.Device, Action: fence.ActionOf(a.Agent), Outcome: fence.Outcome(a.Outcome)}
 	}
 	return plan.LeftSuspended(attempts)
 }

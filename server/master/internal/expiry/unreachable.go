@@ -70,6 +70,16 @@ func (x *sessionReports) silentPeer(from, to *view.Member) SilentPeer {
 	return SilentPeer{}
 }
 
+// silentServers returns the addresses of lock servers in a session's report. They have the form of a peer with number 0.
+func silentServers(report []SilentPeer) []string {
+	for _, p := range report {
+		if p.Number == 0 && p.Incarnation == 0 {
+			return p.Addresses
+		}
+	}
+	return nil
+}
+
 // cut is what is missing between the members of a lockspace.
 type cut struct {
 	// paths describe what does not answer, one text each.
@@ -141,7 +151,7 @@ func describePath(a, b *view.Member, there, back SilentPeer) string {
 func (e *Expiry) describeServers(l *look) (out []*gulmv1.Wait) {
 	nodes := map[string][]string{} // by address
 	for _, x := range l.sessions {
-		for _, address := range e.sessionReports.silentPeer(&view.Member{Session: x.Number}, &view.Member{}).Addresses {
+		for _, address := range silentServers(e.sessionReports.of(x.Number).Silent) {
 			nodes[address] = append(nodes[address], x.Node)
 		}
 	}

@@ -40,6 +40,9 @@ type ClusterOptions struct {
 	Spares int
 	// Nodes is the number of file system nodes, 3 if 0.
 	Nodes int
+	// Combined makes the machine of each server a node as well, as in the quick start. The test switches both off together, with
+	// PowerOffServer and Node.Kill. It gives each process of the node a host of its own; see Dialer.
+	Combined bool
 	// TwoNetworks gives each machine a second address, in 127.1.0.0/16 in place of 127.0.0.0/16.
 	TwoNetworks bool
 	// HeartbeatRate and AllowedMisses as in cluster.ccs: 2 s and 2 if 0.
@@ -190,6 +193,11 @@ func (c *Cluster) translate(address string) string {
 	return net.JoinHostPort(c.hosts[host], port)
 }
 
+// Dialer dials addresses of the configuration from the present boot of any host of the Network.
+func (c *Cluster) Dialer(host string) func(context.Context, string) (net.Conn, error) {
+	return c.dialer(host)
+}
+
 // dialer dials as the present boot of a host does.
 func (c *Cluster) dialer(host string) func(context.Context, string) (net.Conn, error) {
 	dial := c.Net.Host(host).Dialer()
@@ -259,11 +267,11 @@ func (c *Cluster) TryStartServer(name string) error {
 		c.t.Fatalf("server %s: %v", name, err)
 	}
 
-	daemon := h.boots == 0 && slices.Contains(c.opt.Daemons, name)
+	daemon, node := h.boots == 0 && slices.Contains(c.opt.Daemons, name), c.nodes[name]
 	s, err := server.Open(c.withStores(h, server.Options{
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
 		Insecure: true, Fencer: c.opt.Fencer, Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
-		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon },
+		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon || node != nil && node.hasDaemon() },
 		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name,
 	}))
 	if err != nil {
@@ -327,6 +335,16 @@ func (c *Cluster) PowerOffServer(name string) {
 	c.killServer(name, (*replica.Memory).PowerCut)
 	c.servers[name].boots++
 	c.Net.Host(name).PowerOff()
+}
+
+// serverBoots returns how often the machine of a server has lost power; ok is false for other machines.
+func (c *Cluster) serverBoots(name string) (boots int, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if h := c.servers[name]; h != nil {
+		return h.boots, true
+	}
+	return 0, false
 }
 
 // incarnation returns the newest boot of a node, 0 for a server, which has no
@@ -436,6 +454,9 @@ func (c *Cluster) Node(name string) *Node {
 // NodeNames returns the names of the file system nodes.
 func (c *Cluster) NodeNames() []string {
 	var names []string
+	if c.opt.Combined {
+		names = c.serverNames()
+	}
 	for i := range c.opt.Nodes {
 		names = append(names, fmt.Sprintf("n%d", i+1))
 	}

@@ -65,6 +65,9 @@ func (c *Cluster) writeConfig() ccs.Source {
 		if i < c.opt.Servers {
 			servers = append(servers, fmt.Sprintf("%q", name))
 		}
+		if c.opt.Combined {
+			c.nodes[name] = newNode(c, name)
+		}
 		add(name, fmt.Sprintf("127.0.1.%d", i+1))
 	}
 	for i := range c.opt.Nodes {

@@ -66,6 +66,7 @@ func isClosed(ch <-chan struct{}) bool {
 // Boot switches the node on and runs program in a new boot; ctx ends when the
 // boot does. A node that is up is left alone, and false returned.
 func (n *Node) Boot(program func(ctx context.Context, boot *Boot)) bool {
+	serverBoots, combined := n.c.serverBoots(n.Name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.done != nil && !isClosed(n.done) {
@@ -77,6 +78,9 @@ func (n *Node) Boot(program func(ctx context.Context, boot *Boot)) bool {
 	n.c.Disk.Fenced(n.Name, n.incarnation)
 
 	n.boots++
+	if combined {
+		n.boots = serverBoots // both have one boot ID
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	n.cancel, n.done = cancel, done
@@ -103,6 +107,13 @@ func (n *Node) clients() []*client.Node {
 	boot.mu.Lock()
 	defer boot.mu.Unlock()
 	return slices.Clone(boot.clients)
+}
+
+// hasDaemon reports whether a node daemon has logged in since the machine has booted.
+func (n *Node) hasDaemon() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.boot != nil && n.boot.ctx.Err() == nil && n.boot.daemon
 }
 
 // die ends the present boot without waiting: nothing of it acts any more.
@@ -136,8 +147,9 @@ type Boot struct {
 	node   *Node
 	ctx    context.Context // ends with the boot
 	bootID string
-	// numbers are guarded by the node's mu.
+	// numbers and daemon are guarded by the node's mu.
 	numbers map[uint64]uint64
+	daemon  bool // a node daemon has logged in
 
 	mu      sync.Mutex
 	clients []*client.Node
@@ -169,6 +181,7 @@ func (l *Boot) Dial(ctx context.Context, change ...func(*client.Config)) (*clien
 
 	l.node.mu.Lock()
 	l.number(cl.Incarnation())
+	l.daemon = l.daemon || cfg.RunDir != ""
 	l.node.mu.Unlock()
 
 	l.mu.Lock()

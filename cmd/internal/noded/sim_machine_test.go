@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,6 +39,10 @@ type machine struct {
 	shutdown chan struct{}
 	// dog is nil without a watchdog.
 	dog *simDog
+	// incarnation is that of the daemon's newest login, 0 before the first.
+	incarnation atomic.Uint64
+	// expiries counts how often the daemon has learned that its session is over. It kills all jobs then.
+	expiries atomic.Int64
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
@@ -76,6 +81,9 @@ func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machi
 		m.number = last.number + 1
 	}
 	m.host = s.cluster.Net.Host(m.name)
+	if s.cluster.Config.IsServer(m.name) { // that host is the lock server's
+		m.host = s.cluster.Net.Host(m.name + "-noded")
+	}
 	var err error
 	if m.runDir, err = os.MkdirTemp(s.dir, m.name+"-"); err != nil { // empty after a boot
 		s.t.Errorf("%v", err)
@@ -281,11 +289,14 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 			cfg.Holds = func() bool { return false }
 		}
 		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
-		cfg.SinceBoot = m.sinceBoot(0)
+		cfg.SinceBoot, cfg.Dialer = m.sinceBoot(0), m.sim.cluster.Dialer(m.host.Name())
+		cfg.PauseMin, cfg.PauseMax = m.sim.retryPause, m.sim.retryPause
+		cfg.Socket, cfg.OnExpired = m.socket(), func() { m.expiries.Add(1) }
 	})
 	if err != nil {
 		return false
 	}
+	m.incarnation.Store(d.forwarder.node.Incarnation())
 	if m.sim.fault == daemonFirst {
 		m.killed.Go(func() { run.logoutFirst(alive) }) // a logout outlasts its context
 	}
@@ -296,6 +307,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 		if err == nil {
 			return d.stop != stopForRestart
 		}
+		m.expiries.Add(1)
 		log.Info("node daemon ended", "err", err)
 	case <-alive.Done():
 	}
@@ -365,13 +377,22 @@ func (m *machine) end(p *simulated) {
 
 // dial logs a process in as a program. The clock of its time namespace is ahead by offset.
 func (m *machine) dial(ctx context.Context, p *simulated, name string, onEnd client.ProgramEnd, offset time.Duration) (*client.Node, error) {
-	return m.boot.Dial(ctx, func(cfg *client.Config) {
+	return m.boot.Dial(ctx, m.asProgram(p, name, onEnd, offset))
+}
+
+// asProgram returns what makes a configuration that of a program; see dial.
+func (m *machine) asProgram(p *simulated, name string, onEnd client.ProgramEnd, offset time.Duration) func(*client.Config) {
+	return func(cfg *client.Config) {
 		dial := p.host.Dialer()
 		cfg.Cluster, cfg.Node, cfg.Servers = "", "", nil
-		cfg.Socket, cfg.Process, cfg.OnEnd, cfg.SinceBoot = filepath.Join(m.runDir, nodeSocket), name, onEnd, m.sinceBoot(offset)
-		cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, m.name+":"+nodeSocket) }
-	})
+		cfg.PauseMin, cfg.PauseMax = m.sim.retryPause, m.sim.retryPause
+		cfg.Socket, cfg.Process, cfg.OnEnd, cfg.SinceBoot = m.socket(), name, onEnd, m.sinceBoot(offset)
+		cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, m.host.Name()+":"+nodeSocket) }
+	}
 }
+
+// socket returns the path of the daemon's socket.
+func (m *machine) socket() string { return filepath.Join(m.runDir, nodeSocket) }
 
 // programPlan is the life of one program. It is drawn as a whole, so that the fate of one does not change the next.
 type programPlan struct {

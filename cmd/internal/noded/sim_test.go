@@ -83,6 +83,8 @@ type simulation struct {
 	storm bool
 	// downtime is how many milliseconds a node daemon may be away.
 	downtime int
+	// retryPause is the time between two attempts of a daemon or a program to reach a master, 0 for the default.
+	retryPause time.Duration
 	// rest is the workload's Rest.
 	rest time.Duration
 	// calm: no more disturbances, and no program leaves locks to the next one.
@@ -160,6 +162,16 @@ func simulate(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, stor
 
 // start starts a cluster whose machines have so many programs each.
 func (s *simulation) start(opt gulmtest.ClusterOptions, programs int) {
+	s.build(opt, programs)
+	s.cluster.StartAll()
+	s.cluster.AwaitMaster(time.Minute)
+	for _, name := range s.cluster.NodeNames() {
+		s.work.Boot(name)
+	}
+}
+
+// build is start, but leaves all machines off.
+func (s *simulation) build(opt gulmtest.ClusterOptions, programs int) {
 	if *simLog && s.log.Handler() == slog.DiscardHandler {
 		s.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
@@ -173,11 +185,6 @@ func (s *simulation) start(opt gulmtest.ClusterOptions, programs int) {
 		s.mu.Unlock()
 		m.run(ctx, programs)
 	}}
-	s.cluster.StartAll()
-	s.cluster.AwaitMaster(time.Minute)
-	for _, name := range s.cluster.NodeNames() {
-		s.work.Boot(name)
-	}
 }
 
 func (s *simulation) run() {

@@ -1,0 +1,468 @@
+package noded
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/gulmtest"
+)
+
+// The lockspaces of a room.
+const (
+	fencedSpace  = "fenced"
+	leasedSpace  = "leased"
+	mountedSpace = "fs"
+	fsJournals   = 6
+)
+
+type lockName struct{ space, name string }
+
+func (l lockName) String() string { return l.space + "/" + l.name }
+
+func (l lockName) options() client.JoinOptions {
+	if l.space == leasedSpace {
+		return client.JoinOptions{Policy: client.PolicyLease, Lease: deckLease}
+	}
+	return client.JoinOptions{}
+}
+
+// apps are the applications of a room. None looks at its lock after the grant: it may write at any time until it is told to
+// stop, its machine loses power, or its lease ends. So a second grant meanwhile is a write after the lock has moved.
+type apps struct {
+	// fs judges the file system, and disk the other locks. Their incarnations are boots, since the servers may lose theirs.
+	disk, fs *gulmtest.Disk
+
+	mu  sync.Mutex
+	all []*app
+	// last has the newest grant of each lock that was ever granted.
+	last map[lockName]grant
+	// grants counts them. It stands in for the tokens, which are not checked here.
+	grants uint64
+}
+
+type grant struct {
+	node string
+	at   time.Time
+}
+
+func newApps(seed uint64) apps {
+	return apps{disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}}
+}
+
+// app is an application.
+type app struct {
+	job
+	name string
+	lock lockName
+	rnd  *rand.Rand
+	// ask ends when it is to give up its locks. over is closed when it has ended.
+	ask    context.Context
+	cancel context.CancelFunc
+	over   chan struct{}
+	// wants has further locks for a mount.
+	wants chan lockName
+	// direct: it has a direct login. fails: it ends by a crash or a withdrawal.
+	direct, fails atomic.Bool
+	// leaseRuns reports whether it may still write under its lease, nil without one. The mutex of apps guards it.
+	leaseRuns func() bool
+}
+
+func (u *app) stop() {
+	u.resume()
+	u.cancel()
+}
+
+func (m *machine) holder(owner string) gulmtest.Holder {
+	return gulmtest.Holder{Node: m.name, Incarnation: uint64(m.number) + 1, Owner: owner}
+}
+
+// starts returns a step that starts an application.
+func starts(run func(*room, *app)) func(*room, step) bool {
+	return func(w *room, s step) bool {
+		l := lockName{oneOf(s.rnd, fencedSpace, fencedSpace, leasedSpace), oneOf(s.rnd, "a", "b", "c")}
+		if w.leasesOnly {
+			l.space = leasedSpace
+		}
+		return w.startApp(s.node, l, s.rnd, run) != nil
+	}
+}
+
+// startApp returns nil if the node is off.
+func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room, *app)) *app {
+	m := w.live(node)
+	if m == nil {
+		return nil
+	}
+	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, rnd: rnd, over: make(chan struct{}), wants: make(chan lockName, 8)}
+	u.name = u.host.Name()
+	u.ask, u.cancel = context.WithCancel(m.ctx)
+	w.apps.mu.Lock()
+	defer w.apps.mu.Unlock()
+	w.apps.all = append(w.apps.all, u)
+	w.running.Go(func() {
+		defer close(u.over)
+		defer u.cancel()
+		run(w, u)
+		if m.end(u.simulated); u.node != nil {
+			_ = u.node.Close()
+		}
+	})
+	return u
+}
+
+// appsThat returns those that run and match, the oldest first.
+func (w *room) appsThat(match func(*app) bool) []*app {
+	all := locked(&w.apps.mu, func() []*app { return slices.Clone(w.apps.all) })
+	return slices.DeleteFunc(all, func(u *app) bool { return u.ask.Err() != nil || !match(u) })
+}
+
+// target returns a matching application for a step: one of its node, else any, else nil.
+func (w *room) target(s step, match func(*app) bool) *app {
+	all := w.appsThat(func(u *app) bool { return u.machine.name == s.node && match(u) })
+	if len(all) == 0 {
+		all = w.appsThat(match)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return oneOf(s.rnd, all...)
+}
+
+// granted tells a disk of a grant, and first of all leases that have ended.
+func (w *room) granted(disk *gulmtest.Disk, u *app, l lockName, leaseRuns func() bool) {
+	us := &w.apps
+	us.mu.Lock()
+	defer us.mu.Unlock()
+	for _, other := range us.all {
+		if other.leaseRuns != nil && !other.leaseRuns() {
+			other.leaseRuns = nil
+			w.released(other)
+		}
+	}
+	w.log.Info("granted", "lock", l, "process", u.name)
+	u.leaseRuns = leaseRuns
+	us.grants++
+	us.last[l] = grant{u.machine.name, time.Now()}
+	disk.Granted(u.machine.holder(u.name), l.String(), gulmtest.EX, us.grants)
+}
+
+func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name), u.lock.String()) }
+
+// write relies on the lock of a program until that is to stop.
+func (w *room) write(u *app) {
+	var leaseRuns func() bool
+	if u.lock.space == leasedSpace {
+		leaseRuns = u.machine.leaseGuard()
+	}
+	w.granted(w.apps.disk, u, u.lock, leaseRuns)
+	<-u.ask.Done()
+	w.released(u)
+}
+
+// leaseGuard stands in for guardLeases, which needs the real clock and real processes. The result reports whether a job that
+// starts now would still run.
+func (m *machine) leaseGuard() func() bool {
+	first, _, _ := client.Silence(m.runDir)
+	expiries := m.expiries.Load()
+	return func() bool {
+		session, silence, known := client.Silence(m.runDir)
+		silence += m.sinceBoot(0)() - boot.Elapsed()
+		return known && session == first && m.expiries.Load() == expiries && silence < deckLease-deckExpiry/6
+	}
+}
+
+// login logs an application in through the node daemon.
+func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
+	var err error
+	u.node, err = u.machine.dial(ctx, u.simulated, u.name, onEnd, 0)
+	return err == nil
+}
+
+// acquire returns nil if the lock is not granted.
+func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Lock {
+	space, err := u.node.Join(ctx, u.lock.space, u.lock.options())
+	if err != nil {
+		return nil
+	}
+	l, _ := space.Lock(ctx, u.lock.name, client.EX, options...)
+	return l
+}
+
+// holdLock is a program that may become unable to speak while it has its lock.
+func (w *room) holdLock(u *app) {
+	how := oneOf(u.rnd, append([]string{"", ""}, muteWays...)...)
+	if !u.login(u.ask, client.ReleaseLocks) || u.acquire(u.ask) == nil {
+		return
+	}
+	if how != "" {
+		muteHolders[how](&u.job)
+	}
+	w.write(u)
+}
+
+// runLocked is a job with a minimum hold, which ends by itself or when it is told to.
+func (w *room) runLocked(u *app) {
+	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
+	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, 0)(&cfg)
+	hold, length := oneOf(u.rnd, 0, time.Second, 4*time.Second), oneOf(u.rnd, 0, time.Second, time.Hour, time.Hour)
+	_ = client.RunLocked(u.ask, u.lock.name, func(context.Context) error { // it fails if its machine does
+		defer time.AfterFunc(length, u.cancel).Stop()
+		w.write(u)
+		return nil
+	}, client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options()), client.WithMinHold(hold))
+}
+
+// leaveOrphan is a program that leaves its lock to the machine, where the work goes on. Another one releases it later.
+func (w *room) leaveOrphan(u *app) {
+	if w.leasesOnly { // such a cluster has no orphans
+		w.holdLock(u)
+		return
+	}
+	m, persistent := u.machine, u.rnd.IntN(2) == 0
+	onEnd, take, adopt := client.KeepLocks, client.Flag(0), client.Flag(0)
+	if persistent {
+		onEnd, take, adopt = client.ReleaseLocks, client.Persistent, client.AdoptOrphan
+	}
+	u.lock.space = fencedSpace
+	if !u.login(u.ask, onEnd) {
+		return
+	}
+	if u.acquire(u.ask, take) == nil {
+		_ = u.node.Logout(m.ctx) // it fails with the machine
+		u.exit()
+	} else {
+		u.exit()
+		w.write(u)
+	}
+	for m.ctx.Err() == nil && m.mayHaveSession(u.simulated) { // until then the lock is no orphan
+		timing.Sleep(m.ctx, 100*time.Millisecond)
+	}
+	if w.live(m.name) != m {
+		return
+	}
+
+	// Also a request that was given up may have left an orphan.
+	heir := &app{job: job{simulated: m.start(), machine: m}, name: u.name, lock: u.lock}
+	defer m.end(heir.simulated)
+	if !heir.login(m.ctx, onEnd) {
+		return
+	}
+	defer heir.node.Close()
+	if l := heir.acquire(m.ctx, adopt); l != nil {
+		_ = l.UnlockWait(m.ctx)
+	}
+	_ = heir.node.Logout(m.ctx)
+}
+
+// mayHaveSession returns false if the node daemon has ended the session of a program.
+func (m *machine) mayHaveSession(p *simulated) bool {
+	run := locked(&m.mu, func() *daemonRun { return m.daemon })
+	return run == nil || slices.ContainsFunc(run.programs.list(), func(r *record) bool { return r.PID == p.pid })
+}
+
+// loginDirectly is a process that logs in beside the node daemon.
+func (w *room) loginDirectly(u *app) {
+	m := u.machine
+	u.direct.Store(true)
+	var err error
+	u.node, err = m.boot.Dial(m.ctx, func(cfg *client.Config) {
+		cfg.PauseMin, cfg.PauseMax = w.retryPause, w.retryPause
+		cfg.Process, cfg.Socket, cfg.SinceBoot, cfg.Dialer = u.name, m.socket(), m.sinceBoot(0), w.cluster.Dialer(u.host.Name())
+	})
+	if err != nil {
+		return
+	}
+	if l := u.acquire(u.ask); l != nil {
+		var leaseRuns func() bool
+		if u.lock.space == leasedSpace { // nothing else stops it
+			leaseRuns = func() bool { return l.Valid() == nil }
+		}
+		w.granted(w.apps.disk, u, u.lock, leaseRuns)
+		<-u.ask.Done()
+		w.released(u)
+	}
+	if !u.fails.Load() {
+		_ = u.node.Logout(m.ctx) // it fails with the machine
+	}
+}
+
+func (w *room) exitStep(s step) bool {
+	u := w.target(s, func(*app) bool { return true })
+	if u != nil {
+		u.stop()
+	}
+	return u != nil
+}
+
+func (w *room) failDirectStep(s step) bool {
+	u := w.target(s, func(u *app) bool { return u.direct.Load() })
+	if u == nil {
+		return false
+	}
+	w.power.mu.Lock()
+	w.power.faulty[u.machine] = true
+	w.power.mu.Unlock()
+	if s.rnd.IntN(2) == 0 {
+		w.log.Info("stopped", "process", u.name)
+		u.pause()
+		return true
+	}
+	w.log.Info("crashed", "process", u.name)
+	u.fails.Store(true)
+	u.host.Crash()
+	u.cancel()
+	return true
+}
+
+func isMount(u *app) bool { return u.lock.space == mountedSpace }
+
+func (w *room) withdrawStep(s step) bool {
+	u := w.target(s, isMount)
+	if u != nil {
+		u.fails.Store(true)
+		u.stop()
+	}
+	return u != nil
+}
+
+func (w *room) mountStep(s step) bool {
+	return !w.leasesOnly && w.changeFile(s.node, lockName{mountedSpace, oneOf(s.rnd, "a", "b", "c")}) != nil
+}
+
+// changeFile lets a node take a lock of the file system, which it mounts if necessary.
+func (w *room) changeFile(node string, l lockName) *app {
+	mounts := w.appsThat(func(u *app) bool { return u.machine.name == node && isMount(u) })
+	if len(mounts) == 0 {
+		mounts = append(mounts, w.startApp(node, l, nil, (*room).mount))
+	}
+	u := mounts[0]
+	if u != nil && len(u.wants) < cap(u.wants) {
+		u.wants <- l
+	}
+	return u
+}
+
+// mount is a file system. It writes a record into its journal for each lock, and flushes them only when it unmounts.
+func (w *room) mount(u *app) {
+	m, fs, me := u.machine, w.apps.fs, u.machine.holder(u.name)
+	if !u.login(m.ctx, client.FenceNode) {
+		return
+	}
+	defer func() { _ = u.node.Logout(m.ctx) }() // it fails with the machine
+	replay := func(ctx context.Context, r client.Recovery) error {
+		if err := fs.BeginReplay(me, r.JID, r.Node); err != nil {
+			return err
+		}
+		if !timing.Sleep(ctx, 50*time.Millisecond) {
+			_ = fs.EndReplay(me, r.JID, false) // the disk has ended that of a dead machine
+			return ctx.Err()
+		}
+		return fs.EndReplay(me, r.JID, true)
+	}
+	space, err := u.node.Join(u.ask, mountedSpace, client.JoinOptions{})
+	if err != nil {
+		return
+	}
+	mount, err := space.Mount(u.ask, client.MountOptions{Journals: fsJournals, OnRecover: replay})
+	if err != nil {
+		return
+	}
+	jid := mount.JID()
+	fs.Mounted(me, jid, mount.First())
+	if mount.First() {
+		for i := range fsJournals {
+			_ = replay(m.ctx, client.Recovery{JID: i}) // these fail with the machine
+		}
+		_ = mount.OthersMayMount(m.ctx)
+	}
+
+	var requests sync.WaitGroup
+	asked := map[lockName]bool{}
+	for u.ask.Err() == nil {
+		select {
+		case <-u.ask.Done():
+		case l := <-u.wants:
+			if asked[l] {
+				continue
+			}
+			asked[l] = true
+			requests.Go(func() {
+				if _, err := space.Lock(u.ask, l.name, client.EX); err == nil {
+					w.granted(fs, u, l, nil)
+					_ = fs.Record(me, jid, l.String(), gulmtest.EX)
+				}
+			})
+		}
+	}
+	requests.Wait()
+	if u.fails.Load() {
+		fs.Withdrew(me, jid)
+		_ = mount.Withdraw(m.ctx)
+		return
+	}
+	for l := range asked {
+		_ = fs.Flush(me, jid, l.String())
+		fs.Released(me, l.String())
+	}
+	fs.Unmounted(me, jid)
+	_ = mount.Unmount(m.ctx)
+}
+
+func (w *room) stopApps() {
+	for _, u := range w.appsThat(func(*app) bool { return true }) {
+		u.stop()
+	}
+}
+
+func (w *room) lastGrants() map[lockName]grant {
+	return locked(&w.apps.mu, func() map[lockName]grant { return maps.Clone(w.apps.last) })
+}
+
+// contend asks for each lock that was ever granted, from another machine than its last holder, until done. A request that has
+// ended without a grant is repeated.
+func (w *room) contend(what string, done func() bool) {
+	w.log.Info("all locks are requested", "until", what)
+	began, asking, next := time.Now(), map[lockName]*app{}, time.Now()
+	w.await(what, func() bool {
+		if time.Now().Before(next) {
+			return done()
+		}
+		next = time.Now().Add(time.Second)
+		for l, last := range w.lastGrants() {
+			if u := asking[l]; !last.at.Before(began) || u != nil && !isClosed(u.over) {
+				continue
+			}
+			i := slices.IndexFunc(w.nodes, func(name string) bool { return name != last.node && w.isLoggedIn(name) })
+			switch {
+			case i < 0:
+			case l.space == mountedSpace:
+				asking[l] = w.changeFile(w.nodes[i], l)
+			default:
+				asking[l] = w.startApp(w.nodes[i], l, nil, (*room).tryLock)
+			}
+		}
+		return done()
+	})
+}
+
+// tryLock is a program that ends when it has got its lock.
+func (w *room) tryLock(u *app) {
+	if u.login(u.ask, client.ReleaseLocks) && u.acquire(u.ask) != nil {
+		u.cancel()
+		w.write(u)
+	}
+}
+
+func (w *room) allGrantedSince(t time.Time) bool {
+	return !slices.ContainsFunc(slices.Collect(maps.Values(w.lastGrants())), func(g grant) bool { return g.at.Before(t) })
+}
+

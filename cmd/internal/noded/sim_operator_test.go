@@ -1,0 +1,333 @@
+package noded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"lock_gulmd/ccs"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server"
+	"lock_gulmd/server/diagnosis"
+)
+
+// statusPeriod is how often the operator reads the status.
+const statusPeriod = time.Second
+
+// operator does what the status says, and judges the cluster by what gulm_tool can show.
+type operator struct {
+	// gaveUp: the cluster is stuck, and the test has failed.
+	gaveUp atomic.Bool
+	// named has since when the present master asks for help with a node. Only operate uses it.
+	named map[string]time.Time
+
+	mu sync.Mutex
+	// conns are the connections to the processes that have been master.
+	conns map[*server.Server]*grpc.ClientConn
+	// status is the newest one.
+	status *gulmv1.StatusReply
+	// calmAt is when the status last showed no failure, having shown none before either.
+	calmAt time.Time
+}
+
+func newOperator() operator {
+	return operator{named: map[string]time.Time{}, conns: map[*server.Server]*grpc.ClientConn{}}
+}
+
+// death is a machine that stays off.
+type death struct {
+	machine *machine
+	// waited is for how long a master has kept its locks without naming a reason.
+	waited time.Duration
+}
+
+// callMaster makes a call of gulm_tool.
+func callMaster[Req, Reply any](
+	w *room, call func(gulmv1.AdminServiceClient, context.Context, Req, ...grpc.CallOption) (Reply, error), req Req,
+) (reply Reply, err error) {
+	ctx, cancel := context.WithTimeout(w.ctx, 2*time.Second)
+	time.AfterFunc(2*time.Second, cancel) // the caller may read a stream
+	conn, err := w.connect()
+	if err != nil {
+		return reply, err
+	}
+	return call(gulmv1.NewAdminServiceClient(conn), ctx, req)
+}
+
+func (w *room) connect() (*grpc.ClientConn, error) {
+	o, name := &w.operator, w.cluster.Master()
+	master := w.cluster.Server(name)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if master == nil || w.ctx.Err() != nil {
+		return nil, errors.New("there is no master")
+	}
+	if conn := o.conns[master]; conn != nil {
+		return conn, nil
+	}
+	address := w.cluster.Config.Servers()[slices.Index(w.servers, name)].CoreAddr
+	conn, err := grpc.NewClient("passthrough:///"+address,
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.cluster.Dialer("operator")))
+	if err == nil {
+		o.conns[master] = conn
+		context.AfterFunc(w.ctx, func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
+// readAll returns the messages of a listing.
+func readAll[T any](stream grpc.ServerStreamingClient[T], err error) (all []*T, _ error) {
+	for err == nil {
+		var message *T
+		if message, err = stream.Recv(); err == nil {
+			all = append(all, message)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return all, nil
+	}
+	return nil, err
+}
+
+// configure applies an edited configuration, and reports whether the servers have confirmed that.
+func (w *room) configure(edit func(ccs.Source) (ccs.Source, error)) bool {
+	now, err := callMaster(w, gulmv1.AdminServiceClient.Configuration, &gulmv1.ConfigurationRequest{})
+	if err != nil {
+		return false
+	}
+	f := now.GetFiles()
+	next, err := edit(ccs.Source{Cluster: []byte(f.GetCluster()), Nodes: []byte(f.GetNodes()), Fence: []byte(f.GetFence())})
+	if err == nil {
+		_, err = callMaster(w, gulmv1.AdminServiceClient.Configure, &gulmv1.ConfigureRequest{
+			Base: now.GetVersion().GetVersion(), Operator: "operator",
+			Files: &gulmv1.ConfigurationFiles{Cluster: string(next.Cluster), Nodes: string(next.Nodes), Fence: string(next.Fence)},
+		})
+	}
+	w.log.Info("configuration applied", "err", err)
+	return err == nil
+}
+
+// stuck fails the test with the newest status.
+func (w *room) stuck(format string, args ...any) {
+	o := &w.operator
+	status := locked(&o.mu, func() *gulmv1.StatusReply { return o.status })
+	lines := append([]string{fmt.Sprintf(format, args...)}, status.GetWaitingFor()...)
+	for _, n := range status.GetNodes() {
+		lines = append(lines, fmt.Sprintf("%s is %v with %d locks", n.GetName(), n.GetState(), n.GetLocks()))
+	}
+	if !o.gaveUp.Swap(true) {
+		w.t.Errorf("%s", strings.Join(lines, "\n    "))
+	}
+}
+
+// isCalmSince reports whether the cluster has had time to answer the requests of time t, and has dealt with all failures.
+func (w *room) isCalmSince(t time.Time) bool {
+	return locked(&w.operator.mu, func() bool { return w.operator.calmAt.Sub(t) >= statusPeriod })
+}
+
+func (w *room) operate() {
+	o, wasCalm := &w.operator, false
+	for timing.Sleep(w.ctx, statusPeriod) {
+		status, err := callMaster(w, gulmv1.AdminServiceClient.Status, &gulmv1.StatusRequest{})
+		if err != nil {
+			wasCalm = false
+			continue
+		}
+		failover := status.GetTerm() != o.status.GetTerm()
+		if failover {
+			clear(o.named)
+		}
+		calm := w.watchDead(status, failover) && !status.GetInDoubt() && !slices.ContainsFunc(status.GetNodes(), w.isUnsettled)
+		o.mu.Lock()
+		o.status = status
+		if calm && wasCalm {
+			o.calmAt = time.Now()
+		}
+		o.mu.Unlock()
+		wasCalm = calm
+		w.obey(status)
+	}
+}
+
+// isUnsettled reports whether a node has failed, or has yet to return.
+func (w *room) isUnsettled(n *gulmv1.Node) bool {
+	return n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED || slices.Contains(w.nodes, n.GetName()) && !w.isLoggedIn(n.GetName())
+}
+
+// asksForOperator reports whether the status says that the servers cannot deal with a node by themselves.
+func asksForOperator(n *gulmv1.Node) bool {
+	return n.GetNeededForQuorum() || n.GetNoFenceMethod() || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0
+}
+
+// obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while.
+func (w *room) obey(status *gulmv1.StatusReply) {
+	if status.GetBreaker().GetPaused() {
+		_, err := callMaster(w, gulmv1.AdminServiceClient.ResumeFencing, &gulmv1.ResumeFencingRequest{Operator: "operator"})
+		w.log.Info("operator resumes fencing", "err", err)
+	}
+	named := w.operator.named
+	for _, n := range status.GetNodes() {
+		name, patience := n.GetName(), deckLease+2*deckExpiry // the servers account for most nodes themselves
+		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
+			w.checkBlame(m, "expired")
+		}
+		if asksForOperator(n) {
+			patience = 2 * deckExpiry
+		}
+		switch {
+		case !asksForOperator(n) && !n.GetUnaccounted():
+			delete(named, name)
+		case named[name].IsZero():
+			named[name] = time.Now()
+		case time.Since(named[name]) >= patience:
+			delete(named, name)
+			w.reset(n)
+			return // the status is out of date
+		}
+	}
+}
+
+// reset switches a machine off and acknowledges that. If quorum needs the machine, its reboot must suffice.
+func (w *room) reset(n *gulmv1.Node) {
+	name, p := n.GetName(), &w.power
+	if locked(&p.mu, func() bool { return name == p.forgetful }) {
+		return
+	}
+	defer p.hold(name)()
+	w.fence(name, "the operator")
+	if !n.GetNeededForQuorum() {
+		_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, &gulmv1.AcknowledgeFenceRequest{Node: name, Operator: "operator"})
+		w.log.Info("operator acknowledges", "machine", name, "err", err)
+	}
+}
+
+func (w *room) fence(name, by string) {
+	w.log.Info("fence", "machine", name, "by", by)
+	w.hit("fenced by " + by)
+	if m := w.live(name); m != nil {
+		w.checkBlame(m, "switched off by "+by)
+	}
+	w.powerOff(name, time.Second)
+}
+
+// checkBlame fails the test if a running machine is treated as failed although no disk has lost anything.
+func (w *room) checkBlame(m *machine, what string) {
+	p := &w.power
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// Until its login, the servers cannot tell a new boot from the one that has failed.
+	mayBeUnheard := m.incarnation.Load() == 0 && min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*deckExpiry
+	if p.forgetful == "" && p.lostAt.IsZero() && !p.faulty[m] && !mayBeUnheard {
+		p.faulty[m] = true // once is enough
+		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost", m.name, what, time.Since(p.began))
+	}
+}
+
+// watchDead checks that the locks of dead machines move in time, lets those boot whose locks have, and reports whether none is left.
+func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
+	p, left := &w.power, 0
+	for _, name := range w.all {
+		d := locked(&p.mu, func() *death { return p.dead[name] })
+		if d == nil {
+			continue
+		}
+		var n *gulmv1.Node
+		if i := slices.IndexFunc(status.GetNodes(), func(n *gulmv1.Node) bool { return n.GetName() == name }); i >= 0 {
+			n = status.GetNodes()[i]
+		}
+		kept := w.keptFor(status, n)
+		if kept == "" && w.checkFailureEvent(d.machine) {
+			w.hit("locks of a dead machine moved")
+			p.mu.Lock()
+			delete(p.dead, name)
+			p.mu.Unlock()
+			continue
+		}
+		left++
+		if waited := locked(&p.mu, func() time.Duration { return d.count(failover, explains(status, n)) }); waited > deckLease+2*statusPeriod {
+			w.stuck("%s is dead, and after %v with a master and without a reason in the status it still has %s", name, waited, kept)
+		}
+	}
+	return left == 0
+}
+
+// count adds a period of the operator to waited, and returns that.
+func (d *death) count(failover, explained bool) time.Duration {
+	switch {
+	case failover && d.waited < 2*deckExpiry: // it may not be expired yet, and a new master gives it the full time
+		d.waited = 0
+	case failover: // the log has the time in steps
+		d.waited -= timing.MinClockStep
+	case !explained:
+		d.waited += statusPeriod
+	}
+	return d.waited
+}
+
+// explains reports whether the status names a reason for which the locks of a node stay.
+func explains(status *gulmv1.StatusReply, n *gulmv1.Node) bool {
+	return status.GetInDoubt() || status.GetBreaker().GetPaused() || asksForOperator(n) ||
+		slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
+			return x.GetKind() == string(diagnosis.KindNotReturned) && x.GetNode() == n.GetName()
+		})
+}
+
+// keptFor returns something that the servers keep for a node, "" for nothing. Locks that wait for the replay of a journal do not
+// count: the status asks for a mount, which the end of the schedule makes.
+func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
+	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN {
+		return "its login"
+	}
+	listing, err := readAll(callMaster(w, gulmv1.AdminServiceClient.Locks, &gulmv1.LocksRequest{}))
+	if err != nil {
+		return "locks that cannot be listed"
+	}
+	for _, part := range listing {
+		for _, r := range part.GetResources() {
+			if string(r.GetLockspace()) == mountedSpace && len(status.GetDirtyJournals()) > 0 {
+				continue
+			}
+			for _, l := range r.GetLocks() {
+				if l.GetNode() == n.GetName() {
+					return fmt.Sprintf("the lock %s/%s", r.GetLockspace(), r.GetName())
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// checkFailureEvent fails the test unless the end of a boot that died while it was logged in is recorded as a failure. It returns
+// false if the events cannot be read.
+func (w *room) checkFailureEvent(m *machine) bool {
+	p := &w.power
+	if m.incarnation.Load() == 0 || locked(&p.mu, func() bool { return !m.booted.After(p.lostAt) }) { // its login may be lost
+		return true
+	}
+	listing, err := readAll(callMaster(w, gulmv1.AdminServiceClient.Events, &gulmv1.EventsRequest{}))
+	if err != nil {
+		return false
+	}
+	last := "no event"
+	for _, part := range listing {
+		for _, e := range part.GetEvents() {
+			if e.GetNode() == m.name && slices.Contains([]string{"node_logged_in", "node_logged_out", "node_expired"}, e.GetKind()) {
+				last = e.GetKind()
+			}
+		}
+	}
+	if last != "node_expired" {
+		w.t.Errorf("%s has died while it was logged in, but its last event is %s", m.name, last)
+	}
+	return true
+}

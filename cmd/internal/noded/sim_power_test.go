@@ -1,0 +1,263 @@
+package noded
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/gulmtest"
+)
+
+// power says which machines of a room are off. All others are started, also after a fence.
+type power struct {
+	began time.Time
+
+	mu sync.Mutex
+	// offUntil has the earliest start of each machine.
+	offUntil map[string]time.Time
+	// held counts the reasons for which a machine must not start now.
+	held map[string]int
+	// dead machines stay off until their locks have moved, unless quorum needs them.
+	dead map[string]*death
+	// retired: the spare node stays off.
+	retired bool
+	// masterAt is the last time with a master, and noMasterAt the last without.
+	masterAt, noMasterAt time.Time
+
+	// forgetful is the server whose disk is going to lose what it writes now, "" for none. No step cuts its power.
+	forgetful string
+	// unknown is the node whose addition is lost, "" for none. No step cuts its power either: the servers cannot wait for a machine
+	// that they have never heard of.
+	unknown string
+	// lostAt is when entries were lost, zero if none were.
+	lostAt time.Time
+	// faulty has the boots on which a direct login has stopped or crashed, which is a reason to fence them.
+	faulty map[*machine]bool
+}
+
+func newPower() power {
+	return power{
+		began: time.Now(), masterAt: time.Now(),
+		offUntil: map[string]time.Time{}, held: map[string]int{}, dead: map[string]*death{}, faulty: map[*machine]bool{},
+	}
+}
+
+// keepPowered starts whatever is down and may run.
+func (w *room) keepPowered() {
+	for ; w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
+		w.startMachines()
+	}
+}
+
+func (w *room) startMachines() {
+	c, p := w.cluster, &w.power
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c.Master() != "" {
+		p.masterAt = time.Now()
+	} else {
+		p.noMasterAt = time.Now()
+	}
+	for _, name := range w.all {
+		isServer := slices.Contains(w.servers, name)
+		if isServer && time.Since(p.masterAt) > 3*deckExpiry {
+			delete(p.dead, name)
+		}
+		if w.ctx.Err() != nil || w.staysOffLocked(name) || p.held[name] > 0 || time.Now().Before(p.offUntil[name]) {
+			continue
+		}
+		if isServer && c.Server(name) == nil {
+			if err := c.TryStartServer(name); err != nil {
+				w.stuck("server %s does not start: %v", name, err)
+			}
+		}
+		if c.Node(name) != nil && w.work.Boot(name) {
+			w.log.Info("boot", "machine", name)
+		}
+	}
+}
+
+func (w *room) staysOff(name string) bool {
+	return locked(&w.power.mu, func() bool { return w.staysOffLocked(name) })
+}
+
+func (w *room) staysOffLocked(name string) bool {
+	return w.power.dead[name] != nil || name == w.spare.Name && w.power.retired
+}
+
+// hold keeps a machine from starting until the result is called.
+func (p *power) hold(name string) (release func()) {
+	add := func(n int) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.held[name] += n
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
+// powerOff switches a machine off for at least some time.
+func (w *room) powerOff(name string, length time.Duration) {
+	p := &w.power
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w.log.Info("power off", "machine", name)
+	p.offUntil[name] = time.Now().Add(length)
+	if slices.Contains(w.servers, name) {
+		w.cluster.PowerOffServer(name)
+	}
+	if w.cluster.Node(name) != nil {
+		w.killNode(name)
+	}
+}
+
+// killNode ends all processes of a node without a word to their peers.
+func (w *room) killNode(name string) {
+	if m := w.machine(name); m != nil {
+		w.apps.disk.Fenced(name, m.holder("").Incarnation)
+		w.apps.fs.Fenced(name, m.holder("").Incarnation)
+		m.host.PowerOff()
+		for _, p := range m.running() {
+			p.host.PowerOff()
+		}
+	}
+	w.cluster.Node(name).Kill()
+}
+
+// mayCut reports whether a step may switch a machine off.
+func (p *power) mayCut(name string) bool {
+	return locked(&p.mu, func() bool { return name != p.forgetful && name != p.unknown })
+}
+
+// cut is powerOff for a step, and reports whether it was allowed.
+func (w *room) cut(name string, length time.Duration) bool {
+	if !w.power.mayCut(name) {
+		return false
+	}
+	w.powerOff(name, length)
+	return true
+}
+
+// shutDown stops the applications of a machine, its daemon and its lock server, and then lets it boot.
+func (w *room) shutDown(name string) bool {
+	m := w.live(name)
+	if m == nil || !w.power.mayCut(name) {
+		return false
+	}
+	defer w.power.hold(name)()
+	close(m.shutdown)
+	for _, u := range w.appsThat(func(u *app) bool { return u.machine == m }) {
+		u.stop()
+	}
+	timing.Sleep(m.ctx, 2*deckExpiry)
+	if w.cluster.Server(name) != nil {
+		ctx, cancel := context.WithTimeout(w.ctx, deckExpiry)
+		defer cancel()
+		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum it just loses power
+	}
+	w.powerOff(name, 0)
+	return true
+}
+
+// retireSpare shuts the spare node down, and leaves it off.
+func (w *room) retireSpare() bool {
+	p := &w.power
+	defer p.hold(w.spare.Name)()
+	down := w.shutDown(w.spare.Name)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.retired = down
+	return down
+}
+
+func (w *room) deathStep(s step) bool {
+	m, p := w.live(s.node), &w.power
+	defer p.hold(s.node)()
+	if m == nil || !w.cut(s.node, 0) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dead[s.node] = &death{machine: m}
+	return true
+}
+
+// failoverStep kills the process of the master.
+func (w *room) failoverStep(s step) bool {
+	name, p := w.cluster.Master(), &w.power
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// The other servers would reject a disk that has lost a start of its server.
+	if name == "" || name == p.forgetful && len(w.servers) > 1 {
+		return false
+	}
+	p.offUntil[name] = time.Now().Add(upTo(s.rnd, 1000))
+	w.log.Info("master killed", "server", name)
+	w.cluster.KillServer(name)
+	return true
+}
+
+// blackoutStep cuts the power of one machine, of two, of all lock servers or of everything. No disk loses anything.
+func (w *room) blackoutStep(s step) (done bool) {
+	for _, name := range oneOf(s.rnd, gulmtest.Deal(s.rnd, w.servers, 1), gulmtest.Deal(s.rnd, w.all, 2), w.servers, w.all) {
+		done = w.cut(name, upTo(s.rnd, 5000)) || done
+	}
+	return done
+}
+
+// loseEntries lets one bad disk lose the log entries that f causes, like Cluster.LoseEntries. Here a lock server may share its
+// machine with a node, and f may stop servers.
+func (w *room) loseEntries(rnd *rand.Rand, f func()) {
+	c, p := w.cluster, &w.power
+	w.await("all lock servers to have the log", w.serversAgree)
+	order := gulmtest.Deal(rnd, w.servers, len(w.servers))
+	if i := slices.Index(order, c.Master()); i >= 0 {
+		order[0], order[i] = order[i], order[0]
+	}
+	// Of three servers, the master and the forgetful one commit without the third.
+	quorum := order[:len(order)/2+1]
+	forgetful := quorum[len(quorum)-1]
+	disk, process := c.CopyDisk(forgetful), c.Server(forgetful)
+	c.Net.Partition(order[len(quorum):], quorum)
+	p.mu.Lock()
+	p.forgetful = forgetful
+	p.mu.Unlock()
+	w.log.Info("entries from here on are lost", "server", forgetful)
+
+	f()
+
+	release := p.hold(forgetful)
+	fenced := len(quorum) > 1 && c.Server(forgetful) != process // see failoverStep
+	for _, name := range quorum {
+		w.powerOff(name, 0)
+	}
+	if !fenced {
+		c.SetDisk(forgetful, disk)
+		w.hit("entries lost")
+	}
+	w.log.Info("entries up to here are lost", "server", forgetful)
+	p.mu.Lock()
+	p.forgetful, p.lostAt = "", time.Now()
+	for _, d := range p.dead {
+		d.waited = 0 // its expiry may be lost
+	}
+	p.mu.Unlock()
+	c.Net.HealAll()
+	release()
+	if len(quorum) > 1 { // the former master would bring the entries back
+		defer p.hold(order[0])()
+		w.within(5*deckExpiry, func() bool { return c.Master() != "" })
+	}
+}
+
+// serversAgree reports whether all lock servers run, and have applied the same entries.
+func (w *room) serversAgree() bool {
+	master := w.cluster.Server(w.cluster.Master())
+	return master != nil && !slices.ContainsFunc(w.servers, func(name string) bool {
+		s := w.cluster.Server(name)
+		return s == nil || s.Status().Doubtful || s.Status().AppliedIndex != master.Status().AppliedIndex
+	})
+}

@@ -31,7 +31,14 @@ const (
 // The checks are listed in server/gulmtest/DESIGN.md.
 func TestSimulation_anySteps(t *testing.T) {
 	dir := proctest.MemoryDir(t)
-	for seed := range gulmtest.Seeds(t, *schedules) {
+	campaign := gulmtest.NewCampaign(t)
+	if *schedules >= 100 { // a few schedules do not deal every card
+		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved")
+		for _, c := range deck {
+			campaign.Expect(c.what)
+		}
+	}
+	for seed := range campaign.Seeds(*schedules) {
 		playDeck(t, t, seed, dir)
 	}
 }
@@ -177,6 +184,9 @@ func (w *room) play() {
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)
 
+	if rnd := w.seed.Rand("fstab"); rnd.IntN(2) == 0 { // else a second mounter would be rare
+		w.take([]step{{card: card{"mount", 0, (*room).mountStep}, node: oneOf(rnd, w.nodes...), rnd: rnd, patient: true, pause: time.Second / 2}})
+	}
 	steps, rnd := w.plan(), w.seed.Rand("loss")
 	if rnd.IntN(3) > 0 {
 		from := rnd.IntN(len(steps))

@@ -465,4 +465,3 @@ func (w *room) tryLock(u *app) {
 func (w *room) allGrantedSince(t time.Time) bool {
 	return !slices.ContainsFunc(slices.Collect(maps.Values(w.lastGrants())), func(g grant) bool { return g.at.Before(t) })
 }
-

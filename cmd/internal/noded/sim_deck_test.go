@@ -67,7 +67,7 @@ type room struct {
 	spare ccs.Node
 
 	power    power
-	apps    apps
+	apps     apps
 	operator operator
 }
 
@@ -300,4 +300,3 @@ func locked[T any](mu *sync.Mutex, f func() T) T {
 	defer mu.Unlock()
 	return f()
 }
-

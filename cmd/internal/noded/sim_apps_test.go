@@ -68,7 +68,7 @@ type app struct {
 	ask    context.Context
 	cancel context.CancelFunc
 	over   chan struct{}
-	// wants has further locks for a mount.
+	// wants has the locks that a mount is to take. It is nil for other applications.
 	wants chan lockName
 	// direct: it has a direct login. fails: it ends by a crash or a withdrawal.
 	direct, fails atomic.Bool
@@ -102,7 +102,10 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 	if m == nil {
 		return nil
 	}
-	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, rnd: rnd, over: make(chan struct{}), wants: make(chan lockName, 8)}
+	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, rnd: rnd, over: make(chan struct{})}
+	if l.space == mountedSpace {
+		u.wants = make(chan lockName, 8)
+	}
 	u.name = u.host.Name()
 	u.ask, u.cancel = context.WithCancel(m.ctx)
 	w.apps.mu.Lock()
@@ -323,7 +326,7 @@ func (w *room) failDirectStep(s step) bool {
 	return true
 }
 
-func isMount(u *app) bool { return u.lock.space == mountedSpace }
+func isMount(u *app) bool { return u.wants != nil }
 
 func (w *room) withdrawStep(s step) bool {
 	u := w.target(s, isMount)

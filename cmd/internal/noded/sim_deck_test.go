@@ -168,7 +168,7 @@ func (w *room) plan() []step {
 		}
 		steps[i] = step{
 			card: oneOf(rnd, cards...), node: node, rnd: w.seed.Rand(fmt.Sprint("step ", i)), patient: rnd.IntN(4) > 0,
-			pause: oneOf[time.Duration](rnd, 0, 10, 100, 100, 300, 300, 1000, 4000) * time.Millisecond,
+			pause: time.Duration(oneOf(rnd, 0, 10, 100, 100, 300, 300, 1000, 4000)) * time.Millisecond,
 		}
 	}
 	return steps

@@ -294,7 +294,7 @@ func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 	}
 	for _, part := range listing {
 		for _, r := range part.GetResources() {
-			if string(r.GetLockspace()) == mountedSpace && len(status.GetDirtyJournals()) > 0 {
+			if r.GetLockspace() == mountedSpace && len(status.GetDirtyJournals()) > 0 {
 				continue
 			}
 			for _, l := range r.GetLocks() {

@@ -51,8 +51,8 @@ func (w *world) sessions(node string) (n int) {
 }
 
 // TestService_UnimportantEndsAlone: a watcher that crashes ends its own session
-// only: no other session gets an event and no node is fenced, even if it was the
-// node's only session.
+// only: no other session gets an event and no node is fenced. If it was the
+// node's only session, the node is expired without a fence.
 func TestService_UnimportantEndsAlone(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		first, second := w.pair(unimportant)
@@ -71,14 +71,13 @@ func TestService_UnimportantEndsAlone(t *testing.T) {
 		_ = only.node.Close()
 		w.Await(time.Minute, "one session less", func() bool { return w.sessions("n1") == 1 && w.sessions("n2") == 0 })
 		time.Sleep(10 * expiry)
-		w.checkNoneExpired()
-		if s := first.State(); s != client.StateSafe {
-			t.Errorf("the important one is %v", s)
+		if s := first.State(); s != client.StateSafe || len(w.Power.Calls()) > 0 {
+			t.Errorf("the important one is %v; fences: %v", s, w.Power.Calls())
 		}
-		if n := w.member("n2"); n.State != member.LoggedOut {
-			t.Errorf("n2 is %v", n.State)
+		if n1, n2 := w.historyOf("n1"), w.historyOf("n2"); n1 != "node_logged_in" || n2 != "node_logged_in node_expired leases_ended" {
+			t.Errorf("events of n1: %s; of n2: %s", n1, n2)
 		}
-		if c := w.status(w.Master()).GetCounters()["sessions_ended"]; c != 2 {
+		if c := w.status(w.Master()).GetCounters()["sessions_ended"]; c != 1 {
 			t.Errorf("%d sessions ended", c)
 		}
 	})

@@ -25,9 +25,9 @@ func (w *world) awaitOnlyAbsent() {
 
 // TestStatus_AbsentNode: a failure is a problem until the node returns, fenced or not; a logout is a notice.
 func TestStatus_AbsentNode(t *testing.T) {
-	for _, end := range []member.State{member.Fenced, member.LoggedOut} {
+	for _, holds := range []bool{true, false} {
 		bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-			if end == member.Fenced {
+			if holds {
 				w.boot("n1")
 			} else { // it joins no lockspace, so it needs no fence
 				w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
@@ -37,7 +37,7 @@ func TestStatus_AbsentNode(t *testing.T) {
 			}
 			time.Sleep(expiry)
 			w.kill("n1")
-			w.awaitState("n1", end, time.Minute)
+			w.awaitState("n1", member.Fenced, time.Minute)
 			time.Sleep(time.Minute)
 			w.checkShown(diagnosis.KindAbsent, diagnosis.Warning)
 			if got := w.member("n1").Departure; got != member.FailedDeparture {

@@ -108,6 +108,7 @@ func TestNothingPending(t *testing.T) {
 	for _, s := range c.Servers {
 		s.Set(func(s *tooltest.Script) {
 			n := s.Status.Nodes[3]
+			n.Locks = 0
 			n.State, n.Fence = gulmv1.NodeState_NODE_STATE_FENCED, &gulmv1.Fence{
 				Node: "fs01", State: gulmv1.FenceState_FENCE_STATE_SUCCEEDED, By: "power/rackpdu", SettledMs: 1_790_000_200_000,
 			}
@@ -128,6 +129,25 @@ func TestNothingPending(t *testing.T) {
 	}
 	if got := c.Servers[0].Requests(); len(got) > 0 {
 		t.Errorf("requests %q", got)
+	}
+}
+
+// The node has logged in again since its latest fence, so the acknowledgement must name the later incarnation.
+func TestLeftLocks(t *testing.T) {
+	c, operator := start(t)
+	for _, s := range c.Servers {
+		s.Set(func(s *tooltest.Script) {
+			n := s.Status.Nodes[3]
+			n.State, n.Incarnation, n.Locks = gulmv1.NodeState_NODE_STATE_LOGGED_OUT, 4, 2
+			n.Fence.State = gulmv1.FenceState_FENCE_STATE_SUCCEEDED
+		})
+	}
+	if r := run(c, "fs01\n", "fs01"); r.Code != 0 || !strings.Contains(r.Stdout, "has left 2 locks") {
+		t.Errorf("%+v", r)
+	}
+	want := []string{`AcknowledgeFence node:"fs01" operator:"` + operator + `" incarnation:4`}
+	if got := c.Servers[0].Requests(); !slices.Equal(got, want) {
+		t.Errorf("requests %q, want %q", got, want)
 	}
 }
 

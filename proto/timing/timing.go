@@ -34,6 +34,9 @@ const (
 	missingShare = 2
 	lostShare    = 6
 
+	// driftShare divides a lease; see LeaseRelease.
+	driftShare = 100
+
 	// acksPerRate and maxAckPause are for AckPause.
 	acksPerRate = 20
 	maxAckPause = 100 * time.Millisecond
@@ -75,9 +78,15 @@ func Expiry(heartbeatRate time.Duration, allowedMisses int) time.Duration {
 // node is therefore never expired earlier than it was promised.
 func AllowedSilence(expiry, promised time.Duration) time.Duration { return max(expiry, promised) }
 
-// LeaseEnd returns the silence after which the master releases locks under a lease. It
-// is at least the expiry time, so the holder has lost them by its own clock before.
+// LeaseEnd returns the silence after which a lease is over. It
+// is at least the expiry time, so the holder has lost its locks by its own clock before.
 func LeaseEnd(lease, expiry time.Duration) time.Duration { return max(lease, expiry) }
+
+// LeaseRelease returns the silence after which the master releases locks under a lease. The holder's job is
+// killed before LeaseEnd even if the holder's clock is 1 % slower than the master's.
+func LeaseRelease(lease, expiry time.Duration) time.Duration {
+	return LeaseEnd(lease+lease/driftShare, expiry)
+}
 
 // SiblingSilence returns how long another session of a node may have been silent when
 // the master acknowledges a heartbeat at once. One silent session expires the whole

@@ -52,6 +52,7 @@ var commands = [...]commandType{
 	46: since(2, typeOf[state.PowerOnEnded]()),
 	47: since(2, typeOf[state.PowerOnSettled]()),
 	55: since(3, typeOf[state.EndHolds]()),
+	60: since(4, typeOf[state.NodeReturn]()),
 	99: since(1000, nextCommand()),
 }
 

@@ -37,6 +37,7 @@ const (
 	KindFence            Kind = "fence_pending"
 	KindLease            Kind = "lease"
 	KindOperator         Kind = "awaits_operator"
+	KindLeftLocks        Kind = "locks_left"
 	KindBoot             Kind = "awaits_boot"
 	KindNotReturned      Kind = "not_returned"
 	KindLoginDelayed     Kind = "login_delayed"

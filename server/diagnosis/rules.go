@@ -227,6 +227,10 @@ var rules = map[Kind]rule{
 		effect: "Applications that relied on their locks were running when it shut down.",
 		steps:  []Step{{Text: "If it is permanently off, acknowledge that", Command: ackCommand}},
 	},
+	KindLeftLocks: {
+		level: Warning, what: "{node} is absent and has left locks, which are retained", remedy: "start it, or acknowledge that it is off",
+		steps: []Step{{Text: "List its locks", Command: "gulm_tool locks --node {node}"}, {Text: "If it is permanently off, acknowledge that", Command: ackCommand}},
+	},
 	KindNotReturned: {level: Handled, what: "{node} has not come back since the cluster started", remedy: "start it, or wait for its fence"},
 	KindLoginDelayed: {
 		level: Handled, what: "{node} is fenced and may not log in yet", remedy: "wait", steps: showFence,
@@ -266,7 +270,7 @@ var rules = map[Kind]rule{
 	KindNameConflict: {level: Warning, what: "Two machines may use the name {node}", remedy: "rename one, or wait for the fence of the earlier boot"},
 	KindSilent: {
 		level: Handled, what: "The master has no contact with {nodes}", remedy: "wait",
-		effect: "If a node's heartbeats do not resume, its sessions end or it is fenced.",
+		effect: "If a node's heartbeats do not resume, it is expired.",
 		rise:   &rise{longSilence, Warning, "", "check the node and its network"},
 	},
 	KindProbe: {

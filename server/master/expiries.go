@@ -36,6 +36,15 @@ func (m *Master) ForceExpire(ctx context.Context, node, operator, why string) er
 	return nil
 }
 
+// Return ends the expiry of a session's node if state.State.MayReturn, because the session is back. Errors as for Do.
+func (m *Master) Return(ctx context.Context, x *member.Session) error {
+	t, err := m.master()
+	if err != nil {
+		return err
+	}
+	return t.expiry.Return(ctx, x)
+}
+
 // Missing returns the nodes that were missing and not fenced when this master last looked,
 // and how many were logged in, all missing ones included; nothing if it does not serve.
 func (m *Master) Missing() (missing []string, loggedIn int) {

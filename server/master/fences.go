@@ -32,17 +32,18 @@ func (m *Master) FenceLied(node string) {
 // Trust returns what the ledger knows of an outlet of a node.
 func (m *Master) Trust(node string, o fence.Outlet) fence.Trust { return m.devices.Trust(node, o) }
 
-// awaitsBoot reports whether a node has logged out and left locks behind until its machine has booted.
-func (m *Master) awaitsBoot(n *member.Node) (awaits bool) {
+// hasLeftLocks reports whether an absent node has left locks since its latest fence, which an acknowledgement releases.
+func (m *Master) hasLeftLocks(n *member.Node) (has bool) {
 	m.cfg.Machine.View(func(s *state.State) {
-		awaits = n.State == member.LoggedOut && s.RetainedBy(n.Name, retained.Boot) > 0
+		has = n.State != member.LoggedIn && s.RetainedBy(n.Name, retained.Acknowledgeable&^retained.Operator) > 0
 	})
-	return awaits
+	return has
 }
 
 // Acknowledge confirms a node's fence at an operator's request: the fence of the given
 // incarnation, or with 0 the pending one. If the fence has succeeded already, it
-// releases the locks that wait for the operator as well (retained.PolicyManual). While a doubt is
+// releases the locks that wait for the operator as well (retained.PolicyManual), and all others of an absent
+// node that wait for no journal. While a doubt is
 // open it accounts for a node that is not logged in. Errors as for Do, and ErrUnknownNode,
 // ErrNotPending.
 func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint64, operator string) error {
@@ -58,7 +59,7 @@ func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint6
 	}
 	if incarnation == 0 {
 		incarnation = n.Incarnation
-		if n.State != member.Expired && n.Fence.State != member.FenceNone && !m.awaitsBoot(&n) {
+		if n.State != member.Expired && n.Fence.State != member.FenceNone && !m.hasLeftLocks(&n) {
 			incarnation = n.Fence.Incarnation // fenced, and its locks wait for the operator
 		}
 	}

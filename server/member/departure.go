@@ -1,7 +1,7 @@
 package member
 
 // Departure is how a node daemon, or an application with its own login, last left a node. It is for display only.
-// The node's State cannot tell: a lock server keeps its machine logged in, and an idle node that fails is just logged out.
+// The node's State cannot tell: a lock server keeps its machine logged in, also if its node daemon fails.
 type Departure uint8
 
 // The numbers stand in snapshots and in the protocol.

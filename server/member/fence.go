@@ -67,6 +67,10 @@ type Fence struct {
 	Lied bool
 	// BootID and Hardware are those of the incarnation that failed.
 	BootID, Hardware string
+	// LeasesOnly: the node fell silent with nothing but leases, so no agent fences it. Never set below level 4.
+	LeasesOnly bool
+	// Revocable: its sessions and locks are untouched so far, and its return ends the expiry. Set only with LeasesOnly and FenceWanted.
+	Revocable bool
 }
 
 // Attempt is one run of one agent.

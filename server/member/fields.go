@@ -96,6 +96,9 @@ func (f *Fence) Fields(c *record.Coder) {
 	record.String(c, 17, &f.Hardware)
 	record.Bool(c, 18, &f.Alive)
 	record.Bool(c, 19, &f.Lied)
+	c.Since(4)
+	record.Bool(c, 20, &f.LeasesOnly)
+	record.Bool(c, 21, &f.Revocable)
 }
 
 // Fields lists a run of a fence agent.

@@ -115,6 +115,8 @@ func (n *Node) check() error {
 		return fmt.Errorf("is %v in incarnation %d, its fence is of incarnation %d", n.State, n.Incarnation, f.Incarnation)
 	case f.Power && f.State != FenceSucceeded:
 		return fmt.Errorf("lost its power by a fence in state %d", f.State)
+	case f.Revocable && (!f.LeasesOnly || f.State != FenceWanted):
+		return fmt.Errorf("may return from a fence in state %d, with leases only: %v", f.State, f.LeasesOnly)
 	case f.Rebooted && (f.State == FenceNone || f.State == FenceWanted):
 		return fmt.Errorf("has booted since a fence in state %d", f.State)
 	case f.State == FenceNone && f.Operator != "", f.AcknowledgedBy != "" && !f.State.settled():

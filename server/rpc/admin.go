@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/lock"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/rpc/internal/status"
 	"lock_gulmd/server/state"
@@ -222,10 +223,14 @@ func (w *lockLister) addResource(r *gulmv1.Resource) {
 }
 
 // isRetained reports whether an entry's locks are kept until something has happened, and not
-// for a process of the node to adopt.
+// for a process of a logged-in node to adopt.
 func (w *lockLister) isRetained(entry uint32) bool {
 	e := w.state.Retained().Get(entry)
-	return e != nil && e.Until != retained.Adoption
+	if e == nil {
+		return false
+	}
+	n, _ := w.state.Members().Node(e.Node)
+	return e.Until != retained.Adoption || n.State != member.LoggedIn
 }
 
 func (w *lockLister) flush(last bool) {

@@ -181,6 +181,9 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	if !e.cfg.Master.Serving() {
 		return nil, e.notMaster()
 	}
+	if err := e.returnNode(ctx, req.GetSession(), req.GetLoginId()); err != nil {
+		return nil, err
+	}
 	found, gone, err := e.ownSession(ctx, req.GetSession(), req.GetLoginId())
 	if gone {
 		return &gulmv1.LogoutReply{NoOrphans: e.hasNoOrphans(req.GetNode())}, e.confirmed(ctx, nil)

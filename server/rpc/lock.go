@@ -34,6 +34,9 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err := e.mayServe(); err != nil {
 		return err
 	}
+	if err := e.returnNode(stream.Context(), attach.GetSession(), attach.GetLoginId()); err != nil {
+		return err
+	}
 	held, err := e.askHoldings(stream, attach)
 	if err != nil {
 		return err
@@ -197,6 +200,8 @@ func (e *Edge) session(ctx context.Context, s *state.State, number uint64, login
 		return found, gulmerr.New(gulmerr.ErrPermission, "session %d belongs to another process", number)
 	case found.Flags.Has(member.Server):
 		return found, gulmerr.New(gulmerr.ErrPermission, "session %d is that of lock server %s itself", number, found.Node)
+	case s.MayReturn(found.Node):
+		return found, errMayReturn
 	case found.Expired:
 		return found, gulmerr.New(gulmerr.ErrNodeExpired, "node %s is expired: stop all I/O", found.Node)
 	}

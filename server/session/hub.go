@@ -250,9 +250,13 @@ func (h *Hub) touch(o *Outbox) *Outbox {
 
 // endReason returns the error for sessions that command c has ended.
 func endReason(c state.Command) error {
-	switch c.(type) {
+	switch c := c.(type) {
 	case state.Logout, state.EndSession:
 		return gulmerr.ErrNoSession
+	case state.Expire:
+		if c.Revocable { // the next attach finds out whether the session continues
+			return gulmerr.New(gulmerr.ErrUnavailable, "node %s was silent for too long: attach again", c.Node)
+		}
 	}
 	return gulmerr.ErrNodeExpired
 }

@@ -66,6 +66,8 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		return s.logout(c, stamp)
 	case Expire:
 		return s.expire(c, index, stamp)
+	case NodeReturn:
+		return s.nodeReturn(c, index, stamp)
 	case FenceBegin:
 		return s.beginFence(c)
 	case FenceAttempted:
@@ -153,6 +155,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	}
 	before, _ := s.members.Node(c.Node)
 	result := s.reboot(c.LoginRequest, index, stamp)
+	if returned := s.returnByLogin(&c.LoginRequest, index, stamp); returned.Node != "" {
+		result = returned
+	}
 	limit := s.limits.Sessions
 	if c.Flags.Has(member.Server) {
 		limit = 0
@@ -213,8 +218,14 @@ func (s *State) expire(c Expire, index uint64, stamp int64) Result {
 	if c.Term != s.term {
 		return Result{Reason: reason.StaleTerm}
 	}
-	if s.breaker.Paused && c.Operator == "" && !s.Unfenced(c.Node) {
+	if c.Revocable && !s.hasOnlyLeases(c.Node) {
+		return Result{Reason: reason.InUse}
+	}
+	if s.breaker.Paused && c.Operator == "" && !c.Revocable && !s.Unfenced(c.Node) {
 		return Result{Reason: reason.Paused}
+	}
+	if n, _ := s.members.Node(c.Node); n.Fence.Revocable && n.Incarnation == c.Incarnation && c.Operator != "" {
+		return s.forbidReturn(&c)
 	}
 
 	seen := c.Seen
@@ -249,10 +260,14 @@ func (s *State) expire(c Expire, index uint64, stamp int64) Result {
 	if c.Unknown {
 		s.members.VoidIdleWatchdog(c.Node)
 	}
+	s.note(Event{Kind: NodeExpired, NodeID: c.NodeID, By: c.Operator, Text: c.Reason})
+	if c.Revocable {
+		s.awaitLeases(c.NodeID, stamp)
+		return Result{Node: c.Node, Ended: sessions}
+	}
 	if c.Operator == "" {
 		s.vanish(c.NodeID)
 	}
-	s.note(Event{Kind: NodeExpired, NodeID: c.NodeID, By: c.Operator, Text: c.Reason})
 	s.retainFailed(c.NodeID)
 	return Result{Node: c.Node, Ended: sessions}
 }

@@ -68,7 +68,7 @@ func (s *State) NextDeadline() (next int64) {
 			continue
 		}
 		for _, l := range s.LeasesOf(n.Name) {
-			consider(n.Fence.Heard + int64(l.Time))
+			consider(max(n.Fence.Heard+int64(l.Time), s.clock+1)) // the master adds a margin, which must not restart either
 		}
 	}
 	return next

@@ -121,6 +121,8 @@ type Expire struct {
 	// Unknown: the node may hold something that the servers have lost, so a watchdog that is fed while it
 	// is idle proves nothing.
 	Unknown bool
+	// Revocable: all sessions of the node were silent, and it has nothing but leases, or nothing at all. See NodeReturn.
+	Revocable bool
 }
 
 // Fields lists the command.
@@ -136,6 +138,8 @@ func (e *Expire) Fields(c *record.Coder) {
 	record.Bool(c, 9, &e.Alive)
 	c.Since(2)
 	record.Bool(c, 10, &e.Unknown)
+	c.Since(4)
+	record.Bool(c, 11, &e.Revocable)
 }
 
 // FenceBegin notes the intent to run the fence methods of an expired node from

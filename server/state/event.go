@@ -62,6 +62,8 @@ const (
 	DoubtClosed
 	// ClusterRecovered: By is the operator who let this cluster begin with the state of an old one.
 	ClusterRecovered
+	// NodeReturned: an expired node was back before its first lease ended, and keeps its locks.
+	NodeReturned
 )
 
 // eventTexts have the name of each kind for programs, and its sentence for people. Capital words
@@ -93,6 +95,7 @@ var eventTexts = [...]struct{ name, text string }{
 	DoubtOpened:          {"doubt_opened", "committed entries may be lost, nothing is granted"},
 	DoubtClosed:          {"doubt_closed", "locks are granted again: TEXT"},
 	ClusterRecovered:     {"cluster_recovered", "cluster recovered BY: TEXT"},
+	NodeReturned:         {"node_returned", "node NODE returned before its leases ended"},
 }
 
 // String returns the name for programs.

@@ -39,6 +39,7 @@ func (s *State) settleFence(term uint64, l member.NodeID, as member.FenceState, 
 	if term != s.term {
 		return Result{Reason: reason.StaleTerm}
 	}
+	s.finalizeExpiry(l)
 	ended, why := s.members.SettleFence(l, as, by, stamp)
 	if why != reason.None {
 		return Result{Reason: why}

@@ -172,7 +172,7 @@ func (s *State) checkRetained() error {
 				e.Number, e.Session, e.Incarnation, e.Node)
 		}
 
-		expired := n.State == member.Expired && e.Until != retained.Hold
+		expired := n.State == member.Expired && !n.Fence.Revocable && e.Until != retained.Hold
 		blocked := e.Until&retained.Blocked != 0
 		if expired && !blocked && e.Until != 0 || !expired && e.Until&retained.Fence != 0 {
 			return fmt.Errorf("retained entry %d of node %s waits for %#x, and the node is %v", e.Number, e.Node, e.Until, n.State)

@@ -18,9 +18,11 @@ import (
 type LeaseEnded struct {
 	Term uint64
 	member.NodeID
-	// Silent is for how long, milliseconds, the incarnation gave no sign of life, by the
-	// clock of the master and as far as that was awake.
+	// Silent is the longest lease that is over, milliseconds: the incarnation gave no sign of life for at least
+	// so long, by the clock of the master and as far as that was awake.
 	Silent int64
+	// Heard is the member.Fence.Heard from which that was counted. It differs if the node has returned since. It is 0 below level 4.
+	Heard int64
 }
 
 func (LeaseEnded) command() {}
@@ -30,6 +32,8 @@ func (x *LeaseEnded) Fields(c *record.Coder) {
 	record.Uint(c, 1, &x.Term)
 	record.Nested(c, 2, &x.NodeID)
 	record.Int(c, 3, &x.Silent)
+	c.Since(silentLevel)
+	record.Int(c, 4, &x.Heard)
 }
 
 // Lease is a lockspace under retained.PolicyLease that concerns a node.
@@ -51,6 +55,9 @@ func (s *State) endLeases(c LeaseEnded, stamp int64) Result {
 	if !known || n.State != member.Expired || n.Incarnation != c.Incarnation {
 		return Result{Reason: reason.NotPending}
 	}
+	if s.Level() >= silentLevel && c.Heard != n.Fence.Heard {
+		return Result{Reason: reason.NotPending}
+	}
 
 	leases := s.LeasesJoined(c.Node)
 	longest, held := int64(0), 0
@@ -65,6 +72,7 @@ func (s *State) endLeases(c LeaseEnded, stamp int64) Result {
 		return Result{Reason: reason.NotPending}
 	}
 
+	s.finalizeExpiry(c.NodeID)
 	for _, l := range leases {
 		if int64(l.Time) <= c.Silent {
 			s.retained.LeaseEnded(c.Node, l.Lockspace)
@@ -128,7 +136,7 @@ func (s *State) LeasesOf(node string) []Lease {
 // another node replays may be the last that such an incarnation is fenced for, and then its
 // leases settle it. In a leases-only cluster they are all that are expired.
 func (s *State) LeaseExpired() []member.NodeID {
-	return slices.DeleteFunc(s.members.Pending(), func(l member.NodeID) bool { return len(s.LeasesJoined(l.Node)) == 0 && s.lease == 0 })
+	return slices.DeleteFunc(s.members.Pending(), func(l member.NodeID) bool { return len(s.LeasesJoined(l.Node)) == 0 && !s.needsNoFence(l.Node) })
 }
 
 // leastLease returns the shortest time-to-live, milliseconds, that a session may have:

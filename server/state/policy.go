@@ -37,13 +37,19 @@ func (s *State) policiesOf(node string) policies {
 // paused.
 func (s *State) Unfenced(node string) bool {
 	p := s.policiesOf(node)
-	return s.lease > 0 || p.leaseOnly()
+	return s.needsNoFence(node) || p.leaseOnly()
+}
+
+// needsNoFence reports whether it was decided that a node is not fenced: for the whole cluster, or at its present expiry.
+func (s *State) needsNoFence(node string) bool {
+	n, _ := s.members.Node(node)
+	return s.lease > 0 || n.State == member.Expired && n.Fence.LeasesOnly
 }
 
 // NeedsAgents reports whether a node, if it is expired, is to be fenced by agents:
 // not if all that it took part in waits for something else.
 func (s *State) NeedsAgents(node string) bool {
-	if s.lease > 0 {
+	if s.needsNoFence(node) {
 		return false
 	}
 	p := s.policiesOf(node)
@@ -58,7 +64,7 @@ func (s *State) NeedsOperator(node string) bool {
 	if s.waitsForOperator(node) || n.CutOff() {
 		return true
 	}
-	return n.State == member.Expired && s.policiesOf(node).under[retained.PolicyManual]
+	return n.State == member.Expired && !n.Fence.LeasesOnly && s.policiesOf(node).under[retained.PolicyManual]
 }
 
 // RetainedBy counts the locks and byte ranges that a node left and that wait for at least one

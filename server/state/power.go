@@ -102,7 +102,7 @@ func (s *State) owePowerOn(node string, feeds []member.Feed, notBefore int64) {
 // is off and stays off. That alone is enough for it to be accepted.
 func (s *State) acknowledge(c FenceAcknowledged, stamp int64) Result {
 	n, _ := s.members.Node(c.Node)
-	result := s.acknowledgeFailure(c, stamp)
+	result := s.acknowledgeLeft(c, s.acknowledgeFailure(c, stamp))
 	current := c.Incarnation == n.Incarnation || c.Incarnation == n.Fence.Incarnation
 	if result.Reason == reason.NotPending && n.PowerOnDue() && current {
 		s.note(Event{Kind: NodeAcknowledged, NodeID: c.NodeID, By: c.Operator})

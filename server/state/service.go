@@ -10,8 +10,8 @@ import (
 	"lock_gulmd/server/retained"
 )
 
-// EndSession ends a session whose silence does not fail its node: it is not
-// important, and has nothing that would need a fence.
+// EndSession ends a silent session on a machine that is otherwise heard: it is not
+// important, and has nothing that would need a fence. Below level 4 it also ends the last session of a node.
 type EndSession struct {
 	Term    uint64
 	Session uint64

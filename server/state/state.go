@@ -182,7 +182,7 @@ type Result struct {
 	Notes []Note
 	// Node is the one whose member state changed, "" if none did.
 	Node string
-	// Ended are the sessions that are over.
+	// Ended are the sessions that are over. After a revocable expiry only their streams are.
 	Ended []uint64
 	// Watched is true while requests wait that have an owner, a time-out, or belong
 	// to a set. It is no part of the answer.

@@ -31,6 +31,7 @@ func (e *Env) AckCommand(use string) *cobra.Command {
 		Short: "Confirm manually that a node is fenced",
 		Long: `Acknowledges the pending fence of NODE. You confirm that the host is powered off or disconnected
 from the shared storage, and its locks are released. If it can still write, data may be corrupted.
+This also releases the locks that an absent node has left, such as orphans and minimum holds.
 
 Your user name is recorded. The lock servers do not power the host on afterwards.`,
 		Args: cobra.ExactArgs(1),
@@ -85,6 +86,9 @@ func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 	ctx, cancel := e.Limit(ctx)
 	defer cancel()
 	request := &gulmv1.AcknowledgeFenceRequest{Node: node, Operator: Operator(), Incarnation: shown.GetFence().GetIncarnation()}
+	if hasLeftLocks(shown) {
+		request.Incarnation = shown.GetIncarnation()
+	}
 	err = c.Master(ctx, Call{Do: func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewAdminServiceClient(conn).AcknowledgeFence(ctx, request)
 		return err
@@ -148,7 +152,7 @@ func (c *Cluster) pending(ctx context.Context, name string) (*gulmv1.Node, error
 			continue
 		}
 		pending := n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_WANTED || n.GetAwaitsOperator()
-		if !pending && !mayHoldLost(n) && !n.GetPowerOnOwed() {
+		if !pending && !hasLeftLocks(n) && !mayHoldLost(n) && !n.GetPowerOnOwed() {
 			return nil, gulmerr.New(gulmerr.ErrNotPending, "no fence of node %s is pending: it is %s%s", name, NodeState(n.GetState()), latestFence(n.GetFence()))
 		}
 		return n, nil
@@ -167,6 +171,12 @@ func UnknownNode(nodes []*gulmv1.Node, name string) error {
 		}
 	}
 	return gulmerr.New(gulmerr.ErrUnknownNode, "the cluster has no node %q%s", name, cmp.Or(meant, ccs.DidYouMean(name, names)))
+}
+
+// hasLeftLocks reports whether a node without sessions has locks that wait for no fence of it.
+func hasLeftLocks(n *gulmv1.Node) bool {
+	absent := n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT || n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED
+	return absent && !n.GetAwaitsOperator() && max(n.GetLocks(), n.GetAwaitsBoot()) > 0
 }
 
 // mayHoldLost reports whether a node that is not logged in may hold locks that the servers have lost.
@@ -210,6 +220,10 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 	switch {
 	case f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED:
 		fmt.Fprintf(w, "node %s is expired (incarnation %d) and its fence is pending\n", Line(n.GetName()), n.GetIncarnation())
+	case hasLeftLocks(n):
+		fmt.Fprintf(w, "node %s is %s and has left %s; your acknowledgement releases what waits for no journal\n",
+			Line(n.GetName()), NodeState(n.GetState()), Count(max(n.GetLocks(), n.GetAwaitsBoot()), "lock"))
+		return
 	case !n.GetAwaitsOperator() && !mayHoldLost(n):
 		fmt.Fprintf(w, "node %s is %s and is to be switched on after its fence; your acknowledgement cancels that\n", Line(n.GetName()), NodeState(n.GetState()))
 		return

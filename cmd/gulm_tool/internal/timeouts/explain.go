@@ -362,7 +362,7 @@ func (x *explainer) leases(now *gulmv1.Node, beat time.Duration) []term {
 			expired := x.expiry + tool.Millis(x.settings.GetLookMs()) + 2*round
 			// Half a round for the last sign of life on its way, and three to confirm the
 			// master, to commit the end, and for the grant to arrive.
-			return timing.LeaseEnd(lease, expired) + round/2 + 3*round
+			return timing.LeaseRelease(lease, expired) + round/2 + 3*round
 		}
 		terms = append(terms, term{
 			"lease " + l.GetLockspace(), fmt.Sprintf("a lease of %v, counted by the masters from the last heartbeat; "+

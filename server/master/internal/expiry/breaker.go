@@ -168,7 +168,7 @@ func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 // are not touched.
 func (e *Expiry) withoutFence(late []suspect) []suspect {
 	e.View(func(s *state.State) {
-		late = slices.DeleteFunc(late, func(x suspect) bool { return !s.Unfenced(x.node.Name) })
+		late = slices.DeleteFunc(late, func(x suspect) bool { return !x.revocable && !s.Unfenced(x.node.Name) })
 	})
 	return late
 }

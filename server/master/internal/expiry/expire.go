@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -41,6 +42,10 @@ type Expiry struct {
 	streams        Streams
 	// suspectsItself reports, for a bounded time, that nodes may be silent because they cannot reach this server.
 	suspectsItself func() bool
+
+	// expiring is held from stopping the acknowledgements of a node until its expiry has a result, so that
+	// one expiry does not resume what another has stopped.
+	expiring sync.Mutex
 
 	// breaker and verdicts, which are about cut networks by lockspace, are used by the loop ExpireLate only.
 	breaker  breaker
@@ -91,6 +96,10 @@ type suspect struct {
 	all     []uint64      // sessions of the node
 	// unreachable says why a node that is not silent has to be expired, empty for others.
 	unreachable string
+	// whole: no session alone fails the node, but all of them were silent. session is the one that was heard last, and seen is that of the node.
+	whole bool
+	// revocable is as in state.Expire. Never set without whole.
+	revocable bool
 }
 
 // look is what the master sees when it looks for late nodes.
@@ -101,6 +110,10 @@ type look struct {
 	servers  []member.Session
 	// awaited are nodes that have time to come back after a start of the whole cluster.
 	awaited map[string]bool
+	// left says what the nodes hold without a process.
+	left map[string]leftLocks
+	// revokes: the cluster's level has revocable expiries.
+	revokes bool
 	// spaces are the lockspaces with several members.
 	spaces   []viewSpace
 	suspects []suspect // late nodes, each once, by name
@@ -144,27 +157,35 @@ func (e *Expiry) expireSuspects(ctx context.Context) error {
 		return err
 	}
 	e.recordServerContacts(l.servers)
-	for _, s := range l.suspects {
-		// A heartbeat that arrived while the majority was asked saves the node. Later
-		// ones are not acknowledged, so that the node is not told that it is safe and
-		// then expired.
-		why := s.unreachable
-		if why != "" {
-			e.Beats.ForceStopAcks(s.all)
-		} else if !e.Beats.StopAcks(s.session.Number, s.limit, s.all) {
-			continue
-		} else {
-			why = fmt.Sprintf("%s was silent for %v", describe(&s.session), s.silent.Round(time.Millisecond))
-		}
-		expired, err := e.expireNode(ctx, s, why)
-		if err != nil {
+	for i := range l.suspects {
+		if err := e.expireSuspect(ctx, &l.suspects[i]); err != nil {
 			return err
-		}
-		if !expired {
-			e.Beats.ResumeAcks(s.all)
 		}
 	}
 	return nil
+}
+
+// expireSuspect expires a node, unless a heartbeat has arrived while the majority was asked. Later ones are not
+// acknowledged, so that the node is not told that it is safe and then expired.
+func (e *Expiry) expireSuspect(ctx context.Context, s *suspect) error {
+	e.expiring.Lock()
+	defer e.expiring.Unlock()
+	why := fmt.Sprintf("%s was silent for %v", describe(&s.session), s.silent.Round(time.Millisecond))
+	switch {
+	case s.unreachable != "":
+		why = s.unreachable
+		e.Beats.ForceStopAcks(s.all)
+	case s.whole && !e.Beats.StopAcksOfSilent(s.limit, s.all):
+		return nil
+	case !s.whole && !e.Beats.StopAcks(s.session.Number, s.limit, s.all):
+		return nil
+	}
+	expired, err := e.expireNode(ctx, *s, why)
+	// A revocable expiry has closed the node's streams, and it gets new ones only after its return is committed.
+	if err == nil && (!expired || s.revocable) {
+		e.Beats.ResumeAcks(s.all)
+	}
+	return err
 }
 
 // look reads the state and the beats, and returns which nodes and sessions are late.
@@ -175,6 +196,7 @@ func (e *Expiry) look() *look {
 		l.readSessions(s)
 		l.readVanished(s)
 		l.readSpaces(s)
+		l.readLeft(s)
 		l.awaited = e.arrivals.Awaited(s)
 		nodes = slices.Clone(s.Members().Nodes())
 		e.sessionReports.keepSessions(func(session uint64) bool {
@@ -201,7 +223,9 @@ func (l *look) readSessions(s *state.State) {
 	l.sessions = make([]heartbeat.Watched, 0, len(all))
 	for i := range all {
 		x := &all[i]
-		if x.Expired || x.Program.Daemon != 0 { // its node daemon gives the signs of life
+		// The timers of a node that may return keep running, or the return of one session would renew the leases of all.
+		over := x.Expired && !s.MayReturn(x.Node)
+		if over || x.Program.Daemon != 0 { // its node daemon gives the signs of life
 			continue
 		}
 		if x.Flags.Has(member.Server) {
@@ -216,10 +240,16 @@ func (l *look) readSessions(s *state.State) {
 // addNode adds a node to the known, missing and suspected ones, and those of its late
 // sessions that end alone to ended.
 func (e *Expiry) addNode(l *look, n *member.Node) {
+	if n.State != member.LoggedIn {
+		return
+	}
 	sessions := l.of(n.Name)
 	var limit time.Duration // the longest, since with a shorter one the node would be expired before all sessions know
 	for i := range sessions {
 		limit = max(limit, e.AllowedSilence(sessions[i].Session))
+	}
+	if l.addSilentMachine(n, sessions, limit) {
+		return
 	}
 	s := suspect{node: *n}
 	for i := range sessions {
@@ -228,20 +258,16 @@ func (e *Expiry) addNode(l *look, n *member.Node) {
 		s.all = append(s.all, x.Number)
 
 		if x.Alone {
-			x.Allowed = max(limit, x.Lease)
+			x.Allowed = timing.LeaseRelease(x.Lease, limit)
 			if x.Late() {
 				l.ended = append(l.ended, suspect{node: *n, session: *x.Session, silent: x.Silent, limit: x.Allowed, seen: x.Seen})
 			}
 			continue
 		}
 
-		l.known[n.Name] = true
-		l.longest = max(l.longest, limit)
+		l.count(n.Name, x.Silent, limit)
 		if l.awaited[n.Name] {
 			continue
-		}
-		if x.Silent > timing.MissingSilence(limit) {
-			l.missing[n.Name] = true
 		}
 		if x.Late() && x.Silent > s.silent {
 			s.session, s.silent, s.limit, s.seen = *x.Session, x.Silent, limit, x.Seen
@@ -249,6 +275,15 @@ func (e *Expiry) addNode(l *look, n *member.Node) {
 	}
 	if s.silent > 0 {
 		l.suspects = append(l.suspects, s)
+	}
+}
+
+// count adds a node to the census of the breaker.
+func (l *look) count(node string, silent, limit time.Duration) {
+	l.known[node] = true
+	l.longest = max(l.longest, limit)
+	if !l.awaited[node] && silent > timing.MissingSilence(limit) {
+		l.missing[node] = true
 	}
 }
 
@@ -290,10 +325,14 @@ func (e *Expiry) endSessions(ctx context.Context, ended []suspect) error {
 func (e *Expiry) expireNode(ctx context.Context, s suspect, why string) (bool, error) {
 	n := s.node
 	id := member.NodeID{Node: n.Name, Incarnation: n.Incarnation}
-	result, err := e.Do(ctx, state.Expire{
-		Term: e.Number, NodeID: id, Session: s.session.Number, Seen: s.seen, Silent: s.silent.Milliseconds(), Reason: why,
-		Heard: e.lastHeardAt(s.all), Alive: s.unreachable != "",
-	})
+	c := state.Expire{
+		Term: e.Number, NodeID: id, Seen: s.seen, Silent: s.silent.Milliseconds(), Reason: why,
+		Heard: e.lastHeardAt(s.all), Alive: s.unreachable != "", Revocable: s.revocable,
+	}
+	if !s.whole {
+		c.Session = s.session.Number
+	}
+	result, err := e.Do(ctx, c)
 	switch {
 	case err != nil:
 		return false, err

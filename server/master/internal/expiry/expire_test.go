@@ -100,7 +100,7 @@ func TestExpiry_LastCheckFollowsTheConfirmation(t *testing.T) {
 				r.Must(<-done)
 				r.Want("logged in", r.StateOf("n1") == member.LoggedIn, beats)
 				r.Want("expired", r.StateOf("n1") == member.Expired, !beats && !idle)
-				r.Want("gets acknowledgements", r.GetsAcks(number), beats)
+				r.Want("gets acknowledgements", r.HasSession(number) && r.GetsAcks(number), beats)
 			})
 		}
 	}
@@ -118,7 +118,8 @@ func TestExpiry_RefusedAfterARequestInFlight(t *testing.T) {
 			for _, survives := range []bool{true, false} {
 				r.Must(r.expireSuspects(r.Ctx))
 				r.Want("logged in", r.StateOf("n1") == member.LoggedIn, survives)
-				r.Want("gets acknowledgements", r.GetsAcks(number), survives)
+				// A revocable expiry takes the streams away instead.
+				r.Want("gets acknowledgements", r.GetsAcks(number), survives || flags == member.Unimportant)
 			}
 		})
 	}
@@ -126,11 +127,12 @@ func TestExpiry_RefusedAfterARequestInFlight(t *testing.T) {
 
 func TestExpiry_SessionEndsAloneAfterItsLease(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		number := r.Join(r.Login("n1", func(req *member.LoginRequest) { req.Flags = member.Unimportant }), retained.PolicyLease, 2*rigtest.Expiry)
-		r.watch(2 * rigtest.Expiry)
+		number, other := r.leased(2*rigtest.Expiry), r.Login("n1")
+		r.beatFor(2*rigtest.Expiry, "n1", other)
 		r.Want("at the end of its lease", r.HasSession(number), true)
-		r.watch(time.Second)
+		r.beatFor(time.Second, "n1", other)
 		r.Want("session exists", r.HasSession(number), false)
+		r.Want("its node", r.StateOf("n1"), member.LoggedIn)
 	})
 }
 

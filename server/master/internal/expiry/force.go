@@ -20,6 +20,8 @@ func (e *Expiry) Force(ctx context.Context, node, operator, why string) (member.
 		return member.NodeID{}, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
 	}
 
+	e.expiring.Lock()
+	defer e.expiring.Unlock()
 	all := e.Sessions(node)
 	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
 	e.Beats.ForceStopAcks(all)

@@ -1,18 +1,22 @@
 package expiry
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/codec"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
 )
 
 // leaseRetry is the pause after an end of a lease that could not be committed, and
-// between two checks whether an expired node waits for more than its leases.
+// between two checks of what an expired node waits for.
 const leaseRetry = time.Second
 
 // EndLeases releases what expired nodes held under retained.PolicyLease when the lease has
@@ -24,36 +28,30 @@ func (e *Expiry) EndLeases(ctx context.Context) error {
 // endLeasesOf ends the leases of one incarnation, the shortest first.
 func (e *Expiry) endLeasesOf(ctx context.Context, l member.NodeID) {
 	log := e.Log.With("node", l.Node, "incarnation", l.Incarnation)
-	n, _ := e.Node(l.Node)
 	for ctx.Err() == nil {
-		next, waits := e.nextLease(l)
-		if waits == noLease {
+		// Not at a return: if the node is expired again at once, no other worker starts.
+		if n, _ := e.Node(l.Node); n.Incarnation != l.Incarnation || n.State == member.Fenced {
 			return
 		}
-		if waits == waitsForOthers {
-			timing.Sleep(ctx, leaseRetry)
+		end, left := e.nextLeaseEnd(l)
+		if left > 0 {
+			timing.Sleep(ctx, min(left, leaseRetry))
 			continue
 		}
-
-		silent := time.Duration(e.Clock()-n.Fence.Heard) * time.Millisecond
-		if left := LeaseLimit(next, e.LongestExpiry()) - silent; left > 0 {
-			timing.Sleep(ctx, left)
-			continue
-		}
-		e.commitLeaseEnd(ctx, log, l, silent)
+		e.commitLeaseEnd(ctx, log, end)
 	}
 }
 
-// commitLeaseEnd commits that the leases have ended which are not longer than the given
-// silence, or waits for leaseRetry.
-func (e *Expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.NodeID, silent time.Duration) {
+// commitLeaseEnd commits the end of a lease, or waits for leaseRetry.
+func (e *Expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, end state.LeaseEnded) {
+	lease := time.Duration(end.Silent) * time.Millisecond
 	// The state refuses commands of an old term; asking a majority first only saves a
 	// deposed master the attempt.
 	err := e.Verify(ctx)
 	var result state.Result
 	if err == nil {
 		// With the term's context: the worker's own ends as soon as this is applied.
-		result, err = e.Do(e.Ctx, state.LeaseEnded{Term: e.Number, NodeID: l, Silent: silent.Milliseconds()})
+		result, err = e.Do(e.Ctx, end)
 	}
 
 	switch {
@@ -64,51 +62,40 @@ func (e *Expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, l member.
 		timing.Sleep(ctx, leaseRetry) // released meanwhile, or a newer term has begun
 	case len(result.Ended) > 0:
 		e.Counters.Leases.Add(1)
-		log.Info("lease ended, node released without a fence", "dur", silent)
+		log.Info("lease ended, node released without a fence", "dur", lease)
 	default:
 		e.Counters.Leases.Add(1)
-		log.Info("lease ended, locks released without a fence", "dur", silent)
+		log.Info("lease ended, locks released without a fence", "dur", lease)
 	}
 }
 
-// leaseWait says what an expired incarnation waits for.
-type leaseWait int
-
-const (
-	// noLease: it has no lease, or is no longer expired.
-	noLease leaseWait = iota
-	// waitsForOthers: it has leases, but something else has to happen first.
-	waitsForOthers
-	// waitsForLease: its locks or the incarnation itself wait for the end of a lease.
-	waitsForLease
-)
-
-// nextLease returns what an expired incarnation waits for, and the lease that ends next
-// if it waits for one.
-func (e *Expiry) nextLease(l member.NodeID) (next state.Lease, waits leaseWait) {
+// nextLeaseEnd returns the command that ends the shortest lease of an expired incarnation, and the time until then. If
+// nothing waits for a lease now, that is leaseRetry.
+func (e *Expiry) nextLeaseEnd(l member.NodeID) (end state.LeaseEnded, left time.Duration) {
+	left = leaseRetry
 	e.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
-		expired := n.Incarnation == l.Incarnation && n.State == member.Expired
-		if expired && s.ClusterLease() > 0 && len(s.LeasesJoined(l.Node)) == 0 {
-			waits = waitsForLease // of length 0, which ends at the expiry time
+		leases := s.LeasesOf(l.Node)
+		if len(leases) == 0 && s.Unfenced(l.Node) {
+			leases = []state.Lease{{}} // of length 0, which ends at the expiry time
 		}
-		if !expired || len(s.LeasesJoined(l.Node)) == 0 {
+		if n.Incarnation != l.Incarnation || n.State != member.Expired || len(leases) == 0 {
 			return
 		}
-		waits = waitsForOthers
-		for _, x := range s.LeasesOf(l.Node) {
-			if waits == waitsForOthers || x.Time < next.Time {
-				next = x
-				waits = waitsForLease
-			}
+		next := slices.MinFunc(leases, func(a, b state.Lease) int { return cmp.Compare(a.Time, b.Time) })
+		silent := time.Duration(e.Clock()-n.Fence.Heard) * time.Millisecond
+		left = LeaseLimit(next, tenure.LongestExpiry(e.Cluster(), s)) - silent
+		end = state.LeaseEnded{Term: e.Number, NodeID: l, Silent: int64(next.Time)}
+		if s.Level() >= codec.Level(state.LeaseEnded{Heard: 1}) {
+			end.Heard = n.Fence.Heard
 		}
 	})
-	return next, waits
+	return end, left
 }
 
 // LeaseLimit is how long an incarnation must have been silent for a lease to end.
 func LeaseLimit(l state.Lease, expiry time.Duration) time.Duration {
-	return timing.LeaseEnd(time.Duration(l.Time)*time.Millisecond, expiry)
+	return timing.LeaseRelease(time.Duration(l.Time)*time.Millisecond, expiry)
 }
 
 // lastHeardAt returns at which clock any of the given sessions was last heard of, rounded up.

@@ -17,7 +17,7 @@ import (
 // TestTiming_Missing: a node counts as missing for the breaker when it was silent
 // for more than half of what it is allowed.
 func TestTiming_Missing(t *testing.T) {
-	n := member.Node{Name: "n1", Incarnation: 1}
+	n := member.Node{Name: "n1", Incarnation: 1, State: member.LoggedIn}
 	tm := &Expiry{Tenure: &tenure.Tenure{Settings: tenure.Settings{Expiry: rigtest.Expiry}}}
 	half := timing.MissingSilence(rigtest.Expiry)
 	for silent, missing := range map[time.Duration]bool{half: false, half + instant: true} {

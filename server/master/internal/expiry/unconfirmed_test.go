@@ -43,14 +43,17 @@ func TestUnconfirmed_ExpiresNoNode(t *testing.T) {
 }
 
 func TestUnconfirmed_EndsNoSession(t *testing.T) {
-	onRig(t, 3, func(r *rig) { wantConfirmedEnd[state.EndSession](r, r.Login("n1")) })
+	onRig(t, 3, func(r *rig) {
+		wantConfirmedEnd[state.EndSession](r, r.Login(r.heardMachine()))
+	})
 }
 
 func TestUnconfirmed_EndsNoLease(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
 		r.Join(r.Login("n1"), retained.PolicyLease, rigtest.Expiry)
 		id := r.Expire("n1")
-		wantOnlyIfConfirmed[state.LeaseEnded](r, func(ctx context.Context) { r.commitLeaseEnd(ctx, r.Log, id, time.Hour) }, func() {
+		end, _ := r.nextLeaseEnd(id)
+		wantOnlyIfConfirmed[state.LeaseEnded](r, func(ctx context.Context) { r.commitLeaseEnd(ctx, r.Log, end) }, func() {
 			r.Want("state", r.StateOf("n1"), member.Expired)
 		})
 	})

@@ -69,6 +69,8 @@ func (f *Fencing) fenceBlocked(l member.NodeID) string {
 func (f *Fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l member.NodeID) bool {
 	if !f.needsAgents(l) {
 		f.waitWithoutAgents(ctx, log, l)
+	}
+	if ctx.Err() != nil {
 		return false
 	}
 	if l.Node == f.Server {
@@ -91,15 +93,18 @@ func (f *Fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 	return false
 }
 
-// needsAgents reports whether an expired node is to be fenced by agents. The answer does
-// not change until the fence has succeeded.
+// needsAgents reports whether a node is expired and to be fenced by agents. The answer changes
+// only if the node returns and is expired again.
 func (f *Fencing) needsAgents(l member.NodeID) (needs bool) {
-	f.View(func(s *state.State) { needs = s.NeedsAgents(l.Node) })
+	f.View(func(s *state.State) {
+		n, _ := s.Members().Node(l.Node)
+		needs = n.State == member.Expired && s.NeedsAgents(l.Node)
+	})
 	return needs
 }
 
 // waitWithoutAgents logs what a node waits for that is not fenced by agents, and waits
-// until ctx ends.
+// until ctx ends or it needs them.
 func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	leasesOnly := false
 	f.View(func(s *state.State) { leasesOnly = s.Unfenced(l.Node) })
@@ -108,7 +113,11 @@ func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 	} else {
 		log.Warn("node is not fenced by agents: its locks stay retained until an operator acknowledges with gulm_tool ack <node>")
 	}
-	<-ctx.Done()
+	for timing.Sleep(ctx, fenceBlockedPeriod) {
+		if f.needsAgents(l) {
+			return
+		}
+	}
 }
 
 // handOver gives the mastership away, so that another server fences this one's machine:

@@ -248,14 +248,27 @@ func (b *Beats) SteadyFor() time.Duration {
 // are those of one node, if session was silent for longer than limit. It returns false
 // and changes nothing if it was not, or if this server cannot trust its own time.
 func (b *Beats) StopAcks(session uint64, limit time.Duration, all []uint64) bool {
+	return b.stopAcks([]uint64{session}, limit, all)
+}
+
+// StopAcksOfSilent is StopAcks if every one of the sessions was silent.
+func (b *Beats) StopAcksOfSilent(limit time.Duration, all []uint64) bool {
+	return b.stopAcks(all, limit, all)
+}
+
+func (b *Beats) stopAcks(silent []uint64, limit time.Duration, all []uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
 	stalled := now.Sub(b.pulse) > b.stallLimit
-	if c := b.contact(session); stalled || c.queued > 0 || now.Sub(c.timer) <= limit {
-		return false
+	for _, session := range silent {
+		if c := b.contact(session); stalled || c.queued > 0 || now.Sub(c.timer) <= limit {
+			return false
+		}
 	}
-	b.contact(session).expiring = true
+	for _, session := range silent {
+		b.contact(session).expiring = true
+	}
 	b.setAcksStopped(all, true)
 	return true
 }
@@ -380,7 +393,7 @@ func (b *Beats) AcknowledgeSafe(pending map[uint64]Beat, slack time.Duration, ac
 // Watched is a session that has to give signs of life.
 type Watched struct {
 	*member.Session
-	// Alone: its silence ends only the session itself. That must not be earlier than lease, the longest one of its
+	// Alone: while its machine is heard, its silence ends only the session itself. That must not be earlier than lease, the longest one of its
 	// locks, which are released then.
 	Alone bool
 	Lease time.Duration

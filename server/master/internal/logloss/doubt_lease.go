@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -90,7 +91,7 @@ func (t *Doubt) leasesLeft() time.Duration {
 	now := t.Beats.RunningTime()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return max(t.leasesFrom+t.Cluster().Lock.ClusterLease+t.LookPeriod()-now, 0)
+	return max(t.leasesFrom+timing.LeaseRelease(t.Cluster().Lock.ClusterLease, 0)+t.LookPeriod()-now, 0)
 }
 
 // leasesOver is nothingLost for a leases-only cluster.

@@ -96,6 +96,7 @@ func (m *Model) addCluster(reply *gulmv1.StatusReply) {
 		waitForResume(reply.GetBreaker()),
 		waitForFailed(reply.GetNodes(), orReboot),
 		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
+		m.waitForLeft(),
 		m.waitForReturns(),
 		m.waitForLogins(),
 		m.waitForPower(),

@@ -6,6 +6,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
+	"lock_gulmd/server/state"
 )
 
 // ConflictText says, as the end of a sentence, whether two machines use a node's name.
@@ -28,9 +29,17 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 		if !refused || c.Conflict == master.NoConflict {
 			continue
 		}
+		if c.Conflict == master.PossibleConflict && m.needsNoFence(n.Name) {
+			continue // most likely a reboot. It waits for the end of a lease, which has its own record
+		}
 		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node has not logged out and is not fenced%s",
 			n.Name, c.Address, c.BootID, conflictTexts[c.Conflict])
 		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 	}
 	return out
+}
+
+func (m *Model) needsNoFence(node string) (unfenced bool) {
+	m.cfg.Machine.View(func(s *state.State) { unfenced = s.Unfenced(node) })
+	return unfenced
 }

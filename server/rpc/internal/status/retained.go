@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"lock_gulmd/proto/escape"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/journal"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
@@ -29,16 +32,44 @@ func (m *Model) EntryWaits(s *state.State, number uint32) string {
 		p, _ := s.Journals().Space(entry.Lockspace)
 		dirty := s.Journals().Dirty(&p)
 		return fmt.Sprintf("journal %d of node %s: %s", entry.JID, entry.Node, journalWaits(&p, entry.JID, &dirty[entry.JID]))
-	case entry.Until&retained.Fence != 0 && lease > 0:
+	case (entry.Until&retained.Fence != 0 || n.Fence.Revocable) && lease > 0:
 		return leaseText(entry.Node, m.leaseLeft(s, &n, state.Lease{Lockspace: entry.Lockspace, Time: lease}))
 	case entry.Until&retained.Blocked != 0:
 		return blockedText(entry.Node, entry.Until)
 	case entry.Until&retained.View != 0:
 		return "all members of the lockspace to stop: " + strings.Join(viewWaits(s, s.Views().View(entry.Lockspace)), "; ")
+	case isAbsent(&n):
+		return leftText(entry.Node, entry.Until)
 	case entry.Until&retained.Drop != 0:
 		return "replay or drop of what node " + entry.Node + " gave up"
 	}
 	return ""
+}
+
+// isAbsent reports whether a node has no sessions.
+func isAbsent(n *member.Node) bool { return n.State == member.LoggedOut || n.State == member.Fenced }
+
+// leftText says what the orphans or the withdrawn locks of an absent node wait for.
+func leftText(node string, until retained.Condition) string {
+	text := "replay or drop of what node " + node + " gave up"
+	if until&retained.Adoption != 0 {
+		text = "return of node " + node + ", which has logged out and left locks"
+	}
+	return fmt.Sprintf("%s (if it is permanently off: gulm_tool ack %s)", text, escape.Operands(node))
+}
+
+// waitForLeft describes the absent nodes with orphans or withdrawn locks. Nothing notices if their machines die.
+func (m *Model) waitForLeft() (out []*gulmv1.Wait) {
+	m.cfg.Machine.View(func(s *state.State) {
+		for _, n := range s.Members().Nodes() {
+			for _, until := range []retained.Condition{retained.Adoption, retained.Drop} {
+				if isAbsent(&n) && s.RetainedBy(n.Name, until) > 0 {
+					out = append(out, nodeWait(diagnosis.KindLeftLocks, n.Name, leftText(n.Name, until), sinceMillis(n.Since)))
+				}
+			}
+		}
+	})
+	return out
 }
 
 // blockedText says what must happen before a node that may still write counts as gone.

@@ -79,8 +79,10 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		out.Fence = fenceToWire(&n)
 	}
 	m.addLeases(s, &n, out)
+	if n.State != member.LoggedIn {
+		out.Locks = s.RetainedBy(name, retained.Acknowledgeable)
+	}
 	if n.State == member.Expired {
-		out.Locks = s.RetainedBy(name, retained.Blocked)
 		out.NeededForQuorum = m.needed(name, master.ServersAway(s))
 	}
 	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))

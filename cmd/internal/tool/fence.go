@@ -202,6 +202,11 @@ func (c *Cluster) checkStillPending(ctx context.Context, shown *gulmv1.Node) err
 		return err
 	}
 
+	if hasLeftLocks(now) != hasLeftLocks(shown) {
+		return gulmerr.New(gulmerr.ErrNotPending, "no fence of node %s is pending as it was shown: it is %s now%s",
+			shown.GetName(), NodeState(now.GetState()), latestFence(now.GetFence()))
+	}
+
 	before := shown.GetFence()
 	after := now.GetFence()
 	if after.GetIncarnation() != before.GetIncarnation() || after.GetWantedMs() != before.GetWantedMs() {

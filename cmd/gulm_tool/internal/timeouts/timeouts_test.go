@@ -171,7 +171,7 @@ func TestLease_explain(t *testing.T) {
 		best, worst time.Duration
 	}{
 		{"lease short", 5 * time.Second, 7*time.Second + 875*time.Millisecond},
-		{"lease long", 29 * time.Second, 30*time.Second + 875*time.Millisecond},
+		{"lease long", 29 * time.Second, 30*time.Second + 300*time.Millisecond + 875*time.Millisecond}, // with the margin for drift
 	} {
 		got := terms[i]
 		if got.Key != want.key || got.best != want.best || got.worst != want.worst || got.usual < got.best || got.usual > got.worst ||

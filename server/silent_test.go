@@ -96,8 +96,8 @@ func TestSilent_LeaseRunsAcrossFailovers(t *testing.T) {
 			w.AwaitMaster(time.Minute)
 			w.StartServer(master)
 		}
-		if waits := fmt.Sprint(w.status(w.Master()).GetWaits()); !strings.Contains(waits, "s left") {
-			t.Errorf("status shows no time: %s", waits)
+		if problems := fmt.Sprint(w.Diagnose().All(time.Now())); !strings.Contains(problems, "s left") {
+			t.Errorf("status shows no time: %s", problems)
 		}
 		if took := next.granted(2 * lease).Sub(last); took < lease || took > lease+lease/2 {
 			t.Errorf("granted after %v", took)

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,7 +47,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	case n.GetAwaitsOperator() && (!expired || n.GetNoAgents()):
 		x.kind = KindOperator
 	case n.GetNoAgents():
-		x.kind = KindLease
+		x.kind, x.details = KindLease, append(x.details, leasesLeft(n)...)
 	case n.GetNoFenceMethod():
 		x.kind, x.harmless = KindFenceManual, x.harmless && !n.GetUnaccounted()
 		x.details = []string{"The configuration has no fence method for it, and it may hold locks"}
@@ -63,6 +64,17 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.values = []string{"{devices}", deviceNames(x.reports)}
 	}
 	return []finding{x}
+}
+
+// leasesLeft says when the leases of an expired node end, as far as that is known.
+func leasesLeft(n *gulmv1.Node) (texts []string) {
+	for _, l := range n.GetLeases() {
+		if l.GetLeftMs() >= 0 {
+			left := time.Duration(l.GetLeftMs()) * time.Millisecond
+			texts = append(texts, fmt.Sprintf("Its lease in lockspace %q has %v left", l.GetLockspace(), left.Round(time.Second)))
+		}
+	}
+	return texts
 }
 
 // attachTime is how long after its login a session may be without a stream.

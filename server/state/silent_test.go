@@ -42,7 +42,7 @@ func (c *cluster) silence(heard int64) state.Expire {
 
 func (c *cluster) wantLeft(locks int, node member.State) {
 	c.Helper()
-	if got := int(c.Locks().Counts().Locks); got != locks || c.nodeOf("n1").State != node {
+	if got := c.Locks().Counts().Locks; got != locks || c.nodeOf("n1").State != node {
 		c.Fatalf("%d locks and n1 is %v, want %d and %v", got, c.nodeOf("n1").State, locks, node)
 	}
 	c.survives()

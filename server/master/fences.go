@@ -35,16 +35,15 @@ func (m *Master) Trust(node string, o fence.Outlet) fence.Trust { return m.devic
 // hasLeftLocks reports whether an absent node has left locks since its latest fence, which an acknowledgement releases.
 func (m *Master) hasLeftLocks(n *member.Node) (has bool) {
 	m.cfg.Machine.View(func(s *state.State) {
-		has = n.State != member.LoggedIn && s.RetainedBy(n.Name, retained.Acknowledgeable&^retained.Operator) > 0
+		has = n.State != member.LoggedIn && !s.NeedsOperator(n.Name) && s.RetainedBy(n.Name, retained.Acknowledgeable) > 0
 	})
 	return has
 }
 
 // Acknowledge confirms a node's fence at an operator's request: the fence of the given
 // incarnation, or with 0 the pending one. If the fence has succeeded already, it
-// releases the locks that wait for the operator as well (retained.PolicyManual), and all others of an absent
-// node that wait for no journal. While a doubt is
-// open it accounts for a node that is not logged in. Errors as for Do, and ErrUnknownNode,
+// releases the locks that wait for the operator as well (retained.PolicyManual), or else the orphans and withdrawn
+// locks of an absent node. While a doubt is open it accounts for a node that is not logged in. Errors as for Do, and ErrUnknownNode,
 // ErrNotPending.
 func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint64, operator string) error {
 	t, err := m.master()

@@ -12,14 +12,14 @@
 //	session withdrew from a mount              new entry: Journal
 //	session withdrew without a journal         new entry: Drop
 //	process ended and left persistent locks    new entry: Adoption
-//	job finished in a leases-only cluster      new entry: Hold, which the node's failure does not change
+//	job finished in a leases-only cluster      new entry: Hold, which no other event changes
 //	its minimum hold time is over or ended     clears Hold
 //	machine of the node shuts down             Boot in place of Adoption
 //	node logs in again without a boot          Adoption in place of Boot
 //	machine of the node has booted             clears Adoption and Boot of the node's entries
 //	fence of the node succeeded                clears Fence and Boot of the node's entries
 //	operator acknowledged the node's failure   clears Fence, Operator and Boot of the node's entries
-//	the same, and the node is absent           also clears Adoption, Drop and Hold
+//	operator acknowledged an absent node       also clears Adoption and Drop
 //	member of a view failed                    also View
 //	others stopped for a view without it       clears View of the session's entries in the lockspace
 //	lease of a lockspace ended                 clears all of the node's entries there
@@ -76,8 +76,8 @@ const (
 // protects may be touched, not even to recover it.
 const Blocked = Fence | Operator | Boot
 
-// Acknowledgeable are the conditions that an operator can clear for an absent node. The others wait for other nodes.
-const Acknowledgeable = Blocked | Drop | Adoption | Hold
+// Acknowledgeable are the conditions that an operator can clear for an absent node. The others wait for other nodes or for the time.
+const Acknowledgeable = Blocked | Drop | Adoption
 
 // Policy says what must have happened before the locks of a failed node are released.
 type Policy uint8
@@ -374,9 +374,7 @@ func (t *Table) Acknowledged(node string) {
 
 // Gone is Acknowledged for a node that is absent, so that none of its processes will adopt anything.
 func (t *Table) Gone(node string) {
-	ofNode := func(e *Entry) bool { return e.Node == node }
-	t.EndHolds(ofNode)
-	t.clear(Acknowledgeable, ofNode)
+	t.clear(Acknowledgeable, func(e *Entry) bool { return e.Node == node })
 }
 
 // LeaseEnded is for a failed node whose lease in a lockspace has ended.

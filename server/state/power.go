@@ -98,11 +98,11 @@ func (s *State) owePowerOn(node string, feeds []member.Feed, notBefore int64) {
 	}
 }
 
-// acknowledge is acknowledgeFailure, and cancels the power-on of the node: the operator has said that the machine
+// acknowledge is acknowledgeLeft, and cancels the power-on of the node: the operator has said that the machine
 // is off and stays off. That alone is enough for it to be accepted.
 func (s *State) acknowledge(c FenceAcknowledged, stamp int64) Result {
 	n, _ := s.members.Node(c.Node)
-	result := s.acknowledgeLeft(c, s.acknowledgeFailure(c, stamp))
+	result := s.acknowledgeLeft(c, stamp)
 	current := c.Incarnation == n.Incarnation || c.Incarnation == n.Fence.Incarnation
 	if result.Reason == reason.NotPending && n.PowerOnDue() && current {
 		s.note(Event{Kind: NodeAcknowledged, NodeID: c.NodeID, By: c.Operator})

@@ -11,7 +11,7 @@ import (
 // outage that is longer than the expiry time, so the node's sessions and locks stay untouched until something is released.
 
 // silentLevel is the level from which the state has Expire.Revocable, NodeReturn and LeaseEnded.Heard, and an
-// acknowledgement releases all that an absent node has left.
+// acknowledgement releases the orphans and withdrawn locks of an absent node.
 const silentLevel = 4
 
 // NodeReturn ends a revocable expiry, because a session of the node is back. Until it is committed the node has no stream, so
@@ -103,13 +103,15 @@ func (s *State) returnByLogin(req *member.LoginRequest, index uint64, stamp int6
 	return s.nodeReturn(NodeReturn{Term: s.term, NodeID: member.NodeID{Node: n.Name, Incarnation: n.Incarnation}}, index, stamp)
 }
 
-// acknowledgeLeft follows acknowledgeFailure, which gave the result. The operator has said that the machine is off, so
-// nothing that it has left waits for it any more.
-func (s *State) acknowledgeLeft(c FenceAcknowledged, result Result) Result {
+// acknowledgeLeft is acknowledgeFailure. If no failure of an absent node waits for the operator, it releases the orphans and
+// withdrawn locks instead: the machine is off for good. In place of a fence it must release no more than a fence would.
+func (s *State) acknowledgeLeft(c FenceAcknowledged, stamp int64) Result {
 	n, _ := s.members.Node(c.Node)
 	absent := n.State != member.LoggedIn && n.Incarnation == c.Incarnation
+	failed := n.State == member.Expired || s.waitsForOperator(c.Node)
+	result := s.acknowledgeFailure(c, stamp)
 	switch {
-	case s.Level() < silentLevel, !absent, !s.retained.Awaits(c.Node, retained.Acknowledgeable):
+	case s.Level() < silentLevel, !absent, failed, !s.retained.Awaits(c.Node, retained.Acknowledgeable):
 		return result
 	case result.Reason == reason.NotPending:
 		s.note(Event{Kind: NodeAcknowledged, NodeID: c.NodeID, By: c.Operator})

@@ -181,11 +181,6 @@ func TestAcknowledge_ReleasesWhatAnAbsentNodeHasLeft(t *testing.T) {
 	for name, leave := range map[string]func(*cluster){
 		"orphan":    func(c *cluster) { c.leaveOrphan("n1", false) },
 		"withdrawn": func(c *cluster) { c.withdrawAndLeave() },
-		"hold": func(c *cluster) {
-			session := c.enter("n1")
-			c.expect(session, lockOn("r", lock.EX), reason.None)
-			c.must(state.Logout{Session: session, HoldUntil: 1000})
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := raisedTo(t, 3)
@@ -216,4 +211,36 @@ func TestAcknowledge_JournalIsStillReplayed(t *testing.T) {
 	c.must(state.Logout{Session: session, Ended: true})
 	c.rejects(state.FenceAcknowledged{Term: 1, NodeID: c.id("n1"), Operator: "alice"}, reason.NotPending)
 	c.wantLeft(1, member.LoggedOut)
+}
+
+// The job has finished, whatever became of its machine. Without the hold another host would run it again.
+func TestAcknowledge_EndsNoMinimumHold(t *testing.T) {
+	c := raisedTo(t, 4)
+	session := c.enter("n1")
+	c.expect(session, lockOn("job", lock.EX), reason.None)
+	c.must(state.Logout{Session: session, HoldUntil: 1000})
+	c.rejects(state.FenceAcknowledged{Term: 1, NodeID: c.id("n1"), Operator: "alice"}, reason.NotPending)
+	c.leaveOrphan("n1", false)
+	c.wantLeft(2, member.LoggedOut)
+	c.must(state.FenceAcknowledged{Term: 1, NodeID: c.id("n1"), Operator: "alice"})
+	c.wantLeft(1, member.LoggedOut)
+}
+
+// Withdrawn locks protect data that nobody has recovered. An acknowledgement in place of a fence says nothing about that.
+func TestAcknowledge_OfAFailureKeepsWithdrawnLocks(t *testing.T) {
+	for _, fenced := range []bool{false, true} {
+		c := raisedTo(t, 4)
+		session := c.enter("n1")
+		manual := c.ask(session, state.Request{Op: state.OpJoin, Name: []byte("manual"), Policy: retained.PolicyManual}).Number
+		c.ask(session, state.Request{Op: state.OpLock, Lock: 9, Lockspace: manual, Name: []byte("m"), Mode: lock.EX})
+		c.expect(session, lockOn("r", lock.EX), reason.None)
+		c.expect(session, state.Request{Op: state.OpWithdraw, Name: []byte("r")}, reason.None)
+		if c.expire("n1"); fenced {
+			c.fence("n1")
+		}
+		for _, left := range []int{1, 0} {
+			c.must(state.FenceAcknowledged{Term: 1, NodeID: c.id("n1"), Operator: "alice"})
+			c.wantLeft(left, member.Fenced)
+		}
+	}
 }

@@ -31,7 +31,7 @@ func (e *Env) AckCommand(use string) *cobra.Command {
 		Short: "Confirm manually that a node is fenced",
 		Long: `Acknowledges the pending fence of NODE. You confirm that the host is powered off or disconnected
 from the shared storage, and its locks are released. If it can still write, data may be corrupted.
-This also releases the locks that an absent node has left, such as orphans and minimum holds.
+For an absent node without a pending fence, it releases the orphans and withdrawn locks. Minimum holds stay.
 
 Your user name is recorded. The lock servers do not power the host on afterwards.`,
 		Args: cobra.ExactArgs(1),

@@ -151,6 +151,27 @@ func TestLeftLocks(t *testing.T) {
 	}
 }
 
+// The prompt names all that the acknowledgement does.
+func TestPrompt(t *testing.T) {
+	for want, change := range map[string]func(*gulmv1.Node){
+		"retained until its lease ends": func(n *gulmv1.Node) { n.NoAgents = true },
+		"may have lost entries": func(n *gulmv1.Node) {
+			n.State, n.Fence, n.Locks, n.Unaccounted = gulmv1.NodeState_NODE_STATE_LOGGED_OUT, nil, 2, true
+		},
+		"is to be switched on": func(n *gulmv1.Node) {
+			n.State, n.Fence.State, n.Locks, n.PowerOnOwed = gulmv1.NodeState_NODE_STATE_FENCED, gulmv1.FenceState_FENCE_STATE_SUCCEEDED, 2, true
+		},
+	} {
+		c, _ := start(t)
+		for _, s := range c.Servers {
+			s.Set(func(s *tooltest.Script) { change(s.Status.Nodes[3]) })
+		}
+		if r := run(c, "fs01\n", "fs01"); r.Code != 0 || !strings.Contains(r.Stdout, want) {
+			t.Errorf("want %q: %+v", want, r)
+		}
+	}
+}
+
 // While the operator walks to the machine, the world goes on: what they confirm
 // must be what they were shown.
 func TestChangedMeanwhile(t *testing.T) {

@@ -115,7 +115,7 @@ func confirmResume(ctx context.Context, env *tool.Env) error {
 	}
 
 	nodes := slices.Clone(status.GetBreaker().GetMissingNodes())
-	for _, f := range status.GetPendingFences() {
+	for _, f := range agentFences(status) {
 		nodes = append(nodes, f.GetNode())
 	}
 	if !status.GetBreaker().GetPaused() || len(nodes) == 0 {

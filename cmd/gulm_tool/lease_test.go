@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 )
 
 // TestLease_fence: a fence that was replaced by the end of a lease is shown as such.
@@ -36,5 +37,37 @@ func TestExpire_LeasesOnly(t *testing.T) {
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Timeouts = &gulmv1.TimeoutsReply{ClusterLeaseMs: 30_000} })
 	if r := on(c, "expire", "--yes", "fs01", "--reason", "hangs"); r.Code != 0 || !strings.Contains(flat(r.Stdout), "when its leases expire") {
 		t.Errorf("%+v", r)
+	}
+}
+
+// No agent touches such a machine, and it may still run.
+func TestLease_NoWordOfAFence(t *testing.T) {
+	for _, test := range []struct {
+		state    gulmv1.NodeState
+		fence    gulmv1.FenceState
+		noAgents bool
+		operator bool
+		want     string
+	}{
+		{gulmv1.NodeState_NODE_STATE_EXPIRED, gulmv1.FenceState_FENCE_STATE_WANTED, false, false, "fence pending, round 0"},
+		{gulmv1.NodeState_NODE_STATE_EXPIRED, gulmv1.FenceState_FENCE_STATE_WANTED, true, false, "waits for its lease to end"},
+		{gulmv1.NodeState_NODE_STATE_EXPIRED, gulmv1.FenceState_FENCE_STATE_WANTED, true, true, "waits for the operator"},
+		{gulmv1.NodeState_NODE_STATE_FENCED, gulmv1.FenceState_FENCE_STATE_LEASE_ENDED, false, false, "timed out"},
+		{gulmv1.NodeState_NODE_STATE_FENCED, gulmv1.FenceState_FENCE_STATE_SUCCEEDED, false, false, "fenced"},
+	} {
+		f := &gulmv1.Fence{Node: "fs01", State: test.fence}
+		n := &gulmv1.Node{Name: "fs01", State: test.state, Fence: f, NoAgents: test.noAgents, AwaitsOperator: test.operator}
+		if row := strings.Join(nodeRows([]*gulmv1.Node{n})[1], " "); !strings.Contains(row, test.want) {
+			t.Errorf("the table says %q, want %q", row, test.want)
+		}
+		if !test.noAgents {
+			continue
+		}
+		var out bytes.Buffer
+		v := &view{Cluster: &diagnosis.Cluster{Best: &gulmv1.StatusReply{Nodes: []*gulmv1.Node{n}, PendingFences: []*gulmv1.Fence{f}}}}
+		v.printFences(&out)
+		if err := printNode(&out, n, nil); err != nil || strings.Contains(out.String(), "pending") {
+			t.Errorf("status and nodeinfo say %q, %v", out.String(), err)
+		}
 	}
 }

@@ -138,7 +138,7 @@ func outletName(o *gulmv1.FenceOutlet) string {
 }
 
 func printLedger(w io.Writer, n *gulmv1.FenceLedger) error {
-	rows := [][]string{{"node:", tool.Line(n.GetNode())}, {"state:", tool.NodeState(n.GetState())}, {"fence:", fenceWords(n.GetFence())}}
+	rows := [][]string{{"node:", tool.Line(n.GetNode())}, {"state:", tool.StateOf(n.GetState(), n.GetFence())}, {"fence:", fenceWords(n.GetFence())}}
 	if n.GetWaitsFor() != "" {
 		rows = append(rows, []string{"waits for:", tool.Line(n.GetWaitsFor())})
 	}

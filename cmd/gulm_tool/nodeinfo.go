@@ -62,17 +62,21 @@ prints the node as one object.`,
 }
 
 func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
+	fence := fenceWords(n.GetFence())
+	if n.GetNoAgents() {
+		fence = fmt.Sprintf("none; it %s: %s", tool.WithoutAgents(n), tool.Line(n.GetFence().GetReason()))
+	}
 	rows := [][]string{
 		{"node:", tool.Line(n.GetName())},
 		{"address:", tool.Line(n.GetAddress())},
 		{"lock server:", yesNo(n.GetServer())},
-		{"state:", tool.NodeState(n.GetState())},
+		{"state:", tool.StateOf(n.GetState(), n.GetFence())},
 		{"since:", tool.Stamp(n.GetSinceMs())},
 		{"incarnation:", strconv.FormatUint(n.GetIncarnation(), 10)},
 		{"boot id:", tool.Line(n.GetBootId())},
 		{"last beat:", tool.Ago(n.GetLastBeatMs())},
 		{"locks:", strconv.FormatUint(n.GetLocks(), 10)},
-		{"fence:", fenceWords(n.GetFence())},
+		{"fence:", fence},
 	}
 	if n.GetAwaitsOperator() {
 		rows = append(rows, []string{"operator:", tool.AwaitsOperator(n)})

@@ -246,8 +246,15 @@ func differingFiles(keys []string) string {
 // shownAttempts is how many attempts to fence a node the status shows; "fence show" has all.
 const shownAttempts = 3
 
+// agentFences returns the pending fences without those of nodes that only wait for a lease or the operator.
+func agentFences(s *gulmv1.StatusReply) []*gulmv1.Fence {
+	return slices.DeleteFunc(slices.Clone(s.GetPendingFences()), func(f *gulmv1.Fence) bool {
+		return slices.ContainsFunc(s.GetNodes(), func(n *gulmv1.Node) bool { return n.GetNoAgents() && n.GetName() == f.GetNode() })
+	})
+}
+
 func (v *view) printFences(w io.Writer) {
-	fences := v.Best.GetPendingFences()
+	fences := agentFences(v.Best)
 	if len(fences) == 0 {
 		return
 	}
@@ -283,12 +290,14 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 		if standbys := forwardedBy(n); len(standbys) > 0 {
 			notes = append(notes, "reaches the master only through "+tool.Line(strings.Join(standbys, ", ")))
 		}
-		if f := n.GetFence(); f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED {
+		if n.GetNoAgents() {
+			notes = append(notes, tool.WithoutAgents(n))
+		} else if f := n.GetFence(); f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED {
 			notes = append(notes, fmt.Sprintf("fence pending, round %d", f.GetRounds()))
 		}
 
 		rows = append(rows, []string{
-			tool.Line(n.GetName()), tool.NodeState(n.GetState()), strconv.FormatUint(n.GetIncarnation(), 10),
+			tool.Line(n.GetName()), tool.StateOf(n.GetState(), n.GetFence()), strconv.FormatUint(n.GetIncarnation(), 10),
 			strconv.Itoa(len(n.GetSessions())), strconv.FormatUint(n.GetLocks(), 10), tool.Ago(n.GetLastBeatMs()),
 			tool.Stamp(n.GetSinceMs()), strings.Join(notes, "; "),
 		})

@@ -160,7 +160,8 @@ func busyNodes(nodes []*gulmv1.Node) [][]string {
 	rows := [][]string{{"NODE", "STATE", "LOCKS", "LAST BEAT", "SINCE"}}
 	for _, n := range nodes[:min(len(nodes), topNodes)] {
 		rows = append(rows, []string{
-			tool.Line(n.GetName()), tool.NodeState(n.GetState()), strconv.FormatUint(n.GetLocks(), 10), tool.Ago(n.GetLastBeatMs()), tool.Stamp(n.GetSinceMs()),
+			tool.Line(n.GetName()), tool.StateOf(n.GetState(), n.GetFence()), strconv.FormatUint(n.GetLocks(), 10),
+			tool.Ago(n.GetLastBeatMs()), tool.Stamp(n.GetSinceMs()),
 		})
 	}
 	return rows

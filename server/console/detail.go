@@ -136,6 +136,8 @@ type NodeDetail struct {
 	Incarnation uint64    `json:"incarnation"`
 	Locks       uint64    `json:"locks"`
 	Programs    []Program `json:"programs"`
+	// TimedOut is as in Node.
+	TimedOut bool `json:"timed_out"`
 	// Fence is the pending or latest one; Tries are its newest attempts.
 	Fence   string   `json:"fence"`
 	Tries   []Event  `json:"tries"`
@@ -159,7 +161,7 @@ func nodeDetail(best *gulmv1.StatusReply, name string) *NodeDetail {
 	n := best.GetNodes()[i]
 	out := &NodeDetail{
 		Name: name, Address: n.GetAddress(), State: word(n.GetState(), "NODE_STATE_"), SinceMs: n.GetSinceMs(), Incarnation: n.GetIncarnation(),
-		Locks: n.GetLocks(), Programs: []Program{}, Tries: []Event{},
+		Locks: n.GetLocks(), Programs: []Program{}, Tries: []Event{}, TimedOut: hasTimedOut(n),
 		Command: []string{"gulm_tool nodeinfo " + escape.Operands(name), "gulm_tool locks --node " + escape.ShellWord(name)},
 	}
 	for _, x := range n.GetSessions()[:min(len(n.GetSessions()), maxQueue)] {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 )
 
 // TestIncidents: the steps of an incident come from events, which a new master has as well: also the replay of a journal
@@ -61,6 +62,16 @@ fence 1000-4000, replay 4000-5000, away 5000-9000
 		}
 		if got := fmt.Sprintf("%s. %s\n%s\n%s", x.Title, x.Story, strings.Join(phases, ", "), strings.Join(steps, "\n")); got != test.want {
 			t.Errorf("after %d events:\n%s\nwant:\n%s", test.events, got, test.want)
+		}
+	}
+}
+
+func TestTimedOut(t *testing.T) {
+	for state, want := range map[gulmv1.FenceState]bool{gulmv1.FenceState_FENCE_STATE_LEASE_ENDED: true, gulmv1.FenceState_FENCE_STATE_SUCCEEDED: false} {
+		best := &gulmv1.StatusReply{Nodes: []*gulmv1.Node{{Name: "n1", State: gulmv1.NodeState_NODE_STATE_FENCED, Fence: &gulmv1.Fence{State: state}}}}
+		row, detail := nodes(&diagnosis.Cluster{Best: best}, &scene{best: best})[0], nodeDetail(best, "n1")
+		if row.TimedOut != want || detail.TimedOut != want || row.State != "fenced" {
+			t.Errorf("%v: %+v and %+v", state, row, detail)
 		}
 	}
 }

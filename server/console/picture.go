@@ -76,6 +76,8 @@ type Node struct {
 	Locks    uint64 `json:"locks"`
 	Waits    int    `json:"waits"`
 	Note     string `json:"note"`
+	// TimedOut: State is fenced, but the expiry has ended without a fence.
+	TimedOut bool `json:"timed_out"`
 }
 
 // Config has the sources of the picture.
@@ -184,7 +186,7 @@ func nodes(c *diagnosis.Cluster, s *scene) []Node {
 		}
 		x := Node{
 			Name: n.GetName(), State: word(n.GetState(), "NODE_STATE_"), SinceMs: n.GetSinceMs(), BeatMs: n.GetLastBeatMs(),
-			Locks: n.GetLocks(), Waits: s.waiting[n.GetName()],
+			Locks: n.GetLocks(), Waits: s.waiting[n.GetName()], TimedOut: hasTimedOut(n),
 		}
 		for _, session := range sessions {
 			x.ExpiryMs = max(x.ExpiryMs, session.GetExpiryMs())
@@ -204,6 +206,11 @@ func nodes(c *diagnosis.Cluster, s *scene) []Node {
 		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), cmp.Compare(min(len(b.Note), 1), min(len(a.Note), 1)))
 	})
 	return out
+}
+
+// hasTimedOut reports whether a node counts as fenced although its machine was not touched.
+func hasTimedOut(n *gulmv1.Node) bool {
+	return n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED
 }
 
 // word turns a constant of the protocol into words, as in "logged in".

@@ -153,7 +153,8 @@ func (c *Cluster) pending(ctx context.Context, name string) (*gulmv1.Node, error
 		}
 		pending := n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_WANTED || n.GetAwaitsOperator()
 		if !pending && !hasLeftLocks(n) && !mayHoldLost(n) && !n.GetPowerOnOwed() {
-			return nil, gulmerr.New(gulmerr.ErrNotPending, "no fence of node %s is pending: it is %s%s", name, NodeState(n.GetState()), latestFence(n.GetFence()))
+			return nil, gulmerr.New(gulmerr.ErrNotPending, "no fence of node %s is pending: it is %s%s",
+				name, StateOf(n.GetState(), n.GetFence()), latestFence(n.GetFence()))
 		}
 		return n, nil
 	}
@@ -204,7 +205,7 @@ func (c *Cluster) checkStillPending(ctx context.Context, shown *gulmv1.Node) err
 
 	if hasLeftLocks(now) != hasLeftLocks(shown) {
 		return gulmerr.New(gulmerr.ErrNotPending, "no fence of node %s is pending as it was shown: it is %s now%s",
-			shown.GetName(), NodeState(now.GetState()), latestFence(now.GetFence()))
+			shown.GetName(), StateOf(now.GetState(), now.GetFence()), latestFence(now.GetFence()))
 	}
 
 	before := shown.GetFence()
@@ -223,18 +224,12 @@ func (c *Cluster) checkStillPending(ctx context.Context, shown *gulmv1.Node) err
 func printPending(w io.Writer, n *gulmv1.Node) {
 	f := n.GetFence()
 	switch {
+	case f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED && n.GetNoAgents():
+		fmt.Fprintf(w, "node %s is expired (incarnation %d) and %s\n", Line(n.GetName()), n.GetIncarnation(), WithoutAgents(n))
 	case f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED:
 		fmt.Fprintf(w, "node %s is expired (incarnation %d) and its fence is pending\n", Line(n.GetName()), n.GetIncarnation())
-	case hasLeftLocks(n):
-		fmt.Fprintf(w, "node %s is %s and has left %s; your acknowledgement releases what waits for no journal\n",
-			Line(n.GetName()), NodeState(n.GetState()), Count(max(n.GetLocks(), n.GetAwaitsBoot()), "lock"))
-		return
-	case !n.GetAwaitsOperator() && !mayHoldLost(n):
-		fmt.Fprintf(w, "node %s is %s and is to be switched on after its fence; your acknowledgement cancels that\n", Line(n.GetName()), NodeState(n.GetState()))
-		return
 	case !n.GetAwaitsOperator():
-		fmt.Fprintf(w, "node %s is %s; the lock servers may have lost entries of their log, and it may hold locks that were in them\n",
-			Line(n.GetName()), NodeState(n.GetState()))
+		printAbsent(w, n)
 		return
 	default:
 		what := "its locks under the policy manual wait for your acknowledgement"
@@ -242,7 +237,7 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 			what = "it gets its access to the storage back when it has rebooted, or when you acknowledge that nothing of that incarnation can still write"
 		}
 		fmt.Fprintf(w, "node %s is %s; the fence of its incarnation %d succeeded by %s, and %s\n",
-			Line(n.GetName()), NodeState(n.GetState()), f.GetIncarnation(), Line(f.GetBy()), what)
+			Line(n.GetName()), StateOf(n.GetState(), n.GetFence()), f.GetIncarnation(), Line(f.GetBy()), what)
 	}
 
 	_ = Table(w, "  ", [][]string{
@@ -255,10 +250,34 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 	ShowAttempts(w, "    ", f)
 }
 
+// printAbsent prints each effect that an acknowledgement has on a node without a pending failure.
+func printAbsent(w io.Writer, n *gulmv1.Node) {
+	node := fmt.Sprintf("node %s is %s", Line(n.GetName()), StateOf(n.GetState(), n.GetFence()))
+	if hasLeftLocks(n) {
+		fmt.Fprintf(w, "%s and has left %s; your acknowledgement releases what waits for no journal\n", node, Count(max(n.GetLocks(), n.GetAwaitsBoot()), "lock"))
+	}
+	if mayHoldLost(n) {
+		fmt.Fprintf(w, "%s; the lock servers may have lost entries of their log, and it may hold locks that were in them\n", node)
+	}
+	if n.GetPowerOnOwed() {
+		fmt.Fprintf(w, "%s and is to be switched on after its fence; your acknowledgement cancels that\n", node)
+	}
+}
+
+// WithoutAgents says what an expired node waits for that no agent fences.
+func WithoutAgents(n *gulmv1.Node) string {
+	if n.GetAwaitsOperator() {
+		return "waits for the operator"
+	}
+	return "waits for its lease to end"
+}
+
 // describeLocks returns the number of retained locks and the conditions for their
 // release.
 func describeLocks(n *gulmv1.Node) string {
 	switch {
+	case !n.GetAwaitsOperator() && n.GetNoAgents():
+		return fmt.Sprintf("%d, retained until its lease ends or you acknowledge", n.GetLocks())
 	case !n.GetAwaitsOperator():
 		return fmt.Sprintf("%d, retained until the fence succeeds or is acknowledged", n.GetLocks())
 	case n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_WANTED && n.GetNoAgents():

@@ -16,7 +16,7 @@ const leastNote = 44
 // stateColours are the colours of cells that say how something is.
 var stateColours = map[string]Colour{
 	"expired": Red, "failed": Red, "dirty": Red, "revoked": Red, "REFUSED": Red, "fenced": Yellow, "wanted": Yellow, "stopping": Yellow,
-	"ends soon": Yellow, "waiting": Yellow, "converting": Yellow, "arbitrating": Yellow, "pending": Yellow, "master": Green,
+	"timed out": Yellow, "ends soon": Yellow, "waiting": Yellow, "converting": Yellow, "arbitrating": Yellow, "pending": Yellow, "master": Green,
 }
 
 // Table writes rows of cells in aligned columns, each line after indent. A row is always one line, so that grep and awk

@@ -16,6 +16,14 @@ func Role(r gulmv1.ServerRole) string { return word(r.String(), "SERVER_ROLE_") 
 // NodeState returns the words for a node's state, as in "logged in".
 func NodeState(s gulmv1.NodeState) string { return word(s.String(), "NODE_STATE_") }
 
+// StateOf is NodeState for people. The protocol also calls a node fenced whose machine nobody has touched.
+func StateOf(s gulmv1.NodeState, latest *gulmv1.Fence) string {
+	if s == gulmv1.NodeState_NODE_STATE_FENCED && latest.GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED {
+		return "timed out"
+	}
+	return NodeState(s)
+}
+
 // FenceState returns the word for a fence's state.
 func FenceState(s gulmv1.FenceState) string { return word(s.String(), "FENCE_STATE_") }
 

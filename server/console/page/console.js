@@ -156,6 +156,8 @@ function drawWaits(p) {
 // --- the last hour ------------------------------------------------------------------------------------
 
 const HOUR = 3600000;
+const stateOf = n => n.state === 'expired' ? 'failed' : n.timed_out ? 'timed out' : n.state;
+
 const phaseNames = {fence: 'not fenced, locks retained', replay: 'journal to be replayed', away: 'not back'};
 
 // band draws the phases of an incident within the hour, in percent of its width.
@@ -209,7 +211,7 @@ function drawNodes(p) {
     add('p', {class: 'quiet'}, !here.length ? 'No node is logged in.' : p.master ? onSilence : `Last state known to ${p.view}.`),
     here.length ? table(['Node', 'State', 'Last heartbeat', '#Locks', '#Waits'], nodes.map(n => add('tr', {},
       add('th', {scope: 'row'}, nodeLink(n.name)),
-      add('td', {}, add('span', {class: n.state === 'expired' ? 'bad' : undefined}, n.state === 'expired' ? 'failed' : n.state),
+      add('td', {}, add('span', {class: n.state === 'expired' ? 'bad' : undefined}, stateOf(n)),
         n.state === 'expired' || n.state === 'fenced' ? [' for ', since(n.since_ms)] : null, n.note ? add('small', {}, n.note) : null),
       add('td', {class: 'beats'}, beat(n)),
       add('td', {class: 'number'}, n.locks.toLocaleString('en'), n.state === 'expired' && n.locks ? add('small', {}, 'retained') : null),
@@ -233,7 +235,7 @@ function lockDetail(l) {
 
 function nodeDetail(n) {
   return [
-    add('h2', {id: 'detail-title'}, n.name), add('p', {class: 'quiet'}, [n.address, n.state === 'expired' ? 'failed' : n.state, n.incarnation ? 'incarnation ' + n.incarnation : ''].filter(Boolean).join(', '), n.since_ms ? [', for ', since(n.since_ms)] : null),
+    add('h2', {id: 'detail-title'}, n.name), add('p', {class: 'quiet'}, [n.address, stateOf(n), n.incarnation ? 'incarnation ' + n.incarnation : ''].filter(Boolean).join(', '), n.since_ms ? [', for ', since(n.since_ms)] : null),
     add('h3', {}, count(n.locks, 'lock')),
     n.programs.length ? add('ul', {}, n.programs.map(x => add('li', {}, x.process, `: ${count(x.locks, 'lock')}, for `, since(x.since_ms), x.note ? add('small', {class: 'bad'}, x.note) : null))) : null,
     n.fence ? [add('h3', {}, 'Latest failure'), add('p', {}, n.fence), add('ol', {}, n.tries.map(t => add('li', {class: t.bad ? 'bad' : undefined}, clock(t.at_ms, true), ' ', t.text)))] : null,

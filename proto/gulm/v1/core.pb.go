@@ -451,7 +451,8 @@ type LoginRequest struct {
 	// The process goes on with the session of one that has ended. The servers ignore requests of that one which
 	// they have not applied yet, and end those for byte ranges that wait. Attached.applied says where the
 	// numbers go on.
-	TakesOver     bool `protobuf:"varint,26,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"`
+	TakesOver     bool         `protobuf:"varint,26,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"`
+	Machine       *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -582,6 +583,13 @@ func (x *LoginRequest) GetTakesOver() bool {
 		return x.TakesOver
 	}
 	return false
+}
+
+func (x *LoginRequest) GetMachine() *MachineSeen {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
 }
 
 // KnownWatchdog is what the servers have recorded of a session's watchdog.
@@ -763,8 +771,10 @@ type LoginReply struct {
 	NoOrphans bool `protobuf:"varint,11,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
 	// Set in a leases-only cluster: the longest lease that a lockspace may have, and the one that gulm_tool run requests.
 	ClusterLeaseMs int64 `protobuf:"varint,160,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The login is not later in the log than this.
+	Position      *LogPosition `protobuf:"bytes,170,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoginReply) Reset() {
@@ -881,6 +891,13 @@ func (x *LoginReply) GetClusterLeaseMs() int64 {
 	return 0
 }
 
+func (x *LoginReply) GetPosition() *LogPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
 type LogoutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -900,7 +917,8 @@ type LogoutRequest struct {
 	AfterJobs bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
 	// From the node daemon, and only in a leases-only cluster: the rest of a finished job's minimum hold time, for which
 	// the servers retain its locks. MAX_SESSIONS while they keep that many holds.
-	HoldMs        int64 `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	HoldMs        int64        `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	Machine       *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -984,10 +1002,19 @@ func (x *LogoutRequest) GetHoldMs() int64 {
 	return 0
 }
 
+func (x *LogoutRequest) GetMachine() *MachineSeen {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
+}
+
 type LogoutReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For the node daemon: no ended process has left locks to the node.
-	NoOrphans     bool `protobuf:"varint,1,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
+	NoOrphans bool `protobuf:"varint,1,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
+	// The logout is not later in the log than this.
+	Position      *LogPosition `protobuf:"bytes,170,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1027,6 +1054,13 @@ func (x *LogoutReply) GetNoOrphans() bool {
 		return x.NoOrphans
 	}
 	return false
+}
+
+func (x *LogoutReply) GetPosition() *LogPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
 }
 
 type NodesRequest struct {
@@ -1195,9 +1229,11 @@ type Node struct {
 	// Locks and byte ranges that wait for the operator.
 	Awaiting uint64 `protobuf:"varint,71,opt,name=awaiting,proto3" json:"awaiting,omitempty"`
 	// True while the servers may have lost entries of their log, and this node has not shown
-	// yet that it holds nothing that was lost. Unless it is logged in, AcknowledgeFence says
+	// that it has seen none of them. Unless it is logged in, AcknowledgeFence says
 	// that it is off.
 	Unaccounted bool `protobuf:"varint,72,opt,name=unaccounted,proto3" json:"unaccounted,omitempty"`
+	// True while its machine is known to have seen entries that the servers have lost. It must be fenced, rebooted or acknowledged.
+	AheadOfLog bool `protobuf:"varint,170,opt,name=ahead_of_log,json=aheadOfLog,proto3" json:"ahead_of_log,omitempty"`
 	// Locks that programs left behind when the machine shut down, and that wait until it has booted.
 	AwaitsBoot uint64 `protobuf:"varint,73,opt,name=awaits_boot,json=awaitsBoot,proto3" json:"awaits_boot,omitempty"`
 	// The lockspaces under POLICY_LEASE that the node has joined; of an expired node
@@ -1212,7 +1248,7 @@ type Node struct {
 	// True while the master is to switch it on after a fence. An acknowledgement cancels that.
 	PowerOnOwed bool      `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
 	Departure   Departure `protobuf:"varint,150,opt,name=departure,proto3,enum=gulm.v1.Departure" json:"departure,omitempty"`
-	// It is expired, and the configuration has no fence method for it.
+	// It is expired or ahead_of_log, and the configuration has no fence method for it.
 	NoFenceMethod bool `protobuf:"varint,160,opt,name=no_fence_method,json=noFenceMethod,proto3" json:"no_fence_method,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1356,6 +1392,13 @@ func (x *Node) GetAwaiting() uint64 {
 func (x *Node) GetUnaccounted() bool {
 	if x != nil {
 		return x.Unaccounted
+	}
+	return false
+}
+
+func (x *Node) GetAheadOfLog() bool {
+	if x != nil {
+		return x.AheadOfLog
 	}
 	return false
 }
@@ -2041,7 +2084,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xbf\x03\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xf0\x03\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2058,7 +2101,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\bhardware\x18\x18 \x01(\tR\bhardware\x12*\n" +
 	"\aprogram\x18\x19 \x01(\v2\x10.gulm.v1.ProgramR\aprogram\x12\x1d\n" +
 	"\n" +
-	"takes_over\x18\x1a \x01(\bR\ttakesOver\"X\n" +
+	"takes_over\x18\x1a \x01(\bR\ttakesOver\x12/\n" +
+	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"X\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
@@ -2072,7 +2116,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"lockspaces\x18\x06 \x03(\tR\n" +
 	"lockspaces\x12\x19\n" +
-	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\xab\x03\n" +
+	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\xde\x03\n" +
 	"\n" +
 	"LoginReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -2088,7 +2132,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	" \x01(\v2\x16.gulm.v1.KnownWatchdogR\bwatchdog\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
-	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\"\xc3\x01\n" +
+	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\x121\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xf4\x01\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2097,10 +2142,12 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
 	"after_jobs\x18\x06 \x01(\bR\tafterJobs\x12\x18\n" +
-	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\",\n" +
+	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\x12/\n" +
+	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"_\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
-	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\"w\n" +
+	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\x121\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"w\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
 	"\bfence_of\x18\x02 \x01(\tR\afenceOf\x12\x1a\n" +
@@ -2111,7 +2158,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\xad\x06\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\xd0\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2130,7 +2177,9 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0fawaits_operator\x18) \x01(\bR\x0eawaitsOperator\x12\x1b\n" +
 	"\tno_agents\x18F \x01(\bR\bnoAgents\x12\x1a\n" +
 	"\bawaiting\x18G \x01(\x04R\bawaiting\x12 \n" +
-	"\vunaccounted\x18H \x01(\bR\vunaccounted\x12\x1f\n" +
+	"\vunaccounted\x18H \x01(\bR\vunaccounted\x12!\n" +
+	"\fahead_of_log\x18\xaa\x01 \x01(\bR\n" +
+	"aheadOfLog\x12\x1f\n" +
 	"\vawaits_boot\x18I \x01(\x04R\n" +
 	"awaitsBoot\x12&\n" +
 	"\x06leases\x18< \x03(\v2\x0e.gulm.v1.LeaseR\x06leases\x12\x16\n" +
@@ -2263,9 +2312,11 @@ var file_gulm_v1_core_proto_goTypes = []any{
 	(*WatchReply)(nil),    // 20: gulm.v1.WatchReply
 	(ServerRole)(0),       // 21: gulm.v1.ServerRole
 	(*ServerAddress)(nil), // 22: gulm.v1.ServerAddress
-	(NodeState)(0),        // 23: gulm.v1.NodeState
-	(*ProbeTrouble)(nil),  // 24: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),       // 25: gulm.v1.Keepers
+	(*MachineSeen)(nil),   // 23: gulm.v1.MachineSeen
+	(*LogPosition)(nil),   // 24: gulm.v1.LogPosition
+	(NodeState)(0),        // 25: gulm.v1.NodeState
+	(*ProbeTrouble)(nil),  // 26: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),       // 27: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
 	21, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
@@ -2273,37 +2324,41 @@ var file_gulm_v1_core_proto_depIdxs = []int32{
 	22, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
 	0,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
 	8,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
-	0,  // 5: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
-	1,  // 6: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	22, // 7: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	7,  // 8: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	14, // 9: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	23, // 10: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	16, // 11: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	17, // 12: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	15, // 13: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	2,  // 14: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
-	24, // 15: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	8,  // 16: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	25, // 17: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	3,  // 18: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	18, // 19: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	14, // 20: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	4,  // 21: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	6,  // 22: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	10, // 23: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	12, // 24: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	19, // 25: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	5,  // 26: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	9,  // 27: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	11, // 28: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	13, // 29: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	20, // 30: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	26, // [26:31] is the sub-list for method output_type
-	21, // [21:26] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	23, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
+	0,  // 6: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
+	1,  // 7: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
+	22, // 8: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	7,  // 9: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	24, // 10: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
+	23, // 11: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
+	24, // 12: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
+	14, // 13: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	25, // 14: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	16, // 15: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	17, // 16: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	15, // 17: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	2,  // 18: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	26, // 19: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	8,  // 20: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	27, // 21: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	3,  // 22: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	18, // 23: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	14, // 24: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	4,  // 25: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	6,  // 26: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	10, // 27: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	12, // 28: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	19, // 29: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	5,  // 30: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	9,  // 31: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	11, // 32: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	13, // 33: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	20, // 34: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	30, // [30:35] is the sub-list for method output_type
+	25, // [25:30] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }

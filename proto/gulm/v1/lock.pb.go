@@ -550,14 +550,15 @@ type SessionRequest struct {
 	// With a heartbeat of a node daemon: the sessions of its programs that are stopped, up to 1024, for
 	// display.
 	Stopped []uint64 `protobuf:"varint,67,rep,packed,name=stopped,proto3" json:"stopped,omitempty"`
-	// The answer to SessionReply.report, in as many messages as are needed.
+	// The answer to SessionReply.report.
 	Holdings *Holdings `protobuf:"bytes,66,opt,name=holdings,proto3" json:"holdings,omitempty"`
-	// Of a node daemon: its programs, with `attach`, and with each heartbeat while Attached.doubt. As
-	// long as the servers may have lost entries, each of them must attach, end or be vouched for before
-	// anything is granted, and the servers log out those that are not listed.
+	// Of a node daemon: its programs, with `attach`, and with each heartbeat while Attached.doubt.
 	Programs *Programs `protobuf:"bytes,68,opt,name=programs,proto3" json:"programs,omitempty"`
-	// Of a node daemon, whenever it sends `programs`.
+	// Of a node daemon, whenever it sends `programs`. Servers after release 0.3.0 read it only if `machine` is missing.
 	Vouch *Vouch `protobuf:"bytes,80,opt,name=vouch,proto3" json:"vouch,omitempty"`
+	// With `attach`, and with each heartbeat while Attached.doubt; not from a program. Without it the servers judge the
+	// machine by the position in `attach`, and by `vouch`.
+	Machine *MachineSeen `protobuf:"bytes,150,opt,name=machine,proto3" json:"machine,omitempty"`
 	// With a heartbeat: the lock servers that do not answer on all their addresses, and of a node daemon the other members
 	// of its kernel lockspaces, up to 64. They are only in the master's memory.
 	SilentPeers []*SilentPeer `protobuf:"bytes,69,rep,name=silent_peers,json=silentPeers,proto3" json:"silent_peers,omitempty"`
@@ -667,6 +668,13 @@ func (x *SessionRequest) GetPrograms() *Programs {
 func (x *SessionRequest) GetVouch() *Vouch {
 	if x != nil {
 		return x.Vouch
+	}
+	return nil
+}
+
+func (x *SessionRequest) GetMachine() *MachineSeen {
+	if x != nil {
+		return x.Machine
 	}
 	return nil
 }
@@ -1309,7 +1317,7 @@ func (x *Attach) GetListSettled() bool {
 	return false
 }
 
-// Holdings are what a session holds and waits for.
+// Holdings are what a session holds and waits for. Only servers up to release 0.3.0 ask for them.
 type Holdings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Locks []*HeldLock            `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
@@ -2122,8 +2130,8 @@ type SessionReply struct {
 	Shed bool `protobuf:"varint,15,opt,name=shed,proto3" json:"shed,omitempty"`
 	// With `shed`: a cache that is expensive to drop, such as a kernel's, may stay if it has fewer locks than this.
 	ShedAbove uint64 `protobuf:"varint,50,opt,name=shed_above,json=shedAbove,proto3" json:"shed_above,omitempty"`
-	// Before `attached`: the session has seen entries that the servers have lost. It sends
-	// its holdings. If it holds something that the servers do not know, its node is expired.
+	// Only from servers up to release 0.3.0, before `attached`: the session has seen entries that the servers have lost. It
+	// sends its holdings. If it holds something that the servers do not know, its node is expired.
 	Report bool `protobuf:"varint,41,opt,name=report,proto3" json:"report,omitempty"`
 	// All lock servers, once at the beginning of a stream and again when they change; else empty.
 	Servers []*ServerAddress `protobuf:"bytes,42,rep,name=servers,proto3" json:"servers,omitempty"`
@@ -2136,7 +2144,9 @@ type SessionReply struct {
 	// replaced master may have missed requests of the earlier process. Any event for a lock takes it off the list.
 	Settled []*HeldLock `protobuf:"bytes,46,rep,name=settled,proto3" json:"settled,omitempty"`
 	// The first heartbeat of another session of this node is not acknowledged before the next one of this session. A hint to send that now.
-	BeatWanted    bool `protobuf:"varint,60,opt,name=beat_wanted,json=beatWanted,proto3" json:"beat_wanted,omitempty"`
+	BeatWanted bool `protobuf:"varint,60,opt,name=beat_wanted,json=beatWanted,proto3" json:"beat_wanted,omitempty"`
+	// If the message has replies or events and no `index`: none of them comes from a later log index than this one.
+	NewestIndex   uint64 `protobuf:"varint,150,opt,name=newest_index,json=newestIndex,proto3" json:"newest_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2274,6 +2284,13 @@ func (x *SessionReply) GetBeatWanted() bool {
 		return x.BeatWanted
 	}
 	return false
+}
+
+func (x *SessionReply) GetNewestIndex() uint64 {
+	if x != nil {
+		return x.NewestIndex
+	}
+	return 0
 }
 
 // JournalEvent is an event of a mount; repeated after a resume.
@@ -2453,14 +2470,13 @@ type Attached struct {
 	// those before all other results of this stream, and before its indexes.
 	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
 	Term    uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// Up to here the session has seen this log; it is less than Attach.seen_index if the
-	// servers have lost entries. Events after it are repeated.
+	// Up to here the session has seen this log. Events after it are repeated.
 	SeenIndex uint64 `protobuf:"varint,3,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	// Nothing is granted yet, because the servers may have lost entries: the session sends
 	// heartbeats, and no requests until another `attached` comes.
 	Doubt bool `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
-	// After a report: the locks that the servers have otherwise than the session. If `applied`
-	// is less than Attach.confirmed, the session numbers its requests from there again.
+	// These three come only from servers up to release 0.3.0. After a report: the locks that the servers have otherwise than
+	// the session. If `applied` is less than Attach.confirmed, the session numbers its requests from there again.
 	Lost      bool        `protobuf:"varint,5,opt,name=lost,proto3" json:"lost,omitempty"`
 	Differing []*HeldLock `protobuf:"bytes,6,rep,name=differing,proto3" json:"differing,omitempty"`
 	// Zeros for none.
@@ -2476,7 +2492,9 @@ type Attached struct {
 	Ordered bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	// Lost entries may have granted tokens up to this one, 0 for none. A grant with such a token that the session only learns of now may
 	// never have been committed before the loss, so that others have held the lock since. The session undoes it and asks again.
-	LostTokens    uint64 `protobuf:"varint,11,opt,name=lost_tokens,json=lostTokens,proto3" json:"lost_tokens,omitempty"`
+	LostTokens uint64 `protobuf:"varint,11,opt,name=lost_tokens,json=lostTokens,proto3" json:"lost_tokens,omitempty"`
+	// LogPosition.log of all indexes on this stream.
+	Log           uint64 `protobuf:"fixed64,12,opt,name=log,proto3" json:"log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2588,11 +2606,18 @@ func (x *Attached) GetLostTokens() uint64 {
 	return 0
 }
 
+func (x *Attached) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
 var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xf0\x05\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xa1\x06\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2602,7 +2627,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\astopped\x18C \x03(\x04R\astopped\x12-\n" +
 	"\bholdings\x18B \x01(\v2\x11.gulm.v1.HoldingsR\bholdings\x12-\n" +
 	"\bprograms\x18D \x01(\v2\x11.gulm.v1.ProgramsR\bprograms\x12$\n" +
-	"\x05vouch\x18P \x01(\v2\x0e.gulm.v1.VouchR\x05vouch\x126\n" +
+	"\x05vouch\x18P \x01(\v2\x0e.gulm.v1.VouchR\x05vouch\x12/\n" +
+	"\amachine\x18\x96\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x126\n" +
 	"\fsilent_peers\x18E \x03(\v2\x13.gulm.v1.SilentPeerR\vsilentPeers\x127\n" +
 	"\fkernel_locks\x18F \x01(\v2\x14.gulm.v1.KernelLocksR\vkernelLocks\x12H\n" +
 	"\vkernel_uses\x18G \x03(\v2'.gulm.v1.SessionRequest.KernelUsesEntryR\n" +
@@ -2735,7 +2761,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xd2\x04\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xf6\x04\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2754,7 +2780,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\fkernel_locks\x18- \x01(\v2\x19.gulm.v1.KernelLocksQueryR\vkernelLocks\x12+\n" +
 	"\asettled\x18. \x03(\v2\x11.gulm.v1.HeldLockR\asettled\x12\x1f\n" +
 	"\vbeat_wanted\x18< \x01(\bR\n" +
-	"beatWanted\"\xb9\x01\n" +
+	"beatWanted\x12\"\n" +
+	"\fnewest_index\x18\x96\x01 \x01(\x04R\vnewestIndex\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +
@@ -2767,7 +2794,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x03 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12-\n" +
 	"\amembers\x18\x04 \x03(\v2\x13.gulm.v1.ViewMemberR\amembers\x12'\n" +
-	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xe4\x02\n" +
+	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xf6\x02\n" +
 	"\bAttached\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2783,7 +2810,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1f\n" +
 	"\vlost_tokens\x18\v \x01(\x04R\n" +
-	"lostTokens*h\n" +
+	"lostTokens\x12\x10\n" +
+	"\x03log\x18\f \x01(\x06R\x03log*h\n" +
 	"\tKernelDLM\x12\x1a\n" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +
@@ -2893,17 +2921,18 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	nil,                      // 27: gulm.v1.SessionRequest.KernelUsesEntry
 	nil,                      // 28: gulm.v1.KernelLocksQuery.NodesEntry
 	(*ProbeTrouble)(nil),     // 29: gulm.v1.ProbeTrouble
-	(*Wait)(nil),             // 30: gulm.v1.Wait
-	(*Keepers)(nil),          // 31: gulm.v1.Keepers
-	(*LocksRequest)(nil),     // 32: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 33: gulm.v1.Resource
-	(*RangeFile)(nil),        // 34: gulm.v1.RangeFile
-	(Mode)(0),                // 35: gulm.v1.Mode
-	(Policy)(0),              // 36: gulm.v1.Policy
-	(ViewPhase)(0),           // 37: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 38: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 39: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 40: gulm.v1.ViewMember
+	(*MachineSeen)(nil),      // 30: gulm.v1.MachineSeen
+	(*Wait)(nil),             // 31: gulm.v1.Wait
+	(*Keepers)(nil),          // 32: gulm.v1.Keepers
+	(*LocksRequest)(nil),     // 33: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 34: gulm.v1.Resource
+	(*RangeFile)(nil),        // 35: gulm.v1.RangeFile
+	(Mode)(0),                // 36: gulm.v1.Mode
+	(Policy)(0),              // 37: gulm.v1.Policy
+	(ViewPhase)(0),           // 38: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 39: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 40: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 41: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
 	15, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
@@ -2912,54 +2941,55 @@ var file_gulm_v1_lock_proto_depIdxs = []int32{
 	16, // 3: gulm.v1.SessionRequest.holdings:type_name -> gulm.v1.Holdings
 	11, // 4: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
 	12, // 5: gulm.v1.SessionRequest.vouch:type_name -> gulm.v1.Vouch
-	8,  // 6: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
-	10, // 7: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	27, // 8: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	30, // 9: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	31, // 10: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
-	32, // 11: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	28, // 12: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	33, // 13: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	34, // 14: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	14, // 15: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
-	13, // 16: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
-	14, // 17: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
-	18, // 18: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
-	17, // 19: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
-	35, // 20: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 21: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	35, // 22: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	36, // 23: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	37, // 24: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 25: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	35, // 26: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	38, // 27: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	21, // 28: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	35, // 29: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 30: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	35, // 31: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	20, // 32: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	22, // 33: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	26, // 34: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	24, // 35: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	25, // 36: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	39, // 37: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 38: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 39: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	18, // 40: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
-	6,  // 41: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	37, // 42: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	40, // 43: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	40, // 44: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	18, // 45: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	17, // 46: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 47: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	23, // 48: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	48, // [48:49] is the sub-list for method output_type
-	47, // [47:48] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	30, // 6: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
+	8,  // 7: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
+	10, // 8: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
+	27, // 9: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	31, // 10: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	32, // 11: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	33, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	28, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	34, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	35, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	14, // 16: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
+	13, // 17: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
+	14, // 18: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
+	18, // 19: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
+	17, // 20: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
+	36, // 21: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 22: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	36, // 23: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	37, // 24: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	38, // 25: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 26: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	36, // 27: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	39, // 28: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	21, // 29: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	36, // 30: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 31: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	36, // 32: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	20, // 33: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	22, // 34: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	26, // 35: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	24, // 36: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	25, // 37: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	40, // 38: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 39: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	9,  // 40: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	18, // 41: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	6,  // 42: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	38, // 43: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	41, // 44: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	41, // 45: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	18, // 46: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
+	17, // 47: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
+	7,  // 48: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	23, // 49: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	49, // [49:50] is the sub-list for method output_type
+	48, // [48:49] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }

@@ -2135,6 +2135,142 @@ func (x *Keeper) GetName() []byte {
 	return nil
 }
 
+// LogPosition is a place in the log of a cluster.
+type LogPosition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A hash of the cluster's ID, 0 if the servers have not sent one.
+	Log uint64 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
+	// The term of the master that has told of the index.
+	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogPosition) Reset() {
+	*x = LogPosition{}
+	mi := &file_gulm_v1_types_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogPosition) ProtoMessage() {}
+
+func (x *LogPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
+func (*LogPosition) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *LogPosition) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *LogPosition) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *LogPosition) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// MachineSeen says how far the processes of a machine have seen the log since its boot, the ended ones included. If the
+// servers have lost one of these positions, they reject all calls of the node until it is fenced, acknowledged or rebooted.
+type MachineSeen struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest one of each log and term, so that no process hides what another one has seen.
+	Positions []*LogPosition `protobuf:"bytes,1,rep,name=positions,proto3" json:"positions,omitempty"`
+	// A process may have seen more.
+	Unknown bool `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	// As in LoginRequest. A container sends no hardware.
+	BootId        string `protobuf:"bytes,3,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	Hardware      string `protobuf:"bytes,4,opt,name=hardware,proto3" json:"hardware,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineSeen) Reset() {
+	*x = MachineSeen{}
+	mi := &file_gulm_v1_types_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineSeen) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineSeen) ProtoMessage() {}
+
+func (x *MachineSeen) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineSeen.ProtoReflect.Descriptor instead.
+func (*MachineSeen) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *MachineSeen) GetPositions() []*LogPosition {
+	if x != nil {
+		return x.Positions
+	}
+	return nil
+}
+
+func (x *MachineSeen) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
+}
+
+func (x *MachineSeen) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
+}
+
+func (x *MachineSeen) GetHardware() string {
+	if x != nil {
+		return x.Hardware
+	}
+	return ""
+}
+
 var File_gulm_v1_types_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_types_proto_rawDesc = "" +
@@ -2258,7 +2394,16 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\rhold_until_ms\x18\x04 \x01(\x03R\vholdUntilMs\".\n" +
 	"\x06Keeper\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\fR\x04name*T\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\"I\n" +
+	"\vLogPosition\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\x06R\x03log\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x90\x01\n" +
+	"\vMachineSeen\x122\n" +
+	"\tpositions\x18\x01 \x03(\v2\x14.gulm.v1.LogPositionR\tpositions\x12\x18\n" +
+	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x17\n" +
+	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x1a\n" +
+	"\bhardware\x18\x04 \x01(\tR\bhardware*T\n" +
 	"\x04Mode\x12\v\n" +
 	"\aMODE_NL\x10\x00\x12\v\n" +
 	"\aMODE_CR\x10\x01\x12\v\n" +
@@ -2358,7 +2503,7 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_gulm_v1_types_proto_goTypes = []any{
 	(Mode)(0),             // 0: gulm.v1.Mode
 	(Flag)(0),             // 1: gulm.v1.Flag
@@ -2386,10 +2531,12 @@ var file_gulm_v1_types_proto_goTypes = []any{
 	(*Wait)(nil),          // 23: gulm.v1.Wait
 	(*Keepers)(nil),       // 24: gulm.v1.Keepers
 	(*Keeper)(nil),        // 25: gulm.v1.Keeper
-	nil,                   // 26: gulm.v1.Error.MetadataEntry
+	(*LogPosition)(nil),   // 26: gulm.v1.LogPosition
+	(*MachineSeen)(nil),   // 27: gulm.v1.MachineSeen
+	nil,                   // 28: gulm.v1.Error.MetadataEntry
 }
 var file_gulm_v1_types_proto_depIdxs = []int32{
-	26, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
+	28, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding
 	18, // 2: gulm.v1.Resource.locks:type_name -> gulm.v1.Lock
 	8,  // 3: gulm.v1.Resource.policy:type_name -> gulm.v1.Policy
@@ -2403,11 +2550,12 @@ var file_gulm_v1_types_proto_depIdxs = []int32{
 	22, // 11: gulm.v1.RangeLock.blockers:type_name -> gulm.v1.RangeConflict
 	0,  // 12: gulm.v1.RangeConflict.mode:type_name -> gulm.v1.Mode
 	25, // 13: gulm.v1.Keepers.processes:type_name -> gulm.v1.Keeper
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	26, // 14: gulm.v1.MachineSeen.positions:type_name -> gulm.v1.LogPosition
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_types_proto_init() }
@@ -2421,7 +2569,7 @@ func file_gulm_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_types_proto_rawDesc), len(file_gulm_v1_types_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

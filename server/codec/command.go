@@ -53,6 +53,8 @@ var commands = [...]commandType{
 	47: since(2, typeOf[state.PowerOnSettled]()),
 	55: since(3, typeOf[state.EndHolds]()),
 	60: since(4, typeOf[state.NodeReturn]()),
+	65: since(4, typeOf[state.FoundAhead]()),
+	66: since(4, typeOf[state.AheadRebooted]()),
 	99: since(1000, nextCommand()),
 }
 

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"lock_gulmd/server/member"
@@ -237,6 +238,29 @@ func (l *Ledger) Distrust() {
 	for i := range l.spaces {
 		if p := &l.spaces[i]; l.isInUse(p) {
 			l.retained.SetLost(p.Lockspace, true)
+		}
+	}
+}
+
+// UnknownMounter is the node of a journal that is dirty because its mount may be lost. No node can have this name.
+const UnknownMounter = "(unknown)"
+
+// SuspectFree makes the free journals of all file systems in use dirty, since the mount of a failed node may be lost.
+// Replaying a clean journal does no harm. Spectators alone would wait for the next writer, so their file systems count only
+// if a machine hasFailed.
+func (l *Ledger) SuspectFree(hasFailed bool, policyOf func(lockspace uint32) retained.Policy) {
+	for i := range l.spaces {
+		p := &l.spaces[i]
+		if suspect := p.hasReplayer() || hasFailed && l.isInUse(p); !suspect {
+			continue
+		}
+		for jid, dirty := range l.dirty(p) {
+			if p.Journals[jid].Mounter == 0 && !dirty.Is() {
+				l.retained.Add(retained.Entry{
+					Lockspace: p.Lockspace, Policy: policyOf(p.Lockspace), NodeID: member.NodeID{Node: UnknownMounter, Incarnation: 1},
+					Session: math.MaxUint64, JID: jid, Until: retained.Journal,
+				})
+			}
 		}
 	}
 }

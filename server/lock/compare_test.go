@@ -79,3 +79,15 @@ func TestCompare_QueuedConversion(t *testing.T) {
 		}
 	}
 }
+
+func TestIsElsewhere(t *testing.T) {
+	table := opened(t, 1)
+	lockIn(table, 1, EX)
+	held := resourcesOf(table)[0]
+	if table.IsElsewhere(1, 1, held.Lockspace, held.Name) || table.IsElsewhere(1, 2, held.Lockspace, []byte("other")) {
+		t.Error("a lock on this resource, or an unknown one, is elsewhere")
+	}
+	if !table.IsElsewhere(1, 1, held.Lockspace, []byte("other")) {
+		t.Error("a lock on another resource is not elsewhere")
+	}
+}

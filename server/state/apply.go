@@ -99,6 +99,10 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		return s.openDoubt(c, index, stamp)
 	case CloseDoubt:
 		return s.closeDoubt(c)
+	case FoundAhead:
+		return s.foundAhead(c, stamp)
+	case AheadRebooted:
+		return s.aheadRebooted(c, stamp)
 	case ContinueRelease:
 		s.releaseRetained()
 		return Result{}

@@ -32,7 +32,7 @@ func (s *State) checkLeasesOnly(req *Request) reason.Reason {
 	return reason.None
 }
 
-// Machine is the host that last logged in under a node's name.
+// Machine is one boot of the host that uses a node's name.
 type Machine struct{ Node, BootID, Hardware string }
 
 // Fields lists the fields for snapshots.

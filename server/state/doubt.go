@@ -7,6 +7,7 @@ import (
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/record"
+	"lock_gulmd/server/retained"
 )
 
 // OpenDoubt says that committed entries may be missing before it: servers elected the master whose
@@ -29,12 +30,16 @@ type CloseDoubt struct {
 	Term uint64
 	// Reason is for display.
 	Reason string
+	// MountsLost: a machine that has failed since may have mounted a journal in the lost entries. It needs level 4.
+	MountsLost bool
 }
 
 // Fields lists the command.
 func (d *CloseDoubt) Fields(c *record.Coder) {
 	record.Uint(c, 1, &d.Term)
 	record.String(c, 2, &d.Reason)
+	c.Since(aheadLevel)
+	record.Bool(c, 3, &d.MountsLost)
 }
 
 func (OpenDoubt) command()  {}
@@ -42,7 +47,7 @@ func (CloseDoubt) command() {}
 
 // Doubt is what is known of entries that may have been lost.
 type Doubt struct {
-	// Opened is the term that opened the doubt which is open now, 0 if none is.
+	// Opened is the term whose election opened the doubt which is open now, 0 if none did.
 	Opened uint64
 	// Term is the newest term that was won in doubt, 0 if none ever was.
 	Term uint64
@@ -55,7 +60,7 @@ type Doubt struct {
 	// Absent are the servers that the newest election in doubt went on without.
 	Absent []string
 	// Settled are the nodes that were fenced or acknowledged since, sorted: what they held, known
-	// or not, is over.
+	// or not, is over. From level 4 on a reboot adds none, and the list lasts until the next OpenDoubt.
 	Settled []string
 	// FormerServers are those of an old cluster with whose state this one has begun; see Recover. Others of
 	// them may still serve. That is over when the first fence begins, and the list is empty: no master does
@@ -65,6 +70,13 @@ type Doubt struct {
 	Former bool
 	// Originals are the machines that the old cluster knew, if it has leases only. Never set below level 3.
 	Originals []Machine
+	// Ahead are the machines that have seen lost entries, sorted by node. None of them is in Settled, and a doubt is open
+	// while there is one. Never set below level 4.
+	Ahead []Machine
+	// Late: the open doubt began with FoundAhead, and waits only for Ahead. Opened is 0 then. Never set below level 4.
+	Late bool
+	// Gaps are those of the newest doubts, oldest first. Never set below level 4.
+	Gaps []Gap
 }
 
 // Fields lists the fields for snapshots.
@@ -81,10 +93,14 @@ func (d *Doubt) Fields(c *record.Coder) {
 	record.Bool(c, 10, &d.Former)
 	c.Since(3)
 	record.List(c, 11, &d.Originals)
+	c.Since(aheadLevel)
+	record.List(c, 12, &d.Ahead)
+	record.Bool(c, 13, &d.Late)
+	record.List(c, 14, &d.Gaps)
 }
 
 // Open reports whether nothing may be granted because entries may be missing.
-func (d *Doubt) Open() bool { return d.Opened != 0 }
+func (d *Doubt) Open() bool { return d.Opened != 0 || d.Late }
 
 // SeenUpTo returns up to which log index a session has seen this log, if the master of a term told
 // it of everything up to index. known is false if the session has seen entries that are not here.
@@ -101,6 +117,8 @@ func (d *Doubt) SeenUpTo(term, index uint64) (seen uint64, known bool) {
 // Follows reports whether this log, as it was before the doubt, has an earlier doubt, or ends before it.
 // Otherwise it has entries that were lost then, and have come back: index is the last one before the
 // earlier doubt, and term the one that was won in it.
+//
+// Deprecated: State.Lacks judges all that a session has seen.
 func (d *Doubt) Follows(term, index uint64) bool {
 	return d.BeforeTerm >= term || d.BeforeIndex <= index
 }
@@ -127,19 +145,27 @@ func (s *State) Doubt() *Doubt { return &s.doubt }
 // openDoubt freezes the state. If a doubt is open already, what was known before that one counts.
 func (s *State) openDoubt(c OpenDoubt, index uint64, stamp int64) Result {
 	d := &s.doubt
-	if !d.Open() {
+	if d.Opened == 0 {
 		d.Opened = max(c.Term, 1)
 		d.BeforeTerm = s.term
 		d.BeforeIndex = s.index
 	}
 	d.Term = max(c.Term, d.Term, 1)
+	if s.Level() >= aheadLevel {
+		d.addGap(Gap{s.term, s.index, d.Term})
+	}
 	d.Index = index
 	d.Since = stamp
 	d.Absent = slices.Clone(c.Absent)
 	d.Settled = nil
-	d.Former = false
+	d.Former, d.Late = false, false
 	s.retained.Frozen, s.views.Frozen = true, true
 	s.members.SkipSessions(d.firstNumber())
+	for _, id := range s.members.Pending() {
+		if n, _ := s.members.Node(id.Node); n.Fence.Revocable { // it may have returned, and renewed its leases, in the lost entries
+			s.members.NoteSilence(id, s.clock)
+		}
+	}
 	return Result{}
 }
 
@@ -150,14 +176,22 @@ func (s *State) closeDoubt(c CloseDoubt) Result {
 		return Result{Reason: reason.StaleTerm}
 	case !s.doubt.Open():
 		return Result{Reason: reason.NotPending}
+	case len(s.doubt.Ahead) > 0:
+		return Result{Reason: reason.InUse}
 	}
-	s.doubt.Opened = 0
+	if c.MountsLost {
+		hasFailed := s.doubt.Late || len(s.doubt.Settled) > 0
+		s.journals.SuspectFree(hasFailed, func(lockspace uint32) retained.Policy { return s.locks.Space(lockspace).Policy })
+	}
+	s.doubt.Opened, s.doubt.Late = 0, false
 	s.doubt.Absent = nil
-	s.doubt.Settled = nil
+	if s.Level() < aheadLevel {
+		s.doubt.Settled = nil
+	}
 	s.doubt.FormerServers, s.doubt.Former = nil, false
 	s.doubt.Originals = nil
 	s.journals.Distrust()
-	s.retained.Thaw(s.doubt.firstNumber())
+	s.retained.Thaw(max(s.doubt.firstNumber(), 1))
 	s.views.Thaw()
 	s.releaseRetained()
 	return Result{}
@@ -168,6 +202,7 @@ func (s *State) settleDoubt(node string) {
 	if i, known := slices.BinarySearch(s.doubt.Settled, node); s.doubt.Open() && !known {
 		s.doubt.Settled = slices.Insert(s.doubt.Settled, i, node)
 	}
+	s.doubt.removeAhead(node)
 }
 
 // forgottenLogin returns the login ID of the session that stands for all that a node may have
@@ -213,8 +248,10 @@ func (s *State) openSession(x *member.Session, index uint64) {
 // checkDoubt returns what is impossible about the doubt.
 func (s *State) checkDoubt() error {
 	d := &s.doubt
-	if d.Opened > d.Term || d.Index > s.index || d.BeforeIndex > d.Index || d.Open() != s.retained.Frozen ||
-		!d.Open() && (len(d.Absent)+len(d.Settled)+len(d.FormerServers)+len(d.Originals) > 0 || d.Former) {
+	ordered := d.Opened <= d.Term && d.Index <= s.index && d.BeforeIndex <= d.Index
+	waits := len(d.Absent)+len(d.FormerServers)+len(d.Originals)+len(d.Ahead) > 0 || d.Former
+	waits = waits || len(d.Settled) > 0 && s.Level() < aheadLevel
+	if !ordered || d.Open() != s.retained.Frozen || waits && !d.Open() || d.Late && d.Opened != 0 {
 		return fmt.Errorf("doubt %+v cannot be at log index %d", *d, s.index)
 	}
 	return nil

@@ -39,6 +39,15 @@ func (s *State) settleFence(term uint64, l member.NodeID, as member.FenceState, 
 	if term != s.term {
 		return Result{Reason: reason.StaleTerm}
 	}
+	result := s.endFence(l, as, by, stamp)
+	if result.Reason == reason.None && as != member.FenceLeaseEnded { // which proves nothing
+		s.settleDoubt(l.Node)
+	}
+	return result
+}
+
+// endFence is settleFence without an effect on the doubt.
+func (s *State) endFence(l member.NodeID, as member.FenceState, by string, stamp int64) Result {
 	s.finalizeExpiry(l)
 	ended, why := s.members.SettleFence(l, as, by, stamp)
 	if why != reason.None {
@@ -53,9 +62,6 @@ func (s *State) settleFence(term uint64, l member.NodeID, as member.FenceState, 
 		s.closeNumbers(session)
 	}
 
-	if as != member.FenceLeaseEnded { // which proves nothing
-		s.settleDoubt(l.Node)
-	}
 	s.views.FenceSucceeded(l)
 	if as == member.FenceAcknowledged {
 		s.retained.Acknowledged(l.Node)

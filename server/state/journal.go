@@ -166,6 +166,9 @@ func (s *State) checkMounts() error {
 func (s *State) checkRetained() error {
 	for i := range s.retained.All() {
 		e := &s.retained.All()[i]
+		if e.Node == journal.UnknownMounter && e.Until&^retained.Journal == 0 {
+			continue
+		}
 		n, known := s.members.Node(e.Node)
 		if !known || e.Incarnation > n.Incarnation || e.Session > s.members.LastSession() {
 			return fmt.Errorf("retained entry %d was left by session %d of incarnation %d of node %s, which never existed",

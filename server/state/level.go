@@ -73,6 +73,9 @@ func (s *State) applyLevel(c Command) Result {
 		case c.Level <= s.Level():
 			return Result{Reason: reason.WrongState}
 		}
+		if s.Level() < aheadLevel && c.Level >= aheadLevel {
+			s.doubt.beginAheadLevel()
+		}
 		s.upgrade = Upgrade{Level: c.Level, Release: c.Release}
 		s.locks.RaiseLevel(c.Level)
 		return Result{}

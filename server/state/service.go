@@ -167,13 +167,15 @@ func (s *State) reboot(req member.LoginRequest, index uint64, stamp int64) Resul
 		return Result{}
 	}
 	old, _ := s.members.Node(l.Node)
-	by := fmt.Sprintf("reboot (boot id %s -> %s)", old.BootID, req.BootID)
+	by := rebootReason(old.BootID, req.BootID)
 	if old.State == member.LoggedIn {
 		// Not held up by a pause: the machine itself says so.
 		s.expire(Expire{Term: s.term, NodeID: l, Seen: index, Reason: by, Operator: RebootOperator}, index, stamp)
 	}
-	return s.settleFence(s.term, l, member.FenceSucceeded, by, stamp)
+	return s.settleReboot(l, by, stamp)
 }
+
+func rebootReason(from, to string) string { return fmt.Sprintf("reboot (boot id %s -> %s)", from, to) }
 
 // RebootOperator stands in the records as the operator of an expiry that follows from a reboot.
 const RebootOperator = "the node itself"
@@ -242,11 +244,11 @@ func (s *State) serverReturned(c ServerEntered, index uint64, stamp int64) {
 	by := returnReason(s.term)
 	if s.ReturnEndsLogin(c.Server, c.BootID) {
 		s.expire(Expire{Term: s.term, NodeID: id, Seen: index, Reason: by, Operator: RebootOperator}, index, stamp)
-		s.settleFence(s.term, id, member.FenceSucceeded, by, stamp)
+		s.settleReboot(id, by, stamp)
 		s.retained.Acknowledged(c.Server) // only this expiry made anything wait for the node
 		s.releaseRetained()
 	} else if s.ReturnEndsFence(c.Server) {
-		s.settleFence(s.term, id, member.FenceSucceeded, by, stamp)
+		s.settleReboot(id, by, stamp)
 	}
 }
 

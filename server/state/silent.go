@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/record"
@@ -108,7 +110,8 @@ func (s *State) returnByLogin(req *member.LoginRequest, index uint64, stamp int6
 func (s *State) acknowledgeLeft(c FenceAcknowledged, stamp int64) Result {
 	n, _ := s.members.Node(c.Node)
 	absent := n.State != member.LoggedIn && n.Incarnation == c.Incarnation
-	failed := n.State == member.Expired || s.waitsForOperator(c.Node)
+	mayHoldLost := s.doubt.Opened != 0 && !slices.Contains(s.doubt.Settled, c.Node)
+	failed := n.State == member.Expired || s.waitsForOperator(c.Node) || mayHoldLost
 	result := s.acknowledgeFailure(c, stamp)
 	switch {
 	case s.Level() < silentLevel, !absent, failed, !s.retained.Awaits(c.Node, retained.Acknowledgeable):

@@ -244,3 +244,16 @@ func TestAcknowledge_OfAFailureKeepsWithdrawnLocks(t *testing.T) {
 		}
 	}
 }
+
+// During possible log loss the first acknowledgement stands for a fence, which keeps withdrawn locks.
+func TestSilent_AcknowledgementInDoubtKeepsWithdrawnLocks(t *testing.T) {
+	c := raisedTo(t, 4)
+	c.withdrawAndLeave()
+	c.must(state.OpenDoubt{Term: 1})
+	for _, want := range []int{1, 0} {
+		c.must(state.FenceAcknowledged{Term: 1, NodeID: c.id("n1"), Operator: "alice"})
+		if got := int(c.Locks().Counts().Locks); got != want {
+			t.Errorf("%d locks are left, want %d", got, want)
+		}
+	}
+}

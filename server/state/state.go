@@ -62,6 +62,8 @@ func (s *State) Clone() *State {
 	c.doubt.Settled = slices.Clone(s.doubt.Settled)
 	c.doubt.FormerServers = slices.Clone(s.doubt.FormerServers)
 	c.doubt.Originals = slices.Clone(s.doubt.Originals)
+	c.doubt.Ahead = slices.Clone(s.doubt.Ahead)
+	c.doubt.Gaps = slices.Clone(s.doubt.Gaps)
 	c.members = s.members.Clone()
 	entries := s.retained.Clone()
 	c.retained = &entries

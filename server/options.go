@@ -81,6 +81,8 @@ type Options struct {
 	// Node reports whether a node daemon is logged in on this machine, or has ended without a logout
 	// since the boot; nil means that none runs here.
 	Node func() bool
+	// Seen returns the newest log position that a process on this machine has seen as a node since the boot; nil means none.
+	Seen func() (term, index uint64)
 	// Tune may change the replica's settings before it opens; may be nil.
 	Tune func(*replica.Config)
 

@@ -91,7 +91,7 @@ func (s *Server) recovery(r rpc.Recovery, b *replica.Beginning, cluster *ccs.Con
 	for server, generation := range b.Roster.Disks {
 		c.Disks.Admitted = append(c.Disks.Admitted, state.Disk{Server: server, Generation: generation})
 	}
-	if s.opt.Node == nil || !s.opt.Node() {
+	if !s.opt.mayUseLocks() {
 		c.Unused = append(c.Unused, s.opt.Name)
 	}
 	for _, p := range b.Present {
@@ -114,4 +114,13 @@ func (s *Server) recovery(r rpc.Recovery, b *replica.Beginning, cluster *ccs.Con
 		c.Nodes = append(c.Nodes, state.RecoveredNode{Name: name, Number: member.Numbering{Greatest: uint32(cluster.GreatestID())}})
 	}
 	return c
+}
+
+// mayUseLocks reports whether a process on this machine is logged in as a node, or has been since the boot.
+func (o *Options) mayUseLocks() bool {
+	term := uint64(0)
+	if o.Seen != nil {
+		term, _ = o.Seen()
+	}
+	return term != 0 || o.Node != nil && o.Node()
 }

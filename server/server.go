@@ -185,7 +185,7 @@ func (s *Server) replicaConfig() replica.Config {
 		Cluster: s.opt.Cluster.Name, Server: s.opt.Name, Dir: s.opt.Dir, Memory: s.opt.Memory, Stream: s.opt.Raft, Log: s.log,
 		ConfigDigest: s.opt.Cluster.Digest(), OnMismatch: s.reportMismatch, Fatal: s.fatal,
 		MarkDir: s.opt.RunDir, BootID: s.opt.BootID, Expiry: s.configuration.longestExpiry,
-		Digest: s.machine.Digest, Node: s.opt.Node, ProbeClientPort: s.peers.probe,
+		Digest: s.machine.Digest, Node: s.opt.Node, Seen: s.opt.Seen, ProbeClientPort: s.peers.probe,
 		Synced: func(d time.Duration) { s.metrics.LogSync.Observe(d.Seconds()) },
 	}
 	cfg.Level, cfg.Release, cfg.CheckLevel = s.machine.Level, s.opt.Version, s.checkLevel

@@ -120,6 +120,10 @@ func (r *registry) hello(target string) handshake.Hello {
 	}
 	if h.Roster.Cluster == "" {
 		h.Unused = r.cfg.Node == nil || !r.cfg.Node()
+		if h.Unused && r.cfg.Seen != nil {
+			term, _ := r.cfg.Seen()
+			h.Unused = term == 0
+		}
 	}
 	if h.Roster.Cluster == "" && r.hasRun() {
 		h.Former = r.cfg.Cluster

@@ -105,6 +105,8 @@ type PeerStatus struct {
 	Applied, Digest uint64
 	// Node: a node daemon is logged in on the peer's machine, or has ended without a logout.
 	Node bool
+	// SeenTerm and SeenIndex are Config.Seen of the peer, unless Node is set.
+	SeenTerm, SeenIndex uint64
 	// Level and Release are those of the peer's program, as it has told this server last; 0 if it
 	// has not since this one started.
 	Level   uint32
@@ -271,6 +273,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 			p.LastContact, p.MatchIndex = time.Since(c.When), c.Match
 			p.Doubtful, p.Counts = !c.Trusted, c.Counts
 			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
+			p.SeenTerm, p.SeenIndex = c.Seen.Term, c.Seen.Index
 		}
 		shown := r.registry.sight(p.Name).hello
 		p.Level, p.Release = shown.Level, shown.Release
@@ -278,6 +281,9 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 		if p.Self {
 			p.Dir, p.Space = r.cfg.Dir, r.guard.Room.Space()
 			p.Node = r.cfg.Node != nil && r.cfg.Node()
+			if !p.Node && r.cfg.Seen != nil {
+				p.SeenTerm, p.SeenIndex = r.cfg.Seen()
+			}
 			p.Level, p.Release = r.cfg.Level, r.cfg.Release
 		}
 		out = append(out, p)

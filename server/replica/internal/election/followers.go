@@ -29,9 +29,10 @@ type Contact struct {
 	lease time.Time // when that acknowledgement came
 	Match uint64    // the follower's log agrees with the leader's up to here
 
-	Applied, Digest uint64       // as in answerNote
-	Node            bool         // as in answerNote
-	Reach           reach.Report // as in answerNote
+	Applied, Digest uint64           // as in answerNote
+	Node            bool             // as in answerNote
+	Seen            storage.Position // as in answerNote
+	Reach           reach.Report     // as in answerNote
 
 	start   uint64          // number of the follower's present start
 	startID storage.StartID // its ID
@@ -90,7 +91,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 	}
 
 	c.When, c.Trusted, c.Counts, c.full = now, n.Trusted, n.Counts, n.Space.Full()
-	c.Applied, c.Digest, c.Node = n.Applied, n.Digest, n.Node
+	c.Applied, c.Digest, c.Node, c.Seen = n.Applied, n.Digest, n.Node, n.Seen
 	c.Reach = n.Reach
 	if n.Counts {
 		c.lease = now

@@ -65,6 +65,8 @@ type answerNote struct {
 	Space storage.Space
 	// Reach is what the sender knows about the ports of the others. Only in answers to the leader.
 	Reach reach.Report
+	// Seen is the newest position that a process on the sender's machine has seen. Only in answers to the leader, and unless Node.
+	Seen storage.Position
 }
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")

@@ -169,6 +169,9 @@ func (y *relay) acknowledge(h *raft.RPCHeader, ok bool, term uint64, addr []byte
 		n.Applied, n.Digest = y.cfg.Digest()
 	}
 	n.Node = y.cfg.Node != nil && y.cfg.Node()
+	if !n.Node && y.cfg.Seen != nil {
+		n.Seen.Term, n.Seen.Index = y.cfg.Seen()
+	}
 	if y.cfg.Reach != nil {
 		n.Reach = y.cfg.Reach()
 	}

@@ -36,7 +36,7 @@ func withFork(t *testing.T, test func(t *testing.T, w *world, a, b *user)) {
 	t.Helper()
 	bubble(t, gulmtest.ClusterOptions{Servers: 3, Nodes: 2, Settings: "fence_start_delay = 10"}, func(t *testing.T, w *world) {
 		test(t, w, w.boot("n1"), w.boot("n2"))
-		w.checkNoneExpired()
+		w.wantFenced("n1") // it has seen the lost entries
 	})
 }
 
@@ -71,52 +71,13 @@ func TestDoubt_RevivedGrantIsRequestedAgain(t *testing.T) {
 				if l.Token() <= lostToken || l.Status()&client.ValueNotValid == 0 {
 					t.Errorf("token %d after %d, value block %q with status %v", l.Token(), lostToken, l.Value(), l.Status())
 				}
+				a = w.bootAfterFence("n1")
 				a.take("x", client.NL) // keeps the value block
 				w.unlockWith(l, "newest")
 				w.wantValue(a.Lockspace, "x", "newest")
 			})
 		})
 	}
-}
-
-// TestDoubt_RevivedEventIsDelivered: the waiter has seen a greater index than that of its grant, but in the lost entries.
-func TestDoubt_RevivedEventIsDelivered(t *testing.T) {
-	withFork(t, func(t *testing.T, w *world, a, b *user) {
-		held := b.take("x", client.EX)
-		waits := a.enqueue("x", client.EX)
-		time.Sleep(time.Second)
-		w.forkLog(func() {
-			if err := held.Unlock(); err != nil {
-				t.Fatal(err)
-			}
-		}, func() { w.writeValue(a.Lockspace, "other", "v") })
-		waits.granted(time.Minute)
-	})
-}
-
-// TestDoubt_RevivedRejectionEndsConversion: a conversion that was queued in the lost entries was rejected in the revived ones.
-func TestDoubt_RevivedRejectionEndsConversion(t *testing.T) {
-	withFork(t, func(t *testing.T, w *world, a, b *user) {
-		first, second := b.take("x", client.PR), a.take("x", client.PR)
-		granted, rejected := make(chan error, 1), make(chan error, 1)
-		w.forkLog(func() {
-			go func() { granted <- first.Convert(t.Context(), client.EX) }()
-			time.Sleep(time.Millisecond)
-			go func() { rejected <- second.Convert(t.Context(), client.EX) }()
-		}, func() { w.writeValue(a.Lockspace, "other", "v") })
-
-		select {
-		case err := <-rejected:
-			if !errors.Is(err, client.ErrDeadlock) {
-				t.Fatalf("second conversion: %v, want a deadlock", err)
-			}
-		case <-time.After(time.Minute):
-			t.Fatal("the second conversion still waits")
-		}
-		if err := errors.Join(second.Unlock(), <-granted); err != nil {
-			t.Fatal(err)
-		}
-	})
 }
 
 // TestDoubt_RevivedGrantOfCanceledConversionIsUndone: the lock keeps its former mode, at the node and at the servers.
@@ -132,7 +93,7 @@ func TestDoubt_RevivedGrantOfCanceledConversionIsUndone(t *testing.T) {
 				}
 			}()
 		}, func() { w.writeValue(a.Lockspace, "x", "v") })
-		a.startLock("x", client.EX).granted(time.Minute)
+		w.bootAfterFence("n1").startLock("x", client.EX).granted(time.Minute)
 		if l.Mode() != client.NL || l.Valid() != nil {
 			t.Errorf("lock is in %v (%v), want NL", l.Mode(), l.Valid())
 		}

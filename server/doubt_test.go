@@ -1,8 +1,8 @@
 package server_test
 
 import (
-	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,9 +10,9 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
 )
 
 // grantedAfterFence waits for a lock, and fails the test unless the node was fenced before the grant.
@@ -25,6 +25,26 @@ func (w *world) grantedAfterFence(x *waiter, node string) {
 		}
 	}
 	w.t.Errorf("the lock was granted at %v, before node %s was fenced", at, node)
+}
+
+// wantFenced fails the test unless just these nodes were fenced.
+func (w *world) wantFenced(nodes ...string) {
+	w.t.Helper()
+	var fenced []string
+	for _, c := range w.Power.Calls() {
+		fenced = append(fenced, c.Plan.Node)
+	}
+	slices.Sort(fenced)
+	if fenced = slices.Compact(fenced); !slices.Equal(fenced, nodes) {
+		w.t.Errorf("fenced: %v, want %v", fenced, nodes)
+	}
+}
+
+// bootAfterFence waits until a node is fenced, and boots it.
+func (w *world) bootAfterFence(node string) *user {
+	w.t.Helper()
+	w.awaitState(node, member.Fenced, 2*time.Minute)
+	return w.boot(node)
 }
 
 // TestDoubt_forgottenLockIsFenced: a server has lost the newest entries of its log, and with them the
@@ -47,41 +67,28 @@ func TestDoubt_forgottenLockIsFenced(t *testing.T) {
 	})
 }
 
-// TestDoubt_forgottenUnlocksAreRepeated: the servers have lost requests of a node, and the node holds
-// nothing that they do not know. It goes on, and the servers have its locks as it has them.
-func TestDoubt_forgottenUnlocksAreRepeated(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
-		a, b := w.boot("n1"), w.boot("n2")
-		unlocked, weaker, asked := a.take("unlocked", client.EX), a.take("weaker", client.EX), a.take("asked", client.EX)
-		disk := w.CopyDisk("lk1")
-
-		ctx := t.Context()
-		for _, err := range []error{
-			unlocked.UnlockWait(ctx), weaker.Convert(ctx, client.PR), a.take("short", client.EX).UnlockWait(ctx),
-		} {
-			if err != nil {
+// TestDoubt_forgottenUnlockIsNotRepaired: a node that has seen a lost entry is fenced, also if it holds nothing that the
+// servers lack. One whose request was lost before its reply arrived sends it again.
+func TestDoubt_forgottenUnlockIsNotRepaired(t *testing.T) {
+	for _, level := range []uint32{3, codec.Newest} {
+		bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: level}, func(t *testing.T, w *world) {
+			a, b := w.boot("n1"), w.boot("n2")
+			unlocked := a.take("x", client.EX)
+			disk := w.CopyDisk("lk1")
+			if err := unlocked.UnlockWait(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-		}
-		waits := b.enqueue("asked", client.PR)
-		w.ForgetSince("lk1", disk)
-		w.AwaitMaster(time.Minute)
+			w.Net.CutOneWay("lk1", "n2")
+			x := b.startLock("x", client.EX)
+			time.Sleep(100 * time.Millisecond)
+			w.Net.Break("lk1", "n2")
+			w.ForgetSince("lk1", disk)
+			w.Net.HealAll()
 
-		b.take("unlocked", client.EX)
-		b.take("weaker", client.PR)
-		b.take("short", client.EX)
-		if waits.answered() {
-			t.Fatal("a lock that is held was granted")
-		}
-		if err := asked.Unlock(); err != nil {
-			t.Fatal(err)
-		}
-		waits.granted(time.Minute)
-		if weaker.Mode() != client.PR || len(a.received(client.EventForgotten)) != 1 {
-			t.Errorf("the node has its lock in %v and was told %d times", weaker.Mode(), len(a.received(client.EventForgotten)))
-		}
-		w.checkNoneExpired()
-	})
+			w.grantedAfterFence(x, "n1")
+			w.wantFenced("n1")
+		})
+	}
 }
 
 // TestDoubt_forgottenLogin: the login of a node is lost together with its lock. The node is fenced.
@@ -101,7 +108,8 @@ func TestDoubt_forgottenLogin(t *testing.T) {
 // The node is fenced before another one gets the range.
 func TestDoubt_forgottenTwice(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
-		a, b := w.boot("n1"), w.boot("n2")
+		w.boot("n1")
+		b := w.boot("n2")
 		lockRange := func(u *user) {
 			if _, err := u.RangeLock(t.Context(), "file", client.Range{Kind: client.RangeWrite}); err != nil {
 				t.Fatal(err)
@@ -109,22 +117,43 @@ func TestDoubt_forgottenTwice(t *testing.T) {
 		}
 		older := w.CopyDisk("lk1")
 		lockRange(b)
-		newer := w.CopyDisk("lk1")
-		for _, disk := range []*replica.Memory{newer, older} {
-			if err := b.take("x", client.EX).UnlockWait(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			w.ForgetSince("lk1", disk)
-		}
-		lockRange(a)
+		w.ForgetSince("lk1", w.CopyDisk("lk1"))
+		b.take("x", client.EX)
+		w.wantFenced()
+
+		w.Node("n1").Kill() // it has seen the first doubt, which is lost now
+		w.ForgetSince("lk1", older)
+		time.Sleep(time.Second)
+		lockRange(w.boot("n1"))
 		if len(w.Power.CallsFor("n2")) == 0 {
 			t.Error("two nodes have the range")
 		}
 	})
 }
 
+// TestDoubt_twoHarmlessOnes: the power of the only server fails again before the first doubt has ended. The positions that the
+// nodes have got in between are not lost.
+func TestDoubt_twoHarmlessOnes(t *testing.T) {
+	for _, level := range []uint32{3, codec.Newest} {
+		bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: level}, func(t *testing.T, w *world) {
+			a, b := w.boot("n1"), w.boot("n2")
+			held := a.take("held", client.EX)
+			for range 3 {
+				w.Blackout(time.Second, 0)
+				w.AwaitMaster(time.Minute)
+				time.Sleep(expiry / 2)
+			}
+			b.startLock("x", client.EX).granted(time.Minute)
+			if err := held.Valid(); err != nil {
+				t.Error(err)
+			}
+			w.checkNoneExpired()
+		})
+	}
+}
+
 // TestDoubt_otherLog: a node has gone on after a loss, and waits for a lock. Then the server has the log from
-// before the loss again. It has other requests of the node under the same numbers, so the node is fenced.
+// before the loss again. The node is fenced if it has seen an entry since, which it has not during the doubt.
 func TestDoubt_otherLog(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		t.Run(fmt.Sprint("after the end of the first doubt: ", closed), func(t *testing.T) {
@@ -132,11 +161,7 @@ func TestDoubt_otherLog(t *testing.T) {
 				a, b := w.boot("n1"), w.boot("n2")
 				a.take("x", client.EX)
 				short := w.CopyDisk("lk1")
-				for range 5 {
-					if err := b.take("y", client.EX).UnlockWait(t.Context()); err != nil {
-						t.Fatal(err)
-					}
-				}
+				time.Sleep(time.Minute) // the servers write entries that no node sees
 				long := w.CopyDisk("lk1")
 
 				w.ForgetSince("lk1", short)
@@ -146,35 +171,38 @@ func TestDoubt_otherLog(t *testing.T) {
 				if closed {
 					a.take("z", client.EX)
 				}
+				w.wantFenced()
 				w.ForgetSince("lk1", long)
 				w.AwaitMaster(time.Minute)
-				w.awaitState("n2", member.Fenced, time.Minute)
-				<-x.done
+				if closed {
+					w.awaitState("n2", member.Fenced, time.Minute)
+					<-x.done
+					return
+				}
+				b.take("y", client.EX)
+				w.wantFenced()
 			})
 		})
 	}
 }
 
-// TestDoubt_loginAfterRefusal: a node holds something that is lost, and boots before it is expired for that. Its
-// new session never believes that it is safe (the simulated fence device checks that).
-func TestDoubt_loginAfterRefusal(t *testing.T) {
+// TestDoubt_rebootAfterRefusal: a machine has seen lost entries, and cannot be fenced. Its next boot ends the wait, but not
+// before the former one must have given up its locks.
+func TestDoubt_rebootAfterRefusal(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
 		a := w.boot("n1")
-		disk := w.CopyDisk("lk1")
-		w.boot("n2").take("x", client.EX)
-		w.ForgetSince("lk1", disk)
-		w.Await(time.Minute, "refusal", func() bool {
-			return len(w.logs.find("node holds something that the servers have lost, it is expired soon")) > 0
-		})
+		w.Power.Set("n2", sim.Behaviour{Fail: -1})
+		w.LoseEntries(func() { w.boot("n2").take("x", client.EX) })
+		x := a.startLock("x", client.EX)
+		time.Sleep(time.Minute)
+		if text := strings.Join(w.status("lk1").GetWaitingFor(), "; "); x.answered() || !strings.Contains(text, "n2 has seen lost entries and must be reset") {
+			t.Fatalf("a request was answered: %v; the master waits for %q", x.answered(), text)
+		}
 
 		w.Node("n2").Kill()
-		w.Await(time.Minute, "boot", func() bool {
-			return w.Node("n2").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-				_, _ = boot.Dial(ctx)
-				<-ctx.Done()
-			})
-		})
-		w.grantedAfterFence(a.startLock("x", client.EX), "n2")
+		time.Sleep(time.Second)
+		w.boot("n2")
+		x.granted(time.Minute)
 	})
 }
 

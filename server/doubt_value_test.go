@@ -10,7 +10,6 @@ import (
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
 )
 
 // space joins another lockspace.
@@ -99,13 +98,13 @@ func TestDoubt_ValuesAreInvalidAfterLoss(t *testing.T) {
 func valuesAfterLoss(t *testing.T, w *world) {
 	a, b := w.boot("n1"), w.boot("n2")
 	keep := client.JoinOptions{KeepValues: true}
-	kept := a.space("kept", keep)
+	written, kept := a.space("kept", keep), b.space("kept", keep)
 	for _, name := range []string{"old", "first", "queued", "holder"} {
 		b.take(name, client.NL)
 	}
 	w.writeValue(a.Lockspace, "old", "v1")
-	w.writeValue(kept, "idle", "v1")
-	holder, blocker := w.lockValue(a.Lockspace, "holder", client.EX), w.lockValue(a.Lockspace, "queued", client.EX)
+	w.writeValue(written, "idle", "v1")
+	holder, blocker := w.lockValue(b.Lockspace, "holder", client.EX), w.lockValue(b.Lockspace, "queued", client.EX)
 	queued := make(chan *client.Lock, 1)
 	go func() {
 		l, _ := b.Lock(t.Context(), "queued", client.PR, client.Value)
@@ -116,14 +115,11 @@ func valuesAfterLoss(t *testing.T, w *world) {
 	w.loseEntries(func() {
 		w.writeValue(a.Lockspace, "old", "v2")
 		w.writeValue(a.Lockspace, "first", "v2")
-		w.writeValue(kept, "idle", "v2")
-		w.writeValue(kept, "unknown", "v2")
-		blocker.SetValue([]byte("v2"))
-		if err := blocker.Convert(t.Context(), client.EX, client.Value); err != nil {
-			t.Fatal(err)
-		}
+		w.writeValue(written, "idle", "v2")
+		w.writeValue(written, "unknown", "v2")
 	})
 
+	a = w.bootAfterFence("n1")
 	for _, name := range []string{"old", "first"} {
 		w.wantValue(b.Lockspace, name, notValid)
 		w.writeValue(a.Lockspace, name, "v3")
@@ -194,40 +190,7 @@ func TestForgottenByAll_ValuesAreInvalid(t *testing.T) {
 		kept := w.boot("n1").space("kept", client.JoinOptions{KeepValues: true})
 		w.writeValue(kept, "r", "v1")
 		w.forgetEverywhere(func() { w.writeValue(kept, "r", "v2") })
-		w.wantValue(kept, "r", notValid)
-	})
-}
-
-// TestForgottenByAll_ResentWriteIsNotValid: the node that reveals the loss sends a write again that was overwritten in
-// the lost entries. It must learn of the invalidation first, however long that takes to commit.
-func TestForgottenByAll_ResentWriteIsNotValid(t *testing.T) {
-	opt := gulmtest.ClusterOptions{Nodes: 2, OnStore: func(_ string, stored bool, c state.Command) {
-		if _, invalidates := c.(state.InvalidateValues); invalidates && !stored {
-			time.Sleep(20 * time.Millisecond)
-		}
-	}}
-	bubble(t, opt, func(t *testing.T, w *world) {
-		a, b := w.boot("n1"), w.boot("n2")
-		b.take("r", client.NL)
-		l := w.lockValue(a.Lockspace, "r", client.EX)
-		w.forgetEverywhere(func() {
-			w.writeValue(a.Lockspace, "seen", "v1")
-			for _, server := range w.servers() {
-				w.Net.CutOneWay(server, "n1")
-			}
-			l.SetValue([]byte("v1"))
-			if err := l.Unlock(client.Value); err != nil {
-				t.Fatal(err)
-			}
-			w.writeValue(b.Lockspace, "r", "v2")
-			w.disconnect("n2") // or it might reveal the loss first
-			for _, server := range w.servers() {
-				w.Net.Break(server, "n1") // the reply must not arrive later
-			}
-		})
-		w.reconnect("n1")
-		w.wantValue(a.Lockspace, "r", notValid)
-		w.checkNoneExpired()
+		w.wantValue(w.bootAfterFence("n1").space("kept", client.JoinOptions{KeepValues: true}), "r", notValid)
 	})
 }
 
@@ -237,7 +200,7 @@ func TestDoubt_ValuesAtLevel1(t *testing.T) {
 		kept := w.boot("n1").space("kept", client.JoinOptions{KeepValues: true})
 		w.writeValue(kept, "r", "v1")
 		w.loseEntries(func() { w.writeValue(kept, "r", "v2") })
-		w.wantValue(kept, "r", "v1")
+		w.wantValue(w.bootAfterFence("n1").space("kept", client.JoinOptions{KeepValues: true}), "r", "v1")
 		if n := len(w.logs.find("value blocks may be stale, and cannot be invalidated before the upgrade is finished")); n != 1 {
 			t.Errorf("%d warnings", n)
 		}
@@ -272,7 +235,7 @@ func TestLevel_NewClusterHasItBeforeItServes(t *testing.T) {
 func TestDoubt_ResentWriteIsNotValid(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
 		a, b := w.boot("n1"), w.boot("n2")
-		b.take("r", client.NL)
+		a.take("r", client.NL)
 		l := w.lockValue(a.Lockspace, "r", client.EX)
 		w.loseEntries(func() {
 			w.Net.CutOneWay("lk1", "n1")
@@ -281,10 +244,12 @@ func TestDoubt_ResentWriteIsNotValid(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.writeValue(b.Lockspace, "r", "v2")
+			w.Net.Break("lk1", "n1") // the reply must not arrive later
 		})
+		b = w.bootAfterFence("n2")
 		w.wantValue(b.Lockspace, "r", notValid)
 		w.writeValue(a.Lockspace, "r", "v3")
 		w.wantValue(b.Lockspace, "r", "v3")
-		w.checkNoneExpired()
+		w.wantFenced("n2")
 	})
 }

@@ -382,3 +382,29 @@ func TestRecover_nodeDaemons(t *testing.T) {
 		w.agree()
 	})
 }
+
+// A process on the machines of the lock servers has logged in by itself. The lost disks may have known of its locks.
+func TestRecover_serversWithALogPosition(t *testing.T) {
+	for term, spared := range map[uint64]bool{0: true, 2: false} {
+		opt := fenced
+		opt.Seen = func() (uint64, uint64) { return term, term << 40 }
+		bubble(t, opt, func(t *testing.T, w *world) {
+			survivor, lost := w.loseMajority(func() {})
+			for _, server := range lost {
+				w.StartServer(server)
+			}
+			time.Sleep(3 * time.Second)
+			fenced := w.recover(survivor, nil, lost...).GetFenced()
+			for _, server := range w.servers() {
+				if slices.Contains(fenced, server) == spared {
+					t.Errorf("in term %d, to be fenced are %v", term, fenced)
+				}
+			}
+			time.Sleep(time.Minute)
+			isFenced := func(server string) bool { return len(w.Power.CallsFor(server)) > 0 }
+			if got := !slices.ContainsFunc(w.servers(), isFenced); got != spared {
+				t.Errorf("in term %d the servers are spared: %v", term, got)
+			}
+		})
+	}
+}

@@ -80,6 +80,20 @@ func TestProblems(t *testing.T) {
 			failed(func(n *gulmv1.Node) { n.NeededForQuorum = true }),
 			"fs03 failed and is not fenced, since its lock server is needed: start another lock server.", diagnosis.Stopped,
 		},
+		"ahead of the log": {
+			failed(func(n *gulmv1.Node) { n.AheadOfLog = true }),
+			"fs03 failed and is being fenced: wait.", diagnosis.Handled,
+		},
+		"ahead of the log, and needed for the quorum": {
+			failed(func(n *gulmv1.Node) { n.AheadOfLog, n.NeededForQuorum = true, true }),
+			"fs03 has seen lost log entries, and cannot be fenced automatically: reset it.", diagnosis.Stopped,
+		},
+		"ahead of the log, without a fence method or a login": {
+			func(all []diagnosis.Answer) {
+				all[0].Status.Nodes[0] = &gulmv1.Node{Name: "fs03", AheadOfLog: true, NoFenceMethod: true}
+			},
+			"fs03 has seen lost log entries, and cannot be fenced automatically: reset it.", diagnosis.Stopped,
+		},
 		"locks that an operator releases": {
 			failed(func(n *gulmv1.Node) {
 				n.AwaitsOperator, n.Awaiting, n.State = true, 3, gulmv1.NodeState_NODE_STATE_FENCED

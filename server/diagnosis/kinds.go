@@ -100,6 +100,7 @@ const (
 	KindContradiction    Kind = "servers_contradict"
 	KindPausedForWork    Kind = "fencing_paused_by_operator"
 	KindFencePaused      Kind = "fence_paused"
+	KindAheadOfLog       Kind = "ahead_of_log"
 	KindFenceNeedsServer Kind = "fence_needs_server"
 	KindFenceManual      Kind = "fence_manual"
 	KindFenceFailed      Kind = "fence_failed"

@@ -29,6 +29,12 @@ func (c *Cluster) pause() []finding {
 
 // failedNode says what has to happen before the locks of a failed node are released.
 func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
+	if n.GetAheadOfLog() && n.GetNeededForQuorum() {
+		return []finding{{kind: KindAheadOfLog, node: n.GetName(), details: []string{"Its lock server is needed for quorum"}}}
+	}
+	if n.GetAheadOfLog() && n.GetNoFenceMethod() {
+		return []finding{{kind: KindAheadOfLog, node: n.GetName(), details: []string{"The configuration has no fence method for it"}}}
+	}
 	expired := n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED
 	if !expired && !n.GetAwaitsOperator() && n.GetAwaitsBoot() == 0 {
 		return nil

@@ -204,6 +204,10 @@ var rules = map[Kind]rule{
 		rise: &rise{longFence, Stopped, "{node} failed and is not fenced after {age}", "check its fence devices"},
 	},
 	KindFencePaused: {level: Handled, what: "{node} failed and is not fenced while fencing is paused", explains: ofFailedNode},
+	KindAheadOfLog: {
+		level: Stopped, service: NotServing, what: "{node} has seen lost log entries, and cannot be fenced automatically", remedy: "reset it",
+		steps: []Step{{Text: "Reset {node}. If it does not boot, switch it off and acknowledge that", Command: ackCommand}}, explains: ofFailedNode,
+	},
 	KindFenceNeedsServer: {
 		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "start another lock server",
 		steps: []Step{{Text: "On another lock server", Command: startCommand}, whyItExits, acknowledge}, explains: ofFailedNode,

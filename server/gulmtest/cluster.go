@@ -69,6 +69,8 @@ type ClusterOptions struct {
 	OnStore func(server string, stored bool, command state.Command)
 	// Daemons has the servers on whose machines a node daemon runs until the first loss of power.
 	Daemons []string
+	// Seen is server.Options.Seen of every server.
+	Seen func() (term, index uint64)
 	// Level is that of the program on each server, 0 for the newest; see InstallLevel.
 	Level uint32
 	// LogStore, if set, puts the servers on real data directories with that store instead of replica.Memory. Those can
@@ -91,6 +93,8 @@ type Cluster struct {
 
 	t   testing.TB
 	opt ClusterOptions
+	// runDir has the log positions of all boots of all nodes.
+	runDir string
 	// wrapListener, if not nil, returns what a server listens on for calls instead of the given listener.
 	wrapListener func(*Host, net.Listener) net.Listener
 
@@ -128,7 +132,7 @@ func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 	}
 
 	c := &Cluster{
-		Net: NewNetwork(seed), Disk: NewDisk(seed), t: t, opt: opt, hosts: map[string]string{},
+		Net: NewNetwork(seed), Disk: NewDisk(seed), t: t, opt: opt, runDir: t.TempDir(), hosts: map[string]string{},
 		servers: map[string]*serverHost{}, nodes: map[string]*Node{},
 	}
 
@@ -272,7 +276,7 @@ func (c *Cluster) TryStartServer(name string) error {
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
 		Insecure: true, Fencer: c.opt.Fencer, Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon || node != nil && node.hasDaemon() },
-		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name,
+		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name, Seen: c.opt.Seen,
 	}))
 	if err != nil {
 		host.Crash()

@@ -3,6 +3,7 @@ package gulmtest
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -169,6 +170,7 @@ func (l *Boot) Dial(ctx context.Context, change ...func(*client.Config)) (*clien
 	cfg := client.Config{
 		Cluster: files.Name, Node: l.node.Name, Servers: servers, BootID: l.bootID, Machine: l.node.Name, Process: "sim", Container: new(bool),
 		Probes: []client.Probe{}, Dialer: l.node.c.dialer(l.node.Name), Log: l.node.c.opt.Log.With("host", l.node.Name),
+		Socket: filepath.Join(l.node.c.runDir, "node.sock"),
 	}
 	for _, f := range change {
 		f(&cfg)

@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/journal"
 )
 
 // mountUse is one mount of one boot, with the workers that use it until it ends.
@@ -173,7 +174,10 @@ func (b *mountUse) recover(valid context.Context, r client.Recovery) error {
 	ctx, w := b.boot.ctx, b.w
 	p := b.plan.replay(fmt.Sprint("recovery ", b.recoveries.Add(1)))
 
-	left := w.Cluster.Node(r.Node).left(r.Incarnation)
+	left := "" // as for a first mounter, which may also replay a journal again
+	if r.Node != journal.UnknownMounter {
+		left = w.Cluster.Node(r.Node).left(r.Incarnation)
+	}
 	if err := b.replay(ctx, valid, r.JID, left, p.steps); err != nil {
 		return err
 	}
@@ -193,7 +197,7 @@ func (b *mountUse) recover(valid context.Context, r client.Recovery) error {
 	case <-valid.Done():
 		return nil
 	}
-	if b.mount.RecoveryDone(valid, r.JID, nil) == nil {
+	if b.mount.RecoveryDone(valid, r.JID, nil) == nil && left != "" {
 		w.Cluster.Disk.Recovered(r.JID, left)
 	}
 	return client.ErrLater

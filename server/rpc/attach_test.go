@@ -1,13 +1,17 @@
 package rpc
 
 import (
+	"context"
+	"io"
 	"slices"
-	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/lock"
+	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
@@ -19,121 +23,103 @@ const lostIndex = 1 << 20
 // openDoubt makes everything after the present log index count as lost.
 func (r *rig) openDoubt() { r.commit(state.OpenDoubt{Term: r.cfg.Master.Term() + 1000}) }
 
-// report attaches a session that has seen lost entries, and sends what it holds in two messages.
-func (r *rig) report(node string, a *gulmv1.Attach, h *gulmv1.Holdings) error {
-	a.SeenTerm, a.SeenIndex = r.cfg.Master.Term(), lostIndex
-	last := &gulmv1.Holdings{Last: true, Doubts: h.GetDoubts(), OthersTerm: a.GetSeenTerm(), OthersIndex: h.GetOthersIndex()}
-	_, err := r.talk(node, a, &gulmv1.SessionRequest{Holdings: h}, &gulmv1.SessionRequest{Holdings: last})
-	return err
+// seen returns the report of a machine that has seen the log of the present term up to an index.
+func (r *rig) seen(index uint64) *gulmv1.MachineSeen {
+	p := master.LogPosition(r.snapshot())
+	p.Index = index
+	return &gulmv1.MachineSeen{Positions: []*gulmv1.LogPosition{p}}
 }
 
-func holding(id uint64, name string, mode lock.Mode, waits bool) *gulmv1.Holdings {
-	return &gulmv1.Holdings{Locks: []*gulmv1.HeldLock{{Lock: id, Lockspace: 1, Name: []byte(name), Mode: gulmv1.Mode(mode), Waits: waits}}}
-}
+func (r *rig) ahead() []string { return r.cfg.Master.Ahead(r.snapshot()) }
 
-// awaits reports whether the end of the doubt waits for a node.
-func (r *rig) awaits(node string) bool {
-	return strings.Contains(r.cfg.Master.WaitingForDoubt(r.snapshot()), node)
-}
-
-func TestAttach_ComparesHoldings(t *testing.T) {
-	for name, c := range map[string]struct {
-		held *gulmv1.Holdings
-		want error
-	}{
-		"known lock":         {holding(1, "x", lock.EX, false), nil},
-		"lost request":       {holding(1, "y", lock.NL, true), nil},
-		"lost lock":          {holding(2, "y", lock.EX, false), gulmerr.ErrUnavailable},
-		"other resource":     {holding(1, "y", lock.NL, false), gulmerr.ErrUnavailable},
-		"converts elsewhere": {holding(1, "y", lock.PR, true), gulmerr.ErrUnavailable},
-		"lost byte range":    {&gulmv1.Holdings{OthersIndex: lostIndex}, gulmerr.ErrUnavailable},
-		"entries returned":   {&gulmv1.Holdings{Doubts: []*gulmv1.Doubt{{Term: 1 << 60, Index: 1}}}, gulmerr.ErrUnavailable},
-	} {
-		withRig(t, func(t *testing.T, r *rig) {
-			a := r.login(loginOf("n1", 1))
-			r.hold(a)
-			r.openDoubt()
-			r.wantErr(name, r.report("n1", a, c.held), c.want)
-			if r.awaits("n1") != (c.want != nil) {
-				t.Errorf("%s: the doubt waits for n1: %v", name, r.awaits("n1"))
-			}
-		})
+// Each call is judged by the position of its machine, and only the machine's own certificate can report it.
+func TestCalls_JudgeTheMachine(t *testing.T) {
+	calls := map[string]func(r *rig, as string, own *gulmv1.Attach, seen *gulmv1.MachineSeen) error{
+		"login": func(r *rig, as string, own *gulmv1.Attach, seen *gulmv1.MachineSeen) error {
+			req := loginOf(own.GetNode(), 2)
+			req.Machine = seen
+			_, err := r.Login(r.as("node/"+as), req)
+			return err
+		},
+		"logout": func(r *rig, as string, own *gulmv1.Attach, seen *gulmv1.MachineSeen) error {
+			_, err := r.Logout(r.as("node/"+as), &gulmv1.LogoutRequest{Session: own.GetSession(), LoginId: own.GetLoginId(), Machine: seen})
+			return err
+		},
+		"attach": func(r *rig, as string, own *gulmv1.Attach, seen *gulmv1.MachineSeen) error {
+			return r.Session(&script[gulmv1.SessionReply]{ctx: r.as("node/" + as), in: []*gulmv1.SessionRequest{{Attach: own, Machine: seen}}})
+		},
+		"heartbeat": func(r *rig, as string, own *gulmv1.Attach, seen *gulmv1.MachineSeen) error {
+			_, err := r.talk(as, own, &gulmv1.SessionRequest{Beat: 1, Machine: seen})
+			return err
+		},
+	}
+	for name, call := range calls {
+		for _, x := range []struct {
+			as    string
+			index uint64
+			ahead []string
+		}{{"n1", 1, nil}, {"n1", lostIndex, []string{"n1"}}, {"n2", lostIndex, nil}} {
+			withRig(t, func(t *testing.T, r *rig) {
+				own := r.login(loginOf("n1", 1))
+				r.openDoubt()
+				err := call(r, x.as, own, r.seen(x.index))
+				if !slices.Equal(r.ahead(), x.ahead) || (err == nil) != (x.index == 1) {
+					t.Errorf("%s of %s at index %d: ahead %v, %v", name, x.as, x.index, r.ahead(), err)
+				}
+			})
+		}
 	}
 }
 
-func TestAttach_LostLockExpiresOnlyOwnNode(t *testing.T) {
+// The entry that added a node may be lost.
+func TestLogin_JudgesAMachineThatTheConfigurationLacks(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		n1, n2, lost := r.login(loginOf("n1", 1)), r.login(loginOf("n2", 1)), holding(1, "x", lock.EX, false)
-		r.wantErr("ended session, no doubt", r.refuseNode(r.as("node/n2"), &gulmv1.Attach{Node: "n2", Session: 77}, "x"), gulmerr.ErrNodeExpired)
-		r.openDoubt()
-		r.must(r.report("n2", n2, &gulmv1.Holdings{}))
+		req := loginOf("added", 1)
+		req.Machine = r.seen(1)
+		_, err := r.Login(r.as("node/added"), req)
+		r.wantErr("without lost entries", err, gulmerr.ErrUnknownNode)
 
-		r.wantErr("lost session of another node", r.report("n1", &gulmv1.Attach{Node: "n2", Session: 77}, lost), gulmerr.ErrPermission)
-		n1.Node = "n2"
-		r.wantErr("own session under another name", r.report("n1", n1, lost), gulmerr.ErrUnavailable)
-		if r.awaits("n2") {
-			t.Error("n2 is expired on the word of n1")
+		req.Machine = r.seen(lostIndex)
+		_, err = r.Login(r.as("node/n1"), req)
+		r.wantErr("with another certificate", err, gulmerr.ErrUnknownNode)
+		_, err = r.Login(r.as("node/added"), req)
+		r.wantErr("with lost entries", err, gulmerr.ErrNotFenced)
+		if n, _ := r.model.Node("added"); !r.snapshot().Doubt().Open() || !n.GetAheadOfLog() || !n.GetNoFenceMethod() ||
+			!slices.ContainsFunc(r.model.Nodes(), (*gulmv1.Node).GetAheadOfLog) {
+			t.Errorf("grants are blocked: %v; %v", r.snapshot().Doubt().Open(), n)
 		}
-		r.wantErr("own lost session", r.report("n2", &gulmv1.Attach{Node: "n2", Session: 77}, lost), gulmerr.ErrUnavailable)
-		if !r.awaits("n2") {
-			t.Error("n2 keeps a lost lock")
-		}
+
+		_, err = r.AcknowledgeFence(r.as("admin/op"), &gulmv1.AcknowledgeFenceRequest{Node: "added", Operator: "op"})
+		r.must(err)
+		_, err = r.Login(r.as("node/added"), req)
+		r.wantErr("after an acknowledgement", err, gulmerr.ErrUnknownNode)
 	})
 }
 
-// An application whose login is lost is accounted for by its own node: by itself, or by its node daemon.
-func TestAttach_WhoAccountsForLostSession(t *testing.T) {
-	for who, counts := range map[string]bool{"n1": true, "n2": false, "daemon": true, "application": false} {
-		withRig(t, func(t *testing.T, r *rig) {
-			daemon := r.login(loginOf("n1", 1))
-			sessions := map[string]*gulmv1.Attach{"daemon": daemon, "application": r.login(programOf(daemon))}
-			r.openDoubt()
-			r.cfg.Master.SetPrograms(daemon.GetSession(), []uint64{77})
-			for name, a := range sessions {
-				m := &gulmv1.SessionRequest{}
-				if name == who {
-					m.Vouch = &gulmv1.Vouch{Left: &gulmv1.Position{}, Programs: []*gulmv1.ProgramSeen{{Session: 77, Seen: &gulmv1.Position{}}}}
-				}
-				_, err := r.talk("n1", a, m)
-				r.must(err)
-			}
-			if sessions[who] == nil {
-				r.wantErr(who, r.report(who, &gulmv1.Attach{Node: "n1", Session: 77}, &gulmv1.Holdings{}), gulmerr.ErrNoSession)
-			}
-			if r.awaits("n1") == counts {
-				t.Errorf("the word of %s counts: %v", who, !counts)
-			}
-		})
-	}
-}
-
-// What an application leaves to its successor may be among the lost entries.
-func TestLogout_KeptLocksStayInDoubt(t *testing.T) {
-	for _, keeps := range []bool{false, true} {
-		withRig(t, func(t *testing.T, r *rig) {
-			daemon := r.login(loginOf("n1", 1))
-			a := r.login(programOf(daemon))
-			r.openDoubt()
-			r.cfg.Master.SetPrograms(daemon.GetSession(), []uint64{a.GetSession()})
-			r.must(r.report("n1", daemon, &gulmv1.Holdings{}))
-			_, err := r.Logout(r.as("node/n1"), &gulmv1.LogoutRequest{Session: a.GetSession(), LoginId: a.GetLoginId(), Ended: keeps})
-			if err != nil || r.awaits("n1") != keeps {
-				t.Errorf("locks are kept: %v; the doubt waits: %v; %v", keeps, r.awaits("n1"), err)
-			}
-		})
-	}
-}
-
-func TestAttach_InDoubtAsksAfterPartialEntry(t *testing.T) {
+func TestReplies_HaveThePositionOfTheirEntry(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		a := r.login(loginOf("n1", 1))
-		r.openDoubt()
-		inDoubt := func(m *gulmv1.SessionReply) bool { return m.GetAttached().GetDoubt() }
-		for _, partial := range []bool{false, true} {
-			a.SeenTerm, a.SeenIndex, a.SeenMore = r.cfg.Master.Term(), 1, partial
-			sent, err := r.talk("n1", a, &gulmv1.SessionRequest{Holdings: &gulmv1.Holdings{Last: true}})
-			if err != nil || sent[0].GetReport() != partial || !slices.ContainsFunc(sent, inDoubt) {
-				t.Errorf("has seen part of an entry: %v; %v, %v", partial, sent, err)
+		req := loginOf("n1", 1)
+		in, err := r.Login(r.as("node/n1"), req)
+		r.must(err)
+		if want := master.LogPosition(r.snapshot()); !proto.Equal(in.GetPosition(), want) {
+			t.Errorf("login at %v, want %v", in.GetPosition(), want)
+		}
+		for _, try := range []string{"logout", "repeated logout"} {
+			out, err := r.Logout(r.as("node/n1"), &gulmv1.LogoutRequest{Session: in.GetSession(), LoginId: req.GetLoginId(), Node: "n1"})
+			if want := master.LogPosition(r.snapshot()); err != nil || !proto.Equal(out.GetPosition(), want) {
+				t.Errorf("%s at %v (%v), want %v", try, out.GetPosition(), err, want)
+			}
+		}
+		_, err = r.position(r.cfg.Master.Term() - 1)
+		r.wantErr("checked in an earlier term", err, gulmerr.ErrNotMaster)
+	})
+}
+
+func TestNewestIndex_CoversAPartialEntry(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		for partial, want := range map[bool]uint64{false: 1, true: r.snapshot().Index()} {
+			if got := r.newestIndex(&session.Message{Index: 1, Beyond: partial}); got != want {
+				t.Errorf("index %d, want %d", got, want)
 			}
 		}
 	})
@@ -147,21 +133,6 @@ func TestAttach_RepeatsMissedGrant(t *testing.T) {
 			a.SeenIndex = r.snapshot().Index() - uint64(missed)
 			if sent, err := r.talk("n1", a); err != nil || len(sent[1].GetEvents()) != missed {
 				t.Errorf("%v, %v; want %d events", sent, err, missed)
-			}
-		}
-	})
-}
-
-// After a loss, request numbers are used again. Their replies must be kept until they are confirmed again.
-func TestAttach_LostRequestsAreNotConfirmed(t *testing.T) {
-	withRig(t, func(t *testing.T, r *rig) {
-		a := r.login(loginOf("n1", 1))
-		a.Confirmed = 1
-		join := &gulmv1.SessionRequest{Requests: []*gulmv1.Request{{Seq: 1, Op: gulmv1.Op_OP_JOIN, Name: []byte("fs")}}}
-		for try := range 2 {
-			sent, err := r.talk("n1", a, join)
-			if err != nil || len(sent[len(sent)-1].GetReplies()) != 1 {
-				t.Errorf("try %d: %v, %v", try, sent, err)
 			}
 		}
 	})
@@ -186,5 +157,117 @@ func TestNextReply_NoIndexWithPartialEntry(t *testing.T) {
 		if reply, _ := nextReply(&session.Message{Index: 7, Beyond: partial}, noNames); reply.GetIndex() != want {
 			t.Errorf("index %d, want %d", reply.GetIndex(), want)
 		}
+	}
+}
+
+func TestCalls_JudgeOnlyTheCallersMachine(t *testing.T) {
+	attach := func(r *rig, as string, a *gulmv1.Attach) {
+		err := r.Session(&script[gulmv1.SessionReply]{ctx: r.as(as), in: []*gulmv1.SessionRequest{{Attach: a, Machine: r.seen(lostIndex)}}})
+		r.wantErr("attach", err, gulmerr.ErrNodeExpired)
+	}
+	for name, x := range map[string]struct {
+		call  func(r *rig, own *gulmv1.Attach)
+		ahead []string
+	}{
+		"attach under another name": {func(r *rig, own *gulmv1.Attach) { own.Node = "n2"; attach(r, "node/n1", own) }, []string{"n1"}},
+		"attach of a lost session":  {func(r *rig, own *gulmv1.Attach) { own.Session++; attach(r, "node/n1", own) }, []string{"n1"}},
+		"login to another cluster": {call: func(r *rig, _ *gulmv1.Attach) {
+			req := loginOf("n1", 2)
+			req.Cluster, req.Machine = "other", r.seen(lostIndex)
+			_, err := r.Login(r.as("node/n1"), req)
+			r.wantErr("login", err, gulmerr.ErrWrongCluster)
+		}},
+		"logout under another name": {call: func(r *rig, own *gulmv1.Attach) {
+			reply, err := r.Logout(r.as("node/n2"), &gulmv1.LogoutRequest{Session: own.GetSession() + 1, Node: "n1", Machine: r.seen(lostIndex)})
+			if err != nil || reply.GetPosition() != nil {
+				r.t.Errorf("logout: %v, %v", reply, err)
+			}
+		}},
+	} {
+		withRig(t, func(t *testing.T, r *rig) {
+			x.call(r, r.login(loginOf("n1", 1)))
+			if !slices.Equal(r.ahead(), x.ahead) {
+				t.Errorf("%s: ahead %v", name, r.ahead())
+			}
+		})
+	}
+}
+
+func TestAttach_ClearsOnlyWithTheLoginID(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		own := r.login(loginOf("n1", 1))
+		r.openDoubt()
+		for _, x := range []struct {
+			id   byte
+			want error
+		}{{2, gulmerr.ErrPermission}, {1, nil}} {
+			own.LoginId = loginOf("n1", x.id).GetLoginId()
+			err := r.Session(&script[gulmv1.SessionReply]{ctx: r.as("node/n1"), in: []*gulmv1.SessionRequest{{Attach: own, Beat: 1, Machine: r.seen(1)}}})
+			r.wantErr("attach", err, x.want)
+			if waits := r.cfg.Master.Unaccounted(r.snapshot(), "n1"); waits != (x.want != nil) {
+				t.Errorf("login ID %d: the doubt waits for the node: %v", x.id, waits)
+			}
+		}
+	})
+}
+
+// The client closes its stream while the doubt is open.
+func TestAttach_InDoubtGetsNoResults(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		a := r.login(loginOf("n1", 1))
+		r.hold(a)
+		r.openDoubt()
+		if sent, err := r.talk("n1", a); err != nil || len(sent) != 1 || !sent[0].GetAttached().GetDoubt() {
+			t.Errorf("%v, %v", sent, err)
+		}
+	})
+}
+
+func TestSend_ReplyWithoutAnIndexHasTheNewest(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		box := r.cfg.Hub.Attach(r.login(loginOf("n1", 1)).GetSession(), session.Message{Index: 1, Beyond: true})
+		defer r.cfg.Hub.Detach(box)
+		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Millisecond, io.EOF)
+		defer cancel()
+		stream := &script[gulmv1.SessionReply]{ctx: ctx}
+		r.must(r.send(ctx, stream, box))
+		if len(stream.sent) != 1 || stream.sent[0].GetNewestIndex() != r.snapshot().Index() {
+			t.Errorf("%v at index %d", stream.sent, r.snapshot().Index())
+		}
+	})
+}
+
+// slowStream calls a function while it sends.
+type slowStream struct {
+	script[gulmv1.SessionReply]
+	meanwhile func()
+}
+
+func (s *slowStream) Send(m *gulmv1.SessionReply) error {
+	if m.GetBeat() != 0 {
+		s.meanwhile()
+	}
+	return s.script.Send(m)
+}
+
+func TestWaitForGrants_NextDoubtEndsTheStream(t *testing.T) {
+	for again, want := range map[bool]error{false: nil, true: gulmerr.ErrUnavailable} {
+		withRig(t, func(t *testing.T, r *rig) {
+			time.Sleep(2 * r.cfg.Cluster().Expiry()) // no doubt ends earlier in a term
+			a := r.login(loginOf("n1", 1))
+			a.SeenTerm = r.cfg.Master.Term()
+			found := state.FoundAhead{Term: a.GetSeenTerm(), Machine: state.Machine{Node: "added"}}
+			r.commit(found)
+			stream := &slowStream{meanwhile: func() {
+				over := r.cfg.Master.DoubtOver()
+				r.commit(state.FenceAcknowledged{Term: found.Term, NodeID: member.NodeID{Node: "added"}, Operator: "op"})
+				<-over
+				if again {
+					r.commit(found)
+				}
+			}}
+			_, err := r.waitForGrants(r.as("node/n1"), stream, r.cfg.Hub.Attach(a.GetSession(), session.Message{Beat: 1}), a)
+			r.wantErr("after the first doubt", err, want)
+		})
 	}
 }

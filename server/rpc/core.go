@@ -1,8 +1,10 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -46,10 +48,8 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 // Login starts a session of a configured node.
 func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
 	version, _ := e.cfg.Configured() // before the node is looked for: it may be removed meanwhile
-	if err := e.checkLogin(ctx, req); err != nil {
-		return nil, err
-	}
-	if err := e.mayServe(); err != nil {
+	term := e.cfg.Master.Term()
+	if err := e.admitLogin(ctx, req); err != nil {
 		return nil, err
 	}
 
@@ -83,6 +83,10 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	}
 
 	e.cfg.Master.LoggedIn(req.GetNode(), result.Login.Number)
+	position, err := e.position(term)
+	if err != nil {
+		return nil, err
+	}
 	e.log.Info("node logged in", "server", e.cfg.Server, "node", req.GetNode(), "incarnation", result.Login.Incarnation,
 		"session", result.Login.Number, "process", req.GetProcess())
 	return &gulmv1.LoginReply{
@@ -92,7 +96,23 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		Cluster: cluster.Name, Node: req.GetNode(), ClusterLeaseMs: cluster.Lock.ClusterLease.Milliseconds(),
 		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse)},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
+		Position:  position,
 	}, nil
+}
+
+// admitLogin returns why a login must not be committed. The master also judges a machine that the configuration lacks: the
+// entry that added it may be lost.
+func (e *Edge) admitLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
+	rejected := e.checkLogin(ctx, req)
+	hasRun := len(req.GetMachine().GetPositions()) > 0 || req.GetMachine().GetUnknown() || req.GetTakesOver()
+	ours := req.GetCluster() == e.cfg.Cluster().Name && speaksFor(ctx, req.GetNode())
+	if rejected != nil && (!ours || !hasRun && !e.cfg.Master.Serving()) {
+		return rejected
+	}
+	if err := e.mayServe(); err != nil {
+		return cmp.Or(rejected, err)
+	}
+	return cmp.Or(e.cfg.Master.CheckLogin(ctx, req), rejected)
 }
 
 // programsOf describes the programs of a node daemon.
@@ -154,7 +174,10 @@ func (e *Edge) checkLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
 func (e *Edge) checkNode(name string) error {
 	_, known := e.cfg.Cluster().Node(name)
 	if !known && e.cfg.Master.Serving() {
-		e.cfg.Machine.View(func(s *state.State) { _, known = s.Members().Node(name) })
+		e.cfg.Machine.View(func(s *state.State) {
+			_, known = s.Members().Node(name)
+			known = known || slices.Contains(e.cfg.Master.Ahead(s), name)
+		})
 		if !known {
 			return e.unknownNode(name)
 		}
@@ -178,6 +201,7 @@ func clip(s string) string {
 
 // Logout ends a session. It is no error if the session has ended already.
 func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
+	term := e.cfg.Master.Term()
 	if !e.cfg.Master.Serving() {
 		return nil, e.notMaster()
 	}
@@ -185,11 +209,20 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 		return nil, err
 	}
 	found, gone, err := e.ownSession(ctx, req.GetSession(), req.GetLoginId())
-	if gone {
-		return &gulmv1.LogoutReply{NoOrphans: e.hasNoOrphans(req.GetNode())}, e.confirmed(ctx, nil)
-	}
 	if err != nil {
 		return nil, e.confirmed(ctx, err)
+	}
+	node := cmp.Or(found.Node, req.GetNode())
+	if !speaksFor(ctx, node) {
+		term = 0 // no position for a machine that was not checked
+	} else if err := e.cfg.Master.CheckLogout(ctx, node, req.GetMachine()); err != nil {
+		return nil, err
+	}
+	if gone {
+		if err := e.confirmed(ctx, nil); err != nil {
+			return nil, err
+		}
+		return e.loggedOut(term, req)
 	}
 
 	logout := state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()}
@@ -198,7 +231,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 			return nil, err
 		}
 	}
-	result, err := e.cfg.Master.Logout(ctx, logout)
+	result, err := e.cfg.Master.Do(ctx, logout)
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +245,16 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 		}
 	}
 	e.log.Info("node logged out", "server", e.cfg.Server, "node", found.Node, "incarnation", found.Incarnation, "session", found.Number)
-	return &gulmv1.LogoutReply{NoOrphans: e.hasNoOrphans(req.GetNode())}, nil
+	return e.loggedOut(term, req)
+}
+
+// loggedOut returns the reply for a session that has ended. term is the one in which its machine was checked, 0 for none.
+func (e *Edge) loggedOut(term uint64, req *gulmv1.LogoutRequest) (reply *gulmv1.LogoutReply, err error) {
+	reply = &gulmv1.LogoutReply{NoOrphans: e.hasNoOrphans(req.GetNode())}
+	if term != 0 {
+		reply.Position, err = e.position(term)
+	}
+	return reply, err
 }
 
 // ownSession returns the caller's session; gone is true if it does not exist.

@@ -2,8 +2,7 @@ package rpc
 
 import (
 	"context"
-	"fmt"
-	"time"
+	"crypto/subtle"
 
 	"google.golang.org/grpc"
 
@@ -15,83 +14,39 @@ import (
 	"lock_gulmd/server/state"
 )
 
-// maxHeldLocks bounds what one session reports that it holds.
-const maxHeldLocks = 1 << 22
-
 type sessionStream = grpc.BidiStreamingServer[gulmv1.SessionRequest, gulmv1.SessionReply]
 
-// askHoldings asks a session what it holds if it has seen entries of the log that are lost; nil if it
-// has not.
-func (e *Edge) askHoldings(stream sessionStream, a *gulmv1.Attach) (*gulmv1.Holdings, error) {
-	if !e.cfg.Master.Serving() {
-		return nil, e.notMaster()
-	}
-	must := false
-	e.cfg.Machine.View(func(s *state.State) { must = e.cfg.Master.MustReport(s, a) })
-	if !must {
-		return nil, nil
-	}
-
-	if err := stream.Send(&gulmv1.SessionReply{Report: true}); err != nil {
-		return nil, err
-	}
-	all := &gulmv1.Holdings{}
-	for {
-		message, err := stream.Recv()
-		if err != nil {
-			return nil, err
+// checkMachine lets the master judge the log positions in a message on the stream that a begins. It returns nil for a caller
+// that cannot speak for a node, which the attach rejects anyway.
+func (e *Edge) checkMachine(ctx context.Context, a *gulmv1.Attach, message *gulmv1.SessionRequest) error {
+	var own member.Session
+	e.cfg.Machine.View(func(s *state.State) {
+		if x, known := s.Members().Session(a.GetSession()); known && subtle.ConstantTimeCompare(x.LoginID[:], a.GetLoginId()) == 1 {
+			own = x
 		}
-		part := message.GetHoldings()
-		if part == nil || len(all.Locks)+len(part.GetLocks()) > maxHeldLocks {
-			return nil, gulmerr.New(gulmerr.ErrInvalid, "the session must report what it holds, up to %d locks", maxHeldLocks)
-		}
-		all.Locks = append(all.Locks, part.GetLocks()...)
-		if part.GetLast() {
-			part.Locks = all.Locks
-			return part, nil
-		}
+	})
+	if own.Number != 0 {
+		a.Node = own.Node
 	}
-}
-
-// takePrograms tells the master what a node daemon says about the other holders on its machine. The sender has proved
-// that the session is its own.
-func (e *Edge) takePrograms(s *state.State, sender *member.Session, message *gulmv1.SessionRequest) {
-	if sender.Program.Daemon != 0 {
-		return // any local user can be a program, and the daemon forwards its messages unread
-	}
-	if v := message.GetVouch(); v != nil {
-		programs := make([]master.ProgramSeen, 0, len(v.GetPrograms()))
-		for _, p := range v.GetPrograms() {
-			programs = append(programs, master.ProgramSeen{Session: p.GetSession(), Name: p.GetName(), Seen: positionFromWire(p.GetSeen())})
-		}
-		e.cfg.Master.Vouch(s, sender, positionFromWire(v.GetLeft()), programs)
-	} else if message.GetPrograms() != nil && message.GetAttach() != nil {
-		e.log.Warn("node daemon of an older version: it cannot vouch for jobs or for its time before a restart, upgrade it", "node", sender.Node)
-	}
-	if message.GetPrograms() != nil {
-		e.cfg.Master.SetPrograms(sender.Number, message.GetPrograms().GetSessions())
-	}
-}
-
-func positionFromWire(p *gulmv1.Position) *master.Position {
-	if p == nil {
+	if own.Flags.Has(member.Server) || !speaksFor(ctx, a.GetNode()) {
 		return nil
 	}
-	return &master.Position{Term: p.GetTerm(), Index: p.GetIndex()}
+	return e.cfg.Master.CheckStream(ctx, own, a, message)
 }
 
-// refuseNode refuses the node of a session that holds something which the state does not know. The
-// session has proved to be the node's, by its login ID or by its certificate.
-func (e *Edge) refuseNode(ctx context.Context, a *gulmv1.Attach, lost string) error {
-	node, refuse := "", false
-	e.cfg.Machine.View(func(s *state.State) { node, refuse = e.cfg.Master.LostHolder(s, a) })
-	if !refuse {
-		return e.confirmed(ctx, gulmerr.New(gulmerr.ErrNodeExpired, "session %d of node %s has ended: stop all I/O", a.GetSession(), node))
+// speaksFor reports whether the caller may be a node of this name, which the configuration may lack.
+func speaksFor(ctx context.Context, node string) bool {
+	return node != "" && len(node) <= member.MaxNodeName && checkName(ctx, node) == nil
+}
+
+// position returns the end of the log for a caller whose machine was checked in a term. It returns ErrNotMaster in a later term,
+// whose position could hide a lost one.
+func (e *Edge) position(term uint64) (p *gulmv1.LogPosition, err error) {
+	e.cfg.Machine.View(func(s *state.State) { p = master.LogPosition(s) })
+	if p.GetTerm() != term {
+		return nil, e.notMaster()
 	}
-	if err := checkName(ctx, node); err != nil {
-		return err
-	}
-	return e.cfg.Master.Refuse(ctx, node, fmt.Sprintf("it holds %s, which the servers have lost", lost), time.Duration(a.GetExpiryMs())*time.Millisecond)
+	return p, nil
 }
 
 // waitForGrants acknowledges the heartbeats of a session until no doubt is open. Then it attaches the
@@ -103,11 +58,19 @@ func (e *Edge) waitForGrants(ctx context.Context, stream sessionStream, box *ses
 		case <-ctx.Done():
 			return nil, streamEnd(ctx)
 		case <-over:
-			box, attached, err := e.attach(ctx, &gulmv1.SessionRequest{Attach: again}, nil)
+			next, attached, err := e.attach(ctx, a.GetSeenTerm(), again)
 			if err != nil {
 				return nil, err
 			}
-			return box, stream.Send(&gulmv1.SessionReply{Attached: attached})
+			if attached.GetDoubt() {
+				e.cfg.Hub.Detach(next)
+				return nil, gulmerr.New(gulmerr.ErrUnavailable, "another machine has seen log entries that are lost: attach again")
+			}
+			if err := stream.Send(&gulmv1.SessionReply{Attached: attached}); err != nil {
+				e.cfg.Hub.Detach(next)
+				return nil, err
+			}
+			return next, nil
 		case <-box.Wake():
 		}
 

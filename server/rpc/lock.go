@@ -8,10 +8,13 @@ import (
 	"iter"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/lock"
+	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/session"
@@ -34,17 +37,14 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err := e.mayServe(); err != nil {
 		return err
 	}
+	term := e.cfg.Master.Term()
+	if err := e.checkMachine(stream.Context(), attach, first); err != nil {
+		return err
+	}
 	if err := e.returnNode(stream.Context(), attach.GetSession(), attach.GetLoginId()); err != nil {
 		return err
 	}
-	held, err := e.askHoldings(stream, attach)
-	if err != nil {
-		return err
-	}
-	if err := e.cfg.Master.AwaitInvalidation(stream.Context()); err != nil {
-		return err
-	}
-	box, attached, err := e.attach(stream.Context(), first, held)
+	box, attached, err := e.attach(stream.Context(), term, attach)
 	if err != nil {
 		e.endEarlierRelease(stream.Context(), attach, err)
 		return err
@@ -55,18 +55,17 @@ func (e *Edge) Session(stream sessionStream) error {
 	if err := stream.Send(&gulmv1.SessionReply{Attached: attached}); err != nil {
 		return err
 	}
-	attach.SeenTerm, attach.SeenIndex = attached.GetTerm(), attached.GetSeenIndex()
-	attach.Confirmed = min(attach.GetConfirmed(), attached.GetApplied()) // less if the servers have lost requests
-	first.Confirmed = attach.GetConfirmed()
+	attach.SeenTerm, attach.SeenMore = attached.GetTerm(), false
 
 	// The reader ends when this handler has returned, since gRPC then ends the
 	// stream that it reads; Close waits for it.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach)) })
+	own := proto.CloneOf(attach) // the reader writes to it
+	e.readers.Go(func() { cancel(e.read(ctx, stream, first, own, attached.GetDoubt())) })
 	if attached.GetDoubt() {
 		granting, err := e.waitForGrants(ctx, stream, box, attach)
-		if err != nil {
+		if granting == nil { // also without an error, if the session has closed its stream
 			return err
 		}
 		box = granting
@@ -80,19 +79,15 @@ func (e *Edge) Session(stream sessionStream) error {
 	return err
 }
 
-// attach checks who wants the session and gives it an outbox that begins with
-// what changed since it last saw anything. While a doubt is open it begins with nothing. held is
-// what the session holds if it has seen entries that are lost: if the state does not know all of
-// it, the node is expired. Otherwise Attach.Node is the session's node afterwards.
-func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *gulmv1.Holdings) (*session.Outbox, *gulmv1.Attached, error) {
-	a, term := first.GetAttach(), e.cfg.Master.Term()
+// attach checks who wants the session and gives it an outbox that begins with what changed since it last saw anything.
+// While a doubt is open it begins with nothing. term is the one in which the machine was checked.
+func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*session.Outbox, *gulmv1.Attached, error) {
 	if term == 0 {
 		return nil, nil, e.notMaster()
 	}
 	var (
 		box      *session.Outbox
-		attached = &gulmv1.Attached{Term: term, Lost: held != nil, Ordered: true}
-		lost     string
+		attached = &gulmv1.Attached{Term: term, Ordered: true}
 		err      error
 	)
 	e.cfg.Machine.View(func(s *state.State) {
@@ -101,41 +96,28 @@ func (e *Edge) attach(ctx context.Context, first *gulmv1.SessionRequest, held *g
 			return
 		}
 		var found member.Session
-		found, err = e.sessionToAttach(ctx, s, a)
-		if held != nil && (err == nil || errors.Is(err, gulmerr.ErrNoSession)) {
-			attached.Differing, lost = e.cfg.Master.CompareHoldings(s, a.GetSession(), held)
-		}
-		if err != nil || lost != "" {
+		if found, err = e.sessionToAttach(ctx, s, a); err != nil {
 			return
 		}
 
-		a.Node = found.Node
 		// No program takes a session over, and one that did not read the list would hold a copy of the state.
 		a.ListSettled = a.GetListSettled() && found.Program.Daemon == 0
-		seen, _ := e.cfg.Master.SeenUpTo(s, a.GetSeenTerm(), a.GetSeenIndex())
 		attached.Applied = s.Applied(found.Number)
-		attached.SeenIndex = seen
+		attached.SeenIndex = a.GetSeenIndex()
+		attached.Log = master.LogPosition(s).GetLog()
 		attached.Doubt = s.Doubt().Open()
 		attached.NewestDoubt = &gulmv1.Doubt{Term: s.Doubt().Term, Index: s.Doubt().BeforeIndex}
 		attached.ValuesLost = s.Locks().Counters().ValuesLost
 		attached.LostTokens = s.LostTokens()
 		if attached.Doubt {
-			e.takePrograms(s, &found, first)
-			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: seen})
+			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: a.GetSeenIndex()})
 			return
 		}
 		box = e.cfg.Hub.Attach(found.Number, Missed(s, a, attached))
 	})
-	if lost != "" {
-		return nil, nil, e.refuseNode(ctx, a, lost)
-	}
 	if err != nil {
-		if held != nil && errors.Is(err, gulmerr.ErrNoSession) && checkName(ctx, a.GetNode()) == nil {
-			e.cfg.Master.ReleasedLost(a.GetNode(), a.GetSession())
-		}
 		return nil, nil, e.confirmed(ctx, err)
 	}
-	e.cfg.Master.Judged(a.GetSession())
 	if e.cfg.Master.Term() != term {
 		e.cfg.Hub.Detach(box) // the term ended in between, and with it what would close the outbox
 		return nil, nil, e.notMaster()
@@ -157,7 +139,7 @@ func Missed(s *state.State, a *gulmv1.Attach, attached *gulmv1.Attached) session
 
 // listsSettled reports whether a stream begins with the list of the session's settled locks.
 func listsSettled(a *gulmv1.Attach, attached *gulmv1.Attached) bool {
-	return a.GetListSettled() && !attached.GetDoubt() && !attached.GetLost()
+	return a.GetListSettled() && !attached.GetDoubt()
 }
 
 // sendSettled sends the list of a session's settled locks. It reads a clone, so that the log is applied meanwhile. The session
@@ -208,20 +190,18 @@ func (e *Edge) session(ctx context.Context, s *state.State, number uint64, login
 	return found, checkName(ctx, found.Node)
 }
 
-// read hands the session's requests on until the stream ends.
-func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach) error {
+// read hands the session's requests on until the stream ends. inDoubt says that it began during a doubt.
+func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach, inDoubt bool) error {
 	number, confirmed := a.GetSession(), a.GetConfirmed()
 	for message := first; ; {
+		if inDoubt && message.GetBeat() != 0 {
+			if err := e.checkMachine(ctx, a, message); err != nil {
+				return err
+			}
+		}
 		e.cfg.Master.Alive(a.GetNode(), number, message.GetBeat())
 		if message.GetBeat() != 0 || message.UnusedLocks != nil {
 			e.cfg.Master.Reported(number, reportFromWire(message))
-		}
-		if message != first && (message.GetPrograms() != nil || message.GetVouch() != nil) {
-			e.cfg.Machine.View(func(s *state.State) {
-				if x, known := s.Members().Session(number); known {
-					e.takePrograms(s, &x, message)
-				}
-			})
 		}
 		if message.GetKernelLocks() != nil {
 			e.kernelQueries.add(number, message.GetKernelLocks())
@@ -265,6 +245,9 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 			return names
 		}
 		for reply := range MessageToWire(&m, nodes) {
+			if reply.GetIndex() == 0 {
+				reply.NewestIndex = e.newestIndex(&m)
+			}
 			if present, moves := e.cfg.Cluster(), e.cfg.Addresses.Changes(); present != told || moves != toldMoves {
 				reply.Servers, reply.KernelDlm, told, toldMoves = e.serversForNodes(), gulmv1.KernelDLM(present.KernelDLM()), present, moves
 			}
@@ -273,6 +256,15 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 			}
 		}
 	}
+}
+
+// newestIndex returns a log index after which no result of a message comes.
+func (e *Edge) newestIndex(m *session.Message) uint64 {
+	index := m.Index
+	if m.Beyond {
+		e.cfg.Machine.View(func(s *state.State) { index = s.Index() })
+	}
+	return index
 }
 
 // streamEnd returns why the reader has ended a stream, nil if the session closed it.

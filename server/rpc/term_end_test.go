@@ -36,11 +36,11 @@ func (c askedContext) Value(key any) any {
 
 func TestAttach_TermEndsMeanwhile(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {
-		ctx, first := r.as("node/n1"), &gulmv1.SessionRequest{Attach: r.login(loginOf("n1", 1))}
-		_, _, err := r.attach(ctx, first, nil)
+		ctx, a, term := r.as("node/n1"), r.login(loginOf("n1", 1)), r.cfg.Master.Term()
+		_, _, err := r.attach(ctx, term, a)
 		r.must(err)
 		synctest.Wait()
-		_, _, err = r.attach(askedContext{ctx, sync.OnceFunc(r.endTerm)}, first, nil)
+		_, _, err = r.attach(askedContext{ctx, sync.OnceFunc(r.endTerm)}, term, a)
 		r.wantErr("attach", err, gulmerr.ErrNotMaster)
 	})
 }

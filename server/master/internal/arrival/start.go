@@ -72,6 +72,9 @@ func (a *Arrivals) Awaited(s *state.State) map[string]bool {
 		if n.State == member.Expired && (n.Fence.Operator != "" || resumesAtStart(&n.Fence, back, s.Doubt().Open())) {
 			continue
 		}
+		if _, runs := s.Doubt().AheadOf(n.Name); runs {
+			continue
+		}
 		if n.Awaited && n.Name != a.predecessor && !s.Unfenced(n.Name) && !a.needsFence(n.Name) {
 			awaited[n.Name] = true
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
 )
 
 func TestResumesAtStart(t *testing.T) {
@@ -26,4 +27,16 @@ func TestResumesAtStart(t *testing.T) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
+}
+
+// Such a machine runs, so its fence would interrupt no boot.
+func TestAwaited_NotAMachineThatIsAhead(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.Holder("n2")
+		r.Elect()
+		r.Apply(state.BeginTerm{Term: r.Number, Server: "lk1", Await: 60000})
+		r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
+		r.Want("awaited", r.Awaited(r.State()), map[string]bool{"n2": true})
+	})
 }

@@ -29,7 +29,7 @@ func isMeantToBeOff(s *state.State, node string) bool {
 		return true
 	}
 	last := &past[len(past)-1]
-	loggedOut := last.Incarnation != n.Incarnation-1
+	loggedOut := last.Incarnation != n.Incarnation-1 || last.State == member.FenceLeaseEnded // no agent has switched it off
 	acknowledged := last.State == member.FenceAcknowledged || last.AcknowledgedBy != ""
 	return loggedOut || acknowledged || member.FoundOff.IsOf(&n, last.Incarnation)
 }

@@ -38,6 +38,11 @@ func TestAbsent_StaysOffIfFoundOff(t *testing.T) {
 		"no status":           {logOut, fence.PowerNone, false},
 		"logged out, running": {logOut, fence.PowerOn, true},
 		"acknowledged":        {acknowledge, fence.PowerOff, false},
+		"silent while idle": {func(r *rig, number uint64) {
+			logOut(r, number)
+			r.Login("n1")
+			r.Apply(state.Expire{Term: r.Number, NodeID: member.NodeID{Node: "n1", Incarnation: 2}, Seen: ^uint64(0), Revocable: true})
+		}, fence.PowerOff, false},
 		"off since its fence": {func(r *rig, _ uint64) { r.tryFence(r.Expire("n1")) }, fence.PowerOff, true},
 	} {
 		onDesk(t, func(r *rig, _ rigtest.LockServers) {

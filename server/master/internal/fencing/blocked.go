@@ -35,7 +35,7 @@ func (f *Fencing) fenceBlocked(l member.NodeID) string {
 	var onSettles int64
 	f.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
-		incomplete = f.isIncomplete(s)
+		incomplete = f.losses.IsIncomplete(s)
 		paused = s.Breaker().Paused && n.Fence.Operator == ""
 		awaited = f.arrivals.Awaited(s)[l.Node]
 		returns = s.ReturnEndsFence(l.Node)

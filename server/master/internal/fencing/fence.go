@@ -91,7 +91,7 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 		return proof, err
 	}
 	defers := false
-	f.View(func(s *state.State) { defers, plan = f.devices.defersPowerOn(s), withWatchdog(plan, s, l) })
+	f.View(func(s *state.State) { defers, plan = f.devices.defersPowerOn(s), f.withWatchdog(plan, s, l) })
 
 	plan.MayBeSuspended = f.leftSuspended(plan, l)
 	var err error

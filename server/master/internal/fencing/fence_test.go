@@ -190,8 +190,8 @@ func TestWatchdog_IdleOneProvesNothingInDoubt(t *testing.T) {
 			r.Apply(state.Login{LoginRequest: req})
 			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), 1000, use
 			r.Apply(state.Login{LoginRequest: req})
-			proves := func() bool { return withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog == time.Second }
-			r.Want("expiry", withWatchdog(r.Plan(), r.State(), rigtest.N1).Expiry, time.Minute)
+			proves := func() bool { return r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog == time.Second }
+			r.Want("expiry", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Expiry, time.Minute)
 			r.Want("before", proves(), true)
 			r.Apply(state.OpenDoubt{Term: r.Number + 1})
 			r.Want("in doubt", proves(), use == member.WatchdogAlways)
@@ -201,6 +201,15 @@ func TestWatchdog_IdleOneProvesNothingInDoubt(t *testing.T) {
 			r.Want("after an expiry for unknown locks", proves(), use == member.WatchdogAlways)
 		})
 	}
+}
+
+func TestWatchdog_ProvesNothingForAMachineThatIsAhead(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+		r.Want("before", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Second)
+		r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
+		r.Want("ahead", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Duration(0))
+	})
 }
 
 func TestLogin_BlockedUntilLateAgentsHaveSettled(t *testing.T) {

@@ -17,12 +17,19 @@ type returning interface {
 	HasRebooted(member.NodeID) bool
 }
 
+// losses says what is known after a possible loss of log entries.
+type losses interface {
+	// IsIncomplete reports whether this is a recovered cluster that must not touch any machine yet.
+	IsIncomplete(*state.State) bool
+	// IsAhead reports whether the machine of a node has seen lost entries.
+	IsAhead(s *state.State, node string) bool
+}
+
 // Fencing runs the fence devices during one term.
 type Fencing struct {
 	*tenure.Tenure
 	arrivals returning
-	// isIncomplete reports whether this is a recovered cluster that must not touch any machine yet.
-	isIncomplete func(*state.State) bool
+	losses   losses
 	// devices and reports outlive the term.
 	devices *Devices
 	reports *Reports
@@ -32,10 +39,9 @@ type Fencing struct {
 	pinged sync.Map
 }
 
-// New returns the Fencing of a term. isIncomplete reports whether this is a recovered cluster that must not touch any
-// machine yet.
-func New(t *tenure.Tenure, arrivals returning, isIncomplete func(*state.State) bool, d *Devices, r *Reports) *Fencing {
-	return &Fencing{Tenure: t, arrivals: arrivals, isIncomplete: isIncomplete, devices: d, reports: r, returns: newReturns()}
+// New returns the Fencing of a term.
+func New(t *tenure.Tenure, arrivals returning, l losses, d *Devices, r *Reports) *Fencing {
+	return &Fencing{Tenure: t, arrivals: arrivals, losses: l, devices: d, reports: r, returns: newReturns()}
 }
 
 // Devices are the fence devices as one server knows them.
@@ -51,8 +57,8 @@ func NewDevices(r tenure.Reader, fencer fence.Fencer, rehearser fence.Rehearser)
 	return &Devices{Reader: r, fencer: fencer, rehearser: rehearser}
 }
 
-// incomplete is isIncomplete outside of a view.
+// incomplete is IsIncomplete outside of a view.
 func (f *Fencing) incomplete() (is bool) {
-	f.View(func(s *state.State) { is = f.isIncomplete(s) })
+	f.View(func(s *state.State) { is = f.losses.IsIncomplete(s) })
 	return is
 }

@@ -19,10 +19,9 @@ type rig struct {
 
 func newRig(base *rigtest.Rig) *rig {
 	r := &rig{Rig: base}
-	isIncomplete := func(s *state.State) bool { return len(s.Doubt().FormerServers) > 0 }
 	base.Subject.NewTerm = func() {
 		r.Tenure, r.Arrivals = r.Term, arrival.New(r.Term, r.MasterSeen())
-		r.Fencing = New(r.Term, r.Arrivals, isIncomplete, NewDevices(r.Reader, r.Power, r.Power), &Reports{})
+		r.Fencing = New(r.Term, r.Arrivals, stateLosses{}, NewDevices(r.Reader, r.Power, r.Power), &Reports{})
 	}
 	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
 	return r
@@ -36,4 +35,14 @@ func onRig(t *testing.T, servers int, test func(*rig)) {
 func onDesk(t *testing.T, test func(*rig, rigtest.LockServers)) {
 	t.Helper()
 	rigtest.OnDesk(t, newRig, test)
+}
+
+// stateLosses knows only what the state has recorded.
+type stateLosses struct{}
+
+func (stateLosses) IsIncomplete(s *state.State) bool { return len(s.Doubt().FormerServers) > 0 }
+
+func (stateLosses) IsAhead(s *state.State, node string) bool {
+	_, ahead := s.Doubt().AheadOf(node)
+	return ahead
 }

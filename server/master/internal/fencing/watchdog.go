@@ -16,10 +16,10 @@ func WatchdogProves(s *state.State, g member.Guard) bool {
 }
 
 // withWatchdog returns the plan with what the incarnation has reported of its watchdog.
-func withWatchdog(plan fence.Plan, s *state.State, l member.NodeID) fence.Plan {
+func (f *Fencing) withWatchdog(plan fence.Plan, s *state.State, l member.NodeID) fence.Plan {
 	g := s.Guard(l)
 	plan.Expiry = time.Duration(g.Expiry) * time.Millisecond
-	if WatchdogProves(s, g) {
+	if WatchdogProves(s, g) && !f.losses.IsAhead(s, l.Node) { // the lost entries may have withdrawn it
 		plan.Watchdog = time.Duration(g.Timeout) * time.Millisecond
 	}
 	if g.FeedsIdle || g.AsksIdle { // the machine may log in again with the same boot ID

@@ -1,7 +1,6 @@
 package logloss
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,9 +17,9 @@ import (
 // outwaitLeases restarts that wait while a lost lease may still be renewed: by the old cluster after a recovery, or by
 // the heartbeats of a node that is not accounted for. Such a node is expired, which ends its jobs. A session that is
 // newer than the doubt renews nothing, since a node daemon kills the jobs of its earlier sessions.
-func (t *Doubt) outwaitLeases(ctx context.Context) error {
+func (t *Doubt) outwaitLeases() {
 	if !t.Cluster().LeasesOnly() {
-		return nil
+		return
 	}
 	var old []member.Session
 	incomplete := false
@@ -42,12 +41,10 @@ func (t *Doubt) outwaitLeases(ctx context.Context) error {
 	t.mu.Unlock()
 
 	t.refuseRenewals(old)
-	return t.expireRefused(ctx)
 }
 
 // refuseRenewals stops acknowledging the nodes of these sessions once they have had an expiry time to report.
 func (t *Doubt) refuseRenewals(sessions []member.Session) {
-	const why = "it has not shown what it holds since entries were lost"
 	for _, x := range sessions {
 		if x.Expired || !t.Beats.IsHeard(x.Number) {
 			continue
@@ -55,35 +52,10 @@ func (t *Doubt) refuseRenewals(sessions []member.Session) {
 		if t.attached[x.Node].IsZero() {
 			t.attached[x.Node] = time.Now()
 		}
-		if time.Since(t.attached[x.Node]) <= t.LongestExpiry() {
-			continue
-		}
-		if _, first := t.refuse(x.Node, why, 0); first {
-			t.suspected = append(t.suspected, x.Node)
-			t.Log.Error("locks of a node are still unknown, it is expired soon", "node", x.Node, "reason", why)
+		if time.Since(t.attached[x.Node]) > t.LongestExpiry() {
+			t.refuseUnknown(x.Node)
 		}
 	}
-}
-
-// expireRefused expires the refused nodes that know that their locks are lost. Their next incarnations report anew.
-func (t *Doubt) expireRefused(ctx context.Context) error {
-	var nodes []member.Node
-	t.View(func(s *state.State) { nodes = slices.Clone(s.Members().Nodes()) })
-	for _, n := range nodes {
-		switch r, refused := t.refusalOf(n.Name); {
-		case !refused:
-		case n.State != member.LoggedIn:
-			t.mu.Lock()
-			delete(t.refused, n.Name)
-			delete(t.accounted, n.Name)
-			t.mu.Unlock()
-		case r.isOver(t.LongestExpiry()):
-			if _, err := t.expireUnheard(ctx, n.Name, r.why); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // leasesLeft returns how long a lost lease may still last. A message may be one look newer than is known.
@@ -124,10 +96,7 @@ func (t *Doubt) unreported(s *state.State) []string {
 func (t *Doubt) speaksForJobs(s *state.State, n *member.Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return s.Members().FirstSession(n.Name, func(x *member.Session) bool {
-		_, isDaemon := t.programs[x.Number]
-		return isDaemon
-	}) != nil
+	return s.Members().FirstSession(n.Name, func(x *member.Session) bool { return t.nodeDaemons[x.Number] }) != nil
 }
 
 // waitingForLeases ends the sentence of Describe. It is "" unless the doubt waits for the cluster's lease.

@@ -1,14 +1,11 @@
 package logloss
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
@@ -52,47 +49,6 @@ func TestDoubt_WaitsForAllNodesAndARecoveredMajority(t *testing.T) {
 	})
 }
 
-func TestDoubt_OutlastsTheLogoutThatClearsAHolder(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		ends := func() bool { return r.nothingLost(r.State().Doubt()) != "" }
-		number := r.Holder("n1")
-		r.openDoubt("n2", "n3", "n4")
-		time.Sleep(2 * rigtest.Expiry)
-		room := make(chan struct{})
-		commit := func(ctx context.Context, c state.Command) (state.Result, error) {
-			select {
-			case <-room:
-				return r.Do(ctx, c)
-			case <-ctx.Done():
-				return state.Result{}, ctx.Err()
-			}
-		}
-		abandoned, cancel := context.WithCancel(r.Ctx)
-		cancel()
-		done := make(chan bool, 1)
-		go func() { done <- rigtest.Succeeds(r.Logout(abandoned, state.Logout{Session: number}, commit)) }()
-		synctest.Wait()
-		early := ends()
-		close(room)
-		r.Want("the logout is committed", <-done, true)
-		r.Want("the doubt ends before it", early, false)
-		r.Want("the doubt ends after it", ends(), true)
-	})
-}
-
-func TestDoubt_RefusedLogoutClearsNoHolder(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		number := r.Holder("n1")
-		enter := state.Request{Seq: 2, Op: state.OpEnterView, Lockspace: 1}
-		r.Apply(&state.Batch{Groups: []state.Group{{Session: number, Requests: []state.Request{enter}}}})
-		r.openDoubt()
-		result, err := r.Logout(r.Ctx, state.Logout{Session: number}, r.Do)
-		r.Must(err)
-		r.Want("a member's logout is refused", errors.Is(tenure.Refused(result.Reason, "logout"), gulmerr.ErrInUse), true)
-		r.Want("its node is unaccounted for", r.WaitsFor(r.State(), "n1"), true)
-	})
-}
-
 func TestDoubt_EndsEarlyOnlyIfAbsentLogsHaveNothingMore(t *testing.T) {
 	for _, more := range []bool{false, true} {
 		onRig(t, 3, func(r *rig) {
@@ -114,6 +70,8 @@ func TestDoubt_EndsEarlyOnlyIfAbsentLogsHaveNothingMore(t *testing.T) {
 			r.Await("the absent server", func() bool { _, shown := r.Replica.ShownLog(absent); return shown })
 			r.Want("afterwards", r.allLogsShown(&d), !more)
 			r.Want("it has entries since the doubt", r.allLogsShown(&state.Doubt{Opened: r.Number, Index: 1, Absent: d.Absent}), false)
+			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, 0))
+			r.Want("why it ends while a machine is ahead", r.nothingLost(&d), "")
 			d.Opened--
 			r.Want("an inherited doubt", r.allLogsShown(&d), false)
 		})
@@ -126,16 +84,10 @@ func TestDoubt_RefusedNodeLosesItsLocksBeforeItsExpiry(t *testing.T) {
 			number := r.Holder("n1")
 			r.openDoubt("n2", "n3", "n4")
 			r.Want("acknowledged at first", r.GetsAcks(number), true)
-			refuse := func() error { return r.RefuseHolder(r.Ctx, "n1", "test", told) }
-			r.Want("told to wait", errors.Is(refuse(), gulmerr.ErrUnavailable), true)
+			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, told))
 			r.Want("acknowledged", r.GetsAcks(number), false)
 			r.Want("a new session is acknowledged", r.GetsAcks(r.Login("n1")), false)
-			r.WantWait("the expiry", max(told, rigtest.Expiry), func() {
-				r.Await("the expiry", func() bool {
-					r.Must(r.expireForgotten(r.Ctx))
-					return r.StateOf("n1") == member.Expired || errors.Is(refuse(), gulmerr.ErrNodeExpired)
-				})
-			})
+			r.WantWait("the expiry", max(told, rigtest.Expiry), r.awaitExpiry)
 		})
 	}
 }
@@ -169,22 +121,6 @@ func TestDoubt_ForgottenNodeGetsItsTime(t *testing.T) {
 	}
 }
 
-func TestDoubt_DaemonVouchesOnlyForKnownPositions(t *testing.T) {
-	for _, left := range []string{"known", "lost", "missing"} {
-		for _, seen := range []string{"known", "lost", "missing"} {
-			onRig(t, 1, func(r *rig) {
-				daemon := &member.Session{Node: "n1", Number: r.Holder("n1")}
-				positions := map[string]*Position{"known": {r.Number, 1}, "lost": {r.Number, 1000}}
-				r.openDoubt()
-				r.Vouch(r.State(), daemon, positions[left], []ProgramSeen{{Session: 99, Seen: positions[seen]}})
-				r.SetPrograms(daemon.Number, []uint64{99})
-				r.Judged(daemon.Number)
-				r.Want("kernel "+left+", program "+seen, r.isAccounted(r.State(), "n1"), left == "known" && seen == "known")
-			})
-		}
-	}
-}
-
 func TestDoubt_WhichNodesAreAccounted(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		judged := []uint64{r.Holder("n1"), r.Holder("n2"), r.Holder("n3")}
@@ -193,7 +129,7 @@ func TestDoubt_WhichNodesAreAccounted(t *testing.T) {
 		r.Expire("n2")
 		r.openDoubt()
 		for _, number := range judged {
-			r.Judged(number)
+			r.Clear(number, false)
 		}
 		r.refuse("n3", "test", 0)
 		r.Want("unaccounted", r.unaccounted(r.State()), []string{"lk1", "n2", "n3", "n4", "unconfigured"})
@@ -209,34 +145,6 @@ func TestDoubt_ServerIsAccountedIfItAnswersAndHasNoDaemon(t *testing.T) {
 		r.openDoubt("n1", "n2", "n3", "n4")
 		r.Want("unaccounted", r.unaccounted(r.State()), r.Standbys)
 	})
-}
-
-func TestDoubt_LogoutIsRepeatedOnlyForAnUnlistedOldProgram(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		daemon := r.Login("n1")
-		listed, gone := r.Login("n1", rigtest.ProgramOf(daemon)), r.Login("n1", rigtest.ProgramOf(daemon))
-		r.Login("n2", rigtest.ProgramOf(r.Login("n2")))
-		r.Elect()
-		r.SetPrograms(daemon, []uint64{listed})
-		r.Login("n1", rigtest.ProgramOf(daemon))
-		var logouts []state.Logout
-		rigtest.OnCommit(r.Rig, func(c state.Logout) { logouts = append(logouts, c) })
-		r.Must(r.repeatLogouts(r.Ctx))
-		r.Want("logouts", logouts, []state.Logout{{Session: gone, Ended: true}})
-	})
-}
-
-func TestLoss_WithoutADoubtInvalidatesValuesBeforeAnyAttach(t *testing.T) {
-	for _, lost := range []uint64{0, 1} {
-		onRig(t, 1, func(r *rig) {
-			_, known := r.SeenUpTo(r.State(), r.Number-1, r.Before+lost)
-			r.Want("known", known, lost == 0)
-			r.Want("may attach at once", r.AwaitInvalidation(r.Within(time.Second), nil) == nil, lost == 0)
-			r.Loop(r.InvalidateAfterLosses)
-			r.Must(r.AwaitInvalidation(r.Within(time.Second), nil))
-			r.Want("value blocks are invalid", r.valuesLost(), lost > 0)
-		})
-	}
 }
 
 func TestRecovery_SparesOnlyAServerWithoutLocks(t *testing.T) {
@@ -267,9 +175,9 @@ func TestCombined_SilentServerDoesNotProlongADoubt(t *testing.T) {
 		time.Sleep(2 * tenure.ContactLimit)
 		r.openDoubt()
 		r.Want("before its node has shown its locks", r.isAccounted(r.State(), machine), false)
-		r.Judged(number)
+		r.Clear(number, false)
 		r.Want("if that is no node daemon", r.isAccounted(r.State(), machine), false)
-		r.SetPrograms(number, nil)
+		r.Clear(number, true)
 		r.Want("if it is", r.isAccounted(r.State(), machine), true)
 	})
 }
@@ -285,6 +193,26 @@ func TestDoubt_ExpiryVoidsAWatchdogThatIsFedWhileIdle(t *testing.T) {
 			r.Want("expired", rigtest.Succeeds(r.expireUnheard(r.Ctx, "n1", "test")), true)
 			r.Apply(state.CloseDoubt{Term: r.Number})
 			r.Want("the watchdog counts", r.State().Guard(rigtest.N1).Timeout > 0, use == member.WatchdogAlways)
+		})
+	}
+}
+
+func TestDoubt_UnknownNodeIsExpiredUnlessSpared(t *testing.T) {
+	for name, change := range map[string]func(*rig){
+		"due":        func(*rig) {},
+		"incomplete": func(r *rig) { r.MakeIncomplete(); r.majority = time.Time{} },
+		"spared":     func(r *rig) { r.spareUnknown() },
+	} {
+		onRig(t, 1, func(r *rig) {
+			unknown, ahead := r.Holder("n1"), r.Holder("n2")
+			r.openDoubt()
+			r.refuseUnknown("n1")
+			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n2"}, 0))
+			time.Sleep(rigtest.Expiry + time.Second)
+			change(r)
+			r.Want(name+": acknowledged", []bool{r.GetsAcks(unknown), r.GetsAcks(ahead)}, []bool{name == "spared", false})
+			r.Must(r.expireRefused(r.Ctx))
+			r.Want(name+": expired", r.StateOf("n1") == member.Expired, name == "due")
 		})
 	}
 }

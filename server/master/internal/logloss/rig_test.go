@@ -12,15 +12,17 @@ type rig struct {
 	*Doubt
 }
 
+func newRig(base *rigtest.Rig) *rig {
+	r := &rig{Rig: base}
+	base.Subject.NewTerm = func() { r.Doubt = New(r.Term, arrival.New(r.Term, r.MasterSeen()), r.Replica) }
+	base.Subject.LoggedIn = func(node string, session uint64) {
+		r.Beats.Received(node, session, 0)
+		r.NoteLogin(node, session)
+	}
+	return r
+}
+
 func onRig(t *testing.T, servers int, test func(*rig)) {
 	t.Helper()
-	rigtest.OnRaft(t, servers, func(base *rigtest.Rig) *rig {
-		r := &rig{Rig: base}
-		base.Subject.NewTerm = func() { r.Doubt = New(r.Term, arrival.New(r.Term, r.MasterSeen()), r.Replica) }
-		base.Subject.LoggedIn = func(node string, session uint64) {
-			r.Beats.Received(node, session, 0)
-			r.NoteLogin(node, session)
-		}
-		return r
-	}, test)
+	rigtest.OnRaft(t, servers, newRig, test)
 }

@@ -27,6 +27,8 @@ type Machine struct {
 	Skew atomic.Uint64
 	// Daemon is whether the server says that a node daemon runs beside it, and Failed whether it has stopped itself.
 	Daemon, Failed atomic.Bool
+	// SeenTerm and SeenIndex are the log position of its machine.
+	SeenTerm, SeenIndex atomic.Uint64
 
 	// replica is nil while the server is stopped.
 	replica *replica.Replica
@@ -71,6 +73,7 @@ func (r *Rig) open(name string, s *Machine) *replica.Replica {
 	cfg := replica.Config{
 		Cluster: "rig", Server: name, BootID: "boot", Memory: s.Disk, Stream: rigStream{listener, &r.listeners}, Level: codec.Newest,
 		Node: s.Daemon.Load, Fatal: func(error) { s.Failed.Store(true) },
+		Seen: func() (uint64, uint64) { return s.SeenTerm.Load(), s.SeenIndex.Load() },
 		Digest: func() (uint64, uint64) {
 			index, digest := s.Digest()
 			return index, digest + s.Skew.Load()

@@ -92,6 +92,7 @@ type leadership interface {
 	ServerSteps() []string
 	WaitingForDoubt(*state.State) string
 	Unaccounted(s *state.State, node string) bool
+	Ahead(*state.State) []string
 	Counters() map[string]uint64
 }
 

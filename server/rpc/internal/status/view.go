@@ -39,6 +39,11 @@ func (m *Model) Nodes() []*gulmv1.Node {
 				out = append(out, m.nodeToWire(s, n.Name, sessions[n.Name]))
 			}
 		}
+		for _, name := range m.cfg.Master.Ahead(s) {
+			if !slices.ContainsFunc(out, func(n *gulmv1.Node) bool { return n.GetName() == name }) {
+				out = append(out, m.nodeToWire(s, name, nil))
+			}
+		}
 	})
 	slices.SortFunc(out, func(a, b *gulmv1.Node) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return out
@@ -60,7 +65,12 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		out.Address = c.Address()
 	}
 	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
+	out.AheadOfLog = s.ClusterLease() == 0 && slices.Contains(m.cfg.Master.Ahead(s), name)
 	n, known := s.Members().Node(name)
+	if n.State == member.Expired || out.GetAheadOfLog() {
+		_, planned := m.cfg.Cluster().FencePlan(name)
+		out.NoFenceMethod = !planned
+	}
 	if !known {
 		return out
 	}
@@ -71,10 +81,6 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 	out.PowerOnOwed = n.PowerOnDue()
 	out.Awaiting, out.AwaitsBoot = s.RetainedBy(name, retained.Operator), s.RetainedBy(name, retained.Boot)
 	out.NoAgents = n.State == member.Expired && !s.NeedsAgents(name)
-	if n.State == member.Expired {
-		_, planned := m.cfg.Cluster().FencePlan(name)
-		out.NoFenceMethod = !planned
-	}
 	if n.Fence.State != member.FenceNone {
 		out.Fence = fenceToWire(&n)
 	}
@@ -97,7 +103,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 			Stopped: slices.Contains(m.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
 			Keepers: keepersToWire(x.Number, m.cfg.Master.LastReport(x.Program.Daemon).Keepers),
 		}
-		if !proves {
+		if !proves || out.GetAheadOfLog() {
 			w.WatchdogMs = 0 // fence_node would rely on it
 		}
 		if at, ok := m.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {

@@ -1,0 +1,64 @@
+package logloss
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// Describe says for operators what the open doubt waits for, and until when.
+func (t *Doubt) Describe(s *state.State) string {
+	if t.IsIncomplete(s) {
+		return t.waitingForMajority(s)
+	}
+	text := "committed entries may be lost, so nothing is granted yet"
+	if absent := s.Doubt().Absent; len(absent) > 0 {
+		text += fmt.Sprintf("; without an answer: lock server %s", strings.Join(absent, ", "))
+	}
+
+	if leases := t.waitingForLeases(s); leases != "" {
+		return text + leases
+	}
+	nodes := t.unaccounted(s)
+	if len(nodes) == 0 {
+		left := tenure.LongestExpiry(t.Cluster(), s) - time.Since(t.waitsSince)
+		return text + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
+	}
+	if ahead := t.Ahead(s); len(ahead) > 0 {
+		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
+			"reboot it, or power it off and run gulm_tool ack NAME", strings.Join(ahead, ", "))
+	}
+	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
+		return text
+	}
+	text += fmt.Sprintf("; waits until node %s has reported its log position, or is fenced", strings.Join(nodes, ", "))
+	if left := t.TimeLeft(s, t.returnBy(s)); left > 0 {
+		text += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
+	}
+	return text + remedies(s, nodes)
+}
+
+// remedies says what an operator can do who knows that nodes will not come: the fence of one that
+// seems logged in can begin at once, and of others an acknowledgement is enough.
+func remedies(s *state.State, nodes []string) (text string) {
+	var loggedIn, others []string
+	for _, name := range nodes {
+		if n, _ := s.Members().Node(name); n.State == member.LoggedIn {
+			loggedIn = append(loggedIn, name)
+		} else {
+			others = append(others, name)
+		}
+	}
+	if len(loggedIn) > 0 {
+		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire NAME --reason TEXT", strings.Join(loggedIn, ", "))
+	}
+	if len(others) > 0 {
+		text += fmt.Sprintf("; if %s is off: gulm_tool ack NAME", strings.Join(others, ", "))
+	}
+	return text
+}

@@ -1,0 +1,272 @@
+package logloss
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"lock_gulmd/server/codec"
+	"lock_gulmd/server/master/internal/expiry"
+	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/state"
+)
+
+// A running node is not expired at once. It is refused first: its heartbeats are no longer acknowledged, so that it
+// knows an expiry time later that its locks are lost.
+
+// maxToldExpiry bounds what a node can say about its expiry time.
+const maxToldExpiry = time.Hour
+
+// positionUnknown is the reason for the expiry of a running node that is neither cleared nor ahead.
+const positionUnknown = "it has not shown its log position since entries may have been lost"
+
+// refusal says since when a node is not acknowledged any more, and why.
+type refusal struct {
+	// heard is when the node last gave a reason for it, and never before at.
+	at, heard time.Time
+	// claimed is when another boot of a machine that is ahead first came, zero if none has.
+	claimed time.Time
+	why     string
+	// expiry is for how long the node trusts its locks without an acknowledgement, if that is known.
+	expiry time.Duration
+	// incarnation is the node's newest one at that time.
+	incarnation uint64
+}
+
+// isOver reports whether the node knows that its locks are lost. longest is the longest expiry that the servers
+// know.
+func (r *refusal) isOver(longest time.Duration) bool {
+	return time.Since(r.at) > max(longest, r.expiry)
+}
+
+// refusalOf returns why a node is refused, false if it is not.
+func (t *Doubt) refusalOf(node string) (refusal, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r, refused := t.refused[node]
+	return r, refused
+}
+
+// refuse stops acknowledging the heartbeats of a node, and reports whether that is new.
+func (t *Doubt) refuse(node, why string, expiry time.Duration) (first bool) {
+	n, _ := t.Node(node)
+	t.mu.Lock()
+	r, known := t.refused[node]
+	if !known {
+		r = refusal{at: time.Now(), incarnation: n.Incarnation}
+	}
+	r.heard, r.why, r.expiry = time.Now(), why, max(r.expiry, min(expiry, maxToldExpiry))
+	t.refused[node] = r
+	delete(t.accounted, node)
+	delete(t.reported, node)
+	t.mu.Unlock()
+
+	if !known {
+		t.Beats.ForceStopAcks(t.Sessions(node))
+	}
+	return !known
+}
+
+// NoteLogin keeps a new session of a refused node from being acknowledged.
+func (t *Doubt) NoteLogin(node string, session uint64) {
+	t.View(t.forgetRefusals)
+	if _, refused := t.refusalOf(node); refused {
+		t.Beats.ForceStopAcks([]uint64{session})
+	}
+}
+
+// forgetRefusals drops what this term knows about incarnations and boots that are over.
+func (t *Doubt) forgetRefusals(s *state.State) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for node, r := range t.refused {
+		n, _ := s.Members().Node(node)
+		lives := n.State == member.LoggedIn && n.Incarnation == r.incarnation
+		if isSettled(s, node) || !s.Doubt().Open() && !lives {
+			delete(t.unrecorded, node)
+		}
+		_, recorded := s.Doubt().AheadOf(node)
+		if _, marked := t.unrecorded[node]; !marked && !recorded && !lives {
+			delete(t.refused, node)
+		}
+	}
+}
+
+// spareUnknown acknowledges heartbeats again if the missing servers have ended the doubt before the expiry.
+func (t *Doubt) spareUnknown() {
+	var spared []string
+	t.mu.Lock()
+	for node, r := range t.refused {
+		if r.why == positionUnknown {
+			delete(t.refused, node)
+			spared = append(spared, node)
+		}
+	}
+	t.mu.Unlock()
+	for _, node := range spared {
+		if n, _ := t.Node(node); n.State == member.LoggedIn {
+			t.Beats.ResumeAcks(t.Sessions(node))
+		}
+	}
+}
+
+// refuseUnknown refuses a running node that has had its time to be cleared.
+func (t *Doubt) refuseUnknown(node string) {
+	if _, refused := t.refusalOf(node); !refused {
+		t.refuse(node, positionUnknown, 0)
+		t.Log.Error("locks of a node are still unknown, it is expired soon", "node", node, "reason", positionUnknown)
+	}
+}
+
+// expireRefused expires the refused nodes that know that their locks are lost. One that is ahead is expired even if it is
+// not logged in, so that it is fenced.
+func (t *Doubt) expireRefused(ctx context.Context) error {
+	if err := t.claimForServers(ctx); err != nil {
+		return err
+	}
+	var inherited []string
+	due := map[string]string{} // with the reason
+	t.View(func(s *state.State) {
+		t.forgetRefusals(s)
+		for _, m := range s.Doubt().Ahead {
+			if _, refused := t.refusalOf(m.Node); !refused {
+				inherited = append(inherited, m.Node)
+			}
+		}
+		if t.IsIncomplete(s) {
+			return
+		}
+		longest := tenure.LongestExpiry(t.Cluster(), s)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		for node, r := range t.refused {
+			if r.isOver(longest) && !r.isRebooting(longest) && t.mayExpire(s, node) {
+				due[node] = r.why
+			}
+		}
+	})
+	for _, node := range inherited {
+		t.refuse(node, sawLoss, 0)
+	}
+	for _, node := range slices.Sorted(maps.Keys(due)) {
+		if _, err := t.expireUnheard(ctx, node, due[node]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayExpire reports whether the state would accept the expiry of a refused node.
+func (t *Doubt) mayExpire(s *state.State, node string) bool {
+	n, _ := s.Members().Node(node)
+	if s.ClusterLease() > 0 {
+		return n.State == member.LoggedIn
+	}
+	_, fenceable := t.Cluster().FencePlan(node)
+	presumable := fenceable && s.Doubt().Open() && n.State != member.Expired && !n.Ledger.Held
+	return !s.Breaker().Paused && (n.State == member.LoggedIn || presumable)
+}
+
+// expireForgotten takes one node at a time that is neither cleared nor ahead, within the limits of the breaker. It expires one
+// that has not come since the cluster started, since its login may be lost, and refuses one that runs.
+func (t *Doubt) expireForgotten(ctx context.Context) error {
+	absent, unknown := "", ""
+	t.View(func(s *state.State) {
+		if !t.mayFenceAnother(s) {
+			return
+		}
+		for _, node := range t.unaccounted(s) {
+			n, _ := s.Members().Node(node)
+			_, refused := t.refusalOf(node)
+			switch {
+			case refused || n.State == member.Expired || n.Ledger.Held || t.IsAhead(s, node):
+			case n.State != member.LoggedIn || t.lacksDaemon(s, node):
+				absent = node
+				return
+			case t.patienceLeft(s) == 0:
+				unknown = node
+				return
+			}
+		}
+	})
+	if unknown != "" {
+		t.refuseUnknown(unknown)
+	}
+	if absent == "" {
+		return nil
+	}
+	_, err := t.expireUnheard(ctx, absent, "it has not come since entries were lost, and its login may be among them")
+	return err
+}
+
+// mayFenceAnother reports whether the nodes have had their time to come, and the breaker allows one more fence.
+func (t *Doubt) mayFenceAnother(s *state.State) bool {
+	if t.Cluster().LeasesOnly() || s.Breaker().Paused || t.IsIncomplete(s) {
+		return false
+	}
+	unfenced := 1 // the next one
+	for _, n := range s.Members().Nodes() {
+		if _, refused := t.refusalOf(n.Name); n.State == member.Expired || refused && n.State == member.LoggedIn {
+			unfenced++
+		}
+	}
+	waited := t.returnBy(s) == 0 && time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s)
+	return waited && !expiry.BreakerTrips(t.Cluster(), len(s.Vanished())+1, unfenced, len(t.fencedNodes()))
+}
+
+// patienceLeft returns how long the position of a running node may still be unknown. It gets the time that machines get to boot.
+func (t *Doubt) patienceLeft(s *state.State) time.Duration {
+	return max(max(t.Cluster().Lock.FenceStartDelay, tenure.LongestExpiry(t.Cluster(), s))-time.Since(t.waitsSince), 0)
+}
+
+// lacksDaemon reports whether a node daemon runs on the machine of a lock server, and the state does not
+// have its login.
+func (t *Doubt) lacksDaemon(s *state.State, server string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.daemons[server] && s.Members().FirstSession(server, func(x *member.Session) bool {
+		return !x.Flags.Has(member.Server)
+	}) == nil
+}
+
+// returnBy is state.State.ReturnBy for the nodes that an open doubt waits for. It is 0 if all of them were known to have
+// failed, and hold up living sessions. A fenced node has to be fenced again, since a later login may be lost. While the
+// doubt waits for others, that would only interrupt its boot.
+func (t *Doubt) returnBy(s *state.State) int64 {
+	mayBeBooting := func(node string) bool {
+		n, _ := s.Members().Node(node)
+		return n.State != member.Expired && (n.State != member.Fenced || n.Fence.State == member.FenceLeaseEnded)
+	}
+	if s.ReturnBy() == 0 || t.arrivals.NodesBack(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
+		return 0
+	}
+	return s.ReturnBy()
+}
+
+// expireUnheard expires a node: its present incarnation, or one whose login may be lost. It is no
+// error if the state refuses, as it does while fencing is paused or if the node is expired already.
+func (t *Doubt) expireUnheard(ctx context.Context, node, why string) (reason.Reason, error) {
+	id := member.NodeID{Node: node}
+	if n, _ := t.Node(node); n.State == member.LoggedIn {
+		id.Incarnation = n.Incarnation
+	}
+	result, err := t.Do(ctx, state.Expire{Term: t.Number, NodeID: id, Seen: ^uint64(0), Reason: why, Unknown: t.feedsIdle(id), Heard: t.Clock()})
+	if err == nil && result.Reason == reason.None {
+		t.Counters.Expired.Add(1)
+		t.Log.Warn("node expired", "node", node, "reason", why)
+	}
+	return result.Reason, err
+}
+
+// feedsIdle reports whether a node's watchdog resets it only while its node daemon holds something, or may do so.
+// It is false below the level at which an expiry can record that.
+func (t *Doubt) feedsIdle(l member.NodeID) (feeds bool) {
+	t.View(func(s *state.State) {
+		g := s.Members().Guard(l)
+		feeds = g.FeedsIdle || g.AsksIdle && s.Level() >= codec.Level(state.Expire{Unknown: true})
+	})
+	return feeds
+}

@@ -358,9 +358,6 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 // follow does what the lock's state machine asks for. failure is the error for lockstate.Failed.
 func (l *claim) follow(out lockstate.Output, failure error) {
 	n, c := l.space.node, l.call
-	if out.Result.Ends() && c.isLock() {
-		l.lockedBy = c.req.Msg.GetSeq()
-	}
 	switch out.Send {
 	case lockstate.SendCancel:
 		n.pipe.Push(l.cancelRequest())

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -85,43 +83,5 @@ func TestCancel_ReplyOvertakesResult(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// TestCancel_LostWithTheResult: a cancel came too late, and the servers lose it together with a result that the node has not received.
-func TestCancel_LostWithTheResult(t *testing.T) {
-	queued := []*gulmv1.HeldLock{{Lock: 5, Waits: true}}
-	for _, test := range []struct {
-		cancels bool
-		// applied is 1 if the servers still have the request. Unless they have rejected it, they list its lock.
-		applied   uint64
-		differing []*gulmv1.HeldLock
-		want      string
-	}{
-		{false, 1, queued, "[]"},
-		{true, 1, queued, "[OP_CANCEL]"},
-		{false, 0, nil, "[OP_CONVERT]"},
-		{true, 0, nil, "[OP_CONVERT OP_CANCEL]"},
-		{false, 1, nil, "[OP_CONVERT]"},
-	} {
-		n := &Node{pipe: pipeline.New(16, 16)}
-		l, c := (&Lockspace{node: n}).newClaim("r"), newCall(gulmv1.Op_OP_CONVERT, EX)
-		l.state.Adopt(lockstate.NL, nil)
-		l.state.Begin(lockstate.Ask{Mode: lockstate.EX})
-		l.state.Reply(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_QUEUED})
-		c.req = &pipeline.Request{Msg: &gulmv1.Request{Op: c.op, Lock: 5, Seq: 1}}
-		l.number, l.call, n.locks = 5, c, map[uint64]*claim{5: l.claim}
-		if test.cancels {
-			l.state.Cancel(false)
-			l.state.CancelReply(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED})
-		}
-
-		var sent []gulmv1.Op
-		for _, r := range n.corrections(&gulmv1.Attached{Applied: test.applied, Differing: test.differing}) {
-			sent = append(sent, r.Msg.GetOp())
-		}
-		if fmt.Sprint(sent) != test.want {
-			t.Errorf("%+v: sent %v", test, sent)
-		}
 	}
 }

@@ -12,11 +12,9 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
-	"lock_gulmd/proto/text"
 )
 
 // DefaultSocket is where the node daemon listens.
@@ -96,10 +94,9 @@ func (n *Node) keepLogin() error {
 		n.takesOver = true
 		n.lastLock = uint64(n.cfg.SinceBoot().Microseconds()) // above the numbers of the earlier process
 		n.lastOwner, n.firstLock = n.lastLock, n.lastLock+1
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return nil
 	}
-	if n.witnesses, err = witness.Open(n.cfg.RunDir, n.takesOver); err != nil || n.takesOver {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return smallfile.Replace(path, n.loginID)
@@ -239,30 +236,29 @@ func Silence(runDir string) (session uint64, silence time.Duration, known bool) 
 	return live.Silence(runDir)
 }
 
-// BeginProgram is for the node daemon, when a program has its session and cannot have attached yet.
-func (n *Node) BeginProgram(session uint64) {
-	if n.witnesses != nil {
-		n.witnesses.BeginProgram(session)
-	}
-}
+// BeginProgram has no effect.
+//
+// Deprecated: WitnessProgram is enough.
+func (n *Node) BeginProgram(uint64) {}
 
 // WitnessProgram is for the node daemon, which calls the result with each message of one stream of a program's session
-// before it passes the message on. After an error it ends the stream instead. Then this node can vouch for the
-// program if the lock servers may have lost log entries, also after a restart of the daemon.
-func (n *Node) WitnessProgram(session uint64) func(*gulmv1.SessionReply) error {
-	if n.witnesses == nil {
+// before it passes the message on. After an error it ends the stream instead. So the log position of the machine covers
+// the program, also after a restart of the daemon.
+func (n *Node) WitnessProgram(uint64) func(*gulmv1.SessionReply) error {
+	if n.cfg.RunDir == "" {
 		return func(*gulmv1.SessionReply) error { return errNoDaemon }
 	}
-	return n.witnesses.WitnessProgram(session)
+	return n.record.Stream().Note
 }
 
-// ForgetProgram is for the node daemon, when the session of a program has ended and before Config.Programs omits it.
-// leavesLocks says that its locks stay with the machine. After an error the daemon repeats the call.
-func (n *Node) ForgetProgram(session uint64, leavesLocks bool) error {
-	if n.witnesses == nil {
+// ForgetProgram only returns ErrInvalid if Config.RunDir is not set.
+//
+// Deprecated: the log position of a machine outlasts its programs.
+func (n *Node) ForgetProgram(uint64, bool) error {
+	if n.cfg.RunDir == "" {
 		return errNoDaemon
 	}
-	return n.witnesses.ForgetProgram(session, leavesLocks)
+	return nil
 }
 
 // errNoDaemon rejects calls that only the node daemon makes.
@@ -272,22 +268,4 @@ var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.Ru
 // servers show them from the next heartbeat on. The caller does not change them any more.
 func (n *Node) ShowKeepers(keepers []*gulmv1.Keepers) {
 	n.reports.ShowKeepers(keepers)
-}
-
-// addPrograms adds to a message what the node daemon knows of the other holders on its machine. term is that of the
-// master, 0 while the stream is not attached.
-func (n *Node) addPrograms(message *gulmv1.SessionRequest, term uint64) {
-	if n.cfg.Programs != nil { // first: a program that is not listed any more is in left by then
-		message.Programs = &gulmv1.Programs{Sessions: n.cfg.Programs()}
-	}
-	if n.witnesses == nil {
-		return
-	}
-	message.Vouch = n.witnesses.Vouch(term, message.GetPrograms().GetSessions())
-	if n.cfg.ProgramNames != nil && term != 0 {
-		names := n.cfg.ProgramNames()
-		for _, p := range message.GetVouch().GetPrograms() {
-			p.Name = text.Clip(names[p.GetSession()], maxProcess)
-		}
-	}
 }

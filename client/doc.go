@@ -44,8 +44,8 @@
 //	EventSafe      a master has answered, and every lock is still held; get new contexts
 //	EventExpired   the session has ended for good; log in again with Dial
 //
-// EventForgotten says that the lock servers have lost the newest entries of their log, and that the locks
-// are held nevertheless. Requests may wait for minutes then.
+// If the lock servers lose log entries that any process of this machine has seen, the session ends with
+// EventExpired, and the machine is fenced.
 //
 // Call Lock.Valid right before every write. It also notices that the process was stopped for too long,
 // when no event could be sent. Requests that wait do not fail in jeopardy or when the locks are lost:
@@ -72,10 +72,10 @@
 //
 // gulm_noded is built on this package. Applications can ignore these names, with their constants, fields and methods:
 //
-//   - Settings: [Config.RunDir], [Config.Programs], [Config.ProgramNames], [Config.Holds], [Config.OnKernelLocks], [Config.OnShed],
+//   - Settings: [Config.RunDir], [Config.Programs], [Config.Holds], [Config.OnKernelLocks], [Config.OnShed],
 //     [Config.OnExpired].
 //   - Its run directory and connections: [HasLogin], [Silence], [Node.Connect], [Node.ConnectDirect].
-//   - Local programs: [Node.ProgramLogin], [Node.BeginProgram], [Node.WitnessProgram], [Node.WitnessLogout], [Node.ForgetProgram].
+//   - Local programs: [Node.ProgramLogin], [Node.WitnessProgram], [Node.WitnessLogout].
 //   - Reports to the servers: [Node.ShowStopped], [Node.ShowKeepers], [Node.ShowKernelUses], [Node.ShowSilentPeers], [SilentPeer],
 //     [Node.ShowWaits], [NodeWait], [WaitKind], [Node.SendKernelLocks], [Lockspace.ServedRanges].
 //   - Locks across its restarts: [WithNumber], [FirstOwnNumber], [Lockspace.Recall], [Lockspace.Recalled], [Lockspace.Release],

@@ -87,6 +87,9 @@ func (s *fakeServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulm
 	for addr := range c.servers {
 		reply.Servers = append(reply.Servers, &gulmv1.ServerAddress{Name: "lk" + addr, Address: addr})
 	}
+	if c.faults.onLogin != nil {
+		c.faults.onLogin(req, reply)
+	}
 	lost := c.faults.loginLost
 	c.mu.Unlock()
 	if lost {

@@ -44,17 +44,18 @@ type fakeCluster struct {
 
 // faults are errors to inject. The cluster's mutex protects them.
 type faults struct {
-	login       error                                    // refuses logins
-	loginLost   bool                                     // logs in but does not answer
-	attach      error                                    // refuses streams
-	mute        bool                                     // no beat is acknowledged
-	slow        time.Duration                            // how long each call takes, and each new stream
-	cutAfter    func(*gulmv1.Request) bool               // the stream ends after this request is applied, without the replies
-	deaf        bool                                     // beats are acknowledged, requests are thrown away
-	holdReplies bool                                     // replies and events stay in the outbox
-	locate      func(addr string) *gulmv1.LocateReply    // another answer
-	repeat      bool                                     // a new stream also repeats the events that the session has seen
-	rewrite     func(*fakeSession, *gulmv1.SessionReply) // changes each message of a stream
+	login       error                                          // refuses logins
+	loginLost   bool                                           // logs in but does not answer
+	attach      error                                          // refuses streams
+	mute        bool                                           // no beat is acknowledged
+	slow        time.Duration                                  // how long each call takes, and each new stream
+	cutAfter    func(*gulmv1.Request) bool                     // the stream ends after this request is applied, without the replies
+	deaf        bool                                           // beats are acknowledged, requests are thrown away
+	holdReplies bool                                           // replies and events stay in the outbox
+	locate      func(addr string) *gulmv1.LocateReply          // another answer
+	repeat      bool                                           // a new stream also repeats the events that the session has seen
+	rewrite     func(*fakeSession, *gulmv1.SessionReply)       // changes each message of a stream
+	onLogin     func(*gulmv1.LoginRequest, *gulmv1.LoginReply) // may change the reply
 }
 
 // fakeServer is one server of the cluster.

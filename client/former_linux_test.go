@@ -29,6 +29,7 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
+			t.Setenv(socketVariable, t.TempDir()+"/node.sock")
 			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 				start := func(configure func(*Config)) *Node {
 					cfg, _ := guarded(c)

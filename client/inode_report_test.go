@@ -14,15 +14,12 @@ func TestReport_CarriesValueAndResult(t *testing.T) {
 		{InodeLock{}, "LOCK EX", "REFUSED"},
 	} {
 		withScript(t, func(t *testing.T, s *script) {
-			held := func() int { return len(s.ls.node.holdings()[0].GetHoldings().GetLocks()) }
 			result := make(chan error, 1)
 			x.lock.Number, x.lock.Name, x.lock.Mode = FirstOwnNumber|1, "x", EX
 			s.ls.Report(x.lock, func(err error) { result <- err })
 			s.wantSent(x.sent)
-			wantEqual(t, "holdings before the reply", held(), 0)
 			s.accept("replies {seq: 2 outcome: OUTCOME_" + x.outcome + "}")
 			wantEqual(t, "failed", <-result != nil, x.outcome == "REFUSED")
-			wantEqual(t, "holdings", held(), 1)
 		})
 	}
 }

@@ -83,7 +83,7 @@ type InodeLock struct {
 	// Value is the value block, nil if it was never written.
 	Value        []byte
 	ValueInvalid bool
-	// MayRepeat: an earlier process may have reported or requested this lock.
+	// MayRepeat is ignored: every report may be repeated.
 	MayRepeat bool
 }
 
@@ -101,7 +101,7 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 		return l
 	}
 	ls.forget(x.Number)
-	l.number, l.unreported = x.Number, true
+	l.number = x.Number
 	value := slices.Clone(x.Value)
 	l.state.Adopt(lockstate.Mode(x.Mode), value)
 	l.publish()
@@ -114,7 +114,7 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 	if x.ValueInvalid {
 		flags |= SpoilValue
 	}
-	r := &pipeline.Request{MayRepeat: x.MayRepeat, Msg: &gulmv1.Request{
+	r := &pipeline.Request{Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: value,
 	}}
 	r.Done = func(reply *gulmv1.Reply, err error) {
@@ -122,10 +122,6 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 			err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
 		}
 		l.state.Confirm(reply.GetToken())
-		l.lockedBy = r.Msg.GetSeq()
-		if present := n.locks[x.Number]; present != nil { // Recall may have replaced it
-			present.unreported = false
-		}
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 	}
 	n.pipe.Push(r)

@@ -41,9 +41,8 @@ type claim struct {
 	number uint64
 
 	// The node's lock protects the rest.
-	state    lockstate.Lock
-	lockedBy uint64 // see request
-	call     *call  // nil unless state.Calling
+	state lockstate.Lock
+	call  *call // nil unless state.Calling
 	*lockExtras
 	*cachedLock
 
@@ -52,7 +51,6 @@ type claim struct {
 	blockedMode Mode
 	blocks      bool
 	partial     bool   // other locks of its set are still missing
-	unreported  bool   // its Report has no answer, so the delegation stands for it
 	inCallbacks uint32 // number of the call of OnBlocking in the node's callbackQueue, 0 for none
 
 	// first is the Lock of the first caller.

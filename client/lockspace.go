@@ -39,8 +39,6 @@ type Lockspace struct {
 	err    error // why joining or leaving failed, or what ended the session
 	// joinAbandoned: the caller of Join has returned, so the lockspace is left again.
 	joinAbandoned bool
-	// recalled: see Recalled.
-	recalled bool
 	// valueLen is the length of value blocks, 0 while it is not known.
 	valueLen int
 	// locks counts the locks of callers, abandoned those whose requests are being withdrawn.

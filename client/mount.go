@@ -21,7 +21,8 @@ var ErrLater = errors.New("the end of the recovery is reported later")
 type Recovery struct {
 	// JID is the number of the journal.
 	JID int
-	// Node and Incarnation say who had the journal last.
+	// Node and Incarnation say who had the journal last. Node is "(unknown)" if the lock servers may have lost that with
+	// entries of their log. The journal may be clean then.
 	Node        string
 	Incarnation uint64
 }
@@ -370,7 +371,7 @@ func (m *Mount) Withdraw(ctx context.Context) error {
 	return nil
 }
 
-// startWithdraw removes the locks and queues the request in one step, so that a report after log loss finds one or the other.
+// startWithdraw removes the locks and queues the request in one step.
 // The caller ends the contexts of the locks.
 func (m *Mount) startWithdraw() (answered <-chan answer, ends []context.CancelCauseFunc, err error) {
 	ls, n := m.space, m.space.node

@@ -18,6 +18,7 @@ import (
 	"lock_gulmd/client/internal/family"
 	"lock_gulmd/client/internal/jobctl"
 	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/logpos"
 	"lock_gulmd/client/internal/order"
 	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/probe"
@@ -25,7 +26,6 @@ import (
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/client/internal/watchdog"
-	"lock_gulmd/client/internal/witness"
 	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -58,10 +58,10 @@ type Node struct {
 	reports report.Board
 	// closeProof closes the file with the proof of life, nil without one.
 	closeProof func() error
-	// witnesses is nil unless this is the node daemon.
-	witnesses *witness.Witnesses
-	family    *family.Family
-	events    *events.Queue[Event]
+	// record is nil for a program of the node daemon.
+	record *logpos.Record
+	family *family.Family
+	events *events.Queue[Event]
 	// kernelDLM: see KernelDLM.
 	kernelDLM atomic.Int32
 
@@ -84,11 +84,17 @@ type Node struct {
 	err         error                 // what ended the session
 	kernelLocks []*gulmv1.KernelLocks // not sent yet
 	pipe        pipeline.Pipeline
-	seen        witness.Position // the greatest log index that a server has sent
-	seenMore    bool             // see gulmv1.Attach
-	doubts      []*gulmv1.Doubt  // of which the servers have told, see gulmv1.Holdings
-	order       order.Stream
-	lastLock    uint64
+	seen        logpos.Position // the greatest log index that a server has sent
+	seenTerm    uint64          // that of seen, but an attach during a doubt does not change it
+	seenMore    bool            // see gulmv1.Attach
+	// checked is what record had when the newest stream was requested, and requested is that stream. recorded is the newest
+	// one that was attached, and covered says that it has had an index.
+	checked   logpos.Position
+	requested *logpos.Stream
+	recorded  *logpos.Stream
+	covered   bool
+	order     order.Stream
+	lastLock  uint64
 	// firstLock is above the numbers of an earlier process of this session, 0 if there was none.
 	firstLock uint64
 	// takesOver: an earlier process has used the session, and no stream has begun since.
@@ -141,6 +147,7 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 	for {
 		n, err := newNode(&cfg, guard)
 		if err != nil {
+			n.closeFiles()
 			return nil, err
 		}
 		n.servers.UseMemory(dial.MemoryOf(ctx))
@@ -170,14 +177,19 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 // newNode returns a node that is not logged in. cfg has its defaults.
 func newNode(cfg *Config, guard *watchdog.Guard) (*Node, error) {
 	n := &Node{
-		cfg: *cfg, guard: guard, log: cfg.Log.With("node", cfg.Node), servers: route.New(cfg.route()),
+		cfg: *cfg, guard: guard, log: cfg.Log.With("node", cfg.Node),
 		loginID: make([]byte, loginIDBytes), events: events.New(func(e *Event) *int { return &e.Missed }), ended: make(chan struct{}), leaving: make(chan struct{}),
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
 		callbacks: newCallbackQueue(),
 	}
 	_, _ = rand.Read(n.loginID) // never fails
-	var err error
-	if cfg.RunDir != "" {
+	err := n.openRecord()
+	routes := cfg.route()
+	if n.record != nil {
+		routes.Intercept = n.record.Intercept
+	}
+	n.servers = route.New(routes)
+	if cfg.RunDir != "" && err == nil {
 		err = n.keepLogin()
 		if expiry := n.servers.Recall(n.takesOver); n.takesOver {
 			n.servers.SetExpiry(cmp.Or(expiry, timing.DefaultExpiry))
@@ -269,6 +281,7 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 	d, err := live.DeadlinesOf(reply)
 	if err != nil {
 		n.abandonLogin(ctx)
+		n.closeFiles()
 		return err
 	}
 	n.session, n.incarnation = reply.GetSession(), reply.GetIncarnation()
@@ -433,8 +446,8 @@ func (n *Node) closeFiles() {
 	if n.closeProof != nil {
 		_ = n.closeProof()
 	}
-	if n.witnesses != nil {
-		n.witnesses.Close()
+	if n.record != nil {
+		n.record.Close()
 	}
 	n.family.Close()
 }

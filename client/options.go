@@ -54,7 +54,8 @@ const (
 // gives Cluster, Node and Servers; its machine may be fenced if it ends without Logout: see the package.
 type Config struct {
 	// Socket is that of the node daemon, used without Cluster, Node and Servers. "" means the
-	// environment variable GULM_SOCKET, or DefaultSocket.
+	// environment variable GULM_SOCKET, or DefaultSocket. A process that logs in by itself keeps the machine's log position
+	// in its directory; with BootID, only if Socket is set.
 	Socket string
 	// OnEnd is what the end of this process without Logout means for its locks, if the node daemon has
 	// logged it in.
@@ -68,7 +69,9 @@ type Config struct {
 	RunDir string
 	// Programs is set by the node daemon only: it returns the sessions of the programs that are logged in.
 	Programs func() []uint64
-	// ProgramNames is set by the node daemon only: it returns their names for display, by session.
+	// ProgramNames is ignored.
+	//
+	// Deprecated: the servers judge a machine as a whole.
 	ProgramNames func() map[uint64]string
 	// Holds is set by the node daemon only, if its watchdog is to be fed while it is idle. It reports true from before the
 	// servers can grant anything to a program or the kernel until they have confirmed the end of that.
@@ -148,6 +151,8 @@ type Config struct {
 	explicit timing.Retry
 	// local: the node daemon at Servers[0] logs this process in.
 	local bool
+	// simulated: the program has set BootID, so it does not stand for the machine on which it runs.
+	simulated bool
 	// replaceable: the next process on this machine may log this one out after it has ended.
 	replaceable bool
 	// hardware is what Machine stands for, as the servers compare it.
@@ -208,8 +213,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.Process = filepath.Base(os.Args[0])
 	}
 	c.Process = text.Clip(c.Process, maxProcess)
-	if c.BootID == "" {
-		// With another boot ID a machine is simulated.
+	if c.simulated = c.BootID != ""; !c.simulated {
 		c.replaceable = !c.local && c.RunDir == "" && c.OnEnd == ReleaseLocks && c.Watchdog.Path == ""
 		id, err := boot.BootID()
 		if err != nil {

@@ -46,7 +46,7 @@ func withScript(t *testing.T, test func(t *testing.T, s *script)) {
 // resume begins a stream to a server of release 0.2.0, whose replies overtake its events.
 func (s *script) resume(applied uint64) {
 	synctest.Wait()
-	wantErr(s.t, s.ls.node.resume(&gulmv1.Attached{Term: 1, Applied: applied, SeenIndex: s.ls.node.seen.Index}), nil)
+	wantErr(s.t, streamSession{s.ls.node}.Resume(&gulmv1.Attached{Term: 1, Applied: applied, SeenIndex: s.ls.node.seen.Index}), nil)
 }
 
 // receive passes a message in text format, and returns the error that ends the stream. Events are for ownNumber.

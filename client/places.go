@@ -14,7 +14,7 @@ func (l *claim) sharesPlace(ask terms) bool {
 
 // enterQueue records that the servers have queued the request for a new lock.
 func (l *claim) enterQueue() {
-	if l.call.sharesPlace && !slices.Contains(l.space.queued[l.name], l) { // the servers may have lost the request since
+	if l.call.sharesPlace && !slices.Contains(l.space.queued[l.name], l) { // a declined grant repeats the request
 		l.space.queued[l.name] = append(l.space.queued[l.name], l)
 	}
 }

@@ -163,7 +163,6 @@ func TestHasLogin_UntilALogout(t *testing.T) {
 		if err := n.keepLogin(); err != nil || n.takesOver {
 			t.Fatalf("takes over: %v, %v", n.takesOver, err)
 		}
-		n.witnesses.Close()
 		if n.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
 			t.Errorf("logged out: %v, and HasLogin says the opposite", loggedOut)
 		}

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/witness"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -115,26 +114,6 @@ func TestStream_GapIsNoAnswer(t *testing.T) {
 	})
 }
 
-func TestStream_NoResultWithoutAWitness(t *testing.T) {
-	withScript(t, func(t *testing.T, s *script) {
-		synctest.Wait()
-		dir := t.TempDir()
-		w, err := witness.Open(dir, false)
-		wantErr(t, err, nil)
-		proveLife(t, dir)
-		s.ls.node.witnesses = w
-		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
-		w.Close()
-		next, err := witness.Open(dir, true)
-		wantErr(t, err, nil)
-		defer next.Close()
-		left := next.Vouch(0, nil).GetLeft()
-		wantEqual(t, "recorded", [2]uint64{left.GetTerm(), left.GetIndex()}, [2]uint64{1, 2})
-		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
-		pending(t, s.results)
-	})
-}
-
 // The request may have adopted a lock of an earlier process, which a logout would release.
 func TestLogout_WithKeepLocksWaitsForAWithdrawal(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
@@ -153,15 +132,38 @@ func TestDeclinedGrant_LeavesAKeptLockToTheNode(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		_, err := s.ls.StartLock(t.Context(), "a", EX, WithNumber(ownNumber))
 		wantErr(t, err, nil)
-		synctest.Wait()
 		n := s.ls.node
-		wantErr(t, n.resume(&gulmv1.Attached{Term: 2, Applied: 2, SeenIndex: 1, Ordered: true, LostTokens: 10}), nil)
+		s.attach("term: 2 applied: 2 seen_index: 1 ordered: true lost_tokens: 10", nil)
 		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED mode: MODE_EX token: 10} index: 2")
 		pending(t, s.results)
 		if undo := n.pipe.Pending()[0].Msg; undo.GetOp() != gulmv1.Op_OP_UNLOCK || Flag(undo.GetFlags()) != AdoptOrphan {
 			t.Errorf("the grant is undone by %v", undo)
 		}
 		s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED} replies {seq: 4 outcome: OUTCOME_GRANTED mode: MODE_EX token: 11} index: 3")
+		wantErr(t, <-s.results, nil)
+	})
+}
+
+func TestUnlock_RejectionIsAnError(t *testing.T) {
+	for reply, want := range map[string]error{"outcome: OUTCOME_UNLOCKED": nil, `reason: "NOT_HELD"`: ErrNotHeld} {
+		withScript(t, func(t *testing.T, s *script) {
+			wantErr(t, s.hold(EX).StartUnlock(), nil)
+			s.accept("replies {seq: 3 " + reply + "}")
+			wantErr(t, <-s.results, want)
+		})
+	}
+}
+
+// The reply to a cancel that came too late says only that nothing waits.
+func TestCancel_LateReplyEndsNoCall(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		l := s.hold(PR)
+		wantErr(t, l.StartConvert(t.Context(), EX), nil)
+		s.accept("replies {seq: 3 outcome: OUTCOME_QUEUED}")
+		wantErr(t, l.Cancel(), nil)
+		s.accept("replies {seq: 4 outcome: OUTCOME_GRANTED mode: MODE_EX}")
+		pending(t, s.results)
+		s.accept(grantsEX)
 		wantErr(t, <-s.results, nil)
 	})
 }

@@ -3,6 +3,8 @@ package client
 import (
 	"time"
 
+	"lock_gulmd/client/internal/logpos"
+	"lock_gulmd/client/internal/order"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -12,25 +14,62 @@ import (
 type streamSession struct{ *Node }
 
 func (n streamSession) Attach() *gulmv1.SessionRequest {
+	attach := &gulmv1.SessionRequest{}
+	checked := n.addPosition(attach)
+
 	n.mu.Lock()
-	seen, seenMore, confirmed := n.seen, n.seenMore, n.pipe.Confirmed()
+	defer n.mu.Unlock()
+	if n.record != nil {
+		n.checked, n.requested = checked, n.record.Stream()
+	}
 	listSettled := n.awaitsTakeover()
 	if listSettled {
 		n.pipe.Settled.DropAll()
 	}
-	n.mu.Unlock()
-
-	attach := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{
-		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: seen.Term, SeenIndex: seen.Index, SeenMore: seenMore,
-		Confirmed: confirmed, ExpiryMs: n.expiry.Milliseconds(), ListSettled: listSettled,
-	}, Confirmed: confirmed}
-	n.addPrograms(attach, 0)
+	attach.Confirmed = n.pipe.Confirmed()
+	attach.Attach = &gulmv1.Attach{
+		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: n.seenTerm, SeenIndex: n.seen.Index, SeenMore: n.seenMore,
+		Confirmed: attach.GetConfirmed(), ExpiryMs: n.expiry.Milliseconds(), ListSettled: listSettled,
+	}
 	return attach
 }
 
-func (n streamSession) Holdings() []*gulmv1.SessionRequest { return n.holdings() }
-
-func (n streamSession) Resume(a *gulmv1.Attached) error { return n.resume(a) }
+func (n streamSession) Resume(a *gulmv1.Attached) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	told := logpos.Position{Log: a.GetLog(), Term: a.GetTerm(), Index: a.GetSeenIndex()}
+	if n.record != nil {
+		enter := n.record.Enter
+		if a.GetDoubt() {
+			enter = n.record.Follow
+		}
+		if err := enter(n.checked, told); err != nil {
+			return err
+		}
+		n.recorded, n.covered = n.requested, false
+	}
+	n.pipe.SpoilLostWrites(n.seen.Term, a.GetValuesLost())
+	n.pipe.LostTokens = a.GetLostTokens()
+	n.seenMore = n.seenMore && n.seen.Term == a.GetTerm()
+	n.seen = told
+	if !a.GetDoubt() {
+		n.seenTerm = told.Term
+	}
+	n.kernelLocks = nil // another stream has the question
+	n.takesOver = false
+	if n.awaitsTakeover() {
+		n.pipe.StartAfter(a.GetApplied()) // an earlier process has sent them
+	}
+	for _, ls := range n.spaces {
+		if ls.membership != nil {
+			signal(ls.membership.resumed)
+		}
+	}
+	n.pipe.Restart()
+	n.order = order.New(a, n.pipe.Numbered())
+	n.pipe.SetPaused(a.GetDoubt())
+	return nil
+}
 
 func (n streamSession) Connected(addr string) {
 	n.events.Put(Event{Kind: EventConnected, At: time.Now(), Server: addr})
@@ -47,8 +86,8 @@ func (n streamSession) Wake() <-chan struct{} { return n.pipe.Wake() }
 func (n streamSession) Fill(message *gulmv1.SessionRequest, now time.Time) {
 	if message.GetBeat() != 0 {
 		n.addReports(message, now)
-		if term := n.doubtTerm(); term != 0 {
-			n.addPrograms(message, term)
+		if n.isPaused() {
+			n.addPosition(message)
 		}
 	}
 	n.mu.Lock()
@@ -73,9 +112,6 @@ func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
 		return err
 	}
 
-	if message.GetIndex() != 0 && n.witnesses != nil && n.cfg.Programs != nil {
-		n.witnesses.BoundPrograms(n.cfg.Programs)
-	}
 	if servers := message.GetServers(); len(servers) > 0 {
 		n.servers.Replace(servers)
 		n.kernelDLM.Store(int32(message.GetKernelDlm()))
@@ -101,10 +137,8 @@ func (n *Node) handleReplies(message *gulmv1.SessionReply, addr string) error {
 	if n.err != nil {
 		return nil
 	}
-	if w := n.witnesses; w != nil {
-		if err := w.Note(n.seen.Term, message); err != nil {
-			return err
-		}
+	if err := n.notePosition(message); err != nil {
+		return err
 	}
 	for _, r := range message.GetReplies() {
 		if r.GetReason() == reasonOutOfOrder {
@@ -147,20 +181,11 @@ func (n receiver) Reply(r *gulmv1.Reply) { n.pipe.HandleReply(r) }
 
 func (n receiver) Event(e *gulmv1.Event) { n.handleEvent(e) }
 
-func (n receiver) Journal(e *gulmv1.JournalEvent) {
-	n.pipe.Others.Note()
-	n.handleJournalEvent(e)
-}
+func (n receiver) Journal(e *gulmv1.JournalEvent) { n.handleJournalEvent(e) }
 
-func (n receiver) View(e *gulmv1.ViewEvent) {
-	n.pipe.Others.Note()
-	n.handleViewEvent(e)
-}
+func (n receiver) View(e *gulmv1.ViewEvent) { n.handleViewEvent(e) }
 
-func (n receiver) Index(index uint64) {
-	n.seen.Index, n.seenMore = index, false
-	n.pipe.Others.Place(n.seen)
-}
+func (n receiver) Index(index uint64) { n.seen.Index, n.seenMore = index, false }
 
 // handleEvent passes an event to its lock or range. A denied lock that was left with its lockspace
 // is not known any more: the denial is acknowledged here. One with a token is that of a conversion: the lock may be
@@ -171,7 +196,6 @@ func (n *Node) handleEvent(e *gulmv1.Event) {
 		return
 	}
 	if c := n.ranges[e.GetLock()]; c != nil {
-		n.pipe.Others.Note()
 		c.handleEvent(e)
 		return
 	}
@@ -180,14 +204,11 @@ func (n *Node) handleEvent(e *gulmv1.Event) {
 	}
 }
 
-// doubtTerm returns the term of the master while it has a doubt open, 0 otherwise.
-func (n *Node) doubtTerm() uint64 {
+// isPaused reports whether the master has a doubt open.
+func (n *Node) isPaused() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.pipe.Paused() {
-		return n.seen.Term
-	}
-	return 0
+	return n.pipe.Paused()
 }
 
 func (n *Node) masterTerm() uint64 {

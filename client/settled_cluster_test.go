@@ -174,7 +174,8 @@ func TestRecall_AsksAfterAChange(t *testing.T) {
 		"Recalled":          {func(d *restartable) { d.ls.Recalled() }, nil},
 		"an earlier Recall": {func(d *restartable) { d.recall(nil, false) }, nil},
 		"lost entries": {func(d *restartable) {
-			d.c.LoseEntries(func() { d.must(d.take("other", client.EX, client.EX, 0).UnlockWait(d.t.Context())) })
+			other := boot(d.t, d.c, "n2")
+			d.c.LoseEntries(func() { other.take("other", client.EX, client.EX, 0) })
 			d.take("later", client.EX, client.EX, 0)
 		}, nil},
 	} {

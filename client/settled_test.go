@@ -81,7 +81,6 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 	}{
 		"not in time":        {func(*Node) { time.Sleep(pipeline.SettledLifetime) }, true},
 		"after a long time":  {func(*Node) { time.Sleep(pipeline.SettledLifetime + time.Second) }, false},
-		"with a report":      {func(n *Node) { n.holdings() }, false},
 		"in a doubt":         {func(n *Node) { n.pipe.Settled.Note(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Doubt: true}}) }, false},
 		"not for a view":     {pushing(gulmv1.Op_OP_CONFIRM_VIEW, 1), true},
 		"with a withdrawal":  {pushing(gulmv1.Op_OP_WITHDRAW, 1), false},

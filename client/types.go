@@ -193,8 +193,7 @@ const (
 	// EventShed: the servers hold too many locks: unlock those that are only cached. Repeated until there
 	// are few enough.
 	EventShed
-	// EventForgotten: the lock servers have lost the newest entries of their log. All locks of this node
-	// are held as before, but what was written to value blocks last may be lost.
+	// EventForgotten does not occur: a node that has seen log entries which the lock servers have lost gets EventExpired.
 	EventForgotten
 )
 

@@ -131,9 +131,6 @@ func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error
 func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
 	r := &pipeline.Request{Msg: msg, Of: l, Done: done}
-	if msg.GetOp() == gulmv1.Op_OP_UNLOCK {
-		r.LockedBy = l.lockedBy
-	}
 	if len(value) > 0 {
 		r.Done = func(reply *gulmv1.Reply, err error) {
 			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {

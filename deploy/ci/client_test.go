@@ -15,7 +15,7 @@ const (
 	maxClientFiles = 50
 	// daemonHeading begins the list of daemon-only names in its package comment, which has at most maxDaemonNames links. Only lower that.
 	daemonHeading  = "# Only for the node daemon"
-	maxDaemonNames = 54
+	maxDaemonNames = 51
 )
 
 // generalNames are meant for applications, although only the node daemon uses them in this module.

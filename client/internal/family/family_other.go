@@ -14,6 +14,7 @@ func lockFamily(*os.File) error { return errNoDaemon }
 
 func keepOpen(*os.File) error { return errNoDaemon }
 
-func lockAlone(*os.File) error { return errNoDaemon }
+// LockAlone always fails.
+func LockAlone(*os.File) error { return errNoDaemon }
 
 func isOwnFolder(string) bool { return false }

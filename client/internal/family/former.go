@@ -33,9 +33,9 @@ var abandoned struct {
 	files []*os.File
 }
 
-// openLoginDir returns the folder for the files of this node's processes, "" if there is none that only
+// LoginDir returns the folder for the files of this node's processes, "" if there is none that only
 // this user can write. It does not outlive the boot.
-func openLoginDir(cluster, node, bootID string) string {
+func LoginDir(cluster, node, bootID string) string {
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cluster, node, bootID))
 	for _, base := range []string{os.Getenv("XDG_RUNTIME_DIR"), "/run", os.TempDir()} {
 		if base == "" {
@@ -55,7 +55,7 @@ func openLoginDir(cluster, node, bootID string) string {
 
 // ShowLogin creates and locks the file of this process. Without it all is well until the process fails.
 func (m *Family) ShowLogin(cluster, node, bootID string) {
-	dir := openLoginDir(cluster, node, bootID)
+	dir := LoginDir(cluster, node, bootID)
 	if dir == "" {
 		return
 	}
@@ -142,7 +142,7 @@ func (m *Family) LogOutFormer(ctx context.Context, logOut LogOut) {
 		if err != nil {
 			continue
 		}
-		if lockAlone(f) == nil {
+		if LockAlone(f) == nil {
 			err := logOut(ctx, id)
 			m.log.Info("logged out a former process of this node that had ended", "err", err)
 			if err == nil {

@@ -13,10 +13,10 @@ func TestLoginDir_SkipsASharedDirectory(t *testing.T) {
 	base := t.TempDir()
 	t.Setenv("XDG_RUNTIME_DIR", base)
 	t.Setenv("TMPDIR", t.TempDir())
-	own := filepath.Dir(openLoginDir(base, "", ""))
+	own := filepath.Dir(LoginDir(base, "", ""))
 	checktest.Equal(t, "base", filepath.Dir(own), base)
 	checktest.Err(t, os.Chmod(own, 0o777), nil)
-	other := openLoginDir(base, "", "")
+	other := LoginDir(base, "", "")
 	checktest.Err(t, os.Remove(other), nil) // that of root is in /run
 	checktest.Equal(t, "uses the shared directory", filepath.Dir(other) == own, false)
 }

@@ -56,9 +56,9 @@ func (w *ProofWriter) Write(age time.Duration) error {
 // Close closes the file.
 func (w *ProofWriter) Close() error { return w.file.Close() }
 
-// FormerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one has kept
-// witnesses. One of an older version, as after a rollback, leaves them outdated, and writes only the first copy of the proof.
-func FormerDaemon(dir string) (ran, keptWitnesses bool) {
+// FormerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one was of a release
+// after 0.1.0. That one writes only the first copy of the proof.
+func FormerDaemon(dir string) (ran, isRecent bool) {
 	b, err := smallfile.Read(filepath.Join(dir, ProofFile), smallfile.Line)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist), false

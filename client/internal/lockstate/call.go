@@ -149,15 +149,3 @@ func (l *Lock) Withhold(from Mode, wasDemoted bool) {
 		l.demoted = true
 	}
 }
-
-// EntriesLost is for servers that have lost the end of their log, and with requestLost the request of the call. It returns which
-// answered requests they need again, in this order.
-func (l *Lock) EntriesLost(requestLost bool) (request, cancel bool) {
-	if request = requestLost && l.Queued(); request {
-		l.call.request = asked
-	}
-	if cancel = l.call.cancel == answered; cancel { // the result may be lost, and the request wait again
-		l.call.cancel = asked
-	}
-	return request, cancel
-}

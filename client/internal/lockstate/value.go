@@ -52,7 +52,7 @@ func (l *Lock) ToWrite(flags uint32) Write {
 	return w
 }
 
-// allowed drops the write of a reader. The servers may have a writer's mode for it: from the cache, or after a loss of entries.
+// allowed drops the write of a reader. The servers may have a writer's mode for it, from the cache.
 func (l *Lock) allowed(w Write) Write {
 	if l.used < PW {
 		return Write{}

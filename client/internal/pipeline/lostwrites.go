@@ -19,7 +19,7 @@ func (p *Pipeline) SpoilLostWrites(term, valuesLost uint64) {
 	if p.valuesLost = valuesLost; valuesLost == 0 {
 		return
 	}
-	for _, r := range slices.Concat(p.window, p.queue) { // GoBack moves sent requests to the queue
+	for _, r := range slices.Concat(p.window, p.queue) { // StartAfter moves sent requests to the queue
 		op := r.Msg.GetOp()
 		mayWrite := (op == gulmv1.Op_OP_CONVERT || op == gulmv1.Op_OP_UNLOCK) && r.Msg.GetFlags()&uint32(gulmv1.Flag_FLAG_VALBLK) != 0
 		if mayWrite && r.FirstTerm != 0 && r.FirstTerm < valuesLost {

@@ -13,8 +13,6 @@ type Request struct {
 	Msg *gulmv1.Request
 	// Of names the request's lock in errors; it may be nil.
 	Of any
-	// MayRepeat: it is a report that an earlier process may have made.
-	MayRepeat bool
 	// Droppable: Logout need not wait for it. It is a probe or an acknowledgement, or its caller gets ErrClosed or has queued its withdrawal.
 	Droppable bool
 	// HasSlot: the request occupies one of the pipeline's slots. Requests that clean up
@@ -25,10 +23,6 @@ type Request struct {
 	answered bool
 	// FirstTerm is the term of the stream on which it was first sent; 0 until another stream is attached.
 	FirstTerm uint64
-	// LockedBy is, for an UNLOCK, the number of the request that took the lock, 0 if that is not known. GrantLost: the
-	// servers have lost that request, so that nothing is left to unlock.
-	LockedBy  uint64
-	GrantLost bool
 	// Recalls: it is a conversion that the servers may have from an earlier process, even before it is sent.
 	Recalls bool
 	// Barrier: later requests are not sent until it is answered. Their replies could overtake an event on a server of release 0.2.0 or older.
@@ -54,7 +48,6 @@ type Pipeline struct {
 	// paused: the servers take no requests at the moment, only heartbeats. resumed is when that ended.
 	paused  bool
 	resumed time.Time
-	Others  OthersSeen
 	Settled SettledLocks
 	// valuesLost is Attached.values_lost of the newest stream.
 	valuesLost uint64
@@ -148,17 +141,6 @@ func (p *Pipeline) releaseSlot(r *Request) {
 // Restart prepares a new stream: all unconfirmed requests are sent again.
 func (p *Pipeline) Restart() { p.next = p.confirmed + 1 }
 
-// GoBack is for servers that have lost requests: applied is the last one that they know. They get
-// the given requests next, and then the unanswered ones that they do not know.
-func (p *Pipeline) GoBack(applied uint64, first []*Request) {
-	p.confirmed = min(p.confirmed, applied)
-	known := min(applied-p.confirmed, uint64(len(p.window)))
-	for _, r := range p.window[known:] {
-		r.sent = false
-	}
-	p.window, p.queue = p.window[:known], slices.Concat(first, p.window[known:], p.queue)
-}
-
 // NextBatch moves queued requests into the window, as many as fit, and returns the messages to
 // send now, at most one batch.
 func (p *Pipeline) NextBatch() []*gulmv1.Request {
@@ -204,14 +186,6 @@ func (p *Pipeline) HandleReply(reply *gulmv1.Reply) {
 
 	r.answered = true
 	p.releaseSlot(r)
-	if r.GrantLost {
-		reply = &gulmv1.Reply{Seq: seq, Outcome: gulmv1.Outcome_OUTCOME_UNLOCKED}
-	}
-	// Each grant of a delegation of inodes has its own terms, which a comparison of locks does not see.
-	isLock := AboutLock(r.Msg.GetOp()) && r.Msg.GetFlags()&uint32(gulmv1.Flag_FLAG_DELEGATION) == 0
-	if !isLock && !reads(r.Msg.GetOp()) && reply.GetOutcome() != gulmv1.Outcome_OUTCOME_REFUSED {
-		p.Others.fresh = true
-	}
 	if r.Done != nil {
 		r.Done(reply, nil)
 	}
@@ -246,11 +220,3 @@ func (p *Pipeline) FailAll(err error) {
 
 // Sent reports whether the request has a number.
 func (r *Request) Sent() bool { return r.sent }
-
-// IsNew reports whether the servers have not heard of the request; applied is the newest request that they know.
-func (r *Request) IsNew(applied uint64) bool { return !r.sent || r.Msg.GetSeq() > applied }
-
-// IsForNewLock reports whether the request is about a lock of which the servers have not heard.
-func (r *Request) IsForNewLock(applied uint64) bool {
-	return r.GrantLost || r.Msg.GetOp() == gulmv1.Op_OP_LOCK && !r.MayRepeat && r.IsNew(applied)
-}

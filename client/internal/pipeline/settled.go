@@ -110,3 +110,11 @@ func (s *SettledLocks) DropSpace(space uint32) { delete(s.spaces, space) }
 
 // DropAll empties the list.
 func (s *SettledLocks) DropAll() { s.spaces = nil }
+
+// AboutLock reports whether a request changes a lock.
+func AboutLock(op gulmv1.Op) bool { return op >= gulmv1.Op_OP_LOCK && op <= gulmv1.Op_OP_CANCEL }
+
+// reads reports whether a request changes nothing that the node relies on.
+func reads(op gulmv1.Op) bool {
+	return op == gulmv1.Op_OP_QUERY || op == gulmv1.Op_OP_RANGE_TEST || op == gulmv1.Op_OP_ADMIT
+}

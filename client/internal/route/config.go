@@ -8,6 +8,8 @@ import (
 	"net"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"lock_gulmd/proto/timing"
 )
 
@@ -22,6 +24,8 @@ type Config struct {
 	TLS    *tls.Config
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)
 	Log    *slog.Logger
+	// Intercept, unless nil, makes each call.
+	Intercept grpc.UnaryClientInterceptor
 
 	PauseMin, PauseMax, ProbeLimit, CallLimit time.Duration
 	// Explicit has the pauses and limits that the program has set, and 0 for the others.

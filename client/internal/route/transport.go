@@ -55,6 +55,9 @@ func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, err
 		}),
 		dial.WithRetry(l.Retry()),
 	}
+	if cfg.Intercept != nil {
+		options = append(options, grpc.WithChainUnaryInterceptor(cfg.Intercept))
+	}
 	options = append(options, more...)
 	if w.Forwards {
 		options = append(options, forward.Allow()...)

@@ -17,9 +17,8 @@ import (
 
 // Session is what the streams carry. None of its methods may wait for the servers.
 type Session interface {
-	// Attach returns the first message of a stream, and Holdings the answer if the server then asks for a report.
+	// Attach returns the first message of a stream.
 	Attach() *gulmv1.SessionRequest
-	Holdings() []*gulmv1.SessionRequest
 	// Resume is called when a server has attached the stream, and again when it takes requests after a doubt. An error ends the stream.
 	Resume(*gulmv1.Attached) error
 	// Handle takes each message of the server at addr. An error ends the stream, and the message acknowledges no heartbeat.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -237,9 +238,9 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 	_ = server.Send(attach) // if that fails, Recv returns the reason
 	first, err := server.Recv()
 	if first.GetReport() {
-		for _, part := range session.Holdings() {
-			_ = server.Send(part)
-		}
+		// A server up to release 0.3.0 asks what the session holds, since it has seen lost entries. This answer gets the node fenced.
+		all := &gulmv1.Holdings{OthersTerm: attach.GetAttach().GetSeenTerm(), OthersIndex: math.MaxUint64, Last: true}
+		_ = server.Send(&gulmv1.SessionRequest{Holdings: all})
 		first, err = server.Recv()
 	}
 	switch {
@@ -251,7 +252,7 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 		return nil, gulmerr.New(gulmerr.ErrVersion, "first message of server %s has no field attached", addr)
 	case first.GetAttached().GetTerm() < attach.GetAttach().GetSeenTerm():
 		return nil, route.ErrBehind
-	case first.GetAttached().GetApplied() < attach.GetConfirmed() && !first.GetAttached().GetLost():
+	case first.GetAttached().GetApplied() < attach.GetConfirmed(), first.GetAttached().GetLost():
 		return nil, route.ErrBehind
 	}
 

@@ -28,6 +28,7 @@ import (
 	"lock_gulmd/cmd/internal/timerslack"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
@@ -304,6 +305,7 @@ func (d *daemon) options() server.Options {
 		opt.MembershipDir = s.MembershipDir
 		opt.Marked = func() bool { return isMarked(d.dir) }
 		opt.Node = func() bool { return !d.simulated && client.HasLogin(filepath.Dir(client.DefaultSocket)) }
+		opt.Seen = d.logPosition(opt.Cluster.Name)
 	}
 	if d.certs != nil {
 		d.certs.SetLog(d.log)
@@ -311,6 +313,17 @@ func (d *daemon) options() server.Options {
 		d.log.Info("certificate read", "server", d.self.Name, "expires", d.certs.Current().Pair.Leaf.NotAfter)
 	}
 	return opt
+}
+
+// logPosition returns server.Options.Seen, nil for a simulated machine.
+func (d *daemon) logPosition(cluster string) func() (term, index uint64) {
+	bootID, err := boot.BootID() // without it the server does not start
+	if d.simulated || err != nil {
+		return nil
+	}
+	return func() (term, index uint64) {
+		return client.LogPosition(filepath.Dir(client.DefaultSocket), cluster, d.self.Name, bootID)
+	}
 }
 
 // listen opens the ports and starts the server. After an error none of it is left.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -126,6 +127,48 @@ func TestAdmission_NoJobAfterTheLogout(t *testing.T) {
 		d.must(errorOf(d.forwarder.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, AfterJobs: true})))
 		if _, err := d.addJob(a, 0); !errors.Is(err, gulmerr.ErrNoSession) {
 			d.t.Errorf("a further job: %v", err)
+		}
+	})
+}
+
+func TestSession_ProgramCannotReportForTheMachine(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		for machine, want := range map[*gulmv1.MachineSeen]error{nil: nil, {}: gulmerr.ErrPermission} {
+			first := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{LoginId: a.loginID, Session: a.session}, Machine: machine}
+			if _, err := d.forwarder.admitSession(&countingStream{ctx: a.ctx}, d.frame(first)); !errors.Is(err, want) {
+				d.t.Errorf("error is %v, want %v", err, want)
+			}
+		}
+	})
+}
+
+func TestSession_OfAnEarlierDaemonIsNotForwarded(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		first := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{LoginId: a.loginID, Session: a.session}}
+		d.must(errorOf(d.forwarder.admitSession(&countingStream{ctx: a.ctx}, d.frame(first))))
+		synctest.Wait()
+		d.forwarder.programs.find(a.loginID).Daemon--
+		if _, err := d.forwarder.admitSession(&countingStream{ctx: a.ctx}, d.frame(first)); !errors.Is(err, gulmerr.ErrNoSession) {
+			d.t.Errorf("error is %v", err)
+		}
+	})
+}
+
+// The program has no stream, so only the replies carry the positions.
+func TestLogPosition_HasTheLoginAndLogoutOfAProgram(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		index := func() uint64 {
+			_, index := client.LogPosition(d.n1.runDir, "sim", "n1", "boot-n1-1")
+			return index
+		}
+		before := index()
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		loggedIn := index()
+		d.must(errorOf(d.forwarder.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID})))
+		if loggedOut := index(); before >= loggedIn || loggedIn >= loggedOut {
+			d.t.Errorf("index %d, after the login %d, after the logout %d", before, loggedIn, loggedOut)
 		}
 	})
 }

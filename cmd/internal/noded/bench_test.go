@@ -35,7 +35,7 @@ func BenchmarkPairs(b *testing.B) {
 		}
 		return space
 	}
-	direct := join(client.Config{Cluster: "farm", Node: "n2", Servers: []string{f.Addresses()[0]}, Probes: []client.Probe{}})
+	direct := join(client.Config{Cluster: "farm", Node: "n2", Servers: []string{f.Addresses()[0]}, BootID: "bench", Probes: []client.Probe{}})
 	local := join(client.Config{Socket: f.socketPath("n1")})
 
 	for _, callers := range []int{1, 16} {

@@ -2,16 +2,24 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"lock_gulmd/ccs"
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -152,8 +160,8 @@ func TestDoubt_BlackoutDisturbsNoJob(t *testing.T) {
 	}
 }
 
-// The servers have lost the job's grant, and the job cannot say what it holds.
-func TestDoubt_WaitsForAJobWithALostGrant(t *testing.T) {
+// The servers have lost the job's grant, and the job cannot say so. Its end changes nothing.
+func TestDoubt_JobWithALostGrantIsFenced(t *testing.T) {
 	for name, mute := range muteHolders {
 		for _, ends := range []bool{false, true} {
 			for _, restart := range []bool{false, true} {
@@ -167,22 +175,11 @@ func TestDoubt_WaitsForAJobWithALostGrant(t *testing.T) {
 						if restart {
 							j.machine.killDaemon()
 						}
-						if o.isGranted("backup", 30*time.Second) {
-							o.t.Fatal("two holders")
-						}
-						o.wantFenced(false)
-						o.wantWait(fmt.Sprintf("backup[%d] on n1", j.pid))
-
-						limit := o.cluster.Config.Lock.FenceStartDelay
 						if ends {
 							j.host.Crash() // a stopped one is killed
 							j.finish()
-							limit = o.cluster.Config.Expiry()
 						}
-						if !o.isGranted("backup", limit) {
-							o.t.Error("the doubt does not end")
-						}
-						o.wantFenced(!ends)
+						o.wantMovedAfterFence(j.machine)
 						j.finish()
 					})
 				})
@@ -191,25 +188,24 @@ func TestDoubt_WaitsForAJobWithALostGrant(t *testing.T) {
 	}
 }
 
-func (o *outage) wantWait(text string) {
+// wantMovedAfterFence checks that n2 gets the lock "backup", that a boot of n1 was switched off by then, and that n2 never was.
+func (o *outage) wantMovedAfterFence(m *machine) {
 	o.t.Helper()
-	status, err := o.cluster.Status(o.cluster.Master())
-	if waits := strings.Join(status.GetWaitingFor(), "\n"); err != nil || !strings.Contains(waits, text) {
-		o.t.Errorf("the status does not name %q: %s (%v)", text, waits, err)
+	if !o.isGranted("backup", 90*time.Second) {
+		o.t.Error("the doubt does not end")
+	} else if m.ctx.Err() == nil {
+		o.t.Error("the lock has moved while its machine runs")
 	}
+	o.wantFenced(true)
 }
 
 // The servers have lost the logout of a job, which the node daemon has forgotten.
-func TestDoubt_LostLogoutIsRepeated(t *testing.T) {
+func TestDoubt_LostLogoutIsFenced(t *testing.T) {
 	for _, servers := range []int{1, 3} {
 		inOutage(t, servers, func(o *outage) {
-			j, other := o.hold(client.ReleaseLocks), o.lock("n1", "other", client.ReleaseLocks, time.Minute)
-			other.exec()
+			j := o.hold(client.ReleaseLocks)
 			o.cluster.LoseEntries(func() { j.exit(); time.Sleep(100 * time.Millisecond) })
-			if !o.isGranted("backup", time.Minute) || o.isGranted("other", 10*time.Second) {
-				o.t.Error("want the lock of the ended job released, and that of the running one held")
-			}
-			o.wantFenced(false)
+			o.wantMovedAfterFence(j.machine)
 		})
 	}
 }
@@ -241,10 +237,11 @@ func TestDoubt_KeptLock(t *testing.T) {
 					time.Sleep(15 * time.Second)
 					j.exit()
 				}
-				if moved := o.isGranted("backup", 90*time.Second); moved != x.grantLost {
+				lost := x.grantLost || x.endLost
+				if moved := o.isGranted("backup", 90*time.Second); moved != lost {
 					o.t.Errorf("the lock has moved: %v", moved)
 				}
-				o.wantFenced(x.grantLost)
+				o.wantFenced(lost)
 			})
 		})
 	}
@@ -276,7 +273,7 @@ func TestDoubt_LostLoginOfTheDaemon(t *testing.T) {
 // forgetPositions leaves the run directory as a daemon of an older version does, and restarts the daemon.
 func (o *outage) forgetPositions(m *machine) {
 	m.killDaemon()
-	if err := os.RemoveAll(filepath.Join(m.runDir, "seen")); err != nil {
+	if err := errors.Join(os.RemoveAll(filepath.Join(m.runDir, "positions")), os.Mkdir(filepath.Join(m.runDir, "seen"), 0o700)); err != nil {
 		o.t.Error(err)
 	}
 }
@@ -336,5 +333,181 @@ func TestDoubt_ApplicationThatHeldNothing(t *testing.T) {
 		if !o.isGranted("free", 2*o.cluster.Config.Expiry()) {
 			o.t.Error("nothing is granted within two expiry times")
 		}
+	})
+}
+
+// The grant alone is lost, and only the stream of the job has carried it.
+func TestDoubt_LostGrantOfAnEarlierLogin(t *testing.T) {
+	inOutage(t, 3, func(o *outage) {
+		j := &job{machine: o.machine("n1")}
+		j.simulated = j.machine.start()
+		var err error
+		if j.node, err = j.machine.dial(o.t.Context(), j.simulated, "backup", client.ReleaseLocks, 0); err != nil {
+			o.t.Fatal(err)
+		}
+		o.cluster.LoseEntries(func() { o.takeBackup(j.node); j.exec() })
+		o.wantMovedAfterFence(j.machine)
+		j.finish()
+	})
+}
+
+// takeBackup takes the lock "backup".
+func (o *outage) takeBackup(n *client.Node) {
+	o.t.Helper()
+	space, err := n.Join(o.t.Context(), "jobs", client.JoinOptions{})
+	if err == nil {
+		_, err = space.Lock(o.t.Context(), "backup", client.EX)
+	}
+	if err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// switchOff shuts n1 down, or cuts its power.
+func (o *outage) switchOff(clean bool) {
+	if clean {
+		close(o.machine("n1").shutdown)
+	} else {
+		o.cluster.Node("n1").Kill()
+	}
+	o.cluster.Await(2*time.Minute, "the end of the boot", func() bool { return !o.cluster.Node("n1").Up() })
+}
+
+// bootAndHold boots n1, and starts a job that cannot speak.
+func (o *outage) bootAndHold() *job {
+	o.work.Boot("n1")
+	time.Sleep(time.Second)
+	j := o.hold(client.ReleaseLocks)
+	j.exec()
+	return j
+}
+
+// The surviving log takes the daemon's next login for the first one after a reboot.
+func TestDoubt_LostRebootAndGrant(t *testing.T) {
+	for _, clean := range []bool{false, true} {
+		for _, servers := range []int{1, 3} {
+			t.Run(fmt.Sprintf("clean: %v, %d servers", clean, servers), func(t *testing.T) {
+				inOutage(t, servers, func(o *outage) {
+					var j *job
+					o.cluster.LoseEntries(func() {
+						o.switchOff(clean)
+						if !clean {
+							time.Sleep(time.Minute) // it is fenced
+						}
+						j = o.bootAndHold()
+					})
+					o.wantMovedAfterFence(j.machine)
+					j.finish()
+				})
+			})
+		}
+	}
+}
+
+// admin makes a call to the master as an operator does.
+func (o *outage) admin(call func(gulmv1.AdminServiceClient) error) {
+	o.t.Helper()
+	master := o.cluster.AwaitMaster(time.Minute)
+	conn, err := grpc.NewClient("passthrough:///"+master+":40040",
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(o.cluster.Net.Host(master).Dialer()))
+	if err == nil {
+		err = errors.Join(call(gulmv1.NewAdminServiceClient(conn)), conn.Close())
+	}
+	if err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// configure commits a configuration.
+func (o *outage) configure(s ccs.Source) {
+	o.t.Helper()
+	o.admin(func(admin gulmv1.AdminServiceClient) error {
+		status, err := admin.Status(o.t.Context(), &gulmv1.StatusRequest{})
+		if err == nil {
+			files := &gulmv1.ConfigurationFiles{Cluster: string(s.Cluster), Nodes: string(s.Nodes), Fence: string(s.Fence)}
+			_, err = admin.Configure(o.t.Context(), &gulmv1.ConfigureRequest{Base: status.GetConfiguration(), Files: files, Operator: "alice"})
+		}
+		return err
+	})
+}
+
+// aheadOfLog returns the nodes that the status lists so.
+func (o *outage) aheadOfLog() (names []string) {
+	status, err := o.cluster.Status(o.cluster.AwaitMaster(time.Minute))
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	for _, n := range status.GetNodes() {
+		if n.GetAheadOfLog() {
+			names = append(names, n.GetName())
+		}
+	}
+	return names
+}
+
+// The surviving configuration lacks the node, so the servers cannot fence it.
+func TestDoubt_LostNodeAndGrant(t *testing.T) {
+	for name, resolve := range map[string]func(o *outage){
+		"ack": func(o *outage) {
+			o.admin(func(admin gulmv1.AdminServiceClient) error {
+				return errorOf(admin.AcknowledgeFence(o.t.Context(), &gulmv1.AcknowledgeFenceRequest{Node: "n1", Operator: "alice"}))
+			})
+		},
+		"reboot": func(o *outage) { o.work.Boot("n1") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inOutage(t, 3, func(o *outage) {
+				with := o.cluster.Config.Source()
+				o.switchOff(true)
+				o.cluster.Edit(func(s ccs.Source) (ccs.Source, error) { return ccs.RemoveNode(s, "n1") })
+				o.configure(o.cluster.Config.Source())
+				var j *job
+				o.cluster.LoseEntries(func() {
+					o.configure(with)
+					j = o.bootAndHold()
+				})
+				if o.isGranted("backup", 2*time.Minute) {
+					o.t.Fatal("two holders")
+				}
+				if ahead := o.aheadOfLog(); !slices.Equal(ahead, []string{"n1"}) {
+					o.t.Errorf("ahead of the log: %v", ahead)
+				}
+
+				o.switchOff(false)
+				j.finish()
+				if o.isGranted("backup", time.Minute) {
+					o.t.Fatal("the silence of the machine is taken for a proof")
+				}
+				resolve(o)
+				if !o.isGranted("backup", time.Minute) || len(o.aheadOfLog()) > 0 {
+					o.t.Errorf("the doubt does not end; ahead of the log: %v", o.aheadOfLog())
+				}
+				o.wantFenced(false)
+			})
+		})
+	}
+}
+
+// Only the file of a process that has logged in by itself tells the servers of it.
+func TestDoubt_LostLoginBesideTheDaemon(t *testing.T) {
+	inOutage(t, 3, func(o *outage) {
+		m := o.machine("n1")
+		p := m.start()
+		defer p.resume()
+		o.cluster.LoseEntries(func() {
+			n, err := m.boot.Dial(o.t.Context(), func(cfg *client.Config) {
+				dial := p.host.Dialer()
+				cfg.Socket = filepath.Join(m.runDir, nodeSocket)
+				cfg.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+					return dial(ctx, strings.Replace(addr, "127.0.1.", "lk", 1))
+				}
+			})
+			if err != nil {
+				o.t.Fatal(err)
+			}
+			o.takeBackup(n)
+			p.pause()
+		})
+		o.wantMovedAfterFence(m)
 	})
 }

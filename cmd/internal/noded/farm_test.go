@@ -222,7 +222,7 @@ func (f *farm) holder(name, node string, args ...string) *command {
 
 // loner starts a program on a node that logs in without the node daemon.
 func (f *farm) loner(name, node string, args ...string) *command {
-	return f.start(name, []string{"NODE=" + node, "SERVERS=" + f.Addresses()[0], "XDG_RUNTIME_DIR=" + f.Dir}, "program", append([]string{name}, args...)...)
+	return f.start(name, append(f.withoutDaemon(), "NODE="+node), "program", append([]string{name}, args...)...)
 }
 
 // program is a local program: it takes the lock "job", says so, and obeys the lines that it reads.
@@ -337,3 +337,8 @@ func (p *command) say(t testing.TB, line string) {
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }
+
+// withoutDaemon is the environment of a program that logs in by itself. It keeps its files out of the machine's /run.
+func (f *farm) withoutDaemon() []string {
+	return []string{"SERVERS=" + f.Addresses()[0], "XDG_RUNTIME_DIR=" + f.Dir, "GULM_SOCKET=" + f.Dir + "/" + nodeSocket}
+}

@@ -160,7 +160,6 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		if err := f.checkAdmission(); err != nil {
 			return nil, err
 		}
-		f.node.BeginProgram(reply.GetSession())
 	}
 	reply.Daemon, reply.Servers = f.node.Session(), nil
 	return reply, f.programs.loggedIn(r, reply.GetSession())
@@ -217,17 +216,13 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 		session = reply.GetSession()
 	}
 	noteOrphans := f.node.WitnessLogout()
-	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
+	return f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.holdForServers(r)})
 		if err != nil {
 			return err
 		}
 		return noteOrphans(reply.GetNoOrphans())
 	})
-	if err != nil {
-		return err
-	}
-	return f.node.ForgetProgram(session, ended && r.OnEnd == client.KeepLocks && r.Session != 0)
 }
 
 // Logout logs a program out.
@@ -333,6 +328,13 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame
 	session := f.programs.session(r)
 	if session == 0 || session != message.GetAttach().GetSession() {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "session %d is not that of %v", message.GetAttach().GetSession(), r)
+	}
+	// The servers do not know that an ended session was a program's, and would take its position for that of the machine.
+	if r.Daemon != f.node.Session() {
+		return nil, gulmerr.New(gulmerr.ErrNoSession, "session %d has ended with an earlier session of the node daemon", session)
+	}
+	if message.GetMachine() != nil {
+		return nil, gulmerr.New(gulmerr.ErrPermission, "only the node daemon reports the log position of this machine")
 	}
 	return witnessed{program, f.node.WitnessProgram(session)}, nil
 }

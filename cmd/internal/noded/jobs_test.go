@@ -350,7 +350,7 @@ func TestJob_WithoutNodeDaemon(t *testing.T) {
 	f.awaitNode("n2")
 	for _, ending := range []string{"exit", "cancel"} {
 		x := f.newTrial(ending, "")
-		x.env = []string{"SERVERS=" + f.Addresses()[0], "XDG_RUNTIME_DIR=" + f.Dir}
+		x.env = f.withoutDaemon()
 		x.launch("Command", closedWriter+" & "+untilWritten)
 		x.queue()
 		if ending == "exit" {

@@ -254,7 +254,7 @@ func (d *nodeDaemon) config() client.Config {
 	s := d.settings
 	cfg := client.Config{
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
-		Programs: d.programs.sessions, ProgramNames: d.programs.names, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
+		Programs: d.programs.sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
 		OnExpired: d.programs.killAllJobs,
 		Probes: []client.Probe{client.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,

@@ -327,15 +327,6 @@ func (p *programs) sessions() []uint64 {
 	return all
 }
 
-// names returns the names of all programs, by session.
-func (p *programs) names() map[uint64]string {
-	names := map[uint64]string{}
-	for _, r := range p.list() {
-		names[p.session(r)] = r.String()
-	}
-	return names
-}
-
 // session returns the session of a program, 0 while it is not logged in.
 func (p *programs) session(r *record) uint64 {
 	p.mu.Lock()

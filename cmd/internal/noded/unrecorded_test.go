@@ -26,17 +26,6 @@ func (d *direct) wantListedWhileStuck(file string, exit func()) {
 	}
 }
 
-func TestSession_IsListedUntilItsPositionIsRecorded(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		seen := filepath.Join(d.n1.runDir, "seen")
-		d.must(errors.Join(os.RemoveAll(seen), os.Symlink("missing", seen))) // so that the next process has no file open
-		d.restart()
-		a := d.loggedIn(client.KeepLocks, 0)
-		d.must(os.Remove(seen))
-		d.wantListedWhileStuck("seen/left", func() { d.n1.end(a.sim) })
-	})
-}
-
 func TestSession_IsListedUntilItsOrphansAreRecorded(t *testing.T) {
 	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
 		d := &direct{outage: g.outage, n1: g.machine("n1")}

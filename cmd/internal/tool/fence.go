@@ -253,8 +253,11 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 // printAbsent prints each effect that an acknowledgement has on a node without a pending failure.
 func printAbsent(w io.Writer, n *gulmv1.Node) {
 	node := fmt.Sprintf("node %s is %s", Line(n.GetName()), StateOf(n.GetState(), n.GetFence()))
-	if hasLeftLocks(n) {
-		fmt.Fprintf(w, "%s and has left %s; your acknowledgement releases what waits for no journal\n", node, Count(max(n.GetLocks(), n.GetAwaitsBoot()), "lock"))
+	left := Count(max(n.GetLocks(), n.GetAwaitsBoot()), "lock")
+	if hasLeftLocks(n) && mayHoldLost(n) {
+		fmt.Fprintf(w, "%s and has left %s; orphans and withdrawn locks need a second acknowledgement\n", node, left)
+	} else if hasLeftLocks(n) {
+		fmt.Fprintf(w, "%s and has left %s; your acknowledgement releases what waits for no journal\n", node, left)
 	}
 	if mayHoldLost(n) {
 		fmt.Fprintf(w, "%s; the lock servers may have lost entries of their log, and it may hold locks that were in them\n", node)

@@ -396,23 +396,23 @@ func (s *Space) reportLocks(d *delegation, locks []*kernelLock) {
 		s.noteReport(k)
 	}
 	for _, k := range locks {
-		s.report(d, k, d.values[k], false)
+		s.report(d, k, d.values[k])
 		s.byLock[k.lock] = k
 		delete(d.locks, k.name)
 	}
 }
 
-// noteReport notes a lock before its report, and returns whether it was noted already.
-func (s *Space) noteReport(k *kernelLock) (wasNoted bool) {
-	if k.in, wasNoted = nil, k.noted != gone; !wasNoted {
+// noteReport notes a lock before its report, unless it is noted already.
+func (s *Space) noteReport(k *kernelLock) {
+	k.in = nil
+	if k.noted == gone {
 		s.noteWriter(k)
 	}
-	return wasNoted
 }
 
 // report makes a local lock one of the servers.
-func (s *Space) report(d *delegation, k *kernelLock, value []byte, mayRepeat bool) {
-	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: value, ValueInvalid: k.invalid, MayRepeat: mayRepeat}
+func (s *Space) report(d *delegation, k *kernelLock, value []byte) {
+	x := client.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: k.held, Value: value, ValueInvalid: k.invalid}
 	if d.unreported++; k.noted == gone || !d.returning && d.phase != reporting { // the next process needs the delegation to find this lock
 		d.unreported++
 	}

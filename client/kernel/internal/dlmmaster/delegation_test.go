@@ -216,7 +216,7 @@ func TestDelegation_Failure(t *testing.T) {
 		case <-time.After(10 * time.Minute):
 			t.Error("the delegation is never released")
 		}
-		wantFenced(t, c, true)
+		wantFenced(t, c, "n1")
 		y.wantValue("?")
 	})
 }
@@ -246,7 +246,7 @@ func TestDelegation_LostEntries(t *testing.T) {
 			if !b.isGrantedWithin("free", 10*time.Minute) {
 				t.Error("the doubt does not end")
 			}
-			wantFenced(t, c, isLost)
+			wantFenced(t, c, n1If(isLost)...)
 			if got := b.isGrantedWithin(nameOfInode(1, inode), 3*time.Second); got != isLost {
 				t.Errorf("delegation lost: %v, granted to another node: %v", isLost, got)
 			}
@@ -256,7 +256,7 @@ func TestDelegation_LostEntries(t *testing.T) {
 
 // TestDelegation_LostTerms: the servers lose a grant of a delegation that they still have, and that no longer excluded an inode.
 func TestDelegation_LostTerms(t *testing.T) {
-	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+	runThree(t, func(_ *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
 		name := nameOfInode(1, 1)
 		others := []*lkb{b.holdIn(name, client.NL), b.holdIn(name, client.NL)}
 		time.Sleep(time.Second)
@@ -279,30 +279,35 @@ func TestDelegation_LostTerms(t *testing.T) {
 			a.hold(name)
 			a.wantLocal(1)
 		})
-		if !b.isGrantedWithin("free", 10*time.Minute) {
-			t.Error("the doubt does not end")
-		}
-		wantFenced(t, c, true)
+		third.wantAfterFence(c, name, "n1", "n2")
 	})
 }
 
-// TestDelegation_LostUnlock: a lock is reported whose number the servers have for another one again.
+// TestDelegation_LostUnlock: a local lock has a number that the servers have for another one again.
 func TestDelegation_LostUnlock(t *testing.T) {
-	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		makeInode(a, 1)
 		old := a.hold("old")
 		c.LoseEntries(func() {
 			old.release()
 			a.hold(nameOfInode(1, 2))
+		})
+		b.wantAfterFence(c, "old", "n1")
+	})
+}
+
+// TestDelegation_LostReport: the servers lose entries while the report of a local lock is on its way. The node has seen none of them.
+func TestDelegation_LostReport(t *testing.T) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		makeInode(a, 1)
+		a.hold(nameOfInode(1, 2))
+		c.LoseEntries(func() {
 			c.Net.SetDelay("n1", c.Master(), time.Hour, 0)
 			a.lock(nameOfInode(1, 2), client.NL, 0)
 			time.Sleep(time.Millisecond)
 			c.Net.SetDelay("n1", c.Master(), 0, 0)
 		})
-		if !b.isGrantedWithin("old", 10*time.Minute) {
-			t.Error("the lost unlock is not repeated")
-		}
-		wantFenced(t, c, false)
+		b.wantAfterFence(c, "free")
 		b.lock(nameOfInode(1, 2), client.EX, flagNoQueue).want(notGranted, none)
 	})
 }

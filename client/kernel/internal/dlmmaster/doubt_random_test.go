@@ -49,10 +49,8 @@ func loseSteps(t *testing.T, c *gulmtest.Cluster, a, b *kernel, rnd *rand.Rand) 
 		t.Error("the doubt does not end")
 		return
 	}
-	fenced := len(c.Power.CallsFor("n1")) > 0
-	if fenced && lost == 0 {
-		t.Error("n1 was fenced, although nothing of it was lost")
-	}
+	fenced := lost > 0
+	wantFenced(t, c, n1If(fenced)...)
 	for i := range resources {
 		name := fmt.Sprint(i)
 		if got := b.isGrantedWithin(name, 3*time.Second); got != (fenced || held[name] == nil) {

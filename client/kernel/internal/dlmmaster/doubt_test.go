@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -34,55 +35,73 @@ func (k *kernel) isGrantedWithin(name string, limit time.Duration) bool {
 	}
 }
 
-func wantFenced(t *testing.T, c *gulmtest.Cluster, want bool) {
+// wantFenced checks which nodes were switched off so far.
+func wantFenced(t *testing.T, c *gulmtest.Cluster, want ...string) {
 	t.Helper()
-	if fenced := len(c.Power.CallsFor("n1")) > 0; fenced != want {
-		t.Errorf("n1 was fenced: %v, want %v", fenced, want)
+	for _, name := range c.NodeNames() {
+		fenced := false
+		for _, call := range c.Power.CallsFor(name) {
+			fenced = fenced || call.Cut
+		}
+		if fenced != slices.Contains(want, name) {
+			t.Errorf("%s was fenced: %v, want only %v", name, fenced, want)
+		}
 	}
 }
 
-// The kernel gives a new lock the lowest free number.
+// n1If is for wantFenced.
+func n1If(fenced bool) []string {
+	if fenced {
+		return []string{"n1"}
+	}
+	return nil
+}
+
+// runThree is run with a third node.
+func runThree(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, a, b, third *kernel)) {
+	t.Helper()
+	runNodes(t, gulmtest.ClusterOptions{Servers: 3, Nodes: 3}, func(t *testing.T, c *gulmtest.Cluster, all []*kernel) {
+		f(t, c, all[0], all[1], all[2])
+	})
+}
+
+// wantAfterFence checks that a kernel gets a lock, and which nodes were fenced by then.
+func (k *kernel) wantAfterFence(c *gulmtest.Cluster, name string, fenced ...string) {
+	k.t.Helper()
+	if !k.isGrantedWithin(name, 10*time.Minute) {
+		k.t.Errorf("%q is not granted", name)
+	}
+	wantFenced(k.t, c, fenced...)
+}
+
+// The kernel gives a new lock the lowest free number, so the servers have that number for another lock.
 func TestDoubt_NumberUsedAgain(t *testing.T) {
-	for name, x := range map[string]struct {
-		// lost happens after n1 has unlocked x, and returns what n1 does after the loss.
-		lost   func(a *kernel) func()
-		fenced bool
-	}{
-		"by a held lock":                               {func(a *kernel) func() { a.hold("y"); return func() {} }, true},
-		"by the same resource":                         {func(a *kernel) func() { return a.hold("x").release }, false},
-		"by a lock that is unlocked during the outage": {func(a *kernel) func() { return a.hold("y").release }, false},
-		"by a request during the outage":               {func(a *kernel) func() { return func() { a.hold("y").release() } }, false},
+	for name, lost := range map[string]func(a *kernel){
+		"not yet":              func(*kernel) {},
+		"by a held lock":       func(a *kernel) { a.hold("y") },
+		"by the same resource": func(a *kernel) { a.hold("x") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+			run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 				l := a.hold("x")
-				var after func()
-				c.LoseEntries(func() { l.release(); after = x.lost(a) })
-				after()
-				if !b.isGrantedWithin("y", time.Minute) || !b.isGrantedWithin("x", time.Minute) {
-					t.Error("n2 does not get both locks")
-				}
-				wantFenced(t, c, x.fenced)
+				c.LoseEntries(func() { l.release(); lost(a) })
+				b.wantAfterFence(c, "y", "n1")
+				b.wantAfterFence(c, "x", "n1")
 			})
 		})
 	}
 }
 
-func TestDoubt_NumberUsedAgainByAWaitingRequest(t *testing.T) {
-	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.hold("x"), b.hold("y")
-		var waits *lkb
+// The servers still have n1's conversion queued behind n2's lock. They have lost the unlock and the grant.
+func TestDoubt_LostHandover(t *testing.T) {
+	runThree(t, func(_ *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
+		x, y := a.holdIn("c", client.NL), b.hold("c")
+		x.convert(client.EX, 0)
 		c.LoseEntries(func() {
-			x.release()
-			waits = a.lock("y", client.EX, 0)
-			time.Sleep(100 * time.Millisecond)
+			y.release()
+			x.want(granted, client.EX)
 		})
-		b.hold("x")
-		y.release()
-		if r := waits.result(); r != granted {
-			t.Errorf("the waiting request ends with %d", r)
-		}
-		wantFenced(t, c, false)
+		third.wantAfterFence(c, "c", "n1", "n2")
 	})
 }
 
@@ -96,16 +115,16 @@ func TestDoubt_NewDaemon(t *testing.T) {
 			if !b.isGrantedWithin("y", 10*time.Minute) {
 				t.Error("the doubt does not end")
 			}
-			wantFenced(t, c, true)
+			wantFenced(t, c, "n1")
 			if <-started; !a.fenced {
 				t.Error("the new daemon is served, although the servers lack a lock of its kernel")
 			}
 		})
 	})
 	t.Run("the lock is known", func(t *testing.T) {
-		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		runThree(t, func(t *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
 			y := a.hold("y")
-			c.LoseEntries(func() { b.hold("other").release() })
+			c.LoseEntries(func() { third.hold("other").release() })
 			a.kill()
 			a.kill = a.daemon()
 			a.restart(2)
@@ -114,42 +133,26 @@ func TestDoubt_NewDaemon(t *testing.T) {
 	})
 }
 
-// A new daemon reports its holdings before the kernel has told it its locks.
+// The doubt begins and ends before the kernel has told the new daemon its locks.
 func TestDoubt_BeforeTheKernelHasToldItsLocks(t *testing.T) {
-	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+	runThree(t, func(t *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
 		y := a.hold("y")
 		a.kill()
 		a.kill = a.daemon()
-		var waits *lkb
-		c.LoseEntries(func() { // n1 attaches again, and so sees the end of the log
-			waits = b.lock("y", client.EX, 0)
-			time.Sleep(100 * time.Millisecond)
-			c.Net.Partition([]string{"n1"}, []string{c.Master()}, gulmtest.Reset)
-			c.Net.Heal("n1", c.Master())
-			time.Sleep(500 * time.Millisecond)
-		})
-		b.hold("free")
-		select {
-		case <-waits.results:
-			t.Error("both nodes hold the lock")
-			return
-		case <-time.After(10 * time.Second):
+		c.LoseEntries(func() { third.hold("other") })
+		b.wantAfterFence(c, "first", "n3")
+		waits := b.lock("y", client.EX, 0)
+		if time.Sleep(10 * time.Second); len(waits.results) > 0 {
+			t.Fatal("both nodes hold the lock")
 		}
 		a.restart(2)
 		y.release()
-		if r := waits.result(); r != granted {
-			t.Errorf("the waiting request ends with %d", r)
-		}
-
-		// Now the daemon knows all locks, and repeats a lost unlock.
-		z := a.hold("z")
-		c.LoseEntries(z.release)
-		b.hold("z")
-		wantFenced(t, c, false)
+		waits.want(granted, client.EX)
+		wantFenced(t, c, "n3")
 	})
 }
 
-// keepsUntilUnlock checks that n1 still holds a lock, and that n2 gets it next.
+// keepsUntilUnlock checks that n1 still holds a lock, that n2 gets it next, and that only n3 was fenced.
 func keepsUntilUnlock(t *testing.T, c *gulmtest.Cluster, held *lkb, other *kernel) {
 	other.hold("free")
 	waits := other.lock(held.name, client.EX, 0)
@@ -163,5 +166,5 @@ func keepsUntilUnlock(t *testing.T, c *gulmtest.Cluster, held *lkb, other *kerne
 	if r := waits.result(); r != granted {
 		t.Errorf("the waiting request ends with %d", r)
 	}
-	wantFenced(t, c, false)
+	wantFenced(t, c, "n3")
 }

@@ -226,7 +226,8 @@ func (s *Space) recallLocal(k *kernelLock, t *told) bool {
 	}
 	d.wanted = true
 	s.reportAll(d)
-	s.report(d, k, value, s.noteReport(k))
+	s.noteReport(k)
+	s.report(d, k, value)
 	return false
 }
 

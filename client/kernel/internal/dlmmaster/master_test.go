@@ -83,6 +83,9 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 		node, err := boot.Dial(ctx, func(cfg *client.Config) {
 			cfg.RunDir, cfg.SinceBoot = dir, func() time.Duration { return time.Since(began) + time.Minute }
 		})
+		if k.fenced = boot.IsFencedForLoss(err); k.fenced {
+			return m.Close
+		}
 		if err != nil {
 			t.Error(err)
 			return m.Close

@@ -315,7 +315,7 @@ func TestTakeBack_LostEntries(t *testing.T) {
 			if !b.isGrantedWithin("free", 10*time.Minute) {
 				t.Error("the doubt does not end")
 			}
-			if wantFenced(t, c, isLost); b.isGrantedWithin(read.name, 3*time.Second) != isLost {
+			if wantFenced(t, c, n1If(isLost)...); b.isGrantedWithin(read.name, 3*time.Second) != isLost {
 				t.Errorf("granted to another node: %v", !isLost)
 			}
 		})

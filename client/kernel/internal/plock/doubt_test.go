@@ -28,8 +28,8 @@ func TestDoubt_NewDaemon(t *testing.T) {
 				got := make(chan int32, 1)
 				go func() { got <- b.lock(t.Context(), 7, all) }()
 				m[0].start()
-				if expired := m[0].client.Err() != nil; expired != lost {
-					t.Errorf("the new daemon is expired: %v", expired)
+				if m[0].fenced != lost {
+					t.Errorf("the new daemon is rejected: %v", m[0].fenced)
 				}
 				if !lost {
 					select {

@@ -34,6 +34,8 @@ type machine struct {
 	ended  chan struct{}
 	stop   context.CancelFunc
 	kills  int
+	// fenced: the newest daemon could not log in, since the machine had seen lost entries.
+	fenced bool
 }
 
 func logOf(t testing.TB) *slog.Logger {
@@ -97,17 +99,21 @@ func (m *machine) start() {
 	m.stop = cancel
 	life, ended := m.life, m.ended
 
-	node, err := m.boot.Dial(m.t.Context(), func(cfg *client.Config) {
+	login, endLogin := context.WithTimeout(m.t.Context(), 10*time.Minute) // a machine that is switched off never logs in
+	defer endLogin()
+	node, err := m.boot.Dial(login, func(cfg *client.Config) {
 		cfg.RunDir, cfg.SinceBoot = m.dir, func() time.Duration { return time.Since(m.booted) + time.Minute }
 	})
 	if err != nil {
-		m.t.Errorf("%v", err)
+		if m.fenced = m.boot.IsFencedForLoss(err); !m.fenced {
+			m.t.Errorf("%v", err)
+		}
 		close(ended)
 		return
 	}
 	m.client = node
 	_, err = node.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}})
-	if err != nil && !m.boot.IsFencedForLoss(err) {
+	if err != nil {
 		m.t.Errorf("%v", err)
 	}
 	var once sync.Once

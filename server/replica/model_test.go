@@ -22,7 +22,8 @@ import (
 // Servers may join and leave. A replaced disk is one that leaves and another that joins. A disk that
 // has left goes on as it is, as if no other server refused it.
 //
-// Not in the model: time, snapshots, digests, two damaged disks at once.
+// Not in the model: time, snapshots, digests, two damaged disks at once. The processes and reboots of
+// a node are in server/master/internal/logloss/rulemodel.
 
 // rule is a part of the rules that can be left out.
 type rule uint8
@@ -40,9 +41,9 @@ const (
 	trustConfirmed              // ... or unless a majority has confirmed the leader since its start
 	inherit                     // a doubt outlives its master
 	allNodes                    // all configured nodes are asked, not only those that the state knows
-	programs                    // a node is asked for its programs, too
+	programs                    // a node reports what any of its processes has seen, not only its daemon
 	quiet                       // in doubt no node is told of a grant that it does not know
-	judge                       // a node that holds what the state does not know is fenced
+	judge                       // a node that has seen lost entries is fenced
 	noOlderTerm                 // a node obeys no older term than it has seen
 	shownFirst                  // an absent server shows its log before it takes anything; if none has more, the doubt ends
 	shownToOpener               // ... to the master that opened the doubt
@@ -90,7 +91,7 @@ type server struct {
 	leads     bool
 	commit    uint8
 	match     [maxServers]uint8 // what each server has acknowledged, if it is not committed
-	accounted uint8             // nodes that hold nothing unknown, one bit each
+	accounted uint8             // nodes that are cleared or fenced, one bit each
 	absent    uint8             // servers whose logs are unknown, one bit each
 }
 
@@ -600,7 +601,7 @@ func (m *search) attach(w *world, leader, n int, k known) {
 		return
 	}
 	if !m.has(programs) && k.members&(1<<n) == 0 {
-		l.accounted |= 1 << n // its daemon holds nothing
+		l.accounted |= 1 << n // its daemon has seen nothing that is lost
 		m.emit(x, ev("the daemon of n%d attaches to s%d", n, leader))
 		return
 	}
@@ -609,8 +610,8 @@ func (m *search) attach(w *world, leader, n int, k known) {
 		return // nothing to learn
 	}
 
-	asked := a.term < k.newestDoubt && (a.term > k.beforeTerm || a.term == k.beforeTerm && a.index > k.beforeIndex)
-	if a.holds && asked && !(k.holder == n && !k.old) && m.has(judge) {
+	ahead := a.term < k.newestDoubt && (a.term > k.beforeTerm || a.term == k.beforeTerm && a.index > k.beforeIndex)
+	if ahead && m.has(judge) {
 		return // it is fenced
 	}
 	l.accounted |= 1 << n

@@ -61,7 +61,7 @@ begin_anew() {
 	power_off "${nodes[@]}"
 	for n in "${nodes[@]}"; do
 		cp -r "$dir/node$n" "$dir/node$n.$SECONDS" # for those who search for the fault
-		soon 120 is "$n" "fenced|logged out"
+		soon 120 is "$n" "fenced|logged out|timed out"
 	done
 	blank_disks
 	boot "${nodes[@]}"

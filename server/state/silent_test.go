@@ -252,7 +252,7 @@ func TestSilent_AcknowledgementInDoubtKeepsWithdrawnLocks(t *testing.T) {
 	c.must(state.OpenDoubt{Term: 1})
 	for _, want := range []int{1, 0} {
 		c.must(state.FenceAcknowledged{Term: 1, NodeID: c.id("n1"), Operator: "alice"})
-		if got := int(c.Locks().Counts().Locks); got != want {
+		if got := c.Locks().Counts().Locks; got != want {
 			t.Errorf("%d locks are left, want %d", got, want)
 		}
 	}

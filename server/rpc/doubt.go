@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -26,6 +27,7 @@ func (e *Edge) checkMachine(ctx context.Context, a *gulmv1.Attach, message *gulm
 		}
 	})
 	if own.Number != 0 {
+		a = proto.CloneOf(a) // sessionToAttach tells releases apart by the name that the client has sent
 		a.Node = own.Node
 	}
 	if own.Flags.Has(member.Server) || !speaksFor(ctx, a.GetNode()) {

@@ -8,8 +8,6 @@ import (
 	"iter"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -61,8 +59,7 @@ func (e *Edge) Session(stream sessionStream) error {
 	// stream that it reads; Close waits for it.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	own := proto.CloneOf(attach) // the reader writes to it
-	e.readers.Go(func() { cancel(e.read(ctx, stream, first, own, attached.GetDoubt())) })
+	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach, attached.GetDoubt())) })
 	if attached.GetDoubt() {
 		granting, err := e.waitForGrants(ctx, stream, box, attach)
 		if granting == nil { // also without an error, if the session has closed its stream
@@ -80,7 +77,8 @@ func (e *Edge) Session(stream sessionStream) error {
 }
 
 // attach checks who wants the session and gives it an outbox that begins with what changed since it last saw anything.
-// While a doubt is open it begins with nothing. term is the one in which the machine was checked.
+// While a doubt is open it begins with nothing. term is the one in which the machine was checked. Attach.Node is the
+// session's node afterwards.
 func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*session.Outbox, *gulmv1.Attached, error) {
 	if term == 0 {
 		return nil, nil, e.notMaster()
@@ -100,6 +98,7 @@ func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*sess
 			return
 		}
 
+		a.Node = found.Node
 		// No program takes a session over, and one that did not read the list would hold a copy of the state.
 		a.ListSettled = a.GetListSettled() && found.Program.Daemon == 0
 		attached.Applied = s.Applied(found.Number)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,6 +117,9 @@ type serverHost struct {
 	config *ccs.Config     // its files: the last configuration that names it
 	boots  int             // boots of the machine, without the first
 	level  uint32          // of its program
+
+	syncTime     atomic.Int64 // see SetSyncTime
+	noFenceRoute atomic.Bool  // see SetFenceRoute
 }
 
 // NewCluster makes a cluster whose servers lk1, lk2, ... are not started yet and
@@ -137,9 +141,6 @@ func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 	}
 
 	c.Power = NewPowerSwitch(c.Net, c.Disk, c.incarnation)
-	if opt.Fencer == nil {
-		c.opt.Fencer = c.Power
-	}
 	cut := c.Power.PowerOff
 	c.Power.PowerOff = func(node string) {
 		if c.servers[node] != nil {
@@ -272,9 +273,9 @@ func (c *Cluster) TryStartServer(name string) error {
 	}
 
 	daemon, node := h.boots == 0 && slices.Contains(c.opt.Daemons, name), c.nodes[name]
-	s, err := server.Open(c.withStores(h, server.Options{
+	s, err := h.open(c.withStores(h, server.Options{
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
-		Insecure: true, Fencer: c.opt.Fencer, Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
+		Insecure: true, Fencer: c.fencer(h), Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon || node != nil && node.hasDaemon() },
 		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name, Seen: c.opt.Seen,
 	}))

@@ -48,8 +48,9 @@ func (n *Network) connect(from, to *Host, local, remote Addr) (client, server *c
 	client = &conn{net: n, host: from, local: local, remote: remote}
 	server = &conn{net: n, host: to, local: remote, remote: local}
 	there, back := n.link(from.name, to.name), n.link(to.name, from.name)
-	client.out = &pipe{from: client, to: server, fwd: there, back: back}
-	server.out = &pipe{from: server, to: client, fwd: back, back: there}
+	stalled := there.faults().dropsLarge
+	client.out = &pipe{from: client, to: server, fwd: there, back: back, stalled: stalled}
+	server.out = &pipe{from: server, to: client, fwd: back, back: there, stalled: stalled}
 	client.in, server.in = server.out, client.out
 	n.pipes = append(n.pipes, client.out, server.out)
 	return client, server

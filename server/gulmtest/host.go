@@ -122,13 +122,14 @@ func (h *Host) dial(ctx context.Context, boot int, to Addr) (*conn, error) {
 			return nil, err
 		}
 		refused, blocked := h.net.firewall[route{h.name, to.String()}]
+		uplinks := there.faults()
 		switch {
-		case !h.paused && (there.reset || back.reset || refused):
+		case !h.paused && (there.reset || back.reset || refused || uplinks.refusesNew):
 			return nil, syscall.ECONNREFUSED
-		case h.paused || there.cut || back.cut || blocked:
+		case h.paused || there.cut || back.cut || blocked || uplinks.dropsNew:
 			arrival = time.Time{}
 		case arrival.IsZero():
-			arrival = now.Add(there.delay() + back.delay())
+			arrival = now.Add(there.delay() + back.delay() + uplinks.roundTrip) // the second round trip is that of TLS
 		}
 
 		if !arrival.IsZero() && !arrival.After(now) {

@@ -43,8 +43,9 @@ type Network struct {
 	mu       sync.Mutex // guards everything below, and all that hosts, listeners and connections hold
 	hosts    map[string]*Host
 	links    map[route]*link
-	firewall map[route]bool // blocked ports, by host and address; true refuses instead of dropping
-	pipes    []*pipe        // two for each connection, until both of its ends are gone
+	uplinks  map[string]*uplink // by machine
+	firewall map[route]bool     // blocked ports, by host and address; true refuses instead of dropping
+	pipes    []*pipe            // two for each connection, until both of its ends are gone
 	nextPort int
 	blocked  int // callers inside of wait
 	closed   bool
@@ -60,14 +61,16 @@ type link struct {
 	cut          bool
 	reset        bool // with cut: refuse instead of dropping
 	rand         *rand.Rand
+	ends         [2]*uplink // equal within a machine
 }
 
 // delay draws the time that the next bytes take.
 func (l *link) delay() time.Duration {
+	fixed := l.base + l.faults().roundTrip/2
 	if l.jitter <= 0 {
-		return l.base
+		return fixed
 	}
-	return l.base + time.Duration(l.rand.Int64N(int64(l.jitter)+1))
+	return fixed + time.Duration(l.rand.Int64N(int64(l.jitter)+1))
 }
 
 // NewNetwork returns a network without hosts. The jitter of each link is drawn
@@ -78,6 +81,7 @@ func NewNetwork(seed uint64) *Network {
 		seed:     seed,
 		hosts:    map[string]*Host{},
 		links:    map[route]*link{},
+		uplinks:  map[string]*uplink{},
 		firewall: map[route]bool{},
 		nextPort: firstPort,
 	}
@@ -207,7 +211,7 @@ func (n *Network) link(from, to string) *link {
 	r := route{from, to}
 	l := n.links[r]
 	if l == nil {
-		l = &link{rand: rand.New(rand.NewPCG(n.seed, hashOf(from+">"+to)))}
+		l = &link{rand: rand.New(rand.NewPCG(n.seed, hashOf(from+">"+to))), ends: [2]*uplink{n.uplink(from), n.uplink(to)}}
 		n.links[r] = l
 	}
 	return l

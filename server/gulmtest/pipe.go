@@ -15,6 +15,7 @@ type pipe struct {
 	used      int       // bytes that count against BufferSize
 	unacked   int       // of them, read already, but the cut way back hides that from the writer
 	orphan    bool      // the sender lost its power: lost bytes are not repeated
+	stalled   bool      // an MTU black hole holds a chunk, and so all later ones
 }
 
 // chunk is what one Write put on the way, or the end of the stream.
@@ -50,7 +51,11 @@ func (p *pipe) arrival(now time.Time) time.Time {
 
 // send puts a chunk on the way.
 func (p *pipe) send(c chunk, now time.Time) {
-	if c.held = p.fwd.cut; !c.held {
+	if len(c.data) > largestPacket && p.fwd.faults().dropsLarge {
+		p.stalled = true
+	}
+	c.held = p.fwd.cut || p.stalled
+	if !c.held {
 		c.at = p.arrival(now)
 	}
 	p.chunks = append(p.chunks, c)
@@ -107,7 +112,7 @@ func (p *pipe) hold(now time.Time) {
 // release sends what was held, since its link is up again.
 func (p *pipe) release(now time.Time) {
 	for i := range p.chunks {
-		if p.chunks[i].held {
+		if p.chunks[i].held && !p.stalled {
 			p.chunks[i].held = false
 			p.chunks[i].at = p.arrival(now)
 		}

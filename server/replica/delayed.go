@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/storage"
+)
+
+// DelayWrites simulates a slow disk, for tests. Each write of log entries, the term or the vote first waits for as long as
+// delay says.
+func (c *Config) DelayWrites(delay func() time.Duration) {
+	c.hooks.faults = func(d *disk) {
+		d.log, d.stable = delayedLog{d.log, delay}, delayedStable{d.stable, delay}
+	}
+}
+
+type delayedLog struct {
+	storage.Log
+	delay func() time.Duration
+}
+
+// StoreLogs implements raft.LogStore.
+func (s delayedLog) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(s.delay())
+	return s.Log.StoreLogs(logs)
+}
+
+type delayedStable struct {
+	raft.StableStore
+	delay func() time.Duration
+}
+
+// Set implements raft.StableStore.
+func (s delayedStable) Set(key, val []byte) error {
+	time.Sleep(s.delay())
+	return s.StableStore.Set(key, val)
+}
+
+// SetUint64 implements raft.StableStore.
+func (s delayedStable) SetUint64(key []byte, val uint64) error {
+	time.Sleep(s.delay())
+	return s.StableStore.SetUint64(key, val)
+}

@@ -12,34 +12,34 @@ import (
 // delay says.
 func (c *Config) DelayWrites(delay func() time.Duration) {
 	c.hooks.faults = func(d *disk) {
-		d.log, d.stable = delayedLog{d.log, delay}, delayedStable{d.stable, delay}
+		d.log, d.stable = sleepingLog{d.log, delay}, sleepingStable{d.stable, delay}
 	}
 }
 
-type delayedLog struct {
+type sleepingLog struct {
 	storage.Log
 	delay func() time.Duration
 }
 
 // StoreLogs implements raft.LogStore.
-func (s delayedLog) StoreLogs(logs []*raft.Log) error {
+func (s sleepingLog) StoreLogs(logs []*raft.Log) error {
 	time.Sleep(s.delay())
 	return s.Log.StoreLogs(logs)
 }
 
-type delayedStable struct {
+type sleepingStable struct {
 	raft.StableStore
 	delay func() time.Duration
 }
 
 // Set implements raft.StableStore.
-func (s delayedStable) Set(key, val []byte) error {
+func (s sleepingStable) Set(key, val []byte) error {
 	time.Sleep(s.delay())
 	return s.StableStore.Set(key, val)
 }
 
 // SetUint64 implements raft.StableStore.
-func (s delayedStable) SetUint64(key []byte, val uint64) error {
+func (s sleepingStable) SetUint64(key []byte, val uint64) error {
 	time.Sleep(s.delay())
 	return s.StableStore.SetUint64(key, val)
 }

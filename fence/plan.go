@@ -127,6 +127,8 @@ type Plan struct {
 	// LoggedIn tells a rehearsal that the node is logged in: Watchdog is what it reports
 	// now, and its sbd is pinged.
 	LoggedIn bool
+	// Urgent tells a rehearsal that it is part of a fence, so it cancels other rehearsals instead of waiting for them.
+	Urgent bool
 	// MayPing is called before each ping of the node's sbd, which is started only while the
 	// permit is good. Nil allows every ping.
 	MayPing func(context.Context) (Permit, error)

@@ -75,6 +75,9 @@ func endpoint(address, port string, m Metadata) string {
 type queue struct {
 	// token is full while an agent runs. turn is full while a rehearsal runs or is the next one.
 	token, turn chan struct{}
+	// guest is full while a rehearsal of another machine has the turn or is the next such one. urgent is the same
+	// for those that go before other rehearsals.
+	guest, urgent chan struct{}
 
 	// The rest is guarded by Runner.mu.
 
@@ -94,7 +97,7 @@ func (r *Runner) queueOf(resource string) *queue {
 		r.queues = map[string]*queue{}
 	}
 	if r.queues[resource] == nil {
-		r.queues[resource] = &queue{token: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+		r.queues[resource] = &queue{token: make(chan struct{}, 1), turn: make(chan struct{}, 1), guest: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 	}
 	return r.queues[resource]
 }
@@ -134,6 +137,74 @@ func (r *Runner) acquire(ctx context.Context, resource string) (release func(), 
 	return func() { leave(); <-q.token }, nil
 }
 
+// asFence calls test with the resource taken as a fence takes it. The error is that of ctx.
+func (r *Runner) asFence(ctx context.Context, resource string, test func(context.Context)) error {
+	release, err := r.acquire(ctx, resource)
+	if err != nil {
+		return err
+	}
+	defer release()
+	test(ctx)
+	return context.Cause(ctx)
+}
+
+// Reserve calls use while no agent of this Runner uses the device of a plan's step, so that another machine can rehearse it.
+// A fence cancels the context of use and waits for its return; use is then called again after that fence. The error is that of ctx.
+func (r *Runner) Reserve(ctx context.Context, plan Plan, s Step, use func(context.Context)) error {
+	m, _ := r.recall(s.Agent)
+	resource := s.resource(plan.Node, m)
+	if resource == "" {
+		return r.whenIdle(ctx, resource, use)
+	}
+	if plan.Urgent {
+		return r.betweenFences(ctx, resource, use)
+	}
+	q := r.queueOf(resource)
+	if err := take(ctx, q.guest); err != nil {
+		return err
+	}
+	defer func() { <-q.guest }()
+
+	// Local rehearsals go first: a machine without a route holds the device for a whole timeout at each outlet.
+	for len(q.turn) > 0 {
+		if err := pause(ctx, rehearsalPause/4); err != nil {
+			return err
+		}
+	}
+	return r.whenIdle(ctx, resource, use)
+}
+
+// betweenFences is whenIdle for a test that cancels rehearsals instead of waiting for them.
+func (r *Runner) betweenFences(ctx context.Context, resource string, test func(context.Context)) error {
+	q := r.queueOf(resource)
+	if err := take(ctx, q.urgent); err != nil {
+		return err
+	}
+	defer func() { <-q.urgent }()
+
+	complete := false
+	unlessNeeded := func(ctx context.Context) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		r.mu.Lock()
+		alone := q.fences == 1
+		q.preempt = cancel
+		r.mu.Unlock()
+		if alone {
+			test(ctx)
+			complete = ctx.Err() == nil
+		}
+	}
+	for {
+		if err := r.asFence(ctx, resource, unlessNeeded); err != nil || complete {
+			return err
+		}
+		if err := pause(ctx, rehearsalPause); err != nil {
+			return err
+		}
+	}
+}
+
 // whenIdle calls test while no fence needs the resource. A fence cancels the context of test, which is
 // then called again after that fence. The error is that of ctx.
 func (r *Runner) whenIdle(ctx context.Context, resource string, test func(context.Context)) error {
@@ -161,7 +232,9 @@ func (r *Runner) tryIdle(ctx context.Context, q *queue, test func(context.Contex
 	defer cancel(nil)
 	r.mu.Lock()
 	idle := q.fences == 0 && time.Since(q.fenced) >= rehearsalPause
-	q.preempt = cancel // it does nothing once this function has returned
+	if idle {
+		q.preempt = cancel // it does nothing once this function has returned
+	}
 	r.mu.Unlock()
 	if !idle || take(ctx, q.token) != nil {
 		return false

@@ -17,7 +17,7 @@ func (r *Runner) Rehearse(ctx context.Context, plan Plan, seen func(Sighting)) e
 	asked := map[Outlet]bool{}
 	for _, m := range plan.Methods {
 		for _, s := range m.Steps {
-			if !s.cuts() && s.rule().evidence != byNothing || asked[s.Outlet()] {
+			if !s.isRehearsed() || asked[s.Outlet()] {
 				continue
 			}
 			asked[s.Outlet()] = true
@@ -34,6 +34,21 @@ func (r *Runner) Rehearse(ctx context.Context, plan Plan, seen func(Sighting)) e
 		}
 	}
 	return nil
+}
+
+func (s Step) isRehearsed() bool { return s.cuts() || s.rule().evidence == byNothing }
+
+// Rehearsed returns the steps that a rehearsal tests, one for each outlet.
+func (p Plan) Rehearsed() (steps []Step) {
+	listed := map[Outlet]bool{}
+	for _, m := range p.Methods {
+		for _, s := range m.Steps {
+			if o := s.Outlet(); s.isRehearsed() && !listed[o] {
+				steps, listed[o] = append(steps, s), true
+			}
+		}
+	}
+	return steps
 }
 
 // Reopen implements Rehearser.
@@ -106,7 +121,11 @@ func (rd *round) rehearseStep(ctx context.Context, method string, s Step) Sighti
 	}
 
 	var x Sighting
-	_ = rd.runner.whenIdle(ctx, s.resource(rd.plan.Node, m), func(ctx context.Context) { // the caller looks at ctx
+	hold := rd.runner.whenIdle
+	if rd.plan.Urgent {
+		hold = rd.runner.asFence
+	}
+	_ = hold(ctx, s.resource(rd.plan.Node, m), func(ctx context.Context) { // the caller looks at ctx
 		x = rd.askDevice(ctx, method, s, m)
 	})
 	if x.Power == PowerUntested && len(m.Actions) == 0 && !a.Outcome.OK() {

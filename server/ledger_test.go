@@ -135,11 +135,11 @@ func TestRehearsal(t *testing.T) {
 		w.boot("n1")
 		time.Sleep(firstRehearse + 5*time.Second)
 		o := w.member("n1").Ledger.Outlets
-		if w.Power.Asked("n1") != 1 || len(o) != 1 || !o[0].On || o[0].Power != "on" || o[0].Device != "switch" || o[0].Plug != "n1" {
+		if w.Power.Asked("n1") != len(w.servers()) || len(o) != 1 || !o[0].On || o[0].Power != "on" || o[0].Device != "switch" || o[0].Plug != "n1" {
 			t.Fatalf("asked %d times, ledger %+v", w.Power.Asked("n1"), o)
 		}
 		time.Sleep(2*time.Minute + 20*time.Second)
-		if n := w.Power.Asked("n1"); n < 3 || n > 4 {
+		if n := w.Power.Asked("n1"); n < 3*len(w.servers()) || n > 4*len(w.servers()) {
 			t.Errorf("asked %d times in two minutes and a half", n)
 		}
 		if w.Power.Asked("n2") != 0 {

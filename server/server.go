@@ -122,6 +122,7 @@ func Open(opt Options) (*Server, error) {
 	s.hadIndex = s.replica.Status().LastIndex
 	s.configuration.changed = s.useConfiguration
 	s.master = master.New(s.masterConfig())
+	s.master.RehearseWith(s.peers.rehearse)
 	s.observer.Store(s.master)
 	s.edge = rpc.New(s.edgeConfig())
 	s.monitor = monitor.New(s.monitorConfig())

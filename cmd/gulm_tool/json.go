@@ -21,6 +21,7 @@ type (
 	ledgerJSON       = wirejson.Object[*gulmv1.FenceLedger]
 	rehearsedJSON    = wirejson.Object[*gulmv1.FenceRehearsal]
 	breakerJSON      = wirejson.Object[*gulmv1.Breaker]
+	deviceAccessJSON = wirejson.Object[*gulmv1.DeviceAccess]
 	waitJSON         = wirejson.Object[*gulmv1.Wait]
 	revocationsJSON  = wirejson.Object[*gulmv1.RevocationStatus]
 	lockspaceJSON    = wirejson.Object[*gulmv1.LockspaceInfo]
@@ -85,7 +86,7 @@ type statusJSON struct {
 }
 
 // serverJSON is one lock server. Without an answer only name, address,
-// reachable, error, logged_out, no_vote and last_contact_ms are set.
+// reachable, error, logged_out, no_vote, last_contact_ms, the latencies and fence_devices are set.
 type serverJSON struct {
 	Name      string `json:"name"`
 	Address   string `json:"address"`
@@ -128,6 +129,11 @@ type serverJSON struct {
 	Refusals []string `json:"refusals"`
 	// Revocations is null in development mode, and for a server of 0.3.0 or earlier.
 	Revocations *revocationsJSON `json:"revocations"`
+	// DiskLatencyUs is the time of a sync, NetworkLatencyUs that of a round trip from the master, in microseconds; 0 if unknown.
+	DiskLatencyUs    int64 `json:"disk_latency_us"`
+	NetworkLatencyUs int64 `json:"network_latency_us"`
+	// FenceDevices are the results of its rehearsals, as the master has them.
+	FenceDevices []deviceAccessJSON `json:"fence_devices"`
 }
 
 func (v *view) json() statusJSON {
@@ -156,8 +162,10 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	known := v.Reported(a.Name)
 	out := serverJSON{
 		Name: a.Name, Address: a.Address, LastContactMs: -1, LoggedOut: known.GetLoggedOut(), NoVote: known.GetNoVote(),
-		DifferingFiles: []string{}, ConfigurationWarnings: []string{}, Refusals: []string{},
+		DifferingFiles: []string{}, ConfigurationWarnings: []string{}, Refusals: []string{}, FenceDevices: wirejson.List(known.GetFenceDevices()),
 	}
+	disk, network := v.Latency(a)
+	out.DiskLatencyUs, out.NetworkLatencyUs = disk.Microseconds(), network.Microseconds()
 	if known != nil {
 		out.LastContactMs = known.GetLastContactMs()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -184,6 +185,9 @@ node as off, the node's watchdog is not armed, its sbd does not respond, or the 
 is too short for msgwait, or if two nodes have the same outlet. Anything that only a real fence could
 verify is listed as "not tested".
 
+Each lock server queries the devices in turn. One that cannot reach a device is named, and is an alarm
+if one server failure would then leave a node without a fence.
+
 Exits with status 1 if there is an alarm.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -195,14 +199,18 @@ Exits with status 1 if there is an alarm.`,
 				return err
 			}
 
-			alarms := 0
+			alarms, when := 0, ""
 			for _, x := range answers {
-				if x.GetAlarm() != "" {
-					alarms++
+				if x.GetAlarm() == "" {
+					continue
+				}
+				alarms++
+				if x.GetOutlet().GetPower() != noAnswer && slices.ContainsFunc(x.GetServers(), gotNoAnswer) {
+					when = ", or after one server failure"
 				}
 			}
 			if alarms > 0 {
-				return fmt.Errorf("%s from %s: these nodes could not be fenced now", tool.Count(uint64(alarms), "alarm"), tool.Count(uint64(len(answers)), "outlet"))
+				return fmt.Errorf("%s from %s: these nodes could not be fenced now%s", tool.Count(uint64(alarms), "alarm"), tool.Count(uint64(len(answers)), "outlet"), when)
 			}
 			return nil
 		},
@@ -247,6 +255,20 @@ func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 		if o := x.GetOutlet(); o.GetPower() == "not tested" {
 			fmt.Fprintf(env.Stdout, "not tested: node %s: outlet %s: %s\n", tool.Line(x.GetNode()), outletName(o), tool.Line(o.GetReason()))
 		}
+		for _, s := range x.GetServers() {
+			what := fmt.Sprintf("outlet %s of node %s: %s", outletName(x.GetOutlet()), tool.Line(x.GetNode()), tool.Line(s.GetReason()))
+			switch s.GetPower() {
+			case noAnswer:
+				fmt.Fprintf(env.Stdout, "lock server %s cannot reach %s\n", tool.Line(s.GetServer()), what)
+			case "unknown":
+				fmt.Fprintf(env.Stdout, "lock server %s has not tested %s\n", tool.Line(s.GetServer()), what)
+			}
+		}
 	}
 	return nil
 }
+
+// noAnswer is the power of an outlet that has failed its test.
+const noAnswer = "no answer"
+
+func gotNoAnswer(s *gulmv1.ServerRehearsal) bool { return s.GetPower() == noAnswer }

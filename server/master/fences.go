@@ -117,6 +117,31 @@ func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error)
 	return t.fencing.RehearseNow(ctx, node)
 }
 
+// OutletAnswer is what a server reports about an outlet.
+type OutletAnswer = fencing.Answer
+
+// RehearseWith sets how this server, as master, calls RehearseFor on a standby. Call it before Run.
+func (m *Master) RehearseWith(ask func(ctx context.Context, server string, l member.NodeID, o fence.Outlet) (OutletAnswer, error)) {
+	m.devices.AskStandby = ask
+}
+
+// RehearseFor tests one outlet of a node with read-only actions, for the master that this server follows. An error means
+// that the outlet was not tested.
+func (m *Master) RehearseFor(ctx context.Context, master string, l member.NodeID, o fence.Outlet) (OutletAnswer, error) {
+	return m.devices.RehearseFor(ctx, master, l, o)
+}
+
+// FenceAccess is what the rehearsals of all servers have shown for one node.
+type FenceAccess = fencing.Access
+
+// FenceAccess returns that for the nodes that are logged in; nothing unless this server is the master.
+func (m *Master) FenceAccess() []FenceAccess {
+	if t := m.serving.Load(); t != nil {
+		return t.fencing.Access()
+	}
+	return nil
+}
+
 // NoteManual records a fence that an operator ran by hand in the ledger. Errors as for
 // Do, and ErrUnknownNode.
 func (m *Master) NoteManual(ctx context.Context, node string, f member.ManualFence) error {

@@ -63,6 +63,7 @@ var mayCall = map[string]string{
 	"PeerService/Settings":                  "server/lk1",
 	"PeerService/Enter":                     "server/lk1 server/removed", // its handler rejects the latter
 	"PeerService/Leave":                     "server/lk1 server/removed", // its handler rejects the latter
+	"PeerService/RehearseOutlet":            "server/lk1 server/removed", // its handler rejects the latter
 	"PeerService/ReportFence":               "server/lk1 server/removed", // its handler rejects the latter
 	"PeerService/ShareKey":                  "server/lk1 server/removed", // its handler rejects the latter
 	"PeerService/ShareRevocations":          "server/lk1 server/removed", // its handler rejects the latter

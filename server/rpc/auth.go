@@ -58,6 +58,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.PeerService_ReportFence_FullMethodName:       identity.Server,
 	gulmv1.PeerService_ShareKey_FullMethodName:          identity.Server,
 	gulmv1.PeerService_ShareRevocations_FullMethodName:  identity.Server,
+	gulmv1.PeerService_RehearseOutlet_FullMethodName:    identity.Server,
 	"/grpc.health.v1.Health/Check":                      identity.Any,
 	"/grpc.health.v1.Health/Watch":                      identity.Any,
 	"/grpc.health.v1.Health/List":                       identity.Any,

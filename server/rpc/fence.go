@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/rpc/internal/wire"
@@ -58,14 +60,43 @@ func (e *Edge) RehearseFence(ctx context.Context, req *gulmv1.RehearseFenceReque
 	}
 	reply := &gulmv1.RehearseFenceReply{}
 	for _, x := range answers {
+		var servers []*gulmv1.ServerRehearsal
+		for _, a := range x.Servers {
+			servers = append(servers, &gulmv1.ServerRehearsal{Server: a.Server, Power: string(a.Power), Reason: a.Reason})
+		}
 		reply.Outlets = append(reply.Outlets, &gulmv1.FenceRehearsal{
 			Node: x.NodeID.Node, Method: x.Method, Agent: x.Agent, DurationMs: x.Duration.Milliseconds(), Live: x.Live, Alarm: e.rehearsalAlarm(&x),
 			Outlet: &gulmv1.FenceOutlet{
 				Device: x.Outlet.Device, Plug: x.Outlet.Plug, Power: string(x.Power), StampMs: x.Start.UnixMilli(), Reason: x.Reason,
 			},
+			Servers: servers,
 		})
 	}
 	return reply, nil
+}
+
+// RehearseOutlet tests one outlet for the master.
+func (e *Edge) RehearseOutlet(stream gulmv1.PeerService_RehearseOutletServer) error {
+	req, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(stream.Context())
+	defer cancel()
+	if err := e.checkServer(ctx, req.GetServer()); err != nil {
+		return err
+	}
+	go func() { // only the return of this handler ends Recv, so it cannot be waited for
+		_, _ = stream.Recv()
+		cancel()
+	}()
+
+	outlet := fence.Outlet{Device: req.GetDevice(), Plug: req.GetPlug(), Print: req.GetPrint()}
+	x, err := e.cfg.Master.RehearseFor(ctx, req.GetServer(), member.NodeID{Node: req.GetNode(), Incarnation: req.GetIncarnation()}, outlet)
+	if err != nil {
+		return gulmerr.New(gulmerr.ErrUnavailable, "%v", err)
+	}
+	return stream.Send(&gulmv1.RehearseOutletReply{Power: string(x.Power), Reason: x.Reason, Tried: x.Tried})
 }
 
 // rehearsalAlarm adds what no device can tell: an outlet that feeds another running node also reports on.

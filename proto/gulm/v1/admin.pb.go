@@ -9,11 +9,12 @@
 package gulmv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -668,7 +669,13 @@ type ServerStatus struct {
 	// Milliseconds since the last contact, -1 unknown.
 	LastContactMs int64 `protobuf:"varint,5,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"`
 	// True if the answering master counts no vote of it: it is catching up, or its disk is not let in.
-	NoVote        bool `protobuf:"varint,6,opt,name=no_vote,json=noVote,proto3" json:"no_vote,omitempty"`
+	NoVote bool `protobuf:"varint,6,opt,name=no_vote,json=noVote,proto3" json:"no_vote,omitempty"`
+	// The sustained time of a sync of its log, and of a round trip from the master, in microseconds.
+	// 0 is unknown. A standby knows only its own disk.
+	DiskLatencyUs    int64 `protobuf:"varint,7,opt,name=disk_latency_us,json=diskLatencyUs,proto3" json:"disk_latency_us,omitempty"`
+	NetworkLatencyUs int64 `protobuf:"varint,8,opt,name=network_latency_us,json=networkLatencyUs,proto3" json:"network_latency_us,omitempty"`
+	// The fence devices that it was asked to rehearse in this term. Only the master knows them.
+	FenceDevices  []*DeviceAccess `protobuf:"bytes,9,rep,name=fence_devices,json=fenceDevices,proto3" json:"fence_devices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -745,6 +752,99 @@ func (x *ServerStatus) GetNoVote() bool {
 	return false
 }
 
+func (x *ServerStatus) GetDiskLatencyUs() int64 {
+	if x != nil {
+		return x.DiskLatencyUs
+	}
+	return 0
+}
+
+func (x *ServerStatus) GetNetworkLatencyUs() int64 {
+	if x != nil {
+		return x.NetworkLatencyUs
+	}
+	return 0
+}
+
+func (x *ServerStatus) GetFenceDevices() []*DeviceAccess {
+	if x != nil {
+		return x.FenceDevices
+	}
+	return nil
+}
+
+// Whether a lock server can use a fence device for the nodes that are logged in.
+type DeviceAccess struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Device string                 `protobuf:"bytes,1,opt,name=device,proto3" json:"device,omitempty"`
+	// The worst result of its outlets: "unreachable", "unknown" (the server could not be asked),
+	// "untested" (only a fence would tell) or "reachable".
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The nodes with that result, unless it is "reachable", and the reason for the first of them.
+	Nodes         []string `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Reason        string   `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviceAccess) Reset() {
+	*x = DeviceAccess{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviceAccess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviceAccess) ProtoMessage() {}
+
+func (x *DeviceAccess) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviceAccess.ProtoReflect.Descriptor instead.
+func (*DeviceAccess) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeviceAccess) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *DeviceAccess) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DeviceAccess) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *DeviceAccess) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type EndHoldRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lockspace     []byte                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
@@ -756,7 +856,7 @@ type EndHoldRequest struct {
 
 func (x *EndHoldRequest) Reset() {
 	*x = EndHoldRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	mi := &file_gulm_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +868,7 @@ func (x *EndHoldRequest) String() string {
 func (*EndHoldRequest) ProtoMessage() {}
 
 func (x *EndHoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[4]
+	mi := &file_gulm_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +881,7 @@ func (x *EndHoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHoldRequest.ProtoReflect.Descriptor instead.
 func (*EndHoldRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EndHoldRequest) GetLockspace() []byte {
@@ -817,7 +917,7 @@ type EndHoldReply struct {
 
 func (x *EndHoldReply) Reset() {
 	*x = EndHoldReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	mi := &file_gulm_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +929,7 @@ func (x *EndHoldReply) String() string {
 func (*EndHoldReply) ProtoMessage() {}
 
 func (x *EndHoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	mi := &file_gulm_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +942,7 @@ func (x *EndHoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHoldReply.ProtoReflect.Descriptor instead.
 func (*EndHoldReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EndHoldReply) GetNodes() []string {
@@ -868,7 +968,7 @@ type ShutdownRequest struct {
 
 func (x *ShutdownRequest) Reset() {
 	*x = ShutdownRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	mi := &file_gulm_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +980,7 @@ func (x *ShutdownRequest) String() string {
 func (*ShutdownRequest) ProtoMessage() {}
 
 func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	mi := &file_gulm_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +993,7 @@ func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownRequest.ProtoReflect.Descriptor instead.
 func (*ShutdownRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ShutdownRequest) GetForce() bool {
@@ -911,7 +1011,7 @@ type ShutdownReply struct {
 
 func (x *ShutdownReply) Reset() {
 	*x = ShutdownReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[7]
+	mi := &file_gulm_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1023,7 @@ func (x *ShutdownReply) String() string {
 func (*ShutdownReply) ProtoMessage() {}
 
 func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[7]
+	mi := &file_gulm_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1036,7 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 type LocksReply struct {
@@ -960,7 +1060,7 @@ type LocksReply struct {
 
 func (x *LocksReply) Reset() {
 	*x = LocksReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[8]
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1072,7 @@ func (x *LocksReply) String() string {
 func (*LocksReply) ProtoMessage() {}
 
 func (x *LocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[8]
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1085,7 @@ func (x *LocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksReply.ProtoReflect.Descriptor instead.
 func (*LocksReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LocksReply) GetResources() []*Resource {
@@ -1053,7 +1153,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1165,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1178,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Deadlock) GetText() string {
@@ -1119,7 +1219,7 @@ type JournalsRequest struct {
 
 func (x *JournalsRequest) Reset() {
 	*x = JournalsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1231,7 @@ func (x *JournalsRequest) String() string {
 func (*JournalsRequest) ProtoMessage() {}
 
 func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1244,7 @@ func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsRequest.ProtoReflect.Descriptor instead.
 func (*JournalsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JournalsRequest) GetLockspace() string {
@@ -1163,7 +1263,7 @@ type JournalsReply struct {
 
 func (x *JournalsReply) Reset() {
 	*x = JournalsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1175,7 +1275,7 @@ func (x *JournalsReply) String() string {
 func (*JournalsReply) ProtoMessage() {}
 
 func (x *JournalsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1188,7 +1288,7 @@ func (x *JournalsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsReply.ProtoReflect.Descriptor instead.
 func (*JournalsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JournalsReply) GetLockspaces() []*JournalSpace {
@@ -1214,7 +1314,7 @@ type JournalSpace struct {
 
 func (x *JournalSpace) Reset() {
 	*x = JournalSpace{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1326,7 @@ func (x *JournalSpace) String() string {
 func (*JournalSpace) ProtoMessage() {}
 
 func (x *JournalSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1339,7 @@ func (x *JournalSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalSpace.ProtoReflect.Descriptor instead.
 func (*JournalSpace) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JournalSpace) GetLockspace() string {
@@ -1292,7 +1392,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1404,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1417,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JournalInfo) GetJid() uint32 {
@@ -1401,7 +1501,7 @@ type MountInfo struct {
 
 func (x *MountInfo) Reset() {
 	*x = MountInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1513,7 @@ func (x *MountInfo) String() string {
 func (*MountInfo) ProtoMessage() {}
 
 func (x *MountInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1526,7 @@ func (x *MountInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountInfo.ProtoReflect.Descriptor instead.
 func (*MountInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MountInfo) GetNode() string {
@@ -1498,7 +1598,7 @@ type ForceExpireRequest struct {
 
 func (x *ForceExpireRequest) Reset() {
 	*x = ForceExpireRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1610,7 @@ func (x *ForceExpireRequest) String() string {
 func (*ForceExpireRequest) ProtoMessage() {}
 
 func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1623,7 @@ func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireRequest.ProtoReflect.Descriptor instead.
 func (*ForceExpireRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ForceExpireRequest) GetNode() string {
@@ -1555,7 +1655,7 @@ type ForceExpireReply struct {
 
 func (x *ForceExpireReply) Reset() {
 	*x = ForceExpireReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1667,7 @@ func (x *ForceExpireReply) String() string {
 func (*ForceExpireReply) ProtoMessage() {}
 
 func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1680,7 @@ func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireReply.ProtoReflect.Descriptor instead.
 func (*ForceExpireReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 type AcknowledgeFenceRequest struct {
@@ -1597,7 +1697,7 @@ type AcknowledgeFenceRequest struct {
 
 func (x *AcknowledgeFenceRequest) Reset() {
 	*x = AcknowledgeFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1709,7 @@ func (x *AcknowledgeFenceRequest) String() string {
 func (*AcknowledgeFenceRequest) ProtoMessage() {}
 
 func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1722,7 @@ func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AcknowledgeFenceRequest) GetNode() string {
@@ -1654,7 +1754,7 @@ type AcknowledgeFenceReply struct {
 
 func (x *AcknowledgeFenceReply) Reset() {
 	*x = AcknowledgeFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1766,7 @@ func (x *AcknowledgeFenceReply) String() string {
 func (*AcknowledgeFenceReply) ProtoMessage() {}
 
 func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1779,7 @@ func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceReply.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 // Breaker says whether automatic fencing is paused, and why.
@@ -1709,7 +1809,7 @@ type Breaker struct {
 
 func (x *Breaker) Reset() {
 	*x = Breaker{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +1821,7 @@ func (x *Breaker) String() string {
 func (*Breaker) ProtoMessage() {}
 
 func (x *Breaker) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +1834,7 @@ func (x *Breaker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Breaker.ProtoReflect.Descriptor instead.
 func (*Breaker) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Breaker) GetPaused() bool {
@@ -1818,7 +1918,7 @@ type PauseFencingRequest struct {
 
 func (x *PauseFencingRequest) Reset() {
 	*x = PauseFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1930,7 @@ func (x *PauseFencingRequest) String() string {
 func (*PauseFencingRequest) ProtoMessage() {}
 
 func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1943,7 @@ func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingRequest.ProtoReflect.Descriptor instead.
 func (*PauseFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PauseFencingRequest) GetReason() string {
@@ -1868,7 +1968,7 @@ type PauseFencingReply struct {
 
 func (x *PauseFencingReply) Reset() {
 	*x = PauseFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +1980,7 @@ func (x *PauseFencingReply) String() string {
 func (*PauseFencingReply) ProtoMessage() {}
 
 func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +1993,7 @@ func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingReply.ProtoReflect.Descriptor instead.
 func (*PauseFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 type ResumeFencingRequest struct {
@@ -1905,7 +2005,7 @@ type ResumeFencingRequest struct {
 
 func (x *ResumeFencingRequest) Reset() {
 	*x = ResumeFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2017,7 @@ func (x *ResumeFencingRequest) String() string {
 func (*ResumeFencingRequest) ProtoMessage() {}
 
 func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2030,7 @@ func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResumeFencingRequest) GetOperator() string {
@@ -1948,7 +2048,7 @@ type ResumeFencingReply struct {
 
 func (x *ResumeFencingReply) Reset() {
 	*x = ResumeFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2060,7 @@ func (x *ResumeFencingReply) String() string {
 func (*ResumeFencingReply) ProtoMessage() {}
 
 func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2073,7 @@ func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingReply.ProtoReflect.Descriptor instead.
 func (*ResumeFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 type TimeoutsRequest struct {
@@ -1984,7 +2084,7 @@ type TimeoutsRequest struct {
 
 func (x *TimeoutsRequest) Reset() {
 	*x = TimeoutsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2096,7 @@ func (x *TimeoutsRequest) String() string {
 func (*TimeoutsRequest) ProtoMessage() {}
 
 func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2109,7 @@ func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 // TimeoutsReply has the settings of the answering server.
@@ -2046,7 +2146,7 @@ type TimeoutsReply struct {
 
 func (x *TimeoutsReply) Reset() {
 	*x = TimeoutsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2158,7 @@ func (x *TimeoutsReply) String() string {
 func (*TimeoutsReply) ProtoMessage() {}
 
 func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2171,7 @@ func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsReply.ProtoReflect.Descriptor instead.
 func (*TimeoutsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TimeoutsReply) GetCluster() string {
@@ -2183,7 +2283,7 @@ type NodeTimeouts struct {
 
 func (x *NodeTimeouts) Reset() {
 	*x = NodeTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2295,7 @@ func (x *NodeTimeouts) String() string {
 func (*NodeTimeouts) ProtoMessage() {}
 
 func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2308,7 @@ func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTimeouts.ProtoReflect.Descriptor instead.
 func (*NodeTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NodeTimeouts) GetNode() string {
@@ -2235,7 +2335,7 @@ type MethodTimeouts struct {
 
 func (x *MethodTimeouts) Reset() {
 	*x = MethodTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2347,7 @@ func (x *MethodTimeouts) String() string {
 func (*MethodTimeouts) ProtoMessage() {}
 
 func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2360,7 @@ func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodTimeouts.ProtoReflect.Descriptor instead.
 func (*MethodTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MethodTimeouts) GetMethod() string {
@@ -2294,7 +2394,7 @@ type StepTimeouts struct {
 
 func (x *StepTimeouts) Reset() {
 	*x = StepTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2406,7 @@ func (x *StepTimeouts) String() string {
 func (*StepTimeouts) ProtoMessage() {}
 
 func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2419,7 @@ func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTimeouts.ProtoReflect.Descriptor instead.
 func (*StepTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StepTimeouts) GetDevice() string {
@@ -2374,7 +2474,7 @@ type FencesRequest struct {
 
 func (x *FencesRequest) Reset() {
 	*x = FencesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2486,7 @@ func (x *FencesRequest) String() string {
 func (*FencesRequest) ProtoMessage() {}
 
 func (x *FencesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2499,7 @@ func (x *FencesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
 func (*FencesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FencesRequest) GetNode() string {
@@ -2418,7 +2518,7 @@ type FencesReply struct {
 
 func (x *FencesReply) Reset() {
 	*x = FencesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2530,7 @@ func (x *FencesReply) String() string {
 func (*FencesReply) ProtoMessage() {}
 
 func (x *FencesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2543,7 @@ func (x *FencesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
 func (*FencesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FencesReply) GetNodes() []*FenceLedger {
@@ -2479,7 +2579,7 @@ type FenceLedger struct {
 
 func (x *FenceLedger) Reset() {
 	*x = FenceLedger{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2591,7 @@ func (x *FenceLedger) String() string {
 func (*FenceLedger) ProtoMessage() {}
 
 func (x *FenceLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2604,7 @@ func (x *FenceLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLedger.ProtoReflect.Descriptor instead.
 func (*FenceLedger) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FenceLedger) GetNode() string {
@@ -2595,7 +2695,7 @@ type FenceOutlet struct {
 
 func (x *FenceOutlet) Reset() {
 	*x = FenceOutlet{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2707,7 @@ func (x *FenceOutlet) String() string {
 func (*FenceOutlet) ProtoMessage() {}
 
 func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2720,7 @@ func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceOutlet.ProtoReflect.Descriptor instead.
 func (*FenceOutlet) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FenceOutlet) GetDevice() string {
@@ -2686,7 +2786,7 @@ type ManualFence struct {
 
 func (x *ManualFence) Reset() {
 	*x = ManualFence{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2798,7 @@ func (x *ManualFence) String() string {
 func (*ManualFence) ProtoMessage() {}
 
 func (x *ManualFence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2811,7 @@ func (x *ManualFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualFence.ProtoReflect.Descriptor instead.
 func (*ManualFence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ManualFence) GetOperator() string {
@@ -2766,7 +2866,7 @@ type RehearseFenceRequest struct {
 
 func (x *RehearseFenceRequest) Reset() {
 	*x = RehearseFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2878,7 @@ func (x *RehearseFenceRequest) String() string {
 func (*RehearseFenceRequest) ProtoMessage() {}
 
 func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2891,7 @@ func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceRequest.ProtoReflect.Descriptor instead.
 func (*RehearseFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RehearseFenceRequest) GetNode() string {
@@ -2810,7 +2910,7 @@ type RehearseFenceReply struct {
 
 func (x *RehearseFenceReply) Reset() {
 	*x = RehearseFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +2922,7 @@ func (x *RehearseFenceReply) String() string {
 func (*RehearseFenceReply) ProtoMessage() {}
 
 func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +2935,7 @@ func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceReply.ProtoReflect.Descriptor instead.
 func (*RehearseFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RehearseFenceReply) GetOutlets() []*FenceRehearsal {
@@ -2856,14 +2956,17 @@ type FenceRehearsal struct {
 	// The node gave a sign of life after the outlet was tested.
 	Live bool `protobuf:"varint,6,opt,name=live,proto3" json:"live,omitempty"`
 	// The fault, empty if there is none.
-	Alarm         string `protobuf:"bytes,7,opt,name=alarm,proto3" json:"alarm,omitempty"`
+	Alarm string `protobuf:"bytes,7,opt,name=alarm,proto3" json:"alarm,omitempty"`
+	// The outlet's answer to each lock server that could have to fence the node. `outlet` has the
+	// master's, or a standby's if the master got none.
+	Servers       []*ServerRehearsal `protobuf:"bytes,8,rep,name=servers,proto3" json:"servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FenceRehearsal) Reset() {
 	*x = FenceRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2978,7 @@ func (x *FenceRehearsal) String() string {
 func (*FenceRehearsal) ProtoMessage() {}
 
 func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2991,7 @@ func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRehearsal.ProtoReflect.Descriptor instead.
 func (*FenceRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FenceRehearsal) GetNode() string {
@@ -2940,6 +3043,74 @@ func (x *FenceRehearsal) GetAlarm() string {
 	return ""
 }
 
+func (x *FenceRehearsal) GetServers() []*ServerRehearsal {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+type ServerRehearsal struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Server string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	// As in FenceOutlet, or "unknown" if the server could not be asked.
+	Power         string `protobuf:"bytes,2,opt,name=power,proto3" json:"power,omitempty"`
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServerRehearsal) Reset() {
+	*x = ServerRehearsal{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServerRehearsal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServerRehearsal) ProtoMessage() {}
+
+func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServerRehearsal.ProtoReflect.Descriptor instead.
+func (*ServerRehearsal) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ServerRehearsal) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ServerRehearsal) GetPower() string {
+	if x != nil {
+		return x.Power
+	}
+	return ""
+}
+
+func (x *ServerRehearsal) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type RecordFenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -2952,7 +3123,7 @@ type RecordFenceRequest struct {
 
 func (x *RecordFenceRequest) Reset() {
 	*x = RecordFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3135,7 @@ func (x *RecordFenceRequest) String() string {
 func (*RecordFenceRequest) ProtoMessage() {}
 
 func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3148,7 @@ func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceRequest.ProtoReflect.Descriptor instead.
 func (*RecordFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordFenceRequest) GetNode() string {
@@ -3009,7 +3180,7 @@ type RecordFenceReply struct {
 
 func (x *RecordFenceReply) Reset() {
 	*x = RecordFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3192,7 @@ func (x *RecordFenceReply) String() string {
 func (*RecordFenceReply) ProtoMessage() {}
 
 func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3205,7 @@ func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceReply.ProtoReflect.Descriptor instead.
 func (*RecordFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 type ReplaceServerRequest struct {
@@ -3050,7 +3221,7 @@ type ReplaceServerRequest struct {
 
 func (x *ReplaceServerRequest) Reset() {
 	*x = ReplaceServerRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3233,7 @@ func (x *ReplaceServerRequest) String() string {
 func (*ReplaceServerRequest) ProtoMessage() {}
 
 func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3246,7 @@ func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceServerRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReplaceServerRequest) GetServer() string {
@@ -3113,7 +3284,7 @@ type ReplaceServerReply struct {
 
 func (x *ReplaceServerReply) Reset() {
 	*x = ReplaceServerReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3296,7 @@ func (x *ReplaceServerReply) String() string {
 func (*ReplaceServerReply) ProtoMessage() {}
 
 func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3309,7 @@ func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerReply.ProtoReflect.Descriptor instead.
 func (*ReplaceServerReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReplaceServerReply) GetGeneration() string {
@@ -3176,7 +3347,7 @@ type FoundClusterRequest struct {
 
 func (x *FoundClusterRequest) Reset() {
 	*x = FoundClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3359,7 @@ func (x *FoundClusterRequest) String() string {
 func (*FoundClusterRequest) ProtoMessage() {}
 
 func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3372,7 @@ func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterRequest.ProtoReflect.Descriptor instead.
 func (*FoundClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FoundClusterRequest) GetWithout() []string {
@@ -3237,7 +3408,7 @@ type FoundClusterReply struct {
 
 func (x *FoundClusterReply) Reset() {
 	*x = FoundClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3420,7 @@ func (x *FoundClusterReply) String() string {
 func (*FoundClusterReply) ProtoMessage() {}
 
 func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3433,7 @@ func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterReply.ProtoReflect.Descriptor instead.
 func (*FoundClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FoundClusterReply) GetFormer() string {
@@ -3289,7 +3460,7 @@ type SaveStateRequest struct {
 
 func (x *SaveStateRequest) Reset() {
 	*x = SaveStateRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3472,7 @@ func (x *SaveStateRequest) String() string {
 func (*SaveStateRequest) ProtoMessage() {}
 
 func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3485,7 @@ func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateRequest.ProtoReflect.Descriptor instead.
 func (*SaveStateRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SaveStateRequest) GetKeyId() string {
@@ -3339,7 +3510,7 @@ type SaveStateReply struct {
 
 func (x *SaveStateReply) Reset() {
 	*x = SaveStateReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3351,7 +3522,7 @@ func (x *SaveStateReply) String() string {
 func (*SaveStateReply) ProtoMessage() {}
 
 func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3364,7 +3535,7 @@ func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateReply.ProtoReflect.Descriptor instead.
 func (*SaveStateReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SaveStateReply) GetData() []byte {
@@ -3425,7 +3596,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3608,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3621,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RecoverClusterRequest) GetOff() []string {
@@ -3552,7 +3723,7 @@ type RecoverClusterReply struct {
 
 func (x *RecoverClusterReply) Reset() {
 	*x = RecoverClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3564,7 +3735,7 @@ func (x *RecoverClusterReply) String() string {
 func (*RecoverClusterReply) ProtoMessage() {}
 
 func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3577,7 +3748,7 @@ func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterReply.ProtoReflect.Descriptor instead.
 func (*RecoverClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RecoverClusterReply) GetUnconfirmed() []string {
@@ -3646,7 +3817,7 @@ type ConfigurationFiles struct {
 
 func (x *ConfigurationFiles) Reset() {
 	*x = ConfigurationFiles{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3829,7 @@ func (x *ConfigurationFiles) String() string {
 func (*ConfigurationFiles) ProtoMessage() {}
 
 func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3842,7 @@ func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationFiles.ProtoReflect.Descriptor instead.
 func (*ConfigurationFiles) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ConfigurationFiles) GetCluster() string {
@@ -3716,7 +3887,7 @@ type ConfigurationVersion struct {
 
 func (x *ConfigurationVersion) Reset() {
 	*x = ConfigurationVersion{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3728,7 +3899,7 @@ func (x *ConfigurationVersion) String() string {
 func (*ConfigurationVersion) ProtoMessage() {}
 
 func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3741,7 +3912,7 @@ func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationVersion.ProtoReflect.Descriptor instead.
 func (*ConfigurationVersion) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ConfigurationVersion) GetVersion() uint64 {
@@ -3782,7 +3953,7 @@ type ConfigurationRequest struct {
 
 func (x *ConfigurationRequest) Reset() {
 	*x = ConfigurationRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3965,7 @@ func (x *ConfigurationRequest) String() string {
 func (*ConfigurationRequest) ProtoMessage() {}
 
 func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +3978,7 @@ func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurationRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConfigurationRequest) GetVersion() uint64 {
@@ -3829,7 +4000,7 @@ type ConfigurationReply struct {
 
 func (x *ConfigurationReply) Reset() {
 	*x = ConfigurationReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3841,7 +4012,7 @@ func (x *ConfigurationReply) String() string {
 func (*ConfigurationReply) ProtoMessage() {}
 
 func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3854,7 +4025,7 @@ func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationReply.ProtoReflect.Descriptor instead.
 func (*ConfigurationReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConfigurationReply) GetVersion() *ConfigurationVersion {
@@ -3897,7 +4068,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4080,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4093,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConfigureRequest) GetBase() uint64 {
@@ -3980,7 +4151,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4163,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4176,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfigureReply) GetVersion() uint64 {
@@ -4047,7 +4218,7 @@ type ConfigurationChange struct {
 
 func (x *ConfigurationChange) Reset() {
 	*x = ConfigurationChange{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4059,7 +4230,7 @@ func (x *ConfigurationChange) String() string {
 func (*ConfigurationChange) ProtoMessage() {}
 
 func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4072,7 +4243,7 @@ func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationChange.ProtoReflect.Descriptor instead.
 func (*ConfigurationChange) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigurationChange) GetKey() string {
@@ -4118,7 +4289,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4130,7 +4301,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4143,7 +4314,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 type UpgradeReply struct {
@@ -4169,7 +4340,7 @@ type UpgradeReply struct {
 
 func (x *UpgradeReply) Reset() {
 	*x = UpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4352,7 @@ func (x *UpgradeReply) String() string {
 func (*UpgradeReply) ProtoMessage() {}
 
 func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4365,7 @@ func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeReply.ProtoReflect.Descriptor instead.
 func (*UpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UpgradeReply) GetLevel() uint32 {
@@ -4265,7 +4436,7 @@ type ServerProgram struct {
 
 func (x *ServerProgram) Reset() {
 	*x = ServerProgram{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4277,7 +4448,7 @@ func (x *ServerProgram) String() string {
 func (*ServerProgram) ProtoMessage() {}
 
 func (x *ServerProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4290,7 +4461,7 @@ func (x *ServerProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerProgram.ProtoReflect.Descriptor instead.
 func (*ServerProgram) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ServerProgram) GetName() string {
@@ -4324,7 +4495,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4336,7 +4507,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4349,7 +4520,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *HoldUpgradeRequest) GetOperator() string {
@@ -4367,7 +4538,7 @@ type HoldUpgradeReply struct {
 
 func (x *HoldUpgradeReply) Reset() {
 	*x = HoldUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4550,7 @@ func (x *HoldUpgradeReply) String() string {
 func (*HoldUpgradeReply) ProtoMessage() {}
 
 func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4563,7 @@ func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeReply.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 type FinishUpgradeRequest struct {
@@ -4407,7 +4578,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4419,7 +4590,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4432,7 +4603,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FinishUpgradeRequest) GetOperator() string {
@@ -4457,7 +4628,7 @@ type FinishUpgradeReply struct {
 
 func (x *FinishUpgradeReply) Reset() {
 	*x = FinishUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4640,7 @@ func (x *FinishUpgradeReply) String() string {
 func (*FinishUpgradeReply) ProtoMessage() {}
 
 func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4653,7 @@ func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeReply.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 type LockspacesRequest struct {
@@ -4495,7 +4666,7 @@ type LockspacesRequest struct {
 
 func (x *LockspacesRequest) Reset() {
 	*x = LockspacesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4507,7 +4678,7 @@ func (x *LockspacesRequest) String() string {
 func (*LockspacesRequest) ProtoMessage() {}
 
 func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4520,7 +4691,7 @@ func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesRequest.ProtoReflect.Descriptor instead.
 func (*LockspacesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LockspacesRequest) GetLockspace() string {
@@ -4539,7 +4710,7 @@ type LockspacesReply struct {
 
 func (x *LockspacesReply) Reset() {
 	*x = LockspacesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4551,7 +4722,7 @@ func (x *LockspacesReply) String() string {
 func (*LockspacesReply) ProtoMessage() {}
 
 func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4564,7 +4735,7 @@ func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesReply.ProtoReflect.Descriptor instead.
 func (*LockspacesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LockspacesReply) GetLockspaces() []*LockspaceInfo {
@@ -4591,7 +4762,7 @@ type LockspaceInfo struct {
 
 func (x *LockspaceInfo) Reset() {
 	*x = LockspaceInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4603,7 +4774,7 @@ func (x *LockspaceInfo) String() string {
 func (*LockspaceInfo) ProtoMessage() {}
 
 func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4616,7 +4787,7 @@ func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspaceInfo.ProtoReflect.Descriptor instead.
 func (*LockspaceInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LockspaceInfo) GetLockspace() string {
@@ -4671,7 +4842,7 @@ type ViewInfo struct {
 
 func (x *ViewInfo) Reset() {
 	*x = ViewInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4854,7 @@ func (x *ViewInfo) String() string {
 func (*ViewInfo) ProtoMessage() {}
 
 func (x *ViewInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4867,7 @@ func (x *ViewInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewInfo.ProtoReflect.Descriptor instead.
 func (*ViewInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ViewInfo) GetNumber() uint64 {
@@ -4753,7 +4924,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +4936,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +4949,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *EventsRequest) GetAfterIndex() uint64 {
@@ -4804,7 +4975,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4816,7 +4987,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4829,7 +5000,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *EventsReply) GetEvents() []*ClusterEvent {
@@ -4866,7 +5037,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4878,7 +5049,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4891,7 +5062,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ClusterEvent) GetIndex() uint64 {
@@ -4978,7 +5149,7 @@ type TunnelFrame struct {
 
 func (x *TunnelFrame) Reset() {
 	*x = TunnelFrame{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4990,7 +5161,7 @@ func (x *TunnelFrame) String() string {
 func (*TunnelFrame) ProtoMessage() {}
 
 func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5003,7 +5174,7 @@ func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
 func (*TunnelFrame) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TunnelFrame) GetServer() string {
@@ -5094,7 +5265,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x18\n" +
 	"\aentries\x18\x02 \x01(\x04R\aentries\x12!\n" +
 	"\fconfirmed_by\x18\x03 \x03(\tR\vconfirmedBy\x12\x16\n" +
-	"\x06faults\x18\x04 \x03(\tR\x06faults\"\xba\x01\n" +
+	"\x06faults\x18\x04 \x03(\tR\x06faults\"\xcc\x02\n" +
 	"\fServerStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1c\n" +
@@ -5102,7 +5273,15 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"logged_out\x18\x04 \x01(\bR\tloggedOut\x12&\n" +
 	"\x0flast_contact_ms\x18\x05 \x01(\x03R\rlastContactMs\x12\x17\n" +
-	"\ano_vote\x18\x06 \x01(\bR\x06noVote\"^\n" +
+	"\ano_vote\x18\x06 \x01(\bR\x06noVote\x12&\n" +
+	"\x0fdisk_latency_us\x18\a \x01(\x03R\rdiskLatencyUs\x12,\n" +
+	"\x12network_latency_us\x18\b \x01(\x03R\x10networkLatencyUs\x12:\n" +
+	"\rfence_devices\x18\t \x03(\v2\x15.gulm.v1.DeviceAccessR\ffenceDevices\"j\n" +
+	"\fDeviceAccess\x12\x16\n" +
+	"\x06device\x18\x01 \x01(\tR\x06device\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
+	"\x05nodes\x18\x03 \x03(\tR\x05nodes\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"^\n" +
 	"\x0eEndHoldRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x1a\n" +
@@ -5255,7 +5434,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x14RehearseFenceRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"G\n" +
 	"\x12RehearseFenceReply\x121\n" +
-	"\aoutlets\x18\x01 \x03(\v2\x17.gulm.v1.FenceRehearsalR\aoutlets\"\xcb\x01\n" +
+	"\aoutlets\x18\x01 \x03(\v2\x17.gulm.v1.FenceRehearsalR\aoutlets\"\xff\x01\n" +
 	"\x0eFenceRehearsal\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x14\n" +
@@ -5264,7 +5443,12 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\vduration_ms\x18\x05 \x01(\x03R\n" +
 	"durationMs\x12\x12\n" +
 	"\x04live\x18\x06 \x01(\bR\x04live\x12\x14\n" +
-	"\x05alarm\x18\a \x01(\tR\x05alarm\"p\n" +
+	"\x05alarm\x18\a \x01(\tR\x05alarm\x122\n" +
+	"\aservers\x18\b \x03(\v2\x18.gulm.v1.ServerRehearsalR\aservers\"W\n" +
+	"\x0fServerRehearsal\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
+	"\x05power\x18\x02 \x01(\tR\x05power\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"p\n" +
 	"\x12RecordFenceRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\boperator\x18\x02 \x01(\tR\boperator\x12*\n" +
@@ -5467,197 +5651,204 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_admin_proto_rawDescData
 }
 
-var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
-var file_gulm_v1_admin_proto_goTypes = []any{
-	(JournalState)(0),               // 0: gulm.v1.JournalState
-	(MountState)(0),                 // 1: gulm.v1.MountState
-	(*StatusRequest)(nil),           // 2: gulm.v1.StatusRequest
-	(*StatusReply)(nil),             // 3: gulm.v1.StatusReply
-	(*RevocationStatus)(nil),        // 4: gulm.v1.RevocationStatus
-	(*ServerStatus)(nil),            // 5: gulm.v1.ServerStatus
-	(*EndHoldRequest)(nil),          // 6: gulm.v1.EndHoldRequest
-	(*EndHoldReply)(nil),            // 7: gulm.v1.EndHoldReply
-	(*ShutdownRequest)(nil),         // 8: gulm.v1.ShutdownRequest
-	(*ShutdownReply)(nil),           // 9: gulm.v1.ShutdownReply
-	(*LocksReply)(nil),              // 10: gulm.v1.LocksReply
-	(*Deadlock)(nil),                // 11: gulm.v1.Deadlock
-	(*JournalsRequest)(nil),         // 12: gulm.v1.JournalsRequest
-	(*JournalsReply)(nil),           // 13: gulm.v1.JournalsReply
-	(*JournalSpace)(nil),            // 14: gulm.v1.JournalSpace
-	(*JournalInfo)(nil),             // 15: gulm.v1.JournalInfo
-	(*MountInfo)(nil),               // 16: gulm.v1.MountInfo
-	(*ForceExpireRequest)(nil),      // 17: gulm.v1.ForceExpireRequest
-	(*ForceExpireReply)(nil),        // 18: gulm.v1.ForceExpireReply
-	(*AcknowledgeFenceRequest)(nil), // 19: gulm.v1.AcknowledgeFenceRequest
-	(*AcknowledgeFenceReply)(nil),   // 20: gulm.v1.AcknowledgeFenceReply
-	(*Breaker)(nil),                 // 21: gulm.v1.Breaker
-	(*PauseFencingRequest)(nil),     // 22: gulm.v1.PauseFencingRequest
-	(*PauseFencingReply)(nil),       // 23: gulm.v1.PauseFencingReply
-	(*ResumeFencingRequest)(nil),    // 24: gulm.v1.ResumeFencingRequest
-	(*ResumeFencingReply)(nil),      // 25: gulm.v1.ResumeFencingReply
-	(*TimeoutsRequest)(nil),         // 26: gulm.v1.TimeoutsRequest
-	(*TimeoutsReply)(nil),           // 27: gulm.v1.TimeoutsReply
-	(*NodeTimeouts)(nil),            // 28: gulm.v1.NodeTimeouts
-	(*MethodTimeouts)(nil),          // 29: gulm.v1.MethodTimeouts
-	(*StepTimeouts)(nil),            // 30: gulm.v1.StepTimeouts
-	(*FencesRequest)(nil),           // 31: gulm.v1.FencesRequest
-	(*FencesReply)(nil),             // 32: gulm.v1.FencesReply
-	(*FenceLedger)(nil),             // 33: gulm.v1.FenceLedger
-	(*FenceOutlet)(nil),             // 34: gulm.v1.FenceOutlet
-	(*ManualFence)(nil),             // 35: gulm.v1.ManualFence
-	(*RehearseFenceRequest)(nil),    // 36: gulm.v1.RehearseFenceRequest
-	(*RehearseFenceReply)(nil),      // 37: gulm.v1.RehearseFenceReply
-	(*FenceRehearsal)(nil),          // 38: gulm.v1.FenceRehearsal
-	(*RecordFenceRequest)(nil),      // 39: gulm.v1.RecordFenceRequest
-	(*RecordFenceReply)(nil),        // 40: gulm.v1.RecordFenceReply
-	(*ReplaceServerRequest)(nil),    // 41: gulm.v1.ReplaceServerRequest
-	(*ReplaceServerReply)(nil),      // 42: gulm.v1.ReplaceServerReply
-	(*FoundClusterRequest)(nil),     // 43: gulm.v1.FoundClusterRequest
-	(*FoundClusterReply)(nil),       // 44: gulm.v1.FoundClusterReply
-	(*SaveStateRequest)(nil),        // 45: gulm.v1.SaveStateRequest
-	(*SaveStateReply)(nil),          // 46: gulm.v1.SaveStateReply
-	(*RecoverClusterRequest)(nil),   // 47: gulm.v1.RecoverClusterRequest
-	(*RecoverClusterReply)(nil),     // 48: gulm.v1.RecoverClusterReply
-	(*ConfigurationFiles)(nil),      // 49: gulm.v1.ConfigurationFiles
-	(*ConfigurationVersion)(nil),    // 50: gulm.v1.ConfigurationVersion
-	(*ConfigurationRequest)(nil),    // 51: gulm.v1.ConfigurationRequest
-	(*ConfigurationReply)(nil),      // 52: gulm.v1.ConfigurationReply
-	(*ConfigureRequest)(nil),        // 53: gulm.v1.ConfigureRequest
-	(*ConfigureReply)(nil),          // 54: gulm.v1.ConfigureReply
-	(*ConfigurationChange)(nil),     // 55: gulm.v1.ConfigurationChange
-	(*UpgradeRequest)(nil),          // 56: gulm.v1.UpgradeRequest
-	(*UpgradeReply)(nil),            // 57: gulm.v1.UpgradeReply
-	(*ServerProgram)(nil),           // 58: gulm.v1.ServerProgram
-	(*HoldUpgradeRequest)(nil),      // 59: gulm.v1.HoldUpgradeRequest
-	(*HoldUpgradeReply)(nil),        // 60: gulm.v1.HoldUpgradeReply
-	(*FinishUpgradeRequest)(nil),    // 61: gulm.v1.FinishUpgradeRequest
-	(*FinishUpgradeReply)(nil),      // 62: gulm.v1.FinishUpgradeReply
-	(*LockspacesRequest)(nil),       // 63: gulm.v1.LockspacesRequest
-	(*LockspacesReply)(nil),         // 64: gulm.v1.LockspacesReply
-	(*LockspaceInfo)(nil),           // 65: gulm.v1.LockspaceInfo
-	(*ViewInfo)(nil),                // 66: gulm.v1.ViewInfo
-	(*EventsRequest)(nil),           // 67: gulm.v1.EventsRequest
-	(*EventsReply)(nil),             // 68: gulm.v1.EventsReply
-	(*ClusterEvent)(nil),            // 69: gulm.v1.ClusterEvent
-	(*TunnelFrame)(nil),             // 70: gulm.v1.TunnelFrame
-	nil,                             // 71: gulm.v1.StatusReply.CountersEntry
-	(ServerRole)(0),                 // 72: gulm.v1.ServerRole
-	(*Node)(nil),                    // 73: gulm.v1.Node
-	(*Fence)(nil),                   // 74: gulm.v1.Fence
-	(*Wait)(nil),                    // 75: gulm.v1.Wait
-	(*Resource)(nil),                // 76: gulm.v1.Resource
-	(*RangeFile)(nil),               // 77: gulm.v1.RangeFile
-	(Policy)(0),                     // 78: gulm.v1.Policy
-	(NodeState)(0),                  // 79: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 80: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 81: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 82: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 83: gulm.v1.LocksRequest
-}
+var (
+	file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_gulm_v1_admin_proto_msgTypes  = make([]protoimpl.MessageInfo, 72)
+	file_gulm_v1_admin_proto_goTypes   = []any{
+		JournalState(0),                 // 0: gulm.v1.JournalState
+		MountState(0),                   // 1: gulm.v1.MountState
+		(*StatusRequest)(nil),           // 2: gulm.v1.StatusRequest
+		(*StatusReply)(nil),             // 3: gulm.v1.StatusReply
+		(*RevocationStatus)(nil),        // 4: gulm.v1.RevocationStatus
+		(*ServerStatus)(nil),            // 5: gulm.v1.ServerStatus
+		(*DeviceAccess)(nil),            // 6: gulm.v1.DeviceAccess
+		(*EndHoldRequest)(nil),          // 7: gulm.v1.EndHoldRequest
+		(*EndHoldReply)(nil),            // 8: gulm.v1.EndHoldReply
+		(*ShutdownRequest)(nil),         // 9: gulm.v1.ShutdownRequest
+		(*ShutdownReply)(nil),           // 10: gulm.v1.ShutdownReply
+		(*LocksReply)(nil),              // 11: gulm.v1.LocksReply
+		(*Deadlock)(nil),                // 12: gulm.v1.Deadlock
+		(*JournalsRequest)(nil),         // 13: gulm.v1.JournalsRequest
+		(*JournalsReply)(nil),           // 14: gulm.v1.JournalsReply
+		(*JournalSpace)(nil),            // 15: gulm.v1.JournalSpace
+		(*JournalInfo)(nil),             // 16: gulm.v1.JournalInfo
+		(*MountInfo)(nil),               // 17: gulm.v1.MountInfo
+		(*ForceExpireRequest)(nil),      // 18: gulm.v1.ForceExpireRequest
+		(*ForceExpireReply)(nil),        // 19: gulm.v1.ForceExpireReply
+		(*AcknowledgeFenceRequest)(nil), // 20: gulm.v1.AcknowledgeFenceRequest
+		(*AcknowledgeFenceReply)(nil),   // 21: gulm.v1.AcknowledgeFenceReply
+		(*Breaker)(nil),                 // 22: gulm.v1.Breaker
+		(*PauseFencingRequest)(nil),     // 23: gulm.v1.PauseFencingRequest
+		(*PauseFencingReply)(nil),       // 24: gulm.v1.PauseFencingReply
+		(*ResumeFencingRequest)(nil),    // 25: gulm.v1.ResumeFencingRequest
+		(*ResumeFencingReply)(nil),      // 26: gulm.v1.ResumeFencingReply
+		(*TimeoutsRequest)(nil),         // 27: gulm.v1.TimeoutsRequest
+		(*TimeoutsReply)(nil),           // 28: gulm.v1.TimeoutsReply
+		(*NodeTimeouts)(nil),            // 29: gulm.v1.NodeTimeouts
+		(*MethodTimeouts)(nil),          // 30: gulm.v1.MethodTimeouts
+		(*StepTimeouts)(nil),            // 31: gulm.v1.StepTimeouts
+		(*FencesRequest)(nil),           // 32: gulm.v1.FencesRequest
+		(*FencesReply)(nil),             // 33: gulm.v1.FencesReply
+		(*FenceLedger)(nil),             // 34: gulm.v1.FenceLedger
+		(*FenceOutlet)(nil),             // 35: gulm.v1.FenceOutlet
+		(*ManualFence)(nil),             // 36: gulm.v1.ManualFence
+		(*RehearseFenceRequest)(nil),    // 37: gulm.v1.RehearseFenceRequest
+		(*RehearseFenceReply)(nil),      // 38: gulm.v1.RehearseFenceReply
+		(*FenceRehearsal)(nil),          // 39: gulm.v1.FenceRehearsal
+		(*ServerRehearsal)(nil),         // 40: gulm.v1.ServerRehearsal
+		(*RecordFenceRequest)(nil),      // 41: gulm.v1.RecordFenceRequest
+		(*RecordFenceReply)(nil),        // 42: gulm.v1.RecordFenceReply
+		(*ReplaceServerRequest)(nil),    // 43: gulm.v1.ReplaceServerRequest
+		(*ReplaceServerReply)(nil),      // 44: gulm.v1.ReplaceServerReply
+		(*FoundClusterRequest)(nil),     // 45: gulm.v1.FoundClusterRequest
+		(*FoundClusterReply)(nil),       // 46: gulm.v1.FoundClusterReply
+		(*SaveStateRequest)(nil),        // 47: gulm.v1.SaveStateRequest
+		(*SaveStateReply)(nil),          // 48: gulm.v1.SaveStateReply
+		(*RecoverClusterRequest)(nil),   // 49: gulm.v1.RecoverClusterRequest
+		(*RecoverClusterReply)(nil),     // 50: gulm.v1.RecoverClusterReply
+		(*ConfigurationFiles)(nil),      // 51: gulm.v1.ConfigurationFiles
+		(*ConfigurationVersion)(nil),    // 52: gulm.v1.ConfigurationVersion
+		(*ConfigurationRequest)(nil),    // 53: gulm.v1.ConfigurationRequest
+		(*ConfigurationReply)(nil),      // 54: gulm.v1.ConfigurationReply
+		(*ConfigureRequest)(nil),        // 55: gulm.v1.ConfigureRequest
+		(*ConfigureReply)(nil),          // 56: gulm.v1.ConfigureReply
+		(*ConfigurationChange)(nil),     // 57: gulm.v1.ConfigurationChange
+		(*UpgradeRequest)(nil),          // 58: gulm.v1.UpgradeRequest
+		(*UpgradeReply)(nil),            // 59: gulm.v1.UpgradeReply
+		(*ServerProgram)(nil),           // 60: gulm.v1.ServerProgram
+		(*HoldUpgradeRequest)(nil),      // 61: gulm.v1.HoldUpgradeRequest
+		(*HoldUpgradeReply)(nil),        // 62: gulm.v1.HoldUpgradeReply
+		(*FinishUpgradeRequest)(nil),    // 63: gulm.v1.FinishUpgradeRequest
+		(*FinishUpgradeReply)(nil),      // 64: gulm.v1.FinishUpgradeReply
+		(*LockspacesRequest)(nil),       // 65: gulm.v1.LockspacesRequest
+		(*LockspacesReply)(nil),         // 66: gulm.v1.LockspacesReply
+		(*LockspaceInfo)(nil),           // 67: gulm.v1.LockspaceInfo
+		(*ViewInfo)(nil),                // 68: gulm.v1.ViewInfo
+		(*EventsRequest)(nil),           // 69: gulm.v1.EventsRequest
+		(*EventsReply)(nil),             // 70: gulm.v1.EventsReply
+		(*ClusterEvent)(nil),            // 71: gulm.v1.ClusterEvent
+		(*TunnelFrame)(nil),             // 72: gulm.v1.TunnelFrame
+		nil,                             // 73: gulm.v1.StatusReply.CountersEntry
+		ServerRole(0),                   // 74: gulm.v1.ServerRole
+		(*Node)(nil),                    // 75: gulm.v1.Node
+		(*Fence)(nil),                   // 76: gulm.v1.Fence
+		(*Wait)(nil),                    // 77: gulm.v1.Wait
+		(*Resource)(nil),                // 78: gulm.v1.Resource
+		(*RangeFile)(nil),               // 79: gulm.v1.RangeFile
+		Policy(0),                       // 80: gulm.v1.Policy
+		NodeState(0),                    // 81: gulm.v1.NodeState
+		(*FenceAttempt)(nil),            // 82: gulm.v1.FenceAttempt
+		ViewPhase(0),                    // 83: gulm.v1.ViewPhase
+		(*ViewMember)(nil),              // 84: gulm.v1.ViewMember
+		(*LocksRequest)(nil),            // 85: gulm.v1.LocksRequest
+	}
+)
+
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	72, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	74, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	73, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	74, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	75, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
-	21, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	71, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	14, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	65, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	75, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	76, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	77, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	22, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	73, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	15, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	67, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 9: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	76, // 10: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	77, // 11: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	11, // 12: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	14, // 13: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	15, // 14: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	16, // 15: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	78, // 16: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
-	0,  // 17: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
-	1,  // 18: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	28, // 19: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	29, // 20: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	30, // 21: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	33, // 22: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	79, // 23: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	74, // 24: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	74, // 25: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	34, // 26: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	35, // 27: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	80, // 28: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	38, // 29: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	34, // 30: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	35, // 31: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	49, // 32: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	52, // 33: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	50, // 34: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	49, // 35: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	50, // 36: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	49, // 37: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	55, // 38: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	58, // 39: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	65, // 40: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	78, // 41: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	66, // 42: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	81, // 43: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	82, // 44: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	82, // 45: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	69, // 46: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	2,  // 47: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	8,  // 48: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	83, // 49: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	12, // 50: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	17, // 51: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	19, // 52: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	6,  // 53: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
-	22, // 54: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	24, // 55: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	26, // 56: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	31, // 57: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	36, // 58: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	39, // 59: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	41, // 60: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	43, // 61: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	51, // 62: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	53, // 63: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	45, // 64: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	47, // 65: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	56, // 66: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	59, // 67: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	61, // 68: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	63, // 69: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	67, // 70: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	70, // 71: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 72: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	9,  // 73: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	10, // 74: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	13, // 75: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	18, // 76: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	20, // 77: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	7,  // 78: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	23, // 79: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	25, // 80: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	27, // 81: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	32, // 82: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	37, // 83: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	40, // 84: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	42, // 85: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	44, // 86: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	52, // 87: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	54, // 88: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	46, // 89: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	48, // 90: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	57, // 91: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	60, // 92: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	62, // 93: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	64, // 94: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	68, // 95: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	70, // 96: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	72, // [72:97] is the sub-list for method output_type
-	47, // [47:72] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	6,  // 10: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
+	78, // 11: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	79, // 12: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	12, // 13: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	15, // 14: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	16, // 15: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	17, // 16: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	80, // 17: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	0,  // 18: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
+	1,  // 19: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
+	29, // 20: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	30, // 21: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	31, // 22: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	34, // 23: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	81, // 24: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	76, // 25: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	76, // 26: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	35, // 27: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	36, // 28: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	82, // 29: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	39, // 30: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	35, // 31: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	40, // 32: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	36, // 33: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	51, // 34: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	54, // 35: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	52, // 36: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	51, // 37: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	52, // 38: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	51, // 39: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	57, // 40: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	60, // 41: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	67, // 42: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	80, // 43: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	68, // 44: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	83, // 45: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	84, // 46: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	84, // 47: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	71, // 48: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	2,  // 49: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
+	9,  // 50: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	85, // 51: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	13, // 52: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	18, // 53: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	20, // 54: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	7,  // 55: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
+	23, // 56: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	25, // 57: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	27, // 58: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	32, // 59: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	37, // 60: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	41, // 61: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	43, // 62: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	45, // 63: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	53, // 64: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	55, // 65: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	47, // 66: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	49, // 67: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	58, // 68: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	61, // 69: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	63, // 70: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	65, // 71: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	69, // 72: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	72, // 73: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 74: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	10, // 75: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	11, // 76: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	14, // 77: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	19, // 78: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	21, // 79: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	8,  // 80: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	24, // 81: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	26, // 82: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	28, // 83: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	33, // 84: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	38, // 85: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	42, // 86: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	44, // 87: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	46, // 88: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	54, // 89: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	56, // 90: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	48, // 91: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	50, // 92: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	59, // 93: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	62, // 94: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	64, // 95: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	66, // 96: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	70, // 97: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	72, // 98: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	74, // [74:99] is the sub-list for method output_type
+	49, // [49:74] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_admin_proto_init() }
@@ -5674,7 +5865,7 @@ func file_gulm_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   70,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

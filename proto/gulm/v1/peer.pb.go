@@ -9,11 +9,12 @@
 package gulmv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -658,6 +659,154 @@ func (x *Revocations) GetLists() [][]byte {
 	return nil
 }
 
+type RehearseOutletRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The master.
+	Server string `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	Node   string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Device string `protobuf:"bytes,3,opt,name=device,proto3" json:"device,omitempty"`
+	Plug   string `protobuf:"bytes,4,opt,name=plug,proto3" json:"plug,omitempty"`
+	// The fingerprint of the parameters that address the outlet.
+	Print         string `protobuf:"bytes,5,opt,name=print,proto3" json:"print,omitempty"`
+	Incarnation   uint64 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RehearseOutletRequest) Reset() {
+	*x = RehearseOutletRequest{}
+	mi := &file_gulm_v1_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RehearseOutletRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RehearseOutletRequest) ProtoMessage() {}
+
+func (x *RehearseOutletRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RehearseOutletRequest.ProtoReflect.Descriptor instead.
+func (*RehearseOutletRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RehearseOutletRequest) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *RehearseOutletRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RehearseOutletRequest) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *RehearseOutletRequest) GetPlug() string {
+	if x != nil {
+		return x.Plug
+	}
+	return ""
+}
+
+func (x *RehearseOutletRequest) GetPrint() string {
+	if x != nil {
+		return x.Print
+	}
+	return ""
+}
+
+func (x *RehearseOutletRequest) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+type RehearseOutletReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in FenceOutlet.
+	Power  string `protobuf:"bytes,1,opt,name=power,proto3" json:"power,omitempty"`
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// A round of that incarnation's fence has failed on this server since it started.
+	Tried         bool `protobuf:"varint,3,opt,name=tried,proto3" json:"tried,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RehearseOutletReply) Reset() {
+	*x = RehearseOutletReply{}
+	mi := &file_gulm_v1_peer_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RehearseOutletReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RehearseOutletReply) ProtoMessage() {}
+
+func (x *RehearseOutletReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_peer_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RehearseOutletReply.ProtoReflect.Descriptor instead.
+func (*RehearseOutletReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_peer_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RehearseOutletReply) GetPower() string {
+	if x != nil {
+		return x.Power
+	}
+	return ""
+}
+
+func (x *RehearseOutletReply) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RehearseOutletReply) GetTried() bool {
+	if x != nil {
+		return x.Tried
+	}
+	return false
+}
+
 var File_gulm_v1_peer_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_peer_proto_rawDesc = "" +
@@ -700,14 +849,26 @@ const file_gulm_v1_peer_proto_rawDesc = "" +
 	"\vRevocations\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x14\n" +
-	"\x05lists\x18\x03 \x03(\fR\x05lists2\xfa\x02\n" +
+	"\x05lists\x18\x03 \x03(\fR\x05lists\"\xa7\x01\n" +
+	"\x15RehearseOutletRequest\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
+	"\x06device\x18\x03 \x01(\tR\x06device\x12\x12\n" +
+	"\x04plug\x18\x04 \x01(\tR\x04plug\x12\x14\n" +
+	"\x05print\x18\x05 \x01(\tR\x05print\x12 \n" +
+	"\vincarnation\x18\x06 \x01(\x04R\vincarnation\"Y\n" +
+	"\x13RehearseOutletReply\x12\x14\n" +
+	"\x05power\x18\x01 \x01(\tR\x05power\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05tried\x18\x03 \x01(\bR\x05tried2\xce\x03\n" +
 	"\vPeerService\x12<\n" +
 	"\bSettings\x12\x18.gulm.v1.SettingsRequest\x1a\x16.gulm.v1.SettingsReply\x123\n" +
 	"\x05Enter\x12\x15.gulm.v1.EnterRequest\x1a\x13.gulm.v1.EnterReply\x123\n" +
 	"\x05Leave\x12\x15.gulm.v1.LeaveRequest\x1a\x13.gulm.v1.LeaveReply\x12E\n" +
 	"\vReportFence\x12\x1b.gulm.v1.ReportFenceRequest\x1a\x19.gulm.v1.ReportFenceReply\x12<\n" +
 	"\bShareKey\x12\x18.gulm.v1.ShareKeyRequest\x1a\x16.gulm.v1.ShareKeyReply\x12>\n" +
-	"\x10ShareRevocations\x12\x14.gulm.v1.Revocations\x1a\x14.gulm.v1.RevocationsB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
+	"\x10ShareRevocations\x12\x14.gulm.v1.Revocations\x1a\x14.gulm.v1.Revocations\x12R\n" +
+	"\x0eRehearseOutlet\x12\x1e.gulm.v1.RehearseOutletRequest\x1a\x1c.gulm.v1.RehearseOutletReply(\x010\x01B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
 var (
 	file_gulm_v1_peer_proto_rawDescOnce sync.Once
@@ -721,39 +882,46 @@ func file_gulm_v1_peer_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_peer_proto_rawDescData
 }
 
-var file_gulm_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
-var file_gulm_v1_peer_proto_goTypes = []any{
-	(*SettingsRequest)(nil),    // 0: gulm.v1.SettingsRequest
-	(*SettingsReply)(nil),      // 1: gulm.v1.SettingsReply
-	(*Setting)(nil),            // 2: gulm.v1.Setting
-	(*EnterRequest)(nil),       // 3: gulm.v1.EnterRequest
-	(*EnterReply)(nil),         // 4: gulm.v1.EnterReply
-	(*LeaveRequest)(nil),       // 5: gulm.v1.LeaveRequest
-	(*LeaveReply)(nil),         // 6: gulm.v1.LeaveReply
-	(*ReportFenceRequest)(nil), // 7: gulm.v1.ReportFenceRequest
-	(*ReportFenceReply)(nil),   // 8: gulm.v1.ReportFenceReply
-	(*ShareKeyRequest)(nil),    // 9: gulm.v1.ShareKeyRequest
-	(*ShareKeyReply)(nil),      // 10: gulm.v1.ShareKeyReply
-	(*Revocations)(nil),        // 11: gulm.v1.Revocations
-	(*FenceAttempt)(nil),       // 12: gulm.v1.FenceAttempt
-}
+var (
+	file_gulm_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+	file_gulm_v1_peer_proto_goTypes  = []any{
+		(*SettingsRequest)(nil),       // 0: gulm.v1.SettingsRequest
+		(*SettingsReply)(nil),         // 1: gulm.v1.SettingsReply
+		(*Setting)(nil),               // 2: gulm.v1.Setting
+		(*EnterRequest)(nil),          // 3: gulm.v1.EnterRequest
+		(*EnterReply)(nil),            // 4: gulm.v1.EnterReply
+		(*LeaveRequest)(nil),          // 5: gulm.v1.LeaveRequest
+		(*LeaveReply)(nil),            // 6: gulm.v1.LeaveReply
+		(*ReportFenceRequest)(nil),    // 7: gulm.v1.ReportFenceRequest
+		(*ReportFenceReply)(nil),      // 8: gulm.v1.ReportFenceReply
+		(*ShareKeyRequest)(nil),       // 9: gulm.v1.ShareKeyRequest
+		(*ShareKeyReply)(nil),         // 10: gulm.v1.ShareKeyReply
+		(*Revocations)(nil),           // 11: gulm.v1.Revocations
+		(*RehearseOutletRequest)(nil), // 12: gulm.v1.RehearseOutletRequest
+		(*RehearseOutletReply)(nil),   // 13: gulm.v1.RehearseOutletReply
+		(*FenceAttempt)(nil),          // 14: gulm.v1.FenceAttempt
+	}
+)
+
 var file_gulm_v1_peer_proto_depIdxs = []int32{
 	2,  // 0: gulm.v1.SettingsReply.settings:type_name -> gulm.v1.Setting
-	12, // 1: gulm.v1.ReportFenceRequest.attempt:type_name -> gulm.v1.FenceAttempt
+	14, // 1: gulm.v1.ReportFenceRequest.attempt:type_name -> gulm.v1.FenceAttempt
 	0,  // 2: gulm.v1.PeerService.Settings:input_type -> gulm.v1.SettingsRequest
 	3,  // 3: gulm.v1.PeerService.Enter:input_type -> gulm.v1.EnterRequest
 	5,  // 4: gulm.v1.PeerService.Leave:input_type -> gulm.v1.LeaveRequest
 	7,  // 5: gulm.v1.PeerService.ReportFence:input_type -> gulm.v1.ReportFenceRequest
 	9,  // 6: gulm.v1.PeerService.ShareKey:input_type -> gulm.v1.ShareKeyRequest
 	11, // 7: gulm.v1.PeerService.ShareRevocations:input_type -> gulm.v1.Revocations
-	1,  // 8: gulm.v1.PeerService.Settings:output_type -> gulm.v1.SettingsReply
-	4,  // 9: gulm.v1.PeerService.Enter:output_type -> gulm.v1.EnterReply
-	6,  // 10: gulm.v1.PeerService.Leave:output_type -> gulm.v1.LeaveReply
-	8,  // 11: gulm.v1.PeerService.ReportFence:output_type -> gulm.v1.ReportFenceReply
-	10, // 12: gulm.v1.PeerService.ShareKey:output_type -> gulm.v1.ShareKeyReply
-	11, // 13: gulm.v1.PeerService.ShareRevocations:output_type -> gulm.v1.Revocations
-	8,  // [8:14] is the sub-list for method output_type
-	2,  // [2:8] is the sub-list for method input_type
+	12, // 8: gulm.v1.PeerService.RehearseOutlet:input_type -> gulm.v1.RehearseOutletRequest
+	1,  // 9: gulm.v1.PeerService.Settings:output_type -> gulm.v1.SettingsReply
+	4,  // 10: gulm.v1.PeerService.Enter:output_type -> gulm.v1.EnterReply
+	6,  // 11: gulm.v1.PeerService.Leave:output_type -> gulm.v1.LeaveReply
+	8,  // 12: gulm.v1.PeerService.ReportFence:output_type -> gulm.v1.ReportFenceReply
+	10, // 13: gulm.v1.PeerService.ShareKey:output_type -> gulm.v1.ShareKeyReply
+	11, // 14: gulm.v1.PeerService.ShareRevocations:output_type -> gulm.v1.Revocations
+	13, // 15: gulm.v1.PeerService.RehearseOutlet:output_type -> gulm.v1.RehearseOutletReply
+	9,  // [9:16] is the sub-list for method output_type
+	2,  // [2:9] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	2,  // [2:2] is the sub-list for extension extendee
 	0,  // [0:2] is the sub-list for field type_name
@@ -771,7 +939,7 @@ func file_gulm_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_peer_proto_rawDesc), len(file_gulm_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -10,6 +10,7 @@ package gulmv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -27,6 +28,7 @@ const (
 	PeerService_ReportFence_FullMethodName      = "/gulm.v1.PeerService/ReportFence"
 	PeerService_ShareKey_FullMethodName         = "/gulm.v1.PeerService/ShareKey"
 	PeerService_ShareRevocations_FullMethodName = "/gulm.v1.PeerService/ShareRevocations"
+	PeerService_RehearseOutlet_FullMethodName   = "/gulm.v1.PeerService/RehearseOutlet"
 )
 
 // PeerServiceClient is the client API for PeerService service.
@@ -51,6 +53,11 @@ type PeerServiceClient interface {
 	// ShareRevocations compares the revocations of two servers, and passes lists both ways. Each
 	// server calls all others periodically. Release 0.3.0 answers UNIMPLEMENTED.
 	ShareRevocations(ctx context.Context, in *Revocations, opts ...grpc.CallOption) (*Revocations, error)
+	// RehearseOutlet has a standby test one outlet of its own configuration, with read-only actions.
+	// The master sends one request and gets one reply. If it closes its side before that, the standby
+	// kills the agent, and ends the call when the device is free. Errors: UNAVAILABLE. Release 0.3.0
+	// answers UNIMPLEMENTED.
+	RehearseOutlet(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RehearseOutletRequest, RehearseOutletReply], error)
 }
 
 type peerServiceClient struct {
@@ -121,6 +128,19 @@ func (c *peerServiceClient) ShareRevocations(ctx context.Context, in *Revocation
 	return out, nil
 }
 
+func (c *peerServiceClient) RehearseOutlet(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RehearseOutletRequest, RehearseOutletReply], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &PeerService_ServiceDesc.Streams[0], PeerService_RehearseOutlet_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RehearseOutletRequest, RehearseOutletReply]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type PeerService_RehearseOutletClient = grpc.BidiStreamingClient[RehearseOutletRequest, RehearseOutletReply]
+
 // PeerServiceServer is the server API for PeerService service.
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
@@ -143,6 +163,11 @@ type PeerServiceServer interface {
 	// ShareRevocations compares the revocations of two servers, and passes lists both ways. Each
 	// server calls all others periodically. Release 0.3.0 answers UNIMPLEMENTED.
 	ShareRevocations(context.Context, *Revocations) (*Revocations, error)
+	// RehearseOutlet has a standby test one outlet of its own configuration, with read-only actions.
+	// The master sends one request and gets one reply. If it closes its side before that, the standby
+	// kills the agent, and ends the call when the device is free. Errors: UNAVAILABLE. Release 0.3.0
+	// answers UNIMPLEMENTED.
+	RehearseOutlet(grpc.BidiStreamingServer[RehearseOutletRequest, RehearseOutletReply]) error
 	mustEmbedUnimplementedPeerServiceServer()
 }
 
@@ -156,20 +181,29 @@ type UnimplementedPeerServiceServer struct{}
 func (UnimplementedPeerServiceServer) Settings(context.Context, *SettingsRequest) (*SettingsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Settings not implemented")
 }
+
 func (UnimplementedPeerServiceServer) Enter(context.Context, *EnterRequest) (*EnterReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enter not implemented")
 }
+
 func (UnimplementedPeerServiceServer) Leave(context.Context, *LeaveRequest) (*LeaveReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Leave not implemented")
 }
+
 func (UnimplementedPeerServiceServer) ReportFence(context.Context, *ReportFenceRequest) (*ReportFenceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFence not implemented")
 }
+
 func (UnimplementedPeerServiceServer) ShareKey(context.Context, *ShareKeyRequest) (*ShareKeyReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareKey not implemented")
 }
+
 func (UnimplementedPeerServiceServer) ShareRevocations(context.Context, *Revocations) (*Revocations, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareRevocations not implemented")
+}
+
+func (UnimplementedPeerServiceServer) RehearseOutlet(grpc.BidiStreamingServer[RehearseOutletRequest, RehearseOutletReply]) error {
+	return status.Error(codes.Unimplemented, "method RehearseOutlet not implemented")
 }
 func (UnimplementedPeerServiceServer) mustEmbedUnimplementedPeerServiceServer() {}
 func (UnimplementedPeerServiceServer) testEmbeddedByValue()                     {}
@@ -300,6 +334,13 @@ func _PeerService_ShareRevocations_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_RehearseOutlet_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(PeerServiceServer).RehearseOutlet(&grpc.GenericServerStream[RehearseOutletRequest, RehearseOutletReply]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type PeerService_RehearseOutletServer = grpc.BidiStreamingServer[RehearseOutletRequest, RehearseOutletReply]
+
 // PeerService_ServiceDesc is the grpc.ServiceDesc for PeerService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -332,6 +373,13 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _PeerService_ShareRevocations_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "RehearseOutlet",
+			Handler:       _PeerService_RehearseOutlet_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+	},
 	Metadata: "gulm/v1/peer.proto",
 }

@@ -55,6 +55,7 @@ func (f *Fencing) leavesOff(ctx context.Context, l member.NodeID, plan fence.Pla
 // machine that was shut down is still on. An outlet that has no status action counts as on.
 func (d *Devices) find(ctx context.Context, plan fence.Plan) (member.Finding, error) {
 	plan = d.Refine(plan)
+	plan.Urgent = true
 	mayBeOn, asked := false, false
 	for _, m := range plan.Methods {
 		one := plan

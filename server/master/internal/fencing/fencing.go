@@ -1,6 +1,7 @@
 package fencing
 
 import (
+	"context"
 	"sync"
 
 	"lock_gulmd/fence"
@@ -37,11 +38,17 @@ type Fencing struct {
 	returns returns
 	// pinged has the time of the newest permit for a ping of sbd, by node.
 	pinged sync.Map
+	access accessTable
+	// rehearsing has one element for each node that this server rehearses, and asking one for each outlet that another does.
+	rehearsing, asking chan struct{}
 }
 
 // New returns the Fencing of a term.
 func New(t *tenure.Tenure, arrivals returning, l losses, d *Devices, r *Reports) *Fencing {
-	return &Fencing{Tenure: t, arrivals: arrivals, losses: l, devices: d, reports: r, returns: newReturns()}
+	return &Fencing{
+		Tenure: t, arrivals: arrivals, losses: l, devices: d, reports: r, returns: newReturns(),
+		rehearsing: make(chan struct{}, maxRehearsals), asking: make(chan struct{}, maxRehearsals),
+	}
 }
 
 // Devices are the fence devices as one server knows them.
@@ -50,6 +57,10 @@ type Devices struct {
 	fencer fence.Fencer
 	// rehearser is nil if the devices cannot be asked.
 	rehearser fence.Rehearser
+	// AskStandby calls RehearseFor on another server; may be nil. It is set before the first term.
+	AskStandby func(ctx context.Context, server string, l member.NodeID, o fence.Outlet) (Answer, error)
+	// failed has the newest incarnation of each node whose fence has failed on this server.
+	failed sync.Map
 }
 
 // NewDevices returns the devices of a server. rehearser may be nil.

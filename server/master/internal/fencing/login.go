@@ -108,6 +108,7 @@ func (f *Fencing) devicesAnswer(ctx context.Context, node string, devices map[st
 	if !ok || f.devices.rehearser == nil {
 		return true
 	}
+	plan.Urgent = true
 	all := true
 	err := f.devices.rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
 		if devices[x.Outlet.Device] && x.Power == fence.PowerNone {

@@ -30,7 +30,7 @@ func (f *Fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 			round = 1
 			timing.Sleep(ctx, prerequisiteCheck)
 		default:
-			_, _ = f.rehearsePlan(ctx, l, plan) // errors are logged there
+			f.rehearsePlan(ctx, l, plan)
 			round++
 			timing.Sleep(ctx, retry.Pause(round))
 		}
@@ -93,7 +93,7 @@ func SBDAnswered(s *state.State, n *member.Node, o fence.Outlet) bool {
 
 // withdrawals returns the records for each sbd that has failed a test. Only a live node loses its answer: one that has
 // just failed cannot answer, and has to be fenced.
-func withdrawals(plan fence.Plan, answers []Rehearsal) (records []member.Outlet) {
+func withdrawals(plan fence.Plan, answers []*Rehearsal) (records []member.Outlet) {
 	for _, x := range answers {
 		if x.Live && !x.Answered && x.Power == fence.PowerNone && plan.NeedsAnswer(x.Outlet) {
 			records = append(records, member.SBDOutlet(x.Outlet.Device, x.Outlet.Print, 0, x.Start.UnixMilli()))

@@ -19,8 +19,10 @@ const (
 	// firstRehearsal is how long after the login of a node, or the beginning of a term,
 	// its devices are tested first, unless the interval is shorter.
 	firstRehearsal = 10 * time.Second
-	// intervalCheck is how often it is checked whether the interval has changed.
-	intervalCheck = time.Minute
+	// intervalCheck is how often it is checked whether the interval has changed, or a server has no answer.
+	intervalCheck = 10 * time.Second
+	// operatorPatience is after how long an operator's rehearsal asks no further standby; gulm_tool waits for five minutes.
+	operatorPatience = 4 * time.Minute
 	// maxRehearsals is for how many nodes devices are tested at once.
 	maxRehearsals = 4
 )
@@ -31,9 +33,11 @@ type Rehearsal struct {
 	fence.Sighting
 	// Live: the node gave a sign of life after the outlet was asked.
 	Live bool
-	// Alarm is why the node could not be fenced by this outlet if it failed now,
+	// Alarm is why the node could not be fenced by this outlet if it failed now, or after one server failure;
 	// empty if it could.
 	Alarm string
+	// Servers has the outlet's answer to each server that could have to fence the node.
+	Servers []ServerAnswer
 }
 
 // RehearseNodes tests the fence devices of each live node every fence_rehearsal_interval, so that
@@ -44,29 +48,23 @@ func (f *Fencing) RehearseNodes(ctx context.Context) error {
 		return nil
 	}
 
-	slots := make(chan struct{}, maxRehearsals)
 	return f.RunWorkers(ctx, loggedIn, func(ctx context.Context, l member.NodeID) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		wg.Go(func() { f.watchPrerequisites(ctx, l) })
-		for pause := firstRehearsal; f.awaitRehearsal(ctx, pause); pause = math.MaxInt64 {
-			select {
-			case slots <- struct{}{}:
-			case <-ctx.Done():
-				return
-			}
+		for pause := firstRehearsal; f.awaitRehearsal(ctx, l, pause); pause = math.MaxInt64 {
 			_, _ = f.rehearseNode(ctx, l) // errors are logged there
-			<-slots
 		}
 	})
 }
 
 // awaitRehearsal waits for fence_rehearsal_interval, which may change meanwhile, but no longer
-// than pause, unless there is no interval. It reports false if ctx ended.
-func (f *Fencing) awaitRehearsal(ctx context.Context, pause time.Duration) bool {
+// than pause, unless there is no interval. Meanwhile it fills the gaps of the last rehearsal. It reports false if ctx ended.
+func (f *Fencing) awaitRehearsal(ctx context.Context, l member.NodeID, pause time.Duration) bool {
 	for began := time.Now(); ; {
 		left := intervalCheck
 		if interval := f.Cluster().Lock.FenceRehearsalInterval; interval > 0 {
+			f.fillGaps(ctx, l)
 			left = min(interval, pause) - time.Since(began)
 		}
 		if left <= 0 {
@@ -89,9 +87,14 @@ func loggedIn(s *state.State) []member.NodeID {
 	return ids
 }
 
-// rehearseNode asks all outlets of a node for their state, and records the answers in
-// the ledger. It returns them also if that fails.
+// rehearseNode has all outlets of a node asked for their state, first by this server and then by the others. It records the
+// answers in the ledger, and returns them also if that fails.
 func (f *Fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsal, error) {
+	return f.rehearseUntil(ctx, ctx, l)
+}
+
+// rehearseUntil is rehearseNode, but asks the other servers only until patience ends.
+func (f *Fencing) rehearseUntil(ctx, patience context.Context, l member.NodeID) ([]Rehearsal, error) {
 	if f.Cluster().LeasesOnly() {
 		return nil, nil
 	}
@@ -100,11 +103,89 @@ func (f *Fencing) rehearseNode(ctx context.Context, l member.NodeID) ([]Rehearsa
 		f.Log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
 		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has no fence methods in the configuration", l.Node)
 	}
-	return f.rehearsePlan(ctx, l, plan)
+	select {
+	case f.rehearsing <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	answers, err := f.askLocally(ctx, l, plan)
+	<-f.rehearsing
+	if err != nil {
+		return nil, err
+	}
+
+	// What needs no other server is recorded at once, since a fence may depend on it.
+	settled, open := f.sortAnswers(plan, answers)
+	if err := f.recordRehearsal(ctx, l, plan, settled); err != nil {
+		return f.withServers(l.Node, answers), err
+	}
+	began := time.Now()
+	f.askServers(patience, l, plan, func(server string, o fence.Outlet) bool {
+		// SBD and the watchdog also fail by the node's fault. The test of a standby shows whether this server is at fault.
+		return server != f.Server || slices.ContainsFunc(settled, func(x *Rehearsal) bool { return x.Outlet == o && x.Power == fence.PowerNone })
+	})
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	for _, x := range open {
+		f.adoptAnswer(x, began)
+	}
+	err = f.recordRehearsal(ctx, l, plan, open)
+	return f.withServers(l.Node, answers), err
 }
 
-// rehearsePlan is rehearseNode for the steps of a plan.
-func (f *Fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) ([]Rehearsal, error) {
+// sortAnswers notes the answers to this server. Open are the outlets that have failed here, and for which another server may answer.
+func (f *Fencing) sortAnswers(plan fence.Plan, answers []*Rehearsal) (settled, open []*Rehearsal) {
+	f.access.trim(plan)
+	for _, x := range answers {
+		switch {
+		case x.Power != fence.PowerNone:
+			settled = append(settled, x)
+		case hasOutlet(plan.Prerequisites(), x.Outlet): // only the master tests the node's part
+			settled = append(settled, x)
+			continue
+		default:
+			open = append(open, x)
+		}
+		f.access.note(plan.Node, x.Outlet, f.Server, x.Sighting)
+	}
+	return settled, open
+}
+
+// adoptAnswer replaces a failure by what the outlet has answered to another server since the given moment, so that the ledger
+// does not depend on which server is master. Off outweighs on, since on makes an outlet trusted.
+func (f *Fencing) adoptAnswer(x *Rehearsal, since time.Time) {
+	for _, power := range []fence.Power{fence.PowerOff, fence.PowerOn, fence.PowerAnswers, fence.PowerUntested} {
+		for _, server := range f.fencersOf(x.NodeID.Node) {
+			if other := f.access.answer(x.NodeID.Node, x.Outlet, server); other.Power == power && !other.Start.Before(since) {
+				x.Power, x.Reason, x.Start, x.Duration = other.Power, other.Reason, other.Start, other.Duration
+				return
+			}
+		}
+	}
+}
+
+// withServers adds the answers to each server, and the alarm if too few of them can fence the node.
+func (f *Fencing) withServers(node string, answers []*Rehearsal) (all []Rehearsal) {
+	for _, x := range answers {
+		x.Servers = f.answersOf(node, x.Outlet)
+		if x.Alarm == "" && slices.ContainsFunc(x.Servers, func(a ServerAnswer) bool { return a.Power == fence.PowerNone }) {
+			x.Alarm = f.exposure(node)
+		}
+		all = append(all, *x)
+	}
+	return all
+}
+
+// rehearsePlan tests the steps of a plan from this server alone, and records the answers. Errors are logged.
+func (f *Fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.Plan) {
+	if answers, err := f.askLocally(ctx, l, plan); err == nil {
+		_ = f.recordRehearsal(ctx, l, plan, answers)
+	}
+}
+
+// askLocally returns what the outlets of a plan answer to this server. The error is that of ctx.
+func (f *Fencing) askLocally(ctx context.Context, l member.NodeID, plan fence.Plan) ([]*Rehearsal, error) {
 	log := f.Log.With("node", l.Node, "incarnation", l.Incarnation)
 	var session uint64
 	f.View(func(s *state.State) {
@@ -116,18 +197,25 @@ func (f *Fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.
 	})
 	plan.MayPing = f.mayPing(l, member.LoggedIn)
 
-	var answers []Rehearsal
-	seen := state.FenceSeen{Term: f.Number, Node: l.Node}
-	if err := f.devices.rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
-		answers = append(answers, Rehearsal{NodeID: l, Sighting: x})
+	var answers []*Rehearsal
+	err := f.devices.rehearser.Rehearse(ctx, plan, func(x fence.Sighting) {
+		answers = append(answers, &Rehearsal{NodeID: l, Sighting: x})
 		if x.Answered {
 			f.recordAnswer(ctx, log, session, x) // at once: the node may fail before its next heartbeat
 		}
-	}); err != nil {
-		return nil, err
+	})
+	return answers, err
+}
+
+// recordRehearsal judges answers by whether their node is alive, and writes them into the ledger.
+func (f *Fencing) recordRehearsal(ctx context.Context, l member.NodeID, plan fence.Plan, answers []*Rehearsal) error {
+	if len(answers) == 0 {
+		return nil
 	}
+	log := f.Log.With("node", l.Node, "incarnation", l.Incarnation)
+	seen := state.FenceSeen{Term: f.Number, Node: l.Node}
 	answered := time.Now()
-	if slices.ContainsFunc(answers, func(x Rehearsal) bool { return x.Power == fence.PowerOff || x.Power == fence.PowerNone }) {
+	if slices.ContainsFunc(answers, func(x *Rehearsal) bool { return x.Power == fence.PowerOff || x.Power == fence.PowerNone }) {
 		answered = answered.Add(f.LookPeriod()) // the last messages of a dead machine may still be in a buffer
 	}
 	live := f.awaitSign(ctx, l, answered)
@@ -135,8 +223,7 @@ func (f *Fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.
 		seen.Alive = l.Incarnation
 	}
 
-	for i := range answers {
-		x := &answers[i]
+	for i, x := range answers {
 		x.Live = live
 		seen.Outlets = append(seen.Outlets, outletOf(x.Sighting))
 		if x.Power == fence.PowerOff && live && f.reopen(ctx, log, l, plan, x) {
@@ -153,17 +240,14 @@ func (f *Fencing) rehearsePlan(ctx context.Context, l member.NodeID, plan fence.
 			"dur", x.Duration, "err", x.Alarm)
 	}
 
-	if len(answers) == 0 {
-		return nil, nil
-	}
 	seen.Outlets = append(seen.Outlets, withdrawals(plan, answers)...)
 	if _, err := f.Do(ctx, seen); err != nil {
 		if ctx.Err() == nil {
 			log.Warn("fence rehearsal is not in the ledger", "err", err)
 		}
-		return answers, err
+		return err
 	}
-	return answers, nil
+	return nil
 }
 
 // alarmOf returns what is wrong with the answer of an outlet, "" if nothing is.
@@ -220,15 +304,14 @@ func (f *Fencing) RehearseNow(ctx context.Context, node string) ([]Rehearsal, er
 		f.View(func(s *state.State) { ids = loggedIn(s) })
 	}
 
+	patience, cancel := context.WithTimeout(ctx, operatorPatience)
+	defer cancel()
 	answers := make([][]Rehearsal, len(ids))
 	errs := make([]error, len(ids))
-	slots := make(chan struct{}, maxRehearsals)
 	var wg sync.WaitGroup
 	for i, l := range ids {
 		wg.Go(func() {
-			slots <- struct{}{}
-			answers[i], errs[i] = f.rehearseNode(ctx, l)
-			<-slots
+			answers[i], errs[i] = f.rehearseUntil(ctx, patience, l)
 		})
 	}
 	wg.Wait()

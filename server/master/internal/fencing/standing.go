@@ -1,0 +1,74 @@
+package fencing
+
+import (
+	"context"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/server/member"
+)
+
+// reach says whether a server reaches all devices of a method. The values are ordered from worst to best.
+type reach int
+
+const (
+	reachNo reach = iota - 1
+	reachUnknown
+	reachYes
+)
+
+// standing is how fit a server is to fence an incarnation.
+type standing struct {
+	// reach is that of the best method. One that waits for an operator or a crash dump counts as reachNo.
+	reach reach
+	// tried: a round of this fence has failed on that server since it started.
+	tried bool
+}
+
+// noteFailed remembers that a round of an incarnation's fence has failed on this server.
+func (d *Devices) noteFailed(l member.NodeID) { d.failed.Store(l.Node, l.Incarnation) }
+
+// HasFailed reports whether a round of an incarnation's fence has failed on this server.
+func (d *Devices) HasFailed(l member.NodeID) bool {
+	incarnation, ok := d.failed.Load(l.Node)
+	return ok && incarnation == l.Incarnation
+}
+
+// askServer has a server, which may be this one, test the methods of a node now, with read-only actions. It goes before
+// rehearsals, and may take the timeout of an agent for each method.
+func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID) standing {
+	s := standing{reach: reachNo}
+	plan, _ := f.Cluster().FencePlan(l.Node)
+	for _, m := range plan.Methods {
+		method := reachYes
+		for _, step := range rehearsedBy(m) {
+			a, err := f.askOutlet(ctx, server, l, step, true)
+			s.tried = s.tried || a.Tried
+			if method = min(method, reachOf(step, a.Power, err)); method == reachNo {
+				break
+			}
+		}
+		if s.reach = max(s.reach, method); s.reach == reachYes {
+			break
+		}
+	}
+	return s
+}
+
+func reachOf(step fence.Step, power fence.Power, err error) reach {
+	switch {
+	case onlyWaits(step):
+		return reachNo
+	case err != nil:
+		return reachUnknown
+	case power == fence.PowerNone:
+		return reachNo
+	case power == fence.PowerUntested && step.Kind() != fence.KindAsk: // a check is never tested, and has no device
+		return reachUnknown
+	}
+	return reachYes
+}
+
+// onlyWaits reports whether a step waits for an operator or a crash dump, and so is no substitute for a device.
+func onlyWaits(s fence.Step) bool {
+	return s.Kind() == fence.KindOperator || s.Kind() == fence.KindWait
+}

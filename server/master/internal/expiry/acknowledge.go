@@ -4,36 +4,80 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
+
+// maxRounds bounds the confirmations that wait behind the oldest one.
+const maxRounds = 32
+
+// round is one confirmation by a majority, and what had arrived before it began.
+type round struct {
+	beats      map[uint64]heartbeat.Beat
+	confirming []chan struct{}
+	// confirmed stays open if the confirmation fails.
+	confirmed chan struct{}
+}
 
 // Acknowledge answers heartbeats. A majority has to confirm that this server is the
 // master after a heartbeat arrived: a deposed master that wakes up must not tell a node
 // that it is safe. Heartbeats wait a moment for others, and all that arrive during one confirmation
 // share the next, with all callers of Verify: so the cost does not grow with the number of nodes.
+// Slow confirmations overlap, or a heartbeat would wait for two of them.
 func (e *Expiry) Acknowledge(ctx context.Context) error {
-	slack := timing.SiblingSilence(e.Settings.Expiry)
+	group, ctx := errgroup.WithContext(ctx)
+	rounds := make(chan round, maxRounds)
+	group.Go(func() error {
+		for r := range rounds {
+			select {
+			case <-r.confirmed:
+				e.answer(r)
+			case <-ctx.Done():
+			}
+		}
+		return nil
+	})
 	for e.Beats.AwaitWork(ctx) {
-		pending, confirming := e.Beats.TakePending()
-		began := time.Now()
-		if err := e.Verify(ctx); err != nil {
-			return err
+		r := round{confirmed: make(chan struct{})}
+		r.beats, r.confirming = e.Beats.TakePending()
+		group.Go(func() error { return e.confirm(ctx, r) })
+		rounds <- r
+		select {
+		case <-r.confirmed:
+		case <-time.After(timing.AckPause(e.Settings.HeartbeatRate)):
+		case <-ctx.Done():
 		}
-		e.Rounds.Record(time.Since(began))
-		for _, confirmed := range confirming {
-			close(confirmed)
-		}
-		if len(pending) == 0 {
-			continue
-		}
-
-		e.recordServerContacts(e.Beats.ServerSessions())
-		e.Beats.AcknowledgeSafe(pending, slack, e.streams.Acknowledge)
-		e.Beats.AskSiblings(slack, e.streams.AskForBeat)
 	}
+	close(rounds)
+	return group.Wait()
+}
+
+func (e *Expiry) confirm(ctx context.Context, r round) error {
+	began := time.Now()
+	if err := e.Verify(ctx); err != nil {
+		return err
+	}
+	e.Rounds.Record(time.Since(began))
+	close(r.confirmed)
 	return nil
+}
+
+// answer ends the waits of a confirmed round.
+func (e *Expiry) answer(r round) {
+	for _, confirmed := range r.confirming {
+		close(confirmed)
+	}
+	if len(r.beats) == 0 {
+		return
+	}
+	slack := timing.SiblingSilence(e.Settings.Expiry)
+	e.recordServerContacts(e.Beats.ServerSessions())
+	e.Beats.AcknowledgeSafe(r.beats, slack, e.streams.Acknowledge)
+	e.Beats.AskSiblings(slack, e.streams.AskForBeat)
 }
 
 // recordServerContacts takes the answers of the other servers to the replicated log as

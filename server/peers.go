@@ -34,7 +34,7 @@ import (
 const (
 	// peerTimeout bounds one call to another server.
 	peerTimeout = 5 * time.Second
-	// keepaliveTime is the silence after which a connection is checked, keepaliveTimeout how long an answer may take:
+	// keepaliveTime is the silence after which a connection is checked, keepaliveTimeout how long an answer may take at least:
 	// after that another network is tried.
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 2 * time.Second
@@ -117,10 +117,12 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 }
 
 // connect returns a new connection to another server.
-func (p *peers) connect(name string) (*grpc.ClientConn, error) {
+func (p *peers) connect(name string) (*grpc.ClientConn, error) { return p.connectWith(name) }
+
+func (p *peers) connectWith(name string, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	for _, server := range p.cluster().Servers() {
 		if server.Name == name {
-			return dial.NewClient(p.addresses.Paths(server), p.dialOptions(name)...)
+			return dial.NewClient(p.addresses.Paths(server), append(p.dialOptions(name), more...)...)
 		}
 	}
 	return nil, fmt.Errorf("%q is not a lock server", name)
@@ -128,7 +130,11 @@ func (p *peers) connect(name string) (*grpc.ClientConn, error) {
 
 // probe calls another server as a node would. It uses a new connection, since a firewall may pass only established ones.
 func (p *peers) probe(ctx context.Context, name string) error {
-	conn, err := p.connect(name)
+	retry := timing.ForRetry(p.cluster().Expiry())
+	if deadline, limited := ctx.Deadline(); limited {
+		retry.Connect = time.Until(deadline) // the caller knows the latency
+	}
+	conn, err := p.connectWith(name, dial.WithRetry(retry))
 	if err != nil {
 		return err
 	}
@@ -145,7 +151,7 @@ func (p *peers) dialOptions(name string) []grpc.DialOption {
 	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig(),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: max(keepaliveTimeout, timing.LostSilence(p.cluster().Expiry()))}),
 		dial.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
 	}
 	if p.opt.Dial != nil {

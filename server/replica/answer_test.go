@@ -99,12 +99,11 @@ func TestStandby_RecordsASnapshotBeforeItAcknowledges(t *testing.T) {
 // lockedStable reports a write that a concurrent one could overtake.
 type lockedStable struct {
 	raft.StableStore
-	lock *sync.Mutex
+	lock *turnstile
 }
 
 func (s lockedStable) SetUint64(key []byte, val uint64) error {
-	if s.lock.TryLock() {
-		s.lock.Unlock()
+	if len(s.lock.held) == 0 {
 		return errors.New("the term is written without its lock")
 	}
 	return s.StableStore.SetUint64(key, val)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica/internal/election"
 )
 
 // takeoverWrites is about how many writes, one after the other, an election and a takeover need. A leader waits at least that
@@ -79,7 +80,7 @@ func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration, slow 
 	for _, o := range others {
 		c, known := r.transport.Contact(o.Name, l.Term)
 		isSlow := slices.Contains(slow, o.Name) || takeoverWrites*r.transport.Latency(o.Name) > lasted
-		if !known || !c.Trusted || time.Since(c.Asked) >= r.cfg.TransferContact || isSlow {
+		if !known || !c.Trusted || time.Since(c.Asked) >= r.cfg.TransferContact+r.pace.RoundTrips(2) || isSlow {
 			unhealthy = append(unhealthy, o.Name)
 		}
 	}
@@ -119,7 +120,7 @@ func (r *Replica) probeDisks(term uint64, limit time.Duration) (slow []string) {
 // stepAside has the successor stand for election, and ends the term for the layer above. Neither needs the disk or raft's main
 // goroutine. Commands under way end with ErrUnknownOutcome when the write returns, as after any loss of leadership.
 func (r *Replica) stepAside(term uint64, successor, reason string) {
-	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.TransferContact)
+	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.TransferContact+r.pace.RoundTrips(election.FirstRequest))
 	defer cancel()
 	select {
 	case err := <-r.askToStand(successor):

@@ -41,7 +41,7 @@ func (r *Replica) reachView(l Leadership) reach.View {
 		Reports: map[string]reach.Report{r.cfg.Server: r.reachReport()},
 	}
 	for _, o := range others {
-		if c, known := r.transport.Contact(o.Name, l.Term); known && c.Counts && time.Since(c.When) < reportLeases*r.cfg.LeaderLease {
+		if c, known := r.transport.Contact(o.Name, l.Term); known && c.Counts && time.Since(c.When) < reportLeases*r.probeContact() {
 			v.Reports[o.Name] = c.Reach
 		}
 	}
@@ -134,7 +134,7 @@ func (r *Replica) promiseReachable(candidate string) bool {
 	if r.CannotReach(candidate) && r.deafness.shuns(r.raft.CurrentTerm()) {
 		return false
 	}
-	return r.succession.promise(candidate)
+	return r.succession.promise(candidate, r.pace.Candidacy())
 }
 
 func (d *deafness) shuns(term uint64) bool {

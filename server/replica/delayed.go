@@ -13,6 +13,10 @@ import (
 func (c *Config) DelayWrites(delay func() time.Duration) {
 	c.hooks.faults = func(d *disk) {
 		d.log, d.stable = sleepingLog{d.log, delay}, sleepingStable{d.stable, delay}
+		d.sync = func() error {
+			time.Sleep(delay())
+			return nil
+		}
 	}
 }
 

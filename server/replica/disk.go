@@ -40,6 +40,7 @@ type disk struct {
 	files  copiedFiles
 	free   func() (Space, error)   // without a level
 	probe  func(size uint64) error // fails unless so many bytes can be allocated
+	sync   func() error            // makes a synced write that stores nothing
 	member *storage.Membership     // outside the folder
 	close  func() error
 
@@ -82,12 +83,15 @@ func openDisk(cfg Config, rl hclog.Logger) (*disk, error) {
 	if err != nil {
 		return nil, errors.Join(err, closers.close())
 	}
+	scratch := &scratchFile{dir: cfg.Dir}
+	closers.add(scratch.close)
 	d := &disk{
 		name:   cfg.Dir,
 		remedy: cfg.remedy(),
 		files:  copiedFiles{inner: storage.NewFolder(cfg.Dir)},
 		free:   func() (Space, error) { return storage.FreeSpace(cfg.Dir) },
 		probe:  func(size uint64) error { return probeSpace(cfg.Dir, size) },
+		sync:   scratch.sync,
 		member: member,
 	}
 	if err := d.openStores(cfg, rl, &closers); err != nil {

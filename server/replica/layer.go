@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/raftlog"
 )
@@ -26,6 +27,7 @@ type layer struct {
 	ledger   *handshake.Ledger
 	limit    *raftlog.Limiter
 	log      *slog.Logger
+	pace     *election.Pace
 	// fail ends this server's part in the cluster.
 	fail func(error)
 	// ended is called when a connection that another server has opened ends.
@@ -72,6 +74,7 @@ func newLayer(cfg Config, r *registry, l *handshake.Ledger, fail func(error), en
 		ledger:   l,
 		limit:    raftlog.NewLimiter(strangerLogPeriod),
 		log:      cfg.Log,
+		pace:     &election.Pace{},
 		fail:     fail,
 		ended:    ended,
 		met:      func(string, uint64) {},
@@ -259,7 +262,7 @@ func (s *layer) listen() {
 // handleConnection identifies the peer of an accepted connection and passes the
 // connection to raft, or closes it.
 func (s *layer) handleConnection(conn net.Conn) {
-	_ = conn.SetDeadline(time.Now().Add(s.cfg.HelloTimeout))
+	_ = conn.SetDeadline(time.Now().Add(s.cfg.HelloTimeout + s.pace.RoundTrips(election.FirstRequest)))
 	peer, err := s.acceptHello(conn)
 	s.slots.Leave(conn)
 	if err != nil {
@@ -343,7 +346,7 @@ func (s *layer) Dial(name raft.ServerAddress, timeout time.Duration) (net.Conn, 
 
 // dial connects to the server called want at an address.
 func (s *layer) dial(want, address string, timeout time.Duration) (net.Conn, error) {
-	timeout = min(timeout, s.cfg.HelloTimeout)
+	timeout = min(timeout, s.cfg.HelloTimeout) + s.pace.RoundTrips(2)
 	conn, path, err := s.connect(address, timeout)
 	if err != nil {
 		s.registry.note(want, sight{err: err})

@@ -191,6 +191,7 @@ func (m *Memory) open() (*disk, error) {
 		member: &storage.Membership{Files: memstore.Files{Stores: &m.data, Kept: m.member}, Name: memMember},
 		free:   func() (Space, error) { return Space{Free: math.MaxUint64, Inodes: math.MaxUint64}, nil },
 		probe:  func(uint64) error { return nil },
+		sync:   func() error { return nil },
 		close: func() error {
 			m.data.Mu.Lock()
 			defer m.data.Mu.Unlock()

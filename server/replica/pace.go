@@ -81,15 +81,18 @@ func (r *Replica) judgeLeader(of sighting, silence time.Duration) {
 		tick.WakeUp(r.succession.wake)
 	}
 	// What a majority of trusted servers cannot decide is left to raft's own election.
-	if of.leader != "" && silence < 2*allowed+r.turn(of.leader, of.term)*allowed/turnShare {
+	wasPatient := r.isPatient
+	r.isPatient = of.leader != "" && silence < 2*allowed+r.turn(of.leader, of.term)*allowed/turnShare+r.pace.Succession()
+	switch {
+	case r.isPatient:
 		r.setTimeouts(r.pace.Patience())
-		return
+	case r.leadershipNow().Leading:
+		r.setTimeouts(r.cfg.HeartbeatTimeout) // raft derives the rate of its heartbeats from it
+	case wasPatient:
+		r.setTimeouts(allowed)
+	default: // the first timeout is lowered only once, since raft's timers start again with each such change
+		r.setTimeouts(r.raft.ReloadableConfig().HeartbeatTimeout)
 	}
-	// The first timeout is lowered only once: raft's timers start again with each such change.
-	if present := r.raft.ReloadableConfig().HeartbeatTimeout; present < r.pace.Patience() {
-		allowed = present
-	}
-	r.setTimeouts(allowed)
 }
 
 // turn returns this server's place among the followers of a leader. It is another one in
@@ -119,12 +122,12 @@ func (c Config) raftTimeouts(silence time.Duration) (heartbeat, election time.Du
 // once how long its leader has been silent.
 func (r *Replica) setTimeouts(silence time.Duration) {
 	conf := r.raft.ReloadableConfig()
-	heartbeat, election := r.cfg.raftTimeouts(silence)
-	election = max(election, r.pace.ForVotes())
-	if conf.HeartbeatTimeout == heartbeat && conf.ElectionTimeout == election {
+	heartbeat, voting := r.cfg.raftTimeouts(silence)
+	voting = max(voting, r.pace.ForVotes()) + r.pace.RoundTrips(election.FirstRequest)
+	if conf.HeartbeatTimeout == heartbeat && conf.ElectionTimeout == voting {
 		return
 	}
-	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeat, election
+	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeat, voting
 	if err := r.raft.ReloadConfig(conf); err != nil {
 		r.log.Error("timeouts between servers not changed", slog.String("server", r.cfg.Server), slog.Any("err", err))
 	}

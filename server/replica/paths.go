@@ -108,11 +108,12 @@ func (s *layer) checkPaths(p Peer, broken map[string]brokenPath) {
 	if len(paths) == 1 {
 		return
 	}
+	timeout := pathTimeout + s.pace.RoundTrips(2)
 	silent := map[string]brokenPath{}
 	for _, path := range paths {
-		conn, err := s.cfg.Stream.Dial(path, pathTimeout)
+		conn, err := s.cfg.Stream.Dial(path, timeout)
 		if err == nil {
-			conn, err = s.greet(conn, path, p.Name, pathTimeout)
+			conn, err = s.greet(conn, path, p.Name, timeout)
 		}
 		if err == nil {
 			_ = conn.Close()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/reach"
 )
 
@@ -17,6 +17,8 @@ const (
 	// probePeriod is the time between two rounds of probes, and urgentPeriod the same while a decision may depend on them.
 	probePeriod  = 3 * time.Second
 	urgentPeriod = 500 * time.Millisecond
+	// probeLimit is how long a probe may take on a fast network, or down to half of it with a short expiry time.
+	probeLimit = time.Second
 	// probeShare keeps urgent rounds from taking more than that share of the time. If all probes are slow, this server may be
 	// overloaded, and more handshakes would keep it so.
 	probeShare = 20
@@ -143,7 +145,7 @@ func (r *Replica) isInTouch(server string) bool {
 // probeRound probes all other servers, and publishes the results together so that they can be compared.
 func (r *Replica) probeRound(term uint64, withRaft bool) {
 	next := round{expiry: r.cfg.Expiry(), began: time.Now(), term: term, paths: map[string]probed{}}
-	limit := timing.ForRetry(next.expiry).Connect / 2
+	limit := min(max(r.pace.Expiry()/6, probeLimit/2), probeLimit) + r.pace.RoundTrips(election.FirstRequest)
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 

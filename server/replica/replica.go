@@ -53,7 +53,9 @@ type Replica struct {
 
 	transfer   transfer
 	succession *succession
-	caughtUp   atomic.Bool // see isReplaying
+	// isPatient: raft's own timeouts are out of reach. Only watchLeader uses it.
+	isPatient bool
+	caughtUp  atomic.Bool // see isReplaying
 	// logSize: see LogSize.
 	logSize atomic.Int64
 
@@ -185,6 +187,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	r.transport = election.NewTransport(settings, r.layer, r.standing, rl, r.lostLeaderAddress, r.promiseReachable)
 	bare.Begin, r.guard.Writing = r.transport.BeginTerm, r.transport.SendAhead
 	r.pace, r.catchUp = r.transport.Pace(), newCatchUp(r, r.transport.Ask)
+	r.layer.pace = r.pace
 
 	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes, r.stepAsideFull})
 	if err == nil {
@@ -220,6 +223,8 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	r.wg.Go(r.watchTrust)
 	r.wg.Go(r.limitLog)
 	r.wg.Go(r.watchRoom)
+	r.wg.Go(r.measureDisk)
+	r.wg.Go(r.followExpiry)
 	r.wg.Go(r.watchLeader)
 	r.wg.Go(r.succeedLeader)
 	if r.cfg.ProbeClientPort != nil {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
 )
 
 // Status is what a replica knows about itself and the cluster at one moment.
@@ -304,7 +306,7 @@ func (r *Replica) quorate(s Status) bool {
 			continue
 		}
 		voters++
-		if p.Self || p.LastContact >= 0 && p.LastContact <= r.cfg.LeaderLease && !p.Space.Full() {
+		if p.Self || p.LastContact >= 0 && p.LastContact <= r.cfg.LeaderLease+r.pace.RoundTrips(1) && !p.Space.Full() {
 			heard++
 		}
 	}
@@ -317,5 +319,5 @@ func (r *Replica) MasterSilence() time.Duration { return r.pace.Allowed() }
 
 // Election is the length of one election, at least; up to twice as long.
 func (r *Replica) Election() time.Duration {
-	return max(r.cfg.ElectionTimeout, r.pace.Allowed())
+	return max(r.cfg.ElectionTimeout, r.pace.Allowed()) + r.pace.RoundTrips(election.FirstRequest)
 }

@@ -136,15 +136,15 @@ func (r *Replica) AwaitElected(ctx context.Context, since time.Time) {
 }
 
 // promise keeps this server's next vote for a candidate, unless another one has it. So no two
-// candidates have a majority at once, and tie the vote.
-func (s *succession) promise(candidate string) bool {
+// candidates have a majority at once, and tie the vote. latency is how much longer than usual the candidate needs.
+func (s *succession) promise(candidate string, latency time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	if s.promised != candidate && now.Before(s.until) {
 		return false
 	}
-	s.promised, s.until = candidate, now.Add(promiseTime)
+	s.promised, s.until = candidate, now.Add(promiseTime+latency)
 	return true
 }
 
@@ -239,7 +239,7 @@ func (r *Replica) succeedLeader() {
 		if lost.leader != last.leader || lost.term != last.term {
 			last, pause = lost, askPause
 		}
-		wait := r.turn(lost.leader, lost.term) * standStep
+		wait := r.turn(lost.leader, lost.term) * (standStep + r.pace.RoundTrips(election.FirstRequest))
 		if r.hasSlowDisk() {
 			wait += askLimit // after all others
 		}
@@ -272,7 +272,8 @@ func (r *Replica) needsLeader(now sighting) bool {
 	if now.leader == "" {
 		// One that has handed leadership over must not stand against its successor.
 		silence := min(time.Since(now.heard), time.Since(r.succession.began), r.succession.sinceTurn())
-		return r.raft.State() == raft.Follower && silence >= r.pace.Allowed()/2
+		isVoting := r.writes.began.Load() != nil
+		return r.raft.State() == raft.Follower && !isVoting && silence >= r.pace.Allowed()/2+r.pace.RoundTrips(1)
 	}
 	return r.lostLeader(now.leader)
 }
@@ -287,7 +288,7 @@ func (r *Replica) follows(leader sighting) bool {
 // Only servers whose disks have forgotten nothing count.
 func (r *Replica) hasMajority(lost sighting) bool {
 	others, voters := r.transport.Others()
-	if len(others) == voters || !r.succession.promise(r.cfg.Server) { // it has no vote, or none left
+	if len(others) == voters || !r.succession.promise(r.cfg.Server, r.pace.Candidacy()) { // it has no vote, or none left
 		return false
 	}
 	end := r.standing.End()
@@ -304,7 +305,7 @@ func (r *Replica) hasMajority(lost sighting) bool {
 		})
 	}
 
-	limit := time.After(askLimit)
+	limit := time.After(askLimit + r.pace.RoundTrips(election.FirstRequest))
 	agreed, answered := 1, 0
 	for agreed <= voters/2 {
 		if answered == len(others) {

@@ -40,7 +40,7 @@ func (r *Replica) TransferLeadership(ctx context.Context, avoid ...string) error
 	return r.handOver(ctx, l.Term, target.Name, transferPause, r.cfg.ElectionTimeout)
 }
 
-// handOver gives a server up to limit to take over, unless an attempt has failed less than pause ago.
+// handOver gives a server up to limit to take over, and more for the measured latency, unless an attempt has failed less than pause ago.
 func (r *Replica) handOver(ctx context.Context, term uint64, server string, pause, limit time.Duration) error {
 	end, err := r.transfer.begin(server, pause)
 	if err != nil {
@@ -48,7 +48,7 @@ func (r *Replica) handOver(ctx context.Context, term uint64, server string, paus
 	}
 
 	r.log.Info("handing leadership over", slog.String("peer", server))
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, errors.New("it has not taken over in time"))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit+r.pace.Succession(), errors.New("it has not taken over in time"))
 	defer cancel()
 	err = r.letSucceed(ctx, server, term)
 	end(err)
@@ -117,7 +117,7 @@ func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error
 	behind, unreachable := "", ""
 	ports := r.reachView(l)
 	for _, p := range r.peerStatus(l) {
-		ok := p.Voter && !p.Self && !p.Doubtful && !p.Space.Full() && p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact
+		ok := p.Voter && !p.Self && !p.Doubtful && !p.Space.Full() && p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact+r.pace.RoundTrips(1)
 		ok = ok && !slices.Contains(avoid, p.Name)
 		if ok && ports.IsUnreachable(p.Name) {
 			ok, unreachable = false, p.Name

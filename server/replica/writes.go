@@ -21,19 +21,44 @@ type writes struct {
 	began atomic.Pointer[time.Time]
 	// last is how long the last finished write took.
 	last atomic.Int64
+	// finished counts the writes that have ended.
+	finished atomic.Uint64
 	// ofTerm: the write in progress stores a newer term.
 	ofTerm atomic.Bool
 	// storingTerm keeps probeDisk from writing an older term after raft's.
-	storingTerm sync.Mutex
+	storingTerm turnstile
 }
+
+// turnstile is a mutex whose waiters do not stop the clock of a simulation. The zero value is unlocked.
+type turnstile struct {
+	once sync.Once
+	held chan struct{}
+}
+
+func (t *turnstile) Lock() {
+	t.once.Do(func() { t.held = make(chan struct{}, 1) })
+	t.held <- struct{}{}
+}
+
+func (t *turnstile) Unlock() { <-t.held }
 
 func (w *writes) time(write func() error) error {
 	began := time.Now()
 	w.began.Store(&began)
 	err := write()
 	w.last.Store(int64(time.Since(began)))
+	w.finished.Add(1)
 	w.began.Store(nil)
 	return err
+}
+
+// duration returns how long the last write took, or the one in progress if that is longer already.
+func (w *writes) duration() time.Duration {
+	took := time.Duration(w.last.Load())
+	if began := w.began.Load(); began != nil {
+		return max(took, time.Since(*began))
+	}
+	return took
 }
 
 // isPending reports whether a write is in progress that began less than limit ago.

@@ -113,7 +113,7 @@ func (s *ballots) join(request any, p plan, pre bool, others []Peer, voters int)
 			b.others = append(b.others, o.Name)
 		}
 		s.open[request] = b
-		time.AfterFunc(max(s.cfg.ElectionTimeout/2, s.pace.Allowed()/2, s.pace.ForVotes()), b.expire)
+		time.AfterFunc(max(s.cfg.ElectionTimeout/2, s.pace.Allowed()/2, s.pace.ForVotes())+s.pace.RoundTrips(FirstRequest), b.expire)
 	}
 
 	if b.calls++; b.calls >= len(b.others) {

@@ -39,7 +39,7 @@ func TestTransport_RepeatsAfterLostReply(t *testing.T) {
 			t.Fatal(err)
 		}
 		stream := &unreadable{Listener: l, err: cause}
-		transport := &Transport{NetworkTransport: raft.NewNetworkTransportWithLogger(stream, 1, 0, hclog.NewNullLogger())}
+		transport := &Transport{ballots: &ballots{pace: &Pace{}}, NetworkTransport: raft.NewNetworkTransportWithLogger(stream, 1, 0, hclog.NewNullLogger())}
 		err = transport.TimeoutNow("lk2", "lk2", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
 		if err == nil || stream.dials != 1 {
 			t.Errorf("TimeoutNow was sent %d times: %v", stream.dials, err)

@@ -33,6 +33,7 @@ type Contact struct {
 	Node            bool             // as in answerNote
 	Seen            storage.Position // as in answerNote
 	Reach           reach.Report     // as in answerNote
+	Sync            time.Duration    // as in answerNote
 
 	start   uint64          // number of the follower's present start
 	startID storage.StartID // its ID
@@ -92,7 +93,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 
 	c.When, c.Trusted, c.Counts, c.full = now, n.Trusted, n.Counts, n.Space.Full()
 	c.Applied, c.Digest, c.Node, c.Seen = n.Applied, n.Digest, n.Node, n.Seen
-	c.Reach = n.Reach
+	c.Reach, c.Sync = n.Reach, n.Sync
 	if n.Counts {
 		c.lease = now
 		if begun.After(c.Asked) {

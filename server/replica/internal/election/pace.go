@@ -14,6 +14,15 @@ const (
 	// expiryShare bounds the silence to this part of the expiry time. What remains is for
 	// the election and for the nodes to find the new master before they lose their locks.
 	expiryShare = 3
+	// roundTripShare: a round trip counts up to this part of the expiry time.
+	roundTripShare = 4
+	// resolution is the step in which measured latency counts, so that timeouts stay the same on a LAN with fast disks.
+	resolution = 10 * time.Millisecond
+
+	// FirstRequest is how many round trips a request on a new connection takes: TCP, TLS, the hello, and its own.
+	FirstRequest = 4
+	// voteWrites is how many writes raft makes for a vote.
+	voteWrites = 3
 )
 
 // AdaptDelay returns the delay to reckon with after one more was seen: it rises at once
@@ -24,9 +33,11 @@ func AdaptDelay(known, seen, passed time.Duration) time.Duration {
 
 // Pace is how long this server waits for others, adapted to the delays that it measures.
 type Pace struct {
-	least, most, lease time.Duration
-	silence            atomic.Int64
-	voteWrite          atomic.Pointer[timedWrite] // the newest one, nil before
+	least, lease time.Duration
+	// expiry, roundTrip and sync are durations: the expiry time, the longest round trip between servers, and a synced write here.
+	expiry, roundTrip, sync atomic.Int64
+	silence                 atomic.Int64
+	voteWrite               atomic.Pointer[timedWrite] // the newest one, nil before
 }
 
 type timedWrite struct {
@@ -47,18 +58,55 @@ func (p *Pace) ForVotes() time.Duration {
 }
 
 func newPace(cfg Config) *Pace {
-	p := &Pace{least: cfg.HeartbeatTimeout, most: max(cfg.HeartbeatTimeout, cfg.Expiry()/expiryShare), lease: cfg.LeaderLease}
+	p := &Pace{least: cfg.HeartbeatTimeout, lease: cfg.LeaderLease}
+	p.SetExpiry(cfg.Expiry())
 	p.Adapt(0)
 	return p
 }
 
 // Adapt sets the allowed silence for messages and timers that are late by up to delay.
 func (p *Pace) Adapt(delay time.Duration) {
-	p.silence.Store(int64(max(p.least, min(delayFactor*delay, p.most))))
+	p.silence.Store(int64(max(p.least, min(delayFactor*max(delay, p.RoundTrips(1)), p.most()))))
 }
 
 // Allowed returns how long a leader may be silent at present.
 func (p *Pace) Allowed() time.Duration { return time.Duration(p.silence.Load()) }
 
 // Patience is a timeout for raft that the allowed silence never reaches.
-func (p *Pace) Patience() time.Duration { return 2 * max(p.most, p.lease) }
+func (p *Pace) Patience() time.Duration { return 2*max(p.most(), p.lease) + p.Succession() }
+
+// Succession returns how much the measured latency adds to the time in which two followers can ask for promises, one after the
+// other, and one of them for votes.
+func (p *Pace) Succession() time.Duration { return p.RoundTrips(2*FirstRequest) + p.Candidacy() }
+
+func (p *Pace) most() time.Duration { return max(p.least, p.Expiry()/expiryShare) }
+
+// SetExpiry sets the expiry time, which bounds the other times.
+func (p *Pace) SetExpiry(d time.Duration) { p.expiry.Store(int64(d)) }
+
+// Expiry returns what SetExpiry has set.
+func (p *Pace) Expiry() time.Duration { return time.Duration(p.expiry.Load()) }
+
+// SetSync sets how long a synced write takes on this server.
+func (p *Pace) SetSync(d time.Duration) { p.sync.Store(int64(d)) }
+
+// Sync returns what SetSync has set, 0 before that.
+func (p *Pace) Sync() time.Duration { return time.Duration(p.sync.Load()) }
+
+func (p *Pace) setRoundTrip(d time.Duration) {
+	p.roundTrip.Store(int64(min(d, p.Expiry()/roundTripShare).Truncate(resolution)))
+}
+
+// RoundTrips returns how long n round trips take on the slowest link between servers. Each timeout adds those that it covers.
+func (p *Pace) RoundTrips(n int) time.Duration { return time.Duration(int64(n) * p.roundTrip.Load()) }
+
+// Candidacy returns how much the measured latency adds to the time from a promise to the request for that vote.
+func (p *Pace) Candidacy() time.Duration {
+	return p.RoundTrips(2) + (voteWrites+1)*min(p.Sync(), p.most()).Truncate(resolution)
+}
+
+// Lease returns how long a leader stays while a majority leaves its requests unanswered. It does not rely on the
+// measurement alone, since a delay may begin suddenly.
+func (p *Pace) Lease() time.Duration {
+	return max(p.lease, p.Expiry()/expiryShare) + p.RoundTrips(FirstRequest)
+}

@@ -18,6 +18,7 @@ var errDoubtful = errors.New("this server's disk may have forgotten entries, it 
 type relay struct {
 	cfg      Config
 	standing *Standing
+	pace     *Pace
 	from     <-chan raft.RPC
 	to       chan raft.RPC
 	stop     chan struct{} // closed when the transport is
@@ -92,6 +93,8 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 			if a := y.probe(rpc); a.Error != nil {
 				return a
 			}
+		} else {
+			y.pace.setRoundTrip(note.RoundTrip)
 		}
 		a := ask(rpc)
 		if r, ok := a.Response.(*raft.AppendEntriesResponse); ok {
@@ -175,6 +178,7 @@ func (y *relay) acknowledge(h *raft.RPCHeader, ok bool, term uint64, addr []byte
 	if y.cfg.Reach != nil {
 		n.Reach = y.cfg.Reach()
 	}
+	n.Sync = y.pace.Sync()
 	*h = withNote(*h, n.encode())
 }
 

@@ -41,7 +41,9 @@ type Transport struct {
 	ballots  *ballots
 	ahead    ahead
 	followers
-	latencies latencies
+	latencies  latencies
+	roundTrips roundTrips
+	heartbeats heartbeats
 	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it;
 	// nil if there was none.
 	resigned atomic.Pointer[Resignation]
@@ -100,7 +102,7 @@ func NewTransport(cfg Config, s raft.StreamLayer, st *Standing, rl hclog.Logger,
 	})
 	t.relay = &relay{
 		cfg: cfg, standing: st, from: t.NetworkTransport.Consumer(), to: make(chan raft.RPC), stop: t.stop, heard: t.ballots.heardFrom,
-		voter: t.anyVoter, lost: lost, promise: promise, crew: newCrew(t.stop),
+		voter: t.anyVoter, lost: lost, promise: promise, crew: newCrew(t.stop), pace: t.Pace(),
 	}
 	return t
 }
@@ -113,6 +115,7 @@ func (t *Transport) Close() error {
 	t.once.Do(func() { close(t.stop) })
 	err := t.NetworkTransport.Close()
 	t.ahead.close()
+	t.heartbeats.sending.Wait()
 	return err
 }
 
@@ -218,22 +221,22 @@ func (t *Transport) Others() (others []Peer, voters int) {
 // for a majority, so the success of a doubtful follower is held back until the entries
 // are committed without it. Then the follower is fed, and the answer changes nothing.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (err error) {
-	heartbeat := len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0
+	if isHeartbeat(args) {
+		return t.heartbeat(id, target, args, resp)
+	}
 	defer func() {
-		if err != nil && !heartbeat {
+		if err != nil {
 			t.awaitReturn(id, args.Term)
 		}
 	}()
-	if !heartbeat {
-		if err := t.greet(id, target, args); err != nil {
-			return err
-		}
+	if err := t.greet(id, target, args); err != nil {
+		return err
 	}
 
 	if err := t.ahead.append(id, target, args, resp); err != nil {
 		return err
 	}
-	if c, ok := t.Contact(string(id), args.Term); !ok || c.Counts || heartbeat || resp.Term > args.Term {
+	if c, ok := t.Contact(string(id), args.Term); !ok || c.Counts || resp.Term > args.Term {
 		return nil
 	}
 	return t.holdBack(id, args, resp)
@@ -289,7 +292,7 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	}
 	t.enter(args.Term)
 	noted := *args
-	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term)}.encode())
+	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term), RoundTrip: t.Pace().RoundTrips(1)}.encode())
 	begun := time.Now()
 	end := func(bool) {}
 	if len(args.Entries) > 0 {
@@ -306,6 +309,9 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 		return err
 	}
 	t.ballots.heardFrom(string(id))
+	if isHeartbeat(args) {
+		t.noteRoundTrip(string(id), begun)
+	}
 	if err := t.record(id, args, resp, n, begun); err != nil {
 		return err
 	}
@@ -368,7 +374,8 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 // for longer than the lease.
 func (t *Transport) leaseLost(term uint64) bool {
 	others, voters := t.Others()
-	return t.age(term) > t.cfg.LeaderLease && voters-len(others)+t.heardWithin(others, term, t.cfg.LeaderLease) <= voters/2
+	lease := t.cfg.LeaderLease + t.Pace().RoundTrips(FirstRequest)
+	return t.age(term) > lease && voters-len(others)+t.heardWithin(others, term, lease) <= voters/2
 }
 
 // caughtUp returns the start ID of a doubtful follower that has all that its earlier starts may have helped to
@@ -436,7 +443,12 @@ func (t *Transport) askPreVote(id raft.ServerID, target raft.ServerAddress, args
 	}
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Kind: kind}.encode())
-	return idempotent(func() error { return t.NetworkTransport.RequestPreVote(id, target, &noted, resp) })
+	began := time.Now()
+	err := idempotent(func() error { return t.NetworkTransport.RequestPreVote(id, target, &noted, resp) })
+	if err == nil {
+		t.noteRoundTrip(string(id), began)
+	}
+	return err
 }
 
 // RequestVote implements raft.Transport.

@@ -1,0 +1,72 @@
+package election
+
+import (
+	"sync"
+	"time"
+)
+
+// roundTrips measures the network by the requests that need no write: heartbeats and pre-votes.
+type roundTrips struct {
+	mu       sync.Mutex
+	byServer map[string]roundTrip
+}
+
+// roundTrip has the durations of the last requests to one server, newest first. They did not overlap, so a single pause,
+// lost packet or new connection has lengthened only one of them.
+type roundTrip struct {
+	took  [3]time.Duration // 0 before there were that many
+	ended time.Time
+}
+
+// sustained is 0 until there are two samples.
+func (r roundTrip) sustained() time.Duration {
+	shortest := min(r.took[0], r.took[1])
+	if r.took[2] == 0 {
+		return shortest
+	}
+	return min(shortest, r.took[2])
+}
+
+// record takes a request that has just been answered.
+func (s *roundTrips) record(server string, began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.byServer[server]
+	if began.Before(before.ended) {
+		return
+	}
+	if s.byServer == nil {
+		s.byServer = map[string]roundTrip{}
+	}
+	took := max(time.Since(began), time.Microsecond)
+	s.byServer[server] = roundTrip{took: [...]time.Duration{took, before.took[0], before.took[1]}, ended: time.Now()}
+}
+
+func (s *roundTrips) of(server string) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byServer[server].sustained()
+}
+
+// slowest returns the longest round trip among the servers that have answered within a time, 0 if none is known.
+func (s *roundTrips) slowest(within time.Duration) (slowest time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.byServer {
+		if time.Since(r.ended) < within {
+			slowest = max(slowest, r.sustained())
+		}
+	}
+	return slowest
+}
+
+// RoundTrip returns the sustained round trip to a server, 0 if it is unknown.
+func (t *Transport) RoundTrip(server string) time.Duration { return t.roundTrips.of(server) }
+
+// noteRoundTrip records an answer that needed no write, and adapts the pace.
+func (t *Transport) noteRoundTrip(server string, began time.Time) {
+	t.roundTrips.record(server, began)
+	if slowest := t.roundTrips.slowest(t.Pace().Expiry()); slowest > 0 {
+		t.Pace().setRoundTrip(slowest)
+	}
+}

@@ -1,0 +1,101 @@
+package replica
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// syncPeriod is the time between two samples of the disk's latency.
+	syncPeriod = time.Second
+	// syncSamples is of how many samples the median is taken, so that one slow write changes nothing.
+	syncSamples = 5
+)
+
+// Latency is how slow a server has been for the last few seconds. A zero value is unknown.
+type Latency struct {
+	// Disk is the duration of a synced write in its data directory.
+	Disk time.Duration
+	// Network is the round trip from the leader. It is zero for the leader itself.
+	Network time.Duration
+}
+
+// Latencies returns, by name, the latency of this server and, if it leads, of the others that answer it.
+func (r *Replica) Latencies() map[string]Latency {
+	all := map[string]Latency{r.cfg.Server: {Disk: r.pace.Sync()}}
+	l := r.leadershipNow()
+	if !l.Leading {
+		return all
+	}
+	for _, p := range r.cfg.others() {
+		if c, known := r.transport.Contact(p.Name, l.Term); known && time.Since(c.When) < r.pace.Expiry() {
+			all[p.Name] = Latency{Disk: c.Sync, Network: r.transport.RoundTrip(p.Name)}
+		}
+	}
+	return all
+}
+
+// measureDisk samples raft's writes. While there are none it makes its own, so that an idle cluster shows a slow disk
+// before an election needs it. Those bypass the guard: their failure or delay must not stop the server.
+func (r *Replica) measureDisk() {
+	var own writes
+	var samples []time.Duration
+	var seen uint64
+	source := &r.writes
+	for r.sleep(syncPeriod) {
+		finished := r.writes.finished.Load()
+		isIdle := finished == seen && r.writes.began.Load() == nil
+		seen = finished
+		if !isIdle {
+			source = &r.writes
+		}
+		samples = append(samples, max(source.duration(), time.Microsecond))
+		samples = samples[max(len(samples)-syncSamples, 0):]
+		r.pace.SetSync(slices.Sorted(slices.Values(samples))[(len(samples)-1)/2])
+
+		if isIdle && own.began.CompareAndSwap(nil, new(time.Now())) {
+			source = &own
+			r.wg.Go(func() { _ = own.time(r.disk.sync) }) // a full or broken disk is reported by other means
+		}
+	}
+}
+
+// followExpiry copies the expiry time into the pace. Config.Expiry waits for the machine, which timeouts must not do.
+func (r *Replica) followExpiry() {
+	for r.sleep(time.Second) {
+		r.pace.SetExpiry(r.cfg.Expiry())
+	}
+}
+
+// scratchFile is a file without a name in the data directory. It is not safe for concurrent use.
+type scratchFile struct {
+	dir  string
+	file *os.File // nil until the first sync
+}
+
+// sync overwrites one block and syncs it, as an append to the preallocated log does.
+func (s *scratchFile) sync() error {
+	if s.file == nil {
+		f, err := os.OpenFile(filepath.Join(s.dir, probeFile), os.O_WRONLY|os.O_CREATE, 0o600)
+		if err != nil {
+			return err
+		}
+		s.file = f
+		_ = os.Remove(f.Name()) // probeSpace may have been first
+	}
+	if _, err := s.file.WriteAt([]byte{1}, 0); err != nil {
+		return err
+	}
+	return unix.Fdatasync(int(s.file.Fd()))
+}
+
+func (s *scratchFile) close() error {
+	if s.file == nil {
+		return nil
+	}
+	return s.file.Close()
+}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The soak test: real processes with default settings and mutual TLS, under load and random faults.
 #
-#   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--layout combined|dedicated] [--log-store wal|bolt] [--server BINARY]
+#   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--layout combined|dedicated|witness] [--log-store wal|bolt] [--server BINARY]
 #
 # Each selected kind of fault occurs at least twice, even if that takes longer than --time.
 # It needs root. --help lists the faults; cmd/internal/soak/DESIGN.md says what is checked.

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -83,6 +84,26 @@ func (m *machine) delaySyncs(delay time.Duration) (heal func() error, err error)
 		tracer.Kill()
 		return nil
 	}, nil
+}
+
+// withSlowDisks runs do while the syncs of the machines' running lock servers are delayed. It returns errMissed if one made none.
+func withSlowDisks(delay time.Duration, machines []*machine, do func() error) error {
+	if len(machines) == 0 {
+		return do()
+	}
+	m := machines[0]
+	heal, err := m.delaySyncs(delay)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(withSlowDisks(delay, machines[1:], do), heal()); err != nil {
+		return err
+	}
+	trace, err := os.ReadFile(m.syncTrace())
+	if err == nil && !strings.Contains(string(trace), "sync(") {
+		return fmt.Errorf("%w: %s did not sync", errMissed, m.Name)
+	}
+	return err
 }
 
 // newestSnapshot returns the log index of the newest complete snapshot of the machine's lock server, 0 for none.

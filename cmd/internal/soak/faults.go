@@ -131,8 +131,12 @@ func onAnyServer(inject func(*fault, *machine) error) func(*fault) error {
 	}
 }
 
-// untilFenced gives a machine a fault with cause, and waits for its fence.
+// untilFenced gives a machine a fault with cause, and waits for its fence. A witness has none: the nodes must work without
+// it, and then it is reset.
 func (f *fault) untilFenced(m *machine, cause func() error) error {
+	if m.isWitness() {
+		return inOrder(cause, func() error { return f.endure(beyondFence) }, func() error { return m.crash(true) })
+	}
 	before := m.fenceCount()
 	m.excuse(true)
 	if err := cause(); err != nil {

@@ -150,18 +150,7 @@ func (f *fault) slowDisk(m *machine) error {
 }
 
 func (f *fault) withSlowSyncs(m *machine, delay time.Duration) error {
-	heal, err := m.delaySyncs(delay)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(sleep(f.ctx, max(delay, beyondExpiry)), heal()); err != nil {
-		return err
-	}
-	trace, err := os.ReadFile(m.syncTrace())
-	if err == nil && !strings.Contains(string(trace), "sync(") {
-		return fmt.Errorf("%w: %s did not sync", errMissed, m.Name)
-	}
-	return err
+	return withSlowDisks(delay, []*machine{m}, f.wait(max(delay, beyondExpiry)))
 }
 
 // stalledDisk requires that a healthy standby takes over before any node loses its locks.

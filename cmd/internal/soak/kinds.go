@@ -36,7 +36,7 @@ type kind struct {
 const snapshotKind = "lagging-standby"
 
 // kinds is the table of all faults. DESIGN.md says what those that are not in the default set find.
-var kinds = []kind{
+var kinds = append([]kind{
 	{"kill-job", true, onApp, (*fault).killJob, "SIGKILL for a job, or for its shell alone"},
 	{"kill-app", true, onApp, (*fault).killApp, "SIGKILL for an application behind the node daemon"},
 	{"pause-app", true, onApp, (*fault).pauseApp, "SIGSTOP for such an application"},
@@ -88,20 +88,35 @@ var kinds = []kind{
 	{"fence-overtaken", true, onServers, (*fault).fenceOvertaken, "a node boots while a slow PDU is about to turn it off"},
 	{"fence-failover", true, onServers, (*fault).fenceFailover, "the master is killed between the off and the on of a fence"},
 	{"fence-power-cut", false, onServers, (*fault).fencePowerCut, "the master loses power between the off and the on of a standby"},
+}, partialKinds...)
+
+func (k kind) isPartial() bool {
+	return slices.ContainsFunc(partialKinds, func(other kind) bool { return other.name == k.name })
+}
+
+// matches reports whether a word of --faults selects the kind.
+func (k kind) matches(word string) bool {
+	switch word {
+	case "all":
+		return true
+	case "default":
+		return k.byDefault
+	case "partial":
+		return k.isPartial()
+	}
+	return word == k.name
 }
 
 // selectKinds returns the kinds that a value of --faults names, in the order of the table.
 func selectKinds(list string) ([]kind, error) {
 	names := strings.Split(list, ",")
 	for _, name := range names {
-		if name != "all" && name != "default" && !slices.ContainsFunc(kinds, func(k kind) bool { return k.name == name }) {
+		if !slices.ContainsFunc(kinds, func(k kind) bool { return k.matches(name) }) {
 			return nil, fmt.Errorf("--faults: no such kind %q; --help lists them", name)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
-		return !slices.ContainsFunc(names, func(name string) bool {
-			return name == k.name || name == "all" || name == "default" && k.byDefault
-		})
+		return !slices.ContainsFunc(names, k.matches)
 	}), nil
 }
 
@@ -111,6 +126,8 @@ func describeKinds() string {
 		mark := " "
 		if k.byDefault {
 			mark = "*"
+		} else if k.isPartial() {
+			mark = "+"
 		}
 		fmt.Fprintf(&text, "  %s %-20s %s\n", mark, k.name, k.what)
 	}

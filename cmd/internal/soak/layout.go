@@ -22,20 +22,38 @@ type layout struct {
 	nodedNames []string
 	// directNames run a worker that logs in by itself, and loadNames a load that does.
 	directNames, loadNames []string
+	// witness is set if lock servers that are no nodes have no fence method.
+	witness bool
 }
 
 // layouts has the values of --layout.
 var layouts = map[string]layout{
 	defaultLayout: {nodedNames: serverNames[:3]},
 	"dedicated":   {directNames: []string{"n1", "n2"}, nodedNames: []string{"n3", "n4"}, loadNames: []string{"n5"}},
+	"witness":     {nodedNames: serverNames[:2], witness: true},
+}
+
+// fencesServers are the kinds that need a fence method for every lock server.
+var fencesServers = []string{"blackout-job", "fence-power-cut"}
+
+// fitWitness removes those from the selected kinds. It fails if the value of --faults has one of them by name.
+func fitWitness(selected []kind, list string) ([]kind, error) {
+	for name := range strings.SplitSeq(list, ",") {
+		if slices.Contains(fencesServers, name) {
+			return nil, fmt.Errorf("--faults: %s needs a fence method for every lock server, and a witness has none", name)
+		}
+	}
+	return slices.DeleteFunc(selected, func(k kind) bool { return slices.Contains(fencesServers, k.name) }), nil
 }
 
 func (l layout) nodeNames() []string { return slices.Concat(l.directNames, l.nodedNames, l.loadNames) }
 
-// combined reports whether the lock servers' machines are the nodes.
+// combined reports whether the nodes run lock servers too.
 func (l layout) combined() bool { return slices.Contains(l.nodedNames, serverNames[0]) }
 
 func (m *machine) isNode() bool { return slices.Contains(m.s.nodeNames(), m.Name) }
+
+func (m *machine) isWitness() bool { return m.s.witness && !m.isNode() }
 
 // addServices gives each machine the services of its roles. Those that are disabled are started by faults.
 func (s *soak) addServices() error {

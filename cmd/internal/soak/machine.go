@@ -2,6 +2,7 @@ package soak
 
 import (
 	"bufio"
+	"context"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -171,6 +172,17 @@ func (m *machine) withFile(name string, do func(path string) error) error {
 		return fmt.Errorf("%s is down", m.Name)
 	}
 	return do(m.path(name))
+}
+
+func (m *machine) writeFile(name, text string) error {
+	return m.withFile(name, func(path string) error { return os.WriteFile(path, []byte(text), 0o600) })
+}
+
+// enter returns a copy of a command that runs on the machine. The caller holds m.mu, and the machine is up.
+func (m *machine) enter(ctx context.Context, template *exec.Cmd) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--target", strconv.Itoa(m.init.Pid()), "--net", "--mount", "--"}, template.Args...)...)
+	cmd.Env = slices.Clone(template.Env)
+	return cmd
 }
 
 func (m *machine) fenceCount() int {

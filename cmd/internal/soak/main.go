@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -73,16 +74,16 @@ func parseOptions(args []string, help io.Writer) (o options, err error) {
 	flags.DurationVar(&o.length, "time", 3*time.Minute, "how long new faults are started; a run lasts at least until each kind has occurred twice")
 	flags.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the faults and the workload")
 	flags.Lookup("seed").DefValue = "random"
-	flags.StringVar(&o.faults, "faults", "default", "comma-separated kinds of faults, \"default\" or \"all\"")
+	flags.StringVar(&o.faults, "faults", "default", "comma-separated kinds of faults, \"default\", \"partial\" or \"all\"")
 	flags.StringVar(&o.logStore, "log-store", "wal", "log store of the lock servers: wal or bolt")
 	flags.StringVar(&o.server, "server", "", "a lock_gulmd `binary` to test instead of this source tree's")
-	flags.StringVar(&o.layoutName, "layout", defaultLayout, "combined: three machines that are both lock server and node; dedicated: separate machines")
+	flags.StringVar(&o.layoutName, "layout", defaultLayout, "combined: three machines that are both lock server and node; dedicated: separate machines; witness: two nodes and a witness")
 	flags.StringVar(&o.units, "units", "deploy/systemd", "`directory` of the systemd units whose restart delays apply")
 	flags.BoolVar(&o.keepGoing, "keep-going", false, "continue after a needless fence or a cancelled application, and fail at the end")
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes too")
 	flags.BoolVar(&o.check, "check", false, "only check the flags, privileges and tools")
 	flags.Usage = func() {
-		_, _ = fmt.Fprintf(help, "usage: deploy/ci/soak.sh [flags]\n\n%s\nFaults (* is in the default set):\n%s", flags.FlagUsages(), describeKinds())
+		_, _ = fmt.Fprintf(help, "usage: deploy/ci/soak.sh [flags]\n\n%s\nFaults (* is in the default set, + in the partial one):\n%s", flags.FlagUsages(), describeKinds())
 	}
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -93,7 +94,7 @@ func parseOptions(args []string, help io.Writer) (o options, err error) {
 	var known bool
 	switch o.layout, known = layouts[o.layoutName]; {
 	case !known:
-		return o, fmt.Errorf("--layout %q is neither combined nor dedicated", o.layoutName)
+		return o, fmt.Errorf("--layout %q is not combined, dedicated or witness", o.layoutName)
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case o.length <= 0:
@@ -109,6 +110,9 @@ func parseOptions(args []string, help io.Writer) (o options, err error) {
 		}
 	}
 	o.kinds, err = selectKinds(o.faults)
+	if err == nil && o.witness {
+		o.kinds, err = fitWitness(o.kinds, o.faults)
+	}
 	return o, err
 }
 
@@ -132,6 +136,9 @@ func checkHost(o options) error {
 	var missing []error
 	if _, err := os.Stat(o.units); err != nil {
 		missing = append(missing, fmt.Errorf("--units: %w", err))
+	}
+	if _, err := os.Stat(tunDevice); err != nil && slices.ContainsFunc(o.kinds, kind.isPartial) {
+		missing = append(missing, fmt.Errorf("it needs a TUN device to delay packets: %w", err))
 	}
 	if os.Geteuid() != 0 {
 		missing = append(missing, errors.New("it needs root, for namespaces and loop devices"))

@@ -15,18 +15,23 @@ const chain = "ip soak through"
 var droppedPackets = regexp.MustCompile(`counter packets [1-9]`)
 
 // drop replaces the rules of the network in one step. Without matches it repairs the network.
-func drop(matches ...string) error {
+func drop(matches ...string) error { return setRules(matches, "drop") }
+
+func setRules(matches []string, verdict string) error {
 	script := "flush chain " + chain
 	for _, match := range matches {
-		script += fmt.Sprintf("; add rule %s %s counter drop", chain, match)
+		script += fmt.Sprintf("; add rule %s %s counter %s", chain, match, verdict)
 	}
 	return run("nft", script)
 }
 
 // withDrops runs do while matching packets are dropped silently. It returns errMissed if there was none.
-func withDrops(matches []string, do func() error) (err error) {
+func withDrops(matches []string, do func() error) error { return withRules(matches, "drop", do) }
+
+// withRules is withDrops for any verdict.
+func withRules(matches []string, verdict string, do func() error) (err error) {
 	defer func() { err = errors.Join(err, drop()) }()
-	if err := inOrder(func() error { return drop(matches...) }, do); err != nil {
+	if err := inOrder(func() error { return setRules(matches, verdict) }, do); err != nil {
 		return err
 	}
 	rules, err := exec.Command("nft", "list chain "+chain).Output()

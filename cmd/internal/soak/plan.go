@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,12 +110,16 @@ func (s *soak) inject(ctx context.Context, p step) error {
 	if err := s.awaitRecovery(ctx); err != nil {
 		return err
 	}
+	if p.kind.isPartial() { // an alarm that stays would need an operator, and would hide the next fault
+		s.violated(s.await(ctx, recoveryLimit, `"All is well"`, s.checkWell))
+	}
+	s.violated(s.checkJobs(ctx))
 	s.logf("  recovered after %.1fs; %s took %.0fs", time.Since(ended).Seconds(), p.kind.name, time.Since(began).Seconds())
 	lost, err := os.ReadFile(s.Path(lostFile))
 	if f.harmless {
 		s.violated(checkLosses(string(lost)))
 	}
-	return err
+	return cmp.Or(err, context.Cause(ctx)) // or the next fault would be blamed for a violation
 }
 
 // cause causes a fault and ends it, and counts it if it had an effect.

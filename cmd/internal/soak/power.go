@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"lock_gulmd/fence/agent"
 )
@@ -18,6 +20,13 @@ const agentMetadata = `<?xml version="1.0" ?>
 <actions><action name="on"/><action name="off"/><action name="status"/><action name="metadata"/></actions>
 </resource-agent>
 `
+
+// routeFile exists on a machine that cannot reach the PDU, and contains one of the two symptoms.
+const (
+	routeFile    = "/run/no-fence-route"
+	routeRefused = "no route to host"
+	routeSilent  = "connection timed out"
+)
 
 // agentMain is the fence agent. It sends "ACTION PORT" to the power switch, which answers with the exit status.
 func agentMain(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
@@ -40,6 +49,12 @@ func agentMain(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
 }
 
 func askSwitch(socket, action, port string) (code int, err error) {
+	if symptom, err := os.ReadFile(routeFile); err == nil {
+		if string(symptom) == routeSilent {
+			time.Sleep(2 * agentTimeout)
+		}
+		return 0, fmt.Errorf("connect to the PDU: %s", symptom)
+	}
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		return 0, err

@@ -111,5 +111,5 @@ func checkLosses(lost string) error {
 	if lost == "" {
 		return nil
 	}
-	return fmt.Errorf("applications were cancelled although two lock servers were healthy: %s", strings.ReplaceAll(strings.TrimSpace(lost), "\n", ", "))
+	return fmt.Errorf("applications were cancelled by a fault that should be harmless: %s", strings.ReplaceAll(strings.TrimSpace(lost), "\n", ", "))
 }

@@ -31,6 +31,11 @@ ip route add blackhole 10.0.0.0/16
 echo 1 >/proc/sys/net/ipv4/ip_forward
 nft 'add table ip soak; add chain ip soak through { type filter hook forward priority 0; }'
 
+# delay.go sends packets on a detour through an interface. Those that return from it, and the operator's, go directly.
+echo 0 | tee /proc/sys/net/ipv4/conf/all/rp_filter >/proc/sys/net/ipv4/conf/default/rp_filter
+ip rule add pref 10 iif delay table main
+ip rule add pref 11 iif lo table main
+
 # Real machines do not compete for CPUs with other work, or with their lock servers, which choose this priority.
 renice -n -10 -p $$ >/dev/null || echo "running with normal priority"
 "$@" || exit

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"slices"
-	"strconv"
 	"time"
 
 	"lock_gulmd/cmd/internal/localcluster"
@@ -62,8 +60,8 @@ func (v *service) launch() error {
 	}
 	v.starts++
 	v.writer = fmt.Sprintf("%s.%d", v.name(), v.starts)
-	cmd := exec.Command("nsenter", append([]string{"--target", strconv.Itoa(v.m.init.Pid()), "--net", "--mount", "--"}, v.template.Args...)...)
-	cmd.Env = slices.Concat(v.template.Env, []string{writerVariable + "=" + v.writer})
+	cmd := v.m.enter(context.Background(), v.template)
+	cmd.Env = append(cmd.Env, writerVariable+"="+v.writer)
 	if v.log != nil {
 		cmd.Stdout, cmd.Stderr = v.log.w, v.log.w
 	}

@@ -25,8 +25,9 @@ func (s *soak) setUp(socket string) error {
 	for _, m := range s.members() {
 		args = append(args, m.description()...)
 	}
-	if !s.combined() {
-		args = append(args, "--server-only", strings.Join(s.Servers, ","))
+	serverOnly := slices.DeleteFunc(slices.Clone(s.Servers), func(name string) bool { return s.machines[name].isNode() })
+	if len(serverOnly) > 0 {
+		args = append(args, "--server-only", strings.Join(serverOnly, ","))
 	}
 	if err := errors.Join(os.RemoveAll(s.ConfigDir()), run(args...)); err != nil {
 		return err
@@ -59,6 +60,9 @@ func (s *soak) named(names []string) (machines []*machine) {
 
 // description returns the machine as "init" and "server add" take it.
 func (m *machine) description() []string {
+	if m.isWitness() {
+		return []string{m.Name, m.IP}
+	}
 	return []string{m.Name, m.IP, "--fence", "pdu", "port=" + m.Name}
 }
 

@@ -154,8 +154,11 @@ func (s *soak) exercise(ctx context.Context) error {
 	if _, err := s.tool(ctx, "fence", "rehearse"); err != nil {
 		return err
 	}
-	// Without this, a status that never says so would pass watchStatus.
+	// Without these, a status that never says so would pass all checks.
 	if err := s.await(ctx, recoveryLimit, `"All is well"`, s.checkWell); err != nil {
+		return err
+	}
+	if err := s.await(ctx, recoveryLimit, "the status to promise a spare server", s.checkSpare); err != nil {
 		return err
 	}
 	s.background.Go(func() { s.fail(s.watchStatus(ctx)) })

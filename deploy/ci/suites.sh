@@ -33,8 +33,9 @@ simulation   30m  simulated clusters and node daemons, more schedules
 benchmarks   20m  every benchmark once
 install      15m  go install and go get from a git URL
 demo         10m  both stories of the demo
-soak/combined  60m  real processes under load and every kind of fault, in the layout of the quick start
-soak/dedicated 60m  the same with dedicated lock servers
+soak/combined  75m  real processes under load and every kind of fault, in the layout of the quick start
+soak/dedicated 75m  the same with dedicated lock servers
+soak/witness   75m  the same with two nodes and a witness
 $(sed -n 's|^story_\([a-z]*\)() { # |procedures/\1 15m |p' deploy/ci/procedures/*.sh)
 $(story_rows)"
 

@@ -128,3 +128,48 @@ func TestFence_WaitsUntilItsDeviceIsFree(t *testing.T) {
 		}
 	})
 }
+
+// TestReserve_YieldsToAFence: the other machine has left the device before the fence gets it, and tests it again afterwards.
+func TestReserve_YieldsToAFence(t *testing.T) {
+	for _, urgent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r, tested := &Runner{}, 0
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				_ = r.Reserve(t.Context(), Plan{Urgent: urgent}, step("x", "fence_x"), func(ctx context.Context) {
+					if pause(ctx, time.Minute) == nil {
+						tested++
+					}
+					time.Sleep(time.Millisecond)
+				})
+			})
+			synctest.Wait()
+			wg.Go(func() { _ = r.whenIdle(t.Context(), "device x", func(context.Context) {}) })
+			time.Sleep(time.Second)
+			began := time.Now()
+			_ = r.asFence(t.Context(), "device x", func(context.Context) {})
+			waited := time.Since(began)
+			if wg.Wait(); waited != time.Millisecond || tested != 1 {
+				t.Errorf("urgent %v: the fence waited for %v, and %d tests were completed", urgent, waited, tested)
+			}
+		})
+	}
+}
+
+func TestReserve_OnlyUrgentGoesBeforeRehearsals(t *testing.T) {
+	for _, urgent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r, began := &Runner{}, time.Now()
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			wg.Go(func() {
+				_ = r.whenIdle(t.Context(), "device x", func(ctx context.Context) { _ = pause(ctx, time.Minute) })
+			})
+			synctest.Wait()
+			err := r.Reserve(t.Context(), Plan{Urgent: urgent}, step("x", "fence_x"), func(context.Context) {})
+			if waited := time.Since(began); err != nil || (waited < time.Minute) != urgent {
+				t.Errorf("urgent %v: waited for %v: %v", urgent, waited, err)
+			}
+		})
+	}
+}

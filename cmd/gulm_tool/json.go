@@ -41,7 +41,7 @@ type statusJSON struct {
 	// Problems are what is wrong and what to do, the worst first, as in the console; at least one, which says
 	// so if all is well.
 	Problems []diagnosis.Problem `json:"problems"`
-	// Notices are absent nodes and configuration warnings that may be intended. They do not fail --check.
+	// Notices are absent nodes, unreachable fence devices and configuration warnings that may be intended. They do not fail --check.
 	Notices []diagnosis.Notice `json:"notices"`
 	// Quorate: a master serves with quorum.
 	Quorate bool `json:"quorate"`

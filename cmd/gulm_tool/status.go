@@ -40,7 +40,7 @@ Exit status:
   1  a standby has a master that is unreachable from this host; with --check: any problem not in 3 or 6
   2  usage or configuration error
   3  there is no master, or it is granting no locks
-  6  there is a master, but a lock server is missing or disagrees with the others`,
+  6  there is a master, but a lock server is missing, slow or cut off, or disagrees with the others`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := askServers(cmd.Context(), env, args)
@@ -195,7 +195,7 @@ func (v *view) printProblems(w io.Writer) {
 
 // spareServer and spareNode are the columns that a narrow terminal does not have, the least important first.
 var (
-	spareServer = []string{"TERM", "COMMIT", "QUORUM", "APPLIED", "UPTIME", certificateColumn, "VERSION"}
+	spareServer = []string{"TERM", "COMMIT", "QUORUM", "APPLIED", "RTT", "SYNC", "UPTIME", certificateColumn, "VERSION"}
 	spareNode   = []string{"INCARNATION", "SESSIONS", "LAST BEAT", certificateColumn, "SINCE"}
 )
 
@@ -230,7 +230,24 @@ func (v *view) serverRows() [][]string {
 			tool.Line(s.GetVersion()), note,
 		})
 	}
-	return withCertificates(rows, ends)
+	return v.withLatencies(withCertificates(rows, ends))
+}
+
+// withLatencies adds two columns before the notes of the servers, unless none of them reports a latency.
+func (v *view) withLatencies(rows [][]string) [][]string {
+	cells, known := [][]string{{"SYNC", "RTT"}}, false
+	for i := range v.Answers {
+		disk, network := v.Latency(&v.Answers[i])
+		known = known || disk+network > 0
+		cells = append(cells, []string{diagnosis.LatencyText(disk), diagnosis.LatencyText(network)})
+	}
+	if !known {
+		return rows
+	}
+	for i, row := range rows {
+		rows[i] = slices.Insert(row, len(row)-1, cells[i]...)
+	}
+	return rows
 }
 
 // differingFiles says in which settings the configuration files of a server differ from the cluster's

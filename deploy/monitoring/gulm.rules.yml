@@ -116,6 +116,21 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync (99th percentile)"
           action: "move the data directory to a disk of its own"
+      # Three quarters of the limit, to warn before gulm_tool status does. Above the limit GulmDegraded follows.
+      - alert: GulmDiskLatencyHigh
+        expr: gulm_disk_latency_seconds > 0.75 * gulm_latency_limit_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A sync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}, which leaves little time for a failover"
+          action: "reduce the load on its disk, or raise the expiry time"
+      - alert: GulmNetworkLatencyHigh
+        expr: max by (cluster, peer) (gulm_network_latency_seconds > ignoring (peer) group_left 0.75 * gulm_latency_limit_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A round trip from the master to {{ $labels.peer }} takes {{ $value | humanizeDuration }}, which leaves little time for a failover"
+          action: "reduce the load on the network, or raise the expiry time"
       # Renewals are due 30 days before the end, so this one has failed. A server may still know an old
       # certificate of a node that another one has seen renewed: the latest counts.
       - alert: GulmCertificateExpiresSoon

@@ -228,3 +228,28 @@ tests:
             exp_annotations: {summary: "The cluster is degraded: unknown", action: gulm_tool status}
           - exp_labels: {cluster: c, kind: server_down, severity: warning}
             exp_annotations: {summary: "The cluster is degraded: server_down", action: gulm_tool status}
+
+  - name: a latency near its limit alerts if it lasts
+    interval: 1m
+    input_series:
+      - {series: 'gulm_latency_limit_seconds{cluster="farm7",instance="lk1"}', values: '0.1x30'}
+      - {series: 'gulm_disk_latency_seconds{cluster="farm7",instance="lk1"}', values: '0.07x7 2x1 0.07x4 0.08x15'}
+      - {series: 'gulm_network_latency_seconds{cluster="farm7",instance="lk1",peer="lk2"}', values: '0.07x7 2x1 0.07x4 0.08x15'}
+      - {series: 'gulm_network_latency_seconds{cluster="farm7",instance="lk1",peer="lk3"}', values: '0.001x30'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: GulmDiskLatencyHigh}
+      - {eval_time: 9m, alertname: GulmNetworkLatencyHigh}
+      - eval_time: 25m
+        alertname: GulmDiskLatencyHigh
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: farm7, instance: lk1}
+            exp_annotations:
+              summary: "A sync on lk1 takes 80ms, which leaves little time for a failover"
+              action: "reduce the load on its disk, or raise the expiry time"
+      - eval_time: 25m
+        alertname: GulmNetworkLatencyHigh
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: farm7, peer: lk2}
+            exp_annotations:
+              summary: "A round trip from the master to lk2 takes 80ms, which leaves little time for a failover"
+              action: "reduce the load on the network, or raise the expiry time"

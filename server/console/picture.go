@@ -32,7 +32,7 @@ type Picture struct {
 	Quorum int    `json:"quorum"`
 	// Present is how many lock servers take part, or only answer while there is no master.
 	Present int `json:"present"`
-	// Spare is how many more may fail before no lock is granted.
+	// Spare is how many more may fail without harm.
 	Spare    int                 `json:"spare"`
 	Problems []diagnosis.Problem `json:"problems"`
 	Notices  []diagnosis.Notice  `json:"notices"`
@@ -61,6 +61,9 @@ type Server struct {
 	Note      string `json:"note"`
 	UpSinceMs int64  `json:"up_since_ms"`
 	Version   string `json:"version"`
+	// Disk and Network are its latencies as text, empty if unknown.
+	Disk    string `json:"disk"`
+	Network string `json:"network"`
 }
 
 // Node is one machine that uses locks.
@@ -148,6 +151,8 @@ func servers(c *diagnosis.Cluster, p *Picture) (out []Server) {
 	for i := range c.Answers {
 		a := &c.Answers[i]
 		s := Server{Name: a.Name, Address: a.Address, Bad: slices.Contains(missing, a) || c.Serving == nil}
+		disk, network := c.Latency(a)
+		s.Disk, s.Network = latency(disk), latency(network)
 		known := c.Reported(a.Name)
 		switch {
 		case a.Status != nil:
@@ -173,6 +178,13 @@ func servers(c *diagnosis.Cluster, p *Picture) (out []Server) {
 		out = append(out, s)
 	}
 	return out
+}
+
+func latency(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return diagnosis.LatencyText(d)
 }
 
 // nodes describes the machines that use locks or did, those with trouble first. Lock servers that do nothing else are left out.

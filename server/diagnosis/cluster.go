@@ -194,12 +194,24 @@ func (c *Cluster) Missing() []*Answer {
 	return out
 }
 
-// Spare returns how many lock servers may still fail before no lock is granted.
+// Impaired returns the lock servers that take part, but on which a failover cannot rely: they are slow or stay
+// behind, or others cannot connect to them.
+func (c *Cluster) Impaired() (names []string) {
+	records := ofKind(c.Waits(), KindDiskSlow, KindNetworkSlow, KindLagging, KindClientPort)
+	for _, a := range c.Answers {
+		if slices.ContainsFunc(records, func(w *gulmv1.Wait) bool { return w.GetServer() == a.Name }) && c.takesPart(&a) {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// Spare returns how many lock servers may still fail without harm. Impaired ones do not count.
 func (c *Cluster) Spare() int {
 	if c.Serving == nil {
 		return 0
 	}
-	return max(0, len(c.Answers)-len(c.Missing())-c.Quorum())
+	return max(0, len(c.Answers)-len(c.Missing())-len(c.Impaired())-c.Quorum())
 }
 
 // Refusals returns why servers refuse each other, as all of them report it. They report it for some

@@ -17,14 +17,18 @@ const (
 	noticeLoggedOut     = "node_logged_out"
 	noticeNeverLoggedIn = "node_never_logged_in"
 	noticeConfiguration = "configuration"
+
+	noticeDeviceUnreachable = "fence_device_unreachable"
+	noticeDeviceUnknown     = "fence_device_unknown"
 )
 
 // NoticeKinds returns the kinds of notices. They are labels of metrics, so they are never renamed.
 func NoticeKinds() []string {
-	return []string{noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration}
+	return []string{noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown}
 }
 
-// Notices returns the nodes that are absent without a failure, then the configuration warnings. It is never nil.
+// Notices returns the nodes that are absent without a failure, the lock servers that are not known to reach a fence
+// device, and the configuration warnings. It is never nil.
 func (c *Cluster) Notices() []Notice {
 	all, nodes := []Notice{}, c.census()
 	if names := nodes[loggedOut]; len(names) > 0 {
@@ -33,6 +37,7 @@ func (c *Cluster) Notices() []Notice {
 	if names := nodes[neverLoggedIn]; len(names) > 0 {
 		all = append(all, Notice{noticeNeverLoggedIn, "Nodes that have never logged in: " + list(names, "and") + ".", names})
 	}
+	all = append(all, c.deviceNotices()...)
 	return append(all, c.configurationWarnings()...)
 }
 

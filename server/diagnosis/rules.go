@@ -44,6 +44,9 @@ const (
 	ackCommand   = "gulm_tool ack {node}"
 )
 
+// noSpare is the effect of a slow lock server.
+const noSpare = "A failover may take so long that nodes lose their locks, so this server is not counted as a spare."
+
 // Steps that several rules share.
 var (
 	whyItExits   = Step{Text: "If it exits again, check its log", Command: logCommand}
@@ -148,6 +151,14 @@ var rules = map[Kind]rule{
 		level: Warning, service: NotRedundant, what: "The disk of lock server {server} is full", remedy: "free space there",
 		effect: "The server does not count towards quorum until then, and resumes automatically.",
 	},
+	KindDiskSlow: {
+		level: Warning, service: NotRedundant, what: "The disk of lock server {server} is slow",
+		remedy: "reduce its load or use a faster one, or raise the expiry time", effect: noSpare,
+	},
+	KindNetworkSlow: {
+		level: Warning, service: NotRedundant, what: "The network between the master and lock server {server} is slow",
+		remedy: "reduce its load, or raise the expiry time", effect: noSpare,
+	},
 	KindServerNotReady: {
 		level: Handled, service: NotRedundant, what: "{servers} not ready yet", remedy: "wait",
 		steps: electionLogs,
@@ -190,7 +201,9 @@ var rules = map[Kind]rule{
 		steps:  []Step{{Text: "On {server}, list the faults", Command: "lock_gulmd --check"}, {Text: "To apply changed settings", Command: "systemctl restart lock_gulmd"}},
 	},
 	KindClientPort: {
-		level: Warning, what: "The client port of lock server {server} is unreachable", remedy: "check the firewalls and the network between the lock servers",
+		level: Warning, service: NotRedundant, what: "The client port of lock server {server} is unreachable",
+		remedy: "check the firewalls and the MTU between the lock servers",
+		effect: "Established connections may still work, but a failover needs new ones, so this server is not counted as a spare.",
 	},
 	KindPathDown: {level: Warning, what: "A redundant network is down", remedy: "repair it before the other one fails"},
 
@@ -284,6 +297,11 @@ var rules = map[Kind]rule{
 	KindFenceDevice: {
 		level: Warning, what: "Fence devices of {nodes} do not work", remedy: "repair them before a node fails",
 		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "Show the device errors", Command: "gulm_tool fence list"}},
+	},
+	KindFenceNotRedundant: {
+		level: Warning, what: "Too few lock servers reach the fence devices", remedy: "give every lock server the agents and a route to the devices",
+		effect: "Without a lock server that can fence it, the locks of a failed node stay retained.",
+		steps:  []Step{{Text: "Test the devices from every lock server", Command: "gulm_tool fence rehearse"}},
 	},
 	KindSharedOutlet: {
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",

@@ -153,6 +153,9 @@ func (c *Cluster) hasOutlivedServer(name string) bool {
 // redundancy says how many lock servers take part, and how many more may fail.
 func (c *Cluster) redundancy() []string {
 	spare := "One more failure loses quorum"
+	if len(c.Answers)-len(c.Missing()) > c.Quorum() {
+		spare = "After one more failure, quorum would depend on a slow or unreachable server"
+	}
 	if n := c.Spare(); n > 0 {
 		spare = "Quorum survives " + Count(n, "more failure", "more failures")
 	}

@@ -9,7 +9,7 @@ import (
 // isSecondHand reports whether the best answer's record is about the disk of another server that has answered itself.
 func (c *Cluster) isSecondHand(w *gulmv1.Wait) bool {
 	kind := Kind(w.GetKind())
-	return (kind == KindDiskLow || kind == KindDiskFull) && slices.ContainsFunc(c.Answers, func(a Answer) bool {
+	return (kind == KindDiskLow || kind == KindDiskFull || kind == KindDiskSlow) && slices.ContainsFunc(c.Answers, func(a Answer) bool {
 		return a.Name == w.GetServer() && a.Status != nil && a.Status != c.Best
 	})
 }

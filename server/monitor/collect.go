@@ -18,7 +18,7 @@ func gauge(name, help string, labels ...string) *prometheus.Desc {
 var (
 	buildInfo       = gauge("build_info", "Version of this server, always 1.", "version", "server", "log_store")
 	serverRole      = gauge("server_role", "1 for the role that this server has, 0 for the others.", "role")
-	spareServers    = gauge("failure_tolerance", "Lock servers that may fail before locks stop. Master only.")
+	spareServers    = gauge("failure_tolerance", "Lock servers that may fail before locks stop; slow and unreachable ones are no spares. Master only.")
 	servers         = gauge("servers_configured", "Lock servers in the configuration.")
 	term            = gauge("term", "Current Raft term of this server.")
 	commitIndex     = gauge("log_commit_index", "Newest log entry that a majority has on disk.")
@@ -32,6 +32,7 @@ var (
 // serverGauges are all of them.
 var serverGauges = []*prometheus.Desc{
 	buildInfo, serverRole, spareServers, servers, term, commitIndex, appliedIndex, dataFree, certificateEnds, connections, problems, notices,
+	diskLatency, networkLatency, latencyLimit, deviceReachable,
 }
 
 // Describe implements prometheus.Collector.
@@ -79,6 +80,7 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 	out <- value(connections, float64(m.cfg.Connections()), "core")
 	out <- value(connections, float64(m.cfg.Replica.Connections()), "raft")
 	m.collectCertificates(out)
+	m.collectLatencies(out)
 
 	m.refresh()
 	for _, x := range slices.Concat(*m.numbers.Load(), *m.problems.Load()) {
@@ -106,7 +108,6 @@ func (m *Monitor) readState() *[]prometheus.Metric {
 	r := &reader{state: m.cfg.Machine.Clone(), cluster: m.cfg.Cluster(), metrics: m.cfg.Metrics}
 	r.readAll()
 	if m.cfg.Master.Serving() {
-		r.add(spareServers, float64(m.cfg.Master.Spare(master.ServersAway(r.state))))
 		r.readProbes(m.cfg.Master.FailingProbes())
 	}
 	return &r.out

@@ -12,7 +12,7 @@ import (
 var problems = gauge("problems",
 	"Problems that gulm_tool status lists, as this server sees the cluster. The level is handled, warning or stopped.", "kind", "level")
 
-var notices = gauge("notices", "Absent nodes and configuration warnings that gulm_tool status lists, but that may be intended.", "kind")
+var notices = gauge("notices", "Absent nodes, unreachable fence devices and configuration warnings that gulm_tool status lists, but that may be intended.", "kind")
 
 // askLimit bounds the wait for other servers. It is below readLimit, so that a silent one does not make a scrape stale.
 const askLimit = readLimit * 3 / 4
@@ -21,6 +21,7 @@ const askLimit = readLimit * 3 / 4
 func (m *Monitor) readProblems() *[]prometheus.Metric {
 	var out []prometheus.Metric
 	if m.cfg.Answers == nil {
+		out = m.readServers(diagnosis.New(nil))
 		return &out
 	}
 	type series struct {
@@ -36,6 +37,7 @@ func (m *Monitor) readProblems() *[]prometheus.Metric {
 	ctx, cancel := context.WithTimeout(context.Background(), askLimit)
 	defer cancel()
 	cluster := diagnosis.New(m.cfg.Answers(ctx))
+	out = m.readServers(cluster)
 	for _, p := range cluster.All(time.Now()) {
 		counts[series{p.Kind, p.Level}]++
 	}

@@ -190,10 +190,11 @@ function drawHour(p) {
 const table = (heads, rows) => add('table', {}, add('thead', {}, add('tr', {}, heads.map(h => add('th', {scope: 'col', class: h.startsWith('#') ? 'number' : undefined}, h.replace('#', ''))))), add('tbody', {}, rows));
 
 function drawServers(p) {
-  show($('servers').lastElementChild, table(['Server', 'State', 'Uptime'], p.servers.map(s => add('tr', {},
+  show($('servers').lastElementChild, table(['Server', 'State', 'Uptime', 'Latency'], p.servers.map(s => add('tr', {},
     add('th', {scope: 'row'}, s.name, add('small', {}, s.address.replace(/:\d+$/, ''))),
     add('td', {}, add('span', {class: !s.bad ? undefined : p.master ? 'poor' : 'bad'}, s.state), s.note ? add('small', {}, s.note) : null),
-    add('td', {}, since(s.up_since_ms) || '–')))));
+    add('td', {}, since(s.up_since_ms) || '–'),
+    add('td', {}, s.disk ? `disk ${s.disk}` : '–', s.network ? add('small', {}, `network ${s.network}`) : null)))));
 }
 
 const MAX_NODES = 50;

@@ -17,7 +17,7 @@ import (
 // mereAlarms are the kinds for which nothing waits.
 var mereAlarms = []diagnosis.Kind{
 	diagnosis.KindFenceNoReboot, diagnosis.KindSharedOutlet, diagnosis.KindLogDropped, diagnosis.KindNodeLog,
-	diagnosis.KindServerSettings, diagnosis.KindNodeSettings,
+	diagnosis.KindServerSettings, diagnosis.KindNodeSettings, diagnosis.KindFenceNotRedundant,
 }
 
 // Scope says what a status leaves out.
@@ -66,6 +66,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 	reply.UnusedLocks = min(m.cfg.Master.UnusedLocks(), reply.GetLocks()) // the nodes may have unlocked some since
 	if !scope.Brief {
 		m.addCluster(reply)
+		m.addFenceAccess(reply)
 	}
 	for _, w := range m.serverWaits(s) {
 		if !scope.Brief || w.GetServer() == m.cfg.Server {
@@ -142,9 +143,11 @@ func (m *Model) serverStatus(s replica.Status, left []string) []*gulmv1.ServerSt
 	}
 
 	var out []*gulmv1.ServerStatus
+	latencies := m.cfg.Replica.Latencies()
 	for _, server := range m.cfg.Cluster().Servers() {
 		address, _ := m.cfg.Addresses.Core(server)
 		x := &gulmv1.ServerStatus{Name: server.Name, Address: address, LastContactMs: -1, NoVote: s.Leading && !votes[server.Name]}
+		x.DiskLatencyUs, x.NetworkLatencyUs = latencies[server.Name].Disk.Microseconds(), latencies[server.Name].Network.Microseconds()
 
 		// Only the master hears of all servers; a standby hears of the master.
 		contact, known := contacts[server.Name]

@@ -67,6 +67,7 @@ type Machine interface {
 type Replica interface {
 	Status() replica.Status
 	CutOff(server string) []string
+	Latencies() map[string]replica.Latency
 	Moving() []replica.Peer
 	LogSize() (size, limit uint64)
 }
@@ -116,6 +117,7 @@ type failures interface {
 
 // fencing knows what delays a fence, or the login after it.
 type fencing interface {
+	FenceAccess() []master.FenceAccess
 	Refine(fence.Plan) fence.Plan
 	QuorumWithout(node string, away []string) bool
 	PowerOnSettlesIn(*state.State, *member.Node) time.Duration
@@ -127,6 +129,7 @@ type Model struct {
 	cfg        Config
 	started    time.Time
 	history    waitHistory
+	slowness   slowness
 	rejections rejections
 }
 

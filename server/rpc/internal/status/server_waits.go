@@ -40,6 +40,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	}
 	out = append(out, waitForServers(s, time.Now())...)
 	out = append(out, waitForSpace(s)...)
+	out = append(out, m.slowness.waits(m.cfg.Replica.Latencies(), diagnosis.LatencyLimit(m.cfg.Cluster().Expiry()))...)
 	for _, p := range s.Peers {
 		if from := m.cfg.Replica.CutOff(p.Name); len(from) > 0 {
 			text := fmt.Sprintf("the client port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))

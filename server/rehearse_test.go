@@ -1,0 +1,148 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/fence/sim"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/gulmtest"
+)
+
+func (w *world) hasNotice(text string) bool {
+	return slices.ContainsFunc(w.Diagnose().Notices(), func(n diagnosis.Notice) bool { return strings.Contains(n.Text, text) })
+}
+
+// TestRehearsal_serverWithoutRoute: the verdict is the same whether or not the master is among those without a route.
+func TestRehearsal_serverWithoutRoute(t *testing.T) {
+	for name, test := range map[string]struct {
+		without      []int // 0 is the master
+		fenceServers bool
+		want         diagnosis.Kind
+	}{
+		"master":                  {without: []int{0}},
+		"standby":                 {without: []int{1}},
+		"master and standby":      {without: []int{0, 1}, want: diagnosis.KindFenceNotRedundant},
+		"standbys":                {without: []int{1, 2}, want: diagnosis.KindFenceNotRedundant},
+		"all":                     {without: []int{0, 1, 2}, want: diagnosis.KindFenceDevice},
+		"master, fenced servers":  {without: []int{0}, fenceServers: true, want: diagnosis.KindFenceNotRedundant},
+		"standby, fenced servers": {without: []int{1}, fenceServers: true, want: diagnosis.KindFenceNotRedundant},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{FenceServers: test.fenceServers}, func(t *testing.T, w *world) {
+				servers := append([]string{w.Master()}, w.others(w.Master())...)
+				for _, i := range test.without {
+					w.SetFenceRoute(servers[i], false)
+				}
+				w.boot("n1")
+				time.Sleep(firstRehearse + expiry)
+				if p := w.headline(); p.Kind != test.want {
+					t.Errorf("status says %q", p.Title)
+				}
+				if w.trusted("n1") != (len(test.without) < len(servers)) {
+					t.Errorf("ledger has %+v", w.member("n1").Ledger.Outlets)
+				}
+				reply, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{})
+				alarm := slices.ContainsFunc(reply.GetOutlets(), func(x *gulmv1.FenceRehearsal) bool { return x.GetAlarm() != "" })
+				if err != nil || alarm != (test.want != "") {
+					t.Errorf("rehearsal: %v, %v", reply, err)
+				}
+
+				series := w.scrape(w.Master())
+				for i, s := range servers {
+					cut, named := slices.Contains(test.without, i), w.hasNotice(s+" cannot reach fence device switch")
+					v, ok := series[fmt.Sprintf(`gulm_fence_device_reachable{device="switch",server=%q}`, s)]
+					if named != cut || !ok || (v == 0) != cut {
+						t.Errorf("%s: named %v, metric %v %v", s, named, v, ok)
+					}
+					w.SetFenceRoute(s, true)
+				}
+				if _, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{}); err != nil || w.hasNotice("fence device") {
+					t.Errorf("after the repair: %v, %v", w.Diagnose().Notices(), err)
+				}
+				w.checkHeadline("", diagnosis.Well)
+			})
+		})
+	}
+}
+
+func TestRehearsal_absentServerIsAskedWhenItReturns(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		standby := w.others(w.Master())[0]
+		is := func(state string) func() bool {
+			return func() bool {
+				time.Sleep(time.Second)
+				devices := w.Diagnose().Reported(standby).GetFenceDevices()
+				return len(devices) == 1 && devices[0].GetState() == state
+			}
+		}
+		w.KillServer(standby)
+		w.boot("n1")
+		w.Await(2*firstRehearse, "an unknown state", is(diagnosis.DeviceUnknown))
+		w.StartServer(standby)
+		w.Await(2*firstRehearse, "its rehearsal", is(diagnosis.DeviceReachable))
+	})
+}
+
+// busySwitch answers only a rehearsal that may ping sbd. Any other keeps a session until shortly after it is cancelled.
+type busySwitch struct {
+	sim.Switch
+	queue    fence.Runner
+	sessions atomic.Int32
+}
+
+func (s *busySwitch) Reserve(ctx context.Context, plan fence.Plan, step fence.Step, use func(context.Context)) error {
+	return s.queue.Reserve(ctx, plan, step, use)
+}
+
+func (s *busySwitch) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.Sighting)) error {
+	if plan.LoggedIn {
+		return s.Switch.Rehearse(ctx, plan, seen)
+	}
+	s.sessions.Add(1)
+	defer s.sessions.Add(-1)
+	timing.Sleep(ctx, time.Hour)
+	time.Sleep(10 * time.Millisecond)
+	return ctx.Err()
+}
+
+// TestRehearsal_standbyLeavesTheDevice: one standby at a time has a session, and gives it up for a fence or when it loses the master.
+func TestRehearsal_standbyLeavesTheDevice(t *testing.T) {
+	device := &busySwitch{}
+	bubble(t, gulmtest.ClusterOptions{Fencer: device}, func(t *testing.T, w *world) {
+		want := func(when string, sessions int32) {
+			if n := device.sessions.Load(); n != sessions {
+				t.Errorf("%s: %d sessions, want %d", when, n, sessions)
+			}
+		}
+		w.boot("n1")
+		w.boot("n2")
+		time.Sleep(firstRehearse + expiry)
+		want("at first", 1)
+		if !w.trusted("n1") || !w.trusted("n2") {
+			t.Error("the ledger waits for a standby")
+		}
+
+		plan, _ := w.Config.FencePlan("n1")
+		plan.Urgent = true
+		began := time.Now()
+		err := device.Reserve(t.Context(), plan, plan.Methods[0].Steps[0], func(context.Context) { want("for a fence", 0) })
+		if took := time.Since(began); err != nil || took > 50*time.Millisecond {
+			t.Errorf("the device was free after %v: %v", took, err)
+		}
+		time.Sleep(2 * time.Second)
+		want("after the fence", 1)
+
+		w.PowerOffServer(w.Master())
+		time.Sleep(expiry / 2)
+		want("without that master", 0)
+	})
+}

@@ -1,0 +1,100 @@
+package server_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/gulmtest"
+)
+
+// TestSpare_ImpairedServerIsNone: the cluster is idle, and the alarm ends with its cause.
+func TestSpare_ImpairedServerIsNone(t *testing.T) {
+	slow := diagnosis.LatencyLimit(expiry) * 3 / 2
+	for kind, impair := range map[diagnosis.Kind]func(*world, string){
+		diagnosis.KindDiskSlow:    func(w *world, s string) { w.SetSyncTime(s, slow) },
+		diagnosis.KindNetworkSlow: func(w *world, s string) { w.Net.SetRoundTrip(slow, s) },
+		diagnosis.KindClientPort:  func(w *world, s string) { w.Net.BlockNewConnections(s) },
+	} {
+		for i, role := range []string{"master", "standby"} {
+			t.Run(string(kind)+" of "+role, func(t *testing.T) {
+				bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+					check := func(kind diagnosis.Kind, level diagnosis.Level, spare int) {
+						t.Helper()
+						time.Sleep(3 * expiry)
+						w.checkHeadline(kind, level)
+						if n, metric := w.Diagnose().Spare(), w.scrape(w.Master())["gulm_failure_tolerance"]; n != spare || metric != float64(spare) {
+							t.Errorf("%d spares, %v in the metric, want %d", n, metric, spare)
+						}
+					}
+					time.Sleep(expiry)
+					server := slices.Insert(w.others(w.Master()), 0, w.Master())[i]
+					impair(w, server)
+					check(kind, diagnosis.Warning, 0)
+					w.SetSyncTime(server, 0)
+					w.Net.RepairUplinks()
+					check("", diagnosis.Well, 1)
+				})
+			})
+		}
+	}
+}
+
+func TestSpare_OneSlowSyncIsNoAlarm(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		time.Sleep(expiry)
+		standby := w.others(w.Master())[0]
+		w.SetSyncTime(standby, 2*time.Second)
+		time.Sleep(time.Second)
+		w.SetSyncTime(standby, 0)
+		for range 12 {
+			time.Sleep(time.Second)
+			w.checkHeadline("", diagnosis.Well)
+		}
+	})
+}
+
+// TestSpare_FailoverBelowTheLimitIsHarmless has all disks and all links just below the limit.
+func TestSpare_FailoverBelowTheLimitIsHarmless(t *testing.T) {
+	latency := diagnosis.LatencyLimit(expiry) * 95 / 100
+	for how, stop := range map[string]func(*world){
+		"power loss": func(w *world) { w.PowerOffServer(w.Master()) },
+		"crash":      func(w *world) { w.KillServer(w.Master()) },
+		"shutdown": func(w *world) {
+			if err := w.ShutdownServer(w.t.Context(), w.Master(), false); err != nil {
+				w.t.Error(err)
+			}
+		},
+	} {
+		for seed := range shorter(10) {
+			t.Run(fmt.Sprint(how, " ", seed), func(t *testing.T) {
+				seeded(t, uint64(seed), gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+					n1 := w.boot("n1")
+					n1.take("r", client.EX)
+					w.Net.SetRoundTrip(latency)
+					for _, s := range w.servers() {
+						w.SetSyncTime(s, latency)
+					}
+					time.Sleep(2*expiry + time.Duration(seed)*150*time.Millisecond)
+					w.checkHeadline("", diagnosis.Well)
+					series := w.scrape(w.Master())
+					for _, name := range []string{"gulm_disk_latency_seconds", fmt.Sprintf("gulm_network_latency_seconds{peer=%q}", w.others(w.Master())[0])} {
+						if v := series[name]; v < 0.9*latency.Seconds() || v > series["gulm_latency_limit_seconds"] {
+							t.Errorf("%s = %v", name, v)
+						}
+					}
+
+					stop(w)
+					time.Sleep(2 * expiry)
+					if lost := n1.received(client.EventLost); len(lost) > 0 {
+						t.Fatalf("the node has lost its locks: %v", lost)
+					}
+					w.checkNoneExpired()
+				})
+			})
+		}
+	}
+}

@@ -138,6 +138,8 @@ type Plan struct {
 	// Watchdog is the timeout of the armed watchdog that the node reported at login;
 	// 0 if it reported none. Then no method that relies on the node's watchdog is run.
 	Watchdog time.Duration
+	// WatchdogWithdrawn tells a rehearsal that Watchdog is 0 for a pause of fencing, which is no fault.
+	WatchdogWithdrawn bool
 	// Expiry is the longest expiry time that the node was given at login, for the
 	// same methods.
 	Expiry time.Duration

@@ -94,6 +94,8 @@ func (rd *round) rehearseStep(ctx context.Context, method string, s Step) Sighti
 			return faulty(err.Error())
 		}
 		return untested("fence_command cannot be run without fencing")
+	case s.needsWatchdog() && rd.plan.WatchdogWithdrawn:
+		return untested("the node has withdrawn its watchdog for a pause of fencing")
 	case s.needsWatchdog() && rd.plan.LoggedIn && rd.plan.Watchdog <= 0:
 		return faulty("the node has reported no armed watchdog that proves a fence: set watchdog, without watchdog_feed_idle, in its gulm_noded.toml, and see the log of gulm_noded")
 	}

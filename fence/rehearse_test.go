@@ -94,3 +94,13 @@ func TestRehearse_StepsWithoutAnOutlet(t *testing.T) {
 	}
 	b.wantNoFile("ran")
 }
+
+func TestRehearse_WithdrawnWatchdogIsNoFault(t *testing.T) {
+	for withdrawn, want := range map[bool]Power{false: PowerNone, true: PowerUntested} {
+		plan := Plan{Node: "n1", LoggedIn: true, WatchdogWithdrawn: withdrawn, Methods: []Method{method("m", step("dog", WatchdogAgent))}}
+		var got Sighting
+		if err := newBench(t).runner.Rehearse(t.Context(), plan, func(x Sighting) { got = x }); err != nil || got.Power != want {
+			t.Errorf("withdrawn %v: %+v, %v", withdrawn, got, err)
+		}
+	}
+}

@@ -78,7 +78,8 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 			"switch the machine off, then run gulm_tool ack %s", escape.Operands(rd.plan.Node))), true
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
-			"node %s did not say at login that its watchdog is armed, or may still feed it (watchdog_feed_idle), so waiting for it proves nothing", rd.plan.Node)), true
+			"node %s has reported no armed watchdog, or may still feed it (after gulm_tool fence pause, during possible log loss, or with watchdog_feed_idle), "+
+				"so waiting for it proves nothing", rd.plan.Node)), true
 	case s.skipsPlugs():
 		text, remedy := s.Flaw()
 		return rd.notRun(method, s, OutcomeRefused, text+": "+remedy), true

@@ -228,7 +228,7 @@ func TestWatchdogIsBelievedOnlyIfArmed(t *testing.T) {
 		t.Error("fenced")
 	}
 	b.wantOutcomes("off refused")
-	if r := b.attempt[0].Reason; !strings.Contains(r, "node n1 did not say at login that its watchdog is armed") {
+	if r := b.attempt[0].Reason; !strings.Contains(r, "node n1 has reported no armed watchdog") {
 		t.Errorf("reason %q", r)
 	}
 	b.wantNoFile("ran")

@@ -101,3 +101,18 @@ func TestFenceRehearse(t *testing.T) {
 		t.Errorf("requests %q, want %q", got, want)
 	}
 }
+
+func TestFenceRehearse_namesServers(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	c.Servers[0].Set(func(s *tooltest.Script) {
+		s.Rehearsal = &gulmv1.RehearseFenceReply{Outlets: []*gulmv1.FenceRehearsal{{
+			Node: "fs01", Method: "power", Agent: "fence_ipmilan", Live: true, Outlet: &gulmv1.FenceOutlet{Device: "bmc", Power: "on"},
+			Servers: []*gulmv1.ServerRehearsal{
+				{Server: "lk1", Power: "on"},
+				{Server: "lk2", Power: "no answer", Reason: "no route to host"},
+				{Server: "lk3", Power: "unknown", Reason: "it is not in contact with the master"},
+			},
+		}}}
+	})
+	golden(t, c, "fence/rehearse_servers.txt", 0, on(c, "fence", "rehearse"))
+}

@@ -44,6 +44,19 @@ func TestStatus_golden(t *testing.T) {
 				})
 			}
 		}, 0},
+		{"impaired", func(c *tooltest.Cluster) {
+			c.Servers[0].Set(func(s *tooltest.Script) {
+				lk1, lk2, lk3 := s.Status.Servers[0], s.Status.Servers[1], s.Status.Servers[2]
+				lk1.DiskLatencyUs, lk2.DiskLatencyUs, lk2.NetworkLatencyUs = 900, 1_500_000, 240
+				lk2.FenceDevices = []*gulmv1.DeviceAccess{{Device: "pdu", State: "unreachable", Nodes: []string{"fs01"}, Reason: "no route to host"}}
+				lk3.FenceDevices = []*gulmv1.DeviceAccess{{Device: "pdu", State: "unknown", Nodes: []string{"fs01"}, Reason: "its version is too old"}}
+				lk3.Reachable = true
+				s.Status.Waits = []*gulmv1.Wait{{Kind: "disk_slow", Server: "lk2", Text: "a sync on lock server lk2 takes 1500ms"}}
+			})
+			c.Servers[1].Set(func(s *tooltest.Script) {
+				s.Status.Waits = []*gulmv1.Wait{{Kind: "disk_slow", Server: "lk2", Text: "a sync on lock server lk2 takes 1501ms"}}
+			})
+		}, gulmerr.ExitNotRedundant},
 		{"one_dead", func(c *tooltest.Cluster) { c.Servers[2].Stop() }, gulmerr.ExitNotRedundant},
 		{"refused", func(c *tooltest.Cluster) {
 			noMaster(c)

@@ -244,6 +244,9 @@ func (s *Switch) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.
 			if step.Kind() == fence.KindWatchdog && plan.LoggedIn && plan.Watchdog == 0 {
 				x.Power, x.Reason = fence.PowerNone, "no armed watchdog"
 			}
+			if step.Kind() == fence.KindWatchdog && plan.WatchdogWithdrawn {
+				x.Power, x.Reason = fence.PowerUntested, "withdrawn watchdog"
+			}
 			seen(x)
 		}
 	}

@@ -51,6 +51,8 @@ const (
 	KindFenceIneffective  Kind = "fence_ineffective"
 	KindFenceNoReboot     Kind = "fence_no_reboot"
 	KindFenceNotRedundant Kind = "fence_not_redundant"
+	KindWatchdogArmed     Kind = "watchdog_armed"
+	KindWatchdogWithdrawn Kind = "watchdog_withdrawn"
 	KindSharedOutlet      Kind = "shared_outlet"
 	KindNameConflict      Kind = "name_conflict"
 	KindJournal           Kind = "journal"

@@ -303,6 +303,14 @@ var rules = map[Kind]rule{
 		effect: "Without a lock server that can fence it, the locks of a failed node stay retained.",
 		steps:  []Step{{Text: "Test the devices from every lock server", Command: "gulm_tool fence rehearse"}},
 	},
+	KindWatchdogArmed: {
+		level: Warning, what: "{node} will still reset if it is cut off", remedy: "stop its node daemon before the work",
+		effect: "Fencing is paused, but the node has not withdrawn its watchdog.",
+	},
+	KindWatchdogWithdrawn: {
+		level: Warning, what: "{node} cannot be fenced by its watchdog", remedy: "reconnect or reboot it",
+		effect: "It has withdrawn the watchdog for a pause of fencing, and has not renewed it. Without another fence method, its locks stay retained if it fails.",
+	},
 	KindSharedOutlet: {
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",
 		effect: "If the outlet does not feed a failed node, its locks are released while it can still write.",

@@ -231,6 +231,10 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 			return nil, err
 		}
 	}
+	// First, because a repeated logout does not find the session's node any more.
+	if err := e.cfg.Master.LogOutSilentServer(ctx, &found, req.GetShutdown()); err != nil {
+		return nil, err
+	}
 	result, err := e.cfg.Master.Do(ctx, logout)
 	if err != nil {
 		return nil, err

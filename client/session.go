@@ -112,6 +112,7 @@ func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
 		return err
 	}
 
+	n.guard.Note(message)
 	if servers := message.GetServers(); len(servers) > 0 {
 		n.servers.Replace(servers)
 		n.kernelDLM.Store(int32(message.GetKernelDlm()))

@@ -23,7 +23,10 @@ const DefaultWatchdogTimeout = 10 * time.Second
 // kernel may delay a feed by almost one timeout. The servers know that time and may take its end as
 // proof that the node cannot write any more. An outage of the lock servers resets the machine, too.
 //
-// Only Logout disarms it, and only if the servers have confirmed the logout while the locks were still
+// During an operator's "gulm_tool fence pause" the node withdraws that promise. Until it has renewed it, it feeds the
+// watchdog even while its locks are lost, and disarms it when the session ends. A crash or a failed probe still resets the machine.
+//
+// Otherwise only Logout disarms it, and only if the servers have confirmed the logout while the locks were still
 // held. After Close, a crash, an expiry or a late Logout the machine is reset.
 //
 // If Path names something that would not reset the machine, such as /dev/null or a regular file, the node runs without a

@@ -25,7 +25,10 @@ func expireCommand(env *tool.Env) *cobra.Command {
 		Short:   "Declare a logged-in node failed, so that it is fenced",
 		Long: `Expires NODE even though it still sends heartbeats, for example because it hangs. Its locks are
 retained until it has been fenced. You are asked to type the node's name unless --yes is given.
-In a leases-only cluster, its jobs are killed and the end of its leases takes the place of the fence.`,
+In a leases-only cluster, its jobs are killed and the end of its leases takes the place of the fence.
+
+A watchdog that is withdrawn for "gulm_tool fence pause" fences nothing. The command says so if the
+node has no other fence method. Resume fencing first, because an expired node cannot renew it.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(reason) == "" {
@@ -59,11 +62,14 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 
-	outcome := "will be fenced"
+	outcome, warning := "will be fenced", ""
 	err = c.Master(ctx, tool.Call{Do: func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewAdminServiceClient(conn).ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: node, Reason: reason, Operator: tool.Operator()})
 		if err == nil && isLeasesOnly(ctx, conn) {
 			outcome = "loses its locks when its leases expire"
+		}
+		if err == nil {
+			warning = askWhyUnfenceable(ctx, conn, node)
 		}
 		return err
 	}})
@@ -78,10 +84,34 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	}
 
 	if env.JSON {
-		return env.PrintJSON(expiredJSON{node, reason, true})
+		return env.PrintJSON(expiredJSON{node, reason, true, warning})
+	}
+	if warning != "" {
+		_, err = fmt.Fprintf(env.Stdout, "%s is expired\nWARNING: %s\n", node, warning)
+		return err
 	}
 	_, err = fmt.Fprintf(env.Stdout, "%s is expired and %s; gulm_tool status shows the progress\n", node, outcome)
 	return err
+}
+
+// whyUnfenceable returns the warning for a node that only its withdrawn watchdog could fence, "" for any other.
+func whyUnfenceable(n *gulmv1.Node) string {
+	if !hasWithdrawn(n) || !n.GetOnlyWatchdog() || n.GetNoAgents() {
+		return ""
+	}
+	return fmt.Sprintf("%s cannot be fenced: it has withdrawn its watchdog for a pause of fencing, and has no other fence method. "+
+		"Its locks stay retained until you reboot it, or power it off and run gulm_tool ack %s", tool.Line(n.GetName()), escape.Operands(n.GetName()))
+}
+
+// askWhyUnfenceable is whyUnfenceable for a node as a server lists it.
+func askWhyUnfenceable(ctx context.Context, conn *grpc.ClientConn, node string) string {
+	reply, _ := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Node: node}) // only a message depends on it
+	for _, n := range reply.GetNodes() {
+		if n.GetName() == node {
+			return whyUnfenceable(n)
+		}
+	}
+	return ""
 }
 
 // isLeasesOnly reports whether a server says that its cluster never fences.
@@ -106,6 +136,9 @@ func confirmExpiry(ctx context.Context, env *tool.Env, c *tool.Cluster, node str
 	i := slices.IndexFunc(nodes, func(n *gulmv1.Node) bool { return n.GetName() == node })
 	if i < 0 {
 		return nil // the master will say that there is no such node
+	}
+	if warning := whyUnfenceable(nodes[i]); warning != "" {
+		fmt.Fprintf(out, "WARNING: %s.\n", warning)
 	}
 	return tool.ConfirmCutOff(env.Stdin, out, node, nodes[i])
 }

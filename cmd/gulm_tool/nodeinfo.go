@@ -78,6 +78,9 @@ func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
 		{"locks:", strconv.FormatUint(n.GetLocks(), 10)},
 		{"fence:", fence},
 	}
+	if hasWithdrawn(n) {
+		rows = append(rows, []string{"watchdog:", "withdrawn for a pause of fencing"})
+	}
 	if n.GetAwaitsOperator() {
 		rows = append(rows, []string{"operator:", tool.AwaitsOperator(n)})
 	}

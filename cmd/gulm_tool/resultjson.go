@@ -7,11 +7,8 @@ type expiredJSON struct {
 	Node    string `json:"node"`
 	Reason  string `json:"reason"`
 	Expired bool   `json:"expired"`
-}
-
-// pausedJSON is the object of "gulm_tool fence pause" and "gulm_tool fence resume --json".
-type pausedJSON struct {
-	Paused bool `json:"paused"`
+	// Warning says why no method can fence the node, "" if one can.
+	Warning string `json:"warning,omitempty"`
 }
 
 // ledgersJSON is the object of "gulm_tool fence list --json".

@@ -40,8 +40,9 @@ type Machine struct {
 	// version, before the machine is used.
 	Level uint32
 
-	observe func(*Applied)
-	level   atomic.Uint32 // of the state
+	observe         func(*Applied)
+	level           atomic.Uint32 // of the state
+	watchdogsPaused atomic.Bool   // of the state
 
 	mu      sync.RWMutex
 	state   *state.State
@@ -67,6 +68,9 @@ func New(observe func(*Applied)) *Machine {
 
 // ClusterLevel returns the level of the state.
 func (m *Machine) ClusterLevel() uint32 { return m.level.Load() }
+
+// WatchdogsPaused is state.State.WatchdogsPaused for heartbeats, which must not wait for a busy state.
+func (m *Machine) WatchdogsPaused() bool { return m.watchdogsPaused.Load() }
 
 // checkLevel returns an error if the program knows less than the state or the command needs.
 func (m *Machine) checkLevel(s *state.State, c state.Command) error {
@@ -96,6 +100,7 @@ func (m *Machine) Apply(index, _ uint64, command []byte) any {
 		return replica.Fault{Err: fmt.Errorf("log entry %d: %w", index, err)}
 	}
 	m.level.Store(m.state.Level())
+	m.watchdogsPaused.Store(m.state.WatchdogsPaused())
 	m.digests[index%digestsKept] = m.noteNewest()
 	m.observe(&applied)
 	return applied.Result
@@ -168,6 +173,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	defer m.mu.Unlock()
 	m.state = s
 	m.level.Store(s.Level())
+	m.watchdogsPaused.Store(s.WatchdogsPaused())
 	m.digests = [digestsKept]digestAt{}
 	m.noteNewest()
 	if m.OnRestore != nil {

@@ -85,6 +85,7 @@ func (m *Master) changeBreaker(ctx context.Context, command func(term uint64) st
 	case result.Reason != reason.None:
 		return tenure.Refused(result.Reason, "automatic fencing")
 	}
+	t.expiry.AnnouncePause()
 	m.lasting.Counters.CountBreaker(command(t.Number))
 	m.cfg.Log.Warn(message, "server", m.cfg.Server, "operator", operator, "reason", why)
 	return nil

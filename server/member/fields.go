@@ -23,6 +23,8 @@ func (req *LoginRequest) Fields(c *record.Coder) {
 	record.Nested(c, 11, &req.Number)
 	c.Since(2)
 	record.Uint(c, 12, &req.WatchdogUse)
+	c.Since(4)
+	record.Uint(c, 13, &req.EndsWithdrawal)
 	c.Since(1) // state.Login goes on with older fields
 }
 
@@ -47,6 +49,9 @@ func (s *Session) Fields(c *record.Coder) {
 	record.Nested(c, 11, &s.Program)
 	c.Since(2)
 	record.Bool(c, 12, &s.FeedsIdle)
+	c.Since(4)
+	record.Uint(c, 13, &s.Withdrawal)
+	record.Bool(c, 14, &s.KeepsFeeding)
 }
 
 // Fields lists what is known of a local program.

@@ -18,7 +18,9 @@ type LoginRequest struct {
 	Watchdog int64
 	// WatchdogUse says what Watchdog means for a session that exists.
 	WatchdogUse WatchdogUse
-	Flags       SessionFlags
+	// EndsWithdrawal is the Session.Withdrawal that the login ends, 0 for none.
+	EndsWithdrawal uint64
+	Flags          SessionFlags
 	// Replaces is the incarnation that a refused login was told is still logged in; see
 	// Rebooted.
 	Replaces uint64
@@ -78,7 +80,7 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 		}
 		if s := r.FirstSession(n.Name, func(s *Session) bool { return s.LoginID == req.LoginID }); s != nil {
 			n.Seen, s.Expiry = index, max(s.Expiry, req.Expiry)
-			r.noteWatchdog(s, &req)
+			r.updateWatchdog(s, &req, index)
 			return *s, reason.None
 		}
 	}
@@ -167,7 +169,7 @@ func (req *LoginRequest) valid() bool {
 	within := func(text string, shortest, longest int) bool { return len(text) >= shortest && len(text) <= longest }
 	texts := within(req.Node, 1, MaxNodeName) && within(req.BootID, 1, MaxBootID) && within(req.Process, 0, MaxProcess) &&
 		within(req.Hardware, 0, MaxHardware)
-	watchdog := req.Watchdog >= 0 && req.Watchdog <= MaxWatchdog && req.WatchdogUse <= WatchdogWithdrawn
+	watchdog := req.Watchdog >= 0 && req.Watchdog <= MaxWatchdog && req.WatchdogUse <= WatchdogPaused
 	login := req.LoginID != LoginID{} && req.Flags.Has(Server) == (req.LoginID == ServerLogin())
 	return texts && watchdog && login && req.Flags&^allFlags == 0 && req.Program.valid()
 }

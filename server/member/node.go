@@ -90,6 +90,12 @@ type Session struct {
 	Watchdog int64
 	// FeedsIdle: the machine is not reset while this node daemon holds nothing. Never set without Watchdog.
 	FeedsIdle bool
+	// Withdrawal is the log index at which the process last withdrew its watchdog for a pause of fencing, 0 if it has
+	// renewed it since. Never set with Watchdog, or below level 4.
+	Withdrawal uint64
+	// KeepsFeeding: the process has said that it feeds its watchdog without acknowledgements. It is for display, and never
+	// set without Withdrawal.
+	KeepsFeeding bool
 	// Expired is true once the node expired.
 	Expired bool
 	// Flags say what the service is.

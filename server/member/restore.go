@@ -66,6 +66,8 @@ func (r *Registry) checkSession(i int, n *Node) error {
 		return errors.New("exists twice")
 	case s.Watchdog < 0 || s.Watchdog > MaxWatchdog || s.FeedsIdle && s.Watchdog == 0:
 		return fmt.Errorf("has a watchdog timeout of %d ms", s.Watchdog)
+	case s.Withdrawal != 0 && s.Watchdog != 0, s.Withdrawal == 0 && s.KeepsFeeding:
+		return fmt.Errorf("has a watchdog that contradicts its withdrawal at log index %d", s.Withdrawal)
 	case s.Incarnation != n.Incarnation:
 		return fmt.Errorf("is of incarnation %d, the node of %d", s.Incarnation, n.Incarnation)
 	case s.Expired != (n.State == Expired):

@@ -23,7 +23,14 @@ const (
 	WatchdogFeedIdle
 	// WatchdogWithdrawn voids the watchdogs of all sessions of the incarnation.
 	WatchdogWithdrawn
+	// WatchdogPausing does the same for a pause of fencing, and sets Session.Withdrawal. It needs level 4.
+	WatchdogPausing
+	// WatchdogPaused is WatchdogPausing from a process that already feeds its watchdog without acknowledgements.
+	WatchdogPaused
 )
+
+// IsForPause reports whether a use withdraws the watchdog for a pause of fencing.
+func (u WatchdogUse) IsForPause() bool { return u == WatchdogPausing || u == WatchdogPaused }
 
 // VoidWatchdog is the timeout by which a process withdraws a watchdog at level 1, where timeouts only grow.
 const VoidWatchdog = watchdogms.Void
@@ -34,11 +41,30 @@ func (s *Session) mayFeedIdle() bool {
 	return s.FeedsIdle || watchdogms.AsksIdle(s.Watchdog)
 }
 
+// updateWatchdog is noteWatchdog for a session that exists. index is that of the login.
+//
+// A call that has timed out can still be committed, at any later time. So only a login that names the newest withdrawal
+// ends it: its sender has stopped feeding since, and does not start again without another withdrawal.
+func (r *Registry) updateWatchdog(s *Session, req *LoginRequest, index uint64) {
+	switch {
+	case req.WatchdogUse.IsForPause():
+		r.noteWatchdog(s, req)
+		s.Withdrawal, s.KeepsFeeding = index, req.WatchdogUse == WatchdogPaused
+	case s.Withdrawal == 0, req.EndsWithdrawal == s.Withdrawal:
+		r.noteWatchdog(s, req)
+		s.Withdrawal, s.KeepsFeeding = 0, false
+	case req.WatchdogUse == WatchdogWithdrawn: // voiding is safe in any order
+		r.noteWatchdog(s, req)
+	case req.Watchdog > 0: // an older release may have taken the session over
+		s.KeepsFeeding = false
+	}
+}
+
 // noteWatchdog records what a login says about the watchdog of its session.
 func (r *Registry) noteWatchdog(s *Session, req *LoginRequest) {
 	switch use := req.WatchdogUse; {
 	case use == WatchdogKeep:
-	case use == WatchdogWithdrawn:
+	case use == WatchdogWithdrawn, use.IsForPause():
 		r.voidWatchdogs(s.Node, func(*Session) bool { return true })
 	case use == WatchdogRaise && !s.FeedsIdle:
 		s.Watchdog = max(s.Watchdog, req.Watchdog)
@@ -74,6 +100,8 @@ type Guard struct {
 	Unguarded *Session
 	// UnseenOrphans: such a session has ended and left locks to the node. Timeout is 0 then. Only State.Guard knows it.
 	UnseenOrphans bool
+	// Withdrawn: a session has withdrawn its watchdog for a pause of fencing, and has not renewed it. Timeout is 0 then.
+	Withdrawn bool
 }
 
 // IsUnseen reports whether a node daemon that feeds its watchdog while idle, now or later, may miss the end of a session.
@@ -90,6 +118,10 @@ func GuardOf(sessions []*Session) (g Guard) {
 			idle[s.Number] = true
 		}
 		always = always || s.Watchdog > 0 && !s.FeedsIdle
+		g.Withdrawn = g.Withdrawn || s.Withdrawal != 0
+	}
+	if g.Withdrawn { // the promise of another session may be for the same device
+		return Guard{Expiry: g.Expiry, Withdrawn: true}
 	}
 	if g.Timeout == VoidWatchdog {
 		return Guard{Expiry: g.Expiry}

@@ -21,6 +21,7 @@ func TestGuardOf(t *testing.T) {
 		"idle and always":          {[]*Session{idle, always, loner}, Guard{Timeout: 20_000, Expiry: 7000}},
 		"asks for idle":            {[]*Session{{Watchdog: 20_001}, loner}, Guard{Timeout: 20_001, AsksIdle: true}},
 		"asks for idle and always": {[]*Session{{Watchdog: 20_001}, always}, Guard{Timeout: 20_001, Expiry: 7000}},
+		"withdrawn for a pause":    {[]*Session{always, {Withdrawal: 9}}, Guard{Expiry: 7000, Withdrawn: true}},
 		"withdrawn at level 1":     {[]*Session{always, void}, Guard{Expiry: 7000}},
 	} {
 		if got := GuardOf(c.sessions); got != c.want {

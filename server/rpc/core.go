@@ -57,6 +57,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	cluster := e.cfg.Cluster() // which may change meanwhile
 	login.Expiry = cluster.Expiry().Milliseconds()
 	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), e.watchdogUse(req)
+	login.EndsWithdrawal = req.GetEndsWithdrawal()
 	login.Flags = flagsOf(req) | e.releaseFlag(req)
 	if cluster.IsUnfenced(req.GetNode()) {
 		login.Flags |= member.Unfenced
@@ -94,7 +95,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		HeartbeatRateMs: min(cluster.Lock.HeartbeatRate.Milliseconds(), result.Login.Expiry), ExpiryMs: result.Login.Expiry,
 		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.serversForNodes(),
 		Cluster: cluster.Name, Node: req.GetNode(), ClusterLeaseMs: cluster.Lock.ClusterLease.Milliseconds(),
-		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse)},
+		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse), Withdrawal: result.Login.Withdrawal},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
 		Position:  position,
 	}, nil

@@ -83,7 +83,7 @@ func (e *Edge) waitForGrants(ctx context.Context, stream sessionStream, box *ses
 		if m.Beat == 0 {
 			continue
 		}
-		if err := stream.Send(&gulmv1.SessionReply{Beat: m.Beat}); err != nil {
+		if err := stream.Send(&gulmv1.SessionReply{Beat: m.Beat, WatchdogsPaused: e.cfg.Machine.WatchdogsPaused()}); err != nil {
 			return nil, err
 		}
 	}

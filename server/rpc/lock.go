@@ -247,6 +247,7 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *session.Outb
 			if reply.GetIndex() == 0 {
 				reply.NewestIndex = e.newestIndex(&m)
 			}
+			reply.WatchdogsPaused = reply.GetBeat() != 0 && e.cfg.Machine.WatchdogsPaused()
 			if present, moves := e.cfg.Cluster(), e.cfg.Addresses.Changes(); present != told || moves != toldMoves {
 				reply.Servers, reply.KernelDlm, told, toldMoves = e.serversForNodes(), gulmv1.KernelDLM(present.KernelDLM()), present, moves
 			}

@@ -157,6 +157,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	if s.isRemoved(c.Node, c.Configuration) {
 		return Result{Reason: reason.UnknownNode}
 	}
+	if why := s.checkWithdrawal(c.WatchdogUse); why != reason.None {
+		return Result{Reason: why}
+	}
 	before, _ := s.members.Node(c.Node)
 	result := s.reboot(c.LoginRequest, index, stamp)
 	if returned := s.returnByLogin(&c.LoginRequest, index, stamp); returned.Node != "" {

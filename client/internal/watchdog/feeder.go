@@ -38,9 +38,10 @@ type Device interface {
 
 // feeder feeds the node's watchdog.
 type feeder struct {
-	log     *slog.Logger
-	timeout time.Duration
-	idle    *idleness
+	log        *slog.Logger
+	timeout    time.Duration
+	idle       *idleness
+	withdrawal *withdrawal
 
 	mu       sync.Mutex
 	node     *Session // nil before the login; see feedBeforeLogin
@@ -49,7 +50,8 @@ type feeder struct {
 }
 
 // newFeeder arms the watchdog. The error may wrap ErrNoWatchdog. With an error, failed is the device if that is open.
-func newFeeder(cfg *Config, idle *idleness, log *slog.Logger) (f *feeder, failed Device, err error) {
+func (g *Guard) newFeeder(log *slog.Logger) (f *feeder, failed Device, err error) {
+	cfg := &g.cfg
 	log = log.With("device", cfg.Path)
 	arm := cfg.Arm
 	if arm == nil {
@@ -64,7 +66,7 @@ func newFeeder(cfg *Config, idle *idleness, log *slog.Logger) (f *feeder, failed
 		return nil, device, fmt.Errorf("watchdog %s: %w", cfg.Path, err)
 	}
 	log.Info("watchdog is armed", "dur", timeout)
-	return &feeder{log: log, timeout: timeout, idle: idle, device: device}, nil, nil
+	return &feeder{log: log, timeout: timeout, idle: g.idle, withdrawal: g.withdrawal, device: device}, nil, nil
 }
 
 // run feeds the watchdog until ctx ends.
@@ -81,12 +83,24 @@ func (f *feeder) run(ctx context.Context) {
 	}
 }
 
-// isIdle reports whether the machine need not be reset although it has no proof of life. The caller holds mu.
-func (f *feeder) isIdle() bool {
-	return (f.node == nil || f.node.Failure() == nil) && f.idle.holdsNothing()
+// runSession is run for a node that is logged in. The servers end a silent session that needs no fence even during a pause, and
+// that must not reset the machine.
+func (f *feeder) runSession() {
+	f.run(f.node.Context)
+	if f.withdrawal.isActive() {
+		f.end(false)
+	}
 }
 
-// feed feeds the watchdog if the node's locks are held or it is idle, and logs when that changes.
+// passesProbes reports that no probe has stopped the heartbeats. The caller holds mu.
+func (f *feeder) passesProbes() bool { return f.node == nil || f.node.Failure() == nil }
+
+// isIdle reports whether the machine need not be reset although it has no proof of life. The caller holds mu.
+func (f *feeder) isIdle() bool {
+	return f.passesProbes() && f.idle.holdsNothing()
+}
+
+// feed feeds the watchdog if the node's locks are held, it is idle or has withdrawn its promise, and logs when that changes.
 func (f *feeder) feed() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,6 +110,8 @@ func (f *feeder) feed() {
 	var err error
 	switch n := f.node; {
 	case n != nil && n.Live.MayFeed(), f.isIdle():
+		err = f.device.Feed()
+	case f.passesProbes() && f.withdrawal.isActive():
 		err = f.device.Feed()
 	case n != nil:
 		err = cmp.Or(n.Failure(), n.Live.Check(), live.ErrLost)
@@ -113,8 +129,8 @@ func (f *feeder) feed() {
 	f.starving = err != nil
 }
 
-// end disarms the watchdog if the servers have confirmed the logout while the locks were held, or the node is idle.
-// Otherwise the watchdog stays armed.
+// end disarms the watchdog if the servers have confirmed the logout while the locks were held, or the node is idle
+// or has withdrawn its promise. Otherwise the watchdog stays armed.
 func (f *feeder) end(confirmed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -123,12 +139,14 @@ func (f *feeder) end(confirmed bool) {
 	}
 	device := f.device
 	f.device = nil
-	if inTime := confirmed && f.node.Live.MayFeed(); !inTime && !f.isIdle() {
+	withdrawn := f.passesProbes() && f.withdrawal.makeFinal()
+	if inTime := confirmed && f.node.Live.MayFeed(); !inTime && !f.isIdle() && !withdrawn {
 		f.log.Error("watchdog stays armed: it will reset this machine", "dur", f.timeout, "err", device.LeaveArmed())
 		return
 	}
 	if confirmed { // the logout may have left orphans
-		_ = f.idle.end() // a record that stays is used only by a process that logs in again at once
+		_ = f.idle.end()              // a record that stays is used only by a process that logs in again at once
+		_ = f.withdrawal.removeFile() // one that stays only arms the watchdog before the next login
 	}
 	if err := device.Disarm(); err != nil {
 		f.log.Error("cannot disarm the watchdog: it may reset this machine", "dur", f.timeout, "err", err)

@@ -79,15 +79,37 @@ type Guard struct {
 	// feeder is nil until Start has armed the watchdog. No other session follows then.
 	feeder *feeder
 	alarm  atomic.Pointer[Alarm]
+
+	withdrawal *withdrawal
+	// paused is what the newest acknowledgement has said about fencing. pauseChanged has an element after a change.
+	paused       atomic.Bool
+	pauseChanged chan struct{}
+	// knownWithdrawal is gulmv1.KnownWatchdog.Withdrawal of the newest reply.
+	knownWithdrawal atomic.Uint64
 }
 
-// Open goes on feeding the watchdog of a node daemon that was idle, until Start or EndLogin.
+// Open goes on feeding the watchdog of a node daemon that was idle or had withdrawn its promise, until Start or EndLogin.
 func Open(cfg Config, log *slog.Logger) (*Guard, error) {
 	idle, err := openIdleness(&cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &Guard{cfg: cfg, idle: idle, early: feedBeforeLogin(&cfg, idle, log)}, nil
+	g := &Guard{cfg: cfg, idle: idle, withdrawal: openWithdrawal(&cfg), pauseChanged: make(chan struct{}, 1)}
+	g.early = g.feedBeforeLogin(log)
+	return g, nil
+}
+
+// Note takes from a message of the master whether an operator has paused fencing.
+func (g *Guard) Note(message *gulmv1.SessionReply) {
+	if message.GetBeat() == 0 {
+		return
+	}
+	if before := g.paused.Swap(message.GetWatchdogsPaused()); before != message.GetWatchdogsPaused() {
+		select {
+		case g.pauseChanged <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // FirstUse is the WatchdogUse of a login before the watchdog is armed.
@@ -100,6 +122,7 @@ func (g *Guard) FirstUse() gulmv1.WatchdogUse {
 
 // Start arms the watchdog for a session whose locks are safe, and tells the servers. known is from the reply to the login.
 func (g *Guard) Start(ctx context.Context, known *gulmv1.KnownWatchdog, s *Session) error {
+	g.knownWithdrawal.Store(known.GetWithdrawal())
 	return promiser{g, s}.startWatchdog(ctx, known)
 }
 

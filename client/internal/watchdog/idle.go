@@ -117,20 +117,21 @@ func (i *idleness) close() {
 	}
 }
 
-// earlyFeeder feeds the watchdog of an idle node daemon that is not logged in: the process before may have been killed,
-// and the servers may be away. A nil one has no feeder.
+// earlyFeeder feeds the watchdog of a node daemon that is idle or has withdrawn its promise, and is not logged in: the process
+// before may have been killed, and the servers may be away. A nil one has no feeder.
 type earlyFeeder struct {
 	feeder  *feeder // nil once it is taken
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-// feedBeforeLogin returns nil unless the process before was idle.
-func feedBeforeLogin(cfg *Config, idle *idleness, log *slog.Logger) *earlyFeeder {
-	if !idle.holdsNothing() {
+// feedBeforeLogin returns nil unless the process before was idle or had withdrawn its promise.
+func (g *Guard) feedBeforeLogin(log *slog.Logger) *earlyFeeder {
+	withdrawn := g.cfg.Path != "" && g.withdrawal.isActive()
+	if !g.idle.holdsNothing() && !withdrawn {
 		return nil
 	}
-	f, failed, err := newFeeder(cfg, idle, log)
+	f, failed, err := g.newFeeder(log)
 	if failed != nil {
 		_ = failed.Disarm() // the daemon stays idle until it has armed a watchdog or withdrawn its promise
 	}

@@ -92,7 +92,8 @@ func TestMux_ResetsOnlyALostNode(t *testing.T) {
 			l := live.New(d, func(live.Change) {})
 			l.Acknowledge(l.NextBeat())
 			arm := func(string, time.Duration) (Device, time.Duration, error) { return m.client(stamp), muxTimeout, nil }
-			f, _, err := newFeeder(&Config{Path: muxSocket, Timeout: time.Second, Arm: arm}, nil, slog.New(slog.DiscardHandler))
+			g := &Guard{cfg: Config{Path: muxSocket, Timeout: time.Second, Arm: arm}, withdrawal: &withdrawal{}}
+			f, _, err := g.newFeeder(slog.New(slog.DiscardHandler))
 			checktest.Err(t, err, nil)
 			f.node = &Session{Live: l, Failure: func() error { return nil }}
 			go l.Run(t.Context())

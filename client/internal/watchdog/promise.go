@@ -42,6 +42,9 @@ func promiseOf(timeout time.Duration, idle bool) promise {
 	return promise{gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS, ms}
 }
 
+// pausing returns what takes the place of a promise during an operator's pause of fencing.
+func pausing() promise { return promise{use: gulmv1.WatchdogUse_WATCHDOG_USE_PAUSING} }
+
 // promiser makes the promises of one session.
 type promiser struct {
 	*Guard
@@ -80,14 +83,14 @@ func (n promiser) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog
 
 	f := n.early.take()
 	if f == nil {
-		armed, failed, err := newFeeder(&n.cfg, n.idle, n.Log)
+		armed, failed, err := n.newFeeder(n.Log)
 		if err != nil {
 			return n.giveUpWatchdog(ctx, known, failed, err)
 		}
 		f = armed
 	}
 	f.node, n.feeder = n.Session, f
-	n.Running.Go(func() { f.run(n.Context) })
+	n.Running.Go(f.runSession)
 
 	p := promiseOf(f.timeout, idle)
 	recorded, err := n.keepPromise(ctx, p)
@@ -127,7 +130,8 @@ func (n promiser) giveUpWatchdog(ctx context.Context, known *gulmv1.KnownWatchdo
 
 // withdrawInherited withdraws what an earlier process of this session has promised.
 func (n promiser) withdrawInherited(ctx context.Context, known *gulmv1.KnownWatchdog) error {
-	if !n.TookOver || known != nil && known.GetWatchdogMs() == 0 {
+	knownNone := known != nil && known.GetWatchdogMs() == 0 && known.GetWithdrawal() == 0
+	if !n.TookOver || knownNone {
 		return nil
 	}
 	err := n.withdrawWatchdog(ctx, gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS)
@@ -165,25 +169,61 @@ func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) 
 	return err
 }
 
-// keepPromise announces a promise, and reports whether the servers have recorded its use. It repeats the promise when
-// the cluster has reached the level for that, and for each new master, whose log may have lost it.
+// keepPromise announces a promise, or withdraws it during a pause, and reports whether the servers have recorded that. It
+// keeps them up to date until the session ends.
 func (n promiser) keepPromise(ctx context.Context, p promise) (bool, error) {
-	term := n.Term()
-	recorded, err := n.announce(ctx, p)
+	told := n.due(p)
+	recorded, err := n.announce(ctx, told.promise)
+	if errors.Is(gulmerr.FromStatus(err), gulmerr.ErrNotPending) { // the pause has just ended
+		told.promise = p
+		recorded, err = n.announce(ctx, p)
+	}
 	if err != nil {
 		return false, err
 	}
 	if !recorded {
-		term = 0
+		told = announcement{}
 	}
-	n.Running.Go(func() {
-		for pause := (route.Pauses{Min: firstLook, Max: PromisePeriod}); pause.Wait(n.Context); {
-			if now := n.Term(); now != term && n.repeatPromise(p) {
-				term = now
-			}
-		}
-	})
+	n.Running.Go(func() { n.maintain(p, told) })
 	return recorded, nil
+}
+
+// announcement is a promise for the master of one term. The zero value stands for one whose outcome is unknown.
+type announcement struct {
+	promise
+	term uint64
+}
+
+// due returns what the servers should know now of a node with this promise.
+func (n promiser) due(p promise) announcement {
+	if n.Armed() && n.paused.Load() {
+		return announcement{pausing(), n.Term()}
+	}
+	return announcement{p, n.Term()}
+}
+
+// maintain announces what is due when a pause begins or ends, when the cluster has reached PromiseLevel, and for each new
+// master, whose log may have lost it.
+func (n promiser) maintain(p promise, told announcement) {
+	for wait := firstLook; ; wait = min(2*wait, PromisePeriod) {
+		select {
+		case <-n.Context.Done():
+			return
+		case <-n.pauseChanged:
+			wait, told = firstLook, announcement{}
+		case <-time.After(wait):
+		}
+		due := n.due(p)
+		// The news of a resume can be old. A renewal without a recent acknowledgement would starve the watchdog.
+		premature := n.withdrawal.isActive() && !n.Live.MayFeed()
+		if due == told || premature {
+			continue
+		}
+		told = announcement{}
+		if n.repeatPromise(due.promise) {
+			told = due
+		}
+	}
 }
 
 // repeatPromise reports whether the servers have recorded the promise. Below PromiseLevel it does not try: there a login that
@@ -206,13 +246,11 @@ func (n promiser) repeatPromise(p promise) bool {
 // errVoidWatchdog is the alarm of an armed watchdog that the servers cannot record.
 var errVoidWatchdog = errors.New("an earlier process has withdrawn its watchdog, which lasts until the node logs out or all lock servers are upgraded")
 
-// announce logs in again with a promise, and reports whether the servers have recorded its use. The same login
-// ID finds the session. Below PromiseLevel it starts a new one if the session has ended meanwhile.
-func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err error) {
+// logIn logs in again with a promise, which ends the given withdrawal. The same login ID finds the session. Below
+// PromiseLevel it starts a new one if the session has ended meanwhile.
+func (n promiser) logIn(ctx context.Context, p promise, ends uint64) (reply *gulmv1.LoginReply, err error) {
 	req := n.LoginRequest()
-	req.WatchdogUse, req.WatchdogMs = p.use, p.ms
-	note := n.idle.expect()
-	var reply *gulmv1.LoginReply
+	req.WatchdogUse, req.WatchdogMs, req.EndsWithdrawal = p.use, p.ms, ends
 	err = n.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, req)
 		return err
@@ -222,7 +260,48 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 		err = gulmerr.ErrNoSession
 	}
 	if err != nil {
-		return false, fmt.Errorf("tell the servers of the watchdog: %w", err)
+		return nil, fmt.Errorf("tell the servers of the watchdog: %w", err)
+	}
+	n.knownWithdrawal.Store(reply.GetWatchdog().GetWithdrawal())
+	return reply, nil
+}
+
+// withdrawForPause withdraws the promise, and only then feeds the watchdog without acknowledgements. A second login says so:
+// the operator must not cut the network while the reply to the first one is on its way.
+func (n promiser) withdrawForPause(ctx context.Context) (recorded bool, err error) {
+	reply, err := n.logIn(ctx, pausing(), 0)
+	if reply.GetWatchdog().GetWithdrawal() == 0 {
+		return false, err
+	}
+	if !n.withdrawal.isActive() {
+		n.Log.Warn("watchdog is withdrawn while fencing is paused: an outage does not reset this machine")
+	}
+	if err := n.withdrawal.begin(n.Number); err != nil {
+		n.Log.Warn("withdrawal of the watchdog is not recorded: a crash of this process during an outage resets the machine", "err", err)
+	}
+	_, err = n.logIn(ctx, promise{use: gulmv1.WatchdogUse_WATCHDOG_USE_PAUSED}, 0)
+	return err == nil, err
+}
+
+// announce tells the servers of a promise, and reports whether they have recorded its use.
+func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err error) {
+	if p == pausing() {
+		return n.withdrawForPause(ctx)
+	}
+	renews := n.Armed() && n.withdrawal.isActive()
+	if err := n.withdrawal.end(); err != nil {
+		return false, err
+	}
+	if renews {
+		n.Log.Info("watchdog is renewed: an outage resets this machine again")
+	}
+	note := n.idle.expect()
+	reply, err := n.logIn(ctx, p, n.knownWithdrawal.Load())
+	if err == nil && reply.GetWatchdog().GetWithdrawal() != 0 { // one whose reply was lost
+		reply, err = n.logIn(ctx, p, n.knownWithdrawal.Load())
+	}
+	if err != nil {
+		return false, err
 	}
 
 	known := reply.GetWatchdog()
@@ -236,5 +315,5 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 	} else { // a cluster that was founded again may not know what the process before was told
 		err = n.idle.end()
 	}
-	return err == nil && known.GetUse() == p.use, err
+	return err == nil && known.GetUse() == p.use && known.GetWithdrawal() == 0, err
 }

@@ -32,13 +32,18 @@ const (
 	WatchdogUse_WATCHDOG_USE_RAISE WatchdogUse = 0
 	// Nothing changes.
 	WatchdogUse_WATCHDOG_USE_KEEP WatchdogUse = 1
-	// watchdog_ms replaces that of the session. This use and the next two start no session: NO_SESSION.
+	// watchdog_ms replaces that of the session. This use and all later ones start no session: NO_SESSION.
 	WatchdogUse_WATCHDOG_USE_ALWAYS WatchdogUse = 2
 	// The same, for a node daemon that feeds its watchdog without the servers while it has no program, no
 	// kernel lockspace and no orphan.
 	WatchdogUse_WATCHDOG_USE_FEED_IDLE WatchdogUse = 3
 	// No watchdog is armed. This voids those of all sessions of the incarnation.
 	WatchdogUse_WATCHDOG_USE_WITHDRAWN WatchdogUse = 4
+	// The same, for an operator's pause of fencing: NOT_PENDING without one. After a reply with KnownWatchdog.withdrawal the
+	// node may feed its watchdog without acknowledgements. It needs level 4.
+	WatchdogUse_WATCHDOG_USE_PAUSING WatchdogUse = 5
+	// The same, from a node that already does so.
+	WatchdogUse_WATCHDOG_USE_PAUSED WatchdogUse = 6
 )
 
 // Enum value maps for WatchdogUse.
@@ -49,6 +54,8 @@ var (
 		2: "WATCHDOG_USE_ALWAYS",
 		3: "WATCHDOG_USE_FEED_IDLE",
 		4: "WATCHDOG_USE_WITHDRAWN",
+		5: "WATCHDOG_USE_PAUSING",
+		6: "WATCHDOG_USE_PAUSED",
 	}
 	WatchdogUse_value = map[string]int32{
 		"WATCHDOG_USE_RAISE":     0,
@@ -56,6 +63,8 @@ var (
 		"WATCHDOG_USE_ALWAYS":    2,
 		"WATCHDOG_USE_FEED_IDLE": 3,
 		"WATCHDOG_USE_WITHDRAWN": 4,
+		"WATCHDOG_USE_PAUSING":   5,
+		"WATCHDOG_USE_PAUSED":    6,
 	}
 )
 
@@ -140,6 +149,63 @@ func (ProgramEnd) EnumDescriptor() ([]byte, []int) {
 	return file_gulm_v1_core_proto_rawDescGZIP(), []int{1}
 }
 
+// WatchdogState says what a node's watchdog does if the node is cut off.
+type WatchdogState int32
+
+const (
+	// The node has reported none.
+	WatchdogState_WATCHDOG_STATE_NONE WatchdogState = 0
+	// It resets the machine.
+	WatchdogState_WATCHDOG_STATE_ARMED WatchdogState = 1
+	// It is no proof of a fence, but may still reset the machine.
+	WatchdogState_WATCHDOG_STATE_WITHDRAWING WatchdogState = 2
+	// It is no proof of a fence, and the node keeps feeding it.
+	WatchdogState_WATCHDOG_STATE_WITHDRAWN WatchdogState = 3
+)
+
+// Enum value maps for WatchdogState.
+var (
+	WatchdogState_name = map[int32]string{
+		0: "WATCHDOG_STATE_NONE",
+		1: "WATCHDOG_STATE_ARMED",
+		2: "WATCHDOG_STATE_WITHDRAWING",
+		3: "WATCHDOG_STATE_WITHDRAWN",
+	}
+	WatchdogState_value = map[string]int32{
+		"WATCHDOG_STATE_NONE":        0,
+		"WATCHDOG_STATE_ARMED":       1,
+		"WATCHDOG_STATE_WITHDRAWING": 2,
+		"WATCHDOG_STATE_WITHDRAWN":   3,
+	}
+)
+
+func (x WatchdogState) Enum() *WatchdogState {
+	p := new(WatchdogState)
+	*p = x
+	return p
+}
+
+func (x WatchdogState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WatchdogState) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
+}
+
+func (WatchdogState) Type() protoreflect.EnumType {
+	return &file_gulm_v1_core_proto_enumTypes[2]
+}
+
+func (x WatchdogState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WatchdogState.Descriptor instead.
+func (WatchdogState) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
+}
+
 // How a node daemon, or an application with its own login, last left a node. Recorded from level 3.
 type Departure int32
 
@@ -176,11 +242,11 @@ func (x Departure) String() string {
 }
 
 func (Departure) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
 }
 
 func (Departure) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[2]
+	return &file_gulm_v1_core_proto_enumTypes[3]
 }
 
 func (x Departure) Number() protoreflect.EnumNumber {
@@ -189,7 +255,7 @@ func (x Departure) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Departure.Descriptor instead.
 func (Departure) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
 }
 
 type FenceState int32
@@ -232,11 +298,11 @@ func (x FenceState) String() string {
 }
 
 func (FenceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[4].Descriptor()
 }
 
 func (FenceState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[3]
+	return &file_gulm_v1_core_proto_enumTypes[4]
 }
 
 func (x FenceState) Number() protoreflect.EnumNumber {
@@ -245,7 +311,7 @@ func (x FenceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FenceState.Descriptor instead.
 func (FenceState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
 }
 
 type LocateRequest struct {
@@ -429,6 +495,8 @@ type LoginRequest struct {
 	WatchdogMs int64 `protobuf:"varint,50,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
 	// Counts from level 2 on; see LoginReply.watchdog.
 	WatchdogUse WatchdogUse `protobuf:"varint,51,opt,name=watchdog_use,json=watchdogUse,proto3,enum=gulm.v1.WatchdogUse" json:"watchdog_use,omitempty"`
+	// The KnownWatchdog.withdrawal that this login ends. The node has stopped feeding its watchdog without acknowledgements.
+	EndsWithdrawal uint64 `protobuf:"varint,180,opt,name=ends_withdrawal,json=endsWithdrawal,proto3" json:"ends_withdrawal,omitempty"`
 	// Silence of the session ends only the session and does not fail the node, as long as
 	// it has joined no lockspace that needs a fence. Without this, as long as it has joined no
 	// lockspace at all.
@@ -536,6 +604,13 @@ func (x *LoginRequest) GetWatchdogUse() WatchdogUse {
 	return WatchdogUse_WATCHDOG_USE_RAISE
 }
 
+func (x *LoginRequest) GetEndsWithdrawal() uint64 {
+	if x != nil {
+		return x.EndsWithdrawal
+	}
+	return 0
+}
+
 func (x *LoginRequest) GetUnimportant() bool {
 	if x != nil {
 		return x.Unimportant
@@ -598,7 +673,10 @@ type KnownWatchdog struct {
 	// See LoginRequest.watchdog_ms.
 	WatchdogMs int64 `protobuf:"varint,1,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
 	// The use that the login had: WATCHDOG_USE_RAISE below level 2.
-	Use           WatchdogUse `protobuf:"varint,2,opt,name=use,proto3,enum=gulm.v1.WatchdogUse" json:"use,omitempty"`
+	Use WatchdogUse `protobuf:"varint,2,opt,name=use,proto3,enum=gulm.v1.WatchdogUse" json:"use,omitempty"`
+	// Names the session's newest withdrawal for a pause, 0 if none lasts. The servers ignore the watchdog_ms of a login that
+	// lacks this number in ends_withdrawal: it may have been sent before the withdrawal.
+	Withdrawal    uint64 `protobuf:"varint,3,opt,name=withdrawal,proto3" json:"withdrawal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -645,6 +723,13 @@ func (x *KnownWatchdog) GetUse() WatchdogUse {
 		return x.Use
 	}
 	return WatchdogUse_WATCHDOG_USE_RAISE
+}
+
+func (x *KnownWatchdog) GetWithdrawal() uint64 {
+	if x != nil {
+		return x.Withdrawal
+	}
+	return 0
 }
 
 // Program is a local program whose session the node daemon forwards. The daemon vouches for it:
@@ -1250,6 +1335,12 @@ type Node struct {
 	Departure   Departure `protobuf:"varint,150,opt,name=departure,proto3,enum=gulm.v1.Departure" json:"departure,omitempty"`
 	// It is expired or ahead_of_log, and the configuration has no fence method for it.
 	NoFenceMethod bool `protobuf:"varint,160,opt,name=no_fence_method,json=noFenceMethod,proto3" json:"no_fence_method,omitempty"`
+	// Servers up to release 0.3.0 set none of the next three.
+	Watchdog WatchdogState `protobuf:"varint,180,opt,name=watchdog,proto3,enum=gulm.v1.WatchdogState" json:"watchdog,omitempty"`
+	// Each of its fence methods waits for its watchdog.
+	OnlyWatchdog bool `protobuf:"varint,181,opt,name=only_watchdog,json=onlyWatchdog,proto3" json:"only_watchdog,omitempty"`
+	// One of its fence methods is SBD. A pause of fencing does not affect the watchdog of sbd.
+	UsesSbd       bool `protobuf:"varint,182,opt,name=uses_sbd,json=usesSbd,proto3" json:"uses_sbd,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1455,6 +1546,27 @@ func (x *Node) GetDeparture() Departure {
 func (x *Node) GetNoFenceMethod() bool {
 	if x != nil {
 		return x.NoFenceMethod
+	}
+	return false
+}
+
+func (x *Node) GetWatchdog() WatchdogState {
+	if x != nil {
+		return x.Watchdog
+	}
+	return WatchdogState_WATCHDOG_STATE_NONE
+}
+
+func (x *Node) GetOnlyWatchdog() bool {
+	if x != nil {
+		return x.OnlyWatchdog
+	}
+	return false
+}
+
+func (x *Node) GetUsesSbd() bool {
+	if x != nil {
+		return x.UsesSbd
 	}
 	return false
 }
@@ -2084,7 +2196,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xf0\x03\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\x9a\x04\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2093,7 +2205,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\aprocess\x18\x05 \x01(\tR\aprocess\x12\x1f\n" +
 	"\vwatchdog_ms\x182 \x01(\x03R\n" +
 	"watchdogMs\x127\n" +
-	"\fwatchdog_use\x183 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\vwatchdogUse\x12 \n" +
+	"\fwatchdog_use\x183 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\vwatchdogUse\x12(\n" +
+	"\x0fends_withdrawal\x18\xb4\x01 \x01(\x04R\x0eendsWithdrawal\x12 \n" +
 	"\vunimportant\x18\x14 \x01(\bR\vunimportant\x12\x16\n" +
 	"\x06locked\x18\x15 \x01(\bR\x06locked\x12\x1c\n" +
 	"\tcontainer\x18\x16 \x01(\bR\tcontainer\x12\x1a\n" +
@@ -2102,11 +2215,14 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\aprogram\x18\x19 \x01(\v2\x10.gulm.v1.ProgramR\aprogram\x12\x1d\n" +
 	"\n" +
 	"takes_over\x18\x1a \x01(\bR\ttakesOver\x12/\n" +
-	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"X\n" +
+	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"x\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
-	"\x03use\x18\x02 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\x03use\"\xd6\x01\n" +
+	"\x03use\x18\x02 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\x03use\x12\x1e\n" +
+	"\n" +
+	"withdrawal\x18\x03 \x01(\x04R\n" +
+	"withdrawal\"\xd6\x01\n" +
 	"\aProgram\x12\x16\n" +
 	"\x06daemon\x18\x01 \x01(\x04R\x06daemon\x12&\n" +
 	"\x0fdaemon_login_id\x18\x02 \x01(\fR\rdaemonLoginId\x12\x10\n" +
@@ -2158,7 +2274,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\xd0\x06\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\xc7\a\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2188,7 +2304,10 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x11needed_for_quorum\x18L \x01(\bR\x0fneededForQuorum\x12\"\n" +
 	"\rpower_on_owed\x18Z \x01(\bR\vpowerOnOwed\x121\n" +
 	"\tdeparture\x18\x96\x01 \x01(\x0e2\x12.gulm.v1.DepartureR\tdeparture\x12'\n" +
-	"\x0fno_fence_method\x18\xa0\x01 \x01(\bR\rnoFenceMethod\"m\n" +
+	"\x0fno_fence_method\x18\xa0\x01 \x01(\bR\rnoFenceMethod\x123\n" +
+	"\bwatchdog\x18\xb4\x01 \x01(\x0e2\x16.gulm.v1.WatchdogStateR\bwatchdog\x12$\n" +
+	"\ronly_watchdog\x18\xb5\x01 \x01(\bR\fonlyWatchdog\x12\x1a\n" +
+	"\buses_sbd\x18\xb6\x01 \x01(\bR\ausesSbd\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +
@@ -2244,18 +2363,25 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"WatchReply\x12!\n" +
 	"\x04node\x18\x01 \x01(\v2\r.gulm.v1.NodeR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06listed\x18\x03 \x01(\bR\x06listed*\x8d\x01\n" +
+	"\x06listed\x18\x03 \x01(\bR\x06listed*\xc0\x01\n" +
 	"\vWatchdogUse\x12\x16\n" +
 	"\x12WATCHDOG_USE_RAISE\x10\x00\x12\x15\n" +
 	"\x11WATCHDOG_USE_KEEP\x10\x01\x12\x17\n" +
 	"\x13WATCHDOG_USE_ALWAYS\x10\x02\x12\x1a\n" +
 	"\x16WATCHDOG_USE_FEED_IDLE\x10\x03\x12\x1a\n" +
-	"\x16WATCHDOG_USE_WITHDRAWN\x10\x04*R\n" +
+	"\x16WATCHDOG_USE_WITHDRAWN\x10\x04\x12\x18\n" +
+	"\x14WATCHDOG_USE_PAUSING\x10\x05\x12\x17\n" +
+	"\x13WATCHDOG_USE_PAUSED\x10\x06*R\n" +
 	"\n" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
 	"\x10PROGRAM_END_KEEP\x10\x01\x12\x15\n" +
-	"\x11PROGRAM_END_FENCE\x10\x02*O\n" +
+	"\x11PROGRAM_END_FENCE\x10\x02*\x80\x01\n" +
+	"\rWatchdogState\x12\x17\n" +
+	"\x13WATCHDOG_STATE_NONE\x10\x00\x12\x18\n" +
+	"\x14WATCHDOG_STATE_ARMED\x10\x01\x12\x1e\n" +
+	"\x1aWATCHDOG_STATE_WITHDRAWING\x10\x02\x12\x1c\n" +
+	"\x18WATCHDOG_STATE_WITHDRAWN\x10\x03*O\n" +
 	"\tDeparture\x12\x12\n" +
 	"\x0eDEPARTURE_NONE\x10\x00\x12\x18\n" +
 	"\x14DEPARTURE_LOGGED_OUT\x10\x01\x12\x14\n" +
@@ -2286,79 +2412,81 @@ func file_gulm_v1_core_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_core_proto_rawDescData
 }
 
-var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_gulm_v1_core_proto_goTypes = []any{
 	(WatchdogUse)(0),      // 0: gulm.v1.WatchdogUse
 	(ProgramEnd)(0),       // 1: gulm.v1.ProgramEnd
-	(Departure)(0),        // 2: gulm.v1.Departure
-	(FenceState)(0),       // 3: gulm.v1.FenceState
-	(*LocateRequest)(nil), // 4: gulm.v1.LocateRequest
-	(*LocateReply)(nil),   // 5: gulm.v1.LocateReply
-	(*LoginRequest)(nil),  // 6: gulm.v1.LoginRequest
-	(*KnownWatchdog)(nil), // 7: gulm.v1.KnownWatchdog
-	(*Program)(nil),       // 8: gulm.v1.Program
-	(*LoginReply)(nil),    // 9: gulm.v1.LoginReply
-	(*LogoutRequest)(nil), // 10: gulm.v1.LogoutRequest
-	(*LogoutReply)(nil),   // 11: gulm.v1.LogoutReply
-	(*NodesRequest)(nil),  // 12: gulm.v1.NodesRequest
-	(*NodesReply)(nil),    // 13: gulm.v1.NodesReply
-	(*Node)(nil),          // 14: gulm.v1.Node
-	(*Lease)(nil),         // 15: gulm.v1.Lease
-	(*Session)(nil),       // 16: gulm.v1.Session
-	(*Fence)(nil),         // 17: gulm.v1.Fence
-	(*FenceAttempt)(nil),  // 18: gulm.v1.FenceAttempt
-	(*WatchRequest)(nil),  // 19: gulm.v1.WatchRequest
-	(*WatchReply)(nil),    // 20: gulm.v1.WatchReply
-	(ServerRole)(0),       // 21: gulm.v1.ServerRole
-	(*ServerAddress)(nil), // 22: gulm.v1.ServerAddress
-	(*MachineSeen)(nil),   // 23: gulm.v1.MachineSeen
-	(*LogPosition)(nil),   // 24: gulm.v1.LogPosition
-	(NodeState)(0),        // 25: gulm.v1.NodeState
-	(*ProbeTrouble)(nil),  // 26: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),       // 27: gulm.v1.Keepers
+	(WatchdogState)(0),    // 2: gulm.v1.WatchdogState
+	(Departure)(0),        // 3: gulm.v1.Departure
+	(FenceState)(0),       // 4: gulm.v1.FenceState
+	(*LocateRequest)(nil), // 5: gulm.v1.LocateRequest
+	(*LocateReply)(nil),   // 6: gulm.v1.LocateReply
+	(*LoginRequest)(nil),  // 7: gulm.v1.LoginRequest
+	(*KnownWatchdog)(nil), // 8: gulm.v1.KnownWatchdog
+	(*Program)(nil),       // 9: gulm.v1.Program
+	(*LoginReply)(nil),    // 10: gulm.v1.LoginReply
+	(*LogoutRequest)(nil), // 11: gulm.v1.LogoutRequest
+	(*LogoutReply)(nil),   // 12: gulm.v1.LogoutReply
+	(*NodesRequest)(nil),  // 13: gulm.v1.NodesRequest
+	(*NodesReply)(nil),    // 14: gulm.v1.NodesReply
+	(*Node)(nil),          // 15: gulm.v1.Node
+	(*Lease)(nil),         // 16: gulm.v1.Lease
+	(*Session)(nil),       // 17: gulm.v1.Session
+	(*Fence)(nil),         // 18: gulm.v1.Fence
+	(*FenceAttempt)(nil),  // 19: gulm.v1.FenceAttempt
+	(*WatchRequest)(nil),  // 20: gulm.v1.WatchRequest
+	(*WatchReply)(nil),    // 21: gulm.v1.WatchReply
+	(ServerRole)(0),       // 22: gulm.v1.ServerRole
+	(*ServerAddress)(nil), // 23: gulm.v1.ServerAddress
+	(*MachineSeen)(nil),   // 24: gulm.v1.MachineSeen
+	(*LogPosition)(nil),   // 25: gulm.v1.LogPosition
+	(NodeState)(0),        // 26: gulm.v1.NodeState
+	(*ProbeTrouble)(nil),  // 27: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),       // 28: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
-	21, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
-	22, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
-	22, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
+	22, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
+	23, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
+	23, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
 	0,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
-	8,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
-	23, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
+	9,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
+	24, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
 	0,  // 6: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
 	1,  // 7: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	22, // 8: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	7,  // 9: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	24, // 10: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
-	23, // 11: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
-	24, // 12: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
-	14, // 13: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	25, // 14: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	16, // 15: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	17, // 16: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	15, // 17: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	2,  // 18: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
-	26, // 19: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	8,  // 20: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	27, // 21: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	3,  // 22: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	18, // 23: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	14, // 24: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	4,  // 25: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	6,  // 26: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	10, // 27: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	12, // 28: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	19, // 29: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	5,  // 30: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	9,  // 31: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	11, // 32: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	13, // 33: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	20, // 34: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	23, // 8: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	8,  // 9: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	25, // 10: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
+	24, // 11: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
+	25, // 12: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
+	15, // 13: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	26, // 14: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	17, // 15: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	18, // 16: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	16, // 17: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	3,  // 18: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	2,  // 19: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
+	27, // 20: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	9,  // 21: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	28, // 22: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	4,  // 23: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	19, // 24: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	15, // 25: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	5,  // 26: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	7,  // 27: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	11, // 28: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	13, // 29: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	20, // 30: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	6,  // 31: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	10, // 32: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	12, // 33: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	14, // 34: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	21, // 35: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	31, // [31:36] is the sub-list for method output_type
+	26, // [26:31] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -2372,7 +2500,7 @@ func file_gulm_v1_core_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_core_proto_rawDesc), len(file_gulm_v1_core_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -2146,9 +2146,12 @@ type SessionReply struct {
 	// The first heartbeat of another session of this node is not acknowledged before the next one of this session. A hint to send that now.
 	BeatWanted bool `protobuf:"varint,60,opt,name=beat_wanted,json=beatWanted,proto3" json:"beat_wanted,omitempty"`
 	// If the message has replies or events and no `index`: none of them comes from a later log index than this one.
-	NewestIndex   uint64 `protobuf:"varint,150,opt,name=newest_index,json=newestIndex,proto3" json:"newest_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NewestIndex uint64 `protobuf:"varint,150,opt,name=newest_index,json=newestIndex,proto3" json:"newest_index,omitempty"`
+	// With `beat`: an operator has paused fencing, so the session should withdraw its watchdog; see WATCHDOG_USE_PAUSING.
+	// A `beat` without this asks it to renew the watchdog.
+	WatchdogsPaused bool `protobuf:"varint,180,opt,name=watchdogs_paused,json=watchdogsPaused,proto3" json:"watchdogs_paused,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SessionReply) Reset() {
@@ -2291,6 +2294,13 @@ func (x *SessionReply) GetNewestIndex() uint64 {
 		return x.NewestIndex
 	}
 	return 0
+}
+
+func (x *SessionReply) GetWatchdogsPaused() bool {
+	if x != nil {
+		return x.WatchdogsPaused
+	}
+	return false
 }
 
 // JournalEvent is an event of a mount; repeated after a resume.
@@ -2761,7 +2771,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xf6\x04\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xa2\x05\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2781,7 +2791,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\asettled\x18. \x03(\v2\x11.gulm.v1.HeldLockR\asettled\x12\x1f\n" +
 	"\vbeat_wanted\x18< \x01(\bR\n" +
 	"beatWanted\x12\"\n" +
-	"\fnewest_index\x18\x96\x01 \x01(\x04R\vnewestIndex\"\xb9\x01\n" +
+	"\fnewest_index\x18\x96\x01 \x01(\x04R\vnewestIndex\x12*\n" +
+	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPaused\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +

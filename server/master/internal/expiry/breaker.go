@@ -42,6 +42,8 @@ type breaker struct {
 	gone map[member.NodeID]time.Time
 	// calmSince is since when few enough nodes are missing; zero while too many are.
 	calmSince time.Time
+	// plannedAt is when a look last found an operator's pause, zero if none has in this term.
+	plannedAt time.Time
 }
 
 // census counts the nodes of a look.
@@ -131,8 +133,8 @@ func (e *Expiry) forgetVanished(ctx context.Context, over []member.NodeID) error
 	return err
 }
 
-// mayExpire decides whether nodes may be expired now: not while fencing is paused, and
-// not if too many are missing, which pauses it. It also ends a pause when few enough
+// mayExpire decides whether nodes may be expired now: not while fencing is paused, nor for an expiry time after an
+// operator's pause, and not if too many are missing, which pauses it. It also ends a pause when few enough
 // have been missing for long enough.
 func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	c := &l.census
@@ -148,12 +150,19 @@ func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	// A new master cannot tell earlier: by then every missing node would be late.
 	calm := !tooMany && time.Since(e.breaker.calmSince) > max(c.longest, e.Settings.Expiry)
 	pausedByBreaker := b.Paused && b.Operator == ""
+	if b.Paused && !pausedByBreaker {
+		e.breaker.plannedAt = time.Now()
+	}
+	// The operator may resume the moment that the network is back, before the nodes have reconnected.
+	reconnecting := time.Since(e.breaker.plannedAt) <= max(c.longest, e.Settings.Expiry)
 
 	switch {
 	case calm && (pausedByBreaker || b.Overridden):
 		text := fmt.Sprintf("%d of %d nodes are missing, few enough", len(c.missing), len(c.known))
 		return true, e.changeBreaker(ctx, state.ResumeFencing{Term: e.Number, Reason: text}, "automatic fencing is resumed", text)
 	case b.Paused:
+		return false, nil
+	case reconnecting:
 		return false, nil
 	case tooMany && !b.Overridden && len(l.suspects) > 0:
 		text := fmt.Sprintf("%d of %d nodes vanished within %v", len(c.missing), len(c.known), limits.Window)
@@ -187,6 +196,17 @@ func (e *Expiry) changeBreaker(ctx context.Context, c state.Command, message, wh
 		e.Log.Warn(message, "reason", why)
 	}
 	return nil
+}
+
+// AnnouncePause asks the sessions with a watchdog for a heartbeat, whose acknowledgement tells them whether fencing is paused.
+func (e *Expiry) AnnouncePause() {
+	e.View(func(s *state.State) {
+		for _, x := range s.Members().Sessions() {
+			if x.Watchdog > 0 || x.Withdrawal != 0 {
+				e.streams.AskForBeat(x.Number)
+			}
+		}
+	})
 }
 
 // LastCensus returns the nodes that were missing and not fenced at the last look, and how many were logged in.

@@ -65,6 +65,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		out.Address = c.Address()
 	}
 	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
+	m.addWatchdog(s, out)
 	out.AheadOfLog = s.ClusterLease() == 0 && slices.Contains(m.cfg.Master.Ahead(s), name)
 	n, known := s.Members().Node(name)
 	if n.State == member.Expired || out.GetAheadOfLog() {

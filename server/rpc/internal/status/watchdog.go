@@ -25,12 +25,15 @@ func guards(s *state.State) map[string]member.Guard {
 }
 
 // waitForWatchdogs lists the nodes with a fence method that waits for a watchdog which is fed while the node daemon is
-// idle, and proves nothing at present.
+// idle, and proves nothing at present. It adds those of waitForPause.
 func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
 	cluster := m.cfg.Cluster()
 	m.cfg.Machine.View(func(s *state.State) {
 		all := guards(s)
 		for _, n := range s.Members().Nodes() {
+			if w := waitForPause(s, &n); w != nil {
+				out = append(out, w)
+			}
 			g := all[n.Name]
 			if !g.FeedsIdle || master.WatchdogProves(s, g) || g.Timeout > 0 && n.State != member.Expired {
 				continue
@@ -42,6 +45,23 @@ func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
 		}
 	})
 	return out
+}
+
+// waitForPause describes a node whose watchdog does not follow the start or the end of an operator's pause; nil for any other.
+func waitForPause(s *state.State, n *member.Node) *gulmv1.Wait {
+	watchdog := watchdogState(s, n.Name)
+	shouldWithdraw := s.Breaker().Paused && s.Breaker().Operator != "" && n.State == member.LoggedIn
+	needsNoFence := n.State == member.Expired && !s.NeedsAgents(n.Name)
+	switch {
+	case watchdog == gulmv1.WatchdogState_WATCHDOG_STATE_NONE, needsNoFence:
+	case shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN:
+		text := fmt.Sprintf("node %s has not withdrawn its watchdog for the pause, and will still reset if it is cut off", n.Name)
+		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
+	case !shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_ARMED:
+		text := fmt.Sprintf("node %s has withdrawn its watchdog for a pause and has not renewed it, so waiting for it proves nothing", n.Name)
+		return nodeWait(diagnosis.KindWatchdogWithdrawn, n.Name, text, 0)
+	}
+	return nil
 }
 
 // whyUnguarded returns the end of the sentence of waitForWatchdogs.
@@ -56,4 +76,31 @@ func whyUnguarded(g member.Guard) string {
 	default:
 		return fmt.Sprintf("%s (session %d) is logged in without the node daemon; unset it", wire.Printable(x.Process), x.Number)
 	}
+}
+
+// addWatchdog adds to a node what resets its machine, and whether anything else can fence it.
+func (m *Model) addWatchdog(s *state.State, out *gulmv1.Node) {
+	out.Watchdog = watchdogState(s, out.GetName())
+	plan, _ := m.cfg.Cluster().RehearsalPlan(out.GetName())
+	hasOther := slices.ContainsFunc(plan.Methods, func(method fence.Method) bool { return !method.UsesWatchdog() })
+	out.OnlyWatchdog = len(plan.Methods) > 0 && !hasOther
+	for _, method := range plan.Prerequisites().Methods {
+		for _, step := range method.Steps {
+			out.UsesSbd = out.GetUsesSbd() || plan.NeedsAnswer(step.Outlet())
+		}
+	}
+}
+
+// watchdogState returns the state of that watchdog of a node which is most likely to reset the machine.
+func watchdogState(s *state.State, node string) gulmv1.WatchdogState {
+	has := func(which func(*member.Session) bool) bool { return s.Members().FirstSession(node, which) != nil }
+	switch {
+	case has(func(x *member.Session) bool { return x.Watchdog > 0 && x.Watchdog != member.VoidWatchdog }):
+		return gulmv1.WatchdogState_WATCHDOG_STATE_ARMED
+	case has(func(x *member.Session) bool { return x.Withdrawal != 0 && !x.KeepsFeeding }):
+		return gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWING
+	case has(func(x *member.Session) bool { return x.KeepsFeeding }):
+		return gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN
+	}
+	return gulmv1.WatchdogState_WATCHDOG_STATE_NONE
 }

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/cmd/internal/tool"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+)
+
+// watchdogPoll is how often the node list is read while nodes withdraw or renew their watchdogs.
+const watchdogPoll = 100 * time.Millisecond
+
+// pausedJSON is the result of "fence pause" and "fence resume". The lists name nodes.
+type pausedJSON struct {
+	Paused bool `json:"paused"`
+	// WillReset are reset by their watchdogs if they are cut off.
+	WillReset []string `json:"will_reset"`
+	// Withdrawn cannot be fenced by their watchdogs.
+	Withdrawn []string `json:"withdrawn"`
+	// SBD are reset by sbd if they lose its disks.
+	SBD []string `json:"sbd"`
+}
+
+// willReset reports whether a node's watchdog may reset it in an outage.
+func willReset(n *gulmv1.Node) bool {
+	if n.GetWatchdog() == gulmv1.WatchdogState_WATCHDOG_STATE_NONE { // servers up to release 0.3.0 list only the sessions
+		return slices.ContainsFunc(n.GetSessions(), func(x *gulmv1.Session) bool { return x.GetWatchdogMs() > 0 })
+	}
+	return n.GetWatchdog() != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN
+}
+
+// hasWithdrawn reports whether a node has withdrawn its watchdog for a pause, and has not renewed it.
+func hasWithdrawn(n *gulmv1.Node) bool {
+	return n.GetWatchdog() == gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWING || n.GetWatchdog() == gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN
+}
+
+func summarizePause(paused bool, nodes []*gulmv1.Node) pausedJSON {
+	names := func(which func(*gulmv1.Node) bool) []string {
+		all := []string{}
+		for _, n := range nodes {
+			if which(n) {
+				all = append(all, n.GetName())
+			}
+		}
+		return all
+	}
+	return pausedJSON{paused, names(willReset), names(hasWithdrawn), names((*gulmv1.Node).GetUsesSbd)}
+}
+
+// awaitWatchdogs returns the master's node list when no logged-in node is pending, or the newest one when ctx ends.
+func awaitWatchdogs(ctx context.Context, env *tool.Env, pending func(*gulmv1.Node) bool) ([]*gulmv1.Node, error) {
+	c, err := env.Cluster()
+	if err != nil {
+		return nil, err
+	}
+	awaited := func(n *gulmv1.Node) bool { return n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && pending(n) }
+	var newest *gulmv1.NodesReply
+	for {
+		err := c.Master(ctx, tool.Call{Again: true, Do: func(ctx context.Context, conn *grpc.ClientConn) error {
+			reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{})
+			if err == nil {
+				newest = reply
+			}
+			return err
+		}})
+		if newest == nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(newest.GetNodes(), awaited) || !timing.Sleep(ctx, watchdogPoll) {
+			return newest.GetNodes(), nil
+		}
+	}
+}
+
+// reportPause waits until the nodes have withdrawn their watchdogs, and names those that have not.
+func reportPause(ctx context.Context, env *tool.Env) error {
+	nodes, err := awaitWatchdogs(ctx, env, willReset)
+	if err != nil {
+		return fmt.Errorf("fencing is paused, but watchdogs may still reset their nodes; repeat the command: %w", err)
+	}
+	result := summarizePause(true, nodes)
+	if env.JSON {
+		return env.PrintJSON(result)
+	}
+	spared := slices.DeleteFunc(result.Withdrawn, func(node string) bool { return slices.Contains(result.WillReset, node) })
+	_, err = fmt.Fprint(env.Stdout, "automatic fencing is paused until gulm_tool fence resume\n",
+		aboutNodes("these nodes have withdrawn their watchdogs and keep feeding them: %s\n", spared),
+		aboutNodes("WARNING: these nodes will still reset if they are cut off: %s\n"+
+			"To withdraw its watchdog, a node must reach the master, and it and all lock servers must be newer "+
+			"than 0.3.0. Repeat this command, or stop gulm_noded on these nodes before the work.\n", result.WillReset),
+		aboutNodes("WARNING: sbd will still reset these nodes if they lose its disks: %s\n", result.SBD))
+	return err
+}
+
+// reportResume waits until the nodes have renewed their watchdogs, and names those that have not.
+func reportResume(ctx context.Context, env *tool.Env) error {
+	nodes, err := awaitWatchdogs(ctx, env, hasWithdrawn)
+	if err != nil {
+		return fmt.Errorf("fencing is resumed, but watchdogs may still be withdrawn; see gulm_tool status: %w", err)
+	}
+	result := summarizePause(false, nodes)
+	if env.JSON {
+		return env.PrintJSON(result)
+	}
+	_, err = fmt.Fprint(env.Stdout, "automatic fencing is resumed\n",
+		aboutNodes("WARNING: these nodes have not renewed their watchdogs: %s\n"+
+			"fence_watchdog cannot fence them; see gulm_tool status.\n", result.Withdrawn))
+	return err
+}
+
+// aboutNodes formats a list of nodes, and returns "" for an empty one.
+func aboutNodes(format string, nodes []string) string {
+	if len(nodes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, tool.Line(strings.Join(nodes, ", ")))
+}

@@ -18,6 +18,7 @@
 #   home         both daemons restart while the file system is mounted at /home, /srv, /opt, /var/tmp and /tmp
 #   agents       stock fence agents work in the sandbox of the lock server
 #   softdog      the kernel's watchdog resets a partitioned machine before its journal is replayed
+#   pause        during a fencing pause softdog resets no machine in a network outage of three minutes, and fences again afterwards
 #   idle         with watchdog_feed_idle it spares a machine that holds nothing; that setting needs dedicated lock servers
 #   sbd          sbd resets a partitioned machine before its journal is replayed
 #   packages     they install and upgrade beside pacemaker, sbd and fence-agents
@@ -62,7 +63,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/migration.sh
 # shellcheck source=deploy/ci/boot/late.sh
 . deploy/ci/boot/late.sh
-stories=(guide restart crash home reboot shutdown alone late outage agents softdog idle sbd packages procedures pacemaker migration)
+stories=(guide restart crash home reboot shutdown alone late outage agents softdog pause idle sbd packages procedures pacemaker migration)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"

@@ -7,17 +7,46 @@ softdog() {
 	on fs1 'dpkg --verify pacemaker && test -x /usr/sbin/fence_watchdog'
 	fence_fs3_by agent=/usr/sbin/fence_watchdog
 	rehearsal_fails 'armed'
-	arm_fs3
+	arm fs3
 	rehearsal_passes
 	resets_before_replay
 	fence_fs3_by
+}
+
+pause() {
+	local m
+	step "pause: no machine is reset while the network is down for three minutes"
+	fence_fs3_by agent=fence_watchdog
+	each arm
+	rehearsal_passes
+	: >"$dir/switch.log"
+	for m in "${machines[@]}"; do : >"$dir/$m.log"; done
+	gulm --timeout 60s fence pause --reason "switch maintenance" | tee "$dir/pause.log"
+	grep -q 'keep feeding them: fs1, fs2, fs3$' "$dir/pause.log" || die "not all nodes have withdrawn their watchdogs"
+	everywhere partition
+	sleep 60
+	on fs2 'systemctl restart --no-block gulm_noded'
+	on fs3 'systemctl kill --kill-whom=main --signal=KILL gulm_noded'
+	sleep 120
+	everywhere reconnect
+	gulm --timeout 120s fence resume --yes | tee "$dir/resume.log"
+	! grep -q WARNING "$dir/resume.log" || die "not all nodes have renewed their watchdogs"
+	sleep $((EXPIRY + 2 * watchdog_timeout))
+	for m in "${machines[@]}"; do ! has_reset "$m" || die "$m was reset"; done
+	each writes
+	fenced
+
+	step "pause: after the resume a partitioned machine is reset before its journal is replayed"
+	resets_before_replay
+	fence_fs3_by
+	for m in fs1 fs2; do disarm "$m"; done
 }
 
 idle() {
 	step "idle: a machine that holds nothing survives a partition with watchdog_feed_idle"
 	fence_fs3_by agent=fence_watchdog
 	on fs3 'systemctl stop writer && umount /data && systemctl stop lvmlocks lvmlockd && [[ -z $(ls /sys/kernel/dlm) ]]'
-	arm_fs3 'watchdog_feed_idle = true'
+	arm fs3 'watchdog_feed_idle = true'
 	rehearsal_passes
 	: >"$dir/fs3.log"
 	sleep "$EXPIRY" # the master confirms that the node is idle
@@ -62,12 +91,20 @@ fence_fs3_by() {
 	gulm config apply --yes "$dir/applied" >>"$dir/reset.log" 2>&1
 }
 
-# arm_fs3 [SETTING] lasts until its next boot.
-arm_fs3() {
-	on fs3 "modprobe softdog && mkdir -p /run/armed /run/systemd/system/gulm_noded.service.d && cp -a /etc/gulm/* /run/armed/ &&
-		printf '%s\n' 'watchdog = \"$watchdog\"' 'watchdog_timeout = \"${watchdog_timeout}s\"' '${1-}' >>/run/armed/gulm_noded.toml &&
+# arm MACHINE [SETTING] lasts until its next boot.
+arm() {
+	on "$1" "modprobe softdog && mkdir -p /run/armed /run/systemd/system/gulm_noded.service.d && cp -a /etc/gulm/* /run/armed/ &&
+		printf '%s\n' 'watchdog = \"$watchdog\"' 'watchdog_timeout = \"${watchdog_timeout}s\"' '${2-}' >>/run/armed/gulm_noded.toml &&
 		printf '%s\n' [Service] ExecStart= 'ExecStart=/usr/sbin/gulm_noded --config /run/armed' >/run/systemd/system/gulm_noded.service.d/armed.conf &&
 		systemctl daemon-reload && systemctl restart gulm_noded"
+}
+
+# disarm MACHINE reboots it, since later stories take the quorum away.
+disarm() {
+	on "$1" 'systemctl poweroff'
+	is_off "$1"
+	power_on "$1"
+	each writes
 }
 
 rehearse_fs3() { gulm --timeout 120s fence rehearse fs3 >"$dir/rehearse.log" 2>&1; }
@@ -82,8 +119,8 @@ rehearsal_fails() {
 	die "the rehearsal has failed $try times for another reason: $(<"$dir/rehearse.log")"
 }
 
-partition() { ip -n "$net" link set "tap${1#fs}" nomaster; }
-reconnect() { ip -n "$net" link set "tap${1#fs}" master br0; }
+partition() { ip -n "$net" link set "tap${number[$1]}" nomaster; }
+reconnect() { ip -n "$net" link set "tap${number[$1]}" master br0; }
 # has_reset MACHINE: User-Mode Linux has replaced itself by a new kernel, and that has printed its first line.
 has_reset() { grep -aq 'Core dump limits' "$dir/$1.log"; }
 replay_began() { grep -aq 'jid=[0-9]*: Trying to acquire journal g\?lock' "$dir"/fs[12].log; }

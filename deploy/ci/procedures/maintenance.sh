@@ -66,28 +66,23 @@ story_node() { # a machine is logged out, stays off for a while, and returns
 	nothing_was_reset
 }
 
-story_switch() { # the only switch is replaced, with the nodes logged out and then with a pause alone
+story_switch() { # the only switch is replaced while the nodes stay logged in
 	watched_cluster
+	start_holder
 	follow maintenance.md 'Maintain a switch' 1
-	soon 10 watchdog_is_disarmed
-	follow maintenance.md 'Maintain a switch' 2
+	shows 'withdrawn for a pause' gulm_tool nodeinfo fs4
 	switch_outage
+	follow maintenance.md 'Maintain a switch' 2
+	await_nodes lk1 lk2 lk3 fs4
 	follow maintenance.md 'Maintain a switch' 3
 	follow maintenance.md 'Maintain a switch' 4
-	follow maintenance.md 'Maintain a switch' 5
-	healthy lk1 lk2 lk3 fs4
-	nothing_was_reset
-
-	step "a pause alone keeps the locks, but does not feed the watchdog"
-	start_holder
-	gulm_tool fence pause --reason "switch maintenance"
-	switch_outage
-	await_nodes lk1 lk2 lk3 fs4
-	gulm_tool fence resume
 	healthy lk1 lk2 lk3 fs4
 	holder_undisturbed
-	check "fenced machines" "" "$(fenced)"
-	watchdog_has_starved || die "the watchdog was fed during the pause: correct maintenance.md"
+	nothing_was_reset
+
+	step "after the resume an outage starves the watchdog again"
+	cables down fs4
+	soon 60 watchdog_has_starved
 }
 
 story_poweroff() { # the whole cluster is stopped, and its last server returns late

@@ -24,6 +24,9 @@ const (
 	lagLimit = 5 * time.Second
 	// oversizeLimit is the same for a log above its size limit, which is normal until the next snapshot is written.
 	oversizeLimit = time.Minute
+	// hearsayLimit is the same for a standby to which only other standbys cannot connect. They do not know whether it was
+	// running, so they must have probed it again since it came back.
+	hearsayLimit = 8 * time.Second
 )
 
 // serverWaits returns what this server waits for, and what it knows of the others. Records that name this
@@ -41,10 +44,13 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	out = append(out, waitForServers(s, time.Now())...)
 	out = append(out, waitForSpace(s)...)
 	out = append(out, m.slowness.waits(m.cfg.Replica.Latencies(), diagnosis.LatencyLimit(m.cfg.Cluster().Expiry()))...)
+	hearsay := map[*gulmv1.Wait]bool{}
 	for _, p := range s.Peers {
 		if from := m.cfg.Replica.CutOff(p.Name); len(from) > 0 {
 			text := fmt.Sprintf("the client port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
-			out = append(out, serverWait(diagnosis.KindClientPort, p.Name, text))
+			w := serverWait(diagnosis.KindClientPort, p.Name, text)
+			hearsay[w] = !p.Self && !slices.Contains(from, s.Server)
+			out = append(out, w)
 		}
 	}
 	for _, text := range s.Waits {
@@ -73,6 +79,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 		}
 	}
 	m.history.setAges(out)
+	out = slices.DeleteFunc(out, func(w *gulmv1.Wait) bool { return hearsay[w] && w.GetAgeMs() < hearsayLimit.Milliseconds() })
 
 	logSize, logLimit := m.cfg.Replica.LogSize()
 	return append(out, m.history.stalls(s, logSize, logLimit)...)

@@ -50,6 +50,9 @@ func (f *Fencing) prerequisitesKnown(l member.NodeID, plan fence.Plan) bool {
 					known = known && SBDAnswered(s, &n, o)
 					continue
 				}
+				if s.Guard(l).Withdrawn {
+					continue // for a pause, which the status reports by itself
+				}
 				timeout := s.Guard(l).Timeout
 				last := fence.Power(lastAnswer(&n, o).Power)
 				known = known && last != "" && last != fence.PowerUntested && (last == fence.PowerNone) == (timeout == 0)

@@ -194,6 +194,7 @@ func (f *Fencing) askLocally(ctx context.Context, l member.NodeID, plan fence.Pl
 		timeout := s.Guard(l).Timeout
 		plan.LoggedIn = n.State == member.LoggedIn && n.Incarnation == l.Incarnation
 		plan.Watchdog = time.Duration(timeout) * time.Millisecond
+		plan.WatchdogWithdrawn = s.Guard(l).Withdrawn
 	})
 	plan.MayPing = f.mayPing(l, member.LoggedIn)
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 )
 
@@ -31,11 +32,12 @@ const (
 
 // socket is the kernel's state of one connection.
 type socket struct {
-	conn *net.TCPConn
-	path string // as in connectedDisk
-	peer string // the server that was dialed; "" before the hello, or if the connection was accepted
-	info unix.TCPInfo
-	read time.Time // when info was read
+	conn   *net.TCPConn
+	path   string // as in connectedDisk
+	peer   string // the server that was dialed; "" before the hello, or if the connection was accepted
+	server string // at the other end, whoever has dialed; "" before the hello
+	info   unix.TCPInfo
+	read   time.Time // when info was read
 	// waited is for how long, at least, data has been on its way without any acknowledgement.
 	waited time.Duration
 }
@@ -54,7 +56,7 @@ func (s *layer) replaceDead() {
 		all := s.sockets(before)
 		for _, one := range all {
 			if one.isUnanswered() && before[one.conn].isUnanswered() { // at the first check an answer may be on its way
-				s.abandon(one, all)
+				s.replace(one)
 			}
 		}
 		clear(before)
@@ -87,20 +89,53 @@ func (s *layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
 		}
 		_ = raw.Control(func(fd uintptr) { // fails for a closed connection
 			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-				all = append(all, socket{conn: tcp, path: disk.path, peer: peer, info: *info, read: time.Now()}.after(before[tcp]))
+				all = append(all, socket{conn: tcp, path: disk.path, peer: peer, server: disk.server, info: *info, read: time.Now()}.after(before[tcp]))
 			}
 		})
 	}
 	return all
 }
 
-// abandon closes an unanswered connection and those that share its fault. Their users remove them from the list.
-func (s *layer) abandon(lost socket, all []socket) {
+// replace gives an unanswered connection up once a new one has overtaken it. Until then it may only be slow, or be the last one
+// that a firewall passes.
+func (s *layer) replace(lost socket) {
 	if lost.path != "" {
 		s.mu.Lock()
 		s.failed[lost.path] = time.Now()
 		s.mu.Unlock()
 	}
+	if lost.server == "" {
+		_ = lost.conn.Close() // it has never worked
+		return
+	}
+	if _, busy := s.replacing.LoadOrStore(lost.conn, true); busy {
+		return
+	}
+	s.wg.Go(func() {
+		defer s.replacing.Delete(lost.conn)
+		if s.redial(lost.server) != nil {
+			return
+		}
+		all := s.sockets(nil)
+		for _, now := range all {
+			if now.conn == lost.conn && now.sinceAck() >= time.Since(lost.read) {
+				abandon(lost, all)
+			}
+		}
+	})
+}
+
+// tryDial returns an error unless a new connection to a server passes the hello.
+func (s *layer) tryDial(server string) error {
+	conn, err := s.Dial(raft.ServerAddress(server), s.cfg.HelloTimeout)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err
+}
+
+// abandon closes an unanswered connection and those that share its fault. Their users remove them from the list.
+func abandon(lost socket, all []socket) {
 	for _, other := range lost.deadSiblings(all) {
 		_ = other.conn.Close()
 	}

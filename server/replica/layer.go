@@ -34,6 +34,10 @@ type layer struct {
 	ended func()
 	// met is called with the number of its start when a server has passed the hello.
 	met func(server string, start uint64)
+	// redial is tryDial, except in tests without a hello.
+	redial func(server string) error
+	// replacing has the connections for which redial runs.
+	replacing sync.Map
 
 	ready    chan net.Conn
 	slots    *handshake.Slots
@@ -68,7 +72,7 @@ func (advertised) Network() string  { return "raft" }
 func (a advertised) String() string { return string(a) }
 
 func newLayer(cfg Config, r *registry, l *handshake.Ledger, fail func(error), ended func()) *layer {
-	return &layer{
+	s := &layer{
 		cfg:      cfg,
 		registry: r,
 		ledger:   l,
@@ -84,6 +88,8 @@ func newLayer(cfg Config, r *registry, l *handshake.Ledger, fail func(error), en
 		conns:    map[net.Conn]connectedDisk{},
 		failed:   map[string]time.Time{},
 	}
+	s.redial = s.tryDial
+	return s
 }
 
 // start accepts connections and looks for the other servers. raft must run: the first
@@ -114,9 +120,7 @@ func (s *layer) meetPeer(name string) {
 			pause = min(pause, time.Second)
 		}
 
-		conn, err := s.Dial(raft.ServerAddress(name), s.cfg.HelloTimeout)
-		if err == nil {
-			_ = conn.Close()
+		if s.tryDial(name) == nil {
 			return
 		}
 		select {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/server/internal/tick"
 )
 
 const firstNetwork, secondNetwork = "127.0.0.1", "127.0.0.2"
@@ -131,6 +134,7 @@ func newDialer(t *testing.T) *dialer {
 	stream, addresses := n.listen()
 	cfg := Config{Stream: stream, HeartbeatTimeout: DefaultHeartbeatTimeout, servers: newDirectory([]Peer{{"lk2", addresses}})}
 	l := newLayer(cfg, nil, nil, nil, nil)
+	l.redial = func(string) error { return nil }
 	t.Cleanup(func() { _ = l.Close() })
 	return &dialer{n, l, strings.Split(addresses, ",")}
 }
@@ -147,7 +151,7 @@ func (d *dialer) open(path string) (near, far net.Conn) {
 	}
 	near = must(d.layer.cfg.Stream.Dial(path, time.Minute))
 	_ = near.(*net.TCPConn).SetKeepAlive(false) // or an idle connection would find the dead path by itself
-	return must(d.layer.track(near, connectedDisk{path: path})), must(d.layer.cfg.Stream.Accept())
+	return must(d.layer.track(near, connectedDisk{server: "lk2", path: path})), must(d.layer.cfg.Stream.Accept())
 }
 
 // loseRequest sends on a connection that loses all packets, and waits until the layer has closed it.
@@ -245,4 +249,42 @@ func TestPaths_ForgottenConnectionsAreClosed(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An unanswered connection is kept while no new one can be opened, and if it is answered before the new one.
+func TestPaths_ConnectionIsReplacedBeforeItIsClosed(t *testing.T) {
+	d := newDialer(t)
+	dialing, result := make(chan struct{}, 1), make(chan error)
+	defer close(result)
+	d.layer.redial = func(string) error {
+		tick.WakeUp(dialing)
+		return <-result
+	}
+	d.layer.wg.Go(d.layer.replaceDead)
+	near, far := d.open(d.paths[0])
+	dropAll(t, far.(syscall.Conn))
+	_, err := near.Write([]byte{1})
+	must(t, err)
+	<-dialing
+	result <- syscall.ECONNREFUSED
+	<-dialing
+
+	raw, err := far.(syscall.Conn).SyscallConn()
+	must(t, err)
+	must(t, raw.Control(func(fd uintptr) { must(t, unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, 0)) }))
+	time.Sleep(20 * time.Millisecond) // more than a tick of the kernel's clock
+	echo := func() {
+		_, err := io.CopyN(far, far, 1)
+		must(t, err)
+		_, err = near.Read(make([]byte, 1))
+		must(t, err)
+	}
+	echo()
+	result <- nil
+	for busy := true; busy; time.Sleep(time.Millisecond) {
+		_, busy = d.layer.replacing.Load(untracked(near))
+	}
+	_, err = near.Write([]byte{2})
+	must(t, err)
+	echo()
 }

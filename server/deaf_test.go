@@ -71,11 +71,6 @@ func TestDeafMaster_HandsOver(t *testing.T) {
 			w.deafen(m, clientPort, gulmtest.Reset)
 			w.deafen(m, raftPort, gulmtest.Reset)
 		},
-		"new connections": func(w *world, m string) {
-			for _, host := range append(w.others(m), "n1") {
-				w.Net.BlockPort(host, m+clientPort)
-			}
-		},
 		"the only standby of a node": func(w *world, m string) {
 			only := w.others(m)[0]
 			w.firewall([]string{only}, m+clientPort)

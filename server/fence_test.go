@@ -77,7 +77,7 @@ func TestS2_LocksInEveryModeStayUntilTheFenceIsProved(t *testing.T) {
 // TestS2_FailingFenceIsRepeatedWithGrowingPauses: 5 s, 10 s, 20 s, 40 s, 60 s, with
 // no grant meanwhile.
 func TestS2_FailingFenceIsRepeatedWithGrowingPauses(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 1}, func(t *testing.T, w *world) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)

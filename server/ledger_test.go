@@ -255,10 +255,12 @@ func TestS2_UnknownOutletThatIsOffProvesNothing(t *testing.T) {
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
 		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
+		time.Sleep(time.Minute)
+		rehearsed := w.Power.Asked("n1") // a failed fence asks the device, too
 		w.Node("n1").Kill()
 		time.Sleep(3 * time.Minute)
-		if x.answered() || w.Power.Asked("n1") != 0 {
-			t.Fatalf("lock granted %v, rehearsed %d times", x.answered(), w.Power.Asked("n1"))
+		if x.answered() || rehearsed != 0 {
+			t.Fatalf("lock granted %v, rehearsed %d times", x.answered(), rehearsed)
 		}
 		if f := w.member("n1").Fence; len(f.Attempts) == 0 || f.Attempts[0].Outcome != string(fence.OutcomeNotBelieved) {
 			t.Errorf("ledger has %+v", f)

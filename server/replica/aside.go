@@ -53,7 +53,11 @@ func (r *Replica) stepAsideFull() {
 // tryStepAside begins to step aside if there is a successor, given that the leader's write takes so long. While
 // that write is in progress the leader could still stay, so it first makes sure that the other disks are fast now.
 func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, write *time.Time, reason string) {
-	successor, found := r.findHealthySuccessor(l, lasted, nil)
+	why := blockedWork
+	if write == nil {
+		why = leaving
+	}
+	successor, found := r.findHealthySuccessor(l, why, lasted, nil)
 	if !found || !r.inflight.beginOperation(&r.ops) {
 		return
 	}
@@ -62,10 +66,10 @@ func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, write *time.T
 		r.wg.Go(func() {
 			defer r.steppingAside.Store(false)
 			if write != nil {
-				successor, found = r.findHealthySuccessor(l, lasted, r.probeDisks(l.Term, lasted/takeoverWrites))
+				successor, found = r.findHealthySuccessor(l, why, lasted, r.probeDisks(l.Term, lasted/takeoverWrites))
 				found = found && r.writes.began.Load() == write
 			}
-			if found {
+			if found && r.mayHandOver(why) {
 				r.stepAside(l.Term, successor, reason)
 			}
 		})
@@ -74,7 +78,7 @@ func (r *Replica) tryStepAside(l Leadership, lasted time.Duration, write *time.T
 
 // findHealthySuccessor returns a server that a majority without this leader can elect in less time than its write has lasted.
 // slow are servers that do not count.
-func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration, slow []string) (server string, found bool) {
+func (r *Replica) findHealthySuccessor(l Leadership, why cause, lasted time.Duration, slow []string) (server string, found bool) {
 	others, voters := r.transport.Others()
 	var unhealthy []string
 	for _, o := range others {
@@ -87,7 +91,7 @@ func (r *Replica) findHealthySuccessor(l Leadership, lasted time.Duration, slow 
 	if len(others)-len(unhealthy) <= voters/2 {
 		return "", false
 	}
-	best, err := r.findSuccessor(l, unhealthy)
+	best, err := r.findSuccessor(l, why, unhealthy)
 	return best.Name, err == nil
 }
 
@@ -162,7 +166,7 @@ func (r *Replica) askToStand(server string) <-chan error {
 
 // hasSlowDisk reports whether this server's last write took so long that it would step aside as the leader.
 func (r *Replica) hasSlowDisk() bool {
-	return time.Duration(r.writes.last.Load()) >= timing.StepAside(r.cfg.Expiry())
+	return max(time.Duration(r.writes.last.Load()), r.pace.Sync()) >= timing.StepAside(r.cfg.Expiry())
 }
 
 // StepDown makes this server go on in a newer term than the given one, without

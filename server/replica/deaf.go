@@ -3,9 +3,9 @@ package replica
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/server/replica/internal/reach"
@@ -22,8 +22,10 @@ const (
 
 // deafness is the state of the measures against a leader that nodes cannot reach. The zero value is ready.
 type deafness struct {
-	mu        sync.Mutex
-	restraint reach.Restraint
+	// missesNodes is nil until WatchNodes.
+	missesNodes atomic.Pointer[func() bool]
+
+	mu sync.Mutex
 	// shunned is when this server first denied a candidate its promise in shunnedTerm.
 	shunned     time.Time
 	shunnedTerm uint64
@@ -59,31 +61,48 @@ func (r *Replica) CutOff(server string) []string {
 // SuspectsItself reports whether the silence of nodes may be this leader's fault, so that it is about to hand over.
 // If it cannot, that ends after two expiry times.
 func (r *Replica) SuspectsItself() bool {
-	last, _, _ := r.probes.read()
-	r.deafness.mu.Lock()
-	defer r.deafness.mu.Unlock()
-	return r.deafness.restraint.Holds(time.Now(), last.expiry)
+	r.restraint.Lock()
+	defer r.restraint.Unlock()
+	return r.restraint.Holds(time.Now(), r.pace.Expiry())
 }
+
+// WatchNodes tells the replica how to learn that the heartbeat of a node is overdue at this leader. missesNodes must not block.
+func (r *Replica) WatchNodes(missesNodes func() bool) { r.deafness.missesNodes.Store(&missesNodes) }
 
 // watchDeafness hands leadership over when nodes cannot reach this server and can reach another. Raft does not notice that,
 // since the leader opens its connections.
 func (r *Replica) watchDeafness() {
+	served := time.Now() // when no node was known to need another master
 	for r.sleep(reachPoll) {
-		last, _, _ := r.probes.read()
-		l, expiry := r.leadershipNow(), last.expiry
+		l := r.leadershipNow()
 		v := r.reachView(l)
 		failing, better := v.Failing(r.cfg.Server), v.Successors()
 		r.probes.setAccused(len(failing) > 0)
-		successor := r.readyAmong(l, better)
+		r.restraint.Lock()
+		r.restraint.Observe(time.Now(), l.Term, len(better) > 0 || v.IsUndecided(), r.pace.Expiry())
+		r.restraint.Unlock()
+		if len(better) == 0 {
+			served = time.Now()
+			continue
+		}
 
-		r.deafness.mu.Lock()
-		r.deafness.restraint.Observe(time.Now(), l.Term, len(better) > 0 || v.IsUndecided(), expiry)
-		attempt := successor != "" && r.transfer.isIdleFor(r.cfg.ElectionTimeout) && r.deafness.restraint.Attempt(time.Now(), expiry)
-		r.deafness.mu.Unlock()
-		if attempt {
-			r.wg.Go(func() { r.handOverDeaf(l.Term, successor, failing) })
+		why, isHarm := r.harmToNodes(time.Since(served))
+		if !isHarm || !r.transfer.isIdleFor(r.cfg.ElectionTimeout) {
+			continue
+		}
+		if successor, err := r.findSuccessor(l, why, r.allBut(l, better)); err == nil && r.mayHandOver(why) {
+			r.wg.Go(func() { r.handOverDeaf(l.Term, successor.Name, failing) })
 		}
 	}
+}
+
+// harmToNodes tells harm from a suspicion, after nodes have turned to the standbys for some time. A node does that after any
+// slow answer, but keeps doing so only if it is locked out.
+func (r *Replica) harmToNodes(asking time.Duration) (why cause, isHarm bool) {
+	if misses := r.deafness.missesNodes.Load(); misses != nil && (*misses)() {
+		return silentNodes, true
+	}
+	return blockedWork, asking > 2*askedTime
 }
 
 func (p *probes) setAccused(accused bool) {
@@ -96,21 +115,6 @@ func (p *probes) setAccused(accused bool) {
 	}
 }
 
-// readyAmong returns the best of the servers that can take over at once, "" if none can.
-func (r *Replica) readyAmong(l Leadership, servers []string) string {
-	if len(servers) == 0 {
-		return ""
-	}
-	var avoid []string
-	for _, p := range r.peerStatus(l) {
-		if !slices.Contains(servers, p.Name) {
-			avoid = append(avoid, p.Name)
-		}
-	}
-	best, _ := r.findSuccessor(l, avoid)
-	return best.Name
-}
-
 // handOverDeaf does not wait for transferPause: the commands that it protects do not arrive.
 func (r *Replica) handOverDeaf(term uint64, successor string, failing []string) {
 	log := r.log.With(slog.String("server", r.cfg.Server), slog.String("peer", successor))
@@ -120,12 +124,12 @@ func (r *Replica) handOverDeaf(term uint64, successor string, failing []string) 
 	}
 }
 
-// yields reports whether this server has just tried to hand over because it is unreachable. If it lost its lease meanwhile, it
+// yields reports whether this server has just tried to hand over because of a fault. If it lost its lease meanwhile, it
 // is the first to miss a leader, and would win again. raft's own election remains.
 func (r *Replica) yields() bool {
-	r.deafness.mu.Lock()
-	defer r.deafness.mu.Unlock()
-	return r.deafness.restraint.HasAttempted(time.Now().Add(-(deafElections + 1) * r.cfg.ElectionTimeout))
+	r.restraint.Lock()
+	defer r.restraint.Unlock()
+	return r.restraint.HasAttempted(time.Now().Add(-(deafElections + 1) * r.cfg.ElectionTimeout))
 }
 
 // promiseReachable is succession.promise, except that a candidate whose client port does not answer has to wait for shunTime.

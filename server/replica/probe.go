@@ -44,8 +44,6 @@ type round struct {
 	paths map[string]probed
 	// fastest is how long the first probe took to end.
 	fastest time.Duration
-	// expiry is Config.Expiry as of began. That waits for the machine, so it is not for frequent checks.
-	expiry time.Duration
 }
 
 // probed is the path to one start of a server.
@@ -144,7 +142,7 @@ func (r *Replica) isInTouch(server string) bool {
 
 // probeRound probes all other servers, and publishes the results together so that they can be compared.
 func (r *Replica) probeRound(term uint64, withRaft bool) {
-	next := round{expiry: r.cfg.Expiry(), began: time.Now(), term: term, paths: map[string]probed{}}
+	next := round{began: time.Now(), term: term, paths: map[string]probed{}}
 	limit := min(max(r.pace.Expiry()/6, probeLimit/2), probeLimit) + r.pace.RoundTrips(election.FirstRequest)
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

@@ -63,6 +63,7 @@ type Replica struct {
 	steppingAside atomic.Bool // stepAside runs
 	probes        probes
 	deafness      deafness
+	restraint     restraint
 
 	leadership chan Leadership
 	notify     chan bool
@@ -229,8 +230,8 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	r.wg.Go(r.succeedLeader)
 	if r.cfg.ProbeClientPort != nil {
 		r.wg.Go(r.probeOthers)
-		r.wg.Go(r.watchDeafness)
 	}
+	r.wg.Go(r.watchDeafness)
 
 	r.log.Info("replica started", slog.String("server", r.cfg.Server), slog.Uint64("term", r.raft.CurrentTerm()), slog.Uint64("index", r.raft.LastIndex()))
 	return nil

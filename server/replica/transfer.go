@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -33,7 +32,7 @@ func (r *Replica) TransferLeadership(ctx context.Context, avoid ...string) error
 		return err
 	}
 	l := r.leadershipNow()
-	target, err := r.findSuccessor(l, avoid)
+	target, err := r.findSuccessor(l, leaving, avoid)
 	if err != nil {
 		return err
 	}
@@ -103,59 +102,11 @@ func (r *Replica) letSucceed(ctx context.Context, server string, term uint64) er
 	return cmp.Or(err, refusal)
 }
 
-// errBehind: another server will be able to take over, but is not yet.
-var errBehind = errors.New("successor behind")
-
-// findSuccessor returns the server that can take over at once from this one, which leads.
-func (r *Replica) findSuccessor(l Leadership, avoid []string) (PeerStatus, error) {
-	if !l.Leading {
-		return PeerStatus{}, ErrNotLeader
-	}
-
-	committed := r.raft.CommitIndex()
-	var best PeerStatus
-	behind, unreachable := "", ""
-	ports := r.reachView(l)
-	for _, p := range r.peerStatus(l) {
-		ok := p.Voter && !p.Self && !p.Doubtful && !p.Space.Full() && p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact+r.pace.RoundTrips(1)
-		ok = ok && !slices.Contains(avoid, p.Name)
-		if ok && ports.IsUnreachable(p.Name) {
-			ok, unreachable = false, p.Name
-		}
-		// One that has not applied the log since its start would take long to serve.
-		if ok && (p.MatchIndex < committed || !r.hasCaughtUp(p.Applied)) {
-			ok, behind = false, p.Name
-		}
-		stays, bestStays := r.wouldStay(p.Name), r.wouldStay(best.Name)
-		rank := cmp.Or(cmp.Compare(len(ports.Failing(best.Name)), len(ports.Failing(p.Name))), cmp.Compare(p.MatchIndex, best.MatchIndex))
-		if ok && (best.Name == "" || stays && !bestStays || stays == bestStays && rank > 0) {
-			best = p
-		}
-	}
-
-	if best.Name == "" && behind != "" {
-		return PeerStatus{}, fmt.Errorf("%w: %w: server %s has not applied all %d entries yet", ErrTransferRefused, errBehind, behind, committed)
-	}
-	if best.Name == "" && unreachable != "" {
-		return PeerStatus{}, fmt.Errorf("%w: the client port of server %s is unreachable", ErrTransferRefused, unreachable)
-	}
-	if best.Name == "" {
-		return PeerStatus{}, fmt.Errorf("%w: no other server has answered within %v and holds all %d entries", ErrTransferRefused, r.cfg.TransferContact, committed)
-	}
-	return best, nil
-}
-
-// wouldStay reports whether a successor would keep the leadership. One that is to be removed, or whose disk is slow, would
-// soon hand it over again.
-func (r *Replica) wouldStay(server string) bool {
-	return r.Configured(server) && r.transport.Latency(server) < timing.StepAside(r.cfg.Expiry())
-}
-
 // AwaitSuccessor returns when another server can take the leadership over at once, unless none is about
 // to, this server does not lead, or ctx has ended.
 func (r *Replica) AwaitSuccessor(ctx context.Context) {
 	for {
-		if _, err := r.findSuccessor(r.leadershipNow(), nil); !errors.Is(err, errBehind) {
+		if _, err := r.findSuccessor(r.leadershipNow(), leaving, nil); !errors.Is(err, errBehind) {
 			return
 		}
 		if !timing.Sleep(ctx, successorPoll) {

@@ -55,6 +55,8 @@ type Expiry struct {
 	missing     atomic.Pointer[[]string]
 	loggedIn    atomic.Int64
 	unreachable atomic.Pointer[networkWaits]
+	// beating has the sessions of nodes as of the last look, nil before the first.
+	beating atomic.Pointer[[]uint64]
 }
 
 // New returns the Expiry of a term. suspectsItself reports, for a bounded time, that nodes may be silent because
@@ -211,6 +213,7 @@ func (e *Expiry) look() *look {
 	for i := range nodes {
 		e.addNode(l, &nodes[i])
 	}
+	e.noteExpected(l)
 	e.addUnreachable(l)
 	e.countMissing(&l.census)
 	return l

@@ -126,13 +126,7 @@ func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 // too, does not get it: it would hand over again, and none would ever be fenced.
 func (f *Fencing) handOver(ctx context.Context, log *slog.Logger) {
 	for round := 0; ctx.Err() == nil; round++ {
-		var expired []string
-		f.View(func(s *state.State) {
-			for _, l := range s.Members().Pending() {
-				expired = append(expired, l.Node)
-			}
-		})
-		err := f.Transfer(ctx, expired...)
+		err := f.Transfer(ctx, f.expiredNodes()...)
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
 		} else if ctx.Err() == nil {

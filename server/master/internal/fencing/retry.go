@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"lock_gulmd/ccs"
@@ -22,9 +23,22 @@ func (f *Fencing) fencePause(round int) time.Duration {
 
 // pauseFence waits for d, or until the configuration differs from the one before the failed round: that may be what the fence needs.
 func (f *Fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.Config) {
-	for until := time.Now().Add(d); f.Cluster() == before && time.Now().Before(until); {
-		if !timing.Sleep(ctx, min(time.Until(until), configurationCheck)) {
-			return
+	ctx, stop := f.whileConfigured(ctx, before)
+	defer stop()
+	timing.Sleep(ctx, d)
+}
+
+// whileConfigured returns a context that ends when the configuration differs from the given one, and the function that releases it.
+func (f *Fencing) whileConfigured(ctx context.Context, c *ccs.Config) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		defer cancel()
+		for f.Cluster() == c {
+			if !timing.Sleep(ctx, configurationCheck) {
+				return
+			}
 		}
-	}
+	})
+	return ctx, func() { cancel(); watching.Wait() }
 }

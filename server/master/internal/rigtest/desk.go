@@ -121,3 +121,6 @@ func OnServers[R any](t *testing.T, wrap func(*Rig) R, test func(R, LockServers)
 	t.Helper()
 	onRaft(t, 3, wrap, func(r *Rig, wrapped R) { test(wrapped, raftServers{r}) })
 }
+
+// Offer finds no successor, since a desk is one server.
+func (*desk) Offer(context.Context, string) error { return replica.ErrTransferRefused }

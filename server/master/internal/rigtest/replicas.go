@@ -123,6 +123,10 @@ func (c replicas) Transfer(ctx context.Context, avoid ...string) error {
 	return c.r.Replica.TransferLeadership(ctx, avoid...)
 }
 
+func (c replicas) Offer(ctx context.Context, server string) error {
+	return c.r.Replica.OfferLeadership(ctx, server)
+}
+
 func (c replicas) Do(ctx context.Context, command state.Command) (state.Result, error) {
 	f, err := c.r.Propose(command)
 	if err != nil {

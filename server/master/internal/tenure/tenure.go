@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
@@ -22,6 +23,8 @@ type Leader interface {
 	Verify(context.Context) error
 	// Transfer hands the leadership to a server that is not among avoid.
 	Transfer(ctx context.Context, avoid ...string) error
+	// Offer hands the leadership to one server, unless that is known to be worse or there were too many handovers lately.
+	Offer(ctx context.Context, server string) error
 	// RunWorkers keeps one worker running for each incarnation that list returns, until ctx ends.
 	RunWorkers(ctx context.Context, list func(*state.State) []member.NodeID, work func(context.Context, member.NodeID)) error
 }
@@ -54,6 +57,8 @@ type Lasting struct {
 	Counters  Counters
 	Rounds    Rounds
 	Departure Departure
+	// FenceHandovers is, by node, how often this server has handed over after a failed fence. Package fencing owns the values.
+	FenceHandovers sync.Map
 }
 
 // NewLasting returns what a server has before its first term.

@@ -36,7 +36,8 @@ func TestView_Successors(t *testing.T) {
 		{"two lost packets", ". 8 8 | -1 . 8 | -1 8 .", ""},
 		{"and a node agrees", ". 8 8 | -1 . 8 asked | -1 8 .", "bc"},
 		{"busy", ". 8 8 | -3! . 8 | -3! 8 .", ""},
-		{"deaf without nodes", ". 8 8 | -8! . 8 | -8! 8 .", "bc"},
+		{"deaf without nodes", ". 8 8 | -8! . 8 | -8! 8 .", ""},
+		{"deaf with a node", ". 8 8 | -8! . 8 asked | -8! 8 .", "bc"},
 		{"lossy master", ". -1 1 | -1 . 8 asked | -2 8 .", "bc"},
 		{"lossy standby", ". 2 8 | -3 . 2 asked | 8 3 .", ""},
 		{"loss everywhere", ". 1 2 | -2 . 3 asked | -1 2 . asked", ""},
@@ -52,7 +53,7 @@ func TestView_Successors(t *testing.T) {
 		{"old standbys", ". 8 8 | | ", ""},
 		{"one old standby", ". 8 8 | -2! . 8 asked | ", "bc"},
 		{"half of four", ". 8 8 8 8 | -8 . 8 8 8 | -8 8 . 8 8 | 8 8 8 . 8 | 8 8 8 8 .", ""},
-		{"three of four", ". 8 8 8 8 | -8 . 8 8 8 | -8 8 . 8 8 | -8 8 8 . 8 | 8 8 8 8 .", "bcde"},
+		{"three of four", ". 8 8 8 8 | -8 . 8 8 8 | -8 8 . 8 8 | -8 8 8 . 8 asked | 8 8 8 8 .", "bcde"},
 	} {
 		if got := strings.Join(viewOf(c.rows).Successors(), ""); got != c.want {
 			t.Errorf("%s: successors %q, want %q", c.name, got, c.want)

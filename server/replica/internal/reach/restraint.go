@@ -14,7 +14,7 @@ const (
 	lingerShare = 3
 )
 
-// Restraint bounds what a server does while it suspects itself, whatever the probes say. Each new master restarts all
+// Restraint bounds a server's handovers, and how long it delays expiries while it suspects itself. Each new master restarts all
 // expiry timers, so endless handovers would keep a dead node from being fenced. The zero value is ready.
 type Restraint struct {
 	term  uint64
@@ -33,7 +33,7 @@ func (r *Restraint) Observe(now time.Time, term uint64, suspects bool, expiry ti
 	if term != r.term {
 		r.term, r.began, r.held, r.last = term, now, 0, time.Time{}
 	}
-	if min(now.Sub(r.began), now.Sub(r.last)) >= calmTime*expiry {
+	if min(now.Sub(r.began), now.Sub(r.last), now.Sub(r.attempted)) >= calmTime*expiry {
 		*r = Restraint{term: term, began: r.began}
 	}
 	if !suspects {

@@ -63,12 +63,12 @@ func (v View) IsUndecided() bool {
 	return v.isAsked(v.from(v.Master, Dead, -1)) && len(v.from(v.Master, Steady, Steady)) == 0
 }
 
-// isDeaf reports whether nodes cannot reach the master. A single standby may be at fault itself, so it counts only if a node
-// depends on it. While no node complains, a few slow probes may only show that the master is busy.
+// isDeaf reports whether a node has turned to a standby that cannot reach the master either. Failed probes alone are only an
+// alarm: established connections may work, and a handover would end them.
 func (v View) isDeaf() bool {
 	failing, blocked := v.Failing(v.Master), v.from(v.Master, -Steady, Blocked)
-	areMost := func(standbys []string) bool { return len(standbys) > max(1, v.reaching(v.Master)) }
-	return areMost(v.from(v.Master, -Steady, -Steady)) || v.isAsked(blocked) || areMost(failing) && v.isAsked(failing)
+	mostFail := len(failing) > max(1, v.reaching(v.Master))
+	return v.isAsked(blocked) || (mostFail && v.isAsked(failing))
 }
 
 // Successors returns, sorted, the standbys to which the master should hand over; none if it should stay. Fewer servers

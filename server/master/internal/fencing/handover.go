@@ -1,0 +1,90 @@
+package fencing
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// maxHandovers is how often one server hands over for one fence, whatever the devices and the other servers answer.
+const maxHandovers = 3
+
+// handovers counts those of this server for the fence of one incarnation.
+type handovers struct {
+	incarnation uint64
+	count       int
+}
+
+// pauseOrHandOver waits after a failed round, and then lets another server make the next one if that may help. A changed
+// configuration ends both, since it may be what the fence needs.
+func (f *Fencing) pauseOrHandOver(ctx context.Context, log *slog.Logger, l member.NodeID, pause time.Duration, failedWith *ccs.Config) {
+	ctx, stop := f.whileConfigured(ctx, failedWith)
+	defer stop()
+	pausing, cancel := context.WithTimeout(ctx, pause)
+	defer cancel()
+
+	stays := f.fenceBlocked(l) != "" // any master would have to wait
+	if !stays {
+		// A device that answers this server may only have been busy, which is not worth an election.
+		stays = !f.devices.HasFailed(l) && f.askServer(pausing, f.Server, l).reach == reachYes
+		f.devices.noteFailed(l)
+	}
+	<-pausing.Done()
+	if !stays && ctx.Err() == nil {
+		f.passOn(ctx, log, l)
+	}
+}
+
+// passOn offers the mastership to a server that may complete a fence which has failed here. A device that no server reaches
+// causes no election, and one that fails for all of them causes one for each standby.
+func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID) {
+	stored, _ := f.FenceHandovers.Load(l.Node)
+	before, _ := stored.(handovers)
+	if before.incarnation != l.Incarnation {
+		before.count = 0
+	}
+	if before.count >= maxHandovers {
+		return
+	}
+
+	for _, server := range f.fencersOf(l.Node) {
+		if !f.mayDoBetter(ctx, server, l) || ctx.Err() != nil {
+			continue
+		}
+		if err := f.Offer(ctx, server); err != nil {
+			log.Warn("fence has failed here, and another lock server cannot take over", "peer", server, "err", err)
+			continue
+		}
+		f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1})
+		log.Warn("fence has failed here, so the master has handed over", "peer", server)
+		return
+	}
+}
+
+// mayDoBetter reports whether another server has a chance to complete a fence that this one lacks.
+func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeID) bool {
+	if !f.Follows(server) || slices.Contains(f.expiredNodes(), server) {
+		return false
+	}
+	other := f.askServer(ctx, server, l)
+	if !other.tried {
+		return other.reach != reachNo
+	}
+	// Its attempt may have met an outage of the device that is over.
+	return other.reach == reachYes && f.askServer(ctx, f.Server, l).reach == reachNo
+}
+
+// expiredNodes returns the machines that are to be fenced. A server on one of them would hand over again.
+func (f *Fencing) expiredNodes() (expired []string) {
+	f.View(func(s *state.State) {
+		for _, l := range s.Members().Pending() {
+			expired = append(expired, l.Node)
+		}
+	})
+	return expired
+}

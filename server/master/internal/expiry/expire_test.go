@@ -165,7 +165,7 @@ func TestPause_OnlyItsOperatorEndsIt(t *testing.T) {
 		r.watch(2 * rigtest.Expiry)
 		rigtest.OnCommit(r.Rig, func(state.Command) {})
 		r.Apply(state.ResumeFencing{Term: r.Number, Operator: "alice"})
-		r.wantExpiry(0)
+		r.wantExpiry(rigtest.Expiry) // the node gets time to reconnect
 	})
 }
 

@@ -183,7 +183,7 @@ func TestPing_FenceCommandOutwaitsIt(t *testing.T) {
 	}
 }
 
-func TestWatchdog_IdleOneProvesNothingInDoubt(t *testing.T) {
+func TestWatchdog_ProvesNothingInDoubt(t *testing.T) {
 	for _, use := range []member.WatchdogUse{member.WatchdogAlways, member.WatchdogFeedIdle} {
 		onRig(t, 1, func(r *rig) {
 			req := r.Request("n1", "boot")
@@ -194,7 +194,7 @@ func TestWatchdog_IdleOneProvesNothingInDoubt(t *testing.T) {
 			r.Want("expiry", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Expiry, time.Minute)
 			r.Want("before", proves(), true)
 			r.Apply(state.OpenDoubt{Term: r.Number + 1})
-			r.Want("in doubt", proves(), use == member.WatchdogAlways)
+			r.Want("in doubt", proves(), false)
 			r.Want("has asked to be fed while idle", WatchdogProves(r.State(), member.Guard{Timeout: 1000, AsksIdle: true}), false)
 			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Unknown: use == member.WatchdogFeedIdle})
 			r.Apply(state.CloseDoubt{Term: r.Number})

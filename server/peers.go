@@ -134,7 +134,7 @@ func (p *peers) probe(ctx context.Context, name string) error {
 	if deadline, limited := ctx.Deadline(); limited {
 		retry.Connect = time.Until(deadline) // the caller knows the latency
 	}
-	conn, err := p.connectWith(name, dial.WithRetry(retry))
+	conn, err := p.connectWith(name, dial.WithRetry(retry), grpc.WithContextDialer(p.dial))
 	if err != nil {
 		return err
 	}
@@ -154,10 +154,21 @@ func (p *peers) dialOptions(name string) []grpc.DialOption {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: max(keepaliveTimeout, timing.LostSilence(p.cluster().Expiry()))}),
 		dial.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
 	}
+	return append(options, grpc.WithContextDialer(p.dialTCP))
+}
+
+// dialTCP is the first of a connection's three round trips. It has its own timeout, so that a server that was away is soon dialed again.
+func (p *peers) dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timing.ForRetry(p.cluster().Expiry()).Connect/2)
+	defer cancel()
+	return p.dial(ctx, address)
+}
+
+func (p *peers) dial(ctx context.Context, address string) (net.Conn, error) {
 	if p.opt.Dial != nil {
-		options = append(options, grpc.WithContextDialer(p.opt.Dial))
+		return p.opt.Dial(ctx, address)
 	}
-	return options
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 func (p *peers) close() {

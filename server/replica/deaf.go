@@ -50,7 +50,7 @@ func (r *Replica) reachView(l Leadership) reach.View {
 	return v
 }
 
-// CutOff returns, on the leader, the servers that cannot connect to the client port of a server although it runs.
+// CutOff returns, on the leader, the servers that cannot connect to a server although it runs.
 func (r *Replica) CutOff(server string) []string {
 	if server != r.cfg.Server && !r.isInTouch(server) {
 		return nil

@@ -95,7 +95,6 @@ func (r *Replica) probeOthers() {
 	for r.sleep(reachPoll) {
 		last, isAsked, accused := r.probes.read()
 		leader, term := r.presentLeader()
-		missesLeader := isAsked || last.paths[leader].Client < 0
 		// Packet loss delays Raft's frequent messages long before a node notices it.
 		isLate := leader != r.cfg.Server && time.Since(r.lastContact()) > r.cfg.HeartbeatTimeout/3
 		toLeader := last.paths[leader].Client
@@ -110,7 +109,7 @@ func (r *Replica) probeOthers() {
 		// An election, and the nodes that reconnect after it, need the CPU more.
 		isQuiet := leader != "" && r.succession.sinceTurn() >= urgentPeriod
 		if age := time.Since(last.began); age >= probePeriod || age >= period && urgent && isQuiet {
-			r.probeRound(term, missesLeader)
+			r.probeRound(term, leader != r.cfg.Server)
 		}
 	}
 }
@@ -140,7 +139,8 @@ func (r *Replica) isInTouch(server string) bool {
 	return known && time.Since(c.When) < r.probeContact() || time.Since(r.transport.Canvassed(server)) < 3*r.Election()
 }
 
-// probeRound probes all other servers, and publishes the results together so that they can be compared.
+// probeRound probes all other servers, and publishes the results together so that they can be compared. withRaft is for a
+// standby, which has no other use for the Raft ports before an election.
 func (r *Replica) probeRound(term uint64, withRaft bool) {
 	next := round{began: time.Now(), term: term, paths: map[string]probed{}}
 	limit := min(max(r.pace.Expiry()/6, probeLimit/2), probeLimit) + r.pace.RoundTrips(election.FirstRequest)

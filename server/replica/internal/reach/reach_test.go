@@ -167,3 +167,16 @@ func TestRestraint_EarlierBlipLeavesTheHold(t *testing.T) {
 		}
 	}
 }
+
+func TestView_CutOffBetweenStandbys(t *testing.T) {
+	for rows, want := range map[string]string{
+		". 8 8 | 8 . 8 | 8 8 .":  "",
+		". 8 8 | 8 . 8 | 8 -3 .": "",
+		". 8 8 | 8 . 8 | 8 -8 .": "c",
+		". 8 8 | 8 . 8 | 8 8! .": "c",
+	} {
+		if got := strings.Join(viewOf(rows).CutOff("b"), ""); got != want {
+			t.Errorf("%s: cut off %q, want %q", rows, got, want)
+		}
+	}
+}

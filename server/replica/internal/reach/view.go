@@ -39,8 +39,7 @@ func (v View) IsUnreachable(standby string) bool {
 	return v.Reports[v.Master].To(standby).Client <= Blocked && v.reaching(standby) == 0 && !ownFault
 }
 
-// CutOff returns the servers to name in the status because they cannot connect to a server. Standbys alone are not
-// believed about each other: they do not know whether the other one was running.
+// CutOff returns the servers to name in the status because they cannot connect to a server.
 func (v View) CutOff(server string) []string {
 	enough := Dead
 	if v.reaching(server) > 0 {
@@ -48,8 +47,20 @@ func (v View) CutOff(server string) []string {
 	}
 	names := v.from(server, -Steady, enough)
 	if server != v.Master && !slices.Contains(names, v.Master) {
-		return nil
+		return v.cannotElect(server)
 	}
+	return names
+}
+
+// cannotElect returns, sorted, the standbys that lastingly fail to reach another standby on either port. That matters only at the
+// next failover. They do not know whether it was running, so the result is outdated for a few seconds after its return.
+func (v View) cannotElect(standby string) (names []string) {
+	for name, r := range v.Reports {
+		if p := r.To(standby); name != v.Master && (p.NoRaft || p.Client == -Steady) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
 	return names
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -20,8 +21,12 @@ func TestSlowLink_EndsNoTerm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{FenceServers: true}, func(t *testing.T, w *world) {
 				time.Sleep(expiry)
+				admin := w.admin(w.Master())
 				if n := w.electionsDuring(func() {
 					w.Net.SetRoundTrip(expiry/6, machines(w)...)
+					if _, err := admin.PauseFencing(t.Context(), &gulmv1.PauseFencingRequest{Operator: "bob", Reason: "a commit"}); err != nil {
+						t.Error(err)
+					}
 					time.Sleep(3 * expiry)
 				}); n != 0 {
 					t.Errorf("%d elections", n)

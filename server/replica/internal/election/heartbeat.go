@@ -43,18 +43,19 @@ func (t *Transport) heartbeat(id raft.ServerID, target raft.ServerAddress, args 
 		})
 	}
 
-	select {
-	case <-h.done:
-	case <-time.After(t.cfg.LeaderLease / checksPerLease):
+	for {
+		select {
+		case <-h.done:
+			*resp = h.resp
+			return h.err
+		case <-time.After(t.cfg.LeaderLease / checksPerLease):
+		}
 		if t.silence(id, args.Term)+t.cfg.LeaderLease <= t.Pace().Lease() {
 			t.heartbeats.overdue.Store(id, h)
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 			return nil
 		}
-		<-h.done
 	}
-	*resp = h.resp
-	return h.err
 }
 
 // takeOverdue returns the heartbeat of a term that a follower has not answered yet, nil if there is none.

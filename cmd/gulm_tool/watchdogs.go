@@ -54,11 +54,11 @@ func summarizePause(paused bool, nodes []*gulmv1.Node) pausedJSON {
 	return pausedJSON{paused, names(willReset), names(hasWithdrawn), names((*gulmv1.Node).GetUsesSbd)}
 }
 
-// awaitWatchdogs returns the master's node list when no logged-in node is pending, or the newest one when ctx ends.
-func awaitWatchdogs(ctx context.Context, env *tool.Env, pending func(*gulmv1.Node) bool) ([]*gulmv1.Node, error) {
+// awaitWatchdogs reads the master's node list until no logged-in node is pending or ctx ends, and returns the first and the last one.
+func awaitWatchdogs(ctx context.Context, env *tool.Env, pending func(*gulmv1.Node) bool) (first, last []*gulmv1.Node, err error) {
 	c, err := env.Cluster()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	awaited := func(n *gulmv1.Node) bool { return n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && pending(n) }
 	var newest *gulmv1.NodesReply
@@ -71,20 +71,36 @@ func awaitWatchdogs(ctx context.Context, env *tool.Env, pending func(*gulmv1.Nod
 			return err
 		}})
 		if newest == nil {
-			return nil, err
+			return nil, nil, err
+		}
+		if first == nil {
+			first = newest.GetNodes()
 		}
 		if !slices.ContainsFunc(newest.GetNodes(), awaited) || !timing.Sleep(ctx, watchdogPoll) {
-			return newest.GetNodes(), nil
+			return first, newest.GetNodes(), nil
+		}
+	}
+}
+
+// keepVanished restores the earlier entry of each node whose session has ended in silence since. The servers have forgotten its
+// watchdog, which still runs.
+func keepVanished(earlier, nodes []*gulmv1.Node) {
+	for i, n := range nodes {
+		vanished := n.GetWatchdog() == gulmv1.WatchdogState_WATCHDOG_STATE_NONE && n.GetDeparture() == gulmv1.Departure_DEPARTURE_FAILED
+		j := slices.IndexFunc(earlier, func(e *gulmv1.Node) bool { return e.GetName() == n.GetName() && willReset(e) })
+		if vanished && j >= 0 {
+			nodes[i] = earlier[j]
 		}
 	}
 }
 
 // reportPause waits until the nodes have withdrawn their watchdogs, and names those that have not.
 func reportPause(ctx context.Context, env *tool.Env) error {
-	nodes, err := awaitWatchdogs(ctx, env, willReset)
+	first, nodes, err := awaitWatchdogs(ctx, env, willReset)
 	if err != nil {
 		return fmt.Errorf("fencing is paused, but watchdogs may still reset their nodes; repeat the command: %w", err)
 	}
+	keepVanished(first, nodes)
 	result := summarizePause(true, nodes)
 	if env.JSON {
 		return env.PrintJSON(result)
@@ -101,7 +117,7 @@ func reportPause(ctx context.Context, env *tool.Env) error {
 
 // reportResume waits until the nodes have renewed their watchdogs, and names those that have not.
 func reportResume(ctx context.Context, env *tool.Env) error {
-	nodes, err := awaitWatchdogs(ctx, env, hasWithdrawn)
+	_, nodes, err := awaitWatchdogs(ctx, env, hasWithdrawn)
 	if err != nil {
 		return fmt.Errorf("fencing is resumed, but watchdogs may still be withdrawn; see gulm_tool status: %w", err)
 	}

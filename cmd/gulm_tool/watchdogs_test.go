@@ -72,3 +72,21 @@ func TestExpire_WarnsIfOnlyAWithdrawnWatchdogCouldFence(t *testing.T) {
 		}
 	}
 }
+
+func TestFencePause_NamesANodeThatVanishesMeanwhile(t *testing.T) {
+	c := tooltest.Start(t, 1, nil)
+	lists := [][]*gulmv1.Node{
+		{watched("fs01", dogArmed), watched("fs02", dogArmed)},
+		{{Name: "fs01", Departure: gulmv1.Departure_DEPARTURE_FAILED}, {Name: "fs02", Departure: gulmv1.Departure_DEPARTURE_LOGGED_OUT}},
+	}
+	c.Servers[0].Set(func(s *tooltest.Script) {
+		s.Before = func(method string, s *tooltest.Script) {
+			if method == "Nodes" {
+				s.Status.Nodes, lists = lists[0], lists[1:]
+			}
+		}
+	})
+	if r := on(c, "fence", "pause", "--reason", "switch"); !strings.Contains(r.Stdout, "cut off: fs01\n") {
+		t.Errorf("%+v", r)
+	}
+}

@@ -104,6 +104,8 @@ func (d *simDog) start() (stop func()) {
 type guard struct {
 	*outage
 	found testing.TB
+	// operator acts before and during the outages of play.
+	operator func()
 
 	mu sync.Mutex
 	// change, if not nil, changes the settings of the next node daemons.
@@ -120,7 +122,7 @@ func guarded(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, opt g
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t, seed, dir, f, true)
-		g := &guard{outage: &outage{s, t}, found: found, writers: map[*machine]int{}}
+		g := &guard{outage: &outage{s, t}, found: found, operator: func() {}, writers: map[*machine]int{}}
 		if found == nil {
 			g.found = t
 		}

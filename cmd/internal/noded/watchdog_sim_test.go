@@ -341,13 +341,18 @@ func (g *guard) play() {
 
 // causeOutage keeps a machine from the lock servers in one of three ways.
 func (g *guard) causeOutage(what string, m *machine, away time.Duration) {
+	g.operator()
 	switch what {
 	case "blackout":
 		g.cluster.Blackout(away, 0)
 	case "entries lost":
-		g.cluster.LoseEntries(func() { time.Sleep(away / 20) })
+		g.cluster.LoseEntries(func() {
+			g.operator()
+			time.Sleep(away / 20)
+		})
 	default:
 		g.cutOff(m.name)
+		g.operator()
 		time.Sleep(away)
 		g.cluster.Net.HealAll()
 	}

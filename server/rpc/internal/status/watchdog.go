@@ -55,10 +55,10 @@ func waitForPause(s *state.State, n *member.Node) *gulmv1.Wait {
 	switch {
 	case watchdog == gulmv1.WatchdogState_WATCHDOG_STATE_NONE, needsNoFence:
 	case shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN:
-		text := fmt.Sprintf("node %s has not withdrawn its watchdog for the pause, and will still reset if it is cut off", n.Name)
+		text := fmt.Sprintf("the watchdog of node %s is still armed: the node does not reach the master, or the upgrade from 0.3.0 is not finished", n.Name)
 		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
 	case !shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_ARMED:
-		text := fmt.Sprintf("node %s has withdrawn its watchdog for a pause and has not renewed it, so waiting for it proves nothing", n.Name)
+		text := fmt.Sprintf("node %s may still feed its watchdog, so waiting for that proves nothing", n.Name)
 		return nodeWait(diagnosis.KindWatchdogWithdrawn, n.Name, text, 0)
 	}
 	return nil

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 )
 
 // TestSpare_ImpairedServerIsNone: the cluster is idle, and the alarm ends with its cause.
 func TestSpare_ImpairedServerIsNone(t *testing.T) {
-	slow := diagnosis.LatencyLimit(expiry) * 3 / 2
+	slow := timing.LatencyLimit(expiry) * 3 / 2
 	for kind, impair := range map[diagnosis.Kind]func(*world, string){
 		diagnosis.KindDiskSlow:    func(w *world, s string) { w.SetSyncTime(s, slow) },
 		diagnosis.KindNetworkSlow: func(w *world, s string) { w.Net.SetRoundTrip(slow, s) },
@@ -59,7 +60,7 @@ func TestSpare_OneSlowSyncIsNoAlarm(t *testing.T) {
 
 // TestSpare_FailoverBelowTheLimitIsHarmless has all disks and all links just below the limit.
 func TestSpare_FailoverBelowTheLimitIsHarmless(t *testing.T) {
-	latency := diagnosis.LatencyLimit(expiry) * 95 / 100
+	latency := timing.LatencyLimit(expiry) * 95 / 100
 	for how, stop := range map[string]func(*world){
 		"power loss": func(w *world) { w.PowerOffServer(w.Master()) },
 		"crash":      func(w *world) { w.KillServer(w.Master()) },
@@ -97,4 +98,16 @@ func TestSpare_FailoverBelowTheLimitIsHarmless(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestSpare_StandbysDoNotReachEachOther: the master reaches both, but they could elect no successor.
+func TestSpare_StandbysDoNotReachEachOther(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		standbys := w.others(w.Master())
+		w.Net.Partition(standbys[:1], standbys[1:])
+		time.Sleep(40 * time.Second)
+		w.checkHeadline(diagnosis.KindClientPort, diagnosis.Warning)
+		w.Net.HealAll()
+		w.awaitWell()
+	})
 }

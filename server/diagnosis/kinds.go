@@ -84,6 +84,7 @@ const (
 	KindNodeWatchdog  Kind = "node_watchdog"
 	KindNodeLog       Kind = "node_log_dropped"
 	KindNodeSettings  Kind = "node_settings"
+	KindNodeSlow      Kind = "node_slow"
 	KindNodeOther     Kind = "node_other"
 )
 

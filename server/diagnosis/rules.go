@@ -429,5 +429,9 @@ var rules = map[Kind]rule{
 		effect: "Its sessions continue, but after a reboot the daemon may not start.",
 		steps:  []Step{{Text: "On {node}, list the faults", Command: "gulm_noded --check"}, {Text: "To apply changed settings", Command: "systemctl restart gulm_noded"}},
 	},
+	KindNodeSlow: {
+		level: Warning, fromNode: true, what: "The master answers {node} slowly", remedy: "reduce the load on the network, or raise the expiry time",
+		effect: "The node may lose its locks in a failover.",
+	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

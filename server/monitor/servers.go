@@ -3,6 +3,7 @@ package monitor
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/state"
@@ -19,7 +20,7 @@ var (
 
 // collectLatencies leaves out those that are unknown.
 func (m *Monitor) collectLatencies(out chan<- prometheus.Metric) {
-	out <- value(latencyLimit, diagnosis.LatencyLimit(m.cfg.Cluster().Expiry()).Seconds())
+	out <- value(latencyLimit, timing.LatencyLimit(m.cfg.Cluster().Expiry()).Seconds())
 	for server, l := range m.cfg.Replica.Latencies() {
 		if server == m.cfg.Server && l.Disk > 0 {
 			out <- value(diskLatency, l.Disk.Seconds())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
@@ -43,7 +44,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	}
 	out = append(out, waitForServers(s, time.Now())...)
 	out = append(out, waitForSpace(s)...)
-	out = append(out, m.slowness.waits(m.cfg.Replica.Latencies(), diagnosis.LatencyLimit(m.cfg.Cluster().Expiry()))...)
+	out = append(out, m.slowness.waits(m.cfg.Replica.Latencies(), timing.LatencyLimit(m.cfg.Cluster().Expiry()))...)
 	hearsay := map[*gulmv1.Wait]bool{}
 	for _, p := range s.Peers {
 		if from := m.cfg.Replica.CutOff(p.Name); len(from) > 0 {

@@ -81,7 +81,7 @@ story_switch() { # the only switch is replaced while the nodes stay logged in
 	nothing_was_reset
 
 	step "after the resume an outage starves the watchdog again"
-	cables down fs4
+	cables down lk1 lk2 lk3 fs4 # without quorum, no fence comes first
 	soon 60 watchdog_has_starved
 }
 

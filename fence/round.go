@@ -78,7 +78,7 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 			"switch the machine off, then run gulm_tool ack %s", escape.Operands(rd.plan.Node))), true
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
-			"node %s has reported no armed watchdog, or may still feed it (after gulm_tool fence pause, during possible log loss, or with watchdog_feed_idle), "+
+			"node %s has reported no armed watchdog, or may still feed it (after a pause of fencing, during possible log loss, or with watchdog_feed_idle), "+
 				"so waiting for it proves nothing", rd.plan.Node)), true
 	case s.skipsPlugs():
 		text, remedy := s.Flaw()

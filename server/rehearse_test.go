@@ -146,3 +146,26 @@ func TestRehearsal_standbyLeavesTheDevice(t *testing.T) {
 		want("without that master", 0)
 	})
 }
+
+// twoSwitches reports on to the master, and off to the standbys.
+type twoSwitches struct{ sim.Switch }
+
+func (s *twoSwitches) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.Sighting)) error {
+	return s.Switch.Rehearse(ctx, plan, func(x fence.Sighting) {
+		if !plan.LoggedIn {
+			x.Power = fence.PowerOff
+		}
+		seen(x)
+	})
+}
+
+func TestRehearsal_addressLeadsToAnotherDevice(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Fencer: &twoSwitches{}}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		time.Sleep(2 * firstRehearse)
+		w.checkHeadline(diagnosis.KindFenceNotRedundant, diagnosis.Warning)
+		if !w.hasNotice("another device") || !w.trusted("n1") {
+			t.Errorf("notices %v, ledger %+v", w.Diagnose().Notices(), w.member("n1").Ledger.Outlets)
+		}
+	})
+}

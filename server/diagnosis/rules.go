@@ -201,7 +201,7 @@ var rules = map[Kind]rule{
 		steps:  []Step{{Text: "On {server}, list the faults", Command: "lock_gulmd --check"}, {Text: "To apply changed settings", Command: "systemctl restart lock_gulmd"}},
 	},
 	KindClientPort: {
-		level: Warning, service: NotRedundant, what: "The client port of lock server {server} is unreachable",
+		level: Warning, service: NotRedundant, what: "New connections to lock server {server} fail",
 		remedy: "check the firewalls and the MTU between the lock servers",
 		effect: "Established connections may still work, but a failover needs new ones, so this server is not counted as a spare.",
 	},

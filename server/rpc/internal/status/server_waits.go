@@ -48,7 +48,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	hearsay := map[*gulmv1.Wait]bool{}
 	for _, p := range s.Peers {
 		if from := m.cfg.Replica.CutOff(p.Name); len(from) > 0 {
-			text := fmt.Sprintf("the client port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
+			text := fmt.Sprintf("the client port or the Raft port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
 			w := serverWait(diagnosis.KindClientPort, p.Name, text)
 			hearsay[w] = !p.Self && !slices.Contains(from, s.Server)
 			out = append(out, w)

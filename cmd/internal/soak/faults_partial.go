@@ -104,7 +104,13 @@ func (f *fault) noFenceRoute(master *machine) error {
 		func() error { return f.untilFenced(m, func() error { return m.crash(false) }) },
 		func() error { return f.awaitRecovery(f.ctx) },
 	))
-	return master.withFile(routeFile, os.RemoveAll)
+	if err := master.withFile(routeFile, os.RemoveAll); err != nil {
+		return err
+	}
+	// As the manual says after such a repair. The warning would otherwise stay until the next rehearsal, in ten minutes.
+	_, err := f.tool(f.ctx, "fence", "rehearse")
+	f.violated(err)
+	return nil
 }
 
 // stopEachServer tests the status of a cluster that has no other fault, so it must allow all stops.

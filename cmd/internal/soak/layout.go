@@ -34,7 +34,7 @@ var layouts = map[string]layout{
 }
 
 // fencesServers are the kinds that need a fence method for every lock server.
-var fencesServers = []string{"blackout-job", "fence-power-cut"}
+var fencesServers = []string{"add-remove-server", "blackout-job", "fence-power-cut"}
 
 // fitWitness removes those from the selected kinds. It fails if the value of --faults has one of them by name.
 func fitWitness(selected []kind, list string) ([]kind, error) {

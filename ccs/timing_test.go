@@ -80,8 +80,10 @@ func TestTiming_RetriesFitTheGracePeriod(t *testing.T) {
 		r := timing.ForRetry(told)
 		inOrder := 0 < r.PauseMin && r.PauseMin <= r.PauseMax && 0 < r.Hold && r.Hold < r.Locate && 0 < r.Answer
 		bounded := max(r.Answer, r.Locate, r.Call, d.Attach, d.Unanswered, d.Jeopardy) < r.Longest
-		// A forwarding standby reconnects after a pause of up to one and a half times PauseMax.
-		bounded = bounded && (g.Expiry() < lowExpiry || r.Connect+3*r.PauseMax/2 <= r.Longest)
+		// A forwarding standby reconnects after a pause of up to one and a half times PauseMax, and the node returns after one more.
+		bounded = bounded && (g.Expiry() < lowExpiry || r.Connect+3*r.PauseMax/2+r.PauseMax <= timing.LostSilence(told))
+		roundTrip := min(told/6, 5*time.Second)
+		bounded = bounded && 3*roundTrip < r.Connect && 4*roundTrip+r.Hold < r.Slow
 		if !inOrder || !bounded || r.Longest+r.PauseMax+r.Locate > timing.LostSilence(g.Expiry()) {
 			t.Fatalf("heartbeat_rate %v, allowed_misses %d: %+v, %+v", g.HeartbeatRate, g.AllowedMisses, r, d)
 		}

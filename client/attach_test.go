@@ -36,6 +36,9 @@ func (s *script) attach(text string, want error) *gulmv1.Attach {
 	session := streamSession{s.ls.node}
 	first, err := stream.Handshake(server, session, "script")
 	if err == nil {
+		err = session.Resume(first.GetAttached())
+	}
+	if err == nil {
 		err = session.Handle(first, "script")
 	}
 	wantErr(s.t, err, want)

@@ -119,7 +119,7 @@ func (ls *Lockspace) askMembers(ctx context.Context, what string, sessions ...ui
 // askMaster makes a call that only reads, on the session's connection if that works.
 func (n *Node) askMaster(ctx context.Context, what string, ask func(context.Context, *grpc.ClientConn) error) error {
 	if conn := n.stream.Conn(); conn != nil { // a new connection takes long while the machine is busy
-		limited, cancel := context.WithTimeout(ctx, n.cfg.CallLimit)
+		limited, cancel := context.WithTimeout(ctx, n.servers.Allow(n.cfg.CallLimit, 1))
 		defer cancel()
 		if ask(limited, conn) == nil {
 			return nil
@@ -139,9 +139,15 @@ func (n *Node) WatchNodes(ctx context.Context) iter.Seq2[NodeInfo, error] {
 		defer context.AfterFunc(n.ctx, func() { cancel(n.Err()) })()
 
 		r, pause := route.Route{Next: route.Way{Addr: n.Master(), Forwards: true}}, route.Pauses{Min: n.cfg.PauseMin, Max: n.cfg.PauseMax}
+		search := n.servers.NewSearch()
+		defer search.Reset()
 		for {
-			w, err := n.servers.Choose(ctx, &r)
+			link, err := search.Choose(ctx, &r)
 			if err == nil {
+				// A watch has no heartbeats, so it needs a connection with a short keepalive.
+				w := link.Way
+				link.Release()
+				search.Reset()
 				err = n.watchOn(ctx, w, func(info NodeInfo) bool {
 					pause.Reset()
 					return yield(info, nil)

@@ -198,7 +198,7 @@ func (n *Node) isLeaving() bool {
 
 // sendLogout tells the servers that the session has ended, and stops the node.
 func (n *Node) sendLogout(ctx context.Context) error {
-	ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
+	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
 	defer cancel()
 	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{

@@ -212,11 +212,14 @@ func (c *Config) loginCall() string {
 }
 
 // login logs in, and tries again after errors that may pass.
-func (n *Node) login(ctx context.Context) (master route.Way, reply *gulmv1.LoginReply, err error) {
+func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.LoginReply, err error) {
 	unsure := n.cfg.local && n.cfg.OnEnd == FenceNode // a server, or a node daemon that was killed, may have logged it in without an answer
 	master, err = n.servers.WithMasterInTime(ctx, n.cfg.loginCall(), n.servers.Expiry(), func(ctx context.Context, conn *grpc.ClientConn) error {
 		var err error
-		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest())
+		began := time.Now()
+		if reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest()); err == nil {
+			n.servers.NoteLatency(time.Since(began))
+		}
 		unsure = unsure || ctx.Err() != nil
 		n.noteRejection(err)
 		return err
@@ -265,7 +268,7 @@ func blockingIncarnation(err error) uint64 {
 
 // abandonLogin logs out of a session that may exist.
 func (n *Node) abandonLogin(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.servers.Allow(abandonTimeout, 3))
 	defer cancel()
 	err := n.logOutLogin(ctx, n.loginID)
 	if err == nil {
@@ -276,10 +279,11 @@ func (n *Node) abandonLogin(ctx context.Context) {
 	}
 }
 
-// start starts the node's goroutines and waits for the first acknowledged heartbeat.
-func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginReply) error {
+// start starts the node's goroutines and waits for the first acknowledged heartbeat. It takes over the link.
+func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.LoginReply) error {
 	d, err := live.DeadlinesOf(reply)
 	if err != nil {
+		master.Release()
 		n.abandonLogin(ctx)
 		n.closeFiles()
 		return err
@@ -298,6 +302,7 @@ func (n *Node) start(ctx context.Context, master route.Way, reply *gulmv1.LoginR
 	n.pipe = pipeline.New(inFlight, n.cfg.BatchLimit)
 	n.live = live.New(d, n.reportState)
 	if err := n.openProof(reply); err != nil {
+		master.Release()
 		n.closeFiles()
 		n.abandonLogin(ctx)
 		return err

@@ -126,14 +126,16 @@ func TestStream_RedirectLoop(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
 		tries := 0
-		l := n.servers
+		l := n.servers.NewSearch()
+		defer l.Reset()
 		at := route.Route{Next: route.Way{Addr: c.addr(0)}}
 		for i := range 8 {
-			addr, err := l.Choose(t.Context(), &at)
+			link, err := l.Choose(t.Context(), &at)
 			if err != nil {
 				t.Fatal(err)
 			}
-			l.AfterFailure(&at, addr, gulmerr.NotMaster("other", c.addr((i+1)%2)))
+			link.Release()
+			l.AfterFailure(&at, link.Way, gulmerr.NotMaster("other", c.addr((i+1)%2)))
 			if !at.Redirected {
 				tries++
 			}

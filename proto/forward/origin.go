@@ -17,17 +17,19 @@ const (
 
 // Allow returns the options of a connection to a server that may forward its calls to the master.
 func Allow() []grpc.DialOption {
-	allow := func(ctx context.Context) context.Context {
-		return metadata.AppendToOutgoingContext(ctx, allowedKey, "master")
-	}
 	return []grpc.DialOption{
 		grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			return invoke(allow(ctx), method, req, reply, conn, opts...)
+			return invoke(AllowCall(ctx), method, req, reply, conn, opts...)
 		}),
 		grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-			return open(allow(ctx), desc, conn, method, opts...)
+			return open(AllowCall(ctx), desc, conn, method, opts...)
 		}),
 	}
+}
+
+// AllowCall returns the context of a call that the server may forward to the master.
+func AllowCall(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, allowedKey, "master")
 }
 
 // IsAllowed reports whether the caller lets the server forward a call.

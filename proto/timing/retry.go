@@ -9,7 +9,7 @@ const (
 	maxAnswer     = 500 * time.Millisecond
 	maxLocate     = time.Second
 	maxCall       = 3 * time.Second
-	maxConnect    = 2 * time.Second
+	maxConnect    = 20 * time.Second
 )
 
 // minConnect leaves a busy machine time for a TLS handshake, also with a short expiry time.
@@ -33,9 +33,12 @@ type Retry struct {
 	Locate, Hold time.Duration
 	// Call is the timeout of one attempt to take a session over.
 	Call time.Duration
-	// Connect is the timeout of one attempt to connect.
+	// Connect is the timeout of one attempt to connect. TCP, TLS and HTTP/2 take one round trip each, and a round trip may take
+	// a sixth of the expiry time.
 	Connect time.Duration
-	// Longest bounds every timeout, however often it was extended for overloaded servers. It is above Jeopardy, so it cuts off
+	// Slow is how long a connection and its first answer may take on such a network. Other attempts go on meanwhile.
+	Slow time.Duration
+	// Longest bounds every timeout that delays the next attempt, however often it was extended for overloaded servers. It is above Jeopardy, so it cuts off
 	// no answer that could still make the node safe.
 	Longest time.Duration
 }
@@ -44,6 +47,7 @@ type Retry struct {
 func ForRetry(expiry time.Duration) Retry {
 	twelfth := expiry / 12
 	locate := min(2*twelfth, maxLocate)
+	connect := min(max(7*twelfth, minConnect), maxConnect)
 	return Retry{
 		PauseMin: min(twelfth/10, maxFirstPause),
 		PauseMax: min(twelfth, maxPause),
@@ -51,7 +55,8 @@ func ForRetry(expiry time.Duration) Retry {
 		Locate:   locate,
 		Hold:     locate / 2,
 		Call:     min(6*twelfth, maxCall),
-		Connect:  min(max(4*twelfth, minConnect), maxConnect),
+		Connect:  connect,
+		Slow:     connect * 7 / 5,
 		Longest:  7 * twelfth,
 	}
 }

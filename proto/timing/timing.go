@@ -148,7 +148,7 @@ type NodeDeadlines struct {
 	// Beat is the pause between two heartbeats. It begins with the acknowledgement if that comes within BeatShift: what the
 	// master has acknowledged together comes together next time, and wakes it once.
 	Beat, BeatShift time.Duration
-	// Attach is after how long a new stream that is not attached is given up, and
+	// Attach is after how long a new stream that is not attached yields to any other, and
 	// Unanswered a stream whose heartbeats are not acknowledged. Both leave time to
 	// try another server before Jeopardy.
 	Attach, Unanswered time.Duration

@@ -27,6 +27,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/admission"
 	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/machine"
@@ -157,13 +158,16 @@ func New(cfg Config) *Edge {
 		creds = credentials.NewTLS(identity.Listening(cfg.Credentials, nil, "h2"))
 	}
 
+	// A connection is not closed while its node may still hold locks.
+	expiry := cfg.Cluster().Expiry()
+	silence, handshake := max(keepaliveTimeout, timing.LostSilence(expiry)), max(connectTimeout, timing.ForRetry(expiry).Connect)
 	options := []grpc.ServerOption{
 		grpc.Creds(e.limiter.Credentials(creds)), grpc.InTapHandle(e.limiter.Call),
 		grpc.ForceServerCodecV2(forward.Codec()), grpc.UnaryInterceptor(e.unary), grpc.StreamInterceptor(e.stream),
 		grpc.MaxRecvMsgSize(maxRecvMessage), grpc.MaxSendMsgSize(maxSendMessage), grpc.MaxHeaderListSize(maxHeaders),
-		grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(connectTimeout),
+		grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(handshake),
 		grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connectionWindow),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: silence}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveMinTime, PermitWithoutStream: true}),
 	}
 

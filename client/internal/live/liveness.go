@@ -227,6 +227,13 @@ func (l *Liveness) UntilJeopardy() time.Duration {
 	return l.Jeopardy - now.Sub(l.provenAt)
 }
 
+// Age returns how long ago the newest acknowledged heartbeat was sent.
+func (l *Liveness) Age() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.now().Sub(l.provenAt)
+}
+
 // NextBeat returns the number of a heartbeat that is sent right after, 0 if none may be sent.
 func (l *Liveness) NextBeat() uint64 {
 	l.mu.Lock()

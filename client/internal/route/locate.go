@@ -35,11 +35,15 @@ type Locator struct {
 	expiry atomic.Int64
 	// memory is nil except in the node daemon.
 	memory dial.Memory
+	// attached is nil while the session has no stream.
+	attached atomic.Pointer[Link]
 
 	mu      sync.Mutex
 	servers []string             // the configured ones, then those that servers have named
 	silent  []*gulmv1.SilentPeer // see WatchPaths
 	ids     clusterIDs
+	// latencies are the newest values of NoteLatency.
+	latencies []time.Duration
 }
 
 // New returns a Locator that knows the configured servers.
@@ -110,109 +114,6 @@ type located struct {
 	err   error
 }
 
-// find asks all servers for the master and returns the way to it, which may be out of date. The
-// server avoid has failed lately: it is returned only if no other is named. With lost the servers make
-// sure that the master lives, or wait a moment for the next one. If the master does not answer itself,
-// the way leads through a server that knows it. After the first answer the others have the time fresh: a server
-// that hangs must not keep the node from asking again.
-func (l *Locator) find(ctx context.Context, avoid string, lost bool, fresh time.Duration) (Way, error) {
-	servers := l.Known()
-	ctx, cancel := context.WithCancel(ctx)
-	answers := make(chan located, len(servers))
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer cancel()
-	for _, addr := range servers {
-		asking.Go(func() { answers <- l.ask(ctx, addr, lost) })
-	}
-
-	votes := map[string]int{}
-	var results []string // for the error
-	answered := map[string]bool{}
-	knowing := map[string][]string{}  // servers by the master that they know
-	reaching := map[string][]string{} // those of them that can forward to it
-	// However many servers name a master, that does not show that the node reaches it.
-	unheard := func(addr string) bool { return slices.Contains(servers, addr) && !answered[addr] }
-	for range servers {
-		a := <-answers
-		if a.err != nil {
-			if errors.Is(a.err, gulmerr.ErrWrongCluster) && slices.Contains(l.cfg.Servers, a.addr) { // a learned address may be outdated
-				return Way{}, a.err
-			}
-			results = append(results, fmt.Sprintf("%s: %v", a.addr, a.err))
-			continue
-		}
-
-		if len(answered) == 0 {
-			defer time.AfterFunc(fresh, cancel).Stop()
-		}
-		answered[a.addr] = true
-		l.noteCluster(a.reply)
-		l.Learn(a.reply.GetServers()...)
-		if a.isMaster() && a.addr != avoid {
-			// Behind another address than its own may be another server next time.
-			return Way{a.addr, a.reply.GetMaster().GetAddress() != a.addr}, nil
-		}
-		results = append(results, a.addr+": "+roleName(a.reply.GetRole()))
-		if master := l.masterOf(a); master != "" {
-			votes[master]++
-			knowing[master] = append(knowing[master], a.addr)
-			if !a.reply.GetCannotForward() {
-				reaching[master] = append(reaching[master], a.addr)
-			}
-		}
-		if master := mostVotes(votes, ""); votes[master] > len(servers)/2 && !unheard(master) {
-			return Way{Addr: master}, nil // the other servers may not answer
-		}
-	}
-
-	if addr := mostVotes(votes, avoid); addr != "" {
-		if unheard(addr) && len(reaching[addr]) > 0 {
-			return Way{anyBut(reaching[addr], avoid), true}, nil
-		}
-		if unheard(addr) {
-			return Way{anyBut(knowing[addr], avoid), true}, nil
-		}
-		return Way{Addr: addr}, nil
-	}
-	slices.Sort(results)
-	if len(answered) > 0 {
-		return Way{}, gulmerr.New(gulmerr.ErrNoQuorum, "no server knows a master (%s)", strings.Join(results, "; "))
-	}
-	return Way{}, gulmerr.New(gulmerr.ErrUnavailable, "no server answers (%s)", strings.Join(results, "; "))
-}
-
-// Better returns a better way than the present one: one to another master, or one that leads to the master directly.
-// With lost the present one leaves messages without an answer: if its standby does not answer either, another standby is better too.
-// Otherwise that standby is returned without isBetter, for the case that the present way fails.
-func (l *Locator) Better(ctx context.Context, present Way, lost bool, limit time.Duration) (other Way, isBetter bool) {
-	probe, cancel := context.WithTimeout(ctx, limit)
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer cancel()
-	standbyFailed := false // else the master is slow, through any standby
-	if lost && present.Forwards {
-		asking.Go(func() { standbyFailed = l.ask(probe, present.Addr, false).err != nil })
-	}
-	w, err := l.find(probe, present.Addr, lost, limit)
-	if err != nil || w.Addr == present.Addr {
-		return Way{}, false
-	}
-	if !present.Forwards {
-		return w, true
-	}
-	if w.Forwards {
-		asking.Wait()
-		return w, standbyFailed
-	}
-	direct, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	if !l.ask(direct, w.Addr, false).isMaster() {
-		return Way{}, false
-	}
-	return w, true
-}
-
 // isMaster reports whether the server has answered that it is the master.
 func (a located) isMaster() bool { return a.reply.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER }
 
@@ -247,14 +148,18 @@ func anyBut(addrs []string, avoid string) string {
 	return addrs[i]
 }
 
-// ask asks one server for the master.
-func (l *Locator) ask(ctx context.Context, addr string, lost bool) located {
+// ask asks one server for the master, on a new connection.
+func (l *Locator) ask(ctx context.Context, addr string) located {
 	conn, err := l.Connect(Way{Addr: addr})
 	if err != nil {
 		return located{addr: addr, err: err}
 	}
 	defer conn.Close()
+	return l.askOn(ctx, conn, addr, false)
+}
 
+// askOn asks on a given connection. For lost see Round.
+func (l *Locator) askOn(ctx context.Context, conn *grpc.ClientConn, addr string, lost bool) located {
 	reply, err := gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{Lost: lost})
 	if err != nil {
 		return located{addr: addr, err: gulmerr.FromStatus(err)}
@@ -274,26 +179,36 @@ func roleName(r gulmv1.ServerRole) string {
 // WithMaster calls the master until the call succeeds, fails with a final error, or ctx ends. The
 // error then contains the last reason, too. WithMaster returns the way to the master.
 func (l *Locator) WithMaster(ctx context.Context, operation string, call func(context.Context, *grpc.ClientConn) error) (Way, error) {
-	return l.WithMasterInTime(ctx, operation, 0, call)
+	link, err := l.WithMasterInTime(ctx, operation, 0, call)
+	if err == nil {
+		link.Release()
+	}
+	return link.Way, err
 }
 
-// WithMasterInTime is WithMaster for a call on which a session with this expiry time depends.
-func (l *Locator) WithMasterInTime(ctx context.Context, operation string, expiry time.Duration, call func(context.Context, *grpc.ClientConn) error) (Way, error) {
+// WithMasterInTime is WithMaster for a call on which a session with this expiry time depends. The caller releases the link.
+func (l *Locator) WithMasterInTime(ctx context.Context, operation string, expiry time.Duration, call func(context.Context, *grpc.ClientConn) error) (Link, error) {
+	search := l.NewSearch()
+	defer search.Reset()
+	if own := l.Attached(); own != nil && own.share() {
+		search.Keep(*own)
+	}
 	route, retry := Route{Expiry: expiry}, l.cfg.retry(expiry)
 	pause := Pauses{Min: retry.PauseMin, Max: retry.PauseMax}
 	waits := NewWaitLog(l.cfg, operation)
 	var reason error // of the newest attempt that ctx has not cut short
 	for {
-		w, err := l.Choose(ctx, &route)
+		link, err := search.Choose(ctx, &route)
 		if err == nil {
-			if err = l.callOnce(ctx, w, &route, call); err == nil {
-				return w, nil
+			if err = l.callOnce(ctx, link, &route, call); err == nil {
+				return link, nil
 			}
-			l.AfterFailure(&route, w, err)
+			search.Keep(link)
+			l.AfterFailure(&route, link.Way, err)
 		}
 
 		if ctx.Err() == nil && !IsTemporary(err) {
-			return Way{}, fmt.Errorf("%s: %w", operation, err)
+			return Link{}, fmt.Errorf("%s: %w", operation, err)
 		}
 		if deadline, limited := ctx.Deadline(); reason == nil || ctx.Err() == nil && (!limited || time.Now().Before(deadline)) {
 			reason = err
@@ -303,21 +218,17 @@ func (l *Locator) WithMasterInTime(ctx context.Context, operation string, expiry
 			pause.Max = route.Stretch(l.cfg.PauseMax)
 		}
 		if !route.Redirected && !pause.Wait(ctx) || ctx.Err() != nil {
-			return Way{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), reason)
+			return Link{}, fmt.Errorf("%s: %w; waited for: %w", operation, context.Cause(ctx), reason)
 		}
 	}
 }
 
-// callOnce runs call on a new connection, for at most Config.CallLimit at first.
-func (l *Locator) callOnce(ctx context.Context, w Way, r *Route, call func(context.Context, *grpc.ClientConn) error) error {
-	conn, err := l.Connect(w)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, r.Stretch(l.cfg.retry(r.Expiry).Call))
+// callOnce runs call, for at most Config.CallLimit at first, unless the server is known to be slow.
+func (l *Locator) callOnce(ctx context.Context, link Link, r *Route, call func(context.Context, *grpc.ClientConn) error) error {
+	limit := r.Stretch(l.cfg.retry(r.Expiry).Call)
+	ctx, cancel := context.WithTimeout(ctx, l.Allow(limit+link.Took, 1))
 	defer cancel()
-	err = call(ctx, conn)
+	err := call(ctx, link.Conn)
 	if err != nil && ctx.Err() != nil {
 		r.Timeouts++
 		if r.slowCalls++; r.slowCalls > maxStretch {
@@ -386,70 +297,46 @@ type Route struct {
 	Expiry time.Duration
 }
 
-// Choose returns the way to try.
-func (l *Locator) Choose(ctx context.Context, r *Route) (Way, error) {
+// Choose returns the link to try. The caller releases it.
+func (s *Search) Choose(ctx context.Context, r *Route) (Link, error) {
 	r.Redirected = false
-	if l.cfg.Local { // the node daemon knows the master
-		return Way{Addr: l.cfg.Socket}, nil
+	if s.cfg.Local { // the node daemon knows the master
+		return s.Take(Way{Addr: s.cfg.Socket})
 	}
 	if r.Next.Addr != "" {
-		return r.Next, nil
+		return s.Take(r.Next)
 	}
-	limit := l.cfg.retry(r.Expiry).Locate
-	search, cancel := context.WithTimeout(ctx, r.Stretch(limit))
-	defer cancel()
-	w, err := l.find(search, r.avoid, r.lost, limit)
-	if err != nil && search.Err() != nil {
+	limit, began := s.cfg.retry(r.Expiry).Locate, time.Now()
+	w, err := s.Find(ctx, Round{Avoid: r.avoid, Lost: r.lost, Limit: r.Stretch(limit), Rest: limit})
+	if err == nil {
+		return s.Take(w)
+	}
+	if time.Since(began) >= r.Stretch(limit) {
 		r.Timeouts++
 	}
-	if err != nil {
-		l.askRemembered(ctx, r.Stretch(limit))
-	}
-	return w, err
+	s.AskRemembered(ctx, r.Stretch(limit))
+	return Link{}, err
 }
 
-// betterWay ends a stream when there is a better way to the master.
-type betterWay struct {
-	error
-	next Way
-}
-
-// WithWay adds the way that AfterFailure is to take next to the error of a stream.
-func WithWay(err error, next Way) error { return &betterWay{err, next} }
-
-// Unwrap returns the error without the way.
-func (b *betterWay) Unwrap() error { return b.error }
-
-// AfterFailure updates the route when a way has failed: to the better one or the master that its error
-// names, if any.
+// AfterFailure updates the route when a way has failed: to the master that its error names, if any.
 func (l *Locator) AfterFailure(r *Route, failed Way, err error) {
+	r.Redirected = false
 	r.Next, r.lost = Way{}, errors.Is(err, gulmerr.ErrUnavailable)
 	if !failed.Forwards { // else the node still does not reach the master itself
 		r.avoid = failed.Addr
 	}
-	if errors.Is(err, ErrSilent) && len(endpoint.Split(failed.Addr)) > 1 {
-		r.avoid = "" // it may answer in another network
-	}
 
 	next := Way{Addr: gulmerr.Meta(err, gulmerr.MetaAddress)}
-	var better *betterWay
-	switch {
-	case errors.As(err, &better):
-		next = better.next
-	case !errors.Is(err, gulmerr.ErrNotMaster) || next.Addr == "" || next.Addr == failed.Addr || !l.allowed(next.Addr):
+	if !errors.Is(err, gulmerr.ErrNotMaster) || next.Addr == "" || next.Addr == failed.Addr || !l.allowed(next.Addr) {
 		return
-	default:
-		l.Learn(&gulmv1.ServerAddress{Address: next.Addr})
 	}
+	l.Learn(&gulmv1.ServerAddress{Address: next.Addr})
 	if r.Redirects++; r.Redirects <= maxRedirects {
 		r.Next, r.Redirected = next, true
 		return
 	}
 	r.Redirects = 0
 }
-
-// ErrSilent ends a stream whose server does not acknowledge heartbeats.
-var ErrSilent = gulmerr.New(gulmerr.ErrUnavailable, "server has not acknowledged a heartbeat for too long")
 
 // ErrBehind ends a stream to a replaced master that does not know yet that it was replaced.
 var ErrBehind = gulmerr.New(gulmerr.ErrNotMaster, "server knows less than the session has seen, so it is not the master any more")

@@ -79,7 +79,7 @@ func (l *Locator) silentPaths(ctx context.Context, addr string) (silent []string
 	}
 	for _, path := range paths {
 		limited, cancel := context.WithTimeout(ctx, l.cfg.CallLimit)
-		if l.ask(limited, path, false).err != nil {
+		if l.ask(limited, path).err != nil {
 			silent = append(silent, path)
 		}
 		cancel()

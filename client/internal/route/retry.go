@@ -13,7 +13,8 @@ import (
 // expiry time of 0 none does. Values that the program has set take precedence.
 func (c *Config) retry(expiry time.Duration) timing.Retry {
 	if expiry == 0 {
-		return timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit, Connect: connectTimeout}
+		longest := timing.ForRetry(unknownExpiry)
+		return timing.Retry{PauseMin: c.PauseMin, PauseMax: c.PauseMax, Locate: c.ProbeLimit, Call: c.CallLimit, Connect: longest.Connect, Slow: longest.Slow}
 	}
 	r := timing.ForRetry(expiry)
 	r.PauseMin = cmp.Or(c.Explicit.PauseMin, r.PauseMin)

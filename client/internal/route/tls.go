@@ -34,7 +34,7 @@ func (l *Locator) ShowRenewed(ctx context.Context) {
 		shown = now
 		for _, addr := range l.Known() {
 			limited, cancel := context.WithTimeout(ctx, l.cfg.CallLimit)
-			err := l.ask(limited, addr, false).err
+			err := l.ask(limited, addr).err
 			cancel()
 			if err != nil && ctx.Err() == nil {
 				l.log.Warn("renewed certificate not shown to a lock server", "peer", addr, "err", err)

@@ -25,9 +25,11 @@ const (
 	keepaliveTime = 10 * time.Second
 	// keepaliveTimeout is how long such a check may take. gRPC also makes it the TCP_USER_TIMEOUT.
 	keepaliveTimeout = 5 * time.Second
-	// connectTimeout bounds one attempt to connect while there is no session.
-	connectTimeout = 2 * time.Second
 )
+
+func withKeepalive(timeout time.Duration) grpc.DialOption {
+	return grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: timeout, PermitWithoutStream: true})
+}
 
 // Connect returns a connection to one server. It connects when it is first used, and retries no calls:
 // the numbers of the requests make that safe on a new stream.
@@ -50,9 +52,7 @@ func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, err
 		grpc.WithInitialWindowSize(windowBytes),
 		grpc.WithInitialConnWindowSize(windowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(dial.MaxReply)),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{
-			Time: keepaliveTime, Timeout: keepaliveTimeout, PermitWithoutStream: true,
-		}),
+		withKeepalive(keepaliveTimeout),
 		dial.WithRetry(l.Retry()),
 	}
 	if cfg.Intercept != nil {

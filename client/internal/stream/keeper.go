@@ -1,4 +1,4 @@
-// Package stream keeps a session's stream to the master: it attaches, sends heartbeats and requests, and leaves a server that is silent.
+// Package stream keeps a session's stream to the master: it attaches, sends heartbeats and requests, and replaces a stream that is silent.
 package stream
 
 import (
@@ -50,12 +50,8 @@ type Config struct {
 // Keeper has the present stream of a session.
 type Keeper struct {
 	Config
-	// cut ends the present stream, nil without one.
+	// cut ends the newest stream that was attached, nil before the first.
 	cut atomic.Pointer[context.CancelCauseFunc]
-	// master is nil while there is no stream.
-	master atomic.Pointer[masterConn]
-	// detour is the pause before a node with a forwarded stream tries to reach the master itself.
-	detour route.Pauses
 	// beatWanted has an element when the next heartbeat is not to wait for its interval.
 	beatWanted chan struct{}
 	relayed    relayed
@@ -65,14 +61,14 @@ type Keeper struct {
 func New(cfg Config) *Keeper {
 	wanted := make(chan struct{}, 1)
 	return &Keeper{
-		Config: cfg, detour: route.Pauses{Min: detourMin, Max: detourMax}, beatWanted: wanted,
+		Config: cfg, beatWanted: wanted,
 		relayed: relayed{patience: cfg.Servers.Retry().Answer / relayedShare, interval: cfg.Live.Beat, overdue: wanted},
 	}
 }
 
 // Master returns the address of the server with the stream, "" without one.
 func (k *Keeper) Master() string {
-	if m := k.master.Load(); m != nil {
+	if m := k.Servers.Attached(); m != nil {
 		return m.Addr
 	}
 	return ""
@@ -80,8 +76,8 @@ func (k *Keeper) Master() string {
 
 // Conn returns the connection of the present stream, nil without one.
 func (k *Keeper) Conn() *grpc.ClientConn {
-	if m := k.master.Load(); m != nil {
-		return m.conn
+	if m := k.Servers.Attached(); m != nil {
+		return m.Conn
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 // this process.
 const silenceParts = 4
 
-// silenceTimer ends a stream whose server is silent for too long. Only time in which this
+// silenceTimer notices that a server is silent for too long. Only time in which this
 // process ran counts: after a pause the server's answers may be waiting to be read, and
 // a new stream would take longer than reading them.
 type silenceTimer struct {
@@ -62,6 +62,13 @@ func (s *silenceTimer) rest() {
 	defer s.mu.Unlock()
 	s.idle = true
 	s.timer.Stop()
+}
+
+// isOver reports whether the limit has passed, and there was no sign of the server since.
+func (s *silenceTimer) isOver() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.idle && s.parts >= silenceParts
 }
 
 func (s *silenceTimer) stop() {

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"lock_gulmd/client/internal/probe"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -19,220 +17,160 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// Run keeps one stream to the master until ctx ends or the servers have ended the session.
-func (k *Keeper) Run(ctx context.Context, master route.Way) {
-	r, retry := route.Route{Next: master, Expiry: k.Servers.Expiry()}, k.Servers.Retry()
-	pause := route.Pauses{Min: retry.PauseMin, Max: retry.PauseMax}
-	logged := ""
-	for k.Health.WaitHealthy(ctx) {
-		if k.Live.SafeFor() > 0 {
-			r.Timeouts = 0 // patience would cost the locks
-		}
-		began, useful := time.Now(), false
-		w, err := k.Servers.Choose(ctx, &r)
-		if err == nil {
-			useful, err = k.runStream(ctx, w, &r)
-			if useful {
-				pause.Reset()
-				r.Redirects = 0
-			}
-			if errors.Is(err, route.ErrSilent) && time.Since(began) < detourMax {
-				r.Timeouts++
-			} else if useful {
-				r.Timeouts = 0
-			}
-			k.Servers.AfterFailure(&r, w, err)
-		}
+// hurryFactor is how much more often heartbeats are sent while a successor is sought. Those of the round trip in which it is
+// attached are lost, and the gap must not be longer than the usual interval.
+const hurryFactor = 4
 
-		if EndsSession(err) {
-			k.Session.Expire(err)
-			return
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		k.Live.SetStreamError(err)
-		if !route.IsTemporary(err) && err.Error() != logged { // once, not after every attempt
-			logged = err.Error()
-			k.Log.Warn("master refuses the stream", "peer", w.Addr, "err", err)
-		}
-		// The servers, and the node daemon, wait for the next master themselves.
-		if serversWait := useful && time.Since(began) > retry.PauseMax; !r.Redirected && !serversWait {
-			pause.Wait(ctx)
-		}
-	}
-}
+// Why a node ends a stream.
+var (
+	errReplaced    = gulmerr.New(gulmerr.ErrUnavailable, "another connection leads to the master")
+	errNotAttached = gulmerr.New(gulmerr.ErrUnavailable, "server has not attached the stream in time")
+	errOutdated    = gulmerr.New(gulmerr.ErrUnavailable, "the session was offered to another stream meanwhile")
+)
 
 // EndsSession reports whether an error means that the servers have ended the session.
 func EndsSession(err error) bool {
 	return errors.Is(err, gulmerr.ErrNodeExpired) || errors.Is(err, gulmerr.ErrStaleIncarnation) || errors.Is(err, gulmerr.ErrNoSession)
 }
 
-// runStream runs one stream until it ends, and returns why it ended, and whether a heartbeat was
-// acknowledged on it.
-func (k *Keeper) runStream(ctx context.Context, w route.Way, r *route.Route) (useful bool, err error) {
-	conn, err := k.Servers.Connect(w)
-	if err != nil {
-		return false, err
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-
-	k.cut.Store(&cancel)
-	defer k.cut.Store(nil)
-	if k.Health.Failure() != nil { // a probe failed before it could cut this stream
-		return false, probe.ErrFailed
-	}
-
-	silence := newSilenceTimer(r.Stretch(k.Live.Attach), func() {
-		if !k.Local { // the node daemon ends streams whose server is silent
-			k.Servers.AvoidNetwork()
-			cancel(route.ErrSilent)
-		}
-	})
-	defer silence.stop()
-	s := &stream{
-		keeper: k, masterConn: masterConn{w, conn}, firstBeat: r.Stretch(k.Live.Unanswered), silence: silence, late: make(chan struct{}, 1),
-		began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat), retry: k.Servers.Retry(),
-	}
-	defer s.nextBeat.Stop()
-	s.answers = newSilenceTimer(r.Stretch(s.retry.Answer), func() { signal(s.late) })
-	defer s.answers.stop()
-	var seeking sync.WaitGroup
-	var found route.Way
-	if !k.Local {
-		seeking.Go(func() { found = s.seekMaster(ctx, cancel) })
-	}
-	if w.Forwards {
-		seeking.Go(func() { s.seekDirectWay(ctx, cancel) })
-	} else {
-		began := time.Now()
-		defer func() {
-			if time.Since(began) > detourMax {
-				k.detour.Reset()
-			}
-		}()
-	}
-	err = s.run(ctx, cancel)
-	cancel(err)
-	seeking.Wait()
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
-	}
-	if errors.Is(err, route.ErrSilent) && found.Addr != "" { // another search would end only after the jeopardy has begun
-		err = route.WithWay(err, found)
-	}
-	if s.attached {
-		k.master.Store(nil)
-		k.Session.Disconnected(w.Addr, err)
-		k.Log.Info("stream to the master ended", "peer", w.Addr, "err", err)
-	}
-	return s.useful, err
-}
-
-// masterConn is the connection of a stream.
-type masterConn struct {
-	route.Way
-	conn *grpc.ClientConn
-}
-
-// detourMin and detourMax bound the pauses between two attempts of a node with a forwarded stream to reach the master itself.
-const (
-	detourMin = time.Second
-	detourMax = time.Minute
-)
-
 // stream is one stream to one server.
 type stream struct {
 	keeper *Keeper
-	masterConn
+	route.Link
 	retry timing.Retry
-	// late has one element when messages have been without an answer for too long.
-	late chan struct{}
-	// answers watches that.
-	answers *silenceTimer
+	began time.Time
+	// ctx ends with the stream. attaching also ends when the server has attached it; then grpc and first are set.
+	ctx, attaching context.Context
+	cancel         context.CancelCauseFunc
+	grpc           gulmv1.LockService_SessionClient
+	first          *gulmv1.SessionReply
+	running        sync.WaitGroup
+
+	// The stream is late when answers is over: messages have no answer. It is silent when silence is over: it is not attached, or
+	// heartbeats are not acknowledged. overdue gets an element when either begins.
+	answers, silence *silenceTimer
+	overdue          chan struct{}
 	// firstBeat is how long the first heartbeat may be without an acknowledgement.
 	firstBeat time.Duration
-	// silence ends the stream unless the server acknowledges a heartbeat in time.
-	silence  *silenceTimer
-	attached bool
-	// forwarded: a standby forwards the stream.
-	forwarded atomic.Bool
-	useful    bool // a heartbeat was acknowledged
-	// nextBeat fires when a heartbeat is due. beatAt is when the newest one was sent, in nanoseconds since began.
-	began    time.Time
+	// nextBeat fires when a heartbeat is due. hurries: see hurryFactor.
 	nextBeat *time.Timer
-	beatAt   atomic.Int64
-	grpc     grpc.BidiStreamingClient[gulmv1.SessionRequest, gulmv1.SessionReply]
+	hurries  atomic.Bool
+
+	// mu is held while a message is passed to the session.
+	mu     sync.Mutex
+	useful bool // a heartbeat was acknowledged
+	// onHold: a successor is being attached. held has the messages since then, and is empty otherwise.
+	onHold bool
+	held   []*gulmv1.SessionReply
+	// wasOnHold: the session's newest Attach is not that of this stream.
+	wasOnHold bool
 }
 
-// run attaches the stream, starts the writer, and reads until the stream ends.
-func (s *stream) run(ctx context.Context, cancel context.CancelCauseFunc) error {
-	var err error
-	if s.grpc, err = gulmv1.NewLockServiceClient(s.conn).Session(ctx); err != nil {
+// open begins to attach a stream. The session learns nothing of it before start.
+func (k *Keeper) open(ctx context.Context, link route.Link, r *route.Route) *stream {
+	s := &stream{
+		keeper: k, Link: link, retry: k.Servers.Retry(), overdue: make(chan struct{}, 1),
+		firstBeat: k.patience(r.Stretch(k.Live.Unanswered)), began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat),
+	}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	s.answers = newSilenceTimer(k.patience(r.Stretch(s.retry.Answer)), func() { signal(s.overdue) })
+	s.silence = newSilenceTimer(k.patience(r.Stretch(k.Live.Attach)), func() {
+		k.Servers.AvoidNetwork()
+		signal(s.overdue)
+	})
+	attaching, attached := context.WithCancel(s.ctx)
+	s.attaching = attaching
+	s.running.Go(func() {
+		defer attached()
+		if err := s.attach(); err != nil {
+			s.cancel(err)
+		}
+	})
+	return s
+}
+
+// patience extends a timeout by the measured latency, but not beyond the beginning of jeopardy.
+func (k *Keeper) patience(limit time.Duration) time.Duration {
+	return max(limit, min(k.Servers.Allow(limit, 1), k.Live.Jeopardy))
+}
+
+// attach asks the server to bind the stream to the session.
+func (s *stream) attach() (err error) {
+	if s.grpc, err = gulmv1.NewLockServiceClient(s.Conn).Session(s.ctx); err != nil {
 		return gulmerr.FromStatus(err)
 	}
-	if err = s.attach(); err != nil {
-		return err
+	if s.keeper.Health.Failure() != nil { // the servers would take the attach for a sign of life
+		return probe.ErrFailed
 	}
-
-	writerEnded := make(chan struct{})
-	go func() {
-		defer close(writerEnded)
-		s.write(ctx)
-	}()
-	err = s.read()
-	cancel(err)
-	<-writerEnded
+	s.first, err = Handshake(s.grpc, s.keeper.Session, s.Addr)
 	return err
 }
 
-// seekMaster ends the stream when its server leaves messages without an answer and the others have another
-// master. While they have none it asks less and less often, once the locks are in jeopardy anyway. It returns the other way that
-// it has found lately, if any, also when the stream has ended for another reason.
-func (s *stream) seekMaster(ctx context.Context, cancel context.CancelCauseFunc) route.Way {
-	var found route.Way
-	var foundAt time.Time
-	for limit := s.retry.Answer; ; {
-		select {
-		case <-s.late:
-		case <-ctx.Done():
-			if time.Since(foundAt) > s.keeper.Live.Unanswered { // from an earlier delay
-				return route.Way{}
-			}
-			return found
-		}
-		w, isBetter := s.keeper.Servers.Better(ctx, s.Way, true, s.retry.Locate)
-		if w.Addr != "" {
-			found, foundAt = w, time.Now()
-		}
-		if isBetter {
-			cancel(route.WithWay(gulmerr.New(gulmerr.ErrNotMaster, "server has left messages without an answer, %s leads to the master", w.Addr), w))
-			return found
-		}
-		if limit = min(2*limit, s.keeper.Live.Unanswered); s.keeper.Live.SafeFor() > 0 {
-			limit = s.retry.Answer
-		}
-		s.answers.reset(limit)
+// awaitAttached waits for the end of attach, and reports whether the stream can start.
+func (s *stream) awaitAttached() bool {
+	s.running.Wait()
+	return s.ctx.Err() == nil
+}
+
+// start continues the session on an attached stream. The former stream has ended.
+func (s *stream) start() {
+	s.answers.rest()
+	s.silence.reset(s.firstBeat)
+	if err := s.resume(); err != nil {
+		s.cancel(err)
+		return
+	}
+	s.running.Go(func() { s.write(s.ctx) })
+	s.running.Go(func() { s.cancel(s.read()) })
+}
+
+// wait waits for a stream that is ending, and returns why it has ended.
+func (s *stream) wait() error {
+	s.running.Wait()
+	s.answers.stop()
+	s.silence.stop()
+	s.nextBeat.Stop()
+	k, err := s.keeper, context.Cause(s.ctx)
+	if k.Servers.Attached() == &s.Link {
+		k.Servers.SetAttached(nil)
+		k.Session.Disconnected(s.Addr, err)
+		k.Log.Info("stream to the master ended", "peer", s.Addr, "err", err)
+	}
+	return err
+}
+
+// hurry shortens the interval of heartbeats.
+func (s *stream) hurry() {
+	if !s.hurries.Swap(true) {
+		s.nextBeat.Reset(0)
 	}
 }
 
-// seekDirectWay ends a forwarded stream as soon as the node reaches the master itself.
-func (s *stream) seekDirectWay(ctx context.Context, cancel context.CancelCauseFunc) {
-	for s.keeper.detour.Wait(ctx) {
-		if !s.forwarded.Load() {
-			continue
-		}
-		if w, found := s.keeper.Servers.Better(ctx, s.Way, false, s.retry.Locate); found {
-			cancel(route.WithWay(gulmerr.New(gulmerr.ErrNotMaster, "the master answers at %s", w.Addr), w))
-			return
-		}
-	}
+// hold keeps further results from the session, since a successor continues from what the session has seen now. Heartbeats go on.
+func (s *stream) hold() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.onHold, s.wasOnHold = true, true
 }
 
-// Handshake begins a stream to the server at addr and resumes the session, unless that server is a replaced master. It returns the
-// first message, which the session has not handled yet.
+// release ends the hold after the successor has failed.
+func (s *stream) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return // the next stream repeats the results
+	}
+	for _, message := range s.held {
+		if err := s.deliver(message); err != nil {
+			s.cancel(err)
+			return // still on hold: no later message may pass
+		}
+	}
+	s.onHold, s.held = false, nil
+}
+
+// Handshake begins a stream to the server at addr, unless that server is a replaced master. It returns the first message, with
+// which the session is to be resumed.
 func Handshake(server gulmv1.LockService_SessionClient, session Session, addr string) (*gulmv1.SessionReply, error) {
 	attach := session.Attach()
 	_ = server.Send(attach) // if that fails, Recv returns the reason
@@ -256,29 +194,30 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 		return nil, route.ErrBehind
 	}
 
-	return first, session.Resume(first.GetAttached())
+	return first, nil
 }
 
-// attach binds the stream to the session.
-func (s *stream) attach() error {
+// resume passes the first message to the session.
+func (s *stream) resume() error {
 	k := s.keeper
-	first, err := Handshake(s.grpc, k.Session, s.Addr)
-	if err != nil {
+	k.cut.Store(&s.cancel)
+	if k.Health.Failure() != nil { // a probe failed before it could cut this stream
+		return probe.ErrFailed
+	}
+	if err := k.Session.Resume(s.first.GetAttached()); err != nil {
 		return err
 	}
 
-	s.attached, s.useful = true, k.Local // a program sends no heartbeats
-	server := first.GetAttached().GetForwardedBy()
-	s.forwarded.Store(server != "")
-	k.master.Store(&s.masterConn)
+	s.useful = k.Local // a program sends no heartbeats
+	server := s.first.GetAttached().GetForwardedBy()
+	k.Servers.SetAttached(&s.Link)
 	k.Session.Connected(s.Addr)
 	if server != "" && !k.Local {
 		k.Log.Warn("master does not answer, a standby forwards the stream to it", "peer", s.Addr, "server", server)
 	} else {
 		k.Log.Info("stream to the master is up", "peer", s.Addr)
 	}
-	s.silence.reset(s.firstBeat)
-	return s.handleMessage(first)
+	return s.handleMessage(s.first)
 }
 
 // read handles messages until the stream ends.
@@ -292,15 +231,37 @@ func (s *stream) read() error {
 			return gulmerr.FromStatus(err)
 		}
 		s.answers.rest()
-		if message.GetAttached() != nil { // the servers take requests from now on
-			if err := s.keeper.Session.Resume(message.GetAttached()); err != nil {
-				return err
-			}
-		}
-		if err := s.handleMessage(message); err != nil {
+		if err := s.receive(message); err != nil {
 			return err
 		}
 	}
+}
+
+// receive delivers or holds a message.
+func (s *stream) receive(message *gulmv1.SessionReply) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.onHold {
+		return s.deliver(message)
+	}
+	s.held = append(s.held, message)
+	if s.useful { // else the session may still reject this server
+		s.acknowledge(message.GetBeat())
+	}
+	return nil
+}
+
+// deliver passes a message after the first to the session.
+func (s *stream) deliver(message *gulmv1.SessionReply) error {
+	if message.GetAttached() != nil { // the servers take requests from now on
+		if s.wasOnHold {
+			return errOutdated
+		}
+		if err := s.keeper.Session.Resume(message.GetAttached()); err != nil {
+			return err
+		}
+	}
+	return s.handleMessage(message)
 }
 
 // handleMessage handles a message of the server. It never blocks.
@@ -315,14 +276,30 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 	if message.GetBeatWanted() {
 		signal(k.beatWanted)
 	}
-	if beat := message.GetBeat(); beat != 0 && k.Live.Acknowledge(beat) {
-		s.useful = true
-		s.silence.reset(k.Live.Unanswered)
-		if time.Since(s.began)-time.Duration(s.beatAt.Load()) <= k.Live.BeatShift {
-			s.nextBeat.Reset(k.Live.Beat)
-		}
-	}
+	s.acknowledge(message.GetBeat())
 	return nil
+}
+
+// acknowledge takes the acknowledgement of a heartbeat, 0 for none.
+func (s *stream) acknowledge(beat uint64) {
+	k := s.keeper
+	if beat == 0 || !k.Live.Acknowledge(beat) {
+		return
+	}
+	s.useful = true
+	k.Servers.NoteLatency(k.Live.Age())
+	s.silence.reset(k.patience(k.Live.Unanswered))
+	if k.Live.Age() <= k.Live.BeatShift {
+		s.nextBeat.Reset(s.interval())
+	}
+}
+
+// interval returns the present time between two heartbeats.
+func (s *stream) interval() time.Duration {
+	if s.hurries.Load() {
+		return s.keeper.Live.Beat / hurryFactor
+	}
+	return s.keeper.Live.Beat
 }
 
 // write sends heartbeats and queued requests until the stream ends. Requests that are queued while
@@ -336,9 +313,8 @@ func (s *stream) write(ctx context.Context) {
 		now := time.Now()
 		beats := !now.Before(due)
 		if beats {
-			due = now.Add(k.Live.Beat)
-			s.nextBeat.Reset(k.Live.Beat)
-			s.beatAt.Store(int64(now.Sub(s.began)))
+			due = now.Add(s.interval())
+			s.nextBeat.Reset(s.interval())
 			if message.Beat = k.Live.NextBeat(); message.Beat != 0 {
 				message.Troubles = k.Health.Troubles(now)
 				message.SilentPeers = k.Servers.Silent()
@@ -353,7 +329,7 @@ func (s *stream) write(ctx context.Context) {
 
 		asks := message.Beat != 0 || len(message.Requests) != 0
 		if asks {
-			s.answers.expect(s.retry.Answer)
+			s.answers.expect(k.patience(s.retry.Answer))
 		}
 		if asks || message.KernelLocks != nil || message.UnusedLocks != nil {
 			if s.grpc.Send(message) != nil {
@@ -363,6 +339,7 @@ func (s *stream) write(ctx context.Context) {
 		}
 		select {
 		case <-s.nextBeat.C:
+			due = time.Time{}
 		case <-k.beatWanted:
 			due = time.Time{}
 		case <-k.Session.Wake():

@@ -1,0 +1,119 @@
+package stream
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lock_gulmd/client/internal/route"
+	"lock_gulmd/proto/timing"
+)
+
+// detourMin and detourMax bound the pauses between two attempts of a node with a forwarded stream to reach the master itself.
+const (
+	detourMin = time.Second
+	detourMax = time.Minute
+)
+
+// seek returns a link that promises more than the stream's, or false when ctx ends.
+func (r *runner) seek(ctx context.Context, s *stream) (route.Link, bool) {
+	if r.Local { // the node daemon ends streams whose server is silent
+		<-ctx.Done()
+	}
+	for ctx.Err() == nil {
+		var w route.Way
+		if s.isOverdue() {
+			w = r.seekAnswer(ctx, s)
+		} else {
+			s.untilOverdue(ctx, func(ctx context.Context) { w = r.seekDirectWay(ctx, s) })
+		}
+		if w.Addr == "" || ctx.Err() != nil {
+			continue
+		}
+		if link, err := r.search.Take(w); err == nil {
+			return link, true
+		}
+	}
+	return route.Link{}, false
+}
+
+// seekAnswer searches while the stream is overdue. A late stream yields to a better way, and a silent one to any, also to a new
+// connection to the same server. Without either the way has no address.
+func (r *runner) seekAnswer(ctx context.Context, s *stream) route.Way {
+	var newest route.Way
+	s.hurry()
+	for ctx.Err() == nil && s.isOverdue() {
+		if newest.Addr != "" && s.silence.isOver() {
+			return newest
+		}
+		isBetter := false
+		s.untilOverdue(ctx, func(ctx context.Context) {
+			wasSilent, began := s.silence.isOver(), time.Now()
+			w, err := r.search.Find(ctx, route.Round{Avoid: s.Addr, Lost: true, Limit: s.retry.Locate, Rest: s.retry.Locate})
+			if err == nil {
+				newest, isBetter = w, wasSilent || r.isBetter(w, s.Way)
+			} else if wasSilent && ctx.Err() == nil {
+				r.report(err)
+				r.search.AskRemembered(ctx, s.retry.Locate)
+			}
+			if !isBetter {
+				timing.Sleep(ctx, s.retry.Answer-time.Since(began))
+			}
+		})
+		if isBetter && s.isOverdue() {
+			return newest
+		}
+	}
+	return route.Way{}
+}
+
+// isBetter reports whether the newest round has found another master, or a way around a server that does not answer.
+func (r *runner) isBetter(found, present route.Way) bool {
+	switch {
+	case found.Addr == present.Addr:
+		return false
+	case !present.Forwards:
+		return true
+	case found.Forwards:
+		return !r.search.Answered(present.Addr) // else the master is slow, through any standby
+	}
+	return r.search.IsMaster(found.Addr)
+}
+
+// seekDirectWay is for a stream that is not overdue. If a standby forwards it, the result is the direct way to the master as soon as
+// that answers. The way has no address when ctx ends.
+func (r *runner) seekDirectWay(ctx context.Context, s *stream) route.Way {
+	for s == r.present {
+		s.hurries.Store(false)
+		r.search.Reset()
+		if s.first.GetAttached().GetForwardedBy() == "" || !r.detour.Wait(ctx) {
+			break
+		}
+		s.hurry()
+		w, err := r.search.Find(ctx, route.Round{Avoid: s.Addr, Limit: s.retry.Slow, Rest: s.retry.Slow})
+		if err == nil && !w.Forwards && r.isBetter(w, s.Way) {
+			return w
+		}
+	}
+	<-ctx.Done()
+	return route.Way{}
+}
+
+// isOverdue reports whether the stream is late or silent.
+func (s *stream) isOverdue() bool { return s.answers.isOver() || s.silence.isOver() }
+
+// untilOverdue calls f with a context that also ends when the stream becomes late or silent.
+func (s *stream) untilOverdue(ctx context.Context, f func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		select {
+		case <-s.overdue:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	f(ctx)
+}

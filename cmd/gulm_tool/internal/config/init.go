@@ -41,8 +41,8 @@ type initOptions struct {
 	servers, serverOnly, settings            []string
 	leasesOnly                               bool
 
-	// token is the timeout in the corosync.conf, 0 without one.
-	token time.Duration
+	// eviction is the silence after which corosync evicts a node, 0 without a corosync.conf.
+	eviction time.Duration
 }
 
 // InitCommand builds "gulm_tool init".
@@ -82,8 +82,8 @@ Its lease is 30 s, or that of --set cluster_lease=SECONDS.
 
 With --corosync, names, addresses and node IDs come from a corosync.conf; host names are resolved.
 List its machines with NAME and --fence only; a machine with an ADDRESS may be a further one. The
-expiry time covers corosync's token timeout, and fence_servers is "no" until you delete it at the
-cutover; see moving-from-pacemaker.md.`,
+expiry time is raised until nodes survive a stall of corosync's token plus consensus, and
+fence_servers is "no" until you delete it at the cutover; see moving-from-pacemaker.md.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
 	})
@@ -149,9 +149,7 @@ func (o *initOptions) run(ctx context.Context, args []string) error {
 	for _, w := range config.Warnings() {
 		o.warn("%s", w)
 	}
-	if config.Expiry() < o.token {
-		o.warn("nodes expire after %v, but corosync's token timeout is %v", config.Expiry(), o.token)
-	}
+	o.warnOfShorterTolerance(config)
 	bundles, err := o.write(config, machines)
 	if err != nil {
 		return err

@@ -188,10 +188,12 @@ func TestInit_BesideCorosync(t *testing.T) {
 		token, args, expiry string
 		fences, warns       bool
 	}{
-		{"1000", "", "6s", false, false},
-		{"30000", "", "30s", false, false},
-		{"30001", "", "32s", false, false},
-		{"30000", "--set heartbeat_rate=0.5 --set fence_servers=yes", "30s", true, false},
+		{"500", "", "6s", false, false},
+		{"3000", "", "14s", false, false},
+		{"30000", "", "1m24s", false, false},
+		{"30000\nconsensus: 60000", "", "1m54s", false, false},
+		{"30000", "--set heartbeat_rate=0.5 --set fence_servers=yes", "1m22.5s", true, false},
+		{"30000", "--set allowed_misses=33", "1m8s", false, true},
 		{"30000", "--set allowed_misses=4", "10s", false, true},
 		{"900000", "", "10m0s", false, true},
 	} {
@@ -199,7 +201,7 @@ func TestInit_BesideCorosync(t *testing.T) {
 		write(t, "corosync.conf", "totem {\ntoken: "+c.token+"\n}\nnodelist {\nnode {\nname: a\nring0_addr: 192.0.2.1\n}\n}\n")
 		out := runInit(t, 0, "", "farm --corosync corosync.conf --device me agent=fence_manual a --fence me "+c.args)
 		got := must(ccs.Load("farm"))
-		if got.Expiry().String() != c.expiry || got.Lock.FenceServers != c.fences || strings.Contains(out, "token timeout") != c.warns || !strings.Contains(out, "fence pause") {
+		if got.Expiry().String() != c.expiry || got.Lock.FenceServers != c.fences || strings.Contains(out, "token plus consensus") != c.warns || !strings.Contains(out, "fence pause") {
 			t.Errorf("%+v: got %+v\n%s", c, got.Lock, out)
 		}
 	}

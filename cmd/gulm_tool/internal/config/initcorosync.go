@@ -31,7 +31,7 @@ func (o *initOptions) fromCorosync(ctx context.Context, named []ccs.Node) ([]ccs
 	if conf.Name != "" && conf.Name != o.cluster {
 		o.warn("%s names the cluster %.100q: existing volumes carry that name, and must be changed to %q", o.corosync, conf.Name, o.cluster)
 	}
-	o.token = conf.Token
+	o.eviction = conf.Token + conf.Consensus
 	var nodes []ccs.Node
 	for _, entry := range conf.Nodes {
 		links := slices.DeleteFunc(entry.Links[:], func(link string) bool { return link == "" })

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/proto/timing"
 )
 
 // migrationAdvice precedes the join commands for machines that corosync still controls.
@@ -28,8 +31,19 @@ func (o *initOptions) forMigration(list []setting) []setting {
 	}
 	// The default and the limits of cluster.ccs.
 	const defaultMisses, maxMisses, maxExpiry = 2, 1000, 10 * time.Minute
-	if misses := int(min((o.token-1)/rate, maxExpiry/rate-1, maxMisses)); misses > defaultMisses {
-		list = append(list, setting{"allowed_misses", strconv.Itoa(misses), "From corosync's token timeout of " + o.token.String() + "."})
+	misses, most := defaultMisses, int(min(maxExpiry/rate-1, maxMisses))
+	for misses < most && timing.ToleranceOf(rate, timing.Expiry(rate, misses)).Outage < o.eviction {
+		misses++
+	}
+	if misses > defaultMisses {
+		list = append(list, setting{"allowed_misses", strconv.Itoa(misses), "For stalls of up to " + o.eviction.String() + ", corosync's token plus consensus."})
 	}
 	return list
+}
+
+// warnOfShorterTolerance warns if a setting or a limit has kept the expiry time too short.
+func (o *initOptions) warnOfShorterTolerance(c *ccs.Config) {
+	if survived := timing.ToleranceOf(c.Lock.HeartbeatRate, c.Expiry()).Outage; survived < o.eviction {
+		o.warn("nodes are only sure to survive a network outage of %v, but corosync waits %v (token plus consensus): check allowed_misses", survived, o.eviction)
+	}
 }

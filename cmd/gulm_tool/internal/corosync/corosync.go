@@ -1,4 +1,4 @@
-// Package corosync reads the cluster name, the token timeout and the machines from a corosync.conf.
+// Package corosync reads the cluster name, the timeouts and the machines from a corosync.conf.
 package corosync
 
 import (
@@ -20,6 +20,8 @@ type Config struct {
 	Nodes           []Node
 	// Token is the effective token timeout, as in runtime.config.totem.token.
 	Token time.Duration
+	// Consensus is the effective consensus timeout. corosync evicts a silent node after Token plus Consensus.
+	Consensus time.Duration
 }
 
 // Node is one entry of the node list.
@@ -47,7 +49,7 @@ var nodeKeys = [...]string{"ring0_addr", "ring1_addr", "ring2_addr", "ring3_addr
 // parser is a position in the file.
 type parser struct {
 	Config
-	token, coefficient uint32 // milliseconds
+	token, coefficient, consensus uint32 // milliseconds
 
 	path []string // the open sections
 	line int
@@ -75,6 +77,7 @@ func Parse(data []byte) (*Config, error) {
 	}
 	ms := int64(cmp.Or(p.token, defaultToken)) + int64(max(len(p.Nodes)-2, 0))*int64(p.coefficient)
 	p.Token = time.Duration(min(ms, math.MaxUint32)) * time.Millisecond
+	p.Consensus = cmp.Or(time.Duration(p.consensus)*time.Millisecond, (p.Token * 6 / 5).Truncate(time.Millisecond))
 	return &p.Config, nil
 }
 
@@ -133,6 +136,8 @@ func (p *parser) set(key, value string) (err error) {
 		p.IPVersion = value
 	case key == "token":
 		p.token, err = number(key, value)
+	case key == "consensus":
+		p.consensus, err = number(key, value)
 	case key == "token_coefficient":
 		p.coefficient, err = number(key, value)
 	}

@@ -38,7 +38,7 @@ quorum {
 `
 
 func TestParse_AsPeopleSaveIt(t *testing.T) {
-	want := &Config{Name: "farm", Token: 3 * time.Second, Nodes: []Node{
+	want := &Config{Name: "farm", Token: 3 * time.Second, Consensus: 3600 * time.Millisecond, Nodes: []Node{
 		{Line: 9, Name: "fs1", ID: 1, Links: [8]string{"2001:db8::1", "fs1-b"}}, {Line: 18, Links: [8]string{"fs2"}},
 	}}
 	for name, text := range map[string]string{
@@ -64,6 +64,7 @@ func TestParse_Rejects(t *testing.T) {
 		"line 13: the node has ring0_addr": strings.Replace(sample, "ring1", "ring0", 1),
 		"line 17: this node is not":        strings.Replace(sample, "fs1-b\n\t}", "fs1-b", 1),
 		"line 2: token":                    "totem {\ntoken: 30s\n}\n",
+		"line 2: consensus":                "totem {\nconsensus: -1\n}\n",
 		"no nodelist":                      "totem {\n}\n",
 		"UTF-16":                           "\xff\xfet\x00o\x00",
 		"line 1: want":                     `<cluster name="farm">`,
@@ -96,6 +97,15 @@ func TestParse_EffectiveToken(t *testing.T) {
 		}
 		if got.Token.Milliseconds() != c.ms {
 			t.Errorf("%+v: got %v", c, got.Token)
+		}
+	}
+}
+
+func TestParse_EffectiveConsensus(t *testing.T) {
+	for totem, ms := range map[string]int64{"": 4380, "consensus: 0": 4380, "token: 30000": 36780, "token: 30000\nconsensus: 50000": 50000} {
+		got, err := Parse([]byte("totem {\n" + totem + "\n}\nnodelist {\n" + strings.Repeat("node {\n}\n", 3) + "}\n"))
+		if err != nil || got.Consensus.Milliseconds() != ms {
+			t.Errorf("%q: got %+v, %v, want %d ms", totem, got, err, ms)
 		}
 	}
 }

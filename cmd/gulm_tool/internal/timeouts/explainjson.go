@@ -8,10 +8,13 @@ import (
 
 // JSON is the object of "gulm_tool timeouts explain --json".
 type JSON struct {
-	Cluster  string        `json:"cluster"`
-	Server   string        `json:"server"`
-	Settings settingsJSON  `json:"settings"`
-	Nodes    []explainJSON `json:"nodes"`
+	Cluster  string       `json:"cluster"`
+	Server   string       `json:"server"`
+	Settings settingsJSON `json:"settings"`
+	// SurvivedStallMs and SurvivedOutageMs are the longest stall of a machine and outage of its network that are always harmless.
+	SurvivedStallMs  int64         `json:"survived_stall_ms"`
+	SurvivedOutageMs int64         `json:"survived_outage_ms"`
+	Nodes            []explainJSON `json:"nodes"`
 }
 
 // settingsJSON has the settings that the terms depend on.
@@ -68,6 +71,8 @@ func timeoutsToJSON(s *gulmv1.TimeoutsReply, list []*explanation) JSON {
 		s.GetServers(), s.GetHeartbeatRateMs(), s.GetExpiryMs(), s.GetLookMs(), s.GetLatenessMs(), s.GetMasterSilenceMs(), s.GetElectionMs(),
 		s.GetFencePauseMs(), s.GetFencePauseMaxMs(), s.GetRoundMs(),
 	}, Nodes: []explainJSON{}}
+	survived := toleranceOf(s)
+	out.SurvivedStallMs, out.SurvivedOutageMs = toMs(survived.Stall), toMs(survived.Outage)
 	for _, e := range list {
 		out.Nodes = append(out.Nodes, explainJSON{
 			e.nodes, termsToJSON(e.grant), toMs(e.sum.best), toMs(e.sum.worst), toMs(e.sum.usual),

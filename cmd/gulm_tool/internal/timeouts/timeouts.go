@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/rpc"
 )
 
@@ -41,12 +42,15 @@ are granted to other nodes. Each phase shows the best and worst case under the m
 the typical case from recent measurements, and the settings that affect it. Nodes with identical
 times share a table.
 
+The second line states the longest stall of a machine, and the longest outage of its network, that
+never cancel an application or get the machine fenced.
+
 The first total assumes that only the node fails. The others add failing fence methods, or a master
 that fails with the node or at any time before the grant.
 
 With --offline, the times are computed from the configuration files alone. With --json, prints one
-object with the keys cluster, server, settings and nodes. Times are in milliseconds; -1 means
-unbounded.`,
+object with the keys cluster, server, settings, survived_stall_ms, survived_outage_ms and nodes.
+Times are in milliseconds; -1 means unbounded.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			settings, nodes, err := timeoutsOf(cmd.Context(), env, offline)
@@ -142,6 +146,10 @@ func explainAll(s *gulmv1.TimeoutsReply, known []*gulmv1.Node, names []string) (
 	return list, nil
 }
 
+func toleranceOf(s *gulmv1.TimeoutsReply) timing.Tolerance {
+	return timing.ToleranceOf(tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
+}
+
 func printTimeouts(w io.Writer, s *gulmv1.TimeoutsReply, list []*explanation) error {
 	source := "according to its configuration"
 	if s.GetServer() != "" {
@@ -149,6 +157,8 @@ func printTimeouts(w io.Writer, s *gulmv1.TimeoutsReply, list []*explanation) er
 	}
 	fmt.Fprintf(w, "cluster %s, %s: a heartbeat every %v, and a node is expired after %v without one\n",
 		tool.Line(s.GetCluster()), source, tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
+	survived := toleranceOf(s)
+	fmt.Fprintf(w, "longest stall that a node always survives: %v, or %v if its network is down\n", survived.Stall, survived.Outage)
 	for _, e := range list {
 		if err := printExplanation(w, e); err != nil {
 			return err

@@ -53,7 +53,7 @@ func WithMode(mode Mode) RunOption { return func(r *run) { r.mode = mode } }
 //
 // If the node daemon or the lock servers do not answer, so that it is unknown whether others hold the lock, the error wraps
 // ErrUnavailable; test for that first, since it also wraps ErrTimedOut unless d is 0. They always have five seconds to answer, so
-// the call can take some seconds longer than d.
+// the call can take some seconds longer than d, and more on a slow network.
 func WithWait(d time.Duration) RunOption { return func(r *run) { r.wait = max(d, 0) } }
 
 // WithOnWait calls f before RunLocked begins to wait for a lock that is not free. why is one line for display, which names
@@ -116,10 +116,12 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 			return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, err)
 		}
 		var l *Lock
-		space, err := r.joinOn(login, n)
+		asking, stop := r.extendForLatency(ctx, login, n)
+		space, err := r.joinOn(asking, n)
 		if err == nil {
-			l, err = tryLock(login, space, name, r.mode, r.wait == 0 || r.onWait != nil)
+			l, err = tryLock(asking, space, name, r.mode, r.wait == 0 || r.onWait != nil)
 		}
+		stop()
 		if r.wait != 0 && errors.Is(err, ErrTryFailed) {
 			if r.onWait != nil {
 				r.onWait(err.Error())
@@ -198,6 +200,17 @@ func (r *run) answerContext(ctx context.Context, d time.Duration) (context.Conte
 	return context.WithTimeoutCause(ctx, d, noAnswer{within: d, waited: r.wait > 0})
 }
 
+// extendForLatency returns the context for the attach, the join and the first request. It outlasts login by the time that these
+// take at the latency which the login has shown.
+func (r *run) extendForLatency(ctx, login context.Context, n *Node) (context.Context, context.CancelFunc) {
+	if r.wait < 0 {
+		return context.WithCancel(ctx)
+	}
+	deadline, _ := login.Deadline()
+	why := noAnswer{within: max(r.wait, jobctl.AnswerTimeout), waited: r.wait > 0}
+	return context.WithDeadlineCause(ctx, deadline.Add(n.servers.Allow(0, 2)), why)
+}
+
 // noAnswer is the error of a step that the node daemon or the lock servers have not answered in time.
 type noAnswer struct {
 	within time.Duration
@@ -256,7 +269,7 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	if !errors.Is(err, ErrTryFailed) {
 		return l, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, jobctl.ExplainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(jobctl.ExplainTimeout, 2))
 	defer cancel()
 	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
 	reply, _ := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil) // it is an error that there are holders
@@ -281,7 +294,7 @@ func (r *run) leaseOf(ctx context.Context, ls *Lockspace) time.Duration {
 	if r.join.Policy != PolicyLease || r.join.Lease != 0 {
 		return r.join.Lease
 	}
-	ctx, cancel := context.WithTimeout(ctx, logoutMinimum)
+	ctx, cancel := context.WithTimeout(ctx, ls.node.servers.Allow(logoutMinimum, 1))
 	defer cancel()
 	return jobctl.Lease(ls.askMembers(ctx, "ask for the lease", ls.node.Session()), ls.name, ls.node.Expiry())
 }

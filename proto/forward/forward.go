@@ -103,7 +103,7 @@ func (f *Forwarder) remove(l *link, c *call) bool {
 	return true
 }
 
-// Cut ends all streams with the error why, except those to the target keep.
+// Cut ends all calls and streams with the error why, except those to the target keep.
 func (f *Forwarder) Cut(why error, keep string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -133,13 +133,16 @@ func (f *Forwarder) Close() {
 func (f *Forwarder) Call(ctx context.Context, target string, do func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	c := &call{func(error) {}} // it ends soon
+	c := &call{cancel}
 	l, err := f.acquire(target, c)
 	if err != nil {
 		return err
 	}
 	defer f.release(l, c)
-	return do(ctx, l.conn)
+	if err := do(ctx, l.conn); err != nil {
+		return causeOfCut(ctx, err)
+	}
+	return nil
 }
 
 // Stream forwards a stream to a target until one side ends it. ctx is that of the caller's stream, perhaps with
@@ -157,8 +160,13 @@ func (f *Forwarder) Stream(ctx context.Context, target, method string, caller gr
 	if err == nil {
 		err = f.relay(caller, stream, first)
 	}
+	return causeOfCut(ctx, err)
+}
+
+// causeOfCut returns why a call was cut, or else err.
+func causeOfCut(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
-		return cause // the stream was cut
+		return cause
 	}
 	return err
 }

@@ -226,6 +226,9 @@ func (l *Locator) WithMasterInTime(ctx context.Context, operation string, expiry
 // callOnce runs call, for at most Config.CallLimit at first, unless the server is known to be slow.
 func (l *Locator) callOnce(ctx context.Context, link Link, r *Route, call func(context.Context, *grpc.ClientConn) error) error {
 	limit := r.Stretch(l.cfg.retry(r.Expiry).Call)
+	if l.cfg.Local && l.cfg.Explicit.Call == 0 { // the node daemon knows the expiry time, and ends the call with a reason
+		limit = max(limit, l.Retry().Slow)
+	}
 	ctx, cancel := context.WithTimeout(ctx, l.Allow(limit+link.Took, 1))
 	defer cancel()
 	err := call(ctx, link.Conn)
@@ -306,16 +309,32 @@ func (s *Search) Choose(ctx context.Context, r *Route) (Link, error) {
 	if r.Next.Addr != "" {
 		return s.Take(r.Next)
 	}
-	limit, began := s.cfg.retry(r.Expiry).Locate, time.Now()
-	w, err := s.Find(ctx, Round{Avoid: r.avoid, Lost: r.lost, Limit: r.Stretch(limit), Rest: limit})
-	if err == nil {
-		return s.Take(w)
+	w, err := s.findFor(ctx, r, Round{Avoid: r.avoid, Lost: r.lost})
+	if err != nil {
+		return Link{}, err
 	}
-	if time.Since(began) >= r.Stretch(limit) {
+	return s.Take(w)
+}
+
+// FindAround runs a round while the server at addr, which is still in use, does not answer.
+func (s *Search) FindAround(ctx context.Context, r *Route, addr string) (Way, error) {
+	return s.findFor(ctx, r, Round{Avoid: addr, Lost: true})
+}
+
+// findFor runs a round with the timeouts of a route.
+func (s *Search) findFor(ctx context.Context, r *Route, round Round) (Way, error) {
+	round.Rest = s.cfg.retry(r.Expiry).Locate
+	round.Limit = r.Stretch(round.Rest)
+	began := time.Now()
+	w, err := s.Find(ctx, round)
+	if err == nil {
+		return w, nil
+	}
+	if time.Since(began) >= round.Limit {
 		r.Timeouts++
 	}
-	s.AskRemembered(ctx, r.Stretch(limit))
-	return Link{}, err
+	s.askRemembered(ctx, r.Stretch(round.Rest))
+	return Way{}, err
 }
 
 // AfterFailure updates the route when a way has failed: to the master that its error names, if any.

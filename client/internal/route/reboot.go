@@ -14,7 +14,7 @@ import (
 type clusterIDs struct {
 	// newest is the last one that was not empty, and serving that of the last answer that named a master.
 	newest, serving string
-	// rejected is the last one that AskRemembered has logged.
+	// rejected is the last one that askRemembered has logged.
 	rejected string
 }
 
@@ -46,9 +46,9 @@ func (l *Locator) keepForReboot(servers []*gulmv1.ServerAddress) {
 	l.memory.Remember(l.ids.serving, addresses)
 }
 
-// AskRemembered learns a server of the previous boot that still belongs to the same cluster. It is called when the known
+// askRemembered learns a server of the previous boot that still belongs to the same cluster. It is called when the known
 // servers lead to no master, and does nothing if they belong to another cluster.
-func (l *Locator) AskRemembered(ctx context.Context, limit time.Duration) {
+func (l *Locator) askRemembered(ctx context.Context, limit time.Duration) {
 	if l.memory == nil {
 		return
 	}

@@ -49,12 +49,12 @@ func (r *runner) seekAnswer(ctx context.Context, s *stream) route.Way {
 		isBetter := false
 		s.untilOverdue(ctx, func(ctx context.Context) {
 			wasSilent, began := s.silence.isOver(), time.Now()
-			w, err := r.search.Find(ctx, route.Round{Avoid: s.Addr, Lost: true, Limit: s.retry.Locate, Rest: s.retry.Locate})
+			r.limitPatience()
+			w, err := r.search.FindAround(ctx, &r.route, s.Addr)
 			if err == nil {
 				newest, isBetter = w, wasSilent || r.isBetter(w, s.Way)
 			} else if wasSilent && ctx.Err() == nil {
 				r.report(err)
-				r.search.AskRemembered(ctx, s.retry.Locate)
 			}
 			if !isBetter {
 				timing.Sleep(ctx, s.retry.Answer-time.Since(began))

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// callTimeout bounds one call to the master. It is less than programs wait for the answer, so that they
+	// callTimeout bounds the wait of one call for a master. It is less than programs wait for the answer, so that they
 	// learn the reason.
 	callTimeout = 2500 * time.Millisecond
 	// masterPeriod is how often a call that waits for a master looks for one.
@@ -74,10 +74,22 @@ func (f *forwarder) master(ctx context.Context) (string, error) {
 // programs attach again, and wait for the next master.
 func (f *forwarder) followMaster() {
 	for e := range f.node.Events() {
-		if e.Kind == client.EventDisconnected || e.Kind == client.EventExpired {
+		switch e.Kind {
+		case client.EventDisconnected, client.EventExpired:
 			f.calls.Cut(errNoMaster, "")
+		case client.EventConnected:
+			f.connectAhead(e.Server)
 		}
 	}
+}
+
+// connectAhead opens the connection for programs before the first one needs it: by then new connections may be slow or refused.
+// The heartbeats keep a connection of their own, which no large message of a program can block.
+func (f *forwarder) connectAhead(addr string) {
+	_ = f.calls.Call(context.Background(), addr, func(_ context.Context, conn *grpc.ClientConn) error { // the next call reports an error
+		conn.Connect()
+		return nil
+	})
 }
 
 // showStopped tells the servers which programs are stopped, for display.
@@ -101,9 +113,11 @@ func (f *forwarder) showStopped(ctx context.Context) {
 
 // call makes one call to the master.
 func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(callTimeout, timing.ForRetry(f.node.Expiry()).Slow))
 	defer cancel()
-	addr, err := f.master(ctx)
+	waiting, stop := context.WithTimeout(ctx, callTimeout)
+	defer stop()
+	addr, err := f.master(waiting)
 	if err != nil {
 		return err
 	}

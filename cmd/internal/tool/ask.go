@@ -27,6 +27,9 @@ const (
 	// askLimit is the timeout for one of several servers, so that one that hangs
 	// leaves time for the others.
 	askLimit = 3 * time.Second
+	// relayedLimit replaces it behind the node daemon, which hides the round trip. It allows for four of a second each, and fits
+	// twice into DefaultTimeout.
+	relayedLimit = 4500 * time.Millisecond
 	// askParallel is how many servers are asked at once.
 	askParallel = 8
 )
@@ -60,11 +63,13 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 	if err := c.mayAsk(s); err != nil {
 		return err
 	}
+	call = withTimeoutError(call)
 	if c.socket != "" {
 		return c.askRelayed(ctx, s, call)
 	}
 
 	d := &dialer{cluster: c, server: s, plain: c.credential == nil, gateways: map[string]Server{}}
+	d.measured = func(roundTrip time.Duration) { noteRoundTrip(ctx, roundTrip) }
 	paths := s.Address
 	for i, g := range c.gateways(s) {
 		path := fmt.Sprint("gateway-", i)
@@ -109,6 +114,8 @@ type dialer struct {
 	gateways map[string]Server
 	// meant names the server that was probably meant, for the case that there is no such host.
 	meant string
+	// measured gets the time that a TCP connection has taken.
+	measured func(time.Duration)
 
 	mu sync.Mutex
 	// connected: a call may have reached the server. Until then failed is the error of the newest attempt.
@@ -125,7 +132,10 @@ func (d *dialer) dial(ctx context.Context, address string) (conn net.Conn, err e
 			return nil, fmt.Errorf("no tunnel through %v: %v", gateway, err)
 		}
 	} else {
-		conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+		began := time.Now()
+		if conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err == nil {
+			d.measured(time.Since(began))
+		}
 	}
 	if err != nil || d.plain { // else the handshake decides
 		d.note(err)
@@ -195,11 +205,15 @@ func withoutAddress(err error) error {
 // ctx, and waits for all. visit also gets the index of the server; it must not use data
 // of other calls.
 func (c *Cluster) Each(ctx context.Context, servers []Server, visit func(ctx context.Context, i int, s Server)) {
+	limit := askLimit
+	if c.socket != "" {
+		limit = relayedLimit
+	}
 	var group errgroup.Group
 	group.SetLimit(askParallel)
 	for i, s := range servers {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, askLimit)
+			ctx, cancel := withPatience(ctx, limit)
 			defer cancel()
 			visit(ctx, i, s)
 			return nil

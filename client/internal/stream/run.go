@@ -59,9 +59,7 @@ func (r *runner) step(ctx context.Context) (pauses bool, err error) {
 			r.begin(ctx, link)
 			return false, nil
 		}
-		ended := r.present
-		r.present = nil
-		return r.afterEnd(ended)
+		return r.afterPresent()
 	case !r.Health.WaitHealthy(ctx):
 		return false, ctx.Err()
 	}
@@ -90,14 +88,23 @@ func (r *runner) begin(ctx context.Context, link route.Link) {
 	r.successor = r.open(ctx, link, &r.route)
 }
 
-// awaitAttach waits until the successor is attached, has failed, or is overtaken by a better way.
+// awaitAttach waits until the successor is attached, has failed, or is overtaken by a better way, or until the present stream ends.
 func (r *runner) awaitAttach(ctx context.Context) (pauses bool, err error) {
 	s := r.successor
-	r.successor = nil
-	if r.present != nil { // its results must not wait for long
+	waiting, stop := context.WithCancel(s.attaching)
+	defer stop()
+	if r.present != nil {
+		defer context.AfterFunc(r.present.ctx, stop)()
+		// Its results must not be held for long.
 		defer time.AfterFunc(s.retry.Slow, func() { s.cancel(errNotAttached) }).Stop()
 	}
-	link, found := r.seek(s.attaching, s)
+	link, found := r.seek(waiting, s)
+	if !found && s.attaching.Err() == nil {
+		_, err := r.afterPresent()
+		return false, err
+	}
+
+	r.successor = nil
 	if !found && s.awaitAttached() {
 		r.discard(r.present, errReplaced)
 		r.present = s
@@ -118,6 +125,13 @@ func (r *runner) awaitAttach(ctx context.Context) (pauses bool, err error) {
 		r.begin(ctx, link)
 	}
 	return pauses, err
+}
+
+// afterPresent is afterEnd for the present stream.
+func (r *runner) afterPresent() (pauses bool, err error) {
+	ended := r.present
+	r.present = nil
+	return r.afterEnd(ended)
 }
 
 // afterEnd prepares the next attempt after a stream has ended by itself.

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/connectivity"
+
 	"lock_gulmd/client/internal/probe"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -20,6 +22,9 @@ import (
 // hurryFactor is how much more often heartbeats are sent while a successor is sought. Those of the round trip in which it is
 // attached are lost, and the gap must not be longer than the usual interval.
 const hurryFactor = 4
+
+// connectRoundTrips are those of TCP, TLS and HTTP/2.
+const connectRoundTrips = 3
 
 // Why a node ends a stream.
 var (
@@ -73,8 +78,12 @@ func (k *Keeper) open(ctx context.Context, link route.Link, r *route.Route) *str
 		firstBeat: k.patience(r.Stretch(k.Live.Unanswered)), began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	s.answers = newSilenceTimer(k.patience(r.Stretch(s.retry.Answer)), func() { signal(s.overdue) })
-	s.silence = newSilenceTimer(k.patience(r.Stretch(k.Live.Attach)), func() {
+	connecting := time.Duration(0)
+	if link.Conn.GetState() != connectivity.Ready {
+		connecting = min(connectRoundTrips*k.Servers.Latency(), s.retry.Connect)
+	}
+	s.answers = newSilenceTimer(connecting+k.patience(r.Stretch(s.retry.Answer)), func() { signal(s.overdue) })
+	s.silence = newSilenceTimer(connecting+k.patience(r.Stretch(k.Live.Attach)), func() {
 		k.Servers.AvoidNetwork()
 		signal(s.overdue)
 	})

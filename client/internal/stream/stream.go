@@ -254,10 +254,10 @@ func (s *stream) receive(message *gulmv1.SessionReply) error {
 		return s.deliver(message)
 	}
 	s.held = append(s.held, message)
-	if s.useful { // else the session may still reject this server
-		s.acknowledge(message.GetBeat())
+	if !s.useful { // the session may still reject this server
+		return nil
 	}
-	return nil
+	return s.handleMessage(&gulmv1.SessionReply{Beat: message.GetBeat(), WatchdogsPaused: message.GetWatchdogsPaused()})
 }
 
 // deliver passes a message after the first to the session.

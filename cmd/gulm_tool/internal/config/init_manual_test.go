@@ -45,7 +45,7 @@ var manualSetups = map[string][]string{
 	"Virtual machines":              {"expiry 20s; reboots are not trusted; 3 x (server node fence_vmware_rest)"},
 	"Watchdog only":                 {"expiry 6s; 3 x (server node watchdog fence_watchdog)"},
 	"Jobs only":                     {"expiry 6s; leases only; 3 x (server node)"},
-	"An existing Pacemaker cluster": {"expiry 6s; servers are not fenced; 3 x (server node nodeid fence_apc_snmp)"},
+	"An existing Pacemaker cluster": {"expiry 16s; servers are not fenced; 3 x (server node nodeid fence_apc_snmp)"},
 }
 
 // TestInit_SetupsOfTheManual runs the commands of choosing.md as they are written. Each row of its table leads to one.

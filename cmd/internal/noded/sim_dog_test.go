@@ -106,6 +106,8 @@ type guard struct {
 	found testing.TB
 	// operator acts before and during the outages of play.
 	operator func()
+	// booting is held during Workload.Boot, which is not safe for concurrent use.
+	booting sync.Mutex
 
 	mu sync.Mutex
 	// change, if not nil, changes the settings of the next node daemons.

@@ -367,7 +367,9 @@ func (g *guard) keepWriting(ctx context.Context, name string) {
 	var keeper *machine // has an orphan
 	for rnd := g.seed.Rand("jobs of " + name); ctx.Err() == nil; timing.Sleep(ctx, time.Duration(rnd.IntN(20_000))*time.Millisecond) {
 		length, leaves := upTo(rnd, 10_000), rnd.IntN(4) == 0
+		g.booting.Lock()
 		g.work.Boot(name)
+		g.booting.Unlock()
 		if m := g.machine(name); m.ctx.Err() == nil && g.writeOnce(m, length, leaves, keeper == m) {
 			keeper = m
 		} else {

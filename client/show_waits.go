@@ -1,11 +1,13 @@
 package client
 
 import (
+	"fmt"
 	"time"
 
 	"lock_gulmd/client/internal/report"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/logqueue"
+	"lock_gulmd/proto/timing"
 )
 
 // WaitKind says what a NodeWait is about. The lock servers derive severity and remedy from it; they show a
@@ -33,6 +35,8 @@ const (
 	WaitLog WaitKind = "node_log_dropped"
 	// WaitSettings: the node daemon runs although its settings or certificates are faulty.
 	WaitSettings WaitKind = "node_settings"
+	// waitSlow: heartbeats are acknowledged late. Only the library reports it.
+	waitSlow WaitKind = "node_slow"
 )
 
 // NodeWait is something that a node waits for, and that the lock servers cannot see themselves.
@@ -63,5 +67,17 @@ func (n *Node) addReports(beat *gulmv1.SessionRequest, now time.Time) {
 	if alarm := n.guard.Alarm(); alarm.Err != nil {
 		first = report.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	n.reports.AddTo(beat, now, first, report.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()})
+	n.reports.AddTo(beat, now, first, report.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers())
+}
+
+// slowAnswers returns a wait without a text unless the master answers too slowly for a harmless failover.
+func (n *Node) slowAnswers() report.Wait {
+	latency, limit := n.servers.Latency(), timing.AckLimit(n.servers.Expiry())
+	if latency <= limit {
+		return report.Wait{}
+	}
+	return report.Wait{
+		Kind: string(waitSlow),
+		Text: fmt.Sprintf("its heartbeats are acknowledged after %dms; the expiry time allows %dms", latency.Milliseconds(), limit.Milliseconds()),
+	}
 }

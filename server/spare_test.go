@@ -111,3 +111,22 @@ func TestSpare_StandbysDoNotReachEachOther(t *testing.T) {
 		w.awaitWell()
 	})
 }
+
+// TestSpare_SlowNodeIsReportedOrSurvives: a node on a slow link raises an alarm, unless it keeps its locks in a failover.
+func TestSpare_SlowNodeIsReportedOrSurvives(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1 := w.boot("n1")
+		n1.take("r", client.EX)
+		w.Net.SetRoundTrip(timing.AckLimit(expiry)*11/10, "n1")
+		time.Sleep(2 * expiry)
+		w.checkShown(diagnosis.KindNodeSlow, diagnosis.Warning)
+
+		w.Net.SetRoundTrip(timing.AckLimit(expiry)*8/10, "n1")
+		w.awaitWell()
+		w.PowerOffServer(w.Master())
+		time.Sleep(2 * expiry)
+		if lost := n1.received(client.EventLost); len(lost) > 0 {
+			t.Errorf("the node has lost its locks: %v", lost)
+		}
+	})
+}

@@ -70,7 +70,7 @@ func (b *Board) ShowWaits(waits []Wait) {
 }
 
 // AddTo adds the reports to a heartbeat. Unless their Text is empty, first goes before the waits, and last behind them if there is room.
-func (b *Board) AddTo(beat *gulmv1.SessionRequest, now time.Time, first, last Wait) {
+func (b *Board) AddTo(beat *gulmv1.SessionRequest, now time.Time, first Wait, last ...Wait) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	beat.Stopped, beat.KernelUses, beat.Keepers = b.stopped, b.kernelUses, b.keepers
@@ -79,8 +79,10 @@ func (b *Board) AddTo(beat *gulmv1.SessionRequest, now time.Time, first, last Wa
 	if first.Text != "" {
 		waits = slices.Insert(waits, 0, first)
 	}
-	if last.Text != "" {
-		waits = append(waits, last)
+	for _, w := range last {
+		if w.Text != "" {
+			waits = append(waits, w)
+		}
 	}
 	beat.Waits = toWire(waits[:min(len(waits), maxShownWaits)], now)
 }

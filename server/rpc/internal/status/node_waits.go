@@ -2,9 +2,11 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 )
 
@@ -25,6 +27,9 @@ func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 				reported = append(reported, m.cfg.Master.LastReport(s.GetSession()).Waits...)
 			}
 		}
+		if !acksShowLatency(n) {
+			reported = slices.DeleteFunc(reported, func(w master.NodeWait) bool { return w.Kind == diagnosis.KindNodeSlow })
+		}
 		limit := MaxNodeWaits
 		if len(out) >= manyNodeWaits {
 			limit = 1
@@ -39,4 +44,11 @@ func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 		}
 	}
 	return out
+}
+
+// acksShowLatency reports whether late acknowledgements of a node's heartbeats mean a slow link. The master holds them back
+// if several sessions of the node send heartbeats, and a new session has measured little more than its login.
+func acksShowLatency(n *gulmv1.Node) bool {
+	direct := slices.DeleteFunc(slices.Clone(n.GetSessions()), func(s *gulmv1.Session) bool { return s.GetServer() || s.GetProgram() != nil })
+	return len(direct) == 1 && sinceMillis(direct[0].GetSinceMs()).Milliseconds() > direct[0].GetExpiryMs()
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -129,6 +131,10 @@ func TestHandover_StallsAreBounded(t *testing.T) {
 		if state := w.member("n2").State; state != member.Fenced {
 			t.Errorf("the dead node is %v", state)
 		}
+
+		// That bound does not keep a master that would get its nodes fenced.
+		w.deafen(w.Master(), clientPort)
+		time.Sleep(2 * expiry)
 		n1.checkServed()
 	})
 }
@@ -143,4 +149,20 @@ func TestHandover_NotForOneFailureOfADeviceThatAnswers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestHandover_TakesBoundedTurnsWithAnUntestedDevice(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.lockHolder("n1")
+		w.Power.Set("n1", sim.Behaviour{Fail: -1, Power: fence.PowerUntested})
+		w.Node("n1").Kill()
+		for _, phase := range []struct {
+			lasts     time.Duration
+			elections uint64
+		}{{2 * time.Minute, 2}, {3 * time.Minute, 1}, {25 * time.Minute, 6}, {10 * time.Minute, 0}}[:proctest.Size(2, 4)] {
+			if n := w.electionsDuring(func() { time.Sleep(phase.lasts) }); n != phase.elections {
+				t.Fatalf("%d elections in the phase of %v, want %d", n, phase.lasts, phase.elections)
+			}
+		}
+	})
 }

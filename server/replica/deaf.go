@@ -63,7 +63,7 @@ func (r *Replica) CutOff(server string) []string {
 func (r *Replica) SuspectsItself() bool {
 	r.restraint.Lock()
 	defer r.restraint.Unlock()
-	return r.restraint.Holds(time.Now(), r.pace.Expiry())
+	return r.restraint.urgent.Holds(time.Now(), r.pace.Expiry())
 }
 
 // WatchNodes tells the replica how to learn that the heartbeat of a node is overdue at this leader. missesNodes must not block.
@@ -79,7 +79,8 @@ func (r *Replica) watchDeafness() {
 		failing, better := v.Failing(r.cfg.Server), v.Successors()
 		r.probes.setAccused(len(failing) > 0)
 		r.restraint.Lock()
-		r.restraint.Observe(time.Now(), l.Term, len(better) > 0 || v.IsUndecided(), r.pace.Expiry())
+		r.restraint.other.Observe(time.Now(), l.Term, false, r.pace.Expiry())
+		r.restraint.urgent.Observe(time.Now(), l.Term, len(better) > 0 || v.IsUndecided(), r.pace.Expiry())
 		r.restraint.Unlock()
 		if len(better) == 0 {
 			served = time.Now()
@@ -124,12 +125,12 @@ func (r *Replica) handOverDeaf(term uint64, successor string, failing []string) 
 	}
 }
 
-// yields reports whether this server has just tried to hand over because of a fault. If it lost its lease meanwhile, it
+// yields reports whether this server has just tried to hand over because nodes are silent. If it lost its lease meanwhile, it
 // is the first to miss a leader, and would win again. raft's own election remains.
 func (r *Replica) yields() bool {
 	r.restraint.Lock()
 	defer r.restraint.Unlock()
-	return r.restraint.HasAttempted(time.Now().Add(-(deafElections + 1) * r.cfg.ElectionTimeout))
+	return r.restraint.urgent.HasAttempted(time.Now().Add(-(deafElections + 1) * r.cfg.ElectionTimeout))
 }
 
 // promiseReachable is succession.promise, except that a candidate whose client port does not answer has to wait for shunTime.

@@ -18,7 +18,7 @@ import (
 
 // cause is why a leader should hand over: a plan, or harm that is happening.
 type cause struct {
-	// final: this server cannot stay in any case. All other causes share the bound of reach.Restraint.
+	// final: this server cannot stay in any case. All other causes are bounded by reach.Restraint.
 	final bool
 	// urgent: staying costs the master or a machine. Otherwise requests only wait, which is better than a worse master.
 	urgent bool
@@ -74,7 +74,7 @@ func (r *Replica) findSuccessor(l Leadership, why cause, avoid []string) (PeerSt
 
 // mayStand reports whether another server could stand for election now.
 func (r *Replica) mayStand(p PeerStatus) bool {
-	answers := p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact+r.pace.RoundTrips(1)
+	answers := p.LastContact >= 0 && p.LastContact < r.cfg.TransferContact+r.roundTrip(p.Name)
 	return answers && p.Voter && !p.Self && !p.Doubtful && !p.Space.Full()
 }
 
@@ -86,7 +86,7 @@ func (r *Replica) isWorse(server string, ports reach.View) bool {
 	harderToReach := len(failing) > len(ports.Failing(r.cfg.Server))
 	stall := timing.StepAside(r.pace.Expiry())
 	slower := r.Latencies()[server].Disk >= stall && r.pace.Sync() < stall
-	return strandsNode || harderToReach || slower
+	return strandsNode || harderToReach || slower || !ports.IsElectable(server)
 }
 
 // wouldStay reports whether a successor would keep the leadership. One that is to be removed, or that is slow, would
@@ -106,10 +106,10 @@ func (r *Replica) allBut(l Leadership, servers []string) (others []string) {
 	return others
 }
 
-// restraint is a reach.Restraint with its lock.
+// restraint bounds urgent handovers and the others separately, so that stalls cannot use up those that save a machine.
 type restraint struct {
 	sync.Mutex
-	reach.Restraint
+	urgent, other reach.Restraint
 }
 
 // mayHandOver reports whether a handover may begin now, and counts it if so.
@@ -119,7 +119,10 @@ func (r *Replica) mayHandOver(why cause) bool {
 	}
 	r.restraint.Lock()
 	defer r.restraint.Unlock()
-	return r.restraint.Attempt(time.Now(), r.pace.Expiry())
+	if why.urgent {
+		return r.restraint.urgent.Attempt(time.Now(), r.pace.Expiry())
+	}
+	return r.restraint.other.Attempt(time.Now(), r.pace.Expiry())
 }
 
 // OfferLeadership hands leadership to a server that may be able to do work which has failed here. It is like

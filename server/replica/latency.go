@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +40,14 @@ func (r *Replica) Latencies() map[string]Latency {
 	return all
 }
 
+// roundTrip returns the round trip to expect of a server. Only the leader's own measurements are recent.
+func (r *Replica) roundTrip(server string) time.Duration {
+	if r.leadershipNow().Leading {
+		return r.transport.RoundTrip(server)
+	}
+	return r.pace.RoundTrips(1)
+}
+
 // measureDisk samples raft's writes. While there are none it makes its own, so that an idle cluster shows a slow disk
 // before an election needs it. Those bypass the guard: their failure or delay must not stop the server.
 func (r *Replica) measureDisk() {
@@ -71,31 +80,32 @@ func (r *Replica) followExpiry() {
 	}
 }
 
-// scratchFile is a file without a name in the data directory. It is not safe for concurrent use.
+// scratchFile is a file without a name in the data directory. Calls of sync must not overlap.
 type scratchFile struct {
 	dir  string
-	file *os.File // nil until the first sync
+	file atomic.Pointer[os.File] // nil until the first sync
 }
 
 // sync overwrites one block and syncs it, as an append to the preallocated log does.
 func (s *scratchFile) sync() error {
-	if s.file == nil {
+	if s.file.Load() == nil {
 		f, err := os.OpenFile(filepath.Join(s.dir, probeFile), os.O_WRONLY|os.O_CREATE, 0o600)
 		if err != nil {
 			return err
 		}
-		s.file = f
+		s.file.Store(f)
 		_ = os.Remove(f.Name()) // probeSpace may have been first
 	}
-	if _, err := s.file.WriteAt([]byte{1}, 0); err != nil {
+	f := s.file.Load()
+	if _, err := f.WriteAt([]byte{1}, 0); err != nil {
 		return err
 	}
-	return unix.Fdatasync(int(s.file.Fd()))
+	return unix.Fdatasync(int(f.Fd()))
 }
 
 func (s *scratchFile) close() error {
-	if s.file == nil {
-		return nil
+	if f := s.file.Load(); f != nil {
+		return f.Close()
 	}
-	return s.file.Close()
+	return nil
 }

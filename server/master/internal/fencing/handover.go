@@ -2,17 +2,22 @@ package fencing
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
 // maxHandovers is how often one server hands over for one fence, whatever the devices and the other servers answer.
 const maxHandovers = 3
+
+// untestedTurn is how long a master retries a device that cannot be tested, once all servers have failed with it.
+const untestedTurn = 3 * time.Minute
 
 // handovers counts those of this server for the fence of one incarnation.
 type handovers struct {
@@ -52,15 +57,21 @@ func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID)
 		return
 	}
 
-	for _, server := range f.fencersOf(l.Node) {
+	// Beginning after this server gives each one its turn.
+	servers := f.fencersOf(l.Node)
+	next := slices.Index(servers, f.Server) + 1
+	for _, server := range slices.Concat(servers[next:], servers[:next]) {
 		if !f.mayDoBetter(ctx, server, l) || ctx.Err() != nil {
 			continue
 		}
-		if err := f.Offer(ctx, server); err != nil {
+		err := f.Offer(ctx, server)
+		if !errors.Is(err, replica.ErrTransferRefused) {
+			f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1})
+		}
+		if err != nil {
 			log.Warn("fence has failed here, and another lock server cannot take over", "peer", server, "err", err)
 			continue
 		}
-		f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1})
 		log.Warn("fence has failed here, so the master has handed over", "peer", server)
 		return
 	}
@@ -72,11 +83,18 @@ func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeI
 		return false
 	}
 	other := f.askServer(ctx, server, l)
-	if !other.tried {
-		return other.reach != reachNo
+	if other.reach == reachNo {
+		return false
 	}
-	// Its attempt may have met an outage of the device that is over.
-	return other.reach == reachYes && f.askServer(ctx, f.Server, l).reach == reachNo
+	if other.reach == reachYes && !other.tried {
+		return true
+	}
+	if own := f.askServer(ctx, f.Server, l); own.reach != other.reach {
+		return other.reach > own.reach
+	}
+	// Without a test, nothing shows that its attempt has only met an outage of the device.
+	isDue := other.reach == reachUnknown && time.Since(f.Began) > untestedTurn
+	return !other.tried || isDue
 }
 
 // expiredNodes returns the machines that are to be fenced. A server on one of them would hand over again.

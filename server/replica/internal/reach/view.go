@@ -89,7 +89,7 @@ func (v View) Successors() (names []string) {
 		return nil
 	}
 	for name := range v.Reports {
-		if len(v.Failing(name)) < len(v.Failing(v.Master)) && v.isProven(name) && v.isElectable(name) {
+		if len(v.Failing(name)) < len(v.Failing(v.Master)) && v.isProven(name) && v.IsElectable(name) {
 			names = append(names, name)
 		}
 	}
@@ -111,8 +111,8 @@ func (v View) isProven(standby string) bool {
 	})
 }
 
-// isElectable reports whether a standby can ask a majority for votes.
-func (v View) isElectable(standby string) bool {
+// IsElectable reports whether a standby can ask a majority for votes.
+func (v View) IsElectable(standby string) bool {
 	votes := 0
 	for name := range v.Reports {
 		if !v.Reports[standby].To(name).NoRaft {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
@@ -70,4 +71,60 @@ func TestSlowServers_ElectAMaster(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The slow standby lags, so only the other one can win. It must wait for a vote that takes longer than its own.
+func TestSlowStandby_VoteIsAwaited(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1, master := w.lockHolder("n1"), w.Master()
+		w.SetSyncTime(w.others(master)[0], 300*time.Millisecond)
+		time.Sleep(expiry)
+		for i := range 5 {
+			n1.take(fmt.Sprint(i), client.EX)
+		}
+		if n := w.electionsDuring(func() { w.KillServer(master) }); n != 1 {
+			t.Errorf("%d elections", n)
+		}
+		n1.checkServed()
+	})
+}
+
+func TestSlowStandby_OfFiveDelaysNoFailover(t *testing.T) {
+	for name, fault := range map[string]func(w *world, master string){
+		"deaf":   func(w *world, m string) { w.deafen(m, clientPort) },
+		"silent": func(w *world, m string) { w.Net.Partition([]string{m}, append(w.others(m), "n1")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{Servers: 5}, func(t *testing.T, w *world) {
+				n1, master := w.lockHolder("n1"), w.Master()
+				w.Net.SetRoundTrip(expiry/6, w.others(master)[0])
+				time.Sleep(4 * expiry)
+				fault(w, master)
+				time.Sleep(2 * expiry)
+				n1.checkServed()
+			})
+		})
+	}
+}
+
+// A master that outlasted the outage would count it as the silence of the node, whose link returns a little later.
+func TestSlowStandby_OutageStillEndsTheTerm(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.lockHolder("n1")
+		w.Net.SetRoundTrip(expiry/6, w.others(w.Master())[0])
+		time.Sleep(2*expiry + 400*time.Millisecond)
+		for _, s := range w.servers() {
+			w.Net.Partition([]string{s}, append(w.others(s), "n1"))
+		}
+		time.Sleep(expiry * 4 / 5)
+		for _, s := range w.servers() {
+			for _, other := range w.others(s) {
+				w.Net.Heal(s, other)
+			}
+		}
+		time.Sleep(700 * time.Millisecond)
+		w.Net.HealAll()
+		time.Sleep(2 * expiry)
+		w.checkNoneExpired()
+	})
 }

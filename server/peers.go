@@ -151,7 +151,7 @@ func (p *peers) dialOptions(name string) []grpc.DialOption {
 	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig(),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: max(keepaliveTimeout, timing.LostSilence(p.cluster().Expiry()))}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: max(keepaliveTimeout, p.cluster().Expiry()/3)}),
 		dial.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
 	}
 	return append(options, grpc.WithContextDialer(p.dialTCP))

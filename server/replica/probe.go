@@ -143,15 +143,15 @@ func (r *Replica) isInTouch(server string) bool {
 // standby, which has no other use for the Raft ports before an election.
 func (r *Replica) probeRound(term uint64, withRaft bool) {
 	next := round{began: time.Now(), term: term, paths: map[string]probed{}}
-	limit := min(max(r.pace.Expiry()/6, probeLimit/2), probeLimit) + r.pace.RoundTrips(election.FirstRequest)
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
+	limit := min(max(r.pace.Expiry()/6, probeLimit/2), probeLimit)
 
 	last, _, _ := r.probes.read()
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, peer := range r.cfg.others() {
 		all.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), limit+election.FirstRequest*r.roundTrip(peer.Name))
+			defer cancel()
 			p := r.probePath(ctx, peer.Name, last.paths[peer.Name], withRaft)
 			mu.Lock()
 			defer mu.Unlock()

@@ -198,3 +198,13 @@ func (f *followers) IsSettled(term uint64) bool {
 	defer f.mu.Unlock()
 	return f.settled && f.term == term
 }
+
+// slowestSync returns the longest Sync that a follower has reported in the present term.
+func (f *followers) slowestSync() (slowest time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range f.known {
+		slowest = max(slowest, c.Sync)
+	}
+	return slowest
+}

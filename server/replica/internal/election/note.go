@@ -38,8 +38,8 @@ type requestNote struct {
 	Trusted storage.StartID // the leader declares the server of this start trusted
 	// Probe, with a heartbeat: the receiver makes a synced write before it answers. Release 0.1.0 answers without one.
 	Probe bool
-	// RoundTrip, of AppendEntries, is the leader's longest round trip to a follower. They need it to elect the next one.
-	RoundTrip time.Duration
+	// RoundTrip and Sync, of AppendEntries, are the latencies that the follower must expect of the voters in the next election.
+	RoundTrip, Sync time.Duration
 }
 
 // answerNote goes with an answer.
@@ -69,7 +69,7 @@ type answerNote struct {
 	Reach reach.Report
 	// Seen is the newest position that a process on the sender's machine has seen. Only in answers to the leader, and unless Node.
 	Seen storage.Position
-	// Sync is how long a synced write takes on the sender, 0 if unknown. Only in answers to the leader.
+	// Sync is how long a synced write takes on the sender, 0 if unknown. Only in answers to the leader and to pre-votes.
 	Sync time.Duration
 }
 

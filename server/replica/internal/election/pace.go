@@ -34,10 +34,12 @@ func AdaptDelay(known, seen, passed time.Duration) time.Duration {
 // Pace is how long this server waits for others, adapted to the delays that it measures.
 type Pace struct {
 	least, lease time.Duration
-	// expiry, roundTrip and sync are durations: the expiry time, the longest round trip between servers, and a synced write here.
+	// expiry, roundTrip and sync are durations: the expiry time, the round trip that an election needs, and a synced write here.
 	expiry, roundTrip, sync atomic.Int64
-	silence                 atomic.Int64
-	voteWrite               atomic.Pointer[timedWrite] // the newest one, nil before
+	// voterSync is the duration of the slowest synced write that is known of the voters.
+	voterSync atomic.Int64
+	silence   atomic.Int64
+	voteWrite atomic.Pointer[timedWrite] // the newest one, nil before
 }
 
 type timedWrite struct {
@@ -48,14 +50,18 @@ type timedWrite struct {
 // NoteVoteWrite records how long a write of term or vote took.
 func (p *Pace) NoteVoteWrite(took time.Duration) { p.voteWrite.Store(&timedWrite{took, time.Now()}) }
 
-// ForVotes returns how long the others may need for their votes if their disks are as slow as this one: raft makes three
-// writes for a vote. It is 0 unless this server is writing its own vote, or has just done so.
+// ForVotes returns how long the others may need for their votes. Their disks are taken to be as slow as they have
+// reported, or as this one was for the vote that it has just written.
 func (p *Pace) ForVotes() time.Duration {
+	write := min(time.Duration(p.voterSync.Load()), p.Expiry()).Truncate(resolution)
 	if w := p.voteWrite.Load(); w != nil && time.Since(w.ended) < 2*w.took {
-		return 5 * w.took
+		write = max(write, w.took)
 	}
-	return 0
+	return (voteWrites + 2) * write
 }
+
+// raiseVoterSync takes the report of a voter. The next leader's replaces it.
+func (p *Pace) raiseVoterSync(d time.Duration) { p.voterSync.Store(max(p.voterSync.Load(), int64(d))) }
 
 func newPace(cfg Config) *Pace {
 	p := &Pace{least: cfg.HeartbeatTimeout, lease: cfg.LeaderLease}
@@ -97,7 +103,7 @@ func (p *Pace) setRoundTrip(d time.Duration) {
 	p.roundTrip.Store(int64(min(d, p.Expiry()/roundTripShare).Truncate(resolution)))
 }
 
-// RoundTrips returns how long n round trips take on the slowest link between servers. Each timeout adds those that it covers.
+// RoundTrips returns how long n round trips take on the slowest link that an election needs. Each timeout adds those that it covers.
 func (p *Pace) RoundTrips(n int) time.Duration { return time.Duration(int64(n) * p.roundTrip.Load()) }
 
 // Candidacy returns how much the measured latency adds to the time from a promise to the request for that vote.
@@ -106,7 +112,8 @@ func (p *Pace) Candidacy() time.Duration {
 }
 
 // Lease returns how long a leader stays while a majority leaves its requests unanswered. It does not rely on the
-// measurement alone, since a delay may begin suddenly.
+// measurement alone, since a delay may begin suddenly. It stays well below the expiry time, or the master would count an
+// outage of the whole network as the silence of its nodes.
 func (p *Pace) Lease() time.Duration {
-	return max(p.lease, p.Expiry()/expiryShare) + p.RoundTrips(FirstRequest)
+	return max(p.lease, min(p.Expiry()/expiryShare+p.RoundTrips(FirstRequest), p.Expiry()/2))
 }

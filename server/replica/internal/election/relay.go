@@ -95,6 +95,7 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 			}
 		} else {
 			y.pace.setRoundTrip(note.RoundTrip)
+			y.pace.voterSync.Store(int64(note.Sync))
 		}
 		a := ask(rpc)
 		if r, ok := a.Response.(*raft.AppendEntriesResponse); ok {
@@ -123,7 +124,9 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 		if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok {
 			// The vote may have been given while the request waited for a slow write, and its promise has run out since.
 			r.Granted = r.Granted && (note.Kind != electNow || y.standing.voteTerm() < cmd.Term && y.promise(candidate))
-			r.RPCHeader = withNote(r.RPCHeader, y.standing.answer(cmd.Term, nil).encode())
+			n := y.standing.answer(cmd.Term, nil)
+			n.Sync = y.pace.Sync()
+			r.RPCHeader = withNote(r.RPCHeader, n.encode())
 		}
 		return a
 

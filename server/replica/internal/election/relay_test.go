@@ -13,7 +13,7 @@ import (
 
 // relayTo returns a relay whose raft grants and accepts everything.
 func relayTo(s *Standing) (*relay, func(raft.RPC) raft.RPCResponse) {
-	y := &relay{cfg: testConfig(), standing: s, heard: func(string) {}, voter: func() []byte { return nil }, lost: func() []byte { return nil }}
+	y := &relay{pace: &Pace{}, cfg: testConfig(), standing: s, heard: func(string) {}, voter: func() []byte { return nil }, lost: func() []byte { return nil }}
 	return y, func(rpc raft.RPC) raft.RPCResponse {
 		switch c := rpc.Command.(type) {
 		case *raft.RequestVoteRequest:

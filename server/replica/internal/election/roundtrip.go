@@ -1,6 +1,7 @@
 package election
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -48,16 +49,22 @@ func (s *roundTrips) of(server string) time.Duration {
 	return s.byServer[server].sustained()
 }
 
-// slowest returns the longest round trip among the servers that have answered within a time, 0 if none is known.
-func (s *roundTrips) slowest(within time.Duration) (slowest time.Duration) {
+// needed returns the round trip of the slowest server that an election without this one needs, 0 if none is known. It counts those
+// that have answered within a time. One slow server of five thus delays nothing.
+func (s *roundTrips) needed(within time.Duration, voters int) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var all []time.Duration
 	for _, r := range s.byServer {
 		if time.Since(r.ended) < within {
-			slowest = max(slowest, r.sustained())
+			all = append(all, r.sustained())
 		}
 	}
-	return slowest
+	if len(all) == 0 {
+		return 0
+	}
+	slices.Sort(all)
+	return all[min(voters/2, len(all)-1)]
 }
 
 // RoundTrip returns the sustained round trip to a server, 0 if it is unknown.
@@ -66,7 +73,8 @@ func (t *Transport) RoundTrip(server string) time.Duration { return t.roundTrips
 // noteRoundTrip records an answer that needed no write, and adapts the pace.
 func (t *Transport) noteRoundTrip(server string, began time.Time) {
 	t.roundTrips.record(server, began)
-	if slowest := t.roundTrips.slowest(t.Pace().Expiry()); slowest > 0 {
-		t.Pace().setRoundTrip(slowest)
+	_, voters := t.Others()
+	if needed := t.roundTrips.needed(t.Pace().Expiry(), voters); needed > 0 {
+		t.Pace().setRoundTrip(needed)
 	}
 }

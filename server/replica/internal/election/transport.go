@@ -291,8 +291,9 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 		return raft.ErrNotLeader // its heartbeats would keep the others from an election if the successor fails
 	}
 	t.enter(args.Term)
+	roundTrip := max(t.Pace().RoundTrips(1), t.RoundTrip(string(id)))
 	noted := *args
-	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term), RoundTrip: t.Pace().RoundTrips(1)}.encode())
+	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term), RoundTrip: roundTrip, Sync: t.slowestSync()}.encode())
 	begun := time.Now()
 	end := func(bool) {}
 	if len(args.Entries) > 0 {
@@ -308,10 +309,10 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	if err != nil {
 		return err
 	}
-	t.ballots.heardFrom(string(id))
 	if isHeartbeat(args) {
 		t.noteRoundTrip(string(id), begun)
 	}
+	t.ballots.heardFrom(string(id))
 	if err := t.record(id, args, resp, n, begun); err != nil {
 		return err
 	}
@@ -434,6 +435,7 @@ func (t *Transport) Promises(id raft.ServerID, args *raft.RequestPreVoteRequest)
 		return false
 	}
 	n, err := takeAnswerNote(&resp.RPCHeader)
+	t.Pace().raiseVoterSync(n.Sync)
 	return err == nil && resp.Granted && n.Trusted
 }
 
@@ -473,6 +475,7 @@ func (t *Transport) collect(b *ballot, id raft.ServerID, h *raft.RPCHeader, gran
 	if err == nil {
 		if n, err = takeAnswerNote(h); err == nil {
 			t.standing.Room.SetPeer(string(id), n.Space)
+			t.Pace().raiseVoterSync(n.Sync)
 		}
 	}
 	if err != nil || n.Space.Full() {

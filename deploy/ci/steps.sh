@@ -43,10 +43,10 @@ cpu_of() {
 }
 
 # prepare_uml DIRECTORY adds what run_uml needs to the unpacked package user-mode-linux.
-prepare_uml() { cc -O1 -Wall -shared -fPIC -o "$1/uml-timer.so" deploy/ci/kernel/uml-timer.c; }
+prepare_uml() { cc -O1 -Wall -shared -fPIC -Wl,-z,now -o "$1/uml-fixes.so" deploy/ci/kernel/uml-{timer,xstate}.c; }
 
 run_uml() { # DIRECTORY N ARGUMENT...
-	within setsid taskset -c "$(cpu_of "$2")" env TMPDIR=/dev/shm "LD_PRELOAD=$1/uml-timer.so" "$1/usr/bin/linux.uml" "${@:3}"
+	within setsid taskset -c "$(cpu_of "$2")" env TMPDIR=/dev/shm "LD_PRELOAD=$1/uml-fixes.so" "$1/usr/bin/linux.uml" "${@:3}"
 }
 
 # uml_console DIRECTORY COMMAND sends a command to the management console of the User-Mode Linux that has this directory.

@@ -56,6 +56,9 @@ func (r *Replica) measureDisk() {
 	var seen uint64
 	source := &r.writes
 	for r.sleep(syncPeriod) {
+		if r.guard.Room.Space().Full() { // its write waits for space, which says nothing about its speed
+			continue
+		}
 		finished := r.writes.finished.Load()
 		isIdle := finished == seen && r.writes.began.Load() == nil
 		seen = finished

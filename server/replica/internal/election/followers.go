@@ -199,12 +199,14 @@ func (f *followers) IsSettled(term uint64) bool {
 	return f.settled && f.term == term
 }
 
-// slowestSync returns the longest Sync that a follower has reported in the present term.
-func (f *followers) slowestSync() (slowest time.Duration) {
+// slowestSync returns the longest Sync that a follower has reported within a time.
+func (f *followers) slowestSync(within time.Duration) (slowest time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.known {
-		slowest = max(slowest, c.Sync)
+		if time.Since(c.When) < within {
+			slowest = max(slowest, c.Sync)
+		}
 	}
 	return slowest
 }

@@ -36,8 +36,8 @@ type Pace struct {
 	least, lease time.Duration
 	// expiry, roundTrip and sync are durations: the expiry time, the round trip that an election needs, and a synced write here.
 	expiry, roundTrip, sync atomic.Int64
-	// voterSync is the duration of the slowest synced write that is known of the voters.
-	voterSync atomic.Int64
+	// voterSync is the slowest synced write that was last reported of the voters, nil before.
+	voterSync atomic.Pointer[timedWrite]
 	silence   atomic.Int64
 	voteWrite atomic.Pointer[timedWrite] // the newest one, nil before
 }
@@ -53,15 +53,30 @@ func (p *Pace) NoteVoteWrite(took time.Duration) { p.voteWrite.Store(&timedWrite
 // ForVotes returns how long the others may need for their votes. Their disks are taken to be as slow as they have
 // reported, or as this one was for the vote that it has just written.
 func (p *Pace) ForVotes() time.Duration {
-	write := min(time.Duration(p.voterSync.Load()), p.Expiry()).Truncate(resolution)
+	write := min(p.reportedSync(), p.most()).Truncate(resolution)
 	if w := p.voteWrite.Load(); w != nil && time.Since(w.ended) < 2*w.took {
 		write = max(write, w.took)
 	}
 	return (voteWrites + 2) * write
 }
 
-// raiseVoterSync takes the report of a voter. The next leader's replaces it.
-func (p *Pace) raiseVoterSync(d time.Duration) { p.voterSync.Store(max(p.voterSync.Load(), int64(d))) }
+// reportedSync forgets a report after an expiry time: that voter may have recovered, or be gone.
+func (p *Pace) reportedSync() time.Duration {
+	if w := p.voterSync.Load(); w != nil && time.Since(w.ended) < p.Expiry() {
+		return w.took
+	}
+	return 0
+}
+
+// setVoterSync takes the leader's report about all voters.
+func (p *Pace) setVoterSync(d time.Duration) { p.voterSync.Store(&timedWrite{d, time.Now()}) }
+
+// raiseVoterSync takes the report of one voter.
+func (p *Pace) raiseVoterSync(d time.Duration) {
+	if d >= p.reportedSync() {
+		p.setVoterSync(d)
+	}
+}
 
 func newPace(cfg Config) *Pace {
 	p := &Pace{least: cfg.HeartbeatTimeout, lease: cfg.LeaderLease}

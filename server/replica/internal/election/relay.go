@@ -95,7 +95,7 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 			}
 		} else {
 			y.pace.setRoundTrip(note.RoundTrip)
-			y.pace.voterSync.Store(int64(note.Sync))
+			y.pace.setVoterSync(note.Sync)
 		}
 		a := ask(rpc)
 		if r, ok := a.Response.(*raft.AppendEntriesResponse); ok {

@@ -293,7 +293,7 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	t.enter(args.Term)
 	roundTrip := max(t.Pace().RoundTrips(1), t.RoundTrip(string(id)))
 	noted := *args
-	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term), RoundTrip: roundTrip, Sync: t.slowestSync()}.encode())
+	noted.RPCHeader = withNote(args.RPCHeader, requestNote{Trusted: t.caughtUp(id, args.Term), RoundTrip: roundTrip, Sync: t.slowestSync(t.Pace().Expiry())}.encode())
 	begun := time.Now()
 	end := func(bool) {}
 	if len(args.Entries) > 0 {

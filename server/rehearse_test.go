@@ -147,25 +147,65 @@ func TestRehearsal_standbyLeavesTheDevice(t *testing.T) {
 	})
 }
 
-// twoSwitches reports on to the master, and off to the standbys.
-type twoSwitches struct{ sim.Switch }
+// twoSwitches reports on to the master. Until the repair it reports off to the standbys, after a few seconds.
+type twoSwitches struct {
+	sim.Switch
+	repaired atomic.Bool
+}
 
 func (s *twoSwitches) Rehearse(ctx context.Context, plan fence.Plan, seen func(fence.Sighting)) error {
 	return s.Switch.Rehearse(ctx, plan, func(x fence.Sighting) {
-		if !plan.LoggedIn {
+		if !plan.LoggedIn && !s.repaired.Load() {
+			timing.Sleep(ctx, 2*time.Second)
 			x.Power = fence.PowerOff
 		}
 		seen(x)
 	})
 }
 
+// TestRehearsal_addressLeadsToAnotherDevice: as master, such a standby would take the off of a trusted outlet for a proof.
 func TestRehearsal_addressLeadsToAnotherDevice(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Fencer: &twoSwitches{}}, func(t *testing.T, w *world) {
+	device := &twoSwitches{}
+	bubble(t, gulmtest.ClusterOptions{Fencer: device}, func(t *testing.T, w *world) {
 		w.boot("n1")
 		time.Sleep(2 * firstRehearse)
-		w.checkHeadline(diagnosis.KindFenceNotRedundant, diagnosis.Warning)
-		if !w.hasNotice("another device") || !w.trusted("n1") {
-			t.Errorf("notices %v, ledger %+v", w.Diagnose().Notices(), w.member("n1").Ledger.Outlets)
+		if w.trusted("n1") {
+			t.Fatal("the outlet is trusted")
 		}
+		w.checkHeadline(diagnosis.KindFenceDevice, diagnosis.Warning)
+
+		admin, alarm := w.admin(w.Master()), make(chan string, 1)
+		go func() {
+			reply, err := admin.RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{})
+			alarm <- fmt.Sprint(reply, err)
+		}()
+		for ; len(alarm) == 0; time.Sleep(time.Second / 2) {
+			if w.trusted("n1") {
+				t.Error("the outlet is trusted before the standbys have answered again")
+			}
+		}
+		if text := <-alarm; !strings.Contains(text, "reports off to lock server "+w.others(w.Master())[0]) {
+			t.Errorf("the alarm names no server: %s", text)
+		}
+
+		device.repaired.Store(true)
+		if _, err := admin.RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{}); err != nil || !w.trusted("n1") {
+			t.Errorf("after the repair: %v, %+v", err, w.member("n1").Ledger.Outlets)
+		}
+	})
+}
+
+func TestRehearsal_returningServerIsToldOff(t *testing.T) {
+	device := &twoSwitches{}
+	device.repaired.Store(true)
+	bubble(t, gulmtest.ClusterOptions{Fencer: device}, func(t *testing.T, w *world) {
+		standby := w.others(w.Master())[0]
+		w.KillServer(standby)
+		w.boot("n1")
+		w.Await(2*firstRehearse, "trust", func() bool { return w.trusted("n1") })
+		time.Sleep(time.Second)
+		device.repaired.Store(false)
+		w.StartServer(standby)
+		w.Await(4*firstRehearse, "the end of trust", func() bool { return !w.trusted("n1") })
 	})
 }

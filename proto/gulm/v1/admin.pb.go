@@ -2958,7 +2958,7 @@ type FenceRehearsal struct {
 	// The fault, empty if there is none.
 	Alarm string `protobuf:"bytes,7,opt,name=alarm,proto3" json:"alarm,omitempty"`
 	// The outlet's answer to each lock server that could have to fence the node. `outlet` has the
-	// master's, or a standby's if the master got none.
+	// master's, or a standby's if that is off or the master got none.
 	Servers       []*ServerRehearsal `protobuf:"bytes,8,rep,name=servers,proto3" json:"servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

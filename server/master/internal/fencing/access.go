@@ -74,13 +74,6 @@ func (f *Fencing) fencersOf(node string) (names []string) {
 	return names
 }
 
-// unableToFence returns the servers whose newest rehearsal shows that they can complete no method of a node. A server
-// without a result is not among them, nor is the one on the node's own machine.
-func (f *Fencing) unableToFence(node string) []string {
-	plan, _ := f.Cluster().FencePlan(node)
-	return f.access.unable(plan, f.fencersOf(node))
-}
-
 // unable returns those of the servers for which each method of a plan has an outlet that failed. Methods that only wait are left out.
 func (t *accessTable) unable(plan fence.Plan, servers []string) (unable []string) {
 	methods := slices.DeleteFunc(slices.Clone(plan.Methods), func(m fence.Method) bool { return slices.ContainsFunc(m.Steps, onlyWaits) })
@@ -99,7 +92,8 @@ func (t *accessTable) unable(plan fence.Plan, servers []string) (unable []string
 
 // exposure says why one server failure would leave a node without a fence, "" unless rehearsals have shown that.
 func (f *Fencing) exposure(node string) string {
-	unable := f.unableToFence(node)
+	plan, _ := f.Cluster().FencePlan(node)
+	unable := f.access.unable(plan, f.fencersOf(node))
 	others := slices.DeleteFunc(f.fencersOf(node), func(s string) bool { return slices.Contains(unable, s) })
 	switch {
 	case len(unable) == 0, len(others) > 1:

@@ -38,6 +38,8 @@ type Rehearsal struct {
 	Alarm string
 	// Servers has the outlet's answer to each server that could have to fence the node.
 	Servers []ServerAnswer
+	// reportedTo is the standby whose answer this is; empty for the master's own.
+	reportedTo string
 }
 
 // RehearseNodes tests the fence devices of each live node every fence_rehearsal_interval, so that
@@ -64,7 +66,9 @@ func (f *Fencing) awaitRehearsal(ctx context.Context, l member.NodeID, pause tim
 	for began := time.Now(); ; {
 		left := intervalCheck
 		if interval := f.Cluster().Lock.FenceRehearsalInterval; interval > 0 {
-			f.fillGaps(ctx, l)
+			if f.fillGaps(ctx, l) {
+				return true // only a whole rehearsal brings that off into the ledger
+			}
 			left = min(interval, pause) - time.Since(began)
 		}
 		if left <= 0 {
@@ -127,18 +131,25 @@ func (f *Fencing) rehearseUntil(ctx, patience context.Context, l member.NodeID) 
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	for _, x := range open {
-		f.adoptAnswer(x, began)
+	for _, x := range answers {
+		if hasOutlet(plan.Prerequisites(), x.Outlet) {
+			continue
+		}
+		if f.adoptAnswer(x, began) && !slices.Contains(open, x) {
+			open = append(open, x)
+		}
 	}
 	err = f.recordRehearsal(ctx, l, plan, open)
 	return f.withServers(l.Node, answers), err
 }
 
-// sortAnswers notes the answers to this server. Open are the outlets that have failed here, and for which another server may answer.
+// sortAnswers notes the answers to this server. Open are those that enter the ledger only after the other servers have answered.
 func (f *Fencing) sortAnswers(plan fence.Plan, answers []*Rehearsal) (settled, open []*Rehearsal) {
 	f.access.trim(plan)
 	for _, x := range answers {
 		switch {
+		case x.Power == fence.PowerOn && f.devices.Trust(plan.Node, x.Outlet) == fence.TrustWrong: // it may still report off to another
+			open = append(open, x)
 		case x.Power != fence.PowerNone:
 			settled = append(settled, x)
 		case hasOutlet(plan.Prerequisites(), x.Outlet): // only the master tests the node's part
@@ -152,17 +163,23 @@ func (f *Fencing) sortAnswers(plan fence.Plan, answers []*Rehearsal) (settled, o
 	return settled, open
 }
 
-// adoptAnswer replaces a failure by what the outlet has answered to another server since the given moment, so that the ledger
-// does not depend on which server is master. Off outweighs on, since on makes an outlet trusted.
-func (f *Fencing) adoptAnswer(x *Rehearsal, since time.Time) {
+// adoptAnswer replaces an answer by a weightier one that another server has got since the given moment, and reports whether
+// it did. So the ledger does not depend on which server is master. Off outweighs on: that server's address may lead to another
+// device, whose off it would take for a proof if the outlet were trusted.
+func (f *Fencing) adoptAnswer(x *Rehearsal, since time.Time) bool {
 	for _, power := range []fence.Power{fence.PowerOff, fence.PowerOn, fence.PowerAnswers, fence.PowerUntested} {
+		if x.Power == power {
+			break
+		}
 		for _, server := range f.fencersOf(x.NodeID.Node) {
 			if other := f.access.answer(x.NodeID.Node, x.Outlet, server); other.Power == power && !other.Start.Before(since) {
 				x.Power, x.Reason, x.Start, x.Duration = other.Power, other.Reason, other.Start, other.Duration
-				return
+				x.reportedTo = server
+				return true
 			}
 		}
 	}
+	return false
 }
 
 // withServers adds the answers to each server, and the alarm if too few of them can fence the node.
@@ -256,6 +273,9 @@ func alarmOf(x *Rehearsal) string {
 	switch {
 	case x.Power == fence.PowerNone:
 		return fmt.Sprintf("outlet %v is unusable or does not answer: %s", x.Outlet, x.Reason)
+	case x.Power == fence.PowerOff && x.Live && x.reportedTo != "":
+		return fmt.Sprintf("outlet %v reports off to lock server %s, but the node is alive: the plug is wrong, or the address leads to "+
+			"another device from there; no server uses it until it reports on", x.Outlet, x.reportedTo)
 	case x.Power == fence.PowerOff && x.Live:
 		return fmt.Sprintf("outlet %v reports off, but the node is alive: it feeds another machine, or is not the node's only feed; "+
 			"it is not used until it reports on", x.Outlet)

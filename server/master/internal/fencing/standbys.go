@@ -26,7 +26,7 @@ type reserver interface {
 }
 
 // askServers has the outlets of a node tested by the servers that could have to fence it, as far as they are wanted.
-func (f *Fencing) askServers(ctx context.Context, l member.NodeID, plan fence.Plan, wanted func(server string, o fence.Outlet) bool) {
+func (f *Fencing) askServers(ctx context.Context, l member.NodeID, plan fence.Plan, wanted func(server string, o fence.Outlet) bool) (sawOff bool) {
 	for _, step := range plan.Rehearsed() {
 		o := step.Outlet()
 		for _, server := range f.fencersOf(l.Node) {
@@ -36,43 +36,34 @@ func (f *Fencing) askServers(ctx context.Context, l member.NodeID, plan fence.Pl
 			select {
 			case f.asking <- struct{}{}:
 			case <-ctx.Done():
-				return
+				return false
 			}
 			answer, err := f.askOutlet(ctx, server, l, step, false)
 			<-f.asking
 			if ctx.Err() != nil {
-				return
+				return false
 			}
 			x := answer.Sighting
 			if err != nil {
 				x = fence.Sighting{Power: powerUnknown, Reason: err.Error()}
 			}
-			if f.isOtherOutlet(ctx, l, o, x) {
-				x.Power, x.Reason = fence.PowerNone, "the outlet reports off to this server and on to the master, so its address leads to another device"
-			}
+			sawOff = sawOff || x.Power == fence.PowerOff
 			if x.Power == fence.PowerNone {
 				f.Log.Warn("lock server cannot use a fence device", "peer", server, "node", l.Node, "device", o.Device, "err", x.Reason)
 			}
 			f.access.note(l.Node, o, server, x)
 		}
 	}
-}
-
-// isOtherOutlet reports whether a server was told off for a live node whose outlet reports on to this one.
-func (f *Fencing) isOtherOutlet(ctx context.Context, l member.NodeID, o fence.Outlet, x fence.Sighting) bool {
-	if x.Power != fence.PowerOff || f.access.answer(l.Node, o, f.Server).Power != fence.PowerOn {
-		return false
-	}
-	return f.awaitSign(ctx, l, time.Now().Add(f.LookPeriod()))
+	return sawOff
 }
 
 // fillGaps asks the servers that have no answer for an outlet of a node: they were down, or have been upgraded or added.
-func (f *Fencing) fillGaps(ctx context.Context, l member.NodeID) {
+func (f *Fencing) fillGaps(ctx context.Context, l member.NodeID) (sawOff bool) {
 	if !f.access.has(l.Node) {
-		return // its first rehearsal is still to come
+		return false // its first rehearsal is still to come
 	}
 	plan, _ := f.Cluster().RehearsalPlan(l.Node)
-	f.askServers(ctx, l, plan, func(server string, o fence.Outlet) bool { return !isKnown(f.access.answer(l.Node, o, server)) })
+	return f.askServers(ctx, l, plan, func(server string, o fence.Outlet) bool { return !isKnown(f.access.answer(l.Node, o, server)) })
 }
 
 // Answer is what a server reports about an outlet.

@@ -87,7 +87,7 @@ step_state() {
 }
 
 step_simulation() {
-	must_run 'TestSimulation|TestSimulation_badDisks' -tags e2e ./server/gulmtest -schedules 90
+	must_run 'TestSimulation|TestSimulation_badDisks|TestSimulation_partialFaults|TestSimulation_singleFault' -tags e2e ./server/gulmtest -schedules 90
 	must_run TestSimulation_nextLevel -tags e2e,nextlevel ./server/gulmtest -schedules 30
 	must_run TestSimulation -tags e2e ./cmd/internal/noded -schedules 25
 	must_run TestSimulation_anySteps -tags e2e ./cmd/internal/noded -schedules 1000

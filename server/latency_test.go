@@ -128,3 +128,21 @@ func TestSlowStandby_OutageStillEndsTheTerm(t *testing.T) {
 		w.checkNoneExpired()
 	})
 }
+
+// The first probes time out, and the node turns to the standbys. Neither shows that the master is unreachable.
+func TestSlowLink_VoidsProbesThatWereTooShort(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1, master := w.lockHolder("n1"), w.Master()
+		w.Net.SetRoundTrip(expiry/6, master)
+		time.Sleep(expiry + time.Second)
+		for range 20 {
+			for _, s := range w.others(master) {
+				if reply, err := w.core(s).Locate(t.Context(), &gulmv1.LocateRequest{}); err != nil || reply.GetCannotForward() {
+					t.Fatalf("%s answers %v, %v", s, reply, err)
+				}
+			}
+			time.Sleep(time.Second / 2)
+		}
+		n1.checkServed()
+	})
+}

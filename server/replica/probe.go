@@ -50,6 +50,16 @@ type round struct {
 type probed struct {
 	reach.Path
 	start uint64
+	// roundTrip is the longest one for which the probe's timeout had room.
+	roundTrip time.Duration
+}
+
+// at returns the path as it counts at a round trip. Failures prove nothing if the link has turned out to be too slow for the probe.
+func (p probed) at(roundTrip time.Duration) probed {
+	if roundTrip > p.roundTrip {
+		p.Path = reach.Path{Client: max(p.Client, 0)}
+	}
+	return p
 }
 
 // NodeMissesLeader records that a node has turned to this server because the leader does not answer it.
@@ -74,7 +84,7 @@ func (r *Replica) reachReport() reach.Report {
 	report, now := reach.Report{Asked: isAsked}, r.sightLeader()
 	for name, p := range last.paths {
 		if name != now.leader || last.term == now.term {
-			report.Set(name, p.Path)
+			report.Set(name, p.at(r.roundTrip(name)).Path)
 		}
 	}
 	return report
@@ -150,9 +160,11 @@ func (r *Replica) probeRound(term uint64, withRaft bool) {
 	var all sync.WaitGroup
 	for _, peer := range r.cfg.others() {
 		all.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), limit+election.FirstRequest*r.roundTrip(peer.Name))
+			roundTrip := r.roundTrip(peer.Name)
+			ctx, cancel := context.WithTimeout(context.Background(), limit+election.FirstRequest*roundTrip)
 			defer cancel()
-			p := r.probePath(ctx, peer.Name, last.paths[peer.Name], withRaft)
+			p := r.probePath(ctx, peer.Name, last.paths[peer.Name].at(roundTrip), withRaft)
+			p.roundTrip = roundTrip + limit/2/election.FirstRequest // the other half is for computation
 			mu.Lock()
 			defer mu.Unlock()
 			if len(next.paths) == 0 {

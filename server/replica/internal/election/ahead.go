@@ -45,6 +45,9 @@ type fed struct {
 	answer raft.AppendEntriesResponse
 	// busy is closed when the request under way has ended; nil if there is none.
 	busy chan struct{}
+	// polled: raft waits for a request without entries. Sending beside it could need a new connection, for which raft
+	// would then wait while the old one is idle. On a slow link the follower would lose its leader meanwhile.
+	polled bool
 }
 
 // write is called before this server writes entries.
@@ -66,7 +69,7 @@ func (a *ahead) write(logs []*raft.Log) {
 	a.tail = append(a.tail, logs...)
 	a.tail = slices.Delete(a.tail, 0, max(0, len(a.tail)-aheadMost))
 	for _, f := range a.fed {
-		if f.busy == nil {
+		if f.busy == nil && !f.polled {
 			a.sendNext(f)
 		}
 	}
@@ -75,6 +78,10 @@ func (a *ahead) write(logs []*raft.Log) {
 // append is a request of raft for a follower.
 func (a *ahead) append(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if len(args.Entries) == 0 {
+		if !isHeartbeat(args) {
+			a.setPolled(id, true)
+			defer a.setPolled(id, false)
+		}
 		err := a.send(id, target, args, resp)
 		if err == nil && !resp.Success {
 			a.forget(id)
@@ -106,6 +113,14 @@ func (a *ahead) append(id raft.ServerID, target raft.ServerAddress, args *raft.A
 	defer a.mu.Unlock()
 	a.finish(f, resp, err)
 	return err
+}
+
+func (a *ahead) setPolled(id raft.ServerID, polled bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if f := a.fed[id]; f != nil {
+		f.polled = polled
+	}
 }
 
 // forget drops what a follower is known to have: it lacks an entry, or gets a new disk.

@@ -2,14 +2,12 @@ package fencing
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"time"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -64,14 +62,11 @@ func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID)
 		if !f.mayDoBetter(ctx, server, l) || ctx.Err() != nil {
 			continue
 		}
-		err := f.Offer(ctx, server)
-		if !errors.Is(err, replica.ErrTransferRefused) {
-			f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1})
-		}
-		if err != nil {
+		if err := f.Offer(ctx, server); err != nil {
 			log.Warn("fence has failed here, and another lock server cannot take over", "peer", server, "err", err)
 			continue
 		}
+		f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1})
 		log.Warn("fence has failed here, so the master has handed over", "peer", server)
 		return
 	}

@@ -18,7 +18,8 @@ const (
 
 // standing is how fit a server is to fence an incarnation.
 type standing struct {
-	// reach is that of the best method. One that waits for an operator or a crash dump counts as reachNo.
+	// reach is that of the best method. One that waits for an operator, a crash dump or a watchdog fails
+	// on all servers alike, and counts as reachNo.
 	reach reach
 	// tried: a round of this fence has failed on that server since it started.
 	tried bool
@@ -56,7 +57,7 @@ func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID)
 
 func reachOf(step fence.Step, power fence.Power, err error) reach {
 	switch {
-	case onlyWaits(step):
+	case onlyWaits(step), step.Kind() == fence.KindWatchdog:
 		return reachNo
 	case err != nil:
 		return reachUnknown

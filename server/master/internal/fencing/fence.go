@@ -142,11 +142,20 @@ func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 		if m.Name == method && m.Power {
 			proof.Power = true
 		}
+		if err == nil && m.Name == method && m.UsesWatchdog() && !f.watchdogStillProves(l) {
+			err = errors.New("log entries may have been lost during the wait, so the watchdog may have been withdrawn")
+		}
 	}
 	if defers {
 		proof.StayOff = state.Box(f.devices.stayOff(f.devices.Refine(plan), l.Node, method)...)
 	}
 	return proof, err
+}
+
+// watchdogStillProves judges the watchdog of an incarnation again, after the wait for it.
+func (f *Fencing) watchdogStillProves(l member.NodeID) (proves bool) {
+	f.View(func(s *state.State) { proves = f.withWatchdog(fence.Plan{}, s, l).Watchdog > 0 })
+	return proves
 }
 
 // doOrRefuse commits a step of a node's fence. A refusal by the state is an error.

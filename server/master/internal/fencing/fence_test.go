@@ -212,6 +212,22 @@ func TestWatchdog_ProvesNothingForAMachineThatIsAhead(t *testing.T) {
 	})
 }
 
+func TestWatchdog_IsJudgedAgainAfterTheWait(t *testing.T) {
+	for _, foundAhead := range []bool{false, true} {
+		onRig(t, 1, func(r *rig) {
+			r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0)})
+			r.Apply(state.FenceBegin{Term: r.Number, NodeID: rigtest.N1})
+			plan := fence.Plan{Node: "n1", Methods: []fence.Method{{Name: "reset", Steps: []fence.Step{{Device: "dog", Agent: fence.WatchdogAgent}}}}}
+			plan = r.withWatchdog(plan, r.State(), rigtest.N1)
+			if foundAhead {
+				r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
+			}
+			r.Want("proof", rigtest.Succeeds(r.runMethods(r.Ctx, r.Log, rigtest.N1, plan, false)), !foundAhead)
+		})
+	}
+}
+
 func TestLogin_BlockedUntilLateAgentsHaveSettled(t *testing.T) {
 	for name, want := range map[string]time.Duration{
 		"late": rigtest.Settle, "silent device": maxDeviceChecks * rigtest.Settle, "unreported": rigtest.Settle + startLimit + time.Minute,

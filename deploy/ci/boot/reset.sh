@@ -121,8 +121,12 @@ rehearsal_fails() {
 
 partition() { ip -n "$net" link set "tap${number[$1]}" nomaster; }
 reconnect() { ip -n "$net" link set "tap${number[$1]}" master br0; }
-# has_reset MACHINE: User-Mode Linux has replaced itself by a new kernel, and that has printed its first line.
-has_reset() { grep -aq 'Core dump limits' "$dir/$1.log"; }
+# has_reset MACHINE: User-Mode Linux has replaced itself by a new kernel, and that has printed its first line. Or it has
+# died of softdog's reboot, which comes from an interrupt.
+has_reset() {
+	! grep -aq 'Core dump limits' "$dir/$1.log" || return 0
+	grep -aq 'softdog: Initiating system reboot' "$dir/$1.log" && has_ended "$1"
+}
 replay_began() { grep -aq 'jid=[0-9]*: Trying to acquire journal g\?lock' "$dir"/fs[12].log; }
 replay_ended() { grep -aq 'recover jid [0-9]* result success' "$dir"/fs[12].log; }
 synced() { tail -n 1 "$dir/share/synced"; }

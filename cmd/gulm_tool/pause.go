@@ -30,7 +30,8 @@ are cut off or run release 0.3.0 or older, and all of them until the lock server
 Fencing is paused and the exit status is 0 in that case too; scripts read will_reset from --json.
 
 Applications on a node that is cut off still lose their locks, leases still end, and sbd still
-resets a machine that loses its disks.`,
+resets a machine that loses its disks. A node still resets if a probe fails there, or if an
+application with FenceNode exits without a logout.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {

@@ -93,7 +93,7 @@ type Session struct {
 	// Withdrawal is the log index at which the process last withdrew its watchdog for a pause of fencing, 0 if it has
 	// renewed it since. Never set with Watchdog, or below level 4.
 	Withdrawal uint64
-	// KeepsFeeding: the process has said that it feeds its watchdog without acknowledgements. It is for display, and never
+	// KeepsFeeding: the process has said in this pause that it feeds its watchdog without acknowledgements. It is for display, and never
 	// set without Withdrawal.
 	KeepsFeeding bool
 	// Expired is true once the node expired.

@@ -73,6 +73,13 @@ func (r *Registry) noteWatchdog(s *Session, req *LoginRequest) {
 	}
 }
 
+// ForgetFeeding is for the end of a pause. A node stops feeding before it renews its watchdog, and the renewal may never arrive.
+func (r *Registry) ForgetFeeding() {
+	for i := range r.sessions {
+		r.sessions[i].KeepsFeeding = false
+	}
+}
+
 // VoidIdleWatchdog is for a node that may hold something that the servers do not know.
 func (r *Registry) VoidIdleWatchdog(node string) {
 	r.voidWatchdogs(node, (*Session).mayFeedIdle)

@@ -288,6 +288,7 @@ func (s *State) resumeFencing(c ResumeFencing, stamp int64) Result {
 	}
 	if b.Paused {
 		b.Resumes++
+		s.members.ForgetFeeding()
 	}
 	// Who paused by hand wants no exception afterwards, who overrules the breaker does.
 	b.Overridden = c.Operator != "" && b.Operator == ""

@@ -192,14 +192,16 @@ func (n promiser) keepPromise(ctx context.Context, p promise) (bool, error) {
 type announcement struct {
 	promise
 	term uint64
+	// losses is Liveness.Losses for a withdrawal, and otherwise 0. A node that was cut off may have missed a resume and the next pause.
+	losses uint64
 }
 
 // due returns what the servers should know now of a node with this promise.
 func (n promiser) due(p promise) announcement {
 	if n.Armed() && n.paused.Load() {
-		return announcement{pausing(), n.Term()}
+		return announcement{pausing(), n.Term(), n.Live.Losses()}
 	}
-	return announcement{p, n.Term()}
+	return announcement{p, n.Term(), 0}
 }
 
 // maintain announces what is due when a pause begins or ends, when the cluster has reached PromiseLevel, and for each new
@@ -239,7 +241,7 @@ func (n promiser) repeatPromise(p promise) bool {
 	if err != nil || reply.GetLevel() < PromiseLevel {
 		return false
 	}
-	recorded, _ := n.announce(ctx, p) // the caller tries again
+	recorded, _ := n.announce(n.Context, p) // Call limits each attempt, and the caller tries again
 	return recorded
 }
 

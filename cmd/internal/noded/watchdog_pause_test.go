@@ -205,3 +205,32 @@ func TestPause_FailedProbeStillResets(t *testing.T) {
 		g.wantReset("n1", true)
 	})
 }
+
+func TestPause_WorksOverASlowLink(t *testing.T) {
+	withHolder(t, gulmtest.ClusterOptions{}, func(g *guard) {
+		g.cluster.Net.SetRoundTrip(time.Second, "n1")
+		defer g.cluster.Net.RepairUplinks()
+		for _, call := range []func() error{g.cluster.PauseFencing, g.cluster.ResumeFencing} {
+			g.operate(call)
+			time.Sleep(pastReset)
+			g.wantWaits(diagnosis.KindWatchdogArmed, "")
+			g.wantWaits(diagnosis.KindWatchdogWithdrawn, "")
+		}
+		g.wantReset("n1", false)
+	})
+}
+
+// TestPause_EachOneNeedsItsConfirmation: the servers cannot know whether the node has heard of the resume.
+func TestPause_EachOneNeedsItsConfirmation(t *testing.T) {
+	withHolder(t, gulmtest.ClusterOptions{}, func(g *guard) {
+		g.operate(g.cluster.PauseFencing)
+		g.cutOff("n1")
+		g.operate(g.cluster.ResumeFencing)
+		g.operate(g.cluster.PauseFencing)
+		time.Sleep(pastReset)
+		g.wantWaits(diagnosis.KindWatchdogArmed, "n1")
+		g.cluster.Net.HealAll()
+		time.Sleep(pastReset)
+		g.wantWaits(diagnosis.KindWatchdogArmed, "")
+	})
+}

@@ -341,6 +341,10 @@ func (s *Search) findFor(ctx context.Context, r *Route, round Round) (Way, error
 func (l *Locator) AfterFailure(r *Route, failed Way, err error) {
 	r.Redirected = false
 	r.Next, r.lost = Way{}, errors.Is(err, gulmerr.ErrUnavailable)
+	if errors.Is(err, gulmerr.ErrSessionTaken) { // by an abandoned attach that came late, so the way is good
+		r.Next = failed
+		return
+	}
 	if !failed.Forwards { // else the node still does not reach the master itself
 		r.avoid = failed.Addr
 	}

@@ -57,6 +57,12 @@ func (l *Locator) NewSearch() *Search {
 
 // Reset ends all questions and releases all connections. The Search can be used again.
 func (s *Search) Reset() {
+	s.Suspend()
+	s.closing.Wait()
+}
+
+// Suspend is Reset without the wait until the connections are closed.
+func (s *Search) Suspend() {
 	for _, cancel := range s.lasting {
 		cancel()
 	}
@@ -67,7 +73,6 @@ func (s *Search) Reset() {
 		s.closing.Go(c.Release)
 	}
 	clear(s.idle)
-	s.closing.Wait()
 }
 
 // Keep takes over a link that the caller has used. If it is still connected, the next question to its server is asked on it.

@@ -85,7 +85,7 @@ func (r *runner) isBetter(found, present route.Way) bool {
 func (r *runner) seekDirectWay(ctx context.Context, s *stream) route.Way {
 	for s == r.present {
 		s.hurries.Store(false)
-		r.search.Reset()
+		r.search.Suspend()
 		if s.first.GetAttached().GetForwardedBy() == "" || !r.detour.Wait(ctx) {
 			break
 		}

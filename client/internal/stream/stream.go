@@ -257,7 +257,9 @@ func (s *stream) receive(message *gulmv1.SessionReply) error {
 	if !s.useful { // the session may still reject this server
 		return nil
 	}
-	return s.handleMessage(&gulmv1.SessionReply{Beat: message.GetBeat(), WatchdogsPaused: message.GetWatchdogsPaused()})
+	acknowledgement := &gulmv1.SessionReply{Beat: message.GetBeat(), WatchdogsPaused: message.GetWatchdogsPaused()}
+	message.Beat = 0 // a repetition would report an outdated pause
+	return s.handleMessage(acknowledgement)
 }
 
 // deliver passes a message after the first to the session.
@@ -305,7 +307,7 @@ func (s *stream) acknowledge(beat uint64) {
 
 // interval returns the present time between two heartbeats.
 func (s *stream) interval() time.Duration {
-	if s.hurries.Load() {
+	if s.hurries.Load() && s.keeper.Live.Check() == nil {
 		return s.keeper.Live.Beat / hurryFactor
 	}
 	return s.keeper.Live.Beat

@@ -36,8 +36,8 @@ func TestHandover_NotWhileAllNodesAreHeard(t *testing.T) {
 				}
 				n1.checkServed()
 				w.Net.RepairUplinks() // for the operator's connection
-				if !slices.Contains(w.deafServers(), master) {
-					t.Error("the status does not name the master")
+				if named := w.deafServers(); slices.Index(named, master) != 0 {
+					t.Errorf("the status names %q, want %s first", named, master)
 				}
 				w.checkNoneExpired()
 			})

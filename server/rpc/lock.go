@@ -98,6 +98,10 @@ func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*sess
 			return
 		}
 
+		if err = ctx.Err(); err != nil { // the node has given this attempt up, and may still use its earlier stream
+			return
+		}
+
 		a.Node = found.Node
 		// No program takes a session over, and one that did not read the list would hold a copy of the state.
 		a.ListSettled = a.GetListSettled() && found.Program.Daemon == 0

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/ccs"
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
@@ -179,5 +180,27 @@ func TestTolerance_IsSurvived(t *testing.T) {
 		if h.held.Err() == nil {
 			t.Error("a stall that is a second longer is survived too, so the tolerance is understated")
 		}
+	})
+}
+
+// A successor that is given up may have taken the session already, and the acknowledgements with it.
+func TestSlowLink_SuccessorIsAwaitedWhileTheStreamWorks(t *testing.T) {
+	inClusterWith(t, gulmtest.ClusterOptions{}, func(t *testing.T, c *gulmtest.Cluster) {
+		h, master := bootHolding(t, c, "n1"), c.Master()
+		standbys := slices.DeleteFunc(slices.Clone(c.Config.Servers()), func(s ccs.Server) bool { return s.Name == master })
+		slow, fast := standbys[0], standbys[1]
+		time.Sleep(3 * time.Second)
+		c.Net.BlockPort("n1", master+":40040")
+		c.Net.Partition([]string{"n1"}, []string{fast.Name})
+		c.Net.SetDelay(master, "n1", 1800*time.Millisecond, 0)
+		// One standby has answered the search by then, and is about to get the attach.
+		time.AfterFunc(800*time.Millisecond, func() { c.Net.SetDelay("n1", slow.Name, 1800*time.Millisecond, 0) })
+		time.AfterFunc(1800*time.Millisecond, func() { c.Net.Heal("n1", fast.Name) })
+		h.take("late")
+		if got := h.space.Node().Master(); got != slow.CoreAddr {
+			t.Errorf("the stream leads to %s, want the first successor, %s", got, slow.CoreAddr)
+		}
+		c.Net.SetDelay("n1", slow.Name, 0, 0)
+		h.finish()
 	})
 }

@@ -86,6 +86,9 @@ func (r *runner) begin(ctx context.Context, link route.Link) {
 		r.present.hold()
 	}
 	r.successor = r.open(ctx, link, &r.route)
+	if r.present != nil {
+		r.present.successor.Store(r.successor)
+	}
 }
 
 // awaitAttach waits until the successor is attached, has failed, or is overtaken by a better way, or until the present stream ends.

@@ -69,6 +69,8 @@ type stream struct {
 	held   []*gulmv1.SessionReply
 	// wasOnHold: the session's newest Attach is not that of this stream.
 	wasOnHold bool
+	// successor is the stream for which this one is on hold, nil without one.
+	successor atomic.Pointer[stream]
 }
 
 // open begins to attach a stream. The session learns nothing of it before start.
@@ -164,6 +166,7 @@ func (s *stream) hold() {
 
 // release ends the hold after the successor has failed.
 func (s *stream) release() {
+	s.successor.Store(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() != nil {
@@ -299,7 +302,13 @@ func (s *stream) acknowledge(beat uint64) {
 	}
 	s.useful = true
 	k.Servers.NoteLatency(k.Live.Age())
-	s.silence.reset(k.patience(k.Live.Unanswered))
+	patience := k.patience(k.Live.Unanswered)
+	s.silence.reset(patience)
+	// While this stream works, its successor is not overdue. Giving that up could lose a session that it has just taken.
+	if next := s.successor.Load(); next != nil {
+		next.answers.reset(patience)
+		next.silence.reset(patience)
+	}
 	if k.Live.Age() <= k.Live.BeatShift {
 		s.nextBeat.Reset(s.interval())
 	}

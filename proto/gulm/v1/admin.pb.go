@@ -9,12 +9,11 @@
 package gulmv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -5651,99 +5650,96 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_admin_proto_rawDescData
 }
 
-var (
-	file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_gulm_v1_admin_proto_msgTypes  = make([]protoimpl.MessageInfo, 72)
-	file_gulm_v1_admin_proto_goTypes   = []any{
-		JournalState(0),                 // 0: gulm.v1.JournalState
-		MountState(0),                   // 1: gulm.v1.MountState
-		(*StatusRequest)(nil),           // 2: gulm.v1.StatusRequest
-		(*StatusReply)(nil),             // 3: gulm.v1.StatusReply
-		(*RevocationStatus)(nil),        // 4: gulm.v1.RevocationStatus
-		(*ServerStatus)(nil),            // 5: gulm.v1.ServerStatus
-		(*DeviceAccess)(nil),            // 6: gulm.v1.DeviceAccess
-		(*EndHoldRequest)(nil),          // 7: gulm.v1.EndHoldRequest
-		(*EndHoldReply)(nil),            // 8: gulm.v1.EndHoldReply
-		(*ShutdownRequest)(nil),         // 9: gulm.v1.ShutdownRequest
-		(*ShutdownReply)(nil),           // 10: gulm.v1.ShutdownReply
-		(*LocksReply)(nil),              // 11: gulm.v1.LocksReply
-		(*Deadlock)(nil),                // 12: gulm.v1.Deadlock
-		(*JournalsRequest)(nil),         // 13: gulm.v1.JournalsRequest
-		(*JournalsReply)(nil),           // 14: gulm.v1.JournalsReply
-		(*JournalSpace)(nil),            // 15: gulm.v1.JournalSpace
-		(*JournalInfo)(nil),             // 16: gulm.v1.JournalInfo
-		(*MountInfo)(nil),               // 17: gulm.v1.MountInfo
-		(*ForceExpireRequest)(nil),      // 18: gulm.v1.ForceExpireRequest
-		(*ForceExpireReply)(nil),        // 19: gulm.v1.ForceExpireReply
-		(*AcknowledgeFenceRequest)(nil), // 20: gulm.v1.AcknowledgeFenceRequest
-		(*AcknowledgeFenceReply)(nil),   // 21: gulm.v1.AcknowledgeFenceReply
-		(*Breaker)(nil),                 // 22: gulm.v1.Breaker
-		(*PauseFencingRequest)(nil),     // 23: gulm.v1.PauseFencingRequest
-		(*PauseFencingReply)(nil),       // 24: gulm.v1.PauseFencingReply
-		(*ResumeFencingRequest)(nil),    // 25: gulm.v1.ResumeFencingRequest
-		(*ResumeFencingReply)(nil),      // 26: gulm.v1.ResumeFencingReply
-		(*TimeoutsRequest)(nil),         // 27: gulm.v1.TimeoutsRequest
-		(*TimeoutsReply)(nil),           // 28: gulm.v1.TimeoutsReply
-		(*NodeTimeouts)(nil),            // 29: gulm.v1.NodeTimeouts
-		(*MethodTimeouts)(nil),          // 30: gulm.v1.MethodTimeouts
-		(*StepTimeouts)(nil),            // 31: gulm.v1.StepTimeouts
-		(*FencesRequest)(nil),           // 32: gulm.v1.FencesRequest
-		(*FencesReply)(nil),             // 33: gulm.v1.FencesReply
-		(*FenceLedger)(nil),             // 34: gulm.v1.FenceLedger
-		(*FenceOutlet)(nil),             // 35: gulm.v1.FenceOutlet
-		(*ManualFence)(nil),             // 36: gulm.v1.ManualFence
-		(*RehearseFenceRequest)(nil),    // 37: gulm.v1.RehearseFenceRequest
-		(*RehearseFenceReply)(nil),      // 38: gulm.v1.RehearseFenceReply
-		(*FenceRehearsal)(nil),          // 39: gulm.v1.FenceRehearsal
-		(*ServerRehearsal)(nil),         // 40: gulm.v1.ServerRehearsal
-		(*RecordFenceRequest)(nil),      // 41: gulm.v1.RecordFenceRequest
-		(*RecordFenceReply)(nil),        // 42: gulm.v1.RecordFenceReply
-		(*ReplaceServerRequest)(nil),    // 43: gulm.v1.ReplaceServerRequest
-		(*ReplaceServerReply)(nil),      // 44: gulm.v1.ReplaceServerReply
-		(*FoundClusterRequest)(nil),     // 45: gulm.v1.FoundClusterRequest
-		(*FoundClusterReply)(nil),       // 46: gulm.v1.FoundClusterReply
-		(*SaveStateRequest)(nil),        // 47: gulm.v1.SaveStateRequest
-		(*SaveStateReply)(nil),          // 48: gulm.v1.SaveStateReply
-		(*RecoverClusterRequest)(nil),   // 49: gulm.v1.RecoverClusterRequest
-		(*RecoverClusterReply)(nil),     // 50: gulm.v1.RecoverClusterReply
-		(*ConfigurationFiles)(nil),      // 51: gulm.v1.ConfigurationFiles
-		(*ConfigurationVersion)(nil),    // 52: gulm.v1.ConfigurationVersion
-		(*ConfigurationRequest)(nil),    // 53: gulm.v1.ConfigurationRequest
-		(*ConfigurationReply)(nil),      // 54: gulm.v1.ConfigurationReply
-		(*ConfigureRequest)(nil),        // 55: gulm.v1.ConfigureRequest
-		(*ConfigureReply)(nil),          // 56: gulm.v1.ConfigureReply
-		(*ConfigurationChange)(nil),     // 57: gulm.v1.ConfigurationChange
-		(*UpgradeRequest)(nil),          // 58: gulm.v1.UpgradeRequest
-		(*UpgradeReply)(nil),            // 59: gulm.v1.UpgradeReply
-		(*ServerProgram)(nil),           // 60: gulm.v1.ServerProgram
-		(*HoldUpgradeRequest)(nil),      // 61: gulm.v1.HoldUpgradeRequest
-		(*HoldUpgradeReply)(nil),        // 62: gulm.v1.HoldUpgradeReply
-		(*FinishUpgradeRequest)(nil),    // 63: gulm.v1.FinishUpgradeRequest
-		(*FinishUpgradeReply)(nil),      // 64: gulm.v1.FinishUpgradeReply
-		(*LockspacesRequest)(nil),       // 65: gulm.v1.LockspacesRequest
-		(*LockspacesReply)(nil),         // 66: gulm.v1.LockspacesReply
-		(*LockspaceInfo)(nil),           // 67: gulm.v1.LockspaceInfo
-		(*ViewInfo)(nil),                // 68: gulm.v1.ViewInfo
-		(*EventsRequest)(nil),           // 69: gulm.v1.EventsRequest
-		(*EventsReply)(nil),             // 70: gulm.v1.EventsReply
-		(*ClusterEvent)(nil),            // 71: gulm.v1.ClusterEvent
-		(*TunnelFrame)(nil),             // 72: gulm.v1.TunnelFrame
-		nil,                             // 73: gulm.v1.StatusReply.CountersEntry
-		ServerRole(0),                   // 74: gulm.v1.ServerRole
-		(*Node)(nil),                    // 75: gulm.v1.Node
-		(*Fence)(nil),                   // 76: gulm.v1.Fence
-		(*Wait)(nil),                    // 77: gulm.v1.Wait
-		(*Resource)(nil),                // 78: gulm.v1.Resource
-		(*RangeFile)(nil),               // 79: gulm.v1.RangeFile
-		Policy(0),                       // 80: gulm.v1.Policy
-		NodeState(0),                    // 81: gulm.v1.NodeState
-		(*FenceAttempt)(nil),            // 82: gulm.v1.FenceAttempt
-		ViewPhase(0),                    // 83: gulm.v1.ViewPhase
-		(*ViewMember)(nil),              // 84: gulm.v1.ViewMember
-		(*LocksRequest)(nil),            // 85: gulm.v1.LocksRequest
-	}
-)
-
+var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_gulm_v1_admin_proto_goTypes = []any{
+	(JournalState)(0),               // 0: gulm.v1.JournalState
+	(MountState)(0),                 // 1: gulm.v1.MountState
+	(*StatusRequest)(nil),           // 2: gulm.v1.StatusRequest
+	(*StatusReply)(nil),             // 3: gulm.v1.StatusReply
+	(*RevocationStatus)(nil),        // 4: gulm.v1.RevocationStatus
+	(*ServerStatus)(nil),            // 5: gulm.v1.ServerStatus
+	(*DeviceAccess)(nil),            // 6: gulm.v1.DeviceAccess
+	(*EndHoldRequest)(nil),          // 7: gulm.v1.EndHoldRequest
+	(*EndHoldReply)(nil),            // 8: gulm.v1.EndHoldReply
+	(*ShutdownRequest)(nil),         // 9: gulm.v1.ShutdownRequest
+	(*ShutdownReply)(nil),           // 10: gulm.v1.ShutdownReply
+	(*LocksReply)(nil),              // 11: gulm.v1.LocksReply
+	(*Deadlock)(nil),                // 12: gulm.v1.Deadlock
+	(*JournalsRequest)(nil),         // 13: gulm.v1.JournalsRequest
+	(*JournalsReply)(nil),           // 14: gulm.v1.JournalsReply
+	(*JournalSpace)(nil),            // 15: gulm.v1.JournalSpace
+	(*JournalInfo)(nil),             // 16: gulm.v1.JournalInfo
+	(*MountInfo)(nil),               // 17: gulm.v1.MountInfo
+	(*ForceExpireRequest)(nil),      // 18: gulm.v1.ForceExpireRequest
+	(*ForceExpireReply)(nil),        // 19: gulm.v1.ForceExpireReply
+	(*AcknowledgeFenceRequest)(nil), // 20: gulm.v1.AcknowledgeFenceRequest
+	(*AcknowledgeFenceReply)(nil),   // 21: gulm.v1.AcknowledgeFenceReply
+	(*Breaker)(nil),                 // 22: gulm.v1.Breaker
+	(*PauseFencingRequest)(nil),     // 23: gulm.v1.PauseFencingRequest
+	(*PauseFencingReply)(nil),       // 24: gulm.v1.PauseFencingReply
+	(*ResumeFencingRequest)(nil),    // 25: gulm.v1.ResumeFencingRequest
+	(*ResumeFencingReply)(nil),      // 26: gulm.v1.ResumeFencingReply
+	(*TimeoutsRequest)(nil),         // 27: gulm.v1.TimeoutsRequest
+	(*TimeoutsReply)(nil),           // 28: gulm.v1.TimeoutsReply
+	(*NodeTimeouts)(nil),            // 29: gulm.v1.NodeTimeouts
+	(*MethodTimeouts)(nil),          // 30: gulm.v1.MethodTimeouts
+	(*StepTimeouts)(nil),            // 31: gulm.v1.StepTimeouts
+	(*FencesRequest)(nil),           // 32: gulm.v1.FencesRequest
+	(*FencesReply)(nil),             // 33: gulm.v1.FencesReply
+	(*FenceLedger)(nil),             // 34: gulm.v1.FenceLedger
+	(*FenceOutlet)(nil),             // 35: gulm.v1.FenceOutlet
+	(*ManualFence)(nil),             // 36: gulm.v1.ManualFence
+	(*RehearseFenceRequest)(nil),    // 37: gulm.v1.RehearseFenceRequest
+	(*RehearseFenceReply)(nil),      // 38: gulm.v1.RehearseFenceReply
+	(*FenceRehearsal)(nil),          // 39: gulm.v1.FenceRehearsal
+	(*ServerRehearsal)(nil),         // 40: gulm.v1.ServerRehearsal
+	(*RecordFenceRequest)(nil),      // 41: gulm.v1.RecordFenceRequest
+	(*RecordFenceReply)(nil),        // 42: gulm.v1.RecordFenceReply
+	(*ReplaceServerRequest)(nil),    // 43: gulm.v1.ReplaceServerRequest
+	(*ReplaceServerReply)(nil),      // 44: gulm.v1.ReplaceServerReply
+	(*FoundClusterRequest)(nil),     // 45: gulm.v1.FoundClusterRequest
+	(*FoundClusterReply)(nil),       // 46: gulm.v1.FoundClusterReply
+	(*SaveStateRequest)(nil),        // 47: gulm.v1.SaveStateRequest
+	(*SaveStateReply)(nil),          // 48: gulm.v1.SaveStateReply
+	(*RecoverClusterRequest)(nil),   // 49: gulm.v1.RecoverClusterRequest
+	(*RecoverClusterReply)(nil),     // 50: gulm.v1.RecoverClusterReply
+	(*ConfigurationFiles)(nil),      // 51: gulm.v1.ConfigurationFiles
+	(*ConfigurationVersion)(nil),    // 52: gulm.v1.ConfigurationVersion
+	(*ConfigurationRequest)(nil),    // 53: gulm.v1.ConfigurationRequest
+	(*ConfigurationReply)(nil),      // 54: gulm.v1.ConfigurationReply
+	(*ConfigureRequest)(nil),        // 55: gulm.v1.ConfigureRequest
+	(*ConfigureReply)(nil),          // 56: gulm.v1.ConfigureReply
+	(*ConfigurationChange)(nil),     // 57: gulm.v1.ConfigurationChange
+	(*UpgradeRequest)(nil),          // 58: gulm.v1.UpgradeRequest
+	(*UpgradeReply)(nil),            // 59: gulm.v1.UpgradeReply
+	(*ServerProgram)(nil),           // 60: gulm.v1.ServerProgram
+	(*HoldUpgradeRequest)(nil),      // 61: gulm.v1.HoldUpgradeRequest
+	(*HoldUpgradeReply)(nil),        // 62: gulm.v1.HoldUpgradeReply
+	(*FinishUpgradeRequest)(nil),    // 63: gulm.v1.FinishUpgradeRequest
+	(*FinishUpgradeReply)(nil),      // 64: gulm.v1.FinishUpgradeReply
+	(*LockspacesRequest)(nil),       // 65: gulm.v1.LockspacesRequest
+	(*LockspacesReply)(nil),         // 66: gulm.v1.LockspacesReply
+	(*LockspaceInfo)(nil),           // 67: gulm.v1.LockspaceInfo
+	(*ViewInfo)(nil),                // 68: gulm.v1.ViewInfo
+	(*EventsRequest)(nil),           // 69: gulm.v1.EventsRequest
+	(*EventsReply)(nil),             // 70: gulm.v1.EventsReply
+	(*ClusterEvent)(nil),            // 71: gulm.v1.ClusterEvent
+	(*TunnelFrame)(nil),             // 72: gulm.v1.TunnelFrame
+	nil,                             // 73: gulm.v1.StatusReply.CountersEntry
+	(ServerRole)(0),                 // 74: gulm.v1.ServerRole
+	(*Node)(nil),                    // 75: gulm.v1.Node
+	(*Fence)(nil),                   // 76: gulm.v1.Fence
+	(*Wait)(nil),                    // 77: gulm.v1.Wait
+	(*Resource)(nil),                // 78: gulm.v1.Resource
+	(*RangeFile)(nil),               // 79: gulm.v1.RangeFile
+	(Policy)(0),                     // 80: gulm.v1.Policy
+	(NodeState)(0),                  // 81: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 82: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 83: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 84: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 85: gulm.v1.LocksRequest
+}
 var file_gulm_v1_admin_proto_depIdxs = []int32{
 	74, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus

@@ -9,12 +9,11 @@
 package gulmv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -882,27 +881,24 @@ func file_gulm_v1_peer_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_peer_proto_rawDescData
 }
 
-var (
-	file_gulm_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
-	file_gulm_v1_peer_proto_goTypes  = []any{
-		(*SettingsRequest)(nil),       // 0: gulm.v1.SettingsRequest
-		(*SettingsReply)(nil),         // 1: gulm.v1.SettingsReply
-		(*Setting)(nil),               // 2: gulm.v1.Setting
-		(*EnterRequest)(nil),          // 3: gulm.v1.EnterRequest
-		(*EnterReply)(nil),            // 4: gulm.v1.EnterReply
-		(*LeaveRequest)(nil),          // 5: gulm.v1.LeaveRequest
-		(*LeaveReply)(nil),            // 6: gulm.v1.LeaveReply
-		(*ReportFenceRequest)(nil),    // 7: gulm.v1.ReportFenceRequest
-		(*ReportFenceReply)(nil),      // 8: gulm.v1.ReportFenceReply
-		(*ShareKeyRequest)(nil),       // 9: gulm.v1.ShareKeyRequest
-		(*ShareKeyReply)(nil),         // 10: gulm.v1.ShareKeyReply
-		(*Revocations)(nil),           // 11: gulm.v1.Revocations
-		(*RehearseOutletRequest)(nil), // 12: gulm.v1.RehearseOutletRequest
-		(*RehearseOutletReply)(nil),   // 13: gulm.v1.RehearseOutletReply
-		(*FenceAttempt)(nil),          // 14: gulm.v1.FenceAttempt
-	}
-)
-
+var file_gulm_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_gulm_v1_peer_proto_goTypes = []any{
+	(*SettingsRequest)(nil),       // 0: gulm.v1.SettingsRequest
+	(*SettingsReply)(nil),         // 1: gulm.v1.SettingsReply
+	(*Setting)(nil),               // 2: gulm.v1.Setting
+	(*EnterRequest)(nil),          // 3: gulm.v1.EnterRequest
+	(*EnterReply)(nil),            // 4: gulm.v1.EnterReply
+	(*LeaveRequest)(nil),          // 5: gulm.v1.LeaveRequest
+	(*LeaveReply)(nil),            // 6: gulm.v1.LeaveReply
+	(*ReportFenceRequest)(nil),    // 7: gulm.v1.ReportFenceRequest
+	(*ReportFenceReply)(nil),      // 8: gulm.v1.ReportFenceReply
+	(*ShareKeyRequest)(nil),       // 9: gulm.v1.ShareKeyRequest
+	(*ShareKeyReply)(nil),         // 10: gulm.v1.ShareKeyReply
+	(*Revocations)(nil),           // 11: gulm.v1.Revocations
+	(*RehearseOutletRequest)(nil), // 12: gulm.v1.RehearseOutletRequest
+	(*RehearseOutletReply)(nil),   // 13: gulm.v1.RehearseOutletReply
+	(*FenceAttempt)(nil),          // 14: gulm.v1.FenceAttempt
+}
 var file_gulm_v1_peer_proto_depIdxs = []int32{
 	2,  // 0: gulm.v1.SettingsReply.settings:type_name -> gulm.v1.Setting
 	14, // 1: gulm.v1.ReportFenceRequest.attempt:type_name -> gulm.v1.FenceAttempt

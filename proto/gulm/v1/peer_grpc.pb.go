@@ -10,7 +10,6 @@ package gulmv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -181,27 +180,21 @@ type UnimplementedPeerServiceServer struct{}
 func (UnimplementedPeerServiceServer) Settings(context.Context, *SettingsRequest) (*SettingsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Settings not implemented")
 }
-
 func (UnimplementedPeerServiceServer) Enter(context.Context, *EnterRequest) (*EnterReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enter not implemented")
 }
-
 func (UnimplementedPeerServiceServer) Leave(context.Context, *LeaveRequest) (*LeaveReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Leave not implemented")
 }
-
 func (UnimplementedPeerServiceServer) ReportFence(context.Context, *ReportFenceRequest) (*ReportFenceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFence not implemented")
 }
-
 func (UnimplementedPeerServiceServer) ShareKey(context.Context, *ShareKeyRequest) (*ShareKeyReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareKey not implemented")
 }
-
 func (UnimplementedPeerServiceServer) ShareRevocations(context.Context, *Revocations) (*Revocations, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareRevocations not implemented")
 }
-
 func (UnimplementedPeerServiceServer) RehearseOutlet(grpc.BidiStreamingServer[RehearseOutletRequest, RehearseOutletReply]) error {
 	return status.Error(codes.Unimplemented, "method RehearseOutlet not implemented")
 }

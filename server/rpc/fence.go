@@ -61,7 +61,7 @@ func (e *Edge) RehearseFence(ctx context.Context, req *gulmv1.RehearseFenceReque
 	reply := &gulmv1.RehearseFenceReply{}
 	for _, x := range answers {
 		var servers []*gulmv1.ServerRehearsal
-		for _, a := range x.Servers {
+		for _, a := range x.Servers() {
 			servers = append(servers, &gulmv1.ServerRehearsal{Server: a.Server, Power: string(a.Power), Reason: a.Reason})
 		}
 		reply.Outlets = append(reply.Outlets, &gulmv1.FenceRehearsal{

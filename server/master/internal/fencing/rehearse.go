@@ -36,10 +36,18 @@ type Rehearsal struct {
 	// Alarm is why the node could not be fenced by this outlet if it failed now, or after one server failure;
 	// empty if it could.
 	Alarm string
-	// Servers has the outlet's answer to each server that could have to fence the node.
-	Servers []ServerAnswer
+	// servers is a pointer, which may be nil, because released programs can compare rehearsals.
+	servers *[]ServerAnswer
 	// reportedTo is the standby whose answer this is; empty for the master's own.
 	reportedTo string
+}
+
+// Servers returns the outlet's answer to each server that could have to fence the node.
+func (r Rehearsal) Servers() []ServerAnswer {
+	if r.servers == nil {
+		return nil
+	}
+	return *r.servers
 }
 
 // RehearseNodes tests the fence devices of each live node every fence_rehearsal_interval, so that
@@ -185,8 +193,8 @@ func (f *Fencing) adoptAnswer(x *Rehearsal, since time.Time) bool {
 // withServers adds the answers to each server, and the alarm if too few of them can fence the node.
 func (f *Fencing) withServers(node string, answers []*Rehearsal) (all []Rehearsal) {
 	for _, x := range answers {
-		x.Servers = f.answersOf(node, x.Outlet)
-		if x.Alarm == "" && slices.ContainsFunc(x.Servers, func(a ServerAnswer) bool { return a.Power == fence.PowerNone }) {
+		x.servers = new(f.answersOf(node, x.Outlet))
+		if x.Alarm == "" && slices.ContainsFunc(x.Servers(), func(a ServerAnswer) bool { return a.Power == fence.PowerNone }) {
 			x.Alarm = f.exposure(node)
 		}
 		all = append(all, *x)

@@ -205,7 +205,7 @@ func (s *layer) hasEnded(server string) bool {
 	if s.cfg.hooks.noRedial {
 		return !s.isConnected(server)
 	}
-	for limit := time.Now().Add(redialLimit); !s.isConnected(server) && time.Now().Before(limit); time.Sleep(redialPause) {
+	for limit := time.Now().Add(redialLimit); !s.isConnected(server) && time.Now().Before(limit); {
 		conn, err := s.Dial(raft.ServerAddress(server), redialLimit)
 		if err == nil {
 			_ = conn.Close()
@@ -214,7 +214,7 @@ func (s *layer) hasEnded(server string) bool {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return true
 		}
-		if !election.ConnectionEnded(err) { // a process that is ending closes its port last
+		if !election.ConnectionEnded(err) || !s.pause(redialPause) { // a process that is ending closes its port last
 			return false
 		}
 	}

@@ -159,7 +159,10 @@ func New(cfg Config) *Edge {
 	}
 
 	// A connection is not closed while its node may still hold locks.
-	expiry := cfg.Cluster().Expiry()
+	expiry := timing.DefaultExpiry
+	if cfg.Cluster != nil {
+		expiry = cfg.Cluster().Expiry()
+	}
 	silence, handshake := max(keepaliveTimeout, timing.LostSilence(expiry)), max(connectTimeout, timing.ForRetry(expiry).Connect)
 	options := []grpc.ServerOption{
 		grpc.Creds(e.limiter.Credentials(creds)), grpc.InTapHandle(e.limiter.Call),

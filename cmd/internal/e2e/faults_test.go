@@ -31,6 +31,8 @@ var scaled = []struct{ alert, rule, test string }{
 	{"GulmJournalNotReplayed", "> 600", "> 1"},
 	{"GulmNodeUnsteady", "> 5", "> 0"},
 	{"GulmSyncSlow", "[5m]", "[10s]"},
+	{"GulmDiskLatencyHigh", "0.75", "0.15"},
+	{"GulmNetworkLatencyHigh", "0.75", "0.15"},
 }
 
 // testRules returns the rules without "for": their expressions alone decide. Each is there twice, as it is and
@@ -161,6 +163,9 @@ func serverFaults(f *faults, farm *farm) {
 		f.Errorf("a rolling restart alerts: %v, %v", ever, err)
 	}
 
+	slowStandby(f, farm)
+	spare(1)
+
 	f.before("GulmElectionsOften")
 	proctest.Eventually(f.T, func() string {
 		if often, err := f.ask(f.alerts("GulmElectionsOften")); err != nil || len(often) > 0 {
@@ -177,6 +182,24 @@ func serverFaults(f *faults, farm *farm) {
 	f.before("GulmNoMaster")
 	farm.Procs["lk2"].End(syscall.SIGKILL)
 	f.after("GulmNoMaster")
+}
+
+// slowStandby lets a standby run only for moments, so that each of its answers is late.
+func slowStandby(f *faults, farm *farm) {
+	standby := farm.Procs["lk1"].Process
+	if f.master() == "lk1" {
+		standby = farm.Procs["lk2"].Process
+	}
+	f.before("GulmNetworkLatencyHigh")
+	proctest.Eventually(f.T, func() string {
+		_ = standby.Signal(syscall.SIGSTOP) // without the process no alert comes
+		defer func() { _ = standby.Signal(syscall.SIGCONT) }()
+		time.Sleep(500 * time.Millisecond)
+		if slow, err := f.ask(f.alerts("GulmNetworkLatencyHigh")); err != nil || len(slow) == 0 {
+			return fmt.Sprintf("no alert for late answers: %v", err)
+		}
+		return ""
+	})
 }
 
 // master returns the lock server that was master at the last scrape.
@@ -263,14 +286,16 @@ func diskFaults(f *faults, farm *farm) {
 	f.after("GulmCertificateExpiresSoon")
 
 	folder := fmt.Sprintf("/proc/%d/cwd/data/lk1", farm.Procs["lk1"].Process.Pid) // where the disk is mounted
-	f.before("GulmSyncSlow")
+	f.before("GulmSyncSlow", "GulmDiskLatencyHigh")
 	proctest.Eventually(f.T, func() string {
 		freeze := exec.Command("sh", "-c", "fsfreeze -f $0 && sleep 0.7; fsfreeze -u $0", folder)
 		if out, err := freeze.CombinedOutput(); err != nil {
 			f.Fatalf("%v: %s", err, out)
 		}
-		if slow, err := f.ask(f.alerts("GulmSyncSlow")); err != nil || len(slow) == 0 {
-			return fmt.Sprintf("no alert for a slow disk: %v", err)
+		for _, alert := range []string{"GulmSyncSlow", "GulmDiskLatencyHigh"} {
+			if slow, err := f.ask(f.alerts(alert)); err != nil || len(slow) == 0 {
+				return fmt.Sprintf("no %s for a slow disk: %v", alert, err)
+			}
 		}
 		return ""
 	})

@@ -137,6 +137,17 @@ func (r *Runner) acquire(ctx context.Context, resource string) (release func(), 
 	return func() { leave(); <-q.token }, nil
 }
 
+// asFence calls test with the resource taken as a fence takes it. The error is that of ctx.
+func (r *Runner) asFence(ctx context.Context, resource string, test func(context.Context)) error {
+	release, err := r.acquire(ctx, resource)
+	if err != nil {
+		return err
+	}
+	defer release()
+	test(ctx)
+	return context.Cause(ctx)
+}
+
 // Reserve calls use while no agent of this Runner uses the device of a plan's step, so that another machine can rehearse it.
 // A fence cancels the context of use and waits for its return; use is then called again after that fence. The error is that of ctx.
 func (r *Runner) Reserve(ctx context.Context, plan Plan, s Step, use func(context.Context)) error {
@@ -165,42 +176,33 @@ func (r *Runner) Reserve(ctx context.Context, plan Plan, s Step, use func(contex
 
 // betweenFences is whenIdle for a test that cancels rehearsals instead of waiting for them.
 func (r *Runner) betweenFences(ctx context.Context, resource string, test func(context.Context)) error {
-	if resource == "" {
-		return r.whenIdle(ctx, resource, test)
-	}
 	q := r.queueOf(resource)
 	if err := take(ctx, q.urgent); err != nil {
 		return err
 	}
 	defer func() { <-q.urgent }()
 
-	for !r.tryUrgent(ctx, resource, test) {
+	complete := false
+	unlessNeeded := func(ctx context.Context) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		r.mu.Lock()
+		alone := q.fences == 1
+		q.preempt = cancel
+		r.mu.Unlock()
+		if alone {
+			test(ctx)
+			complete = ctx.Err() == nil
+		}
+	}
+	for {
+		if err := r.asFence(ctx, resource, unlessNeeded); err != nil || complete {
+			return err
+		}
 		if err := pause(ctx, rehearsalPause); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// tryUrgent is tryIdle for betweenFences. It takes the resource as a fence does, but leaves it to any real one.
-func (r *Runner) tryUrgent(ctx context.Context, resource string, test func(context.Context)) bool {
-	release, err := r.acquire(ctx, resource)
-	if err != nil {
-		return false
-	}
-	defer release()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	q := r.queueOf(resource)
-	r.mu.Lock()
-	alone := q.fences == 1
-	q.preempt = cancel
-	r.mu.Unlock()
-	if !alone {
-		return false
-	}
-	test(ctx)
-	return ctx.Err() == nil
 }
 
 // whenIdle calls test while no fence needs the resource. A fence cancels the context of test, which is

@@ -84,12 +84,6 @@ func TestQueue_FenceGoesBeforeRehearsals(t *testing.T) {
 
 func TestFence_KillsTheRehearsalOfItsDevice(t *testing.T) {
 	t.Parallel()
-	t.Run("ordinary", func(t *testing.T) { testFenceKillsRehearsal(t, false) })
-	t.Run("urgent", func(t *testing.T) { testFenceKillsRehearsal(t, true) })
-}
-
-func testFenceKillsRehearsal(t *testing.T, urgent bool) {
-	t.Parallel()
 	b := newSupervisedBench(t)
 	b.runner.Timeout = time.Hour
 	b.agent("fence_x", withStatus+`case $action/$plug in
@@ -100,7 +94,7 @@ esac`)
 	b.onLine = func(string) { close(hangs) }
 	done := make(chan Sighting, 1)
 	go func() {
-		plan := Plan{Node: "n2", Urgent: urgent, Methods: []Method{method("m", step("other-name", "fence_x", "ip", "pdu", "plug", "2"))}}
+		plan := Plan{Node: "n2", Methods: []Method{method("m", step("other-name", "fence_x", "ip", "pdu", "plug", "2"))}}
 		_ = b.runner.Rehearse(t.Context(), plan, func(x Sighting) { done <- x })
 	}()
 	<-hangs
@@ -153,11 +147,7 @@ func TestReserve_YieldsToAFence(t *testing.T) {
 			wg.Go(func() { _ = r.whenIdle(t.Context(), "device x", func(context.Context) {}) })
 			time.Sleep(time.Second)
 			began := time.Now()
-			release, err := r.acquire(t.Context(), "device x")
-			if err != nil {
-				t.Fatal(err)
-			}
-			release()
+			_ = r.asFence(t.Context(), "device x", func(context.Context) {})
 			waited := time.Since(began)
 			if wg.Wait(); waited != time.Millisecond || tested != 1 {
 				t.Errorf("urgent %v: the fence waited for %v, and %d tests were completed", urgent, waited, tested)

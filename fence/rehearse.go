@@ -125,7 +125,7 @@ func (rd *round) rehearseStep(ctx context.Context, method string, s Step) Sighti
 	var x Sighting
 	hold := rd.runner.whenIdle
 	if rd.plan.Urgent {
-		hold = rd.runner.betweenFences
+		hold = rd.runner.asFence
 	}
 	_ = hold(ctx, s.resource(rd.plan.Node, m), func(ctx context.Context) { // the caller looks at ctx
 		x = rd.askDevice(ctx, method, s, m)

@@ -73,10 +73,11 @@ type Answer struct {
 	Tried bool
 }
 
-// askOutlet returns what an outlet answers to a server. After an error that is unknown. urgent is as in fence.Plan.
+// askOutlet returns what an outlet answers to a server. After an error that is unknown. With urgent a standby goes before
+// other rehearsals. Any fence goes first.
 func (f *Fencing) askOutlet(ctx context.Context, server string, l member.NodeID, step fence.Step, urgent bool) (x Answer, err error) {
 	if server == f.Server {
-		return f.devices.readOutlet(ctx, l, step.Outlet(), urgent)
+		return f.devices.readOutlet(ctx, l, step.Outlet())
 	}
 	if f.devices.AskStandby == nil {
 		return x, errNoContact
@@ -111,11 +112,11 @@ func (d *Devices) RehearseFor(ctx context.Context, master string, l member.NodeI
 	if ctx.Err() != nil {
 		return Answer{}, context.Cause(ctx)
 	}
-	return d.readOutlet(ctx, l, o, false)
+	return d.readOutlet(ctx, l, o)
 }
 
 // readOutlet tests one outlet of this server's configuration with read-only actions: without Plan.LoggedIn, sbd is not pinged.
-func (d *Devices) readOutlet(ctx context.Context, l member.NodeID, o fence.Outlet, urgent bool) (x Answer, err error) {
+func (d *Devices) readOutlet(ctx context.Context, l member.NodeID, o fence.Outlet) (x Answer, err error) {
 	x.Tried = d.HasFailed(l)
 	if d.rehearser == nil {
 		x.Power, x.Reason = fence.PowerUntested, "this server cannot test fence devices"
@@ -127,7 +128,7 @@ func (d *Devices) readOutlet(ctx context.Context, l member.NodeID, o fence.Outle
 		if len(m.Steps) == 0 {
 			continue
 		}
-		one := fence.Plan{Node: l.Node, Methods: []fence.Method{m}, Urgent: urgent}
+		one := fence.Plan{Node: l.Node, Methods: []fence.Method{m}}
 		err = d.rehearser.Rehearse(ctx, one, func(seen fence.Sighting) { x.Sighting = seen })
 		if x.Power == fence.PowerUntested && plan.NeedsAnswer(o) {
 			x.Power, x.Reason = fence.PowerAnswers, "" // the disks are all of SBD that depends on the server

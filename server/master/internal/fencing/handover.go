@@ -2,12 +2,14 @@ package fencing
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -21,6 +23,8 @@ const untestedTurn = 3 * time.Minute
 type handovers struct {
 	incarnation uint64
 	count       int
+	// offered is the server that has last failed to take over, or else this one.
+	offered string
 }
 
 // pauseOrHandOver waits after a failed round, and then lets another server make the next one if that may help. A changed
@@ -49,24 +53,27 @@ func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID)
 	stored, _ := f.FenceHandovers.Load(l.Node)
 	before, _ := stored.(handovers)
 	if before.incarnation != l.Incarnation {
-		before.count = 0
+		before = handovers{incarnation: l.Incarnation, offered: f.Server}
 	}
 	if before.count >= maxHandovers {
 		return
 	}
 
-	// Beginning after this server gives each one its turn.
+	// Each server gets its turn, even if one never manages to take over.
 	servers := f.fencersOf(l.Node)
-	next := slices.Index(servers, f.Server) + 1
+	next := slices.Index(servers, before.offered) + 1
 	for _, server := range slices.Concat(servers[next:], servers[:next]) {
 		if !f.mayDoBetter(ctx, server, l) || ctx.Err() != nil {
 			continue
 		}
 		if err := f.Offer(ctx, server); err != nil {
 			log.Warn("fence has failed here, and another lock server cannot take over", "peer", server, "err", err)
+			if !errors.Is(err, replica.ErrTransferRefused) {
+				f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count, server})
+			}
 			continue
 		}
-		f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1})
+		f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1, f.Server})
 		log.Warn("fence has failed here, so the master has handed over", "peer", server)
 		return
 	}

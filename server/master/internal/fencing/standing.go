@@ -18,7 +18,7 @@ const (
 
 // standing is how fit a server is to fence an incarnation.
 type standing struct {
-	// reach is that of the best method. One that waits for an operator, a crash dump or a watchdog fails
+	// reach is that of the best method. One that waits for an operator, a crash dump or a void watchdog fails
 	// on all servers alike, and counts as reachNo.
 	reach reach
 	// tried: a round of this fence has failed on that server since it started.
@@ -34,12 +34,15 @@ func (d *Devices) HasFailed(l member.NodeID) bool {
 	return ok && incarnation == l.Incarnation
 }
 
-// askServer has a server, which may be this one, test the methods of a node now, with read-only actions. It goes before
-// rehearsals, and may take the timeout of an agent for each method.
+// askServer has a server, which may be this one, test the methods of a node now, with read-only actions. It
+// may take the timeout of an agent for each method.
 func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID) standing {
 	s := standing{reach: reachNo}
 	plan, _ := f.Cluster().FencePlan(l.Node)
 	for _, m := range plan.Methods {
+		if m.UsesWatchdog() && !f.watchdogStillProves(l) {
+			continue
+		}
 		method := reachYes
 		for _, step := range rehearsedBy(m) {
 			a, err := f.askOutlet(ctx, server, l, step, true)
@@ -57,7 +60,7 @@ func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID)
 
 func reachOf(step fence.Step, power fence.Power, err error) reach {
 	switch {
-	case onlyWaits(step), step.Kind() == fence.KindWatchdog:
+	case onlyWaits(step):
 		return reachNo
 	case err != nil:
 		return reachUnknown

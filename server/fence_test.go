@@ -129,6 +129,7 @@ func TestS2S7_FailingFenceKeepsLocks(t *testing.T) {
 		}
 		checkWaiting(t, w.status(w.Master()))
 		checkRetained(t, w)
+		admin = w.admin(w.Master()) // each server has tried the fence
 		for _, bad := range []*gulmv1.AcknowledgeFenceRequest{{Node: "n1"}, {Node: "n9", Operator: "eve"}, {Node: "n2", Operator: "eve"}} {
 			if _, err := admin.AcknowledgeFence(ctx, bad); err == nil {
 				t.Errorf("%v was accepted", bad)

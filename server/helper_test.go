@@ -164,12 +164,21 @@ func seeded(t *testing.T, seed uint64, opt gulmtest.ClusterOptions, test func(t 
 		defer w.Close()
 		defer w.closeConns()
 		w.StartAll()
-		w.AwaitMaster(time.Minute)
+		w.awaitFirstConfiguration(w.AwaitMaster(time.Minute))
 		test(t, w)
 		w.Disk.Check(t)
 		if again := w.logs.doubledKeys(); len(again) > 0 {
 			t.Errorf("keys that a log line has twice: %q", again)
 		}
+	})
+}
+
+// awaitFirstConfiguration is needed because the master writes it at the very tick at which AwaitMaster returns, or at the next.
+func (w *world) awaitFirstConfiguration(master string) {
+	w.Await(time.Minute, "the first configuration", func() (written bool) {
+		synctest.Wait()
+		w.view(master, func(s *state.State) { written = s.Configuration().Version > 0 })
+		return written
 	})
 }
 

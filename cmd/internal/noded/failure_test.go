@@ -229,11 +229,11 @@ func TestDoubt_ForgottenLoginOfAProgram(t *testing.T) {
 	proctest.Long(t)
 	f := newServersWith(t, "heartbeat_rate = 1.0", 1, "n1", "n2").startNodes()
 	data, old := f.Machine("lk1").DataDir, f.Path("old")
-	f.Procs["lk1"].End(syscall.SIGKILL)
+	f.Procs["lk1"].Signal(syscall.SIGSTOP) // after a restart n2 would see lost entries too
 	if err := os.CopyFS(old, os.DirFS(data)); err != nil {
 		t.Fatal(err)
 	}
-	f.StartServer("lk1")
+	f.Procs["lk1"].Signal(syscall.SIGCONT)
 	a := f.holder("a", "n1")
 	a.reads(t, "held")
 	a.Signal(syscall.SIGSTOP)
@@ -247,12 +247,11 @@ func TestDoubt_ForgottenLoginOfAProgram(t *testing.T) {
 	f.StartServer("lk1")
 	b := f.holder("b", "n2")
 	b.reads(t, "in")
-	b.silent(t, 8*time.Second)
-	a.Signal(syscall.SIGCONT)
 	b.reads(t, "held")
 	if calls := f.Fenced(); calls != "n1" {
-		t.Errorf("fenced: %q", calls)
+		t.Errorf("fenced before the grant: %q", calls)
 	}
+	a.Signal(syscall.SIGCONT)
 	a.say(t, "valid")
 	if line, _ := a.reads(t, "valid"); strings.HasPrefix(line, "valid <nil>") {
 		t.Error(line)

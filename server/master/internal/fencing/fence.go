@@ -64,7 +64,7 @@ func (f *Fencing) fenceNode(ctx, agents context.Context, l member.NodeID) {
 
 		pause := f.fencePause(round)
 		log.Error("node is not fenced, its locks stay retained", "attempt", round+1, "dur", pause, "err", err)
-		f.pauseOrHandOver(ctx, log, l, pause, cluster)
+		f.pauseOrHandOver(ctx, log, l, round, cluster)
 	}
 }
 

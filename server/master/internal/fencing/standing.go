@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"context"
+	"time"
 
 	"lock_gulmd/fence"
 	"lock_gulmd/server/member"
@@ -34,9 +35,9 @@ func (d *Devices) HasFailed(l member.NodeID) bool {
 	return ok && incarnation == l.Incarnation
 }
 
-// askServer has a server, which may be this one, test the methods of a node now, with read-only actions. It
-// may take the timeout of an agent for each method.
-func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID) standing {
+// askServer has a server, which may be this one, test the methods of a node now, with read-only actions. An
+// outlet that does not answer within limit counts as unreachable.
+func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID, limit time.Duration) standing {
 	s := standing{reach: reachNo}
 	plan, _ := f.Cluster().FencePlan(l.Node)
 	for _, m := range plan.Methods {
@@ -45,7 +46,7 @@ func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID)
 		}
 		method := reachYes
 		for _, step := range rehearsedBy(m) {
-			a, err := f.askOutlet(ctx, server, l, step, true)
+			a, err := f.askOutletWithin(ctx, server, l, step, limit)
 			s.tried = s.tried || a.Tried
 			if method = min(method, reachOf(step, a.Power, err)); method == reachNo {
 				break
@@ -56,6 +57,17 @@ func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID)
 		}
 	}
 	return s
+}
+
+func (f *Fencing) askOutletWithin(ctx context.Context, server string, l member.NodeID, step fence.Step, limit time.Duration) (Answer, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout := time.AfterFunc(limit, cancel)
+	a, err := f.askOutlet(ctx, server, l, step, true)
+	if inTime := timeout.Stop(); !inTime {
+		return Answer{Sighting: fence.Sighting{Power: fence.PowerNone}}, nil
+	}
+	return a, err
 }
 
 func reachOf(step fence.Step, power fence.Power, err error) reach {

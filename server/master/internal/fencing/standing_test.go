@@ -20,7 +20,7 @@ func TestStanding_OfAMethodWithAWatchdog(t *testing.T) {
 			})
 			r.Must(err)
 			r.Config = config
-			r.Want("reach", r.askServer(r.Ctx, r.Fencing.Server, rigtest.N1).reach, want)
+			r.Want("reach", r.askServer(r.Ctx, r.Fencing.Server, rigtest.N1, maxTestLimit).reach, want)
 		})
 	}
 }

@@ -174,12 +174,15 @@ func seeded(t *testing.T, seed uint64, opt gulmtest.ClusterOptions, test func(t 
 }
 
 // awaitFirstConfiguration is needed because the master writes it at the very tick at which AwaitMaster returns, or at the next.
+// Some tests have a configuration that cannot be written.
 func (w *world) awaitFirstConfiguration(master string) {
-	w.Await(time.Minute, "the first configuration", func() (written bool) {
+	synctest.Wait()
+	written := false
+	w.view(master, func(s *state.State) { written = s.Configuration().Version > 0 })
+	if !written {
+		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
-		w.view(master, func(s *state.State) { written = s.Configuration().Version > 0 })
-		return written
-	})
+	}
 }
 
 func (w *world) closeConns() {

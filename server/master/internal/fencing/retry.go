@@ -2,7 +2,6 @@ package fencing
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"lock_gulmd/ccs"
@@ -30,15 +29,5 @@ func (f *Fencing) pauseFence(ctx context.Context, d time.Duration, before *ccs.C
 
 // whileConfigured returns a context that ends when the configuration differs from the given one, and the function that releases it.
 func (f *Fencing) whileConfigured(ctx context.Context, c *ccs.Config) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		defer cancel()
-		for f.Cluster() == c {
-			if !timing.Sleep(ctx, configurationCheck) {
-				return
-			}
-		}
-	})
-	return ctx, func() { cancel(); watching.Wait() }
+	return whileTrue(ctx, configurationCheck, context.Canceled, func() bool { return f.Cluster() == c })
 }

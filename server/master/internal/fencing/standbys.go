@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 )
 
@@ -144,18 +142,5 @@ func rehearsedBy(m fence.Method) []fence.Step {
 
 // whileInContact returns a context that ends when inContact is false, and the function that releases it.
 func whileInContact(ctx context.Context, inContact func() bool) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	check := func() {
-		if !inContact() {
-			cancel(errNoContact)
-		}
-	}
-	check()
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for timing.Sleep(ctx, contactCheck) {
-			check()
-		}
-	})
-	return ctx, func() { cancel(nil); wg.Wait() }
+	return whileTrue(ctx, contactCheck, errNoContact, inContact)
 }

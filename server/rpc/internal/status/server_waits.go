@@ -46,12 +46,14 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	out = append(out, waitForSpace(s)...)
 	out = append(out, m.slowness.waits(m.cfg.Replica.Latencies(), timing.LatencyLimit(m.cfg.Cluster().Expiry()))...)
 	hearsay := map[*gulmv1.Wait]bool{}
-	// The server that most others cannot reach comes first. It is probably at fault, also for the connections that it cannot open.
-	byBlame := func(a, b replica.PeerStatus) int {
-		return len(m.cfg.Replica.CutOff(b.Name)) - len(m.cfg.Replica.CutOff(a.Name))
+	cutOff := map[string][]string{}
+	for _, p := range s.Peers {
+		cutOff[p.Name] = m.cfg.Replica.CutOff(p.Name)
 	}
+	// The server that most others cannot reach comes first. It is probably at fault, also for the connections that it cannot open.
+	byBlame := func(a, b replica.PeerStatus) int { return len(cutOff[b.Name]) - len(cutOff[a.Name]) }
 	for _, p := range slices.SortedStableFunc(slices.Values(s.Peers), byBlame) {
-		if from := m.cfg.Replica.CutOff(p.Name); len(from) > 0 {
+		if from := cutOff[p.Name]; len(from) > 0 {
 			text := fmt.Sprintf("the client port or the Raft port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
 			w := serverWait(diagnosis.KindClientPort, p.Name, text)
 			hearsay[w] = !p.Self && !slices.Contains(from, s.Server)

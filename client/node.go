@@ -235,14 +235,14 @@ func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.Logi
 func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	if n.cfg.local {
 		return &gulmv1.LoginRequest{
-			LoginId: n.loginID, Process: n.cfg.Process, Locked: n.cfg.Locked,
+			LoginId: n.loginID, Process: n.cfg.Process, Locked: n.cfg.Locked, Job: n.cfg.job,
 			Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(n.cfg.OnEnd), LeaseMs: n.cfg.Lease.Milliseconds()},
 		}
 	}
 	return &gulmv1.LoginRequest{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, BootId: n.cfg.BootID, LoginId: n.loginID, Process: n.cfg.Process,
 		Unimportant: n.cfg.Unimportant, Locked: n.cfg.Locked, Container: n.cfg.Container != nil && *n.cfg.Container,
-		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver, WatchdogUse: n.guard.FirstUse(),
+		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver, WatchdogUse: n.guard.FirstUse(), Job: n.cfg.job,
 	}
 }
 

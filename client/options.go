@@ -151,6 +151,8 @@ type Config struct {
 	explicit timing.Retry
 	// local: the node daemon at Servers[0] logs this process in.
 	local bool
+	// job is set for the session of RunLocked.
+	job gulmv1.JobWait
 	// simulated: the program has set BootID, so it does not stand for the machine on which it runs.
 	simulated bool
 	// replaceable: the next process on this machine may log this one out after it has ended.

@@ -80,6 +80,10 @@ func RunLocked(ctx context.Context, name string, job func(ctx context.Context) e
 	for _, option := range options {
 		option(&r)
 	}
+	r.config.job = gulmv1.JobWait_JOB_WAIT_LIMITED
+	if r.wait < 0 {
+		r.config.job = gulmv1.JobWait_JOB_WAIT_UNLIMITED
+	}
 	if held := LockFrom(ctx); held != nil && held.name == name && held.space.name == r.lockspace && held.Mode().conflicts(r.mode) {
 		return held.wrap("lock", gulmerr.New(ErrDeadlock, "the requesting job already holds it"))
 	}

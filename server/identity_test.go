@@ -221,6 +221,7 @@ var allowed = map[string][]role{
 	"/gulm.v1.CoreService/Locate":            {asNode, asServer, asAdmin, asObserver},
 	"/gulm.v1.CoreService/Login":             {asNode},
 	"/gulm.v1.CoreService/Logout":            {asNode},
+	"/gulm.v1.CoreService/ReportKill":        {asNode},
 	"/gulm.v1.CoreService/Nodes":             {asNode, asServer, asAdmin, asObserver},
 	"/gulm.v1.CoreService/Watch":             {asNode, asServer, asAdmin, asObserver},
 	"/gulm.v1.AdminService/Status":           {asNode, asServer, asAdmin, asObserver},

@@ -33,6 +33,7 @@ var mayCall = map[string]string{
 	"CoreService/Locate":                    everyone,
 	"CoreService/Login":                     "node/n1 node/web node/removed",
 	"CoreService/Logout":                    "node/n1 node/web node/removed",
+	"CoreService/ReportKill":                "node/n1 node/web node/removed",
 	"CoreService/Nodes":                     everyone,
 	"CoreService/Watch":                     everyone,
 	"AdminService/Status":                   everyone,
@@ -131,7 +132,7 @@ func TestAccess_EveryMethodAndRole(t *testing.T) {
 }
 
 // nodeCalls may be forwarded.
-var nodeCalls = []string{"LockService/Session", "CoreService/Login", "CoreService/Logout", "CoreService/Nodes", "CoreService/Watch"}
+var nodeCalls = []string{"LockService/Session", "CoreService/Login", "CoreService/Logout", "CoreService/ReportKill", "CoreService/Nodes", "CoreService/Watch"}
 
 func TestAccess_OnlyServersSpeakForNodes(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {

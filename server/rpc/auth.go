@@ -25,6 +25,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.CoreService_Locate_FullMethodName:            identity.Any,
 	gulmv1.CoreService_Login_FullMethodName:             identity.Node,
 	gulmv1.CoreService_Logout_FullMethodName:            identity.Node,
+	gulmv1.CoreService_ReportKill_FullMethodName:        identity.Node,
 	gulmv1.CoreService_Nodes_FullMethodName:             identity.Any,
 	gulmv1.CoreService_Watch_FullMethodName:             identity.Any,
 	gulmv1.AdminService_Status_FullMethodName:           identity.Any,

@@ -15,11 +15,12 @@ import (
 
 // forwardable has the calls that a standby forwards to the master for nodes that do not reach it.
 var forwardable = map[string]bool{
-	gulmv1.LockService_Session_FullMethodName: true,
-	gulmv1.CoreService_Login_FullMethodName:   true,
-	gulmv1.CoreService_Logout_FullMethodName:  true,
-	gulmv1.CoreService_Nodes_FullMethodName:   true,
-	gulmv1.CoreService_Watch_FullMethodName:   true,
+	gulmv1.LockService_Session_FullMethodName:    true,
+	gulmv1.CoreService_Login_FullMethodName:      true,
+	gulmv1.CoreService_Logout_FullMethodName:     true,
+	gulmv1.CoreService_ReportKill_FullMethodName: true,
+	gulmv1.CoreService_Nodes_FullMethodName:      true,
+	gulmv1.CoreService_Watch_FullMethodName:      true,
 }
 
 type originKey struct{}

@@ -192,7 +192,7 @@ func (f *forwarder) login(ctx context.Context, r *record) (reply *gulmv1.LoginRe
 		return nil, err
 	}
 	req := f.node.ProgramLogin(&gulmv1.LoginRequest{
-		LoginId: id, Process: r.Name, Program: &gulmv1.Program{
+		LoginId: id, Process: r.Name, Job: r.Job, Program: &gulmv1.Program{
 			Pid: uint32(r.PID), User: userName(r.UID), OnEnd: gulmv1.ProgramEnd(r.OnEnd), Lockspaces: r.Lockspaces,
 		},
 	})

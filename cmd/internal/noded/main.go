@@ -322,6 +322,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	var running sync.WaitGroup
 	running.Go(d.forwarder.followMaster)
 	running.Go(func() { d.forwarder.showStopped(d.programs.ctx) })
+	running.Go(func() { d.programs.killed.deliver(d.programs.ctx, d.forwarder.sendKill) })
 
 	sockets := d.listen(&running)
 	running.Go(func() {
@@ -342,6 +343,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	if err != nil {
 		d.stop = stopForRestart // systemd starts it again
 	}
+	d.sendLastKills()
 	err = errors.Join(err, d.end())
 	running.Wait()
 	d.forwarder.calls.Close()

@@ -46,6 +46,8 @@ type record struct {
 	Started uint64            `json:"started"`
 	Name    string            `json:"name"`
 	OnEnd   client.ProgramEnd `json:"on_end"`
+	// Job is as in its login.
+	Job gulmv1.JobWait `json:"job,omitempty"`
 	// Lockspaces are the only ones that it may join; none for all.
 	Lockspaces []string `json:"lockspaces,omitempty"`
 	// Daemon is the session of the node daemon on which this one depends. Lease has the silences of it
@@ -114,6 +116,7 @@ type programs struct {
 	kernel  kernel
 	log     *slog.Logger
 	jobs    *jobtree.Registry
+	killed  *killReports
 	// noCgroup says why no job gets a cgroup, "" if they do.
 	noCgroup string
 	// serversHold: the lock servers keep the minimum holds of finished jobs, as in a leases-only cluster. It is set before restore.
@@ -137,6 +140,7 @@ func newPrograms(dir string, s servers, k kernel, log *slog.Logger) (*programs, 
 			return nil, err
 		}
 	}
+	p.killed = openKillReports(dir, log)
 	if err := p.load(); err != nil {
 		return nil, err
 	}
@@ -195,6 +199,7 @@ func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession)
 	}
 	r := newRecord()
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.pid, c.uid, c.started, req.GetProcess()
+	r.Job = req.GetJob()
 	r.OnEnd, r.Lockspaces = client.ProgramEnd(req.GetProgram().GetOnEnd()), c.socket.lockspaces
 	r.Daemon, r.Lease = daemon.number, newLeaseDeadlines(time.Duration(req.GetProgram().GetLeaseMs())*time.Millisecond, daemon.expiry)
 	err := p.save(r)

@@ -24,6 +24,58 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// JobWait says how long a job would wait for its lock.
+type JobWait int32
+
+const (
+	JobWait_JOB_WAIT_UNSPECIFIED JobWait = 0
+	// It gives up after some time or at once, as a cron job does. If it hangs, later runs are skipped.
+	JobWait_JOB_WAIT_LIMITED JobWait = 1
+	// It waits for any time, as the standby of a service does.
+	JobWait_JOB_WAIT_UNLIMITED JobWait = 2
+)
+
+// Enum value maps for JobWait.
+var (
+	JobWait_name = map[int32]string{
+		0: "JOB_WAIT_UNSPECIFIED",
+		1: "JOB_WAIT_LIMITED",
+		2: "JOB_WAIT_UNLIMITED",
+	}
+	JobWait_value = map[string]int32{
+		"JOB_WAIT_UNSPECIFIED": 0,
+		"JOB_WAIT_LIMITED":     1,
+		"JOB_WAIT_UNLIMITED":   2,
+	}
+)
+
+func (x JobWait) Enum() *JobWait {
+	p := new(JobWait)
+	*p = x
+	return p
+}
+
+func (x JobWait) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (JobWait) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_core_proto_enumTypes[0].Descriptor()
+}
+
+func (JobWait) Type() protoreflect.EnumType {
+	return &file_gulm_v1_core_proto_enumTypes[0]
+}
+
+func (x JobWait) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use JobWait.Descriptor instead.
+func (JobWait) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{0}
+}
+
 // WatchdogUse says what a login means for the watchdog that the servers know.
 type WatchdogUse int32
 
@@ -79,11 +131,11 @@ func (x WatchdogUse) String() string {
 }
 
 func (WatchdogUse) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[0].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[1].Descriptor()
 }
 
 func (WatchdogUse) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[0]
+	return &file_gulm_v1_core_proto_enumTypes[1]
 }
 
 func (x WatchdogUse) Number() protoreflect.EnumNumber {
@@ -92,7 +144,7 @@ func (x WatchdogUse) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchdogUse.Descriptor instead.
 func (WatchdogUse) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{0}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{1}
 }
 
 // ProgramEnd says what the end of a program means for its locks.
@@ -133,11 +185,11 @@ func (x ProgramEnd) String() string {
 }
 
 func (ProgramEnd) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[1].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
 }
 
 func (ProgramEnd) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[1]
+	return &file_gulm_v1_core_proto_enumTypes[2]
 }
 
 func (x ProgramEnd) Number() protoreflect.EnumNumber {
@@ -146,7 +198,79 @@ func (x ProgramEnd) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ProgramEnd.Descriptor instead.
 func (ProgramEnd) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{1}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
+}
+
+// KillReason says why a job was killed.
+type KillReason int32
+
+const (
+	KillReason_KILL_REASON_UNSPECIFIED KillReason = 0
+	// Its lease was about to end.
+	KillReason_KILL_REASON_LEASE KillReason = 1
+	// The session of its node had ended.
+	KillReason_KILL_REASON_SESSION_OVER KillReason = 2
+	// It had reached its maximum run time.
+	KillReason_KILL_REASON_MAX_TIME KillReason = 3
+	// It still ran at the end of the machine's shutdown.
+	KillReason_KILL_REASON_SHUTDOWN KillReason = 4
+	// No node daemon was left to supervise its lease.
+	KillReason_KILL_REASON_NO_DAEMON KillReason = 5
+	// The node daemon's record of it was damaged.
+	KillReason_KILL_REASON_DAMAGED_RECORD KillReason = 6
+	// The client library ended it because its lock was in doubt.
+	KillReason_KILL_REASON_LOCK_IN_DOUBT KillReason = 7
+)
+
+// Enum value maps for KillReason.
+var (
+	KillReason_name = map[int32]string{
+		0: "KILL_REASON_UNSPECIFIED",
+		1: "KILL_REASON_LEASE",
+		2: "KILL_REASON_SESSION_OVER",
+		3: "KILL_REASON_MAX_TIME",
+		4: "KILL_REASON_SHUTDOWN",
+		5: "KILL_REASON_NO_DAEMON",
+		6: "KILL_REASON_DAMAGED_RECORD",
+		7: "KILL_REASON_LOCK_IN_DOUBT",
+	}
+	KillReason_value = map[string]int32{
+		"KILL_REASON_UNSPECIFIED":    0,
+		"KILL_REASON_LEASE":          1,
+		"KILL_REASON_SESSION_OVER":   2,
+		"KILL_REASON_MAX_TIME":       3,
+		"KILL_REASON_SHUTDOWN":       4,
+		"KILL_REASON_NO_DAEMON":      5,
+		"KILL_REASON_DAMAGED_RECORD": 6,
+		"KILL_REASON_LOCK_IN_DOUBT":  7,
+	}
+)
+
+func (x KillReason) Enum() *KillReason {
+	p := new(KillReason)
+	*p = x
+	return p
+}
+
+func (x KillReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (KillReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
+}
+
+func (KillReason) Type() protoreflect.EnumType {
+	return &file_gulm_v1_core_proto_enumTypes[3]
+}
+
+func (x KillReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use KillReason.Descriptor instead.
+func (KillReason) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
 }
 
 // WatchdogState says what a node's watchdog does if the node is cut off.
@@ -190,11 +314,11 @@ func (x WatchdogState) String() string {
 }
 
 func (WatchdogState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[2].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[4].Descriptor()
 }
 
 func (WatchdogState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[2]
+	return &file_gulm_v1_core_proto_enumTypes[4]
 }
 
 func (x WatchdogState) Number() protoreflect.EnumNumber {
@@ -203,7 +327,7 @@ func (x WatchdogState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchdogState.Descriptor instead.
 func (WatchdogState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
 }
 
 // How a node daemon, or an application with its own login, last left a node. Recorded from level 3.
@@ -242,11 +366,11 @@ func (x Departure) String() string {
 }
 
 func (Departure) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[5].Descriptor()
 }
 
 func (Departure) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[3]
+	return &file_gulm_v1_core_proto_enumTypes[5]
 }
 
 func (x Departure) Number() protoreflect.EnumNumber {
@@ -255,7 +379,7 @@ func (x Departure) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Departure.Descriptor instead.
 func (Departure) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{5}
 }
 
 type FenceState int32
@@ -298,11 +422,11 @@ func (x FenceState) String() string {
 }
 
 func (FenceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[4].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[6].Descriptor()
 }
 
 func (FenceState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[4]
+	return &file_gulm_v1_core_proto_enumTypes[6]
 }
 
 func (x FenceState) Number() protoreflect.EnumNumber {
@@ -311,7 +435,7 @@ func (x FenceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FenceState.Descriptor instead.
 func (FenceState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{6}
 }
 
 type LocateRequest struct {
@@ -519,8 +643,10 @@ type LoginRequest struct {
 	// The process goes on with the session of one that has ended. The servers ignore requests of that one which
 	// they have not applied yet, and end those for byte ranges that wait. Attached.applied says where the
 	// numbers go on.
-	TakesOver     bool         `protobuf:"varint,26,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"`
-	Machine       *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
+	TakesOver bool         `protobuf:"varint,26,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"`
+	Machine   *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
+	// Set if the session runs one job under the first lock that it requests. For monitoring only; ignored below level 4.
+	Job           JobWait `protobuf:"varint,190,opt,name=job,proto3,enum=gulm.v1.JobWait" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +791,13 @@ func (x *LoginRequest) GetMachine() *MachineSeen {
 		return x.Machine
 	}
 	return nil
+}
+
+func (x *LoginRequest) GetJob() JobWait {
+	if x != nil {
+		return x.Job
+	}
+	return JobWait_JOB_WAIT_UNSPECIFIED
 }
 
 // KnownWatchdog is what the servers have recorded of a session's watchdog.
@@ -1148,6 +1281,146 @@ func (x *LogoutReply) GetPosition() *LogPosition {
 	return nil
 }
 
+type ReportKillRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The present session of the node daemon. The job may have belonged to an earlier one.
+	Session uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	LoginId []byte `protobuf:"bytes,2,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
+	// Identifies the job on its node. A repeated report has no effect while the servers keep the event of the first.
+	Id uint64 `protobuf:"fixed64,3,opt,name=id,proto3" json:"id,omitempty"`
+	// These three are empty if they are unknown, and are cut if they are too long.
+	Lockspace []byte     `protobuf:"bytes,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Lock      []byte     `protobuf:"bytes,5,opt,name=lock,proto3" json:"lock,omitempty"`
+	Process   string     `protobuf:"bytes,6,opt,name=process,proto3" json:"process,omitempty"`
+	Reason    KillReason `protobuf:"varint,7,opt,name=reason,proto3,enum=gulm.v1.KillReason" json:"reason,omitempty"`
+	// How long ago the job was killed, milliseconds.
+	AgeMs         int64 `protobuf:"varint,8,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportKillRequest) Reset() {
+	*x = ReportKillRequest{}
+	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportKillRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportKillRequest) ProtoMessage() {}
+
+func (x *ReportKillRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportKillRequest.ProtoReflect.Descriptor instead.
+func (*ReportKillRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ReportKillRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *ReportKillRequest) GetLoginId() []byte {
+	if x != nil {
+		return x.LoginId
+	}
+	return nil
+}
+
+func (x *ReportKillRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReportKillRequest) GetLockspace() []byte {
+	if x != nil {
+		return x.Lockspace
+	}
+	return nil
+}
+
+func (x *ReportKillRequest) GetLock() []byte {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *ReportKillRequest) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
+}
+
+func (x *ReportKillRequest) GetReason() KillReason {
+	if x != nil {
+		return x.Reason
+	}
+	return KillReason_KILL_REASON_UNSPECIFIED
+}
+
+func (x *ReportKillRequest) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+type ReportKillReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportKillReply) Reset() {
+	*x = ReportKillReply{}
+	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportKillReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportKillReply) ProtoMessage() {}
+
+func (x *ReportKillReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportKillReply.ProtoReflect.Descriptor instead.
+func (*ReportKillReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{9}
+}
+
 type NodesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, only nodes with a session that has joined the lockspace of this name.
@@ -1164,7 +1437,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	mi := &file_gulm_v1_core_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1449,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	mi := &file_gulm_v1_core_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1462,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodesRequest) GetLockspace() []byte {
@@ -1233,7 +1506,7 @@ type NodesReply struct {
 
 func (x *NodesReply) Reset() {
 	*x = NodesReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	mi := &file_gulm_v1_core_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1518,7 @@ func (x *NodesReply) String() string {
 func (*NodesReply) ProtoMessage() {}
 
 func (x *NodesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	mi := &file_gulm_v1_core_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1531,7 @@ func (x *NodesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesReply.ProtoReflect.Descriptor instead.
 func (*NodesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NodesReply) GetNodes() []*Node {
@@ -1347,7 +1620,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_gulm_v1_core_proto_msgTypes[10]
+	mi := &file_gulm_v1_core_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1632,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[10]
+	mi := &file_gulm_v1_core_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1645,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Node) GetName() string {
@@ -1589,7 +1862,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_gulm_v1_core_proto_msgTypes[11]
+	mi := &file_gulm_v1_core_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1874,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[11]
+	mi := &file_gulm_v1_core_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1887,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Lease) GetLockspace() string {
@@ -1682,7 +1955,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_gulm_v1_core_proto_msgTypes[12]
+	mi := &file_gulm_v1_core_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1967,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[12]
+	mi := &file_gulm_v1_core_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1980,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Session) GetSession() uint64 {
@@ -1857,7 +2130,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_gulm_v1_core_proto_msgTypes[13]
+	mi := &file_gulm_v1_core_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +2142,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[13]
+	mi := &file_gulm_v1_core_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2155,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Fence) GetNode() string {
@@ -1989,7 +2262,7 @@ type FenceAttempt struct {
 
 func (x *FenceAttempt) Reset() {
 	*x = FenceAttempt{}
-	mi := &file_gulm_v1_core_proto_msgTypes[14]
+	mi := &file_gulm_v1_core_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2274,7 @@ func (x *FenceAttempt) String() string {
 func (*FenceAttempt) ProtoMessage() {}
 
 func (x *FenceAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[14]
+	mi := &file_gulm_v1_core_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2287,7 @@ func (x *FenceAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceAttempt.ProtoReflect.Descriptor instead.
 func (*FenceAttempt) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FenceAttempt) GetMethod() string {
@@ -2088,7 +2361,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[15]
+	mi := &file_gulm_v1_core_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2373,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[15]
+	mi := &file_gulm_v1_core_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2386,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{17}
 }
 
 type WatchReply struct {
@@ -2130,7 +2403,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[16]
+	mi := &file_gulm_v1_core_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2415,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[16]
+	mi := &file_gulm_v1_core_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2428,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchReply) GetNode() *Node {
@@ -2196,7 +2469,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\x9a\x04\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xbf\x04\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2215,7 +2488,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\aprogram\x18\x19 \x01(\v2\x10.gulm.v1.ProgramR\aprogram\x12\x1d\n" +
 	"\n" +
 	"takes_over\x18\x1a \x01(\bR\ttakesOver\x12/\n" +
-	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"x\n" +
+	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12#\n" +
+	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\"x\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
@@ -2263,7 +2537,17 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\x121\n" +
-	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"w\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xe8\x01\n" +
+	"\x11ReportKillRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
+	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\x12\x1c\n" +
+	"\tlockspace\x18\x04 \x01(\fR\tlockspace\x12\x12\n" +
+	"\x04lock\x18\x05 \x01(\fR\x04lock\x12\x18\n" +
+	"\aprocess\x18\x06 \x01(\tR\aprocess\x12+\n" +
+	"\x06reason\x18\a \x01(\x0e2\x13.gulm.v1.KillReasonR\x06reason\x12\x15\n" +
+	"\x06age_ms\x18\b \x01(\x03R\x05ageMs\"\x11\n" +
+	"\x0fReportKillReply\"w\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
 	"\bfence_of\x18\x02 \x01(\tR\afenceOf\x12\x1a\n" +
@@ -2363,7 +2647,11 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"WatchReply\x12!\n" +
 	"\x04node\x18\x01 \x01(\v2\r.gulm.v1.NodeR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06listed\x18\x03 \x01(\bR\x06listed*\xc0\x01\n" +
+	"\x06listed\x18\x03 \x01(\bR\x06listed*Q\n" +
+	"\aJobWait\x12\x18\n" +
+	"\x14JOB_WAIT_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10JOB_WAIT_LIMITED\x10\x01\x12\x16\n" +
+	"\x12JOB_WAIT_UNLIMITED\x10\x02*\xc0\x01\n" +
 	"\vWatchdogUse\x12\x16\n" +
 	"\x12WATCHDOG_USE_RAISE\x10\x00\x12\x15\n" +
 	"\x11WATCHDOG_USE_KEEP\x10\x01\x12\x17\n" +
@@ -2376,7 +2664,17 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
 	"\x10PROGRAM_END_KEEP\x10\x01\x12\x15\n" +
-	"\x11PROGRAM_END_FENCE\x10\x02*\x80\x01\n" +
+	"\x11PROGRAM_END_FENCE\x10\x02*\xec\x01\n" +
+	"\n" +
+	"KillReason\x12\x1b\n" +
+	"\x17KILL_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11KILL_REASON_LEASE\x10\x01\x12\x1c\n" +
+	"\x18KILL_REASON_SESSION_OVER\x10\x02\x12\x18\n" +
+	"\x14KILL_REASON_MAX_TIME\x10\x03\x12\x18\n" +
+	"\x14KILL_REASON_SHUTDOWN\x10\x04\x12\x19\n" +
+	"\x15KILL_REASON_NO_DAEMON\x10\x05\x12\x1e\n" +
+	"\x1aKILL_REASON_DAMAGED_RECORD\x10\x06\x12\x1d\n" +
+	"\x19KILL_REASON_LOCK_IN_DOUBT\x10\a*\x80\x01\n" +
 	"\rWatchdogState\x12\x17\n" +
 	"\x13WATCHDOG_STATE_NONE\x10\x00\x12\x18\n" +
 	"\x14WATCHDOG_STATE_ARMED\x10\x01\x12\x1e\n" +
@@ -2392,13 +2690,15 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x12FENCE_STATE_WANTED\x10\x01\x12\x19\n" +
 	"\x15FENCE_STATE_SUCCEEDED\x10\x02\x12\x1c\n" +
 	"\x18FENCE_STATE_ACKNOWLEDGED\x10\x03\x12\x1b\n" +
-	"\x17FENCE_STATE_LEASE_ENDED\x10\x042\x9e\x02\n" +
+	"\x17FENCE_STATE_LEASE_ENDED\x10\x042\xe2\x02\n" +
 	"\vCoreService\x126\n" +
 	"\x06Locate\x12\x16.gulm.v1.LocateRequest\x1a\x14.gulm.v1.LocateReply\x123\n" +
 	"\x05Login\x12\x15.gulm.v1.LoginRequest\x1a\x13.gulm.v1.LoginReply\x126\n" +
 	"\x06Logout\x12\x16.gulm.v1.LogoutRequest\x1a\x14.gulm.v1.LogoutReply\x123\n" +
 	"\x05Nodes\x12\x15.gulm.v1.NodesRequest\x1a\x13.gulm.v1.NodesReply\x125\n" +
-	"\x05Watch\x12\x15.gulm.v1.WatchRequest\x1a\x13.gulm.v1.WatchReply0\x01B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
+	"\x05Watch\x12\x15.gulm.v1.WatchRequest\x1a\x13.gulm.v1.WatchReply0\x01\x12B\n" +
+	"\n" +
+	"ReportKill\x12\x1a.gulm.v1.ReportKillRequest\x1a\x18.gulm.v1.ReportKillReplyB!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
 var (
 	file_gulm_v1_core_proto_rawDescOnce sync.Once
@@ -2412,81 +2712,89 @@ func file_gulm_v1_core_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_core_proto_rawDescData
 }
 
-var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_gulm_v1_core_proto_goTypes = []any{
-	(WatchdogUse)(0),      // 0: gulm.v1.WatchdogUse
-	(ProgramEnd)(0),       // 1: gulm.v1.ProgramEnd
-	(WatchdogState)(0),    // 2: gulm.v1.WatchdogState
-	(Departure)(0),        // 3: gulm.v1.Departure
-	(FenceState)(0),       // 4: gulm.v1.FenceState
-	(*LocateRequest)(nil), // 5: gulm.v1.LocateRequest
-	(*LocateReply)(nil),   // 6: gulm.v1.LocateReply
-	(*LoginRequest)(nil),  // 7: gulm.v1.LoginRequest
-	(*KnownWatchdog)(nil), // 8: gulm.v1.KnownWatchdog
-	(*Program)(nil),       // 9: gulm.v1.Program
-	(*LoginReply)(nil),    // 10: gulm.v1.LoginReply
-	(*LogoutRequest)(nil), // 11: gulm.v1.LogoutRequest
-	(*LogoutReply)(nil),   // 12: gulm.v1.LogoutReply
-	(*NodesRequest)(nil),  // 13: gulm.v1.NodesRequest
-	(*NodesReply)(nil),    // 14: gulm.v1.NodesReply
-	(*Node)(nil),          // 15: gulm.v1.Node
-	(*Lease)(nil),         // 16: gulm.v1.Lease
-	(*Session)(nil),       // 17: gulm.v1.Session
-	(*Fence)(nil),         // 18: gulm.v1.Fence
-	(*FenceAttempt)(nil),  // 19: gulm.v1.FenceAttempt
-	(*WatchRequest)(nil),  // 20: gulm.v1.WatchRequest
-	(*WatchReply)(nil),    // 21: gulm.v1.WatchReply
-	(ServerRole)(0),       // 22: gulm.v1.ServerRole
-	(*ServerAddress)(nil), // 23: gulm.v1.ServerAddress
-	(*MachineSeen)(nil),   // 24: gulm.v1.MachineSeen
-	(*LogPosition)(nil),   // 25: gulm.v1.LogPosition
-	(NodeState)(0),        // 26: gulm.v1.NodeState
-	(*ProbeTrouble)(nil),  // 27: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),       // 28: gulm.v1.Keepers
+	(JobWait)(0),              // 0: gulm.v1.JobWait
+	(WatchdogUse)(0),          // 1: gulm.v1.WatchdogUse
+	(ProgramEnd)(0),           // 2: gulm.v1.ProgramEnd
+	(KillReason)(0),           // 3: gulm.v1.KillReason
+	(WatchdogState)(0),        // 4: gulm.v1.WatchdogState
+	(Departure)(0),            // 5: gulm.v1.Departure
+	(FenceState)(0),           // 6: gulm.v1.FenceState
+	(*LocateRequest)(nil),     // 7: gulm.v1.LocateRequest
+	(*LocateReply)(nil),       // 8: gulm.v1.LocateReply
+	(*LoginRequest)(nil),      // 9: gulm.v1.LoginRequest
+	(*KnownWatchdog)(nil),     // 10: gulm.v1.KnownWatchdog
+	(*Program)(nil),           // 11: gulm.v1.Program
+	(*LoginReply)(nil),        // 12: gulm.v1.LoginReply
+	(*LogoutRequest)(nil),     // 13: gulm.v1.LogoutRequest
+	(*LogoutReply)(nil),       // 14: gulm.v1.LogoutReply
+	(*ReportKillRequest)(nil), // 15: gulm.v1.ReportKillRequest
+	(*ReportKillReply)(nil),   // 16: gulm.v1.ReportKillReply
+	(*NodesRequest)(nil),      // 17: gulm.v1.NodesRequest
+	(*NodesReply)(nil),        // 18: gulm.v1.NodesReply
+	(*Node)(nil),              // 19: gulm.v1.Node
+	(*Lease)(nil),             // 20: gulm.v1.Lease
+	(*Session)(nil),           // 21: gulm.v1.Session
+	(*Fence)(nil),             // 22: gulm.v1.Fence
+	(*FenceAttempt)(nil),      // 23: gulm.v1.FenceAttempt
+	(*WatchRequest)(nil),      // 24: gulm.v1.WatchRequest
+	(*WatchReply)(nil),        // 25: gulm.v1.WatchReply
+	(ServerRole)(0),           // 26: gulm.v1.ServerRole
+	(*ServerAddress)(nil),     // 27: gulm.v1.ServerAddress
+	(*MachineSeen)(nil),       // 28: gulm.v1.MachineSeen
+	(*LogPosition)(nil),       // 29: gulm.v1.LogPosition
+	(NodeState)(0),            // 30: gulm.v1.NodeState
+	(*ProbeTrouble)(nil),      // 31: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),           // 32: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
-	22, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
-	23, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
-	23, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
-	9,  // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
-	24, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
-	0,  // 6: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
-	1,  // 7: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	23, // 8: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	8,  // 9: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	25, // 10: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
-	24, // 11: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
-	25, // 12: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
-	15, // 13: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	26, // 14: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	17, // 15: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	18, // 16: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	16, // 17: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	3,  // 18: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
-	2,  // 19: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
-	27, // 20: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	9,  // 21: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	28, // 22: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	4,  // 23: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	19, // 24: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	15, // 25: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	5,  // 26: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	7,  // 27: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	11, // 28: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	13, // 29: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	20, // 30: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	6,  // 31: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	10, // 32: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	12, // 33: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	14, // 34: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	21, // 35: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	31, // [31:36] is the sub-list for method output_type
-	26, // [26:31] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	26, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
+	27, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
+	27, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
+	1,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
+	11, // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
+	28, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
+	0,  // 6: gulm.v1.LoginRequest.job:type_name -> gulm.v1.JobWait
+	1,  // 7: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
+	2,  // 8: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
+	27, // 9: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	10, // 10: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	29, // 11: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
+	28, // 12: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
+	29, // 13: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
+	3,  // 14: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
+	19, // 15: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	30, // 16: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	21, // 17: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	22, // 18: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	20, // 19: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	5,  // 20: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	4,  // 21: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
+	31, // 22: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	11, // 23: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	32, // 24: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	6,  // 25: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	23, // 26: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	19, // 27: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	7,  // 28: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	9,  // 29: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	13, // 30: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	17, // 31: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	24, // 32: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	15, // 33: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
+	8,  // 34: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	12, // 35: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	14, // 36: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	18, // 37: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	25, // 38: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	16, // 39: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
+	34, // [34:40] is the sub-list for method output_type
+	28, // [28:34] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -2500,8 +2808,8 @@ func file_gulm_v1_core_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_core_proto_rawDesc), len(file_gulm_v1_core_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   17,
+			NumEnums:      7,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,11 +22,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	CoreService_Locate_FullMethodName = "/gulm.v1.CoreService/Locate"
-	CoreService_Login_FullMethodName  = "/gulm.v1.CoreService/Login"
-	CoreService_Logout_FullMethodName = "/gulm.v1.CoreService/Logout"
-	CoreService_Nodes_FullMethodName  = "/gulm.v1.CoreService/Nodes"
-	CoreService_Watch_FullMethodName  = "/gulm.v1.CoreService/Watch"
+	CoreService_Locate_FullMethodName     = "/gulm.v1.CoreService/Locate"
+	CoreService_Login_FullMethodName      = "/gulm.v1.CoreService/Login"
+	CoreService_Logout_FullMethodName     = "/gulm.v1.CoreService/Logout"
+	CoreService_Nodes_FullMethodName      = "/gulm.v1.CoreService/Nodes"
+	CoreService_Watch_FullMethodName      = "/gulm.v1.CoreService/Watch"
+	CoreService_ReportKill_FullMethodName = "/gulm.v1.CoreService/ReportKill"
 )
 
 // CoreServiceClient is the client API for CoreService service.
@@ -50,6 +51,9 @@ type CoreServiceClient interface {
 	// Watch sends the present state of all nodes, then every change.
 	// The stream of a receiver that is too slow ends with LIMIT.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchReply], error)
+	// ReportKill records the event job_killed for the node of a session. A node daemon calls it, and does not offer it on its
+	// sockets. Errors: NOT_MASTER, NO_SESSION, NODE_EXPIRED, PERMISSION, VERSION (the cluster is below level 4).
+	ReportKill(ctx context.Context, in *ReportKillRequest, opts ...grpc.CallOption) (*ReportKillReply, error)
 }
 
 type coreServiceClient struct {
@@ -119,6 +123,16 @@ func (c *coreServiceClient) Watch(ctx context.Context, in *WatchRequest, opts ..
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type CoreService_WatchClient = grpc.ServerStreamingClient[WatchReply]
 
+func (c *coreServiceClient) ReportKill(ctx context.Context, in *ReportKillRequest, opts ...grpc.CallOption) (*ReportKillReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportKillReply)
+	err := c.cc.Invoke(ctx, CoreService_ReportKill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CoreServiceServer is the server API for CoreService service.
 // All implementations must embed UnimplementedCoreServiceServer
 // for forward compatibility.
@@ -140,6 +154,9 @@ type CoreServiceServer interface {
 	// Watch sends the present state of all nodes, then every change.
 	// The stream of a receiver that is too slow ends with LIMIT.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchReply]) error
+	// ReportKill records the event job_killed for the node of a session. A node daemon calls it, and does not offer it on its
+	// sockets. Errors: NOT_MASTER, NO_SESSION, NODE_EXPIRED, PERMISSION, VERSION (the cluster is below level 4).
+	ReportKill(context.Context, *ReportKillRequest) (*ReportKillReply, error)
 	mustEmbedUnimplementedCoreServiceServer()
 }
 
@@ -164,6 +181,9 @@ func (UnimplementedCoreServiceServer) Nodes(context.Context, *NodesRequest) (*No
 }
 func (UnimplementedCoreServiceServer) Watch(*WatchRequest, grpc.ServerStreamingServer[WatchReply]) error {
 	return status.Error(codes.Unimplemented, "method Watch not implemented")
+}
+func (UnimplementedCoreServiceServer) ReportKill(context.Context, *ReportKillRequest) (*ReportKillReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportKill not implemented")
 }
 func (UnimplementedCoreServiceServer) mustEmbedUnimplementedCoreServiceServer() {}
 func (UnimplementedCoreServiceServer) testEmbeddedByValue()                     {}
@@ -269,6 +289,24 @@ func _CoreService_Watch_Handler(srv interface{}, stream grpc.ServerStream) error
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type CoreService_WatchServer = grpc.ServerStreamingServer[WatchReply]
 
+func _CoreService_ReportKill_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportKillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoreServiceServer).ReportKill(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoreService_ReportKill_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoreServiceServer).ReportKill(ctx, req.(*ReportKillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // CoreService_ServiceDesc is the grpc.ServiceDesc for CoreService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -291,6 +329,10 @@ var CoreService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Nodes",
 			Handler:    _CoreService_Nodes_Handler,
+		},
+		{
+			MethodName: "ReportKill",
+			Handler:    _CoreService_ReportKill_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

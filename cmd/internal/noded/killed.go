@@ -1,0 +1,197 @@
+package noded
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"lock_gulmd/proto/boot"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/timing"
+)
+
+const (
+	// killedDir in the run directory has a file for each report that the servers have not confirmed.
+	killedDir = "killed"
+	// maxKillReports bounds these reports, and maxKillText each of their texts.
+	maxKillReports = 256
+	maxKillText    = 255
+	// upgradePeriod is the pause after servers have turned out to be too old for a report.
+	upgradePeriod = 10 * time.Second
+	// lastReportsTimeout is how long reports may delay the logout of the node.
+	lastReportsTimeout = 2 * time.Second
+)
+
+// killedJob is a job that was killed. Texts that are not known are empty.
+type killedJob struct {
+	// Key identifies the job. Only the first report with a key becomes an event.
+	Key                      string
+	Lockspace, Lock, Process string
+	Reason                   gulmv1.KillReason
+}
+
+// killReport is a killedJob as it is stored.
+type killReport struct {
+	ID        uint64            `json:"id"`
+	Lockspace []byte            `json:"lockspace"`
+	Lock      []byte            `json:"lock"`
+	Process   string            `json:"process"`
+	Reason    gulmv1.KillReason `json:"reason"`
+	// At is the time since boot, so that it means the same to the daemon's next process.
+	At time.Duration `json:"at"`
+}
+
+// killSender makes one attempt to report a kill to the master.
+type killSender func(context.Context, *gulmv1.ReportKillRequest) error
+
+// killReports keeps the reports of killed jobs until the servers have committed them. Most jobs are killed while no server is
+// reachable, and the daemon's session may not survive that, so a report belongs to no session and to no process.
+type killReports struct {
+	dir   string
+	log   *slog.Logger
+	added chan struct{}
+
+	mu sync.Mutex
+	// pending has at most maxKillReports, the oldest first.
+	pending []killReport
+}
+
+// openKillReports takes over the reports of earlier processes. It does not fail: the daemon must guard leases even if it cannot
+// store reports.
+func openKillReports(runDir string, log *slog.Logger) *killReports {
+	k := &killReports{dir: filepath.Join(runDir, killedDir), log: log, added: make(chan struct{}, 1)}
+	_ = remakeDir(k.dir, 0o700) // report logs the consequence
+	files, _ := os.ReadDir(k.dir)
+	for _, f := range files {
+		if r, ok := k.load(f); ok && len(k.pending) < maxKillReports {
+			k.pending = append(k.pending, r)
+		} else {
+			_ = os.Remove(filepath.Join(k.dir, f.Name()))
+		}
+	}
+	slices.SortStableFunc(k.pending, func(a, b killReport) int { return cmp.Compare(a.At, b.At) })
+	return k
+}
+
+// load returns false for a file that is damaged or was being written.
+func (k *killReports) load(f os.DirEntry) (r killReport, ok bool) {
+	if !f.Type().IsRegular() {
+		return r, false
+	}
+	path := filepath.Join(k.dir, f.Name())
+	data, err := smallfile.Read(path, smallfile.Line)
+	if err != nil || json.Unmarshal(data, &r) != nil {
+		return r, false
+	}
+	return r, path == k.path(r.ID)
+}
+
+func (k *killReports) path(id uint64) string { return filepath.Join(k.dir, strconv.FormatUint(id, 16)) }
+
+// report makes a killed job an event of the cluster, as soon as there is a master. It waits for no server.
+func (k *killReports) report(j killedJob) {
+	sum := sha256.Sum256([]byte(cmp.Or(j.Key, rand.Text())))
+	clip := func(name string) []byte { return []byte(name[:min(len(name), maxKillText)]) }
+	r := killReport{
+		ID: binary.BigEndian.Uint64(sum[:]), Lockspace: clip(j.Lockspace), Lock: clip(j.Lock), Process: text.Clip(j.Process, maxKillText),
+		Reason: j.Reason, At: boot.Elapsed(),
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.ContainsFunc(k.pending, r.isSame) {
+		return
+	}
+	if len(k.pending) >= maxKillReports {
+		k.log.Warn("killed job gets no event, too many reports wait for the lock servers", "process", r.Process)
+		return
+	}
+	k.pending = append(k.pending, r)
+	data, _ := json.Marshal(r) // all its types can be encoded
+	if err := smallfile.Replace(k.path(r.ID), data); err != nil {
+		k.log.Warn("report of a killed job will not survive a restart of the node daemon", "process", r.Process, "err", err)
+	}
+	select {
+	case k.added <- struct{}{}:
+	default:
+	}
+}
+
+func (r killReport) isSame(other killReport) bool { return r.ID == other.ID }
+
+// deliver sends the reports until ctx ends.
+func (k *killReports) deliver(ctx context.Context, send killSender) {
+	for ctx.Err() == nil {
+		switch err := k.flush(ctx, send); {
+		case errors.Is(err, gulmerr.ErrVersion):
+			timing.Sleep(ctx, upgradePeriod)
+		case err != nil:
+			timing.Sleep(ctx, retryPeriod)
+		default:
+			select {
+			case <-k.added:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// flush sends the pending reports in order, up to the first that fails.
+func (k *killReports) flush(ctx context.Context, send killSender) error {
+	k.mu.Lock()
+	all := slices.Clone(k.pending)
+	k.mu.Unlock()
+	for _, r := range all {
+		err := send(ctx, &gulmv1.ReportKillRequest{
+			Id: r.ID, Lockspace: r.Lockspace, Lock: r.Lock, Process: r.Process, Reason: r.Reason, AgeMs: (boot.Elapsed() - r.At).Milliseconds(),
+		})
+		if err != nil {
+			return err
+		}
+		k.forget(r)
+	}
+	return nil
+}
+
+func (k *killReports) forget(r killReport) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.pending = slices.DeleteFunc(k.pending, r.isSame)
+	_ = os.Remove(k.path(r.ID)) // else the servers ignore the repetition
+}
+
+// sendKill is a killSender.
+func (f *forwarder) sendKill(ctx context.Context, req *gulmv1.ReportKillRequest) error {
+	own := f.node.ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
+	req.Session, req.LoginId = own.GetDaemon(), own.GetDaemonLoginId()
+	return gulmerr.FromStatus(f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
+		_, err := core.ReportKill(ctx, req)
+		return err
+	}))
+}
+
+// sendLastKills comes before the logout of the node, since the run directory does not survive a shutdown.
+func (d *nodeDaemon) sendLastKills() {
+	if d.stop == stopForRestart {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lastReportsTimeout)
+	defer cancel()
+	if err := d.programs.killed.flush(ctx, d.forwarder.sendKill); err != nil {
+		d.log.Warn("killed jobs are not reported to the lock servers", "err", err)
+	}
+}

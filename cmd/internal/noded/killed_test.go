@@ -1,0 +1,81 @@
+package noded
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+func reportsIn(dir string) *killReports { return openKillReports(dir, slog.New(slog.DiscardHandler)) }
+
+// flushedLocks returns the locks that the pending reports name.
+func flushedLocks(k *killReports) (locks []string) {
+	_ = k.flush(context.Background(), func(_ context.Context, req *gulmv1.ReportKillRequest) error {
+		locks = append(locks, string(req.GetLock()))
+		return nil
+	})
+	return locks
+}
+
+func TestKillReports_OutlastTheProcessUntilConfirmed(t *testing.T) {
+	dir := t.TempDir()
+	reportsIn(dir).report(killedJob{Key: "1", Lock: "a\xff\n"})
+	reportsIn(dir).report(killedJob{Key: "1", Lock: "repeated"})
+	reportsIn(dir).report(killedJob{Key: "2", Lock: "b", Process: strings.Repeat("\x01", 1<<16)})
+	if err := os.WriteFile(filepath.Join(dir, killedDir, "damaged"), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if reportsIn(dir).flush(t.Context(), func(context.Context, *gulmv1.ReportKillRequest) error { return errNoMaster }) == nil {
+		t.Error("no error without a master")
+	}
+	if got := flushedLocks(reportsIn(dir)); !slices.Equal(got, []string{"a\xff\n", "b"}) {
+		t.Errorf("sent %q", got)
+	}
+	if left, err := os.ReadDir(filepath.Join(dir, killedDir)); err != nil || len(left) > 0 {
+		t.Errorf("left %v, %v", left, err)
+	}
+}
+
+func TestKillReports_AreBoundedAndNeedNoDirectory(t *testing.T) {
+	k := reportsIn(t.TempDir())
+	if err := os.Remove(k.dir); err != nil {
+		t.Fatal(err)
+	}
+	for range maxKillReports + 1 {
+		k.report(killedJob{})
+	}
+	if got := len(flushedLocks(k)); got != maxKillReports {
+		t.Errorf("sent %d", got)
+	}
+}
+
+func TestKillReports_WaitForTheUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, began := reportsIn(t.TempDir()), time.Now()
+		var rejected, accepted atomic.Int32
+		go k.deliver(t.Context(), func(context.Context, *gulmv1.ReportKillRequest) error {
+			if time.Since(began) < 3*upgradePeriod {
+				rejected.Add(1)
+				return gulmerr.ErrVersion
+			}
+			accepted.Add(1)
+			return nil
+		})
+		synctest.Wait()
+		k.report(killedJob{})
+		time.Sleep(time.Hour)
+		if rejected.Load() != 3 || accepted.Load() != 1 {
+			t.Errorf("%d calls were rejected and %d accepted", rejected.Load(), accepted.Load())
+		}
+	})
+}

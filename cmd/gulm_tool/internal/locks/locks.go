@@ -9,6 +9,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -45,7 +46,8 @@ is using the file. Use --file to find out who holds a file.
 
 With --json, prints one object with the keys resources, range_files, truncated, left_out, missing,
 deadlocks (text, node, session, lock) and more_deadlocks. A resource has lockspace, name (quoted),
-name_hex, stands_for, policy, lease_ms and locks. A lock has id, node, session, lock, queue,
+plain_name (not quoted; null unless it is UTF-8), name_hex, stands_for, policy, lease_ms and locks.
+A lock has id, node, session, lock, queue,
 granted, requested, token, age_ms, retained, blocked_by, behind, more_blockers, held_for, owner,
 timeout_ms, cached (possibly unused), process, pid and program (pid, user, on_end, stopped).`,
 		Args: cobra.MaximumNArgs(1),
@@ -323,12 +325,28 @@ type JSON struct {
 	Missing []string `json:"missing"`
 }
 
-// resourceJSON is one resource; its name is bytes.
+// nameJSON is the name of a resource or file, which is arbitrary bytes.
+type nameJSON struct {
+	// Name is quoted, as in the tables.
+	Name    string `json:"name"`
+	NameHex string `json:"name_hex"`
+	// PlainName is nil unless the name is UTF-8: with replacement characters it could equal another lock's name.
+	PlainName *string `json:"plain_name"`
+}
+
+func nameToJSON(name []byte) nameJSON {
+	out := nameJSON{Name: tool.Bytes(name), NameHex: hex.EncodeToString(name)}
+	if utf8.Valid(name) {
+		out.PlainName = new(string(name))
+	}
+	return out
+}
+
+// resourceJSON is one resource.
 type resourceJSON struct {
-	Lockspace string     `json:"lockspace"`
-	Name      string     `json:"name"`
-	NameHex   string     `json:"name_hex"`
-	Locks     []lockJSON `json:"locks"`
+	Lockspace string `json:"lockspace"`
+	nameJSON
+	Locks []lockJSON `json:"locks"`
 	// StandsFor is what a resource of the kernel's DLM stands for, such as "inode 4660".
 	StandsFor string `json:"stands_for"`
 	policyJSON
@@ -373,7 +391,7 @@ func locksToJSON(list *List) JSON {
 		Missing: append([]string{}, list.missing...),
 	}
 	for _, r := range list.Resources {
-		x := resourceJSON{r.GetLockspace(), tool.Bytes(r.GetName()), hex.EncodeToString(r.GetName()), []lockJSON{}, r.GetStandsFor(), policyToJSON(r)}
+		x := resourceJSON{r.GetLockspace(), nameToJSON(r.GetName()), []lockJSON{}, r.GetStandsFor(), policyToJSON(r)}
 		index := indexLocks(r)
 		for _, l := range r.GetLocks() {
 			x.Locks = append(x.Locks, lockToJSON(index, l, list.sessions[l.GetSession()]))

@@ -1,7 +1,6 @@
 package locks
 
 import (
-	"encoding/hex"
 	"fmt"
 	"io"
 	"math"
@@ -106,9 +105,8 @@ func rangeNotes(r *gulmv1.RangeLock) []string {
 
 // rangeFileJSON is one file with byte ranges; its name is bytes.
 type rangeFileJSON struct {
-	Lockspace string      `json:"lockspace"`
-	Name      string      `json:"name"`
-	NameHex   string      `json:"name_hex"`
+	Lockspace string `json:"lockspace"`
+	nameJSON
 	Flock     bool        `json:"flock"`
 	Ranges    []rangeJSON `json:"ranges"`
 	Truncated bool        `json:"truncated"`
@@ -148,7 +146,7 @@ func rangesToJSON(files []*gulmv1.RangeFile) []rangeFileJSON {
 	out := []rangeFileJSON{}
 	for _, f := range files {
 		x := rangeFileJSON{
-			f.GetLockspace(), tool.Bytes(f.GetName()), hex.EncodeToString(f.GetName()), f.GetFlock(), []rangeJSON{}, f.GetTruncated(), policyToJSON(f),
+			f.GetLockspace(), nameToJSON(f.GetName()), f.GetFlock(), []rangeJSON{}, f.GetTruncated(), policyToJSON(f),
 		}
 		for _, r := range f.GetRanges() {
 			x.Ranges = append(x.Ranges, rangeToJSON(r))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
@@ -46,7 +47,7 @@ one JSON object per call, with its request, result and times. Verify it with "gu
 			return recordTo(cmd.Context(), env, dir, args[0], length)
 		},
 	}
-	cmd.Flags().DurationVar(&length, "time", length, "duration `D` of the recording")
+	duration.Var(cmd.Flags(), &length, "time", length, "duration `D` of the recording")
 	cmd.Flags().StringVar(&dir, "dir", dir, "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }
@@ -101,7 +102,7 @@ linearizable.`,
 			return check(env.Stdout, args[0], picture, extras.Judge)
 		},
 	}
-	cmd.Flags().DurationVar(&length, "time", length, "without FILE: duration `D` of the recording")
+	duration.Var(cmd.Flags(), &length, "time", length, "without FILE: duration `D` of the recording")
 	cmd.Flags().StringVar(&picture, "picture", picture, "write an HTML visualisation of the history to `FILE`")
 	return cmd
 }

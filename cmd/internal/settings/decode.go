@@ -10,6 +10,8 @@ import (
 	"unicode"
 
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"lock_gulmd/cmd/internal/duration"
 )
 
 // flaw is why a value cannot be taken as it is written.
@@ -115,7 +117,7 @@ func (v *value) toInt(to *int) *flaw {
 const maxBareSeconds = 3600
 
 func (v *value) toDuration(to *time.Duration) *flaw {
-	if d, err := time.ParseDuration(v.text); err == nil && v.kind == unstable.String {
+	if d, err := duration.Parse(v.text); err == nil && v.kind == unstable.String {
 		*to = d
 		return nil
 	}

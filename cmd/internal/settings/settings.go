@@ -11,9 +11,12 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
+
+	"lock_gulmd/cmd/internal/duration"
 )
 
 // Default is the source of a setting that nothing sets.
@@ -35,6 +38,14 @@ func (k Key) Flag() string { return strings.ReplaceAll(k.Name, "_", "-") }
 
 // Env returns the name of the key's environment variable.
 func (k Key) Env() string { return "GULM_" + strings.ToUpper(k.Name) }
+
+// fromFlag returns the text of the key's flag as the file would have it: only in a flag does a bare number mean seconds.
+func (k Key) fromFlag(text string) string {
+	if _, ok := k.To.(*time.Duration); ok {
+		return duration.WithUnit(text)
+	}
+	return text
+}
 
 // AddFlags adds a flag for each key. The keys must have their defaults.
 func AddFlags(flags *pflag.FlagSet, keys []Key) {
@@ -99,11 +110,13 @@ func (l *Loader) Load(flags *pflag.FlagSet, keys []Key) {
 		switch {
 		case outside.IsSet(k.Name):
 			l.sources[k.Name] = k.Env()
+			given := outsideValue(outside.Get(k.Name))
 			if flags.Changed(k.Flag()) {
 				l.sources[k.Name] = "--" + k.Flag()
+				given.text = k.fromFlag(given.text)
 			}
 			l.checkOverridden(k, v)
-			l.set(l.sources[k.Name], k, outsideValue(outside.Get(k.Name)))
+			l.set(l.sources[k.Name], k, given)
 		case v != nil:
 			l.sources[k.Name], l.lines[k.Name] = l.Path, v.line
 			l.set(l.Path, k, v)

@@ -98,7 +98,7 @@ func (ls *Lockspace) cacheSize() int {
 // returns that, and the request must not be sent.
 func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*slot, *file, error) {
 	name, flags := string(msg.GetName()), Flag(msg.GetFlags())
-	releases := msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK || msg.GetOp() == gulmv1.Op_OP_RANGE_CLOSE
+	releases := releasesRanges(msg)
 	lock := ls.lockForRequest
 	if releases {
 		lock = ls.lockForRelease
@@ -254,12 +254,18 @@ func (f *file) giveBackThen(done func()) {
 			msg, _ := rangeMessage(gulmv1.Op_OP_RANGE_LOCK, f.name, rangeOf(owner, s), noQueue)
 			msg.Lockspace = ls.number
 			left++
-			n.pipe.Push(&pipeline.Request{Msg: msg, Done: told})
+			entry := ls.beginRange(msg)
+			n.pipe.Push(&pipeline.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
+				ls.book.Applied(entry) // after a rejection the delegation protects the range
+				ls.book.Accept(entry)
+				ls.endRange(entry)
+				told(reply, err)
+			}})
 		}
 	}
 	for _, c := range f.waiting {
 		c.leaveFile()
-		n.pipe.Push(c.req)
+		c.send()
 	}
 	clear(f.held)
 	ls.delegations.extra -= extraSpans(f.spans)
@@ -390,6 +396,9 @@ func (ls *Lockspace) askForRanges(
 				local(f)
 			}
 		}
+	}
+	if releasesRanges(msg) {
+		return awaitAnswer(ctx, ls.submitRelease(slot, msg, onSuccess))
 	}
 	return awaitAnswer(ctx, ls.submit(slot, msg, want, onSuccess))
 }

@@ -40,20 +40,33 @@ func extraSpans(count int) int { return max(count-1, 0) }
 // hasRoomFor reports whether the node may serve the ranges that a request would add.
 func (f *file) hasRoomFor(msg *gulmv1.Request) bool {
 	d := &f.space.delegations
-	to := spans.New(msg.GetRangeStart(), msg.GetRangeEnd(), spans.Nothing)
-	switch op := msg.GetOp(); {
-	case d.extra+2 <= d.room: // no request adds more
+	if d.extra+2 <= d.room { // no request adds more
 		return true
-	case op == gulmv1.Op_OP_RANGE_LOCK && msg.GetMode() == RangeRead.mode():
-		to.Mode = spans.Read
-	case op == gulmv1.Op_OP_RANGE_LOCK:
-		to.Mode = spans.Write
-	case op != gulmv1.Op_OP_RANGE_UNLOCK:
+	}
+	if op := msg.GetOp(); op != gulmv1.Op_OP_RANGE_LOCK && op != gulmv1.Op_OP_RANGE_UNLOCK {
 		return true
 	}
 	before := f.held[RangeOwner(msg.GetRangeOwner())]
-	more := extraSpans(f.spans+len(before.Set(to))-len(before)) - extraSpans(f.spans)
+	more := extraSpans(f.spans+len(before.Set(spanAfter(msg)))-len(before)) - extraSpans(f.spans)
 	return more <= 0 || d.extra+more <= d.room
+}
+
+// spanAfter returns what a request that locks, unlocks or closes makes of its bytes.
+func spanAfter(msg *gulmv1.Request) spans.Span {
+	to := spans.New(msg.GetRangeStart(), msg.GetRangeEnd(), spans.Write)
+	switch {
+	case msg.GetOp() == gulmv1.Op_OP_RANGE_CLOSE:
+		return spans.Everything
+	case msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK:
+		to.Mode = spans.Nothing
+	case msg.GetMode() == RangeRead.mode():
+		to.Mode = spans.Read
+	}
+	return to
+}
+
+func releasesRanges(msg *gulmv1.Request) bool {
+	return msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK || msg.GetOp() == gulmv1.Op_OP_RANGE_CLOSE
 }
 
 // spanOf and rangeOf convert ranges.
@@ -117,9 +130,9 @@ func (f *file) isFree(r Range) bool {
 	return true
 }
 
-// changed grants what has become free.
+// changed grants what has become free. While the locks are in doubt the requests wait on, and so go to the servers.
 func (f *file) changed() {
-	for at := 0; at < len(f.waiting); at++ {
+	for at := 0; at < len(f.waiting) && f.space.node.live.Check() == nil; at++ {
 		if c := f.waiting[at]; f.isFree(c.wanted) {
 			f.waiting = slices.Delete(f.waiting, at, at+1)
 			c.leaveFile()

@@ -439,6 +439,7 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []contex
 	r := &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
 	answered = n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		if err == nil {
+			ls.book.Forget(func(name string) bool { return matches(mask, name) })
 			ls.endCallsBefore(r, func(c *rangeCall) bool { return matches(mask, c.name) })
 		}
 	})

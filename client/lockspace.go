@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/rangebook"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -51,6 +52,7 @@ type Lockspace struct {
 	gulm          *Gulm  // nil until it is used
 	cache         *cache // nil without JoinOptions.Cache
 	delegations   delegations
+	book          rangebook.Book // the byte ranges that the servers have
 	membership    *membership
 	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
 	warned        trap                // those of which the log has told
@@ -290,7 +292,7 @@ func (ls *Lockspace) awaitLeave(ctx context.Context, answered <-chan struct{}) e
 }
 
 // startLeave queues the request to leave, and returns what is closed with the answer. While
-// requests for locks are being withdrawn it returns what is closed when there are none.
+// requests are being withdrawn it returns what to wait for before the next attempt.
 func (ls *Lockspace) startLeave() (answered, noneAbandoned <-chan struct{}, err error) {
 	n := ls.node
 	n.mu.Lock()
@@ -309,6 +311,11 @@ func (ls *Lockspace) startLeave() (answered, noneAbandoned <-chan struct{}, err 
 	ls.delegations.giveBack(true)
 	if ls.abandoned > 0 {
 		return nil, ls.awaitNone(), nil
+	}
+	for _, c := range n.ranges {
+		if c.space == ls && c.isAbandoned() {
+			return nil, c.ended, nil
+		}
 	}
 	return ls.pushLeave(0), nil, nil
 }

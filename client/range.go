@@ -105,10 +105,13 @@ func (n *Node) NewRangeOwner() RangeOwner {
 // that of WithOwner: a deadlock over locks and ranges is detected, too.
 //
 // Errors: ErrDeadlock (EDEADLK) if the owner would wait for itself; ErrTimedOut; ErrLimit;
-// ErrInvalid; ErrNoLockspace if the lockspace was left; what ended the session; ctx's. If ctx ends
-// first, the request is withdrawn, and RangeLock waits for the answer: if the range was granted
-// before, it returns no error, since the former ranges of the owner are replaced already. If the locks of the
-// node are lost meanwhile, it returns ErrLost: what the owner holds is known again after RangeClose.
+// ErrInvalid; ErrNoLockspace if the lockspace was left; what ended the session; ctx's.
+//
+// After an error the owner holds what it held before. If ctx ends first, the request is withdrawn. RangeLock waits up to 100 ms for
+// the answer, and succeeds if the range was granted before. A grant that arrives later is undone in the background.
+//
+// Only a downgrade, a request to read bytes that the owner holds for writing, cannot be undone. It waits for the answer until the node's locks are
+// lost. Then the error matches ErrLost and ErrDemoted: the owner still holds those bytes, but may only read them.
 func (ls *Lockspace) RangeLock(ctx context.Context, name string, r Range, options ...Option) (token uint64, err error) {
 	return ls.rangeLock(ctx, name, r, 0, options...)
 }

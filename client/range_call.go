@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/rangebook"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/spans"
 )
 
 // rangeCall is a request for a byte range from when it is queued until it is granted, refused or
@@ -20,6 +22,8 @@ type rangeCall struct {
 	wanted Range
 	flags  Flag
 	req    *pipeline.Request
+	// entry is the request in the lockspace's book, nil unless it has gone to the servers.
+	entry *rangebook.Request
 	// file is that in which the request waits on this node since some time, nil if it does not. Then timer tells
 	// the servers.
 	file  *file
@@ -75,6 +79,13 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 		return nil, err
 	}
 	slot, f, err := ls.lockForRanges(ctx, msg)
+	for f != nil && ls.node.live.Check() != nil && f.isFree(r) { // a local grant is final, so the wait comes first
+		slot.unlock()
+		if err := ls.node.live.Wait(ctx); err != nil {
+			return nil, err
+		}
+		slot, f, err = ls.lockForRanges(ctx, msg)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -91,33 +102,157 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 		return c, nil
 	}
 	c.req.HasSlot = slot.use()
-	n.pipe.Push(c.req)
+	c.send()
 	return c, nil
 }
 
-// await waits for the end of the call. When ctx ends the request is withdrawn, but await waits for
-// the answer: a range that was granted before has changed what its owner holds. Once the node's locks
-// are lost, an answer may never come.
+// send queues the request for the servers.
+func (c *rangeCall) send() {
+	c.entry = c.space.beginRange(c.req.Msg)
+	c.space.node.pipe.Push(c.req)
+}
+
+// await waits for the end of the call, and withdraws the request if ctx ends first. After an error a grant is undone, whenever it comes.
 func (c *rangeCall) await(ctx context.Context) error {
+	var err error
 	select {
 	case <-c.ended:
+		err = c.err
 	case <-ctx.Done():
 		c.withdraw()
-		defer time.AfterFunc(overdueLimit, c.warnOverdue).Stop()
-		_, alive := c.space.node.live.Current()
-		select {
-		case <-c.ended:
-		case <-alive.Done():
-			return fmt.Errorf("%w: %w", context.Cause(ctx), ErrLost)
-		}
-		if errors.Is(c.err, gulmerr.ErrCanceled) {
-			return context.Cause(ctx)
-		}
+		err = c.awaitVerdict(ctx)
 	}
-	if c.err != nil {
+	if c.entry == nil {
+		return err
+	}
+	if err == nil {
+		err = c.space.node.live.Wait(ctx) // as in Lock.awaitCall
+	}
+	return c.leave(err)
+}
+
+// awaitVerdict waits for the result of a request that is being withdrawn: briefly, unless that result must be known. Once the
+// node's locks are lost, an answer may never come.
+func (c *rangeCall) awaitVerdict(ctx context.Context) error {
+	var limit <-chan time.Time
+	if !rangebook.IsPatient(ctx) && c.canUndo() {
+		limit = time.After(verdictLimit)
+	}
+	defer time.AfterFunc(overdueLimit, c.warnOverdue).Stop()
+	_, alive := c.space.node.live.Current()
+	select {
+	case <-c.ended:
+	case <-alive.Done():
+	case <-limit:
+	}
+	switch ended := isClosed(c.ended); {
+	case ended && !errors.Is(c.err, gulmerr.ErrCanceled):
 		return c.err
+	case !ended && alive.Err() != nil:
+		return fmt.Errorf("%w: %w", context.Cause(ctx), ErrLost)
 	}
-	return c.space.node.live.Wait(ctx) // as in Lock.awaitCall
+	return context.Cause(ctx)
+}
+
+// canUndo reports whether the owner could get back exactly what it had before a grant.
+func (c *rangeCall) canUndo() bool {
+	n := c.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return c.entry != nil && !n.takesOver && !c.space.book.Downgrades(c.entry)
+}
+
+// leave records that the caller returns with err, and completes that error.
+func (c *rangeCall) leave(err error) error {
+	ls := c.space
+	ls.node.mu.Lock()
+	defer ls.node.mu.Unlock()
+	c.entry.Abandoned = err != nil
+	if c.entry.Abandoned && c.err == nil && ls.book.Downgrades(c.entry) {
+		err = fmt.Errorf("%w; %w", err, ErrDemoted)
+	}
+	if isClosed(c.ended) {
+		c.settle()
+	}
+	return err
+}
+
+// isAbandoned reports whether the caller has returned with an error.
+func (c *rangeCall) isAbandoned() bool { return c.entry != nil && c.entry.Abandoned }
+
+// settle keeps or undoes the grant, when the call has ended and its caller has returned.
+func (c *rangeCall) settle() {
+	// The book lacks the ranges of an earlier node daemon, which an undo could release.
+	keeps := !c.entry.Abandoned || c.space.node.takesOver
+	if c.err == nil && keeps {
+		c.space.book.Accept(c.entry)
+	}
+	c.space.endRange(c.entry)
+}
+
+// beginRange enters a request that locks, unlocks or closes in the book. endRange follows.
+func (ls *Lockspace) beginRange(msg *gulmv1.Request) *rangebook.Request {
+	r := &rangebook.Request{
+		Owner: msg.GetRangeOwner(), File: rangebook.File{Name: string(msg.GetName()), Flock: Flag(msg.GetFlags())&rangeFlock != 0}, Span: spanAfter(msg),
+	}
+	ls.book.Begin(r)
+	return r
+}
+
+// endRange closes a request in the book, and undoes the grants that no caller wants any more.
+func (ls *Lockspace) endRange(r *rangebook.Request) {
+	undo := ls.book.End(r)
+	if ls.node.err != nil || ls.phase == spaceLeft {
+		return
+	}
+	for _, r := range undo {
+		ls.sendUndo(r)
+	}
+}
+
+// undoPause is the time after which a rejected undo is repeated. The servers may have had no room to split a range, or
+// another session was asking for the file's delegation.
+const undoPause = time.Second
+
+func (ls *Lockspace) sendUndo(r *rangebook.Request) {
+	op, flags, want := gulmv1.Op_OP_RANGE_UNLOCK, Flag(0), gulmv1.Outcome_OUTCOME_UNLOCKED
+	if r.Span.Mode != spans.Nothing {
+		op, flags, want = gulmv1.Op_OP_RANGE_LOCK, noQueue, gulmv1.Outcome_OUTCOME_GRANTED
+	}
+	if r.File.Flock {
+		flags |= rangeFlock
+	}
+	msg, _ := rangeMessage(op, r.File.Name, rangeOf(RangeOwner(r.Owner), r.Span), flags) // it is part of a valid one
+	msg.Lockspace = ls.number
+	ls.node.submit(&pipeline.Request{Msg: msg, Droppable: true}, want, func(err error) {
+		if err == nil {
+			ls.book.Applied(r)
+			ls.endRange(r)
+			return
+		}
+		time.AfterFunc(undoPause, func() {
+			ls.node.mu.Lock()
+			defer ls.node.mu.Unlock()
+			ls.endRange(r)
+		})
+	})
+}
+
+// submitRelease is submit for a request that unlocks or closes.
+func (ls *Lockspace) submitRelease(slot *slot, msg *gulmv1.Request, onSuccess func(*pipeline.Request)) <-chan answer {
+	defer slot.unlock()
+	msg.Lockspace = ls.number
+	r, entry := &pipeline.Request{HasSlot: slot.use(), Msg: msg}, ls.beginRange(msg)
+	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
+		defer ls.endRange(entry)
+		if err != nil {
+			return
+		}
+		ls.book.Applied(entry)
+		if onSuccess != nil {
+			onSuccess(r)
+		}
+	})
 }
 
 // withdraw removes the request if it was not sent, or asks the servers to withdraw it.
@@ -141,6 +276,9 @@ func (c *rangeCall) withdraw() {
 
 // handleReply takes the reply to the request. After QUEUED an event follows.
 func (c *rangeCall) handleReply(reply *gulmv1.Reply, err error) {
+	if c.flags&rangeFlock != 0 && !isClosed(c.ended) {
+		c.space.book.DropOtherKind(c.entry)
+	}
 	if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED {
 		return
 	}
@@ -184,6 +322,12 @@ func (c *rangeCall) end(token uint64, err error) bool {
 	}
 	delete(n.ranges, c.number)
 	c.token, c.err = token, err
+	if c.entry != nil && err == nil {
+		c.space.book.Applied(c.entry)
+	}
+	if c.isAbandoned() {
+		c.settle()
+	}
 	close(c.ended)
 	return true
 }

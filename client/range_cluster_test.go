@@ -154,16 +154,17 @@ func TestRange_Cancelled(t *testing.T) {
 	})
 }
 
-// TestRange_GivenUpWithoutServers: a call whose context has ended waits for the answer of the servers, but not
-// when the node's locks are lost.
+// TestRange_GivenUpWithoutServers: a call whose context has ended waits for the answer of the servers if it is a downgrade,
+// but not when the node's locks are lost.
 func TestRange_GivenUpWithoutServers(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 		n1 := boot(t, c, "n1")
+		n1.lockRange("f", at(0, 9, client.RangeWrite))
 		c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()
-		_, err := n1.ls.RangeLock(ctx, "f", at(0, 9, client.RangeWrite))
+		_, err := n1.ls.RangeLock(ctx, "f", at(0, 9, client.RangeRead))
 		wantIs(t, err, client.ErrLost)
 		wantIs(t, err, context.DeadlineExceeded)
 		if took := time.Since(began); took > n1.node.Expiry() {

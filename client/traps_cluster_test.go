@@ -138,6 +138,9 @@ func TestTrap_RangeLockDuringAnOutage(t *testing.T) {
 		r := client.Range{Owner: 1, End: 9, Kind: client.RangeWrite}
 		_, err := p.other.RangeLock(t.Context(), "f", r)
 		p.must(err)
+		_, err = p.own.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 10, End: 19, Kind: client.RangeWrite})
+		p.must(err)
+		r = client.Range{Owner: 1, End: 19, Kind: client.RangeRead} // a downgrade
 		lock := func() error { _, err := p.own.RangeLock(p.within(time.Second), "f", r); return err }
 		p.matches(lock(), context.DeadlineExceeded)
 		time.Sleep(5 * time.Second)

@@ -59,6 +59,34 @@ func TestLost_DelegatedRangesWait(t *testing.T) {
 	})
 }
 
+func TestLost_DelegatedWaiterWaits(t *testing.T) {
+	withDelegatedFile(t, func(t *testing.T, s *script) {
+		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2}); return err })
+		regain := loseLocks(t, s.ls.node)
+		wantEqual(t, "unlocked", s.ls.RangeUnlockLocal("f", Range{Owner: 1}), true)
+		time.Sleep(localLimit)
+		pending(t, waiter)
+		s.accept("replies {seq: 4 outcome: OUTCOME_GRANTED token: 2}")
+		wantOnlyAfter(t, waiter, regain)
+	})
+}
+
+// A grant that arrives in doubt is undone, unless an earlier node daemon may have held the same bytes.
+func TestLost_WithheldRangeIsUndone(t *testing.T) {
+	for takesOver, want := range map[bool]string{false: "RANGE_UNLOCK", true: ""} {
+		withScript(t, func(t *testing.T, s *script) {
+			s.ls.node.takesOver = takesOver
+			ctx, cancel := context.WithCancel(t.Context())
+			result := later(func() error { _, err := s.ls.RangeLock(ctx, "f", Range{Owner: 1}); return err })
+			loseLocks(t, s.ls.node)
+			s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}")
+			cancel()
+			wantErr(t, <-result, ErrLost)
+			s.wantSent(want)
+		})
+	}
+}
+
 func TestLost_ContextsEnd(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {

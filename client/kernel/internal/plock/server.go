@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/internal/rangebook"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/timing"
 )
@@ -200,7 +201,7 @@ func (s *Server) openAll() (err error) {
 // to the lock servers have ended, that is, not before the session of this process is closed.
 func (s *Server) Run(ctx context.Context) error {
 	var stop context.CancelFunc
-	s.ctx, stop = context.WithCancel(ctx)
+	s.ctx, stop = context.WithCancel(rangebook.Patient(ctx)) // the kernel is told whether a cancel came too late
 	defer stop()
 	if !s.open() {
 		return nil

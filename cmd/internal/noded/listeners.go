@@ -62,7 +62,7 @@ func (all *listeners) add(s *socket) error {
 	if all.stopped {
 		return l.Close()
 	}
-	server := s.server(all.d.forwarder, creds)
+	server := s.server(all.d, creds)
 	all.servers = append(all.servers, server)
 	all.running.Go(func() {
 		if err := server.Serve(l); err != nil {

@@ -15,7 +15,9 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/status"
 
 	"lock_gulmd/proto/forward"
@@ -113,7 +115,8 @@ func numericID(name string, unknown error) (int, error) {
 }
 
 // serve returns the gRPC server of a socket.
-func (s *socket) server(f *forwarder, creds credentials.TransportCredentials) *grpc.Server {
+func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *grpc.Server {
+	f := d.forwarder
 	server := grpc.NewServer(
 		grpc.Creds(creds), grpc.ForceServerCodecV2(forward.Codec()),
 		grpc.UnaryInterceptor(toStatus), grpc.StreamInterceptor(streamToStatus),
@@ -136,6 +139,8 @@ func (s *socket) server(f *forwarder, creds credentials.TransportCredentials) *g
 	}, f)
 	server.RegisterService(f.adminService(s), f)
 	gulmv1.RegisterLocalServiceServer(server, localService{forwarder: f})
+	healthpb.RegisterHealthServer(server, &healthService{daemon: d})
+	reflection.Register(server) // it shows only the published .proto files, so confined sockets have it too
 	return server
 }
 

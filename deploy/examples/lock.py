@@ -1,18 +1,23 @@
 #!/usr/bin/python3
 """Runs work() under the lock "backup", and resumes after a failover. deploy/docs/protocol.md explains each step."""
+import contextlib
+import itertools
 import os
 import queue
+import struct
 import sys
 import threading
 import time
+import zlib
 from typing import Any, Callable, Iterator, Optional, Union
 
 import grpc
 from gulm.v1 import core_pb2 as core, core_pb2_grpc, lock_pb2 as lock, lock_pb2_grpc, types_pb2 as types
 
 Result = Union[lock.Reply, lock.Event]
-# Other codes end the process, which is safe. Reasons would be more exact, but need the stubs of google.rpc.
+SOCKET = os.environ.get("GULM_SOCKET", "/run/gulm/node.sock")
 TRANSIENT = {"UNAVAILABLE", "ABORTED", "CANCELLED", "DEADLINE_EXCEEDED", "INTERNAL"}
+SESSION_OVER = {"NO_SESSION", "STALE_INCARNATION", "NODE_EXPIRED"}
 
 
 class Rejected(Exception):
@@ -21,6 +26,36 @@ class Rejected(Exception):
     def __init__(self, result: Result) -> None:
         super().__init__(result.reason)
         self.result = result
+
+
+def field(message: bytes, number: int) -> bytes:
+    """Returns a field of an encoded message that has only integers, strings and messages."""
+    rest = iter(message)
+
+    def varint() -> int:
+        byte = next(rest, 0)
+        return byte if byte < 128 else byte - 128 + 128 * varint()
+
+    while tag := varint():
+        size = varint()  # or the value of an integer
+        content = bytes(itertools.islice(rest, size if tag % 8 == 2 else 0))
+        if tag // 8 == number:
+            return content
+    return b""
+
+
+def reason(error: grpc.RpcError) -> str:
+    """Returns the reason in the ErrorInfo of a failed call, "" for none. The package grpcio-status can do that too."""
+    status = dict(error.trailing_metadata() or ()).get("grpc-status-details-bin", b"")
+    return field(field(field(status, 3), 2), 1).decode()  # Status.details, Any.value, ErrorInfo.reason
+
+
+def since_boot() -> int:
+    """Returns CLOCK_BOOTTIME of the initial time namespace, in nanoseconds."""
+    offset = 0
+    with contextlib.suppress(FileNotFoundError), open("/proc/self/timens_offsets") as offsets:
+        offset = sum(int(s) * 10**9 + int(ns) for clock, s, ns in map(str.split, offsets) if clock == "boottime")
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) - offset
 
 
 def retry(call: Callable[..., Any], *arguments: Any) -> Any:
@@ -34,13 +69,14 @@ def retry(call: Callable[..., Any], *arguments: Any) -> Any:
 
 
 class Session:
-    """A session with one call at a time, for the policy fence. The process exits if its locks are lost."""
+    """A session with one call at a time. The process exits if its locks are lost."""
 
     def __init__(self, channel: grpc.Channel, process: str) -> None:
         self.core, self.locks = core_pb2_grpc.CoreServiceStub(channel), lock_pb2_grpc.LockServiceStub(channel)
         self.login_id = os.urandom(16)
         self.login = retry(self.core.Login, core.LoginRequest(login_id=self.login_id, process=process, program=core.Program()))
         self.results: queue.Queue[Result] = queue.Queue()
+        self.modes: dict[int, int] = {}  # of the locks that are held
         self.closing = False
 
         self.mutex = threading.Lock()  # guards the rest
@@ -48,30 +84,87 @@ class Session:
         self.asked: Optional[lock.Request] = None  # has no reply yet; its seq is confirmed + 1
         self.asked_in = 0  # the term in which it was first sent
         self.queued: Optional[int] = None  # the lock whose request waits for an event
-        self.confirmed = self.term = self.index = self.values_lost = 0
+        self.confirmed = self.term = self.index = self.values_lost = self.lost_tokens = 0
         self.seen_more = False
         threading.Thread(target=self._stay_attached, daemon=True).start()
 
+    def join(self, name: bytes) -> int:
+        """Returns the number of a lockspace. In a leases-only cluster it gets the cluster's lease."""
+        lease = self.login.cluster_lease_ms
+        return self.call(op=lock.OP_JOIN, name=name, policy=types.POLICY_LEASE if lease else types.POLICY_FENCE, lease_ms=lease).number
+
     def call(self, **fields: Any) -> Result:
-        """Sends a join, lock, conversion or unlock and returns its result, which is an event if the request had to wait."""
-        with self.mutex:
-            request = lock.Request(seq=self.confirmed + 1, **fields)
-            self.asked, self.asked_in = request, 0
-            self._send()
-        result = self.results.get()
-        if not result.reason:
-            return result
-        if isinstance(result, lock.Event) and request.op == lock.OP_LOCK:
-            self.call(op=lock.OP_UNLOCK, lock=request.lock)  # acknowledges the denial
-        raise Rejected(result)
+        """Sends a request and returns its result, which is an event if the request had to wait."""
+        request = lock.Request(**fields)
+        result, stale = self._exchange(**fields), False
+        while self._undo_lost_grant(request, result):
+            stale = stale or bool(result.value)
+            result = self._exchange(**fields)
+        if stale:  # the value block may have ended with the undone lock, and come back as zeros
+            result.status |= types.STATUS_VALNOTVALID
+        self._finish(request, result)
+        if result.reason:
+            raise Rejected(result)
+        return result
+
+    def valid(self) -> bool:
+        """Reports whether the locks are certainly held at this moment. It sends nothing."""
+        with open(os.path.join(os.path.dirname(SOCKET), "proof"), "rb") as file:
+            for _ in range(3):  # the daemon may be writing
+                proof = os.pread(file.fileno(), 20, 0).ljust(20)
+                daemon, sent, checksum = struct.unpack("<QQI", proof)
+                if checksum == zlib.crc32(proof[:16]):
+                    return daemon == self.login.daemon and 0 <= since_boot() - sent < self.login.expiry_ms * 10**6 * 2 // 3
+        return False
+
+    def wait_until_valid(self) -> None:
+        """Call it before each write. Under a lease nothing else stops a process whose locks may have moved."""
+        while not self.valid():
+            time.sleep(0.1)
 
     def logout(self) -> None:
         self.closing = True
         try:
             retry(self.core.Logout, core.LogoutRequest(session=self.login.session, login_id=self.login_id))
         except grpc.RpcError as error:
-            if error.code() != grpc.StatusCode.NOT_FOUND:  # an earlier attempt has succeeded
+            if reason(error) != "NO_SESSION":  # an earlier attempt has succeeded
                 raise
+
+    def _exchange(self, **fields: Any) -> Result:
+        with self.mutex:
+            self.asked, self.asked_in = lock.Request(seq=self.confirmed + 1, **fields), 0
+            self._send()
+        return self.results.get()
+
+    def _undo_lost_grant(self, request: lock.Request, result: Result) -> bool:
+        """Undoes a grant from before a loss of log entries, since others may have had the lock in between."""
+        with self.mutex:
+            lost = 0 < result.token <= self.lost_tokens
+        if not lost or result.reason or request.flags & types.FLAG_ORPHAN:
+            return False
+        if request.op == lock.OP_LOCK:
+            self._exchange(op=lock.OP_UNLOCK, lock=request.lock, flags=types.FLAG_ORPHAN)
+            return True
+        if request.op != lock.OP_CONVERT or result.status & types.STATUS_DEMOTED:
+            return False
+        before = self.modes[request.lock]
+        if result.mode <= before or (before, result.mode) == (types.MODE_CW, types.MODE_PR):
+            return False  # it has gained nothing, or could not return
+        kept = request.flags & (types.FLAG_PERSISTENT | types.FLAG_NOCALLBACKS)
+        self._exchange(op=lock.OP_CONVERT, lock=request.lock, mode=before, flags=kept)
+        return True
+
+    def _finish(self, request: lock.Request, result: Result) -> None:
+        """Notes the lock's new mode, and sends what the end of a call requires."""
+        waited, granted = isinstance(result, lock.Event), not result.reason
+        if request.op == lock.OP_UNLOCK:
+            self.modes.pop(request.lock, None)
+            if result.reason == "INVALID":  # the lock is still held
+                self._exchange(op=lock.OP_UNLOCK, lock=request.lock, flags=types.FLAG_IVVALBLK)
+        elif (request.op == lock.OP_LOCK and granted) or (request.op == lock.OP_CONVERT and (granted or waited)):
+            self.modes[request.lock] = result.mode
+        elif waited:  # acknowledges the denial of a lock, or either event of a range
+            self._exchange(op=lock.OP_UNLOCK, lock=request.lock)
 
     def _send(self) -> None:
         if self.outbox is None or self.asked is None:
@@ -85,7 +178,7 @@ class Session:
     def _stay_attached(self) -> None:
         try:
             while True:
-                retry(self._run_stream)
+                self._run_stream()
                 time.sleep(0.1)
         except Exception as error:
             if not self.closing:
@@ -100,6 +193,9 @@ class Session:
         stream = self.locks.Session(iter(outbox.get, None))
         try:
             self._read(stream, outbox)
+        except grpc.RpcError as error:
+            if reason(error) in SESSION_OVER:
+                raise RuntimeError(reason(error)) from error
         finally:
             with self.mutex:
                 self.outbox = None
@@ -121,6 +217,8 @@ class Session:
                     self._resume(message.attached, outbox)
                 if 0 < message.index < self.index or not ordered and any(r.seq > applied for r in message.replies):
                     return
+                if any(r.reason == "OUT_OF_ORDER" for r in message.replies):
+                    return  # that request is still unanswered
                 ordered = ordered or message.index > 0
 
                 # With one call at a time, no reply above applied can come before the repeated one.
@@ -132,7 +230,8 @@ class Session:
 
     def _resume(self, attached: lock.Attached, outbox: queue.Queue[Any]) -> None:
         self.seen_more = self.seen_more and attached.term == self.term
-        self.term, self.index, self.values_lost = attached.term, attached.seen_index, attached.values_lost
+        self.term, self.index = attached.term, attached.seen_index
+        self.values_lost, self.lost_tokens = attached.values_lost, attached.lost_tokens
         self.outbox = None if attached.doubt else outbox
         self._send()
 
@@ -155,15 +254,18 @@ class Session:
             self.index, self.seen_more = message.index, False
 
 
-def work(token: int) -> None:
+def work(session: Session, token: int) -> None:
+    session.wait_until_valid()
     print("working with token", token, flush=True)
     input()
+    session.wait_until_valid()
+    print("done with token", token, flush=True)
 
 
 def main() -> None:
-    session = Session(grpc.insecure_channel("unix:" + os.environ.get("GULM_SOCKET", "/run/gulm/node.sock")), "lock.py")
-    space = session.call(op=lock.OP_JOIN, name=b"jobs").number
-    work(session.call(op=lock.OP_LOCK, lock=1, lockspace=space, name=b"backup", mode=types.MODE_EX).token)
+    session = Session(grpc.insecure_channel("unix:" + SOCKET), "lock.py")
+    space = session.join(b"jobs")
+    work(session, session.call(op=lock.OP_LOCK, lock=1, lockspace=space, name=b"backup", mode=types.MODE_EX).token)
     session.call(op=lock.OP_UNLOCK, lock=1)
     session.logout()
 

@@ -17,8 +17,8 @@ const python = "/usr/bin/python3"
 // pythonExample is what deploy/docs/protocol.md explains.
 const pythonExample = "../../../deploy/examples/lock.py"
 
-// pythonFarm returns a cluster of two nodes, and a function that starts a script there with the code that protoc generates.
-func pythonFarm(t *testing.T, servers int) (*farm, func(node, script string, args ...string) *command) {
+// pythonEnv returns the environment in which a script finds the example, and the code that protoc generates.
+func pythonEnv(t *testing.T) []string {
 	t.Helper()
 	proctest.Long(t)
 	proctest.Need(t, "protoc")
@@ -26,21 +26,49 @@ func pythonFarm(t *testing.T, servers int) (*farm, func(node, script string, arg
 	if out, err := exec.Command(python, "-c", "import grpc, google.protobuf").CombinedOutput(); err != nil {
 		proctest.Missing(t, "%s with python3-grpcio and python3-protobuf: %v: %s", python, err, out)
 	}
-	f := newFarm(t, servers, "n1", "n2")
 	generated := t.TempDir()
 	out, err := exec.Command("protoc", "-I", "../../../proto", "--python_out", generated, "--grpc_python_out", generated,
 		"--plugin", "protoc-gen-grpc_python="+plugin, "gulm/v1/core.proto", "gulm/v1/lock.proto", "gulm/v1/types.proto").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	here, err := filepath.Abs(".")
+	return []string{"PYTHONPATH=" + generated + ":" + absolute(t, filepath.Dir(pythonExample)), "PYTHONDONTWRITEBYTECODE=1"}
+}
+
+func absolute(t testing.TB, path string) string {
+	path, err := filepath.Abs(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := "PYTHONPATH=" + generated + ":" + filepath.Join(here, filepath.Dir(pythonExample))
-	return f, func(node, script string, args ...string) *command {
-		env := []string{f.socket(node), path, "PYTHONDONTWRITEBYTECODE=1"}
-		return f.start(filepath.Base(script)+" on "+node, env, python, append([]string{filepath.Join(here, script)}, args...)...)
+	return path
+}
+
+// pythonFarm returns a cluster of two nodes, and a function that starts a script there.
+func pythonFarm(t *testing.T, servers int) (*farm, func(node, script string, args ...string) *command) {
+	t.Helper()
+	env := pythonEnv(t)
+	f := newFarm(t, servers, "n1", "n2")
+	return f, func(node, script string, args ...string) *command { return f.startPython(env, node, script, args...) }
+}
+
+func (f *farm) startPython(env []string, node, script string, args ...string) *command {
+	return f.start(filepath.Base(script)+" on "+node, append([]string{f.socket(node)}, env...), python, append([]string{absolute(f.t, script)}, args...)...)
+}
+
+// TestPython_LeasesOnly: the example requests the cluster's lease, and does not write while its lock is in doubt.
+func TestPython_LeasesOnly(t *testing.T) {
+	env := pythonEnv(t)
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 600")
+	p := f.startPython(env, "n1", pythonExample)
+	p.reads(t, "working with token")
+	f.Kill("lk1")
+	time.Sleep(pastSteadyExpiry)
+	p.say(t, "")
+	p.silent(t, time.Second)
+	f.StartServer("lk1")
+	p.reads(t, "done with token")
+	if status := p.ends(t); status != 0 {
+		t.Errorf("exit status %d:\n%s", status, p.Log)
 	}
 }
 

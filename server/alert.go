@@ -131,6 +131,7 @@ func alertEnvironment(cluster, server string, e *state.Event) []string {
 		{"SERVER", server},
 		{"NODE", e.Node},
 		{"LOCKSPACE", e.Lockspace},
+		{"LOCK", e.Lock},
 		{"BY", e.By},
 		{"TEXT", e.Text},
 	} {

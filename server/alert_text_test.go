@@ -11,7 +11,7 @@ import (
 // TestAlertEnvironment_UserTextStaysText: a reason can add no header to a mail, and cannot drive or mislead a terminal.
 func TestAlertEnvironment_UserTextStaysText(t *testing.T) {
 	const odd = "é\r\nBcc: x\x00\x1b[2J\u202e"
-	env := alertEnvironment("farm7", "lk1", &state.Event{Kind: state.NodeExpired, Lockspace: odd, By: odd, Text: odd})
+	env := alertEnvironment("farm7", "lk1", &state.Event{Kind: state.NodeExpired, Lockspace: odd, Lock: odd, By: odd, Text: odd})
 	if all := strings.Join(env, " "); strings.ContainsAny(all, "\r\n\x00\x1b\u202e") {
 		t.Errorf("%q", all)
 	}

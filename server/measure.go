@@ -7,6 +7,7 @@ import (
 
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/kills"
 	"lock_gulmd/server/monitor"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -62,6 +63,9 @@ func (s *Server) reportMismatch(m replica.Mismatch) {
 func (s *Server) countEvents(ctx context.Context) {
 	s.metrics.NodesExpired.WithLabelValues("silence")
 	s.metrics.NodesExpired.WithLabelValues("operator")
+	for _, r := range kills.Reasons {
+		s.metrics.JobsKilled.WithLabelValues(r.Name)
+	}
 	index, ok := s.firstEvent(ctx)
 	for ; ok; ok = timing.Sleep(ctx, eventPeriod) {
 		for _, e := range s.machine.EventsAfter(index) {
@@ -79,6 +83,8 @@ func (s *Server) countEvent(e *state.Event) {
 			cause = "operator"
 		}
 		s.metrics.NodesExpired.WithLabelValues(cause).Inc()
+	case state.JobKilled:
+		s.metrics.JobsKilled.WithLabelValues(e.By).Inc()
 	case state.FenceLied:
 		s.metrics.FenceLies.WithLabelValues(e.Node).Inc()
 	case state.NodeFenced, state.NodeAcknowledged:

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/console"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
 	"lock_gulmd/server/web"
 )
 
@@ -37,6 +38,10 @@ func (s *Server) consoleConfig() console.Config {
 	return console.Config{
 		Server: s.opt.Name, Answers: s.statuses, Own: s.ownStatus,
 		Contended: s.edge.Contended, Fences: s.edge.RecentFences, Events: s.edge.RecentEvents, Resource: s.edge.Resource,
+		Jobs: func() (all []state.Job) {
+			s.machine.View(func(st *state.State) { all = st.Jobs() })
+			return all
+		},
 		Find: func(part string, limit int) (names []console.Name) {
 			for _, f := range s.edge.Find(part, limit) {
 				names = append(names, console.Name(f))

@@ -27,12 +27,12 @@ func eventsCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool events --follow",
 		Short:   "Show recent cluster events",
 		Long: `Shows the last 1,000 events, oldest first: elections, lock server starts, node logins, failures and
-fences, journal recovery, fencing pauses and configuration changes. Every lock server stores the
-events, so no master is needed.
+fences, journal recovery, fencing pauses, killed jobs and configuration changes. Every lock server
+stores the events, so no master is needed.
 
 With --json, prints one object with the keys server and events. Each event has index, stamp_ms,
-kind, description, node, incarnation, lockspace, jid, by and text. With --follow, prints one object
-per event and line.`,
+kind, description, node, incarnation, lockspace, jid, by, text and lock. With --follow, prints one
+object per event and line.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if follow {

@@ -24,6 +24,7 @@ var situations = []struct {
 	{"replay", replay, "n1 replays the journal of n2: wait."},
 	{"serverdown", serverDown, "Lock server lk1 is stopped: start it again."},
 	{"calm", calm, "All is well."},
+	{"jobs", jobs, "All is well."},
 }
 
 // faults returns in the page what cannot be read or reached: text with too little contrast, controls without a name,
@@ -104,7 +105,7 @@ func TestPage_readme(t *testing.T) {
 	b.view(1280, "light")
 	b.open(server.URL)
 	b.await(`document.querySelector("#situation h2")`)
-	b.eval(`document.querySelectorAll("#hour, #servers, #nodes, footer").forEach(e => e.hidden = true)`, nil)
+	b.eval(`document.querySelectorAll("#jobs, #hour, #servers, #nodes, footer").forEach(e => e.hidden = true)`, nil)
 	b.picture("console", true)
 }
 

@@ -83,13 +83,31 @@ groups:
           summary: "The power of {{ $labels.node }} was reported as cut, and it was still running"
           action: "two machines may have written: check the data, then the outlets in nodes.ccs"
       # Set this for each application. Waits behind failed nodes are left to GulmFencePending.
+      # The standbys of a service wait by design, so the lockspace "services" is left out.
       - alert: GulmLockWaitsLong
-        expr: time() - min by (cluster, lockspace) (gulm_lock_wait_oldest_timestamp_seconds{blocked_by="holder"}) > 300
+        expr: time() - min by (cluster, lockspace) (gulm_lock_wait_oldest_timestamp_seconds{blocked_by="holder", lockspace!="services"}) > 300
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "A request in {{ $labels.lockspace }} waits for {{ $value | humanizeDuration }} for a holder that is logged in"
           action: "gulm_tool locks --blocked"
+      - alert: GulmJobKilled
+        expr: time() - max by (cluster, node, reason) (gulm_job_killed_timestamp_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "A job on {{ $labels.node }} was killed or lost its lock: {{ $labels.reason }}"
+          action: "gulm_tool events names the job; check whether it must run again"
+      # Set this above the run time of your longest job. Jobs that wait without a limit may be services, and are left to
+      # GulmLockWaitsLong. The range bridges a failover; "for" lets a new master learn which jobs have finished.
+      - alert: GulmJobRunsLong
+        expr: >
+          time() - min by (cluster, lockspace) (
+            min_over_time(gulm_job_oldest_timestamp_seconds{wait="limited", lockspace!="services"}[2m])) > 6 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A job in {{ $labels.lockspace }} has been running for {{ $value | humanizeDuration }}, and its later runs are skipped"
+          action: "find it in the console or with gulm_tool locks; limit it with --max-time"
       - alert: GulmJournalNotReplayed
         expr: time() - min by (cluster, lockspace) (gulm_journal_dirty_since_timestamp_seconds) > 600
         labels: {severity: warning}

@@ -253,3 +253,36 @@ tests:
             exp_annotations:
               summary: "A round trip from the master to lk2 takes 80ms, which leaves little time for a failover"
               action: "reduce the load on the network, or raise the expiry time"
+
+  - name: the first killed job alerts once for an hour, also if no server was scraped before it
+    interval: 1m
+    input_series:
+      - {series: 'gulm_job_killed_timestamp_seconds{cluster="c",node="vm1",reason="lease",instance="lk1"}', values: '_x5 290x70'}
+      - {series: 'gulm_job_killed_timestamp_seconds{cluster="c",node="vm1",reason="lease",instance="lk2"}', values: '_x5 290x70'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: GulmJobKilled}
+      - eval_time: 5m
+        alertname: GulmJobKilled
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, node: vm1, reason: lease}
+            exp_annotations: {summary: "A job on vm1 was killed or lost its lock: lease", action: "gulm_tool events names the job; check whether it must run again"}
+      - {eval_time: 66m, alertname: GulmJobKilled}
+
+  - name: a hung job alerts through a failover; services, their standbys and a finished job that the new master counts at first do not
+    interval: 1m
+    input_series:
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="limited",instance="lk1"}', values: '0x370 stale'}
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="limited",instance="lk2"}', values: '_x372 0x10 stale'}
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="held",wait="limited",instance="lk2"}', values: '_x372 0 stale'}
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="unlimited",instance="lk2"}', values: '0x400'}
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="services",wait="limited",instance="lk2"}', values: '0x400'}
+      - {series: 'gulm_lock_wait_oldest_timestamp_seconds{cluster="c",lockspace="services",blocked_by="holder"}', values: '0x400'}
+    alert_rule_test:
+      - {eval_time: 6h, alertname: GulmJobRunsLong}
+      - {eval_time: 6h, alertname: GulmLockWaitsLong}
+      - eval_time: 6h13m
+        alertname: GulmJobRunsLong
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, lockspace: jobs}
+            exp_annotations: {summary: "A job in jobs has been running for 6h 13m 0s, and its later runs are skipped", action: "find it in the console or with gulm_tool locks; limit it with --max-time"}
+      - {eval_time: 6h30m, alertname: GulmJobRunsLong}

@@ -64,7 +64,7 @@ func problemsByLevel() map[string][]string {
 func eventsBySubject() map[string][]string {
 	subjects := map[string]string{
 		"master": "lock servers", "server": "lock servers", "disk": "lock servers", "node": "nodes", "leases": "nodes",
-		"fence": "fencing", "fencing": "fencing", "journal": "journals", "doubt": "possible log loss",
+		"fence": "fencing", "fencing": "fencing", "job": "jobs", "journal": "journals", "doubt": "possible log loss",
 	}
 	rows := map[string][]string{}
 	for kind := state.MasterElected; kind.String() != state.EventKind(0).String(); kind++ {

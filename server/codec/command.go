@@ -55,6 +55,7 @@ var commands = [...]commandType{
 	60: since(4, typeOf[state.NodeReturn]()),
 	65: since(4, typeOf[state.FoundAhead]()),
 	66: since(4, typeOf[state.AheadRebooted]()),
+	70: since(4, typeOf[state.ReportKill]()),
 	99: since(1000, nextCommand()),
 }
 

@@ -16,6 +16,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
 )
 
 // Picture is everything that the page shows at first, as JSON. All moments are unix milliseconds by the clock of
@@ -41,6 +42,7 @@ type Picture struct {
 	Servers   []Server   `json:"servers"`
 	Nodes     []Node     `json:"nodes"`
 	Waits     Waits      `json:"waits"`
+	Jobs      Jobs       `json:"jobs"`
 	Incidents []Incident `json:"incidents"`
 	Locks     uint64     `json:"locks"`
 	Spaces    uint64     `json:"lockspaces"`
@@ -101,6 +103,8 @@ type Config struct {
 	Resource func(lockspace string, name []byte) (*gulmv1.Resource, []*gulmv1.RangeFile)
 	// Find returns resources whose names contain a text, at most limit.
 	Find func(part string, limit int) []Name
+	// Jobs returns the jobs that hold their locks, the oldest first. It may be nil.
+	Jobs func() []state.Job
 }
 
 // Name identifies a resource.
@@ -131,7 +135,9 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 	p.Waits = scene.draw()
 	p.Servers = servers(cluster, p)
 	p.Nodes = nodes(cluster, scene)
-	p.Incidents = incidents(best, c.Fences(p.NowMs-hour.Milliseconds()), c.Events())
+	events := c.Events()
+	p.Jobs = c.drawJobs(best, events, now)
+	p.Incidents = incidents(best, c.Fences(p.NowMs-hour.Milliseconds()), events)
 	p.took = time.Since(now)
 	for i := range p.Problems {
 		if problem := &p.Problems[i]; problem.Node != "" {

@@ -25,6 +25,7 @@ func (req *LoginRequest) Fields(c *record.Coder) {
 	record.Uint(c, 12, &req.WatchdogUse)
 	c.Since(4)
 	record.Uint(c, 13, &req.EndsWithdrawal)
+	record.Uint(c, 14, &req.Job)
 	c.Since(1) // state.Login goes on with older fields
 }
 
@@ -52,6 +53,7 @@ func (s *Session) Fields(c *record.Coder) {
 	c.Since(4)
 	record.Uint(c, 13, &s.Withdrawal)
 	record.Bool(c, 14, &s.KeepsFeeding)
+	record.Uint(c, 15, &s.Job)
 }
 
 // Fields lists what is known of a local program.

@@ -28,6 +28,8 @@ type LoginRequest struct {
 	Hardware string
 	// Program is as in Session.
 	Program Program
+	// Job is as in Session.
+	Job JobWait
 	// Number says which number the node has.
 	Number Numbering
 }
@@ -127,7 +129,7 @@ func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
 	s := Session{
 		Number: r.lastSession, Node: n.Name, Incarnation: n.Incarnation,
 		LoginID: req.LoginID, Process: req.Process, Expiry: req.Expiry,
-		Flags: req.Flags, Since: stamp, Program: req.Program,
+		Flags: req.Flags, Since: stamp, Program: req.Program, Job: req.Job,
 	}
 	r.noteWatchdog(&s, req)
 	r.sessions = append(r.sessions, s)
@@ -171,7 +173,7 @@ func (req *LoginRequest) valid() bool {
 		within(req.Hardware, 0, MaxHardware)
 	watchdog := req.Watchdog >= 0 && req.Watchdog <= MaxWatchdog && req.WatchdogUse <= WatchdogPaused
 	login := req.LoginID != LoginID{} && req.Flags.Has(Server) == (req.LoginID == ServerLogin())
-	return texts && watchdog && login && req.Flags&^allFlags == 0 && req.Program.valid()
+	return texts && watchdog && login && req.Flags&^allFlags == 0 && req.Program.valid() && req.Job <= JobWaitUnlimited
 }
 
 // Logout ends a session cleanly, and with the last one the node is logged out.

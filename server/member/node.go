@@ -96,6 +96,8 @@ type Session struct {
 	// KeepsFeeding: the process has said in this pause that it feeds its watchdog without acknowledgements. It is for display, and never
 	// set without Withdrawal.
 	KeepsFeeding bool
+	// Job is set if the session runs a job under its first lock. Never set below level 4.
+	Job JobWait
 	// Expired is true once the node expired.
 	Expired bool
 	// Flags say what the service is.

@@ -76,6 +76,8 @@ func (r *Registry) checkSession(i int, n *Node) error {
 		return fmt.Errorf("has unknown flags: %#x", uint8(s.Flags))
 	case s.LoginID == LoginID{}:
 		return errors.New("has no login ID")
+	case s.Job > JobWaitUnlimited:
+		return fmt.Errorf("has an unknown kind of job: %d", s.Job)
 	case !s.Program.valid():
 		return fmt.Errorf("has the program %+v", s.Program)
 	case s.Program.Daemon != 0 && !r.isDaemon(s.Program.Daemon, s.Node):

@@ -45,6 +45,8 @@ type Metrics struct {
 	FenceDuration prometheus.Histogram
 	// FenceLies has the label node.
 	FenceLies *prometheus.CounterVec
+	// JobsKilled has the label reason.
+	JobsKilled *prometheus.CounterVec
 	// logQueues count their dropped lines themselves; nil for none. A pointer, so that Metrics stays comparable.
 	logQueues *[]*logqueue.Queue
 }
@@ -73,6 +75,7 @@ func New() *Metrics {
 		FenceAttempts: counters("gulm_fence_attempts_total", "Runs of fence agents. Master only.", "device", "result"),
 		FenceDuration: histogram("gulm_fence_duration_seconds", "Time from the expiry of a node to the end of its fence.", fenceBuckets),
 		FenceLies:     counters("gulm_fence_lies_total", "Nodes that came back without a boot after their power was reported as cut.", "node"),
+		JobsKilled:    counters("gulm_jobs_killed_total", "Killed jobs that node daemons have reported.", "reason"),
 	}
 }
 
@@ -92,7 +95,7 @@ func counters(name, help string, labels ...string) *prometheus.CounterVec {
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.LogSync, m.LogCommit, m.PeerRefused, m.MasterLate, m.ConnectionsRefused, m.Requests, m.RequestDuration, m.LockWait, m.Deadlocks,
-		m.HeartbeatsLate, m.NodesExpired, m.FenceAttempts, m.FenceDuration, m.FenceLies,
+		m.HeartbeatsLate, m.NodesExpired, m.FenceAttempts, m.FenceDuration, m.FenceLies, m.JobsKilled,
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "gulm_log_lines_dropped_total", Help: "Lines that were dropped because standard error or the audit log was blocked or failed.",
 		}, m.droppedLines),

@@ -109,6 +109,7 @@ func (m *Monitor) readState() *[]prometheus.Metric {
 	r.readAll()
 	if m.cfg.Master.Serving() {
 		r.readProbes(m.cfg.Master.FailingProbes())
+		r.readJobs(m.hasFinished)
 	}
 	return &r.out
 }

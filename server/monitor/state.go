@@ -47,7 +47,7 @@ var (
 	lockOldest  = gauge("lock_wait_oldest_timestamp_seconds", "When the oldest of these requests was made.", "lockspace", "blocked_by")
 	stateGauges = []*prometheus.Desc{
 		locks, locksLimit, sessions, sessionsLimit, nodeState, nodeLocks, nodeProbes, fencePending, methodReady, fencingPaused, journals,
-		journalDirty, lockWaits, lockOldest,
+		journalDirty, lockWaits, lockOldest, jobsRunning, jobOldest, jobKilled,
 	}
 )
 
@@ -70,6 +70,7 @@ func (r *reader) readAll() {
 	r.readFences()
 	r.readJournals()
 	r.readWaits()
+	r.readKills()
 }
 
 func (r *reader) readTotals() {
@@ -211,17 +212,20 @@ func journalState(p *journal.Space, j *journal.Journal, d *journal.Dirty) int {
 	return 2
 }
 
-// nameOf returns a lockspace's name as text. Two names never become one: a series that is there twice would
-// make the answer invalid.
 func (r *reader) nameOf(lockspace uint32) string {
-	name := r.state.Locks().Space(lockspace).Name
+	return labelOf(r.state.Locks().Space(lockspace).Name)
+}
+
+// labelOf returns a lockspace's name as text. Two names never become one: a series that is there twice would
+// make the answer invalid.
+func labelOf(name string) string {
 	if !utf8.ValidString(name) {
 		return strconv.Quote(name)
 	}
 	return name
 }
 
-// queue is what waits in a lockspace for one cause.
+// queue is what one series counts: waiting requests or running jobs.
 type queue struct {
 	count  int
 	oldest int64

@@ -76,6 +76,7 @@ func (c *cluster) read() map[string]float64 {
 	c.Helper()
 	r := &reader{state: c.Clone(), cluster: c.config, metrics: metrics.New()}
 	r.readAll()
+	r.readJobs(func(*state.Job) bool { return false })
 	values := map[string]float64{}
 	for _, m := range r.out {
 		var out dto.Metric

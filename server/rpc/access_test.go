@@ -225,6 +225,8 @@ func TestAccess_SessionNeedsCertificateAndLoginID(t *testing.T) {
 			r.wantErr("attach, "+name, err, gulmerr.ErrPermission)
 			_, err = r.Logout(ctx, &gulmv1.LogoutRequest{Session: a.GetSession(), LoginId: a.GetLoginId()})
 			r.wantErr("logout, "+name, err, gulmerr.ErrPermission)
+			_, err = r.ReportKill(ctx, &gulmv1.ReportKillRequest{Session: a.GetSession(), LoginId: a.GetLoginId()})
+			r.wantErr("report of a killed job, "+name, err, gulmerr.ErrPermission)
 		}
 		r.login(programOf(own))
 		own.Node = "n2"

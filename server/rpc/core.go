@@ -58,6 +58,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login.Expiry = cluster.Expiry().Milliseconds()
 	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), e.watchdogUse(req)
 	login.EndsWithdrawal = req.GetEndsWithdrawal()
+	login.Job = e.jobWait(req)
 	login.Flags = flagsOf(req) | e.releaseFlag(req)
 	if cluster.IsUnfenced(req.GetNode()) {
 		login.Flags |= member.Unfenced

@@ -24,7 +24,7 @@ func (e *Edge) RecentEvents() (all []*gulmv1.ClusterEvent) {
 func eventToWire(x *state.Event) *gulmv1.ClusterEvent {
 	return &gulmv1.ClusterEvent{
 		Index: x.Index, StampMs: x.Stamp, Kind: x.Kind.String(), Description: x.Describe(), Node: x.Node, Incarnation: x.Incarnation,
-		Lockspace: x.Lockspace, Jid: x.JID, By: x.By, Text: x.Text,
+		Lockspace: x.Lockspace, Jid: x.JID, By: x.By, Text: x.Text, Lock: x.Lock,
 	}
 }
 

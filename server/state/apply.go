@@ -110,6 +110,8 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		return s.applyClock(c)
 	case Configure:
 		return s.configure(c, stamp)
+	case ReportKill:
+		return s.reportKill(c)
 	case Check:
 		return Result{}
 	default:

@@ -64,6 +64,10 @@ const (
 	ClusterRecovered
 	// NodeReturned: an expired node was back before its first lease ended, and keeps its locks.
 	NodeReturned
+	// JobKilled: a node daemon has reported it. By names the reason, Text explains it and names the process.
+	JobKilled
+	// JobLost: the servers have taken the lock of a job away. By and Text are as for JobKilled.
+	JobLost
 )
 
 // eventTexts have the name of each kind for programs, and its sentence for people. Capital words
@@ -96,6 +100,8 @@ var eventTexts = [...]struct{ name, text string }{
 	DoubtClosed:          {"doubt_closed", "locks are granted again: TEXT"},
 	ClusterRecovered:     {"cluster_recovered", "cluster recovered BY: TEXT"},
 	NodeReturned:         {"node_returned", "node NODE returned before its leases ended"},
+	JobKilled:            {"job_killed", "JOB killed on node NODE: TEXT"},
+	JobLost:              {"job_lost", "JOB lost its lock on node NODE: TEXT"},
 }
 
 // String returns the name for programs.
@@ -119,7 +125,12 @@ func (e *Event) Describe() string {
 		return word + text
 	}
 	words := [...][2]string{
-		{"NODE", e.Node}, {"SPACE", e.Lockspace}, {"JID", strconv.Itoa(int(e.JID))}, {" BY", after(" by ", e.By)}, {": TEXT", after(": ", e.Text)},
+		{"NODE", e.Node},
+		{"SPACE", e.Lockspace},
+		{"JID", strconv.Itoa(int(e.JID))},
+		{" BY", after(" by ", e.By)},
+		{": TEXT", after(": ", e.Text)},
+		{"JOB", e.job()},
 	}
 	// The console describes all events again and again. A strings.Replacer would take longer to be made than to work.
 	var b strings.Builder
@@ -186,12 +197,15 @@ type Event struct {
 	Kind  EventKind
 	// NodeID names the node or lock server concerned, a server without an incarnation.
 	member.NodeID
-	// Lockspace and JID are those of a journal.
+	// Lockspace is that of a journal or a job, JID that of a journal.
 	Lockspace string
 	JID       uint32
 	// By and Text depend on the kind. They stand in snapshots, and two of their forms are read again: that of
 	// configurationText by ConfigurationVersion, and that of returnReason by Describe.
 	By, Text string
+	// Lock is that of a job, "" if it is not known. Report identifies a killed job on its node. Neither is set below level 4.
+	Lock   string
+	Report uint64
 }
 
 // Fields lists the event.
@@ -204,6 +218,9 @@ func (e *Event) Fields(c *record.Coder) {
 	record.Uint(c, 6, &e.JID)
 	record.String(c, 7, &e.By)
 	record.String(c, 8, &e.Text)
+	c.Since(jobLevel)
+	record.String(c, 9, &e.Lock)
+	record.Uint(c, 10, &e.Report)
 }
 
 // Events returns the newest events, the oldest first, for reading only. They do not change, also

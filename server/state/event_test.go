@@ -95,7 +95,7 @@ func TestEvents_bounded(t *testing.T) {
 // TestEventKinds_named: every kind has a name of its own for programs.
 func TestEventKinds_named(t *testing.T) {
 	seen := map[string]bool{}
-	for k := state.MasterElected; k <= state.NodeReturned; k++ {
+	for k := state.MasterElected; k <= state.JobLost; k++ {
 		e := state.Event{Kind: k}
 		if name := k.String(); name == "unknown" || name == "" || seen[name] || e.Describe() == "" {
 			t.Errorf("kind %d is called %q, %q", k, name, e.Describe())

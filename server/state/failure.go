@@ -25,6 +25,7 @@ func (s *State) releaseRetained() {
 // retainFailed is for an incarnation of a node that failed: its locks stay held, its journals
 // are dirty, and what it left before waits for its fence, too.
 func (s *State) retainFailed(id member.NodeID) {
+	s.noteJobsOfFailed(id)
 	for _, m := range s.journals.Mounts(func(m *journal.Mount) bool { return m.NodeID == id }) {
 		s.journals.Abandon(m.Lockspace, m.Session, s.locks.Space(m.Lockspace).Policy, true)
 	}

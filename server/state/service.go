@@ -152,6 +152,7 @@ func (s *State) endSession(c EndSession, stamp int64) Result {
 	case !s.EndsAlone(session):
 		return Result{Reason: reason.InUse}
 	}
+	s.noteJobsOfSilent(c.Session)
 	if why := s.endPrograms(c.Session, false, stamp); why != reason.None {
 		return Result{Reason: why}
 	}

@@ -5023,13 +5023,15 @@ type ClusterEvent struct {
 	// The node or lock server concerned, and the incarnation of a node.
 	Node        string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Those of a journal.
+	// The lockspace of a journal or a job, and the number of a journal.
 	Lockspace string `protobuf:"bytes,7,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
 	Jid       uint32 `protobuf:"varint,8,opt,name=jid,proto3" json:"jid,omitempty"`
-	// Who or what did it: an operator, a fence device, or the node that replays a journal.
+	// Who or what did it: an operator, a fence device, or the node that replays a journal. For a job, a constant name of the reason.
 	By string `protobuf:"bytes,9,opt,name=by,proto3" json:"by,omitempty"`
 	// Why, or with what result.
-	Text          string `protobuf:"bytes,10,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,10,opt,name=text,proto3" json:"text,omitempty"`
+	// The name of a job's lock. U+FFFD replaces bytes that are not UTF-8.
+	Lock          string `protobuf:"bytes,11,opt,name=lock,proto3" json:"lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5130,6 +5132,13 @@ func (x *ClusterEvent) GetBy() string {
 func (x *ClusterEvent) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *ClusterEvent) GetLock() string {
+	if x != nil {
+		return x.Lock
 	}
 	return ""
 }
@@ -5582,7 +5591,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"afterIndex\x12\x16\n" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\"<\n" +
 	"\vEventsReply\x12-\n" +
-	"\x06events\x18\x01 \x03(\v2\x15.gulm.v1.ClusterEventR\x06events\"\xff\x01\n" +
+	"\x06events\x18\x01 \x03(\v2\x15.gulm.v1.ClusterEventR\x06events\"\x93\x02\n" +
 	"\fClusterEvent\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x19\n" +
 	"\bstamp_ms\x18\x02 \x01(\x03R\astampMs\x12\x12\n" +
@@ -5594,7 +5603,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x03jid\x18\b \x01(\rR\x03jid\x12\x0e\n" +
 	"\x02by\x18\t \x01(\tR\x02by\x12\x12\n" +
 	"\x04text\x18\n" +
-	" \x01(\tR\x04text\"S\n" +
+	" \x01(\tR\x04text\x12\x12\n" +
+	"\x04lock\x18\v \x01(\tR\x04lock\"S\n" +
 	"\vTunnelFrame\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\bR\arefused\x12\x12\n" +

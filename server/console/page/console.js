@@ -221,6 +221,24 @@ function drawNodes(p) {
     gone.length ? add('p', {class: 'quiet'}, 'Logged out: ', gone.slice(0, MAX_NODES).map((n, i) => [i ? ', ' : '', nodeLink(n.name)]), gone.length > MAX_NODES ? ` and ${gone.length - MAX_NODES} others` : null) : null);
 }
 
+// --- jobs -------------------------------------------------------------------------------------------------
+
+function drawJobs(p) {
+  const {running, killed, more_running, more_killed} = p.jobs;
+  const quiet = text => add('p', {class: 'quiet'}, text);
+  show($('jobs').lastElementChild,
+    p.master ? null : quiet(`Last state known to ${p.server}: jobs may have ended.`),
+    running.length ? table(['Lock', 'Node', 'Process', '#Running for'], running.map(j => add('tr', {},
+      add('th', {scope: 'row'}, lockLink(j.lock), add('small', {}, j.lock.lockspace)),
+      add('td', {}, nodeLink(j.node)),
+      add('td', {}, j.process, j.note ? add('small', {class: 'poor'}, j.note) : null),
+      add('td', {class: 'number'}, since(j.since_ms))))) : quiet('No job is running.'),
+    more_running ? quiet(`And ${count(more_running, 'newer job')}: gulm_tool locks lists their locks.`) : null,
+    killed.length ? [add('h3', {}, 'Killed or lost in the last 24 hours'),
+      add('ul', {}, killed.map(k => add('li', {}, add('span', {class: 'when'}, clock(k.at_ms, true)), add('span', {}, k.text))))] : null,
+    more_killed ? quiet(`And ${count(more_killed, 'earlier job')}: gulm_tool events lists them.`) : null);
+}
+
 // --- details ----------------------------------------------------------------------------------------------
 
 const claim = c => add('li', {}, nodeLink(c.node), ` ${c.mode}, `, since(c.since_ms), c.process ? add('small', {}, c.process) : null, c.note ? add('small', {}, c.note) : null);
@@ -281,7 +299,7 @@ async function search() {
 function draw(p) {
   picture = p;
   $('cluster').textContent = p.cluster;
-  for (const part of [drawSituation, drawWaits, drawHour, drawServers, drawNodes]) part(p);
+  for (const part of [drawSituation, drawWaits, drawJobs, drawHour, drawServers, drawNodes]) part(p);
   show(document.querySelector('footer'), `${count(p.locks, 'lock')} in ${count(p.lockspaces, 'lockspace')}. `, `Read-only view from ${p.server}. `, 'Times are in the browser’s time zone.');
 }
 

@@ -1,0 +1,94 @@
+package console
+
+import (
+	"encoding/hex"
+	"net/url"
+	"slices"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/state"
+)
+
+// Limits of the lists of jobs.
+const (
+	maxRunningJobs = 50
+	maxKilledJobs  = 10
+	// killedJobsAge is long enough to show the last night's jobs in the morning.
+	killedJobsAge = 24 * time.Hour
+)
+
+// Jobs has the running jobs, the oldest first, and the events of killed and lost ones, the newest first.
+type Jobs struct {
+	Running []Job   `json:"running"`
+	Killed  []Event `json:"killed"`
+	// MoreRunning and MoreKilled count those that are left out.
+	MoreRunning int `json:"more_running"`
+	MoreKilled  int `json:"more_killed"`
+}
+
+// Job is a running job.
+type Job struct {
+	Lock    Hit    `json:"lock"`
+	Node    string `json:"node"`
+	Process string `json:"process"`
+	SinceMs int64  `json:"since_ms"`
+	// Note says why it may be doing no work.
+	Note string `json:"note"`
+}
+
+// drawJobs lists the jobs of this server's state. best adds what only the master knows of them.
+func (c *Config) drawJobs(best *gulmv1.StatusReply, events []*gulmv1.ClusterEvent, now time.Time) Jobs {
+	running, killed := []Job{}, killedJobs(events, now)
+	if c.Jobs != nil {
+		running = runningJobs(c.Jobs(), best)
+	}
+	return Jobs{
+		Running: running[:min(len(running), maxRunningJobs)], MoreRunning: max(0, len(running)-maxRunningJobs),
+		Killed: killed[:min(len(killed), maxKilledJobs)], MoreKilled: max(0, len(killed)-maxKilledJobs),
+	}
+}
+
+func runningJobs(jobs []state.Job, best *gulmv1.StatusReply) []Job {
+	finished, notes := map[uint64]bool{}, map[uint64]string{}
+	for _, n := range best.GetNodes() {
+		for _, s := range n.GetSessions() {
+			finished[s.GetSession()], notes[s.GetSession()] = s.GetKeepers().GetHoldUntilMs() != 0, jobNote(n, s)
+		}
+	}
+	out := []Job{}
+	for _, j := range jobs {
+		if finished[j.Session] {
+			continue
+		}
+		name := []byte(j.Lock)
+		out = append(out, Job{
+			Lock: Hit{j.Lockspace, url.QueryEscape(j.Lockspace), readable(name), hex.EncodeToString(name)},
+			Node: j.Node, Process: j.Process, SinceMs: j.Since, Note: notes[j.Session],
+		})
+	}
+	return out
+}
+
+func jobNote(n *gulmv1.Node, s *gulmv1.Session) string {
+	switch {
+	case n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED:
+		return "its node has failed, so it may have ended"
+	case s.GetStopped():
+		return "stopped"
+	case s.GetKeepers().GetCount() > 0:
+		return "has exited, but its child processes keep the lock"
+	}
+	return ""
+}
+
+func killedJobs(events []*gulmv1.ClusterEvent, now time.Time) []Event {
+	out := []Event{}
+	for _, e := range slices.Backward(events) {
+		ofJob := e.GetKind() == state.JobKilled.String() || e.GetKind() == state.JobLost.String()
+		if ofJob && now.Sub(time.UnixMilli(e.GetStampMs())) < killedJobsAge {
+			out = append(out, Event{AtMs: e.GetStampMs(), Text: e.GetDescription()})
+		}
+	}
+	return out
+}

@@ -1,0 +1,161 @@
+package server_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// patientCluster lets sessions without heartbeats outlast a failover.
+var patientCluster = gulmtest.ClusterOptions{AllowedMisses: 20}
+
+// requestJob logs a program of a node daemon on n1 in, which requests a lock.
+func (w *world) requestJob(daemon *raw, pid uint32, wait gulmv1.JobWait, lockspace, name string) *raw {
+	r := w.login("n1", w.Master(), func(req *gulmv1.LoginRequest) {
+		req.LoginId, req.Job = fmt.Appendf(nil, "%16d", pid), wait
+		req.Program = &gulmv1.Program{Daemon: daemon.session, DaemonLoginId: daemon.loginID, Pid: pid}
+	})
+	r.attach(0)
+	space := r.do(&gulmv1.Request{Op: gulmv1.Op_OP_JOIN, Name: []byte(lockspace)})[0].GetNumber()
+	r.do(&gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: 1, Lockspace: space, Name: []byte(name), Mode: gulmv1.Mode_MODE_EX})
+	return r
+}
+
+func (w *world) reportKill(daemon *raw, id uint64, name string) error {
+	_, err := w.core(w.Master()).ReportKill(w.t.Context(), &gulmv1.ReportKillRequest{
+		Session: daemon.session, LoginId: daemon.loginID, Id: id, Lockspace: []byte("jobs"), Lock: []byte(name), Process: "tar[7]",
+		Reason: gulmv1.KillReason_KILL_REASON_LEASE, AgeMs: 35_200,
+	})
+	return gulmerr.FromStatus(err)
+}
+
+func (w *world) wantJobEvents(want ...string) {
+	w.t.Helper()
+	var got []string
+	w.view(w.Master(), func(s *state.State) {
+		for _, e := range s.Events() {
+			if strings.HasPrefix(e.Kind.String(), "job_") {
+				got = append(got, e.Describe())
+			}
+		}
+	})
+	if !slices.Equal(got, want) {
+		w.t.Errorf("events %q, want %q", got, want)
+	}
+}
+
+func (w *world) jobMetrics(server string) map[string]float64 {
+	all := w.scrape(server)
+	maps.DeleteFunc(all, func(name string, v float64) bool { return !strings.HasPrefix(name, "gulm_job") || v == 0 })
+	return all
+}
+
+func TestReportKill_CountsOnceAcrossFailoverAndSessions(t *testing.T) {
+	bubble(t, patientCluster, func(t *testing.T, w *world) {
+		first := w.Master()
+		daemon := w.login("n1", first)
+		if err := w.reportKill(&raw{session: daemon.session}, 1, "forged"); !errors.Is(err, gulmerr.ErrPermission) {
+			t.Errorf("without the login ID: %v", err)
+		}
+		if err := w.reportKill(daemon, 1, "NODE\n\x1b"); err != nil {
+			t.Fatal(err)
+		}
+		w.KillServer(first)
+		next := w.login("n1", w.AwaitMaster(time.Minute), func(req *gulmv1.LoginRequest) { req.LoginId[0]++ })
+		if err := errors.Join(w.reportKill(next, 1, "again"), w.reportKill(next, 2, strings.Repeat("xx\xff", 999))); err != nil {
+			t.Fatal(err)
+		}
+		const rest = ` in lockspace jobs killed on node n1: its lease was expiring; process tar[7]; reported 35s later`
+		w.wantJobEvents(`job "NODE\n\x1b"`+rest, `job "`+strings.Repeat("xx\uFFFD", 51)+`"`+rest)
+		if got := w.jobMetrics(w.Master()); got[`gulm_jobs_killed_total{reason="lease"}`] != 2 {
+			t.Error(got)
+		}
+		w.StartServer(first)
+		w.agree()
+		if got := w.jobMetrics(first); got[`gulm_job_killed_timestamp_seconds{node="n1",reason="lease"}`] == 0 {
+			t.Errorf("after a restart: %v", got)
+		}
+	})
+}
+
+func TestJobs_LeaveNothingInTheLogBelowLevel4(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Level: 3}, func(t *testing.T, w *world) {
+		daemon := w.login("n1", w.Master())
+		w.requestJob(daemon, 1, gulmv1.JobWait_JOB_WAIT_LIMITED, "jobs", "backup")
+		if err := w.reportKill(daemon, 1, "backup"); !errors.Is(err, gulmerr.ErrVersion) {
+			t.Errorf("report: %v", err)
+		}
+		if got := w.jobMetrics(w.Master()); got[`gulm_jobs_running{lockspace="jobs",wait="unknown"}`] != 1 {
+			t.Error(got)
+		}
+		w.awaitState("n1", member.Fenced, time.Minute)
+		w.wantJobEvents()
+	})
+}
+
+func TestJobs_OnlyRunningOnesCountAndKeepTheirAge(t *testing.T) {
+	const limited, unlimited = gulmv1.JobWait_JOB_WAIT_LIMITED, gulmv1.JobWait_JOB_WAIT_UNLIMITED
+	bubble(t, patientCluster, func(t *testing.T, w *world) {
+		daemon := w.login("n1", w.Master())
+		finished := w.requestJob(daemon, 1, limited, "cron", "finished")
+		earlier := w.requestJob(daemon, 2, limited, "cron", "hung")
+		w.requestJob(daemon, 3, limited, "cron", "hung")
+		w.requestJob(daemon, 4, unlimited, "services", "worker")
+		w.requestJob(daemon, 5, unlimited, "services", "worker")
+		w.requestJob(daemon, 6, 0, "fs", "inode 1")
+		time.Sleep(5 * time.Second)
+		granted := float64(time.Now().Unix())
+		earlier.do(&gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: 1})
+
+		check := func() {
+			t.Helper()
+			master := w.AwaitMaster(time.Minute)
+			daemon.conn = w.conn("n1", master)
+			daemon.attach(0)
+			if err := daemon.stream.Send(&gulmv1.SessionRequest{Beat: 1, Keepers: []*gulmv1.Keepers{{Session: finished.session, HoldUntilMs: 1}}}); err != nil {
+				t.Fatal(err)
+			}
+			got := w.jobMetrics(master)
+			if late := got[`gulm_job_oldest_timestamp_seconds{lockspace="cron",wait="limited"}`] - granted; late < 0 || late > 1.5 {
+				t.Errorf("granted at %v: %v", granted, got)
+			}
+			if len(got) != 4 || got[`gulm_jobs_running{lockspace="services",wait="unlimited"}`] != 1 {
+				t.Error(got)
+			}
+			for _, standby := range w.others(master) {
+				if w.Server(standby) == nil {
+					continue
+				}
+				if _, page := w.get(standby, "/console/state"); !strings.Contains(page, `"hung"`) || strings.Contains(page, `"name":"finished"`) {
+					t.Errorf("console of %s: %s", standby, page)
+				}
+			}
+		}
+		check()
+		w.KillServer(w.Master())
+		check()
+	})
+}
+
+func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		daemon := w.login("n1", w.Master())
+		w.requestJob(daemon, 1, gulmv1.JobWait_JOB_WAIT_LIMITED, "cron", "backup")
+		w.requestJob(daemon, 2, gulmv1.JobWait_JOB_WAIT_LIMITED, "cron", "backup")
+		w.awaitState("n1", member.Fenced, time.Minute)
+		w.wantJobEvents(`job "backup" in lockspace cron lost its lock on node n1: the node failed, and the job may not have finished; process raw[1]`)
+		if got := w.jobMetrics(w.Master()); len(got) != 1 || got[`gulm_job_killed_timestamp_seconds{node="n1",reason="node_failed"}`] == 0 {
+			t.Error(got)
+		}
+	})
+}

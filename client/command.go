@@ -81,7 +81,9 @@ func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operati
 // run calls job, and ends the session.
 func (a *admission) run(ctx context.Context, r *run, job func(context.Context) error) (err error) {
 	l, held, returned := a.lock, a.held, false
-	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, r.commandOnly, a.lease)
+	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, jobctl.Terms{
+		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime, LoginHasLease: r.config.Lease != 0,
+	})
 	running, cancel := context.WithCancelCause(context.WithValue(within, lockKey{}, l))
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer func() { // also after a panic

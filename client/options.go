@@ -62,7 +62,8 @@ type Config struct {
 	OnEnd ProgramEnd
 	// Lease is for a program that does not watch its locks, if it uses a lockspace under PolicyLease: that
 	// lockspace's time-to-live. Before others can get the locks, the node daemon ends the program and all
-	// processes that keep its locks (SIGTERM, then SIGKILL). 0 means never.
+	// processes that keep its locks (SIGTERM, then SIGKILL). 0 means never. A session that has not been
+	// granted anything yet, such as that of a standby of Lead, is exempt.
 	Lease time.Duration
 	// RunDir is set by the node daemon only. Its session outlives the process: a new one with the same
 	// folder takes it over. Local programs see there that the node is alive.

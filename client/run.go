@@ -30,6 +30,8 @@ type run struct {
 	minHold time.Duration
 	// commandOnly: see WithCommandOnly.
 	commandOnly bool
+	// maxTime is 0 for none.
+	maxTime time.Duration
 	// onWait is nil for none.
 	onWait func(why string)
 }

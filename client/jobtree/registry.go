@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -48,6 +49,8 @@ type record struct {
 	Deadline time.Duration `json:"deadline,omitempty"`
 	// Killed: the children that it still forks are killed too.
 	Killed bool `json:"killed,omitempty"`
+	// Condemned: Condemn has returned it since the last Pardon.
+	Condemned bool `json:"condemned,omitempty"`
 }
 
 // entry is a job in a registry. ID, Owner, Logins and Deadline never change; mu guards the rest.
@@ -91,6 +94,7 @@ type Registry struct {
 }
 
 // Open returns the registry in a directory that does not outlive the boot, with the jobs of the process that ran before.
+// Files whose names begin with a dot are left to the caller.
 func Open(dir string, log *slog.Logger) (*Registry, error) {
 	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}, byLogin: map[string][]*entry{}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -102,6 +106,9 @@ func Open(dir string, log *slog.Logger) (*Registry, error) {
 	}
 	var loaded []*entry
 	for _, f := range files {
+		if strings.HasPrefix(f.Name(), ".") {
+			continue
+		}
 		data, err := []byte(nil), errors.New("not a regular file")
 		if f.Type().IsRegular() {
 			data, err = smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)

@@ -57,6 +57,10 @@ type command struct {
 	// isLeft reports whether the command had exited when Unlock or Logout ended its context, so that nothing is killed. The
 	// first call decides: it comes after the end of the context, and before anything ends the command.
 	isLeft func() bool
+	// inDoubt is Jobs.isDoubt at the first attempt to end the job.
+	inDoubt func() bool
+	// unreported describes the job once announceAlone has announced it, and is nil before.
+	unreported atomic.Pointer[gulmv1.AddJobRequest]
 	// killed: the node daemon has taken over the kill.
 	killed atomic.Bool
 	// reaped is closed when the job was killed after the end of the context.
@@ -67,9 +71,10 @@ type command struct {
 func (j *Jobs) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
 	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && !c.root.Alive() })
+	c.inDoubt = sync.OnceValue(func() bool { return j.isDoubt(context.Cause(ctx)) })
 	c.cmd = exec.CommandContext(c, name, args...)
 	c.cmd.Cancel = c.cancel
-	if !j.only {
+	if !j.Only {
 		j.session.Family.Inherit(c.cmd)
 	}
 	return c.cmd
@@ -106,6 +111,9 @@ func (c *command) Err() error {
 func (c *command) prepare() error {
 	cmd, l := c.cmd, c.jobs.lock
 	self, err := jobtree.Self()
+	if untracked := err != nil || !l.Held(); untracked && c.jobs.timeLeftMs() != 0 {
+		return l.Wrap("start a command under lock", gulmerr.New(gulmerr.ErrInvalid, "a maximum run time needs the lock, and a /proc that shows this process"))
+	}
 	if err != nil {
 		c.jobs.session.Log.Warn("only the lock descriptor tracks the processes of a command", "err", err)
 	}
@@ -154,15 +162,13 @@ func (c *command) admit() error {
 	if c.cgroup != nil {
 		_ = c.cgroup.Close()
 	}
-	if c.id != "" {
-		c.jobs.drop(c.Context, c.id)
-	}
+	c.jobs.drop(c.Context, c.id)
 	return err
 }
 
 // inheritAnyway passes on the descriptor despite WithCommandOnly: nothing else keeps the lock if this process is killed.
 func (c *command) inheritAnyway() {
-	if c.jobs.only {
+	if c.jobs.Only {
 		c.jobs.session.Family.Inherit(c.cmd)
 	}
 }
@@ -243,18 +249,22 @@ func (c *command) doom() {
 	if c.isLeft() {
 		return
 	}
+	asked := false
 	if c.id != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), killAnswer)
 		defer cancel()
 		// If the node daemon does not answer, this process still kills what it can.
-		_ = c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
-			_, err := daemon.DoomJob(ctx, &gulmv1.DoomJobRequest{Job: c.id})
+		asked = c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
+			_, err := daemon.DoomJob(ctx, &gulmv1.DoomJobRequest{Job: c.id, InDoubt: c.inDoubt()})
 			return err
-		})
+		}) == nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.tree.Doom()
+	if !asked {
+		c.announceAlone()
+	}
 }
 
 // reap kills what is left of the job after the end of its context. The command may have exited long before, or the caller's own
@@ -289,6 +299,9 @@ func (c *command) kill() {
 	if c.tree == nil || asked && len(c.tree.Doomed) == 0 { // the node daemon may have missed doom
 		return
 	}
+	if !asked {
+		c.announceAlone()
+	}
 	for range 2 { // for children that were forked meanwhile
 		c.tree.Signal(syscall.SIGKILL)
 	}
@@ -302,7 +315,7 @@ func (c *command) askKill(patience time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), patience)
 	defer cancel()
 	err := c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
-		_, err := daemon.KillJob(ctx, &gulmv1.KillJobRequest{Job: c.id})
+		_, err := daemon.KillJob(ctx, &gulmv1.KillJobRequest{Job: c.id, InDoubt: c.inDoubt(), Unreported: c.unreported.Load()})
 		return err
 	})
 	if err == nil || errors.Is(err, gulmerr.ErrInvalid) {

@@ -24,13 +24,13 @@ const reapTimeout = time.Second
 
 // Jobs are the commands of one call of RunLocked.
 type Jobs struct {
+	Terms
 	session *Session
 	lock    Lock
-	only    bool
 	// outer are those of the enclosing call of RunLocked, nil for none.
 	outer *Jobs
-	// lease is that of the lockspace, 0 for none.
-	lease time.Duration
+	// firstStart returns the time of its first call, from which MaxTime counts.
+	firstStart func() time.Time
 	// ending is closed when the function of RunLocked has returned.
 	ending chan struct{}
 	// registered: the node daemon has been told of a Command.
@@ -45,9 +45,10 @@ type Jobs struct {
 // jobsKey is the key of the jobs in the context of RunLocked's function.
 type jobsKey struct{}
 
-// Begin returns the jobs under a lock, and a context from which From gets them. only is client.WithCommandOnly.
-func Begin(ctx context.Context, s *Session, l Lock, only bool, lease time.Duration) (context.Context, *Jobs) {
-	j := &Jobs{session: s, lock: l, only: only, outer: From(ctx), lease: lease, ending: make(chan struct{}), started: map[*command]bool{}}
+// Begin returns the jobs under a lock, and a context from which From gets them.
+func Begin(ctx context.Context, s *Session, l Lock, terms Terms) (context.Context, *Jobs) {
+	j := &Jobs{Terms: terms, session: s, lock: l, outer: From(ctx), ending: make(chan struct{}), started: map[*command]bool{}}
+	j.firstStart = sync.OnceValue(time.Now)
 	return context.WithValue(ctx, jobsKey{}, j), j
 }
 
@@ -80,10 +81,20 @@ func (j *Jobs) checkLocks() error {
 	return nil
 }
 
+// isDoubt reports whether a command whose context has ended with a cause is killed for the state of its locks, and not at the
+// application's request.
+func (j *Jobs) isDoubt(cause error) bool {
+	if errors.Is(cause, live.ErrLost) { // the doubt may be over by now
+		return true
+	}
+	err := j.checkLocks()
+	return err != nil && !errors.Is(err, live.ErrClosed)
+}
+
 // newTree returns this process's view of the job of a command.
 func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) *jobtree.Job {
 	tree := jobtree.New(self, os.Geteuid())
-	tree.Only, tree.Descriptor = j.only, "/"+hex.EncodeToString(j.session.LoginID)
+	tree.Only, tree.Descriptor = j.Only, "/"+hex.EncodeToString(j.session.LoginID)
 	for _, stream := range []any{cmd.Stdin, cmd.Stdout, cmd.Stderr} { // the command may exit before anyone has seen them
 		f, _ := stream.(*os.File)
 		if raw, err := f.SyscallConn(); err == nil {
@@ -112,14 +123,15 @@ func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) err
 
 // describe adds the locks that a job keeps to its request, and the shortest of their leases.
 func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
-	req.LoginId, req.CommandOnly, req.LeaseMs, req.OuterLoginIds = j.session.LoginID, j.only, j.lease.Milliseconds(), nil
+	req.LoginId, req.CommandOnly, req.LeaseMs, req.OuterLoginIds = j.session.LoginID, j.Only, j.Lease.Milliseconds(), nil
+	req.Lockspace, req.Lock, req.MaxTimeMs = []byte(j.Lockspace), []byte(j.Lock), j.timeLeftMs()
 	for outer := j.outer; outer != nil; outer = outer.outer {
 		n := outer.session
-		if !n.Local || outer.only && !j.only {
+		if !n.Local || outer.Only && !j.Only {
 			continue
 		}
 		req.OuterLoginIds = append(req.OuterLoginIds, n.LoginID)
-		if ms := outer.lease.Milliseconds(); ms != 0 && (req.LeaseMs == 0 || ms < req.LeaseMs) {
+		if ms := outer.Lease.Milliseconds(); ms != 0 && (req.LeaseMs == 0 || ms < req.LeaseMs) {
 			req.LeaseMs = ms
 		}
 		if !req.GetExec() {
@@ -128,12 +140,14 @@ func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
 	}
 }
 
-// add tells the node daemon about a job. The reply is nil if there is no daemon, or one that is too old for that.
-func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv1.AddJobReply, err error) {
+// add tells the node daemon about a job, which also belongs to the sessions of more. The reply is nil if there is no daemon, or
+// one that is too old for that.
+func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest, more ...[]byte) (reply *gulmv1.AddJobReply, err error) {
 	n := j.session
 	why := "the application has no node daemon"
 	if n.Local {
 		j.describe(req)
+		req.OuterLoginIds = append(req.OuterLoginIds, more...)
 		asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
 		defer cancel()
 		err = j.ask(asking, func(daemon gulmv1.LocalServiceClient) (err error) {
@@ -151,14 +165,20 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 			return nil, err
 		}
 	}
+	if err := j.checkMaxTime(ctx, reply); err != nil {
+		return nil, err
+	}
 	if why != "" {
 		n.Log.Warn("job has no cgroup, some of its processes may go unnoticed", "reason", why)
 	}
 	return reply, nil
 }
 
-// drop tells the node daemon that the command of a job was not started.
+// drop tells the node daemon that the command of a job was not started. id is "" if the daemon does not know the job.
 func (j *Jobs) drop(ctx context.Context, id string) {
+	if id == "" {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerTimeout)
 	defer cancel()
 	err := j.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
@@ -173,24 +193,20 @@ func (j *Jobs) drop(ctx context.Context, id string) {
 // Become makes this process a job, before it executes a command with the returned environment. undo is for when that fails.
 func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(), err error) {
 	n := j.session
-	if !j.only || !n.Local {
+	if !j.Only || !n.Local {
 		err = n.Family.KeepOverExec()
 	}
 	if err := errors.Join(err, j.lock.Valid()); err != nil {
 		return nil, nil, err
 	}
-	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Exec: true})
+	reply, undo, err := j.addSelf(ctx)
 	if err != nil {
 		return nil, nil, j.lock.Wrap("start a command under lock", err)
 	}
 	if reply.GetNoCgroup() != "" {
 		env = (&jobtree.Job{ID: reply.GetJob()}).Mark(env)
 	}
-	return env, func() {
-		if reply != nil {
-			j.drop(ctx, reply.GetJob())
-		}
-	}, nil
+	return env, undo, nil
 }
 
 // remember adds a command that has started. reap is called when its context ends.

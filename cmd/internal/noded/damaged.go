@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
-
-	"lock_gulmd/client/jobtree"
 )
 
 // remakeDir creates one of the daemon's directories, or repairs its type and permissions.
@@ -26,19 +24,28 @@ func remakeDir(path string, mode os.FileMode) error {
 func (p *programs) killUnrecorded() {
 	families, _ := os.ReadDir(filepath.Join(p.dir, familyDir)) // remakeDir has checked it
 	for _, f := range families {
-		lost := &record{LoginID: f.Name()}
+		lost := &record{LoginID: f.Name(), Name: "unknown"}
 		if p.byID[lost.LoginID] != nil {
 			continue
 		}
-		p.log.Error("program is killed, its record is damaged", "file", filepath.Join(p.dir, recordDir, lost.LoginID))
-		p.jobs.Signal(lost.LoginID, unix.SIGKILL)
-		if p.isInherited(lost) {
-			for _, holder := range jobtree.Holders(lost.descriptor(), 0, 0) {
-				holder.Signal(unix.SIGKILL)
-			}
-		}
+		p.log.Error("record of a program is damaged", "file", filepath.Join(p.dir, recordDir, lost.LoginID))
+		p.kill(lost, killOrder{reason: recordDamaged, signal: unix.SIGKILL})
+		_ = os.Remove(p.waitingFile(lost)) // most programs have none
 		for _, folder := range []string{familyDir, recordDir} {
 			_ = os.RemoveAll(filepath.Join(p.dir, folder, lost.LoginID)) // else the next process repeats this
 		}
 	}
+}
+
+// userOf returns the user of a program. Without a record that is the owner of its file in familyDir, or else nobody.
+func (p *programs) userOf(r *record) int {
+	if r.PID != 0 {
+		return r.UID
+	}
+	const nobody = 65534
+	var file unix.Stat_t
+	if unix.Lstat(filepath.Join(p.dir, familyDir, r.LoginID), &file) != nil {
+		return nobody
+	}
+	return int(file.Uid)
 }

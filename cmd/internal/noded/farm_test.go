@@ -298,7 +298,7 @@ func program() {
 
 // runner is a local program that runs a job under the lock "job" until it is interrupted or reads a line,
 // and then lives on. With the argument "command" the job is a command of its own, with "lease"
-// the lock has one.
+// the lock has one, and with "guarded" it sets Config.Lease and ignores its context.
 func runner() {
 	lines := make(chan string)
 	go func() {
@@ -312,12 +312,18 @@ func runner() {
 	if slices.Contains(os.Args, "lease") {
 		options = append(options, client.WithLockspace("web", client.JoinOptions{Policy: client.PolicyLease, Lease: pastExpiry}))
 	}
+	if slices.Contains(os.Args, "guarded") {
+		options = append(options, client.WithConfig(client.Config{Lease: jobLease}), client.WithOnWait(func(string) { fmt.Println("waiting") }))
+	}
 	err := client.RunLocked(ctx, "job", func(ctx context.Context) error {
 		fmt.Println("held", client.LockFrom(ctx).Token())
 		if slices.Contains(os.Args, "command") {
 			sh := client.Command(ctx, "sh", "-c", "echo child $$ $GULM_TOKEN; read line")
 			sh.Stdin, sh.Stdout = os.Stdin, os.Stdout
 			return sh.Run()
+		}
+		if slices.Contains(os.Args, "guarded") {
+			<-lines
 		}
 		select {
 		case <-lines:

@@ -350,7 +350,7 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame
 	if message.GetMachine() != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "only the node daemon reports the log position of this machine")
 	}
-	return witnessed{program, f.node.WitnessProgram(session)}, nil
+	return witnessed{program, f.programs.witnessGrants(r, f.node.WitnessProgram(session))}, nil
 }
 
 // witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.

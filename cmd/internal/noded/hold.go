@@ -3,9 +3,11 @@ package noded
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -61,6 +63,20 @@ func (p *programs) setHold(r *record, h minHold) error {
 		return gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the minimum hold time: %v", err)
 	}
 	return nil
+}
+
+// dropHolds ends the holds of a job that is about to be killed, and those of the jobs that run inside it.
+func (p *programs) dropHolds(job jobtree.Condemned) {
+	for _, r := range p.list() {
+		nested := slices.Contains(job.Keepers, r.process().inJob()) && !p.hasLoggedOut(r)
+		affected := nested || slices.Contains(job.Logins, r.LoginID)
+		if !affected || p.holdLeft(r) == 0 {
+			continue
+		}
+		if err := p.update(r, func() { r.Hold = minHold{} }); err != nil {
+			p.log.Warn("end of a minimum hold is not recorded", "process", r, "err", err)
+		}
+	}
 }
 
 // holdLeft returns how long the session of a program must still last.

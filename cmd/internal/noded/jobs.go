@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -48,6 +49,10 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "streams: want up to 3, of 1 to %d bytes each", maxJobText)
 	case req.GetLeaseMs() < 0 || req.GetLeaseMs() > 1<<32:
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "lease_ms is %d, which is negative or too large", req.GetLeaseMs())
+	case req.GetMaxTimeMs() < 0:
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "max_time_ms is %d, which is negative", req.GetMaxTimeMs())
+	case max(len(req.GetLockspace()), len(req.GetLock())) > maxJobText:
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "lockspace and lock: want up to %d bytes each", maxJobText)
 	}
 	logins := []string{r.LoginID}
 	for _, id := range req.GetOuterLoginIds() {
@@ -63,10 +68,14 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
 	noCgroup, err := p.jobs.Add(j, logins, lease.Kill, cmp.Or(p.noCgroup, text.Clip(req.GetNoCgroup(), maxJobText)))
+	if err == nil {
+		err = p.setTerms(r, j.ID, lease, req)
+	}
 	if err != nil {
+		_ = p.dropJob(j.ID, j.Owner) // it may not have been added
 		return nil, gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the job: %v", err)
 	}
-	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup}, nil
+	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup, EnforcesTerms: true}, nil
 }
 
 // forOwner makes a call that concerns a job of the caller, who need not be logged in any more.
@@ -90,17 +99,58 @@ func (s localService) JobStarted(ctx context.Context, req *gulmv1.JobStartedRequ
 
 // DoomJob implements gulmv1.LocalServiceServer.
 func (s localService) DoomJob(ctx context.Context, req *gulmv1.DoomJobRequest) (*gulmv1.DoomJobReply, error) {
-	return &gulmv1.DoomJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Doom(req.GetJob(), owner) })
+	return &gulmv1.DoomJobReply{}, forOwner(ctx, func(owner jobtree.Process) error {
+		if req.GetInDoubt() {
+			s.forwarder.programs.announceDoubt(req.GetJob(), owner)
+		}
+		return s.forwarder.programs.jobs.Doom(req.GetJob(), owner)
+	})
 }
 
 // KillJob implements gulmv1.LocalServiceServer.
 func (s localService) KillJob(ctx context.Context, req *gulmv1.KillJobRequest) (*gulmv1.KillJobReply, error) {
-	return &gulmv1.KillJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Kill(req.GetJob(), owner) })
+	return &gulmv1.KillJobReply{}, forOwner(ctx, func(owner jobtree.Process) error {
+		if job := req.GetUnreported(); job != nil {
+			defer s.reportLate(ctx, req.GetJob(), owner, job)
+		} else if req.GetInDoubt() {
+			s.forwarder.programs.announceDoubt(req.GetJob(), owner)
+		}
+		return s.forwarder.programs.jobs.Kill(req.GetJob(), owner)
+	})
+}
+
+// reportLate is for a job that its owner has killed and told by itself.
+func (s localService) reportLate(ctx context.Context, id string, owner jobtree.Process, job *gulmv1.AddJobRequest) {
+	p, process := s.forwarder.programs, fmt.Sprintf("application[%d]", owner.PID)
+	for _, login := range slices.Concat(job.GetOuterLoginIds(), [][]byte{job.GetLoginId()}) {
+		r, err := s.forwarder.own(ctx, login)
+		if err != nil {
+			continue
+		}
+		process = r.String()
+		if job.GetLeaseMs() != 0 {
+			p.dropHolds(jobtree.Condemned{Logins: []string{r.LoginID}})
+		}
+	}
+	if s.forwarder.pace(ctx, 1) != nil { // it becomes an entry in the servers' log
+		return
+	}
+	lockspace, lock := text.Clip(string(job.GetLockspace()), maxKillText), text.Clip(string(job.GetLock()), maxKillText)
+	p.report(killedJob{Key: killKey(id, 0), Lockspace: lockspace, Lock: lock, Process: process, Reason: lockInDoubt})
+}
+
+// announceDoubt is for a job that its owner is about to end because its lock is in doubt.
+func (p *programs) announceDoubt(job string, owner jobtree.Process) {
+	for _, r := range p.list() {
+		if r.process().inJob() == owner {
+			p.announceJobs(r, lockInDoubt, func(id string, _ time.Duration) bool { return id == job })
+		}
+	}
 }
 
 // DropJob implements gulmv1.LocalServiceServer.
 func (s localService) DropJob(ctx context.Context, req *gulmv1.DropJobRequest) (*gulmv1.DropJobReply, error) {
-	return &gulmv1.DropJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.jobs.Drop(req.GetJob(), owner) })
+	return &gulmv1.DropJobReply{}, forOwner(ctx, func(owner jobtree.Process) error { return s.forwarder.programs.dropJob(req.GetJob(), owner) })
 }
 
 // isInherited reports whether a process has the lock descriptor of a program open.
@@ -195,42 +245,11 @@ func (p *programs) showKeepers() {
 // showKeepers implements servers.
 func (f *forwarder) showKeepers(all []*gulmv1.Keepers) { f.node.ShowKeepers(all) }
 
-// endFamily sends a signal to a program and to all processes that keep its locks.
-func (p *programs) endFamily(r *record, s unix.Signal) {
-	p.mu.Lock()
-	finished := r.LoggedOut && (r.AfterJobs || r.Hold.For != 0)
-	p.mu.Unlock()
-	// The jobs come first: their processes are found by their living ancestors. No process gets the signal twice.
-	done := p.endJobs(r, s)
-	if !finished && !slices.Contains(done, r.process().inJob()) {
-		r.process().inJob().Signal(s)
-	}
-}
-
-// endJobs sends a signal to the processes that keep the locks of a program, and returns them. The program is one of them only
-// if it has become a command.
-func (p *programs) endJobs(r *record, s unix.Signal) []jobtree.Process {
-	done := p.jobs.Signal(r.LoginID, s)
-	if !p.isInherited(r) {
-		return done
-	}
-	for _, holder := range jobtree.Holders(r.descriptor(), r.UID, r.Started) {
-		if holder.PID != r.PID && !slices.Contains(done, holder.Process) {
-			holder.Signal(s)
-		}
-	}
-	return done
-}
-
 // killLostJobs kills the jobs of a program whose session is over: others may have its locks, and nothing else tells a command.
 func (p *programs) killLostJobs(r *record) {
-	if !p.jobs.Has(r.LoginID) {
-		return
+	if p.jobs.Has(r.LoginID) {
+		p.kill(r, killOrder{reason: sessionOver, signal: unix.SIGKILL})
 	}
-	if !r.lost.Swap(true) {
-		p.log.Error("job is killed, its session is over", "process", r, "session", p.session(r))
-	}
-	p.endJobs(r, unix.SIGKILL)
 }
 
 // killAllJobs is for the end of the node's session.

@@ -43,6 +43,9 @@ func jobApp() {
 		if has("replace") {
 			cmd.SysProcAttr, cmd.Env, cmd.ExtraFiles = &syscall.SysProcAttr{Setsid: true}, []string{"PATH=" + os.Getenv("PATH")}, nil
 		}
+		if has("stderr") {
+			cmd.Stderr = os.Stderr
+		}
 		if has("graceful") {
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 		}

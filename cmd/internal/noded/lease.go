@@ -8,6 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/boot"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 )
 
@@ -37,9 +39,22 @@ func newLeaseDeadlines(lease, expiry time.Duration) leaseDeadlines {
 	return leaseDeadlines{kill - min(endGrace, kill/endShare), kill}
 }
 
+// leaseOf returns the deadlines for a program and all that keep its locks: the earlier of those of its login and of the job
+// that it has become. A program that only waits has none.
+func (p *programs) leaseOf(r *record) leaseDeadlines {
+	job := p.termsOf(r).Exec.Lease
+	switch {
+	case r.Lease.Kill == 0, p.isWaiting(r):
+		return job
+	case job.Kill != 0 && job.Kill < r.Lease.Kill:
+		return job
+	}
+	return r.Lease
+}
+
 // guardLeases ends programs under a lease before others can get their locks: nothing fences the machine
-// for such locks. It also kills the jobs of an earlier session of the node. It works without the servers, and before the
-// daemon has logged in again.
+// for such locks. It also kills the jobs of an earlier session of the node, and those past their maximum run time.
+// It works without the servers, and before the daemon has logged in again.
 func (p *programs) guardLeases() {
 	for p.pause(guardPeriod) {
 		p.guardAll()
@@ -47,7 +62,9 @@ func (p *programs) guardLeases() {
 }
 
 func (p *programs) guardAll() {
-	guarded := slices.DeleteFunc(p.list(), func(r *record) bool { return r.Lease.Kill == 0 && !p.jobs.Has(r.LoginID) })
+	guarded := slices.DeleteFunc(p.list(), func(r *record) bool {
+		return p.leaseOf(r).Kill == 0 && p.termsOf(r).Until == 0 && !p.jobs.Has(r.LoginID)
+	})
 	if len(guarded) == 0 {
 		return
 	}
@@ -58,28 +75,26 @@ func (p *programs) guardAll() {
 	for _, r := range guarded {
 		p.guard(r, silence, known && session != r.Daemon)
 	}
+	for _, r := range guarded { // afterwards: leases are more urgent
+		p.guardMaxTime(r, boot.Elapsed())
+	}
 }
 
 // hasLeases reports whether a process runs that only this daemon would end before its lease does.
 func (p *programs) hasLeases() bool { return slices.ContainsFunc(p.list(), p.runsUnderLease) }
 
 func (p *programs) runsUnderLease(r *record) bool {
-	if r.Lease.Kill == 0 {
+	if p.leaseOf(r).Kill == 0 {
 		return p.jobs.Runs(r.LoginID, true)
 	}
-	return r.process().inJob().Alive() && !p.hasLoggedOut(r) || p.isInherited(r) || p.jobs.Runs(r.LoginID, false)
+	return p.isAtWork(r) || p.isInherited(r) || p.jobs.Runs(r.LoginID, false)
 }
 
 // killLeased is for a process that exits and expects no successor.
 func (p *programs) killLeased() {
-	for _, r := range p.list() {
-		if p.runsUnderLease(r) {
-			p.log.Error("leased job is killed, no node daemon is left to supervise it", "process", r, "session", p.session(r))
-		}
-	}
 	for began := time.Now(); p.hasLeases() && time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
 		for _, r := range p.list() {
-			p.guard(r, math.MaxInt64, false)
+			p.enforceLeases(r, math.MaxInt64, unsupervised)
 		}
 	}
 }
@@ -87,19 +102,27 @@ func (p *programs) killLeased() {
 // guard acts on the silence of the node. over says that the program's session is over.
 func (p *programs) guard(r *record, silence time.Duration, over bool) {
 	switch {
-	case r.Lease.Kill != 0 && (over || silence >= r.Lease.Kill):
-		p.endFamily(r, unix.SIGKILL)
-	case over:
+	case !over:
+		p.enforceLeases(r, silence, leaseExpiring)
+	case p.leaseOf(r).Kill != 0:
+		p.enforceLeases(r, math.MaxInt64, sessionOver)
+	default:
 		p.killLostJobs(r)
-	case r.Lease.Kill == 0:
-		if p.jobs.KillOverdue(r.LoginID, silence) && !r.lost.Swap(true) {
-			p.log.Error("job is killed, its lease is expiring", "process", r, "session", p.session(r))
-		}
-	case silence >= r.Lease.Term && !r.warned:
-		r.warned = true
-		p.log.Error("program is ended, its lease is expiring", "process", r, "session", p.session(r), "dur", silence)
-		p.endFamily(r, unix.SIGTERM)
-	case silence < r.Lease.Term:
-		r.warned = false
 	}
+}
+
+// enforceLeases ends the processes of a session whose deadlines a silence has reached.
+func (p *programs) enforceLeases(r *record, silence time.Duration, reason gulmv1.KillReason) {
+	switch lease := p.leaseOf(r); {
+	case lease.Kill == 0:
+	case silence >= lease.Kill:
+		p.kill(r, killOrder{reason: reason, signal: unix.SIGKILL, program: true})
+		return
+	case silence >= lease.Term:
+		p.kill(r, killOrder{reason: reason, signal: unix.SIGTERM, program: true})
+	case p.endingOf(r).Reason == leaseExpiring:
+		p.pardon(r)
+	}
+	p.announceJobs(r, reason, func(_ string, deadline time.Duration) bool { return deadline != 0 && silence >= deadline })
+	p.jobs.KillOverdue(r.LoginID, silence)
 }

@@ -12,6 +12,14 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
+// withCommand is withJob for a lease that only the job's own record has, as with client.Command or from release 0.3.0.
+func (d *direct) withCommand(lease time.Duration) *applicant {
+	a := d.withJob(lease)
+	r := d.programs.find(a.loginID)
+	d.must(d.programs.update(r, func() { r.Terms = jobTerms{} }))
+	return a
+}
+
 func TestLease_Deadlines(t *testing.T) {
 	const lease, term, kill = 11 * time.Second, 8 * time.Second, 10 * time.Second // nodes expire after 6 s
 	withDirect(t, func(d *direct) {
@@ -23,20 +31,27 @@ func TestLease_Deadlines(t *testing.T) {
 			program, leased, fenced syscall.Signal
 		}{
 			{term - 1, false, spared, spared, spared},
-			{term, false, syscall.SIGTERM, spared, spared},
-			{kill - 1, false, syscall.SIGTERM, spared, spared},
+			{term, false, syscall.SIGTERM, syscall.SIGTERM, spared},
+			{kill - 1, false, syscall.SIGTERM, syscall.SIGTERM, spared},
 			{kill, false, syscall.SIGKILL, syscall.SIGKILL, spared},
 			{0, true, syscall.SIGKILL, syscall.SIGKILL, syscall.SIGKILL},
 		} {
 			program, leased, fenced := d.loggedIn(client.ReleaseLocks, lease), d.withJob(lease), d.withJob(0)
-			heir := d.heir(program)
-			for _, a := range []*applicant{program, leased, fenced} {
+			d.must(d.programs.endWaiting(d.programs.find(program.loginID)))
+			heir, jobHeir, standby := d.heir(program), d.heir(leased), d.loggedIn(client.ReleaseLocks, lease)
+			command := d.withCommand(lease)
+			for _, a := range []*applicant{program, leased, fenced, standby, command} {
 				d.programs.guard(d.programs.find(a.loginID), c.silence, c.over)
 			}
 			when := fmt.Sprintf("silent for %v, session over: %v: ", c.silence, c.over)
 			d.wantFate(when+"the program", program.sleeper, c.program)
 			d.wantFate(when+"its child", heir, c.program)
 			d.wantFate(when+"the job with a lease", leased.sleeper, c.leased)
+			d.wantFate(when+"a holder of its descriptor", jobHeir, c.leased)
+			d.wantFate(when+"a program that only waits", standby.sleeper, spared)
+			if killed := command.fate() == syscall.SIGKILL; killed != (c.leased == syscall.SIGKILL) {
+				d.t.Errorf("%sa job whose session has no lease is killed: %v", when, killed)
+			}
 			d.wantFate(when+"the job without", fenced.sleeper, c.fenced)
 		}
 	})

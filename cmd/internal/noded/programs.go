@@ -60,19 +60,20 @@ type record struct {
 	AfterJobs bool `json:"after_jobs,omitempty"`
 	// Hold delays the end of its session; see awaitHold.
 	Hold minHold `json:"hold,omitzero"`
+	// Terms say when its jobs are ended, and Ending whether that has begun.
+	Terms  jobTerms `json:"terms,omitzero"`
+	Ending ending   `json:"ending,omitzero"`
 
 	// calling is full during calls to the servers, so that no late login follows the logout.
 	calling chan struct{}
 	// forgotten ends the watcher.
 	forgotten context.CancelFunc
-	// warned: the program was asked to end before its lease does. Only guardLeases uses it.
-	warned bool
+	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before programs.mu.
+	killing sync.Mutex
 	// finished: its job has ended, and only Hold keeps the session.
 	finished atomic.Bool
 	// holdUntil is when that hold ends, unix milliseconds, for display; 0 outside awaitHold.
 	holdUntil int64
-	// lost: the log says that its jobs were killed.
-	lost atomic.Bool
 	// keepers are the processes that keep its locks after it has finished.
 	keepers []jobtree.Named
 }
@@ -125,6 +126,8 @@ type programs struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	watchers sync.WaitGroup
+	// announcing counts the goroutines of after.
+	announcing atomic.Int32
 
 	mu   sync.Mutex
 	byID map[string]*record
@@ -213,6 +216,7 @@ func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession)
 	if err != nil {
 		return nil, err
 	}
+	p.beginWaiting(r)
 	p.byID[id] = r
 	p.watch(r)
 	return r, nil
@@ -294,6 +298,7 @@ func (p *programs) forget(r *record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.byID, r.LoginID)
+	_ = p.endWaiting(r) // without the record its file means nothing
 	r.forgotten()
 	for _, folder := range []string{familyDir, recordDir} { // in this order; see killUnrecorded
 		if err := os.Remove(filepath.Join(p.dir, folder, r.LoginID)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -433,5 +438,6 @@ func (p *programs) close() {
 	p.cancel() // no watcher is started from now on
 	p.mu.Unlock()
 	p.watchers.Wait()
+	p.finishKills()
 	p.jobs.Close()
 }

@@ -154,10 +154,9 @@ func (d *nodeDaemon) refuseStop() {
 // killPrograms ends the programs that a shutdown has left running: systemd would wait for the daemon
 // before it ends them. It returns an error if they do not end; then the node expires.
 func (d *nodeDaemon) killPrograms() error {
-	d.log.Warn("programs killed, the machine shuts down", "reason", d.neededBy())
 	for _, r := range d.programs.list() {
 		if r.OnEnd == client.ReleaseLocks {
-			d.programs.endFamily(r, unix.SIGKILL)
+			d.programs.kill(r, killOrder{reason: shuttingDown, signal: unix.SIGKILL, program: true})
 		}
 	}
 	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
@@ -21,7 +22,7 @@ import (
 
 // Exit statuses of the tool itself, as timeout and env have them. Others are those of the command.
 const (
-	// ExitNotObtained: the lock servers have said that the lock is not free, at the end of --wait.
+	// ExitNotObtained: the lock servers have said that the lock is not free, at the end of --wait. -E replaces it.
 	ExitNotObtained = 124
 	// ExitFailed: the command was not started for another reason.
 	ExitFailed = 125
@@ -54,16 +55,23 @@ command's start; the command's exit is not delayed. "gulm_tool end-hold LOCK" en
 With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is partitioned,
 gulm_noded terminates the command before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
 In a leases-only cluster every job has the cluster's lease, unless --lease gives a shorter one.
+A run that waits for the lock holds nothing, and continues to wait during an outage.
+
+After --max-time gulm_noded sends SIGTERM to all processes that keep the lock, and SIGKILL 10 s
+later. The exit status is still the command's own: one that handles SIGTERM should not exit with 0.
+Whenever gulm_noded kills a job, it writes the reason to the job's standard error, and
+"gulm_tool events" lists it.
 
 Equivalents of the options of flock(1):
   flock -n          --wait 0
-  flock -w 10       --wait 10s
+  flock -w 10       --wait 10
+  flock -E 0        -E 0
   flock -s          --mode PR
   flock -o          --command-only
   flock -c COMMAND  --lock NAME -- sh -c COMMAND
 
 Exit status:
-  124  another job still has the lock after --wait; the command was not started
+  124  another job still has the lock after --wait; the command was not started (-E changes it)
   125  the command was not started for another reason, as without gulm_noded or lock servers
   126  the command cannot be executed
   127  there is no such command
@@ -77,6 +85,9 @@ type job struct {
 	hasWait bool
 	lease   time.Duration
 	minHold time.Duration
+	maxTime time.Duration
+	// conflictStatus is the exit status for a lock that is not free.
+	conflictStatus int
 	// hasLock tells an empty --lock from none.
 	quiet       bool
 	hasLock     bool
@@ -103,7 +114,7 @@ func Command(env *tool.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
 			if cmd.Flags().Changed("timeout") {
-				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, timeout(1) the command")
+				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, --max-time the command")
 			}
 			if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL {
 				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --mode NL excludes no one: the command runs even while another job holds the lock; use EX, or PR for a shared lock")
@@ -122,10 +133,12 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.SetInterspersed(false)
 	flags.StringVar(&j.lock, "lock", "", "`NAME` of the lock (default: the command's name)")
 	flags.StringVar(&j.mode, "mode", client.EX.String(), "`MODE` of the lock: EX (exclusive) or PR (shared)")
-	flags.DurationVar(&j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
+	duration.Var(flags, &j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
 	flags.StringVar(&j.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	flags.DurationVar(&j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
-	flags.DurationVar(&j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
+	duration.Var(flags, &j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
+	duration.Var(flags, &j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
+	duration.Var(flags, &j.maxTime, "max-time", 0, "terminate the job `D` after the command has started (default: no limit)")
+	flags.IntVarP(&j.conflictStatus, "conflict-exit-code", "E", ExitNotObtained, "exit status `N` if another job has the lock")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
@@ -163,6 +176,10 @@ func (j *job) run(ctx context.Context, args []string) error {
 		return usage("--lock is empty: give a name, or leave the flag out for the name of the command")
 	case j.minHold < 0:
 		return usage("--min-hold %v is negative", j.minHold)
+	case j.maxTime < 0:
+		return usage("--max-time %v is negative", j.maxTime)
+	case j.conflictStatus < 0 || j.conflictStatus > 255:
+		return usage("--conflict-exit-code %d: want 0 to 255", j.conflictStatus)
 	case j.lease < 0:
 		return usage("--lease %v is negative", j.lease)
 	case j.lease > 0 && j.lockspace == client.DefaultLockspace:
@@ -185,7 +202,7 @@ func (j *job) run(ctx context.Context, args []string) error {
 	return j.explain(err)
 }
 
-// exec is one attempt of run.
+// exec is run with checked arguments.
 func (j *job) exec(ctx context.Context, mode client.Mode, args []string) error {
 	return client.RunLocked(ctx, j.lock, func(ctx context.Context) error {
 		err := client.Exec(ctx, args[0], args[1:]...)
@@ -205,7 +222,7 @@ func (j *job) explain(err error) error {
 		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
 		advice := "gulm_tool locks --lockspace " + escape.ShellWord(j.lockspace) + " shows the holder"
-		return &tool.StatusError{Status: ExitNotObtained, Err: &tool.Advised{Err: err, Advice: advice}, Silent: j.quiet}
+		return &tool.StatusError{Status: j.conflictStatus, Err: &tool.Advised{Err: err, Advice: advice}, Silent: j.quiet}
 	case errors.Is(err, gulmerr.ErrVersion):
 		return failed(&tool.Advised{Err: err, Advice: "upgrade gulm_noded and restart it (systemctl restart gulm_noded); running jobs keep their locks"})
 	case errors.Is(err, gulmerr.ErrPolicy):
@@ -225,8 +242,8 @@ func (j *job) options(mode client.Mode, process string) []client.RunOption {
 		join = client.JoinOptions{Policy: client.PolicyLease, Lease: j.lease}
 	}
 	options := []client.RunOption{
-		client.WithConfig(client.Config{Process: process, Lease: j.lease, Log: j.log}), client.WithMode(mode),
-		client.WithLockspace(j.lockspace, join), client.WithMinHold(j.minHold), client.WithOnWait(j.onWait),
+		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode),
+		client.WithLockspace(j.lockspace, join), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),
 	}
 	if j.commandOnly {
 		options = append(options, client.WithCommandOnly())
@@ -246,6 +263,8 @@ func cannotRun(err error) error {
 		return &tool.StatusError{Status: ExitNotFound, Err: err}
 	case errors.As(err, &notFound), errors.As(err, &notExecuted):
 		return &tool.StatusError{Status: ExitCannotRun, Err: err}
+	case errors.Is(err, gulmerr.ErrVersion):
+		return err // explain has the remedy
 	}
 	return failed(err) // the lock is in doubt
 }

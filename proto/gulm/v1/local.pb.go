@@ -315,6 +315,12 @@ type AddJobRequest struct {
 	NoCgroup string `protobuf:"bytes,6,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
 	// Other sessions of the caller, whose locks the job keeps too.
 	OuterLoginIds [][]byte `protobuf:"bytes,7,rep,name=outer_login_ids,json=outerLoginIds,proto3" json:"outer_login_ids,omitempty"`
+	// The lock under which the session's jobs run, for the messages about a job that is killed.
+	Lockspace []byte `protobuf:"bytes,8,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Lock      []byte `protobuf:"bytes,9,opt,name=lock,proto3" json:"lock,omitempty"`
+	// Milliseconds from now after which all jobs of the session get SIGTERM, and SIGKILL 10 s later; 0 for no limit. A later
+	// call can only shorten it.
+	MaxTimeMs     int64 `protobuf:"varint,10,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -398,11 +404,34 @@ func (x *AddJobRequest) GetOuterLoginIds() [][]byte {
 	return nil
 }
 
+func (x *AddJobRequest) GetLockspace() []byte {
+	if x != nil {
+		return x.Lockspace
+	}
+	return nil
+}
+
+func (x *AddJobRequest) GetLock() []byte {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *AddJobRequest) GetMaxTimeMs() int64 {
+	if x != nil {
+		return x.MaxTimeMs
+	}
+	return 0
+}
+
 type AddJobReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// Why the job has no cgroup. If set, the caller appends `job` to the command's environment variable GULM_JOB.
-	NoCgroup      string `protobuf:"bytes,2,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
+	NoCgroup string `protobuf:"bytes,2,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
+	// The daemon enforces max_time_ms, and with exec treats lease_ms like Program.lease_ms. Not set up to release 0.3.0.
+	EnforcesTerms bool `protobuf:"varint,3,opt,name=enforces_terms,json=enforcesTerms,proto3" json:"enforces_terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -449,6 +478,13 @@ func (x *AddJobReply) GetNoCgroup() string {
 		return x.NoCgroup
 	}
 	return ""
+}
+
+func (x *AddJobReply) GetEnforcesTerms() bool {
+	if x != nil {
+		return x.EnforcesTerms
+	}
+	return false
 }
 
 type JobStartedRequest struct {
@@ -541,8 +577,10 @@ func (*JobStartedReply) Descriptor() ([]byte, []int) {
 }
 
 type DoomJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// As in KillJobRequest.
+	InDoubt       bool `protobuf:"varint,2,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -584,6 +622,13 @@ func (x *DoomJobRequest) GetJob() string {
 	return ""
 }
 
+func (x *DoomJobRequest) GetInDoubt() bool {
+	if x != nil {
+		return x.InDoubt
+	}
+	return false
+}
+
 type DoomJobReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -621,8 +666,13 @@ func (*DoomJobReply) Descriptor() ([]byte, []int) {
 }
 
 type KillJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// The reason is that its lock is in doubt or lost, so the daemon reports the kill as it does its own.
+	InDoubt bool `protobuf:"varint,2,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
+	// With in_doubt: the caller has already signalled the job, since the daemon did not answer in time. The daemon reports the
+	// kill from this description, even if the job and its session are over.
+	Unreported    *AddJobRequest `protobuf:"bytes,3,opt,name=unreported,proto3" json:"unreported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -662,6 +712,20 @@ func (x *KillJobRequest) GetJob() string {
 		return x.Job
 	}
 	return ""
+}
+
+func (x *KillJobRequest) GetInDoubt() bool {
+	if x != nil {
+		return x.InDoubt
+	}
+	return false
+}
+
+func (x *KillJobRequest) GetUnreported() *AddJobRequest {
+	if x != nil {
+		return x.Unreported
+	}
+	return nil
 }
 
 type KillJobReply struct {
@@ -797,7 +861,7 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x10EnclosingRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\",\n" +
 	"\x0eEnclosingReply\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xdb\x01\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xad\x02\n" +
 	"\rAddJobRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x12\n" +
 	"\x04exec\x18\x02 \x01(\bR\x04exec\x12!\n" +
@@ -805,19 +869,29 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\blease_ms\x18\x04 \x01(\x03R\aleaseMs\x12\x18\n" +
 	"\astreams\x18\x05 \x03(\tR\astreams\x12\x1b\n" +
 	"\tno_cgroup\x18\x06 \x01(\tR\bnoCgroup\x12&\n" +
-	"\x0fouter_login_ids\x18\a \x03(\fR\routerLoginIds\"<\n" +
+	"\x0fouter_login_ids\x18\a \x03(\fR\routerLoginIds\x12\x1c\n" +
+	"\tlockspace\x18\b \x01(\fR\tlockspace\x12\x12\n" +
+	"\x04lock\x18\t \x01(\fR\x04lock\x12\x1e\n" +
+	"\vmax_time_ms\x18\n" +
+	" \x01(\x03R\tmaxTimeMs\"c\n" +
 	"\vAddJobReply\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1b\n" +
-	"\tno_cgroup\x18\x02 \x01(\tR\bnoCgroup\"7\n" +
+	"\tno_cgroup\x18\x02 \x01(\tR\bnoCgroup\x12%\n" +
+	"\x0eenforces_terms\x18\x03 \x01(\bR\renforcesTerms\"7\n" +
 	"\x11JobStartedRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\"\x11\n" +
-	"\x0fJobStartedReply\"\"\n" +
+	"\x0fJobStartedReply\"=\n" +
 	"\x0eDoomJobRequest\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
-	"\fDoomJobReply\"\"\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
+	"\bin_doubt\x18\x02 \x01(\bR\ainDoubt\"\x0e\n" +
+	"\fDoomJobReply\"u\n" +
 	"\x0eKillJobRequest\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
+	"\bin_doubt\x18\x02 \x01(\bR\ainDoubt\x126\n" +
+	"\n" +
+	"unreported\x18\x03 \x01(\v2\x16.gulm.v1.AddJobRequestR\n" +
+	"unreported\"\x0e\n" +
 	"\fKillJobReply\"\"\n" +
 	"\x0eDropJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
@@ -865,27 +939,28 @@ var file_gulm_v1_local_proto_goTypes = []any{
 	(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
 }
 var file_gulm_v1_local_proto_depIdxs = []int32{
-	2,  // 0: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
-	4,  // 1: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
-	6,  // 2: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
-	8,  // 3: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
-	10, // 4: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
-	12, // 5: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
-	14, // 6: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
-	0,  // 7: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
-	3,  // 8: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	5,  // 9: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	7,  // 10: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
-	9,  // 11: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
-	11, // 12: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
-	13, // 13: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
-	15, // 14: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
-	1,  // 15: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
-	8,  // [8:16] is the sub-list for method output_type
-	0,  // [0:8] is the sub-list for method input_type
-	0,  // [0:0] is the sub-list for extension type_name
-	0,  // [0:0] is the sub-list for extension extendee
-	0,  // [0:0] is the sub-list for field type_name
+	6,  // 0: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
+	2,  // 1: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
+	4,  // 2: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
+	6,  // 3: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
+	8,  // 4: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
+	10, // 5: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
+	12, // 6: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	14, // 7: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	0,  // 8: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
+	3,  // 9: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	5,  // 10: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	7,  // 11: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	9,  // 12: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	11, // 13: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
+	13, // 14: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	15, // 15: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	1,  // 16: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
+	9,  // [9:17] is the sub-list for method output_type
+	1,  // [1:9] is the sub-list for method input_type
+	1,  // [1:1] is the sub-list for extension type_name
+	1,  // [1:1] is the sub-list for extension extendee
+	0,  // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_local_proto_init() }

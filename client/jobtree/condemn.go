@@ -1,0 +1,56 @@
+package jobtree
+
+import "time"
+
+// Condemned is a running job that is about to be killed.
+type Condemned struct {
+	ID string
+	// UID is that of its owner.
+	UID int
+	// Logins and Deadline are those of Registry.Add.
+	Logins   []string
+	Deadline time.Duration
+	// Keepers has at least one process. The command is the first, if it is alive.
+	Keepers []Process
+}
+
+// Condemn returns the running jobs of a session that match, unless they have been killed. It sends no signal. Until Pardon it returns
+// each job only once, also to the next process with this directory.
+func (r *Registry) Condemn(login string, match func(id string, deadline time.Duration) bool) (jobs []Condemned) {
+	for _, e := range r.of(login) {
+		if !match(e.ID, e.Deadline) {
+			continue
+		}
+		r.with(e, func() {
+			if e.Condemned || e.Killed {
+				return
+			}
+			if keepers := e.rootFirst(); len(keepers) > 0 {
+				e.Condemned = true
+				jobs = append(jobs, Condemned{ID: e.ID, UID: e.UID, Logins: e.Logins, Deadline: e.Deadline, Keepers: keepers})
+			}
+		})
+	}
+	return jobs
+}
+
+// Pardon undoes Condemn for the jobs of a session.
+func (r *Registry) Pardon(login string) {
+	for _, e := range r.of(login) {
+		r.with(e, func() { e.Condemned = false })
+	}
+}
+
+// rootFirst returns the keepers.
+func (j *Job) rootFirst() (keepers []Process) {
+	if j.Root.Alive() {
+		keepers = append(keepers, j.Root)
+	}
+	m, _ := j.survey(len(keepers) == 0)
+	for _, k := range j.keepers(m) {
+		if k.Process != j.Root {
+			keepers = append(keepers, k.Process)
+		}
+	}
+	return keepers
+}

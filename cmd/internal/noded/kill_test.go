@@ -1,0 +1,200 @@
+package noded
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/proto/boot"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// wantTold waits until no process of a job has its output open, and checks that the node daemon has written one line there.
+func (p *command) wantTold(t *testing.T, reason string) {
+	t.Helper()
+	p.ends(t)
+	for range p.lines {
+		continue
+	}
+	got := p.Log.String()
+	if strings.Count(got, "gulm_noded: ") != 1 || !strings.Contains(got, `lock "job" in lockspace "jobs"`) || !strings.Contains(got, reason) {
+		t.Errorf("want one line with the lock and %q, got %q", reason, got)
+	}
+}
+
+func TestRun_ConflictExitCode(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	f.run("n1", "echo held; read x").reads(t, "held")
+	for flags, want := range map[string]int{
+		"-E 0":                    0,
+		"--conflict-exit-code 75": 75,
+		"-E 255 --wait 0.1":       255,
+		"-E 0 --lock free":        7,
+		"-E 0 --mode XX":          runcmd.ExitFailed,
+		"-E 256":                  runcmd.ExitFailed,
+		"-E -1":                   runcmd.ExitFailed,
+		"-E 0 --max-time -1":      runcmd.ExitFailed,
+	} {
+		if p := f.run("n1", "exit 7", strings.Fields("--wait 0 "+flags)...); p.ends(t) != want {
+			t.Errorf("%s: %v, want status %d:\n%s", flags, p.ProcessState, want, p.Log)
+		}
+	}
+	f.start("alone", []string{f.socket("n1") + ".d/none"}, "gulm_tool", "run", "-E", "0", "--wait", "0", "true").Exits(runcmd.ExitFailed)
+}
+
+func TestRun_MaxTimeEndsTheJob(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	for _, script := range []string{"sleep 1000 2>/dev/null; :", "sleep 1000 &", "kill -STOP $$"} {
+		f.run("n1", script, "--max-time", "0.3").wantTold(t, "maximum run time")
+	}
+
+	t.Log("the wait does not count")
+	holder := f.run("n1", "echo held; sleep 2.5", "--max-time", "106751d")
+	holder.reads(t, "held")
+	for _, p := range []*command{f.run("n1", "sleep 0.2", "--max-time", "2"), holder} {
+		if p.ends(t) != 0 || p.Log.String() != "" {
+			t.Errorf("%v: %s", p.ProcessState, p.Log)
+		}
+	}
+
+	t.Log("the minimum hold stays")
+	f.run("n1", "sleep 1000", "--max-time", "1us", "--min-hold", "1h").wantTold(t, "maximum run time")
+	f.wantTaken(t, "n1")
+}
+
+func TestRun_MaxTimeNeedsNoServerAndOutlastsTheDaemon(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	job := f.run("n1", "echo held; sleep 1000", "--max-time", "2s")
+	job.reads(t, "held")
+	f.Kill("lk1")
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.startNode("n1")
+	job.wantTold(t, "maximum run time")
+}
+
+func TestLease_EndsOnlyRunningJobsAndTheirHolds(t *testing.T) {
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
+	f.run("n1", "true", "--lock", "finished", "--min-hold", "1h").ends(t)
+	job := f.run("n1", "trap 'exit 0' TERM; echo held; sleep 1000 & wait", "--min-hold", "1h")
+	job.reads(t, "held")
+	queued := f.run("n2", "echo held", "--verbose")
+	f.WaitLog(queued.Command, "waiting")
+	f.Kill("lk1")
+	job.wantTold(t, "lease")
+	time.Sleep(2 * time.Second) // past SIGKILL
+	if log := f.procs["n1"].Log.String(); strings.Count(log, "is killed") != 1 || !strings.Contains(log, "lock=job") {
+		t.Errorf("want one kill with the lock's name:\n%s", log)
+	}
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.startNode("n1")
+	f.StartServer("lk1")
+	queued.reads(t, "held")
+	f.run("n2", "true", "--lock", "finished", "--wait", "0").Exits(runcmd.ExitNotObtained)
+}
+
+func TestCommand_IsToldOnlyIfItsLockIsInDoubt(t *testing.T) {
+	f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
+	start := func(node, lock string) *command {
+		p := f.start(lock, []string{f.socket(node), "LOCK=" + node + lock, "OPTIONS=stderr " + lock}, "jobapp", "sh", "-c", "echo started >&2; exec sleep 1000")
+		f.WaitLog(p.Command, "started")
+		return p
+	}
+	cancelled := start("n1", "cancelled")
+	cancelled.Signal(syscall.SIGINT)
+	cancelled.reads(t, "ended")
+	jobs := []*command{start("n1", "default"), start("n1", "graceful"), start("n2", "default"), start("n2", "graceful")}
+	f.Kill("lk1")
+	f.procs["n2"].Signal(syscall.SIGSTOP) // so the library kills the commands
+	for _, p := range jobs {
+		f.WaitLog(p.Command, `in lockspace "jobs": its lock is in doubt`)
+	}
+	f.procs["n2"].Signal(syscall.SIGCONT)
+	for _, node := range f.Nodes {
+		f.WaitLog(f.procs[node].Command, "lock="+node+"default")
+		f.WaitLog(f.procs[node].Command, "lock="+node+"graceful")
+	}
+	if got := cancelled.Log.String(); got != "started\n" {
+		t.Errorf("a cancelled command gets %q", got)
+	}
+}
+
+func TestLease_OfALoginBeginsWithItsFirstGrant(t *testing.T) {
+	f := newServersWith(t, steadyExpiry, 1, "n1").startNodes()
+	first := f.run("n1", "echo held; read x")
+	first.reads(t, "held")
+	leader := f.runner("leader", "n1", "guarded")
+	leader.reads(t, "waiting")
+	first.say(t, "")
+	leader.reads(t, "held")
+	standby := f.runner("standby", "n1", "guarded")
+	standby.reads(t, "waiting")
+	f.Kill("lk1")
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.startNode("n1")
+	leader.ends(t)
+	f.WaitLog(leader.Command, "its lease is expiring")
+	standby.silent(t, 1500*time.Millisecond) // past SIGKILL
+}
+
+func TestMayGrant(t *testing.T) {
+	for outcome, want := range map[gulmv1.Outcome]bool{gulmv1.Outcome_OUTCOME_QUEUED: false, gulmv1.Outcome_OUTCOME_GRANTED: true, 1000: true} {
+		if got := mayGrant(&gulmv1.SessionReply{Replies: []*gulmv1.Reply{{}, {Outcome: outcome}}}); got != want {
+			t.Errorf("%v: %v", outcome, got)
+		}
+	}
+}
+
+func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel() // guardLeases would read the clock of the real host
+		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: spared, endGrace: syscall.SIGKILL} {
+			a := d.withJob(0)
+			r := d.programs.find(a.loginID)
+			d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+			d.programs.condemn(r, killOrder{reason: maxTimeOver}) // as if it had ignored SIGTERM
+			d.programs.guardMaxTime(r, d.programs.endingOf(r).At+after)
+			d.wantFate(after.String(), a.sleeper, want)
+		}
+		late := d.withJob(0)
+		r := d.programs.find(late.loginID)
+		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+		d.programs.guardMaxTime(r, boot.Elapsed())
+		d.wantFate("a job that is long overdue", late.sleeper, syscall.SIGTERM)
+	})
+}
+
+func TestLease_WarnsOncePerOutage(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		for renewed, want := range map[bool]syscall.Signal{false: spared, true: syscall.SIGTERM} {
+			a := d.withJob(time.Minute)
+			r := d.programs.find(a.loginID)
+			d.programs.condemn(r, killOrder{reason: leaseExpiring}) // as if it had ignored SIGTERM
+			if renewed {
+				d.programs.guard(r, 0, false)
+			}
+			d.programs.guard(r, d.programs.leaseOf(r).Term, false)
+			d.wantFate("the job", a.sleeper, want)
+		}
+	})
+}
+
+func TestLease_SparesAProgramWhoseExecHasFailed(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		for dropped, want := range map[bool]syscall.Signal{true: spared, false: syscall.SIGKILL} {
+			a := d.loggedIn(client.ReleaseLocks, 0)
+			id, err := d.addJob(a, time.Minute)
+			d.must(err)
+			if dropped {
+				_, err = d.local.DropJob(a.ctx, &gulmv1.DropJobRequest{Job: id})
+				d.must(err)
+			}
+			d.programs.guard(d.programs.find(a.loginID), time.Hour, false)
+			d.wantFate("the program", a.sleeper, want)
+		}
+	})
+}

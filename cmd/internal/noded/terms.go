@@ -1,0 +1,94 @@
+package noded
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/notice"
+	"lock_gulmd/proto/boot"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// jobTerms are what AddJob says about all processes of a session. They are in its record because holders of the lock descriptor can
+// outlive the job.
+type jobTerms struct {
+	// Lockspace and Lock are for messages. Libraries up to release 0.3.0 leave them empty.
+	Lockspace []byte `json:"lockspace,omitempty"`
+	Lock      []byte `json:"lock,omitempty"`
+	// Until is the time since boot at which the maximum run time ends, 0 for none. It never grows once it is set.
+	Until time.Duration `json:"until,omitempty"`
+	// Exec is zero unless the program has become a command.
+	Exec execTerms `json:"exec,omitzero"`
+}
+
+// execTerms describe the job that a program has become.
+type execTerms struct {
+	Job   string         `json:"job"`
+	Lease leaseDeadlines `json:"lease"`
+	// Stderr is the standard error with which it has started; see notice.Target.
+	Stderr string `json:"stderr,omitempty"`
+}
+
+// setTerms records the terms of a job that has been added. After an error the job must be dropped.
+func (p *programs) setTerms(r *record, job string, lease leaseDeadlines, req *gulmv1.AddJobRequest) error {
+	var exec execTerms
+	if req.GetExec() {
+		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob())}
+	}
+	return p.update(r, func() {
+		r.Terms.Lockspace, r.Terms.Lock = req.GetLockspace(), req.GetLock()
+		r.Terms.Exec = cmp.Or(exec, r.Terms.Exec)
+		if ms := req.GetMaxTimeMs(); ms != 0 {
+			const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
+			until := boot.Elapsed() + time.Duration(min(ms, century.Milliseconds()))*time.Millisecond
+			r.Terms.Until = min(until, cmp.Or(r.Terms.Until, math.MaxInt64))
+		}
+	})
+}
+
+// dropJob forgets a job whose command was not started. A program that has not become the command is not subject to its lease.
+func (p *programs) dropJob(job string, owner jobtree.Process) error {
+	if err := p.jobs.Drop(job, owner); err != nil {
+		return err
+	}
+	for _, r := range p.list() {
+		if p.termsOf(r).Exec.Job == job {
+			return p.update(r, func() { r.Terms.Exec = execTerms{} })
+		}
+	}
+	return nil
+}
+
+func (p *programs) termsOf(r *record) jobTerms {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.Terms
+}
+
+// termsOfJob returns the terms of the session that has added a job of r, which may be an inner one.
+func (p *programs) termsOfJob(r *record, job jobtree.Condemned) jobTerms {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.byID[job.Logins[0]], r).Terms
+}
+
+// isOverdue reports whether the maximum run time is over at a time since boot.
+func (t jobTerms) isOverdue(now time.Duration) bool { return t.Until != 0 && now >= t.Until }
+
+// guardMaxTime ends the jobs of a session whose maximum run time is over. now is the time since boot.
+func (p *programs) guardMaxTime(r *record, now time.Duration) {
+	terms := p.termsOf(r)
+	if !terms.isOverdue(now) {
+		return
+	}
+	order := killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: terms.Exec.Job != ""}
+	p.kill(r, order)
+	if signalled := max(terms.Until, p.endingOf(r).At); now >= signalled+endGrace { // the daemon may have been away
+		order.signal = unix.SIGKILL
+		p.kill(r, order)
+	}
+}

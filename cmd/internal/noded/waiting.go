@@ -1,0 +1,69 @@
+package noded
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// waitingFile exists from the login of a program with a lease until just before it learns of its first grant. Meanwhile the lease
+// does not apply. The file is among the jobs because a daemon of release 0.3.0, which would pass on a grant without removing it,
+// deletes all unknown files there when it starts.
+func (p *programs) waitingFile(r *record) string {
+	return filepath.Join(p.dir, jobDir, ".waiting-"+r.LoginID)
+}
+
+// beginWaiting is for a new record.
+func (p *programs) beginWaiting(r *record) {
+	if r.Lease.Kill != 0 {
+		_ = os.WriteFile(p.waitingFile(r), nil, 0o600) // else the lease applies at once
+	}
+}
+
+func (p *programs) isWaiting(r *record) bool {
+	_, err := os.Lstat(p.waitingFile(r))
+	return err == nil
+}
+
+func (p *programs) endWaiting(r *record) error {
+	if r.Lease.Kill == 0 {
+		return nil
+	}
+	if err := os.Remove(p.waitingFile(r)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// witnessGrants extends the function that sees each message of one stream before the program does.
+func (p *programs) witnessGrants(r *record, note func(*gulmv1.SessionReply) error) func(*gulmv1.SessionReply) error {
+	waiting := r.Lease.Kill != 0
+	return func(message *gulmv1.SessionReply) error {
+		if waiting && mayGrant(message) {
+			if err := p.endWaiting(r); err != nil {
+				return err
+			}
+			waiting = false
+		}
+		return note(message)
+	}
+}
+
+// mayGrant is false only for a message that certainly gives its session nothing.
+func mayGrant(message *gulmv1.SessionReply) bool {
+	if len(message.GetEvents())+len(message.GetJournals())+len(message.GetViews())+len(message.GetSettled()) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(message.GetReplies(), func(reply *gulmv1.Reply) bool {
+		switch reply.GetOutcome() {
+		case gulmv1.Outcome_OUTCOME_REFUSED, gulmv1.Outcome_OUTCOME_QUEUED, gulmv1.Outcome_OUTCOME_CANCELLED, gulmv1.Outcome_OUTCOME_JOINED:
+			return false
+		default:
+			return true
+		}
+	})
+}

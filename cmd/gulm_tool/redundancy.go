@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"lock_gulmd/cmd/internal/tool"
@@ -34,16 +33,6 @@ func (v *view) whyMissing(a *diagnosis.Answer) string {
 		return fmt.Sprintf("its master is %s, not %s", a.Status.GetMaster(), v.Serving.GetServer())
 	}
 	return state(a)
-}
-
-// missingExplained reports whether each missing server has a problem of its own that names the cause.
-func (v *view) missingExplained() bool {
-	return !slices.ContainsFunc(v.Missing(), func(a *diagnosis.Answer) bool {
-		return !slices.ContainsFunc(v.Waits(), func(w *gulmv1.Wait) bool {
-			kind := diagnosis.Kind(w.GetKind())
-			return w.GetServer() == a.Name && (kind == diagnosis.KindEmptyDirectory || kind == diagnosis.KindCatchingUp)
-		})
-	})
 }
 
 // service returns in one word for programs what the exit status of the command status says.

@@ -172,8 +172,8 @@ var levelColours = [...]tool.Colour{diagnosis.Well: tool.Green, diagnosis.Handle
 // printProblems says how the cluster is and what to do, in the same words as the console.
 func (v *view) printProblems(w io.Writer) {
 	for _, p := range v.problems {
-		if p.Kind == diagnosis.KindServerNotReady && v.missingExplained() {
-			fmt.Fprintf(w, "%s%s\n", marks[p.Level], tool.Line(p.Effect)) // its "wait" may contradict the remedy for the cause
+		if p.Kind == diagnosis.KindServerNotReady && p.Remedy == "" {
+			fmt.Fprintf(w, "%s%s\n", marks[p.Level], tool.Line(p.Effect)) // another problem has named the server and the cause
 			continue
 		}
 		fmt.Fprintf(w, "%s%s\n", marks[p.Level], tool.Paint(w, levelColours[p.Level], tool.Line(p.Title)))
@@ -314,7 +314,7 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 		}
 
 		rows = append(rows, []string{
-			tool.Line(n.GetName()), tool.StateOf(n.GetState(), n.GetFence()), strconv.FormatUint(n.GetIncarnation(), 10),
+			tool.Line(n.GetName()), tool.StateOfNode(n), strconv.FormatUint(n.GetIncarnation(), 10),
 			strconv.Itoa(len(n.GetSessions())), strconv.FormatUint(n.GetLocks(), 10), tool.Ago(n.GetLastBeatMs()),
 			tool.Stamp(n.GetSinceMs()), strings.Join(notes, "; "),
 		})

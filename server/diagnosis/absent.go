@@ -68,7 +68,11 @@ func (c census) summary() string {
 }
 
 // absentNodes names the nodes that have not returned from a failure, unless one of the other findings is about them.
+// Possible log loss is about all of them: it may keep a running daemon from logging in, and names the nodes that it waits for.
 func (c *Cluster) absentNodes(others []finding) (all []finding) {
+	if c.Serving.GetInDoubt() {
+		return nil
+	}
 	for _, n := range c.Serving.GetNodes() {
 		if presenceOf(n) != failed || slices.ContainsFunc(others, func(f finding) bool { return f.node == n.GetName() }) {
 			continue
@@ -77,7 +81,34 @@ func (c *Cluster) absentNodes(others []finding) (all []finding) {
 		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN { // by its lock server
 			start, since = "its node daemon", 0
 		}
+		if slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Name == n.GetName() && a.Status != nil }) {
+			start = "its node daemon"
+		}
 		all = append(all, finding{kind: KindAbsent, node: n.GetName(), sinceMs: since, values: []string{"{start}", start}})
 	}
 	return all
+}
+
+// shortenAbsent leaves the steps to the first absent node: they are the same for all.
+func shortenAbsent(all []Problem) {
+	first := slices.IndexFunc(all, func(p Problem) bool { return p.Kind == KindAbsent })
+	for i := first + 1; i < len(all); i++ {
+		if all[i].Kind == KindAbsent {
+			all[i].Effect, all[i].Steps = "", nil
+		}
+	}
+}
+
+// serverLogins explains why the table of nodes shows some of these absent ones as logged in, "" if it shows none so.
+func (c *Cluster) serverLogins(absent []string) string {
+	var names []string
+	for _, n := range c.Serving.GetNodes() {
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && slices.Contains(absent, n.GetName()) {
+			names = append(names, n.GetName())
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; on " + list(names, "and") + " only the lock server is logged in"
 }

@@ -27,7 +27,7 @@ func TestAbsentNodes(t *testing.T) {
 		"fenced, level 2":  {&gulmv1.Node{Incarnation: 1, State: fenced}, diagnosis.Warning, "start the machine"},
 		"returned":         {&gulmv1.Node{Incarnation: 2, State: in, Departure: failed}, diagnosis.Well, "2 of 2"},
 		"dedicated server": {&gulmv1.Node{Incarnation: 1, State: in, Server: true, Sessions: server}, diagnosis.Well, "1 of 1. Lock server only: x"},
-		"daemon stopped":   {&gulmv1.Node{Incarnation: 1, State: in, Server: true, Sessions: server, Departure: clean}, diagnosis.Well, "logged out: x"},
+		"daemon stopped":   {&gulmv1.Node{Incarnation: 1, State: in, Server: true, Sessions: server, Departure: clean}, diagnosis.Well, "logged out: x; on x only the lock server"},
 		"daemon failed":    {&gulmv1.Node{Incarnation: 1, State: in, Server: true, Sessions: server, Departure: failed}, diagnosis.Warning, "start its node daemon"},
 	} {
 		answers := healthy()

@@ -215,7 +215,7 @@ func (c *Cluster) Spare() int {
 }
 
 // Refusals returns why servers refuse each other, as all of them report it. They report it for some
-// seconds longer, so it does not count once all take part.
+// seconds longer, so it does not count once both take part.
 func (c *Cluster) Refusals() []string {
 	if c.Serving != nil && len(c.Missing()) == 0 {
 		return nil
@@ -225,5 +225,15 @@ func (c *Cluster) Refusals() []string {
 		out = append(out, a.Status.GetRefusals()...)
 	}
 	slices.Sort(out)
-	return slices.Compact(out)
+	return slices.DeleteFunc(slices.Compact(out), c.isOver)
+}
+
+// isOver reports whether both servers of a refusal take part.
+func (c *Cluster) isOver(refusal string) bool {
+	pair, _, _ := cutRefusal(refusal)
+	one, other, _ := strings.Cut(pair, " and ")
+	takesPart := func(name string) bool {
+		return slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Name == name && c.takesPart(&a) })
+	}
+	return c.Serving != nil && takesPart(one) && takesPart(other)
 }

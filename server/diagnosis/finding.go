@@ -27,13 +27,19 @@ type finding struct {
 	reports []Report
 	// harmless: no lock waits for it, so it is a warning at most.
 	harmless bool
+	// machines are those that its remedy is about, if it has neither node nor server.
+	machines []string
+	// endsAtStart: the failed machine was only a lock server, so starting that server makes its fence unnecessary.
+	endsAtStart bool
+	// yields: other findings say what to do with all its machines, so it has no remedy.
+	yields bool
 }
 
 // maxDetails is how many sentences of one finding are shown.
 const maxDetails = 5
 
-// problem applies the finding's rule.
-func (f *finding) problem() Problem {
+// rule returns the rule of the finding's kind, as far as it applies to this instance.
+func (f *finding) rule() rule {
 	r := rules[f.kind]
 	if r.rise != nil && f.age >= r.rise.after {
 		r.level, r.what, r.remedy = r.rise.level, cmp.Or(r.rise.what, r.what), r.rise.remedy
@@ -41,7 +47,14 @@ func (f *finding) problem() Problem {
 	if f.harmless {
 		r.level = min(r.level, Warning)
 	}
+	if f.yields {
+		r.remedy, r.effect, r.steps = "", "", nil
+	}
+	return r
+}
 
+// problem fills in the texts of a rule.
+func (f *finding) problem(r rule) Problem {
 	// A replacer makes one pass, so a value that looks like a placeholder stays as it is.
 	pairs := append([]string{"{node}", f.node, "{lockspace}", f.lockspace, "{server}", f.server, "{age}", duration(f.age)}, f.values...)
 	pairs = append(pairs, "{verb}", "start") // a default: the first pair of a placeholder wins

@@ -21,7 +21,8 @@ func (c *Cluster) pause() []finding {
 	if b.GetOperator() != "" {
 		f.kind, f.values = KindPausedForWork, []string{"{operator}", b.GetOperator()}
 	}
-	if b.GetMissing() > 0 || len(c.Best.GetPendingFences()) > 0 {
+	failed := b.GetMissing() > 0 || len(c.Best.GetPendingFences()) > 0
+	if failed && !c.leasesOnly() {
 		f.harmless, f.details = false, append(f.details, "Until then the locks of failed nodes are retained")
 	}
 	return []finding{f}
@@ -69,7 +70,14 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.kind, x.reports = KindFenceFailed, failedDevices(f)
 		x.values = []string{"{devices}", deviceNames(x.reports)}
 	}
+	x.endsAtStart = expired && wasOnlyServer(n) && !c.Best.GetInDoubt()
 	return []finding{x}
+}
+
+// wasOnlyServer reports whether an expired machine fell silent with nothing but the login of its lock server; see state.ReturnEndsFence.
+func wasOnlyServer(n *gulmv1.Node) bool {
+	sessions := n.GetSessions()
+	return len(sessions) == 1 && sessions[0].GetServer() && n.GetLocks() == 0 && n.GetFence().GetOperator() == ""
 }
 
 // leasesLeft says when the leases of an expired node end, as far as that is known.
@@ -108,7 +116,7 @@ func (c *Cluster) silentNodes(now time.Time) []finding {
 	if len(names) == 0 {
 		return nil
 	}
-	f.values = []string{"{nodes}", list(names, "and")}
+	f.machines, f.values = names, []string{"{nodes}", list(names, "and")}
 	return []finding{f}
 }
 

@@ -32,7 +32,7 @@ func NoticeKinds() []string {
 func (c *Cluster) Notices() []Notice {
 	all, nodes := []Notice{}, c.census()
 	if names := nodes[loggedOut]; len(names) > 0 {
-		all = append(all, Notice{noticeLoggedOut, "Nodes that are logged out: " + list(names, "and") + ".", names})
+		all = append(all, Notice{noticeLoggedOut, "Nodes that are logged out: " + list(names, "and") + c.serverLogins(names) + ".", names})
 	}
 	if names := nodes[neverLoggedIn]; len(names) > 0 {
 		all = append(all, Notice{noticeNeverLoggedIn, "Nodes that have never logged in: " + list(names, "and") + ".", names})

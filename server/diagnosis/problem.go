@@ -64,7 +64,7 @@ type Problem struct {
 	Service Service `json:"-"`
 	// Title is one sentence: what is wrong, and what to do.
 	Title string `json:"title"`
-	// What and Remedy are its two halves; a problem that passes by itself may have no Remedy.
+	// What and Remedy are its two halves; a problem that passes by itself, or with the remedy of another, may have no Remedy.
 	What   string `json:"-"`
 	Remedy string `json:"-"`
 	// Effect says in sentences what follows from it; may be empty.
@@ -114,10 +114,12 @@ func (c *Cluster) All(now time.Time) []Problem {
 	}
 	found = slices.Concat(found, c.journals(now), c.silentNodes(now), c.unknownServers(), c.revocations(), c.warnings(now))
 	found = c.addWaits(found, now)
+	found = append(found, c.absentNodes(found)...)
+	c.chooseRemedies(found)
 
 	var all []Problem
-	for _, f := range append(found, c.absentNodes(found)...) {
-		p := f.problem()
+	for _, f := range found {
+		p := f.problem(c.ruleOf(&f))
 		if c.Serving == nil && c.UnreachedMaster() == "" && p.Node != "" {
 			p.Level, p.Remedy, p.Steps = Handled, "", nil
 			p.Effect = "This continues when locks are granted again."
@@ -128,17 +130,21 @@ func (c *Cluster) All(now time.Time) []Problem {
 	return all
 }
 
-// urgency orders problems by level. Within a level, what stops the whole cluster comes first.
+// urgency orders problems by level. Within a level, what stops the whole cluster comes first, and what has no remedy last.
 func (p *Problem) urgency() int {
-	if p.Service == NotServing {
-		return 2*int(p.Level) + 1
+	switch {
+	case p.Service == NotServing:
+		return 3*int(p.Level) + 2
+	case p.Remedy != "":
+		return 3*int(p.Level) + 1
 	}
-	return 2 * int(p.Level)
+	return 3 * int(p.Level)
 }
 
 // Problems returns the problems at a time, the worst first; at least one, which says so if all is well.
 func (c *Cluster) Problems(now time.Time) []Problem {
 	all := c.All(now)
+	shortenAbsent(all)
 	if len(all) == 0 {
 		all = append(all, c.well())
 	}

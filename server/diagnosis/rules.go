@@ -126,7 +126,7 @@ var rules = map[Kind]rule{
 		remedy: "start those that are down", steps: serverLogs,
 	},
 	KindDoubt: {
-		level: Stopped, service: NotServing, what: "No locks are granted, since committed entries may be lost", remedy: "start the missing servers and nodes",
+		level: Stopped, service: NotServing, what: "No locks are granted, since committed entries may be lost", remedy: "{remedy}",
 	},
 	KindCommitStalled: {
 		level: Handled, service: NotServing, what: "No locks are granted, since the master cannot commit", remedy: "wait a few seconds",
@@ -276,7 +276,10 @@ var rules = map[Kind]rule{
 	KindAbsent: {
 		level: Warning, what: "Node {node} failed and has not logged in again", remedy: "start {start}",
 		effect: "To keep it offline, start its node daemon and stop it cleanly, or remove the node.",
-		steps:  []Step{{Text: "On {node}", Command: "systemctl start gulm_noded"}, nodeLogs[0]},
+		steps: []Step{
+			{Text: "On {node}", Command: "systemctl start gulm_noded"},
+			{Text: "If the daemon runs already, check its log", Command: "journalctl -u gulm_noded -n 50"},
+		},
 	},
 	KindFenceIneffective: {
 		level: Stopped, what: "{node} kept running although its power was reported as cut", remedy: "reboot it, and correct its outlets in nodes.ccs",

@@ -115,16 +115,16 @@ func (c *Cluster) missingServers() []finding {
 		}
 	}
 
-	f, named := finding{kind: KindServerNotReady, age: age}, others
+	f, named := finding{kind: KindServerNotReady, age: age, machines: others}, others
 	switch {
 	case len(down) > 0:
-		f.kind, named = KindServerDown, down
+		f.kind, named, f.machines = KindServerDown, down, slices.Concat(down, stopped)
 	case len(stopped) > 0:
-		f.kind, named = KindServerStopped, stopped
+		f.kind, named, f.machines = KindServerStopped, stopped, stopped
 	case len(others) == 0:
 		return off
 	}
-	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(slices.Concat(down, stopped), "and")}
+	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(f.machines, "and")}
 
 	f.details = c.redundancy()
 	verb := "start"
@@ -134,7 +134,7 @@ func (c *Cluster) missingServers() []finding {
 	}
 	f.values = append(f.values, "{verb}", verb)
 	if refusals := c.reasons(true); len(refusals) > 0 {
-		return append(off, f, finding{kind: KindRefused, details: refusals})
+		return append(off, f, finding{kind: KindRefused, details: refusals, machines: others})
 	}
 	return append(off, f)
 }
@@ -158,6 +158,9 @@ func (c *Cluster) redundancy() []string {
 	}
 	if n := c.Spare(); n > 0 {
 		spare = "Quorum survives " + Count(n, "more failure", "more failures")
+	}
+	if c.lacksMajority() {
+		spare = fmt.Sprintf("A majority is %d", len(c.Answers)/2+1)
 	}
 	return []string{fmt.Sprintf("%d of %d lock servers are available", len(c.Answers)-len(c.Missing()), len(c.Answers)), spare}
 }

@@ -24,6 +24,14 @@ func StateOf(s gulmv1.NodeState, latest *gulmv1.Fence) string {
 	return NodeState(s)
 }
 
+// StateOfNode is StateOf. Until an upgrade is finished, the servers log out a silent node that needs no fence.
+func StateOfNode(n *gulmv1.Node) string {
+	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT && n.GetDeparture() == gulmv1.Departure_DEPARTURE_FAILED {
+		return "timed out"
+	}
+	return StateOf(n.GetState(), n.GetFence())
+}
+
 // FenceState returns the word for a fence's state.
 func FenceState(s gulmv1.FenceState) string { return word(s.String(), "FENCE_STATE_") }
 

@@ -1,0 +1,107 @@
+package diagnosis_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+)
+
+// screen returns all text of the problems.
+func screen(answers []diagnosis.Answer) (text string) {
+	for _, p := range diagnosis.New(answers).Problems(time.Now()) {
+		text += fmt.Sprintln(p.Title, p.Effect, p.Steps)
+	}
+	return text
+}
+
+func TestRemedies_agree(t *testing.T) {
+	type change func(all []diagnosis.Answer, master *gulmv1.StatusReply)
+	down := func(i int) change {
+		return func(all []diagnosis.Answer, _ *gulmv1.StatusReply) { stop(&all[i], syscall.ECONNREFUSED) }
+	}
+	noVote := func(i int) change {
+		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.Servers[i].NoVote = true }
+	}
+	node := func(n *gulmv1.Node) change {
+		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.Nodes = append(s.Nodes, n) }
+	}
+	absent := func(name string) change {
+		return node(&gulmv1.Node{Name: name, Address: "192.0.2.9", Departure: gulmv1.Departure_DEPARTURE_FAILED})
+	}
+	unfenceable := func(sessions ...*gulmv1.Session) change {
+		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: &gulmv1.Fence{Rounds: 5}, Sessions: sessions})
+	}
+	refuses := func(name string) change {
+		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+			s.Refusals = []string{diagnosis.RefusalText("lk1", name, "stop the wrong one")}
+		}
+	}
+	adding := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+		s.Waits = append(s.Waits, diagnosis.KindServerChange.Wait("server lk3 to be added", 0))
+	}
+	doubt := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.InDoubt = true }
+	leases := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.ClusterLeaseMs = 30_000 }
+	server, daemon := &gulmv1.Session{Server: true}, &gulmv1.Session{}
+	silent := node(&gulmv1.Node{Name: "lk3", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Sessions: []*gulmv1.Session{daemon}})
+
+	for name, c := range map[string]struct {
+		changes     []change
+		want, wrong string
+	}{
+		"must stay off":           {[]change{down(2), unfenceable(server, daemon)}, "^lk3 failed.*stays off.*lk3 is down", "start"},
+		"must stay off, log loss": {[]change{down(2), unfenceable(server, daemon), doubt}, "stays off", "start"},
+		"one of two stays off":    {[]change{down(1), down(2), unfenceable(server, daemon)}, "start lk2.*On lk2 systemctl", "start them"},
+		"a start ends the fence":  {[]change{down(2), unfenceable(server)}, "start it", "stays off"},
+		"dead machine":            {[]change{down(2), absent("lk3")}, "start lock_gulmd.*Node lk3 failed", "gulm_noded|offline"},
+		"two dead machines":       {[]change{down(2), absent("fs4")}, "start lock_gulmd.*start gulm_noded", "wait"},
+		"not expired yet":         {[]change{down(2), silent}, "start it.*no contact", "wait"},
+		"running machine":         {[]change{absent("lk3")}, "start its node daemon", "the machine"},
+		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
+		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
+		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},
+		"refusal is over":         {[]change{down(2), refuses("lk2")}, "start it", "refuse"},
+		"restored, with majority": {[]change{leases, doubt, absent("fs4")}, "lost: wait", "start"},
+		"restored, alone": {
+			[]change{leases, doubt, down(1), down(2), noVote(1), noVote(2), adding, absent("lk1"), absent("fs4")},
+			"start the missing lock servers.*1 of 3", "One more failure|daemon|wait",
+		},
+	} {
+		answers := healthy()
+		for _, change := range c.changes {
+			change(answers, answers[0].Status)
+		}
+		if text := screen(answers); !regexp.MustCompile("(?s)"+c.want).MatchString(text) || regexp.MustCompile("(?s)"+c.wrong).MatchString(text) {
+			t.Errorf("%s: want %q without %q:\n%s", name, c.want, c.wrong, text)
+		}
+	}
+}
+
+func TestLeasesOnly_noRuleReliesOnAFence(t *testing.T) {
+	// These arise only from a fence method, or from a policy that such a cluster rejects.
+	impossible := regexp.MustCompile(`^(fence_.*|power_.*|machine_off|server_off|login_delayed|not_returned|ahead_of_log|awaits_operator)$`)
+	// An operator can pause fencing there too, and has to be told how to end that.
+	pause := strings.NewReplacer("Fencing is paused", "", "gulm_tool fence resume", "")
+	wrong := regexp.MustCompile(`(?i)fenc|keep their locks`)
+	for _, leaseMs := range []int64{0, 30_000} {
+		var found []string
+		for _, kind := range diagnosis.Kinds() {
+			for _, age := range []time.Duration{0, time.Hour} {
+				answers := healthy()
+				answers[0].Status.ClusterLeaseMs, answers[0].Status.Waits = leaseMs, []*gulmv1.Wait{kind.Wait("", age)}
+				possible := kind.Level() != diagnosis.Well && !impossible.MatchString(string(kind))
+				if text := screen(answers); possible && wrong.MatchString(pause.Replace(text)) {
+					found = append(found, text)
+				}
+			}
+		}
+		if (len(found) > 0) != (leaseMs == 0) {
+			t.Errorf("with a lease of %d ms:\n%s", leaseMs, found)
+		}
+	}
+}

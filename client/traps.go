@@ -73,6 +73,6 @@ func (n *Node) warnOfClose() {
 	case n.cfg.local:
 		n.log.Warn("close releases nothing: locks stay held until this process exits, even after an unlock without a reply", "remedy", "call Logout instead of Close")
 	default:
-		n.log.Warn("close releases nothing: the lock servers treat it as a crash, and may fence this machine", "remedy", "call Logout instead of Close")
+		n.log.Warn("close releases nothing: the lock servers treat it as a crash, and may expire this node", "remedy", "call Logout instead of Close")
 	}
 }

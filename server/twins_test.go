@@ -24,7 +24,7 @@ func TestTwins_SecondMachineWaitsForTheFence(t *testing.T) {
 		message string
 	}{
 		"other hardware":                {"another", false, "two machines use one node name, the second one may not log in"},
-		"unknown hardware":              {"", false, "login waits for the fence: not known to be the same machine, two may use one node name"},
+		"unknown hardware":              {"", false, "login waits for the end of the earlier incarnation: not known to be the same machine, two may use one node name"},
 		"unknown hardware, both alive":  {"", true, "two machines use one node name, the second one may not log in"},
 		"copied hardware ID, both live": {"n1", true, "two machines use one node name, the second one may not log in"},
 	} {

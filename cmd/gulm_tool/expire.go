@@ -65,7 +65,7 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	outcome, warning := "will be fenced", ""
 	err = c.Master(ctx, tool.Call{Do: func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewAdminServiceClient(conn).ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: node, Reason: reason, Operator: tool.Operator()})
-		if err == nil && isLeasesOnly(ctx, conn) {
+		if err == nil && isLeasesOnly(ctx, gulmv1.NewAdminServiceClient(conn)) {
 			outcome = "loses its locks when its leases expire"
 		}
 		if err == nil {
@@ -115,8 +115,8 @@ func askWhyUnfenceable(ctx context.Context, conn *grpc.ClientConn, node string) 
 }
 
 // isLeasesOnly reports whether a server says that its cluster never fences.
-func isLeasesOnly(ctx context.Context, conn *grpc.ClientConn) bool {
-	reply, _ := gulmv1.NewAdminServiceClient(conn).Timeouts(ctx, &gulmv1.TimeoutsRequest{}) // only a message depends on it
+func isLeasesOnly(ctx context.Context, admin gulmv1.AdminServiceClient) bool {
+	reply, _ := admin.Timeouts(ctx, &gulmv1.TimeoutsRequest{}) // only a message depends on it
 	return reply.GetClusterLeaseMs() > 0
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
@@ -68,6 +69,35 @@ func TestLease_NoWordOfAFence(t *testing.T) {
 		v.printFences(&out)
 		if err := printNode(&out, n, nil); err != nil || strings.Contains(out.String(), "pending") {
 			t.Errorf("status and nodeinfo say %q, %v", out.String(), err)
+		}
+	}
+}
+
+func TestLease_NoPendingFenceInTheLedger(t *testing.T) {
+	for waitsFor, pending := range map[string]bool{"the first attempt": true, "lease of node fs01 to end": false} {
+		n := &gulmv1.FenceLedger{Node: "fs01", Fence: &gulmv1.Fence{State: gulmv1.FenceState_FENCE_STATE_WANTED}, WaitsFor: waitsFor}
+		var out bytes.Buffer
+		err := errors.Join(printLedger(&out, n), printLedgers(&out, []*gulmv1.FenceLedger{n}))
+		if err != nil || strings.Contains(out.String(), "pending") != pending || strings.Contains(out.String(), "wanted") != pending {
+			t.Errorf("%s%v", &out, err)
+		}
+	}
+}
+
+func TestPause_WarnsWithLeasesOnly(t *testing.T) {
+	c := tooltest.Start(t, 1, nil)
+	for _, leaseMs := range []int64{0, 30_000} {
+		c.Servers[0].Set(func(s *tooltest.Script) { s.Timeouts = &gulmv1.TimeoutsReply{ClusterLeaseMs: leaseMs} })
+		if r := on(c, "fence", "pause", "--reason", "work"); r.Code != 0 || strings.Contains(flat(r.Stderr), "protects no job") != (leaseMs > 0) {
+			t.Errorf("lease of %d ms: %+v", leaseMs, r)
+		}
+	}
+}
+
+func TestNodeRows_FailureIsNoLogoutAtAnOlderLevel(t *testing.T) {
+	for how, want := range map[gulmv1.Departure]string{gulmv1.Departure_DEPARTURE_FAILED: "timed out", gulmv1.Departure_DEPARTURE_LOGGED_OUT: "logged out"} {
+		if got := nodeRows([]*gulmv1.Node{{Name: "fs01", Departure: how}})[1][1]; got != want {
+			t.Errorf("%v: %s", how, got)
 		}
 	}
 }

@@ -96,8 +96,12 @@ func printLedgers(w io.Writer, nodes []*gulmv1.FenceLedger) error {
 		if k := len(f.GetAttempts()); k > 0 {
 			attempt = tool.Attempt(f.GetAttempts()[k-1])
 		}
+		state := tool.FenceState(f.GetState())
+		if awaitsLease(n) {
+			state = "none"
+		}
 		rows = append(rows, []string{
-			tool.Line(n.GetNode()), strconv.FormatUint(f.GetIncarnation(), 10), tool.FenceState(f.GetState()),
+			tool.Line(n.GetNode()), strconv.FormatUint(f.GetIncarnation(), 10), state,
 			strconv.FormatUint(uint64(f.GetRounds()), 10), age, attempt, tool.Line(n.GetWaitsFor()),
 		})
 	}
@@ -120,6 +124,11 @@ func printLedgers(w io.Writer, nodes []*gulmv1.FenceLedger) error {
 	return nil
 }
 
+// awaitsLease reports whether a lease takes the place of a pending fence. The servers of every release use these words for that.
+func awaitsLease(n *gulmv1.FenceLedger) bool {
+	return strings.HasPrefix(n.GetWaitsFor(), "lease of node ")
+}
+
 // outletAlarm returns what is wrong with an outlet, empty if nothing is.
 func outletAlarm(o *gulmv1.FenceOutlet) string {
 	switch {
@@ -139,7 +148,11 @@ func outletName(o *gulmv1.FenceOutlet) string {
 }
 
 func printLedger(w io.Writer, n *gulmv1.FenceLedger) error {
-	rows := [][]string{{"node:", tool.Line(n.GetNode())}, {"state:", tool.StateOf(n.GetState(), n.GetFence())}, {"fence:", fenceWords(n.GetFence())}}
+	fence := fenceWords(n.GetFence())
+	if awaitsLease(n) {
+		fence = "none: " + tool.Line(n.GetFence().GetReason())
+	}
+	rows := [][]string{{"node:", tool.Line(n.GetNode())}, {"state:", tool.StateOf(n.GetState(), n.GetFence())}, {"fence:", fence}}
 	if n.GetWaitsFor() != "" {
 		rows = append(rows, []string{"waits for:", tool.Line(n.GetWaitsFor())})
 	}

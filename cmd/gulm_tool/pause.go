@@ -42,6 +42,9 @@ application with FenceNode exits without a logout.`,
 			defer cancel()
 			err := callMaster(ctx, env, false, func(ctx context.Context, admin gulmv1.AdminServiceClient) error {
 				_, err := admin.PauseFencing(ctx, &gulmv1.PauseFencingRequest{Reason: reason, Operator: tool.Operator()})
+				if err == nil && isLeasesOnly(ctx, admin) {
+					warn(env, "this cluster has leases only, so the pause protects no job: leases still expire")
+				}
 				return err
 			})
 			if err != nil {
@@ -113,7 +116,7 @@ func confirmResume(ctx context.Context, env *tool.Env) error {
 	for _, f := range agentFences(status) {
 		nodes = append(nodes, f.GetNode())
 	}
-	if !status.GetBreaker().GetPaused() || len(nodes) == 0 {
+	if !status.GetBreaker().GetPaused() || len(nodes) == 0 || status.GetClusterLeaseMs() > 0 {
 		return nil
 	}
 	slices.Sort(nodes)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -125,8 +124,8 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 		return env.PrintJSON(recoveredJSON{server.Name, append([]string{}, reply.GetFenced()...)})
 	}
 	fenced := slices.DeleteFunc(reply.GetFenced(), func(node string) bool { return r.plan != nil && slices.Contains(r.plan.Absent, node) })
-	_, err = fmt.Fprintf(env.Stdout, "lock server %s starts a new cluster; to be fenced: %s\ngulm_tool status shows what it waits for\n",
-		server, tool.Line(cmp.Or(strings.Join(fenced, ", "), "none")))
+	_, err = fmt.Fprintf(env.Stdout, "lock server %s starts a new cluster%s\ngulm_tool status shows what it waits for\n",
+		server, aboutNodes("; to be fenced: %s", fenced))
 	return err
 }
 

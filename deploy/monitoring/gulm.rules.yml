@@ -119,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} was silent for more than half of its expiry time {{ $value | humanize }} times in an hour"
-          action: "look at its load and network before it is fenced"
+          action: "look at its load and network before it is expired"
       # Restarting three servers one after the other makes three.
       - alert: GulmElectionsOften
         expr: max by (cluster) (gulm_term) - max by (cluster) (gulm_term offset 15m) >= 4
@@ -157,7 +157,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.role }} {{ $labels.name }} ends in {{ $value | humanizeDuration }}"
-          action: "gulm_tool cert renew; a node without a valid certificate is fenced when its connection ends"
+          action: "gulm_tool cert renew; a node without a valid certificate is expired when its connection ends"
       - alert: GulmDataFolderFull
         expr: gulm_data_free_bytes < 1073741824
         for: 5m

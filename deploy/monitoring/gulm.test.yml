@@ -148,7 +148,7 @@ tests:
         alertname: GulmNodeUnsteady
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: fs01}
-            exp_annotations: {summary: "fs01 was silent for more than half of its expiry time 8 times in an hour", action: "look at its load and network before it is fenced"}
+            exp_annotations: {summary: "fs01 was silent for more than half of its expiry time 8 times in an hour", action: "look at its load and network before it is expired"}
 
   - name: a disk that is slow for ten minutes alerts
     interval: 1m
@@ -179,7 +179,7 @@ tests:
         alertname: GulmCertificateExpiresSoon
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, role: ca, name: farm7}
-            exp_annotations: {summary: "The certificate of ca farm7 ends in 10d 0h 58m 0s", action: "gulm_tool cert renew; a node without a valid certificate is fenced when its connection ends"}
+            exp_annotations: {summary: "The certificate of ca farm7 ends in 10d 0h 58m 0s", action: "gulm_tool cert renew; a node without a valid certificate is expired when its connection ends"}
 
   - name: little space and many locks
     interval: 1m

@@ -24,16 +24,30 @@ func (s *scene) cause(p *place) Cause {
 	case retained != nil:
 		node := holder(retained)
 		why := s.retainedBy(node)
-		if why.kind == "" {
+		if why.kind == "" || retained.Lock.GetHold() {
 			heldFor := retained.Lock.GetHeldFor() + retained.Range.GetHeldFor()
 			return Cause{Kind: "other", Node: node, Title: "Left by " + node, Note: heldFor, urgency: 2}
 		}
 		return Cause{Kind: why.kind, Node: node, Title: why.title, Note: why.note, SinceMs: why.since, urgency: why.urgency}
 	case runs != nil:
-		node, process := holder(runs), s.process[runs.ByLock.GetSession()+runs.ByRange.GetSession()]
-		return Cause{Kind: "holder", Node: node, Title: node + " holds it and runs", Note: process}
+		node, session := holder(runs), s.sessions[runs.ByLock.GetSession()+runs.ByRange.GetSession()]
+		how := holding(session)
+		return Cause{Kind: "holder", Node: node, Title: node + " holds it " + how, Note: session.GetProcess(), holding: how}
 	}
 	return Cause{Kind: "other", Title: "No conflicting lock", Note: "the request waits for the lock servers"}
+}
+
+// holding says why a session that waits for nothing still has its lock, in words that follow "holds it".
+func holding(x *gulmv1.Session) string {
+	switch {
+	case x.GetKeepers().GetHoldUntilMs() != 0:
+		return "for a finished job's minimum hold"
+	case x.GetKeepers().GetCount() > 0:
+		return "for a job's remaining processes"
+	case x.GetStopped():
+		return "and is stopped"
+	}
+	return "and runs"
 }
 
 func holder(b *waits.Blocker) string { return b.ByLock.GetNode() + b.ByRange.GetNode() }
@@ -69,6 +83,9 @@ func (s *scene) retainedBy(node string) failure {
 	}
 	if n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0 {
 		return failure{kind: "operator", title: node + " failed", note: "an operator must confirm it", since: n.GetFence().GetWantedMs(), urgency: 4}
+	}
+	if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
+		return failure{kind: "other", title: node + " failed", note: "waits for its lease to end", since: n.GetFence().GetWantedMs(), urgency: 3}
 	}
 	return failure{}
 }

@@ -72,7 +72,7 @@ func lockDetail(s *scene, r *gulmv1.Resource, files []*gulmv1.RangeFile) *LockDe
 		}
 	}
 	for _, l := range r.GetLocks() {
-		c := Claim{Node: l.GetNode(), Process: s.process[l.GetSession()], Mode: mode(l.GetGranted()), SinceMs: s.now - l.GetAgeMs()}
+		c := Claim{Node: l.GetNode(), Process: s.sessions[l.GetSession()].GetProcess(), Mode: mode(l.GetGranted()), SinceMs: s.now - l.GetAgeMs()}
 		if l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED {
 			c.Mode = mode(l.GetRequested())
 		}
@@ -82,7 +82,7 @@ func lockDetail(s *scene, r *gulmv1.Resource, files []*gulmv1.RangeFile) *LockDe
 		add(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, c)
 	}
 	for _, l := range p.file.GetRanges() {
-		add(l.GetWaiting(), Claim{Node: l.GetNode(), Process: s.process[l.GetSession()], Mode: mode(l.GetMode()), SinceMs: s.now - l.GetAgeMs()})
+		add(l.GetWaiting(), Claim{Node: l.GetNode(), Process: s.sessions[l.GetSession()].GetProcess(), Mode: mode(l.GetMode()), SinceMs: s.now - l.GetAgeMs()})
 	}
 
 	i := slices.IndexFunc(s.places, func(other *place) bool { return sameName(other, p) })
@@ -122,7 +122,7 @@ func endOfChain(c *Cause) string {
 	case "replay":
 		return "and failed; " + c.Note
 	case "holder":
-		return "and runs"
+		return c.holding
 	}
 	return "(" + c.Title + ": " + c.Note + ")"
 }
@@ -180,7 +180,9 @@ func nodeDetail(best *gulmv1.StatusReply, name string) *NodeDetail {
 			}
 			out.Tries = append(out.Tries, Event{AtMs: a.GetStartMs(), Text: text, Bad: a.GetOutcome() != "ok" && !a.GetRunning()})
 		}
-		out.Command = append(out.Command, "gulm_tool fence show "+escape.Operands(name))
+		if best.GetClusterLeaseMs() == 0 {
+			out.Command = append(out.Command, "gulm_tool fence show "+escape.Operands(name))
+		}
 	}
 	return out
 }

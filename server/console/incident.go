@@ -59,13 +59,13 @@ func incidents(best *gulmv1.StatusReply, fences []*gulmv1.Fence, events []*gulmv
 	}
 	out := []Incident{}
 	for _, f := range fences {
-		out = append(out, incident(f, nodes[f.GetNode()], of[f.GetNode()]))
+		out = append(out, incident(f, nodes[f.GetNode()], of[f.GetNode()], best.GetClusterLeaseMs() > 0))
 	}
 	slices.SortStableFunc(out, func(a, b Incident) int { return cmp.Compare(b.FromMs, a.FromMs) })
 	return out[:min(len(out), maxIncidents)]
 }
 
-func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent) Incident {
+func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent, leasesOnly bool) Incident {
 	node := f.GetNode()
 	x := Incident{ID: fmt.Sprintf("%s-%d", node, f.GetIncarnation()), Node: node, FromMs: f.GetWantedMs()}
 	x.Steps = append(x.Steps, Event{AtMs: f.GetWantedMs(), Text: "Declared failed: " + f.GetReason()})
@@ -91,10 +91,12 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent) In
 		}
 		return x
 	}
-	x.Steps = append(x.Steps, Event{AtMs: f.GetSettledMs(), Text: settled(f)})
+	x.Steps = append(x.Steps, Event{AtMs: f.GetSettledMs(), Text: settled(f, leasesOnly)})
 	x.Story = "Fenced after " + span(f.GetSettledMs()-f.GetWantedMs())
 	if f.GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED {
 		x.Story = "Its leases expired without a fence"
+	} else if leasesOnly {
+		x.Story = "Its leases ended early"
 	} else if f.GetSettledMs()-f.GetWantedMs() < 100 {
 		x.Story = "Fenced at once"
 	}
@@ -183,12 +185,15 @@ func returnOf(f *gulmv1.Fence, events []*gulmv1.ClusterEvent) *gulmv1.ClusterEve
 }
 
 // settled says what ended a fence.
-func settled(f *gulmv1.Fence) string {
+func settled(f *gulmv1.Fence, leasesOnly bool) string {
 	switch f.GetState() {
 	case gulmv1.FenceState_FENCE_STATE_ACKNOWLEDGED:
 		return f.GetBy() + " confirmed that it is off"
 	case gulmv1.FenceState_FENCE_STATE_LEASE_ENDED:
 		return "Its leases expired"
+	}
+	if leasesOnly {
+		return "Its leases ended by " + f.GetBy()
 	}
 	return "Fenced by " + f.GetBy()
 }

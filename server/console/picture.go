@@ -81,7 +81,7 @@ type Node struct {
 	Locks    uint64 `json:"locks"`
 	Waits    int    `json:"waits"`
 	Note     string `json:"note"`
-	// TimedOut: State is fenced, but the expiry has ended without a fence.
+	// TimedOut: State is fenced or logged out, but the node fell silent and was not fenced.
 	TimedOut bool `json:"timed_out"`
 }
 
@@ -226,8 +226,11 @@ func nodes(c *diagnosis.Cluster, s *scene) []Node {
 	return out
 }
 
-// hasTimedOut reports whether a node counts as fenced although its machine was not touched.
+// hasTimedOut reports whether a node has failed, and its machine was not touched.
 func hasTimedOut(n *gulmv1.Node) bool {
+	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT { // below level 4
+		return n.GetDeparture() == gulmv1.Departure_DEPARTURE_FAILED
+	}
 	return n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED
 }
 

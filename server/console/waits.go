@@ -47,6 +47,7 @@ type Cause struct {
 	More    int `json:"more"`
 
 	urgency int
+	holding string // the end of Title, for the kind holder
 }
 
 // Place is a lock, or the ranges of a file, with the requests that wait there.
@@ -91,24 +92,24 @@ type place struct {
 
 // scene has the waiting requests by place and by cause.
 type scene struct {
-	now     int64
-	best    *gulmv1.StatusReply
-	nodes   map[string]*gulmv1.Node
-	process map[uint64]string
-	places  []*place
-	at      map[any]*place // by resource or file
-	above   map[*waits.Request][]*place
-	waiting map[string]int // requests by node
-	oldest  int64
-	count   int
+	now      int64
+	best     *gulmv1.StatusReply
+	nodes    map[string]*gulmv1.Node
+	sessions map[uint64]*gulmv1.Session
+	places   []*place
+	at       map[any]*place // by resource or file
+	above    map[*waits.Request][]*place
+	waiting  map[string]int // requests by node
+	oldest   int64
+	count    int
 }
 
 func newScene(best *gulmv1.StatusReply, resources []*gulmv1.Resource, files []*gulmv1.RangeFile, now int64) *scene {
-	s := &scene{now: now, best: best, nodes: map[string]*gulmv1.Node{}, process: map[uint64]string{}, above: map[*waits.Request][]*place{}, waiting: map[string]int{}, at: map[any]*place{}}
+	s := &scene{now: now, best: best, nodes: map[string]*gulmv1.Node{}, sessions: map[uint64]*gulmv1.Session{}, above: map[*waits.Request][]*place{}, waiting: map[string]int{}, at: map[any]*place{}}
 	for _, n := range best.GetNodes() {
 		s.nodes[n.GetName()] = n
 		for _, x := range n.GetSessions() {
-			s.process[x.GetSession()] = x.GetProcess()
+			s.sessions[x.GetSession()] = x
 		}
 	}
 
@@ -183,7 +184,7 @@ func (s *scene) draw() Waits {
 	out := Waits{Requests: s.count, OldestMs: s.oldest, Causes: []Cause{}}
 	index := map[string]int{}
 	add := func(p *place, c Cause) {
-		key := fmt.Sprint(c.Kind, c.Node, c.Note)
+		key := fmt.Sprint(c.Kind, c.Node, c.Note, c.holding)
 		i, ok := index[key]
 		if !ok {
 			i = len(out.Causes)

@@ -205,6 +205,7 @@ func (w *lockLister) add(r *lock.View) bool {
 		}
 	}
 	w.addBlockers(out, r)
+	w.markExpired(out, r.Lockspace)
 
 	w.addResource(out)
 	return w.err == nil

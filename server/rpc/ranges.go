@@ -59,6 +59,7 @@ func (w *lockLister) addRanges(f *byterange.FileState) {
 	for i := range f.Waits[:min(len(f.Waits), rangesPerFile)] {
 		out.Ranges = append(out.Ranges, w.rangeRequest(&f.Waits[i]))
 	}
+	w.markExpiredRanges(out, f.Lockspace)
 	w.reply.RangeFiles = append(w.reply.RangeFiles, out)
 	w.listed += 1 + len(out.GetRanges())
 	w.flush(false)

@@ -76,7 +76,7 @@ func (e *Edge) loginRefused(node string, why reason.Reason) error {
 		err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired and not fenced yet%s", node, e.model.ConflictText(node))
 	case reason.StaleIncarnation:
 		err = gulmerr.New(gulmerr.ErrStaleIncarnation,
-			"node %s is logged in with another boot id: that incarnation must log out, or expire and be fenced, first%s", node, e.model.ConflictText(node))
+			"node %s is logged in with another boot id: that incarnation must log out, or %s, first%s", node, e.model.FailureText(node), e.model.ConflictText(node))
 	case reason.NodeNumber:
 		return e.wrongNumber(node, &n)
 	case reason.FenceLied:

@@ -32,6 +32,14 @@ func (s *State) checkLeasesOnly(req *Request) reason.Reason {
 	return reason.None
 }
 
+// endEvent returns the event at the end of an expiry. A reboot counts as a fence, but with leases only it has just ended leases.
+func (s *State) endEvent(as member.FenceState) EventKind {
+	if as == member.FenceSucceeded && s.lease > 0 && s.Level() >= silentLevel {
+		return LeasesEnded
+	}
+	return fenceEvents[as]
+}
+
 // Machine is one boot of the host that uses a node's name.
 type Machine struct{ Node, BootID, Hardware string }
 

@@ -54,7 +54,7 @@ func (s *State) endFence(l member.NodeID, as member.FenceState, by string, stamp
 	if why != reason.None {
 		return Result{Reason: why}
 	}
-	s.note(Event{Kind: fenceEvents[as], NodeID: l, By: by})
+	s.note(Event{Kind: s.endEvent(as), NodeID: l, By: by})
 
 	// Before the conditions are cleared, or the lock table would be asked to change while
 	// requests could be granted that are not.

@@ -158,7 +158,7 @@ function drawWaits(p) {
 const HOUR = 3600000;
 const stateOf = n => n.state === 'expired' ? 'failed' : n.timed_out ? 'timed out' : n.state;
 
-const phaseNames = {fence: 'not fenced, locks retained', replay: 'journal to be replayed', away: 'not back'};
+const phaseNames = {fence: 'failed, locks retained', replay: 'journal to be replayed', away: 'not back'};
 
 // band draws the phases of an incident within the hour, in percent of its width.
 function band(x, now) {
@@ -172,7 +172,9 @@ function band(x, now) {
 
 function drawHour(p) {
   const now = Math.ceil(p.now_ms / 10000) * 10000;
-  if (!p.incidents.length) return show($('hour').lastElementChild, add('p', {class: 'quiet'}, 'No machine failed.'));
+  // A problem may be about a failure that is older, or that the servers have not recorded.
+  const none = p.problems[0].level === 'well' ? 'No machine failed.' : 'No incident is on record for this hour.';
+  if (!p.incidents.length) return show($('hour').lastElementChild, add('p', {class: 'quiet'}, none));
   const kinds = [...new Set(p.incidents.flatMap(x => x.phases.map(f => f.kind)))];
   const ticks = [60, 45, 30, 15, 0].map(m => add('span', {}, m ? clock(now - m * 60000) : 'now'));
   show($('hour').lastElementChild,
@@ -201,7 +203,7 @@ const MAX_NODES = 50;
 let allNodes = false;
 
 function drawNodes(p) {
-  const here = p.nodes.filter(n => n.state !== 'logged out'), gone = p.nodes.filter(n => n.state === 'logged out');
+  const here = p.nodes.filter(n => stateOf(n) !== 'logged out'), gone = p.nodes.filter(n => stateOf(n) === 'logged out');
   const nodes = allNodes ? here : here.slice(0, MAX_NODES);
   const expiry = Math.max(0, ...p.nodes.map(n => n.expiry_ms));
   const beat = n => n.beat_ms < 0 ? '–' : [add('svg:svg', {class: 'beat', viewBox: '0 0 60 8', 'aria-hidden': 'true'}, add('svg:rect', {class: 'track', width: 60, height: 8}),

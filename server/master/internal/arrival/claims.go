@@ -119,7 +119,7 @@ func (c *Claim) log(log *slog.Logger) {
 	case TwoMachines:
 		log.Warn("two machines use one node name, the second one may not log in")
 	case PossibleConflict:
-		log.Warn("login waits for the fence: not known to be the same machine, two may use one node name")
+		log.Warn("login waits for the end of the earlier incarnation: not known to be the same machine, two may use one node name")
 	case NoConflict:
 	}
 }

@@ -43,7 +43,7 @@ func waitForLeases(n *gulmv1.Node) (out []*gulmv1.Wait) {
 	return out
 }
 
-// leaseText describes the wait for the end of a lease; leftMs is -1 if the time is unknown.
+// leaseText describes the wait for the end of a lease; leftMs is -1 if the time is unknown. gulm_tool recognizes its first words.
 func leaseText(node string, leftMs int64) string {
 	text := "lease of node " + node + " to end"
 	if leftMs < 0 {
@@ -84,4 +84,18 @@ func (m *Model) LeaseInTheWay(node string) (text string) {
 		}
 	})
 	return text
+}
+
+// HeldForLease describes the lease for which the locks of an expired session stay held, "" for any other session. While its
+// node may return, the lock table does not have them as retained.
+func (m *Model) HeldForLease(s *state.State, session uint64, lockspace uint32) string {
+	x, _ := s.Members().Session(session)
+	if !x.Expired {
+		return ""
+	}
+	n, _ := s.Members().Node(x.Node)
+	if !n.Fence.Revocable {
+		return ""
+	}
+	return leaseText(n.Name, m.leaseLeft(s, &n, state.Lease{Lockspace: lockspace, Time: s.Locks().Space(lockspace).Lease}))
 }

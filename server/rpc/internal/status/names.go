@@ -15,6 +15,14 @@ func (m *Model) ConflictText(node string) string {
 	return conflictTexts[c.Conflict]
 }
 
+// FailureText says what an incarnation that does not log out must do before the next one can log in.
+func (m *Model) FailureText(node string) string {
+	if m.needsNoFence(node) {
+		return "expire with its leases"
+	}
+	return "expire and be fenced"
+}
+
 // conflictTexts are the ends of sentences about a refused login.
 var conflictTexts = [...]string{
 	master.NoConflict:       "",
@@ -32,8 +40,8 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 		if c.Conflict == master.PossibleConflict && m.needsNoFence(n.Name) {
 			continue // most likely a reboot. It waits for the end of a lease, which has its own record
 		}
-		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node has not logged out and is not fenced%s",
-			n.Name, c.Address, c.BootID, conflictTexts[c.Conflict])
+		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node must log out, or %s, first%s",
+			n.Name, c.Address, c.BootID, m.FailureText(n.Name), conflictTexts[c.Conflict])
 		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 	}
 	return out

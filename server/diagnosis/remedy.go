@@ -62,8 +62,9 @@ func (c *Cluster) chooseRemedies(all []finding) {
 		if f.kind == KindDoubt {
 			f.values = []string{"{remedy}", c.logLossRemedy(all)}
 		}
+		f.yields = f.kind == KindEmptyDirectory && c.isAdmitting(f.server)
 		own := f.precedence()
-		if own == independent {
+		if own == independent || f.yields {
 			continue
 		}
 		ranked = append(ranked, f)

@@ -45,6 +45,9 @@ func TestRemedies_agree(t *testing.T) {
 	adding := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
 		s.Waits = append(s.Waits, diagnosis.KindServerChange.Wait("server lk3 to be added", 0))
 	}
+	empty := func(all []diagnosis.Answer, _ *gulmv1.StatusReply) {
+		all[2].Status.Waits = []*gulmv1.Wait{{Kind: string(diagnosis.KindEmptyDirectory), Server: "lk3"}}
+	}
 	doubt := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.InDoubt = true }
 	leases := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.ClusterLeaseMs = 30_000 }
 	server, daemon := &gulmv1.Session{Server: true}, &gulmv1.Session{}
@@ -65,6 +68,10 @@ func TestRemedies_agree(t *testing.T) {
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
 		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
 		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},
+		"lost disk":               {[]change{noVote(2), empty}, "mount the right disk", "wait"},
+		"being admitted":          {[]change{noVote(2), empty, adding}, "changing: wait", "mount"},
+		"left out of a recovery":  {[]change{noVote(2), down(2), adding}, "Start lk3 only with an empty data directory", "wait"},
+		"quorum was just lost":    {[]change{down(1), down(2)}, "Quorum needs 2", "One more failure|empty"},
 		"refusal is over":         {[]change{down(2), refuses("lk2")}, "start it", "refuse"},
 		"restored, with majority": {[]change{leases, doubt, absent("fs4")}, "lost: wait", "start"},
 		"restored, alone": {

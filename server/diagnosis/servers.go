@@ -127,6 +127,11 @@ func (c *Cluster) missingServers() []finding {
 	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(f.machines, "and")}
 
 	f.details = c.redundancy()
+	for _, name := range slices.Concat(down, stopped) {
+		if c.hasStep("server " + name + " to be added") { // old servers that a recovery has left out could form a second cluster
+			f.details = append(f.details, "Start "+name+" only with an empty data directory")
+		}
+	}
 	verb := "start"
 	if len(hung) > 0 { // to start a unit that runs does nothing
 		verb = "restart"
@@ -158,6 +163,9 @@ func (c *Cluster) redundancy() []string {
 	}
 	if n := c.Spare(); n > 0 {
 		spare = "Quorum survives " + Count(n, "more failure", "more failures")
+	}
+	if len(c.Answers)-len(c.Missing()) < c.Quorum() { // the master has not noticed yet
+		spare = fmt.Sprintf("Quorum needs %d", c.Quorum())
 	}
 	if c.lacksMajority() {
 		spare = fmt.Sprintf("A majority is %d", len(c.Answers)/2+1)
@@ -199,3 +207,13 @@ func (c *Cluster) unknownServers() (all []finding) {
 
 // awaitsAnswer reports whether the text of a KindEmptyDirectory is about a server that does not answer; see Wait.text.
 func awaitsAnswer(text string) bool { return strings.Contains(text, " to answer") }
+
+// hasStep reports whether a step of the master's change of the lock servers begins with these words. Its records name no server.
+func (c *Cluster) hasStep(words string) bool {
+	return slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindServerChange), func(w *gulmv1.Wait) bool { return strings.HasPrefix(w.GetText(), words) })
+}
+
+// isAdmitting reports whether the master is taking in a server with an empty data directory.
+func (c *Cluster) isAdmitting(name string) bool {
+	return c.hasStep("server "+name+" to be added") || c.hasStep("new disk of server "+name+",")
+}

@@ -2,7 +2,11 @@ package duration
 
 import (
 	"errors"
+	"io/fs"
 	"math"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,5 +46,22 @@ func TestVar_helpShowsOnlyRealDefaults(t *testing.T) {
 	Var(flags, &timeout, "timeout", time.Second, "")
 	if help := flags.FlagUsages(); strings.Count(help, "default") != 1 || !strings.Contains(help, "(default 1s)") || timeout != time.Second {
 		t.Errorf("timeout %v, help:\n%s", timeout, help)
+	}
+}
+
+func TestVar_isUsedByEveryCommand(t *testing.T) {
+	plain := regexp.MustCompile(`\.DurationVarP?\(|\.DurationP?\("`)
+	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		if plain.Match(source) {
+			t.Errorf("%s defines a duration flag without duration.Var", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }

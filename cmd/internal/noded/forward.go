@@ -1,9 +1,11 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"log/slog"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -111,13 +113,18 @@ func (f *forwarder) showStopped(ctx context.Context) {
 	}
 }
 
+// masterInTime is master for a call.
+func (f *forwarder) masterInTime(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return f.master(ctx)
+}
+
 // call makes one call to the master.
 func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(ctx, max(callTimeout, timing.ForRetry(f.node.Expiry()).Slow))
 	defer cancel()
-	waiting, stop := context.WithTimeout(ctx, callTimeout)
-	defer stop()
-	addr, err := f.master(waiting)
+	addr, err := f.masterInTime(ctx)
 	if err != nil {
 		return err
 	}
@@ -144,10 +151,14 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	if len(req.GetLoginId()) != 16 {
+	if len(req.GetLoginId()) != loginIDBytes {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "login_id has %d bytes, want 16", len(req.GetLoginId()))
 	}
 	if err := f.pace(ctx, 2); err != nil { // also for the logout, which must not wait
+		return nil, err
+	}
+	// A record can be removed only with a master, so those of an outage would use up the user's share.
+	if _, err := f.masterInTime(ctx); err != nil {
 		return nil, err
 	}
 	if f.programs.find(req.GetLoginId()) == nil && f.programs.count(c.uid) >= f.share {
@@ -163,15 +174,19 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		return nil, err
 	}
 	defer r.endCall()
-	reply, err := f.login(ctx, r)
+	if r.over || f.programs.hasLoggedOut(r) {
+		return nil, errLoggedOut
+	}
+	reply, err := f.login(context.WithoutCancel(ctx), r) // a call that ended with the program's could still reach the servers after the logout
 	if err != nil {
 		if r.Session == 0 && isFinal(err) {
+			r.over = true
 			f.programs.forget(r)
 		}
 		return nil, err
 	}
 	if r.Session == 0 {
-		if err := f.checkAdmission(); err != nil {
+		if err := cmp.Or(ctx.Err(), f.checkAdmission()); err != nil {
 			return nil, err
 		}
 	}
@@ -182,8 +197,11 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 // isFinal reports whether the servers have refused a login, so that there is no session.
 func isFinal(err error) bool {
 	row, known := gulmerr.Lookup(gulmerr.FromStatus(err))
-	return known && row.Reason != "UNAVAILABLE" && row.Reason != "INTERNAL" && row.Reason != "NOT_MASTER"
+	return known && !slices.Contains(undecided, row.Reason)
 }
+
+// undecided are the errors of a login that say nothing about an earlier attempt.
+var undecided = []string{"UNAVAILABLE", "INTERNAL", "NOT_MASTER", "NO_QUORUM", "SHUTTING_DOWN", "STALE_TERM"}
 
 // login asks the master for the session of a program.
 func (f *forwarder) login(ctx context.Context, r *record) (reply *gulmv1.LoginReply, err error) {
@@ -205,15 +223,20 @@ func (f *forwarder) login(ctx context.Context, r *record) (reply *gulmv1.LoginRe
 
 // endSession implements servers.
 func (f *forwarder) endSession(ctx context.Context, r *record) error {
-	return f.logout(ctx, r, !f.programs.hasLoggedOut(r))
-}
-
-// logout ends the session of a program, which may have ended without a logout.
-func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 	if err := r.beginCall(ctx); err != nil {
 		return err
 	}
 	defer r.endCall()
+	if r.over {
+		return nil
+	}
+	err := f.logout(ctx, r, !f.programs.hasLoggedOut(r))
+	r.over = err == nil
+	return err
+}
+
+// logout ends the session of a program, which may have ended without a logout.
+func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 	id, err := hex.DecodeString(r.LoginID)
 	if err != nil {
 		return err
@@ -239,8 +262,11 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 	})
 }
 
-// Logout logs a program out.
+// Logout records the logout of a program. Its watcher ends the session, as after an exit, so the program need not wait for that.
 func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
+	if req.GetSession() == 0 { // first, so that the login is either rejected or found
+		f.programs.abandon(req.GetLoginId())
+	}
 	r, err := f.own(ctx, req.GetLoginId())
 	if err != nil {
 		return nil, err
@@ -248,19 +274,11 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 	if req.GetAfterJobs() && f.programs.deferLogout(r) {
 		return &gulmv1.LogoutReply{}, nil
 	}
+	f.programs.loggedOut(r)
 	if f.programs.holdLeft(r) > 0 {
-		f.programs.loggedOut(r) // its watcher ends the session after the hold
 		return &gulmv1.LogoutReply{}, nil
 	}
-	first := f.programs.beginLogout(r) // the program may give up, and exit, before the servers answer
-	if err := f.logout(f.programs.ctx, r, false); err != nil {
-		if first {
-			f.programs.finishLogout(r)
-		}
-		return nil, err
-	}
-	f.programs.forget(r)
-	return &gulmv1.LogoutReply{}, nil
+	return &gulmv1.LogoutReply{}, f.programs.awaitLogout(ctx, r)
 }
 
 // own returns the program that a login ID belongs to, if it is the caller.

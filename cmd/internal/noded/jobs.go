@@ -206,12 +206,7 @@ func (p *programs) deferLogout(r *record) bool {
 	if p.awaitFamily(r, func([]jobtree.Named) bool { return time.Since(began) < logoutPatience }) {
 		return false
 	}
-	p.mu.Lock()
-	if !r.LoggedOut {
-		r.AfterJobs = true
-	}
-	p.mu.Unlock()
-	p.loggedOut(r)
+	p.logOutAfterJobs(r)
 	return true
 }
 

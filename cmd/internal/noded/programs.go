@@ -66,7 +66,12 @@ type record struct {
 
 	// calling is full during calls to the servers, so that no late login follows the logout.
 	calling chan struct{}
-	// forgotten ends the watcher.
+	// over: the servers have no session for it, and no call may start one. Only the owner of calling uses it.
+	over bool
+	// unconfirmed passes the error of an attempt to end the session to a logout that waits at that moment.
+	unconfirmed chan error
+	// forgotten ends the watcher, and unwatched is closed then.
+	unwatched <-chan struct{}
 	forgotten context.CancelFunc
 	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before programs.mu.
 	killing sync.Mutex
@@ -78,7 +83,9 @@ type record struct {
 	keepers []jobtree.Named
 }
 
-func newRecord() *record { return &record{calling: make(chan struct{}, 1)} }
+func newRecord() *record {
+	return &record{calling: make(chan struct{}, 1), unconfirmed: make(chan error)}
+}
 
 // beginCall waits until no other call to the servers is under way for the program. endCall ends the call.
 func (r *record) beginCall(ctx context.Context) error {
@@ -133,6 +140,8 @@ type programs struct {
 	byID map[string]*record
 	// failed are programs that have ended although their end means the failure of the node.
 	failed []string
+	// abandoned are the newest login IDs of abandon, up to maxAbandoned. A late login cannot reach the daemon's next process.
+	abandoned []string
 }
 
 func newPrograms(dir string, s servers, k kernel, log *slog.Logger) (*programs, error) {
@@ -200,6 +209,9 @@ func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession)
 		}
 		return r, nil
 	}
+	if slices.Contains(p.abandoned, id) {
+		return nil, errLoggedOut
+	}
 	r := newRecord()
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.pid, c.uid, c.started, req.GetProcess()
 	r.Job = req.GetJob()
@@ -244,36 +256,19 @@ func (p *programs) loggedIn(r *record, session uint64) error {
 	return p.save(r)
 }
 
-// beginLogout records that a program has stopped using its locks, so that its end means nothing any more. After true
-// the record has no watcher: the caller forgets it, or calls finishLogout.
-func (p *programs) beginLogout(r *record) (first bool) {
+// loggedOut records that a program has stopped using its locks, so that its end means nothing any more. A new watcher ends its session.
+func (p *programs) loggedOut(r *record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.LoggedOut || p.byID[r.LoginID] != r {
-		return false
+		return
 	}
 	r.LoggedOut = true
 	if err := p.save(r); err != nil {
 		p.log.Warn("logout of a program is not recorded", "process", r, "err", err)
 	}
 	r.forgotten()
-	return true
-}
-
-// finishLogout leaves a logout that the servers have not confirmed to a watcher.
-func (p *programs) finishLogout(r *record) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.byID[r.LoginID] == r {
-		p.watch(r)
-	}
-}
-
-// loggedOut is for a logout whose caller does not wait for the servers.
-func (p *programs) loggedOut(r *record) {
-	if p.beginLogout(r) {
-		p.finishLogout(r)
-	}
+	p.watch(r)
 }
 
 // hasLoggedOut reports whether a program has asked for its logout.
@@ -297,6 +292,9 @@ func (p *programs) forget(r *record) {
 	p.jobs.Clean(r.LoginID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.byID[r.LoginID] != r {
+		return
+	}
 	delete(p.byID, r.LoginID)
 	_ = p.endWaiting(r) // without the record its file means nothing
 	r.forgotten()
@@ -359,7 +357,7 @@ func (p *programs) count(uid int) (n int) {
 // watch waits for the end of a program, and ends its session.
 func (p *programs) watch(r *record) {
 	ctx, cancel := context.WithCancel(p.ctx)
-	r.forgotten = cancel
+	r.forgotten, r.unwatched = cancel, ctx.Done()
 	if ctx.Err() != nil {
 		return // the next process of the daemon watches it
 	}
@@ -378,6 +376,10 @@ func (p *programs) watch(r *record) {
 		}
 		if err != nil {
 			p.log.Error("cannot see when a program ends: its locks stay held", "process", r, "err", err)
+			return
+		}
+		if r.OnEnd != client.ReleaseLocks && p.hasNote(r) {
+			p.logOutAfterJobs(r)
 			return
 		}
 		if r.OnEnd == client.FenceNode && p.session(r) != 0 { // without a session it has begun no work
@@ -401,9 +403,15 @@ func (p *programs) end(r *record) {
 	for {
 		err := p.servers.endSession(p.ctx, r)
 		if err == nil {
-			p.log.Info("session of a program has ended", "process", r, "session", p.session(r))
+			if !p.hasLoggedOut(r) {
+				p.log.Info("session of a program has ended", "process", r, "session", p.session(r))
+			}
 			p.forget(r)
 			return
+		}
+		select {
+		case r.unconfirmed <- err:
+		default:
 		}
 		if !p.pause(retryPeriod) {
 			return

@@ -129,6 +129,9 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	}
 	msg.Lock, msg.Mode, msg.Value = l.number, gulmv1.Mode(l.state.Begin(input)), input.Value
 
+	if ask.flags&Persistent != 0 {
+		n.usesPersistent = true
+	}
 	c.req = &pipeline.Request{Msg: msg, Of: l.claim, Droppable: !c.passesOn, HasSlot: slot.use(), Done: l.handleReply}
 	l.call = c
 	n.pipe.Push(c.req)

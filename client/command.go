@@ -11,7 +11,9 @@ import (
 	"strconv"
 	"strings"
 
+	"lock_gulmd/client/internal/drop"
 	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/route"
 )
 
 // Command is exec.CommandContext for a job of RunLocked. The command and its descendants, except daemons, are killed when
@@ -60,7 +62,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
 func (n *Node) drainForExec(ctx context.Context) {
 	n.shedCaches()
-	n.drain(ctx, func() {})
+	n.drain(ctx, logoutMinimum, func() {})
 	n.mu.Lock()
 	names := n.unconfirmed().names
 	n.mu.Unlock()
@@ -84,7 +86,7 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, jobctl.Terms{
 		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime, LoginHasLease: r.config.Lease != 0,
 	})
-	running, cancel := context.WithCancelCause(context.WithValue(within, lockKey{}, l))
+	running, cancel := context.WithCancelCause(withLock(within, l))
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer func() { // also after a panic
 		stop()
@@ -100,7 +102,7 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 		}
 	}()
 
-	err = job(running)
+	err = r.held(ctx, l, job)(running)
 	returned = true
 	switch doubt := l.Valid(); {
 	case doubt == nil || errors.Is(doubt, ErrNotHeld): // job may have unlocked it
@@ -112,17 +114,17 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 	}
 }
 
-// logoutOfRun logs out. The node daemon ends the session also if the servers do not answer now. Unconfirmed calls are an error only if a write
+// logoutOfRun logs out. With a node daemon the session ends also if no answer comes now. Unconfirmed calls are an error only if a write
 // may be lost, since the caller may repeat a job that has failed.
 func (n *Node) logoutOfRun(ctx context.Context) error {
-	if !n.returnInherited(ctx, 0) {
+	minimum, send := logoutMinimum, n.sendLogout
+	if n.cfg.local {
+		minimum, send = drop.Grace, n.dropBriefly
+	}
+	if !n.returnInherited(ctx, minimum, 0) {
 		return n.logOutLater(ctx)
 	}
-	lost, err := n.logout(ctx, func(ctx context.Context) error {
-		ctx, cancel := n.briefIfLocal(ctx)
-		defer cancel()
-		return n.sendLogout(ctx)
-	})
+	lost, err := n.logout(ctx, minimum, send)
 	if err != nil && n.cfg.local {
 		n.log.Warn("node daemon has not confirmed the logout yet", "err", err)
 		n.cfg.flushLog()
@@ -148,7 +150,16 @@ func (n *Node) logOutLater(ctx context.Context) error {
 	return missing.addTo(nil)
 }
 
-// briefIfLocal limits a logout that the node daemon would complete anyway.
+// dropBriefly waits only as long as a working cluster needs.
+func (n *Node) dropBriefly(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.servers.Allow(logoutMinimum, 2))
+	defer cancel()
+	ctx, stop := route.WithMinimum(ctx, drop.Grace)
+	defer stop()
+	return n.localLogout().Send(ctx)
+}
+
+// briefIfLocal limits a logout that would be completed anyway.
 func (n *Node) briefIfLocal(ctx context.Context) (context.Context, context.CancelFunc) {
 	if n.cfg.local {
 		return context.WithTimeout(ctx, logoutMinimum)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"lock_gulmd/client/internal/live"
@@ -58,7 +59,11 @@ func (c *Config) useDaemon() {
 // dialUnix connects to the node daemon.
 func dialUnix(ctx context.Context, path string) (net.Conn, error) {
 	var d net.Dialer
-	return d.DialContext(ctx, "unix", path)
+	conn, err := d.DialContext(ctx, "unix", path)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+		return nil, fmt.Errorf("%w: the node daemon is not running or cannot log in yet, for example without quorum", err)
+	}
+	return conn, err
 }
 
 // checkDaemon returns an error if no attempt to reach the node daemon can succeed: none has run since
@@ -71,11 +76,16 @@ func checkDaemon(ctx context.Context, cfg *Config) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return gulmerr.New(gulmerr.ErrPermission, "this user may not use %s: add it to the group of the socket", cfg.Socket)
 	}
-	if _, statErr := os.Stat(filepath.Join(filepath.Dir(cfg.Socket), live.ProofFile)); errors.Is(statErr, fs.ErrNotExist) {
-		return gulmerr.New(ErrUnavailable, "no node daemon listens at %s, so it is either not started (systemctl start gulm_noded) "+
-			"or cannot log in yet, for example without quorum", cfg.Socket)
+	if !hasDaemon(cfg.Socket) {
+		return gulmerr.New(ErrUnavailable, "no node daemon listens at %s, and none was started there (systemctl start gulm_noded)", cfg.Socket)
 	}
 	return nil
+}
+
+// hasDaemon reports whether a node daemon has begun to log in since the machine booted.
+func hasDaemon(socket string) bool {
+	_, err := os.Stat(filepath.Join(filepath.Dir(socket), live.ProofFile))
+	return !errors.Is(err, fs.ErrNotExist) || HasLogin(filepath.Dir(socket))
 }
 
 // loginFile has the login ID of the node daemon's session.

@@ -63,8 +63,12 @@ func (n *Node) unconfirmed() unconfirmed {
 }
 
 // drain waits until no request needs a reply, for as long as Logout documents. It calls beforeReplies before each wait for replies.
-func (n *Node) drain(ctx context.Context, beforeReplies func()) {
-	patience, cancel := route.WithMinimum(ctx, logoutMinimum)
+// The end of ctx does not end it before minimum has passed.
+func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies func()) {
+	if n.outlastsLogout() {
+		minimum = logoutMinimum
+	}
+	patience, cancel := route.WithMinimum(ctx, minimum)
 	defer cancel()
 	var limit time.Time
 	for patience.Err() == nil {
@@ -94,6 +98,13 @@ func (n *Node) drain(ctx context.Context, beforeReplies func()) {
 		case <-n.ended:
 		}
 	}
+}
+
+// outlastsLogout reports whether the loss of an unconfirmed call could still matter after the logout.
+func (n *Node) outlastsLogout() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.usesPersistent || n.unconfirmed().writes
 }
 
 // drainTime leaves half of the caller's time for the logout.

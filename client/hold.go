@@ -2,10 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
-
-	"lock_gulmd/proto/gulmerr"
 )
 
 // WithMinHold keeps the lock until at least d after the job has started, however the job ends. Together with WithWait(0),
@@ -24,7 +21,7 @@ func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error
 	}
 	return func(running context.Context) error {
 		if l.space.node.cfg.local {
-			defer l.dropUnusedHold(ctx)
+			defer l.dropUnusedHold()
 		} else {
 			defer l.awaitHold(ctx, time.NewTimer(r.minHold))
 		}
@@ -37,7 +34,7 @@ func (r *run) setHold(ctx context.Context, l *Lock) error {
 	if !r.daemonHolds(l) {
 		return nil
 	}
-	asking, cancel := r.answerContext(ctx, 0)
+	asking, cancel := r.answerContext(ctx)
 	defer cancel()
 	return l.space.node.jobs.SetHold(asking, r.minHold)
 }
@@ -58,13 +55,4 @@ func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {
 }
 
 // dropUnusedHold lets the logout end the session at once if the lock was unlocked: that request may not have been sent yet.
-func (l *Lock) dropUnusedHold(ctx context.Context) {
-	if l.held.Load() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutMinimum)
-	defer cancel()
-	if err := l.space.node.jobs.SetHold(ctx, 0); err != nil && !errors.Is(err, gulmerr.ErrVersion) {
-		l.space.node.log.Warn("minimum hold time is not cancelled", "err", err)
-	}
-}
+func (l *Lock) dropUnusedHold() { l.space.node.cancelsHold.Store(!l.held.Load()) }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client/internal/caller"
+	"lock_gulmd/client/internal/drop"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -34,7 +35,7 @@ var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls"
 //
 // Logout waits for the servers' answer until ctx ends. Each of the two waits gets two seconds even after that: a program that is
 // told to end may pass the context that has ended for it. After an error other than ErrNotConfirmed the node has ended as by Close,
-// but a node daemon goes on to log its program out. After Logout or Close, Logout returns ErrClosed.
+// but with a node daemon the logout continues in the background, also if that daemon is away. After Logout or Close, Logout returns ErrClosed.
 //
 // In two cases a logout would release locks that Config.OnEnd protects, so the node ends as by Close instead, and OnEnd applies when the
 // process exits:
@@ -47,12 +48,12 @@ func (n *Node) Logout(ctx context.Context) error {
 	if caller.IsPanic() && n.leaveToOnEnd(ctx) {
 		return ErrClosed
 	}
-	lost, err := n.logout(ctx, n.sendLogout)
+	lost, err := n.logout(ctx, logoutMinimum, n.sendLogout)
 	return lost.addTo(err)
 }
 
-// logout is Logout, with send to tell the servers. The error is only about the logout itself.
-func (n *Node) logout(ctx context.Context, send func(context.Context) error) (unconfirmed, error) {
+// logout is Logout, with send to tell the servers, and with another least time for a wait. The error is only about the logout itself.
+func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(context.Context) error) (unconfirmed, error) {
 	defer n.cfg.flushLog()
 	leaveReplay(ctx)
 	done := make(chan struct{})
@@ -62,12 +63,13 @@ func (n *Node) logout(ctx context.Context, send func(context.Context) error) (un
 	}
 	if err := n.Err(); err != nil {
 		n.stop()
+		n.dropExpired()
 		return unconfirmed{}, err
 	}
 
 	n.giveCacheBack()
-	n.drain(ctx, n.beginLeaving)
-	if !n.returnInherited(ctx, drainTime(ctx)) {
+	n.drain(ctx, minimum, n.beginLeaving)
+	if !n.returnInherited(ctx, minimum, drainTime(ctx)) {
 		n.log.Warn("not logged out: a request that was given up may hold an inherited lock; locks stay held until this process exits")
 		n.closeSession()
 		return n.dropped, errInherited
@@ -79,10 +81,18 @@ func (n *Node) logout(ctx context.Context, send func(context.Context) error) (un
 	}
 	if err != nil {
 		n.stop()
+		n.dropExpired()
 		return n.dropped, err
 	}
 	n.replays.Wait() // they write to the file system
-	return n.dropped, send(ctx)
+	err = send(ctx)
+	n.guard.End(err == nil)
+	n.stop()
+	if err == nil {
+		n.forgetLogin(true)
+		n.log.Info("node logged out")
+	}
+	return n.dropped, err
 }
 
 // errInherited is the result of a Logout that has left the session to KeepLocks.
@@ -114,12 +124,12 @@ func (n *Node) beginTaking() (done func()) {
 
 // returnInherited ends the calls that wait for locks, and waits until the servers have taken back all that no caller has had. It reports
 // false if ctx or limit, unless that is 0, ends first: then a logout could release an inherited lock.
-func (n *Node) returnInherited(ctx context.Context, limit time.Duration) bool {
+func (n *Node) returnInherited(ctx context.Context, minimum, limit time.Duration) bool {
 	if !n.mayInherit() {
 		return true
 	}
 	n.beginLeaving()
-	ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
+	ctx, cancel := route.WithMinimum(ctx, minimum)
 	defer cancel()
 	var timeout <-chan time.Time
 	if limit != 0 {
@@ -151,7 +161,7 @@ func (n *Node) leaveToOnEnd(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutMinimum)
 	defer cancel()
-	n.drain(ctx, func() {}) // what was unlocked before the crash is released
+	n.drain(ctx, logoutMinimum, func() {}) // what was unlocked before the crash is released
 	n.log.Warn("not logged out after a panic: locks stay held until this process exits")
 	n.closeSession()
 	return true
@@ -196,37 +206,56 @@ func (n *Node) isLeaving() bool {
 	}
 }
 
-// sendLogout tells the servers that the session has ended, and stops the node.
+// sendLogout tells the servers that the session has ended.
 func (n *Node) sendLogout(ctx context.Context) error {
 	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
 	defer cancel()
+	if n.cfg.local {
+		return n.localLogout().Send(ctx)
+	}
 	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{
-			Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != "", AfterJobs: n.jobs.Awaited(),
-		})
+		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != ""})
 		return err
 	})
-	n.guard.End(err == nil)
-	n.stop()
-	if err == nil {
-		n.forgetLogin(true)
-		n.log.Info("node logged out")
-	}
 	return err
 }
 
+// localLogout returns the logout of a program of the node daemon, whose login may have failed.
+func (n *Node) localLogout() drop.Logout {
+	return drop.Logout{
+		Daemon:      n.servers,
+		Request:     &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, AfterJobs: n.jobs != nil && n.jobs.Awaited()},
+		CancelsHold: n.cancelsHold.Load(),
+		HasDaemon:   func() bool { return hasDaemon(n.cfg.Socket) },
+		OnDelay:     n.noteLogout,
+	}
+}
+
+// noteLogout keeps OnEnd from applying if the process exits before its logout has arrived.
+func (n *Node) noteLogout() {
+	if n.cfg.OnEnd == ReleaseLocks {
+		return
+	}
+	if err := n.family.NoteLogout(n.cfg.Socket); err != nil {
+		n.log.Warn("OnEnd applies if this process exits before the node daemon has its logout", "err", err)
+	}
+}
+
+// dropExpired frees the node daemon's record of a session if the servers have ended that.
+func (n *Node) dropExpired() {
+	if !n.cfg.local || n.State() != StateExpired {
+		return
+	}
+	logout := n.localLogout()
+	logout.Request.AfterJobs = true // the daemon needs the record to kill them
+	logout.SendBriefly()
+}
+
 // logOutLogin logs out of the session with a login ID, if there is one. A login with the same ID finds
-// it, or starts one that ends at once. The node daemon finds it by itself, and records the logout even without servers.
+// it, or starts one that ends at once. It is for a process without a node daemon.
 func (n *Node) logOutLogin(ctx context.Context, id []byte) error {
 	_, err := n.servers.WithMaster(ctx, "log out", func(ctx context.Context, conn *grpc.ClientConn) error {
 		core := gulmv1.NewCoreServiceClient(conn)
-		if n.cfg.local {
-			_, err := core.Logout(ctx, &gulmv1.LogoutRequest{LoginId: id})
-			if errors.Is(gulmerr.FromStatus(err), ErrNoSession) {
-				return nil
-			}
-			return err
-		}
 		req := n.loginRequest()
 		req.LoginId = id
 		reply, err := core.Login(ctx, req)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client/internal/events"
 	"lock_gulmd/client/internal/family"
@@ -79,6 +80,8 @@ type Node struct {
 	firstLogout atomic.Pointer[chan struct{}]
 	// dropped is set once, before ended is closed.
 	dropped unconfirmed
+	// cancelsHold: the logout first cancels the minimum hold time, since no job has run or it has unlocked.
+	cancelsHold atomic.Bool
 
 	mu          sync.Mutex
 	err         error                 // what ended the session
@@ -99,6 +102,8 @@ type Node struct {
 	firstLock uint64
 	// takesOver: an earlier process has used the session, and no stream has begun since.
 	takesOver bool
+	// usesPersistent: a request has had the flag Persistent.
+	usesPersistent bool
 	// lastOwner is the newest number of NewRangeOwner.
 	lastOwner uint64
 	locks     map[uint64]*claim
@@ -125,18 +130,14 @@ type Node struct {
 // Config.Probes that does not succeed once.
 //
 // ctx bounds Dial only; the session lasts until Logout or Close. If Dial fails after it has logged
-// in, it tries to log out for a moment. If that fails, too, the node is expired and fenced, unless a node daemon goes on with it.
+// in, it tries to log out for a moment. If that fails, too, the node is expired and fenced; with a node daemon, the logout continues in the
+// background instead.
 func Dial(ctx context.Context, cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	defer cfg.flushLog()
-	if cfg.local {
-		if err := checkDaemon(ctx, &cfg); err != nil {
-			return nil, err
-		}
-	}
 	guard, err := cfg.openGuard()
 	if err != nil {
 		return nil, err
@@ -145,33 +146,44 @@ func Dial(ctx context.Context, cfg Config) (*Node, error) {
 	waits := route.NewWaitLog(cfg.route(), cfg.loginCall())
 	pause := route.Pauses{Min: cfg.PauseMin, Max: cfg.PauseMax}
 	for {
-		n, err := newNode(&cfg, guard)
-		if err != nil {
-			n.closeFiles()
-			return nil, err
-		}
-		n.servers.UseMemory(dial.MemoryOf(ctx))
-		n.family.LogOutFormer(ctx, n.logOutLogin)
-		master, reply, err := n.login(ctx)
-		if err != nil {
-			n.closeFiles()
-			return nil, err
-		}
-		if err = n.start(ctx, master, reply); err == nil {
-			return n, nil
-		}
-
-		// The servers may have expired the node before it could send a heartbeat. Once it has armed a
-		// watchdog, that is about to reset the machine.
-		err = fmt.Errorf("node %s: %w", cfg.Node, err)
-		if guard.Armed() || !stream.EndsSession(err) || ctx.Err() != nil {
-			return nil, err
+		n, again, err := attemptLogin(ctx, &cfg, guard)
+		if !again || ctx.Err() != nil {
+			return n, err
 		}
 		waits.Report(err)
 		if !pause.Wait(ctx) {
 			return nil, fmt.Errorf("%w; waited for: %w", context.Cause(ctx), err)
 		}
 	}
+}
+
+// attemptLogin is Dial with one login ID. again says that another one may succeed where this one has failed.
+func attemptLogin(ctx context.Context, cfg *Config, guard *watchdog.Guard) (_ *Node, again bool, _ error) {
+	if cfg.local {
+		if err := checkDaemon(ctx, cfg); err != nil {
+			return nil, cfg.stands && errors.Is(err, ErrUnavailable), err
+		}
+	}
+	n, err := newNode(cfg, guard)
+	if err != nil {
+		n.closeFiles()
+		return nil, false, err
+	}
+	n.servers.UseMemory(dial.MemoryOf(ctx))
+	n.family.LogOutFormer(ctx, n.logOutLogin)
+	master, reply, err := n.login(ctx)
+	if err != nil {
+		n.closeFiles()
+		daemonExpired := cfg.local && stream.EndsSession(err)
+		awaitsRoom := cfg.stands && errors.Is(err, ErrLimit)
+		return nil, daemonExpired || awaitsRoom, err
+	}
+	if err := n.start(ctx, master, reply); err != nil {
+		// The servers may have expired the node before it could send a heartbeat. Once it has armed a
+		// watchdog, that is about to reset the machine.
+		return nil, !guard.Armed() && stream.EndsSession(err), fmt.Errorf("node %s: %w", cfg.Node, err)
+	}
+	return n, false, nil
 }
 
 // newNode returns a node that is not logged in. cfg has its defaults.
@@ -213,14 +225,19 @@ func (c *Config) loginCall() string {
 
 // login logs in, and tries again after errors that may pass.
 func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.LoginReply, err error) {
-	unsure := n.cfg.local && n.cfg.OnEnd == FenceNode // a server, or a node daemon that was killed, may have logged it in without an answer
+	unsure := false // whether an attempt may have left a session, or a record in the node daemon
 	master, err = n.servers.WithMasterInTime(ctx, n.cfg.loginCall(), n.servers.Expiry(), func(ctx context.Context, conn *grpc.ClientConn) error {
 		var err error
+		var reached peer.Peer
 		began := time.Now()
-		if reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest()); err == nil {
+		if reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest(), grpc.Peer(&reached)); err == nil {
 			n.servers.NoteLatency(time.Since(began))
 		}
-		unsure = unsure || ctx.Err() != nil
+		if n.cfg.local {
+			unsure = unsure || reached.Addr != nil
+		} else {
+			unsure = unsure || ctx.Err() != nil
+		}
 		n.noteRejection(err)
 		return err
 	})
@@ -268,6 +285,10 @@ func blockingIncarnation(err error) uint64 {
 
 // abandonLogin logs out of a session that may exist.
 func (n *Node) abandonLogin(ctx context.Context) {
+	if n.cfg.local {
+		n.localLogout().SendBriefly()
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.servers.Allow(abandonTimeout, 3))
 	defer cancel()
 	err := n.logOutLogin(ctx, n.loginID)
@@ -323,7 +344,7 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	awaitProbes := n.startProbes()
 
 	if err := n.live.Wait(ctx); err != nil {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || n.cfg.local {
 			n.abandonLogin(ctx)
 		}
 		_ = n.Close()
@@ -427,6 +448,9 @@ func (n *Node) Close() error {
 	}
 	n.warnOfClose()
 	n.closeSession()
+	if n.cfg.Lease == 0 && n.cfg.OnEnd != FenceNode { // else the node daemon still has to act on this process
+		n.dropExpired()
+	}
 	return nil
 }
 

@@ -127,6 +127,8 @@ type Config struct {
 	Log *slog.Logger
 	// ownLogQueue is the queue in front of Log, nil if that needs none or the caller flushes it.
 	ownLogQueue *logqueue.Queue
+	// stands: the login is that of a candidate of Lead.
+	stands bool
 
 	// MaxInFlight is how many requests may be without an answer, 0 for DefaultMaxInFlight.
 	MaxInFlight int

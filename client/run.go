@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"lock_gulmd/client/internal/jobctl"
@@ -26,6 +27,8 @@ type run struct {
 	mode      Mode
 	// wait is how long to wait for the lock, negative for as long as the context allows.
 	wait time.Duration
+	// deadline is the end of the current wait, unless wait is negative.
+	deadline time.Time
 	// minHold is 0 for none.
 	minHold time.Duration
 	// commandOnly: see WithCommandOnly.
@@ -69,86 +72,121 @@ func WithOnWait(f func(why string)) RunOption { return func(r *run) { r.onWait =
 // writes until then is safe, since the lock goes to others only when this machine has been fenced. LockFrom
 // returns the lock. Commands that job starts with Command keep the lock should this program be killed.
 //
+// A leases-only cluster fences no machine. There the default policy, PolicyFence, stands for PolicyLease with the cluster's lease,
+// and job must have stopped when that has passed. The node daemon kills its commands in time, but not this program.
+//
 // RunLocked calls job at most once; only what comes before is tried again. It returns nil if job did, and
 // the lock was held until then. Other errors are those of job, Dial, Join and Lock. ErrNotConfirmed: job has run, but its write of a
 // value block may be lost. ErrDeadlock: job, or one of its
-// processes, wants the lock that it runs under.
+// processes, wants a lock that it or an enclosing job runs under.
 //
 // job does not start while the lock is in doubt. If job panics or calls runtime.Goexit, that continues and Config.OnEnd applies:
 // with ReleaseLocks the lock is released, and otherwise the session ends as by Node.Close, so that the lock stays until the process
 // exits. With KeepLocks, a failure before job has started leaves an inherited lock with the node.
 func RunLocked(ctx context.Context, name string, job func(ctx context.Context) error, options ...RunOption) error {
-	r := run{lockspace: DefaultLockspace, mode: EX, wait: -1}
+	r := newRun(options)
+	a, err := r.lock(ctx, name)
+	if err != nil {
+		return err
+	}
+	return a.run(ctx, r, job)
+}
+
+func newRun(options []RunOption) *run {
+	r := &run{lockspace: DefaultLockspace, mode: EX, wait: -1}
 	for _, option := range options {
-		option(&r)
+		option(r)
 	}
 	r.config.job = gulmv1.JobWait_JOB_WAIT_LIMITED
 	if r.wait < 0 {
 		r.config.job = gulmv1.JobWait_JOB_WAIT_UNLIMITED
 	}
-	if held := LockFrom(ctx); held != nil && held.name == name && held.space.name == r.lockspace && held.Mode().conflicts(r.mode) {
-		return held.wrap("lock", gulmerr.New(ErrDeadlock, "the requesting job already holds it"))
-	}
-
-	a, err := r.lock(ctx, name)
-	if err != nil {
-		return err
-	}
-	return a.run(ctx, &r, r.held(ctx, a.lock, job))
+	return r
 }
 
-// lockKey is the key of the lock in the context of a job.
-type lockKey struct{}
+// locksKey is the key in the context of a job for its lock, followed by those of the enclosing jobs.
+type locksKey struct{}
+
+func locksFrom(ctx context.Context) []*Lock {
+	locks, _ := ctx.Value(locksKey{}).([]*Lock)
+	return locks
+}
+
+func withLock(ctx context.Context, l *Lock) context.Context {
+	return context.WithValue(ctx, locksKey{}, append([]*Lock{l}, locksFrom(ctx)...))
+}
 
 // LockFrom returns the lock under which RunLocked runs a job, whose context or one made from it is given.
 // It returns nil for other contexts.
 func LockFrom(ctx context.Context) *Lock {
-	l, _ := ctx.Value(lockKey{}).(*Lock)
-	return l
+	if locks := locksFrom(ctx); len(locks) > 0 {
+		return locks[0]
+	}
+	return nil
+}
+
+// runsUnder reports whether the job of ctx, or an enclosing one, holds a lock in a mode that conflicts with the given one.
+func runsUnder(ctx context.Context, lockspace, name string, mode Mode) bool {
+	return slices.ContainsFunc(locksFrom(ctx), func(l *Lock) bool {
+		return l.name == name && l.space.name == lockspace && l.Mode().conflicts(mode)
+	})
 }
 
 // lock logs in and takes the lock. It begins again if the session ends meanwhile.
 func (r *run) lock(ctx context.Context, name string) (*admission, error) {
-	deadline := time.Now().Add(r.wait)
-	login, cancel := r.answerContext(ctx, r.wait)
-	defer cancel()
-	leave := login
-	if r.wait == 0 {
-		leave = ctx // without a node daemon, a logout that is given up gets the machine fenced
+	wrap := func(err error) error { return fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, err) }
+	if runsUnder(ctx, r.lockspace, name, r.mode) {
+		return nil, wrap(gulmerr.New(ErrDeadlock, "the requesting job already holds it"))
 	}
+	r.deadline = time.Now().Add(r.wait)
+	login, cancel := r.answerContext(ctx)
+	defer cancel()
 	for {
 		n, err := Dial(login, r.config)
 		if err != nil {
-			return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, err)
+			return nil, wrap(err)
 		}
-		var l *Lock
-		asking, stop := r.extendForLatency(ctx, login, n)
-		space, err := r.joinOn(asking, n)
-		if err == nil {
-			l, err = tryLock(asking, space, name, r.mode, r.wait == 0 || r.onWait != nil)
+		a, err := r.lockOn(ctx, login, n, name)
+		if !stream.EndsSession(err) {
+			return a, err
 		}
-		stop()
-		if r.wait != 0 && errors.Is(err, ErrTryFailed) {
-			if r.onWait != nil {
-				r.onWait(err.Error())
-			}
-			l, err = r.await(ctx, deadline, space, name)
-		}
-		var a *admission
-		if err == nil {
-			a, err = r.admit(ctx, l)
-		}
-		if err == nil {
-			return a, nil
-		}
-		ended := stream.EndsSession(n.Err())
-		brief, cancel := n.briefIfLocal(leave)
-		_ = n.logoutOfRun(brief) // err says more
-		cancel()
-		if !ended || login.Err() != nil {
-			return nil, err
+		if login.Err() != nil {
+			return nil, fmt.Errorf("%w: %w", context.Cause(login), err)
 		}
 	}
+}
+
+// lockOn takes the lock in a new session, and ends the session if it does not.
+func (r *run) lockOn(ctx, login context.Context, n *Node, name string) (a *admission, err error) {
+	defer func() { // also after a panic of onWait
+		if a != nil {
+			return
+		}
+		leave := login
+		if r.wait == 0 {
+			leave = ctx // without a node daemon, a logout that is given up gets the machine fenced
+		}
+		leave, cancel := n.briefIfLocal(leave)
+		defer cancel()
+		_ = n.logoutOfRun(leave) // err says more
+	}()
+	asking, stop := r.extendForLatency(ctx, login, n)
+	defer stop()
+	space, err := r.joinOn(asking, n)
+	if err != nil {
+		return nil, err
+	}
+	l, err := tryLock(asking, space, name, r.mode, r.wait == 0 || r.onWait != nil)
+	if r.wait != 0 && errors.Is(err, ErrTryFailed) {
+		if r.onWait != nil {
+			r.onWait(err.Error())
+		}
+		l, err = r.await(ctx, space, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.admit(ctx, l)
 }
 
 // admission is a lock under which a job may start now.
@@ -170,7 +208,7 @@ func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
 	}
 	l.giveUp()
 	if r.daemonHolds(l) {
-		l.dropUnusedHold(ctx) // the daemon may have recorded it without an answer
+		l.dropUnusedHold() // the daemon may have recorded it without an answer
 	}
 	return nil, err
 }
@@ -178,7 +216,7 @@ func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
 // awaitValid begins the minimum hold time and returns the lock's context. It begins again if the lock was in doubt meanwhile.
 func (r *run) awaitValid(ctx context.Context, l *Lock) (context.Context, error) {
 	for {
-		waiting, cancel := r.answerContext(ctx, 0)
+		waiting, cancel := r.answerContext(ctx)
 		err := l.space.node.live.Wait(waiting)
 		cancel()
 		if err != nil {
@@ -197,13 +235,16 @@ func (r *run) awaitValid(ctx context.Context, l *Lock) (context.Context, error) 
 	}
 }
 
-// answerContext bounds a step that needs an answer by d, or jobctl.AnswerTimeout if that is longer, unless RunLocked may wait for any time.
-func (r *run) answerContext(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// answerContext bounds a step that needs an answer by the rest of the wait, or jobctl.AnswerTimeout if that is longer, unless RunLocked may wait for any time.
+func (r *run) answerContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.wait < 0 {
 		return context.WithCancel(ctx)
 	}
-	d = max(d, jobctl.AnswerTimeout)
-	return context.WithTimeoutCause(ctx, d, noAnswer{within: d, waited: r.wait > 0})
+	return context.WithTimeoutCause(ctx, max(time.Until(r.deadline), jobctl.AnswerTimeout), r.noAnswer())
+}
+
+func (r *run) noAnswer() error {
+	return noAnswer{within: max(r.wait, jobctl.AnswerTimeout), waited: r.wait > 0}
 }
 
 // extendForLatency returns the context for the attach, the join and the first request. It outlasts login by the time that these
@@ -213,8 +254,7 @@ func (r *run) extendForLatency(ctx, login context.Context, n *Node) (context.Con
 		return context.WithCancel(ctx)
 	}
 	deadline, _ := login.Deadline()
-	why := noAnswer{within: max(r.wait, jobctl.AnswerTimeout), waited: r.wait > 0}
-	return context.WithDeadlineCause(ctx, deadline.Add(n.servers.Allow(0, 2)), why)
+	return context.WithDeadlineCause(ctx, deadline.Add(n.servers.Allow(0, 2)), r.noAnswer())
 }
 
 // noAnswer is the error of a step that the node daemon or the lock servers have not answered in time.
@@ -229,9 +269,18 @@ func (e noAnswer) Is(target error) bool {
 	return target == ErrUnavailable || target == context.DeadlineExceeded || e.waited && target == ErrTimedOut
 }
 
+// joinOptions puts the lease of a leases-only cluster in the place of the default policy, which such a cluster rejects.
+func (r *run) joinOptions(n *Node) JoinOptions {
+	join := r.join
+	if n.lease > 0 && join.Policy == PolicyFence && join.Lease == 0 {
+		join.Policy, join.Lease = PolicyLease, n.lease
+	}
+	return join
+}
+
 // joinOn joins the lockspace in a session.
 func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
-	space, err := n.Join(ctx, r.lockspace, r.join)
+	space, err := n.Join(ctx, r.lockspace, r.joinOptions(n))
 	if errors.Is(err, gulmerr.ErrLease) && r.join.Policy == PolicyLease && r.join.Lease < n.Expiry() {
 		return nil, fmt.Errorf("%w: the lease must be at least %v, the expiry time of the cluster", err, n.Expiry())
 	}
@@ -247,18 +296,18 @@ func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
 }
 
 // await waits for a lock that was not free.
-func (r *run) await(ctx context.Context, deadline time.Time, space *Lockspace, name string) (*Lock, error) {
+func (r *run) await(ctx context.Context, space *Lockspace, name string) (*Lock, error) {
 	if r.wait < 0 {
 		return space.Lock(ctx, name, r.mode)
 	}
-	waiting, cancel := context.WithDeadline(ctx, deadline)
+	waiting, cancel := context.WithDeadline(ctx, r.deadline)
 	defer cancel()
 	l, err := space.Lock(waiting, name, r.mode)
 	if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 		return l, err
 	}
 	// A request that is not granted looks the same whether the lock is still held or the servers have gone.
-	asking, cancel := r.answerContext(ctx, 0)
+	asking, cancel := r.answerContext(ctx)
 	defer cancel()
 	l, err = tryLock(asking, space, name, r.mode, true)
 	if taken := (*jobctl.TakenError)(nil); errors.As(err, &taken) {
@@ -277,12 +326,15 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	}
 	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(jobctl.ExplainTimeout, 2))
 	defer cancel()
-	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
-	reply, _ := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil) // it is an error that there are holders
-	if space.node.jobs.IsEnclosedBy(ctx, reply.GetHolders()) {
+	holders := holdersAgainst(ctx, space, name, mode)
+	if len(holders) == 0 && mode == PR { // a reader queues behind a writer, which waits for the other readers
+		mode = EX
+		holders = holdersAgainst(ctx, space, name, mode)
+	}
+	if runsUnder(ctx, space.name, name, mode) || space.node.jobs.IsEnclosedBy(ctx, holders) {
 		err = gulmerr.New(ErrDeadlock, "this process belongs to the job that holds it")
 	} else {
-		taken := &jobctl.TakenError{Kind: ErrTryFailed, What: "not free", Holders: reply.GetHolders()}
+		taken := &jobctl.TakenError{Kind: ErrTryFailed, What: "not free", Holders: holders}
 		if shown && len(taken.Holders) > 0 {
 			var sessions []uint64
 			for _, h := range taken.Holders {
@@ -295,10 +347,17 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, space.name, err)
 }
 
+// holdersAgainst returns the holders whose mode conflicts with the given one, none without an answer.
+func holdersAgainst(ctx context.Context, space *Lockspace, name string, mode Mode) []*gulmv1.Holder {
+	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
+	reply, _ := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil) // it is an error that there are holders
+	return reply.GetHolders()
+}
+
 // leaseOf returns the lease of the lockspace that was joined, 0 for none.
 func (r *run) leaseOf(ctx context.Context, ls *Lockspace) time.Duration {
-	if r.join.Policy != PolicyLease || r.join.Lease != 0 {
-		return r.join.Lease
+	if join := r.joinOptions(ls.node); join.Policy != PolicyLease || join.Lease != 0 {
+		return join.Lease
 	}
 	ctx, cancel := context.WithTimeout(ctx, ls.node.servers.Allow(logoutMinimum, 1))
 	defer cancel()

@@ -3,6 +3,7 @@ package family
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -36,7 +37,7 @@ const Dir = "families"
 
 // Open opens and locks the file of this program. Processes inherit it only by Inherit and KeepOverExec.
 func (m *Family) Open(socket string) error {
-	f, err := os.Open(filepath.Join(filepath.Dir(socket), Dir, hex.EncodeToString(m.loginID)))
+	f, err := os.Open(m.path(socket))
 	if err != nil {
 		return fmt.Errorf("client: child processes could not keep the locks of this program: %w", err)
 	}
@@ -46,6 +47,26 @@ func (m *Family) Open(socket string) error {
 	}
 	m.file, m.ofDaemon = f, true
 	return nil
+}
+
+func (m *Family) path(socket string) string {
+	return filepath.Join(filepath.Dir(socket), Dir, hex.EncodeToString(m.loginID))
+}
+
+// logoutNote is part of the protocol.
+const logoutNote = "logged out\n"
+
+// NoteLogout leaves a note that the node daemon reads when this process has exited. Without the file, the daemon knows no such login.
+func (m *Family) NoteLogout(socket string) error {
+	f, err := os.OpenFile(m.path(socket), os.O_WRONLY, 0)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(logoutNote)
+	return errors.Join(err, f.Close())
 }
 
 // Inherit passes the file to a command that is not started yet.

@@ -38,7 +38,7 @@ func inOutageWith(t *testing.T, f fault, servers int, test func(o *outage)) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t, seed, dir, f, false)
 			s.start(gulmtest.ClusterOptions{Servers: servers, Nodes: 2, Settings: "fence_start_delay = 45.0"}, 0)
-			defer s.cluster.Close()
+			defer s.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 			test(&outage{s, t})
 		})

@@ -25,7 +25,7 @@ func inKeeping(t *testing.T, opt gulmtest.ClusterOptions, test func(*keeping)) {
 			k := &keeping{newSimulation(t, seed, dir, "", false), t}
 			opt.Servers, opt.Nodes = max(opt.Servers, 1), 2
 			k.start(opt, 0)
-			defer k.cluster.Close()
+			defer k.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 			test(k)
 		})

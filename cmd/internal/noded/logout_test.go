@@ -19,7 +19,7 @@ func TestLogout_WithoutServersReleasesKeptLocks(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t, seed, dir, "", false)
 			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, 0)
-			defer s.cluster.Close()
+			defer s.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 
 			lock := func(machine string, onEnd client.ProgramEnd) (*simulated, *client.Node) {

@@ -179,7 +179,7 @@ func oneOf[T any](rnd *rand.Rand, all ...T) T { return all[rnd.IntN(len(all))] }
 func (w *room) play() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.ctx = ctx
-	defer w.cluster.Close()
+	defer w.close()
 	defer w.end(cancel)
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)

@@ -28,7 +28,7 @@ func TestSimulation_everyEnd(t *testing.T) {
 			s.rest = time.Second
 			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, 4)
 			c := s.cluster
-			defer c.Close()
+			defer s.close()
 			chaos := &gulmtest.Chaos{Cluster: c, Workload: s.work, Seed: seed, Beside: func() {
 				s.await("program killed", "program logged out", "program left children", "lock left to the next program")
 				for i := 0; i < 20 && seed.Campaign.Sometimes.Count("program told lost") == 0; i++ { // until a program lives long enough
@@ -99,7 +99,7 @@ func TestSimulation_seedFixesThePlan(t *testing.T) {
 				s.log, s.rest = slog.New(&logs[run]), time.Second
 				s.pids.Store(int64(100 * run))
 				s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, 3)
-				defer s.cluster.Close()
+				defer s.close()
 				s.cluster.Net.SetDelay("n1", "lk1", time.Duration(run)*100*time.Millisecond, 0)
 				(&gulmtest.Chaos{Cluster: s.cluster, Workload: s.work, Seed: seed, Beside: s.planDisturbances(2)}).Run(10 * time.Second)
 				s.cluster.Disk.Check(t)

@@ -131,7 +131,7 @@ func guarded(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, opt g
 		s.guard = g
 		opt.Nodes, opt.Agent, opt.Fencer, opt.Settings = 2, fence.WatchdogAgent, g, "fence_start_delay = 15.0"
 		s.start(opt, 0)
-		defer s.cluster.Close()
+		defer s.close()
 		time.Sleep(5 * time.Second) // the node daemons log in
 		test(g)
 	})

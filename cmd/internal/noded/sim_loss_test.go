@@ -102,7 +102,7 @@ func (s *simulation) loseEntries() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
-	defer c.Close()
+	defer s.close()
 	defer cancel()
 	for _, name := range c.NodeNames() {
 		jobs.Go(func() { s.keepRunningJobs(ctx, name, l) })

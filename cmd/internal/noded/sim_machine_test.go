@@ -153,7 +153,7 @@ func (c simCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.Au
 	c.machine.mu.Lock()
 	defer c.machine.mu.Unlock()
 	p := c.machine.processes[conn.RemoteAddr().(gulmtest.Addr).Host]
-	if isClosed(p.ended) {
+	if p == nil || isClosed(p.ended) { // nil if it is of an earlier boot
 		return nil, nil, errors.New("no such process")
 	}
 	p.connections++

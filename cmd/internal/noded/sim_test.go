@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -160,6 +161,16 @@ func simulate(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, stor
 	})
 }
 
+// close ends the cluster. The goroutines of simulated processes outlive them, and retry logouts until their run directory is gone.
+func (s *simulation) close() {
+	s.cluster.Close()
+	proofs, _ := filepath.Glob(filepath.Join(s.dir, "*", "proof"))
+	for _, proof := range proofs {
+		_ = os.RemoveAll(filepath.Dir(proof))
+	}
+	time.Sleep(time.Minute)
+}
+
 // start starts a cluster whose machines have so many programs each.
 func (s *simulation) start(opt gulmtest.ClusterOptions, programs int) {
 	s.build(opt, programs)
@@ -193,7 +204,7 @@ func (s *simulation) run() {
 		s.downtime = []int{1000, 10_000}[rnd.IntN(2)]
 	}
 	s.start(gulmtest.ClusterOptions{Servers: []int{1, 3, 3}[rnd.IntN(3)], Nodes: 2 + rnd.IntN(2)}, 3+rnd.IntN(2))
-	defer s.cluster.Close()
+	defer s.close()
 
 	limit := time.Duration(40+rnd.IntN(40)) * time.Second
 	disturb := s.planDisturbances(max(len(disturbances), int(limit/(6*time.Second))))

@@ -311,7 +311,7 @@ func (g *guard) play() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
-	defer g.cluster.Close()
+	defer g.close()
 	defer cancel()
 	c, rnd := g.cluster, g.seed.Rand("faults")
 	for _, name := range c.NodeNames() {

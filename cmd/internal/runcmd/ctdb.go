@@ -79,6 +79,9 @@ func holdForCTDB(ctx context.Context, out io.Writer, parent int, name string) er
 	held := false
 	hold := func(certain context.Context) error {
 		lock := client.LockFrom(certain)
+		if lock.Lockspace().Node().ClusterLease() > 0 {
+			return gulmerr.New(gulmerr.ErrNoFence, "CTDB relies on fencing, but the cluster has leases only")
+		}
 		stops, err := lock.Lockspace().Node().FenceStops(certain)
 		if !timer.Stop() {
 			return context.Cause(ctx)

@@ -159,8 +159,11 @@ func (c *rangeCall) canUndo() bool {
 	n := c.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return c.entry != nil && !n.takesOver && !c.space.book.Downgrades(c.entry)
+	return c.entry != nil && n.knowsAllRanges() && !c.space.book.Downgrades(c.entry)
 }
+
+// knowsAllRanges is false for a node daemon that has taken its session over. An undo could release a range of the earlier process.
+func (n *Node) knowsAllRanges() bool { return n.firstLock == 0 }
 
 // leave records that the caller returns with err, and completes that error.
 func (c *rangeCall) leave(err error) error {
@@ -182,8 +185,7 @@ func (c *rangeCall) isAbandoned() bool { return c.entry != nil && c.entry.Abando
 
 // settle keeps or undoes the grant, when the call has ended and its caller has returned.
 func (c *rangeCall) settle() {
-	// The book lacks the ranges of an earlier node daemon, which an undo could release.
-	keeps := !c.entry.Abandoned || c.space.node.takesOver
+	keeps := !c.entry.Abandoned || !c.space.node.knowsAllRanges()
 	if c.err == nil && keeps {
 		c.space.book.Accept(c.entry)
 	}

@@ -179,3 +179,21 @@ func TestFailedRange_UndoIsRepeated(t *testing.T) {
 		n1.wantRanges("[0-9 read]")
 	})
 }
+
+func TestFailedRange_KeepsThoseOfAnEarlierDaemon(t *testing.T) {
+	withRestartable(t, func(t *testing.T, d *restartable) {
+		held := at(0, 9, client.RangeWrite)
+		d.lockRange("f", held)
+		d.restart()
+		d.c.Net.CutOneWay(d.c.Master(), "n1")
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		result := inBackground(func() error { _, err := d.ls.TryRangeLock(ctx, "f", held); return err })
+		time.Sleep(50 * time.Millisecond)
+		d.c.Blackout(d.node.Expiry(), 0)
+		d.c.Net.HealAll()
+		err := <-result
+		d.wantRanges("[0-9 write]")
+		wantIs(t, err, client.ErrLost)
+	})
+}

@@ -71,20 +71,16 @@ func TestLost_DelegatedWaiterWaits(t *testing.T) {
 	})
 }
 
-// A grant that arrives in doubt is undone, unless an earlier node daemon may have held the same bytes.
 func TestLost_WithheldRangeIsUndone(t *testing.T) {
-	for takesOver, want := range map[bool]string{false: "RANGE_UNLOCK", true: ""} {
-		withScript(t, func(t *testing.T, s *script) {
-			s.ls.node.takesOver = takesOver
-			ctx, cancel := context.WithCancel(t.Context())
-			result := later(func() error { _, err := s.ls.RangeLock(ctx, "f", Range{Owner: 1}); return err })
-			loseLocks(t, s.ls.node)
-			s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}")
-			cancel()
-			wantErr(t, <-result, ErrLost)
-			s.wantSent(want)
-		})
-	}
+	withScript(t, func(t *testing.T, s *script) {
+		ctx, cancel := context.WithCancel(t.Context())
+		result := later(func() error { _, err := s.ls.RangeLock(ctx, "f", Range{Owner: 1}); return err })
+		loseLocks(t, s.ls.node)
+		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}")
+		cancel()
+		wantErr(t, <-result, ErrLost)
+		s.wantSent("RANGE_UNLOCK")
+	})
 }
 
 func TestLost_ContextsEnd(t *testing.T) {

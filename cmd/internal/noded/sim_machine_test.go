@@ -259,7 +259,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 	}
 	defer unlock()
 	log := m.sim.log.With("host", m.name)
-	d, err := newDaemon(m.dog.plug(&Settings{Cluster: "sim", Name: m.name, RunDir: m.runDir, SessionsPerUser: 1024}), m, log)
+	d, err := newDaemon(m.dog.plug(&Settings{Cluster: "sim", Name: m.name, RunDir: m.runDir, SessionsPerUser: 1024, simulatedBoot: m.name}), m, log)
 	if err != nil {
 		m.sim.t.Errorf("%v", err)
 		return false

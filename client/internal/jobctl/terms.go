@@ -3,11 +3,14 @@ package jobctl
 import (
 	"context"
 	"crypto/rand"
-	"errors"
+	"encoding/hex"
+	"os"
+	"path/filepath"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/drop"
 	"lock_gulmd/client/internal/family"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -56,14 +59,14 @@ func (j *Jobs) addSelf(ctx context.Context) (reply *gulmv1.AddJobReply, undo fun
 	if reply, err = j.add(ctx, req); err != nil {
 		return nil, nil, err
 	}
-	drop := func() { j.drop(ctx, reply.GetJob()) }
+	dropJob := func() { j.drop(ctx, reply.GetJob()) }
 	if req.GetLeaseMs() == 0 || reply.GetEnforcesTerms() || j.LoginHasLease {
-		return reply, drop, nil
+		return reply, dropJob, nil
 	}
 
 	// Up to release 0.3.0 only the lease of a login brings SIGTERM and reaches all holders of a lock descriptor. So the job gets a
 	// second session, which has that lease and no lock.
-	drop()
+	dropJob()
 	id, logout, err := j.loginWithLease(ctx, req.GetLeaseMs())
 	if err == nil {
 		reply, err = j.add(ctx, &gulmv1.AddJobRequest{Exec: true}, id)
@@ -73,7 +76,7 @@ func (j *Jobs) addSelf(ctx context.Context) (reply *gulmv1.AddJobReply, undo fun
 		return nil, nil, err
 	}
 	return reply, func() {
-		drop()
+		dropJob()
 		logout()
 	}, nil
 }
@@ -83,24 +86,18 @@ func (j *Jobs) loginWithLease(ctx context.Context, leaseMs int64) (id []byte, lo
 	n := j.session
 	id = make([]byte, len(n.LoginID))
 	_, _ = rand.Read(id) // never fails
-	call := func(what string, do func(context.Context, *grpc.ClientConn) error) error {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerTimeout)
-		defer cancel()
-		_, err := n.Servers.WithMaster(ctx, what, do)
-		return err
-	}
 	heirs := family.New(id, n.Log)
+	hasRecord := func() bool {
+		_, err := os.Stat(filepath.Join(filepath.Dir(n.Socket), family.Dir, hex.EncodeToString(id)))
+		return err == nil
+	}
 	logout = func() {
 		_ = heirs.File().Close() // it may be nil
-		err := call("log out", func(ctx context.Context, conn *grpc.ClientConn) error {
-			_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{LoginId: id})
-			return err
-		})
-		if err != nil && !errors.Is(err, gulmerr.ErrNoSession) {
-			n.Log.Warn("node daemon keeps the lease of a command that was not started", "err", err)
-		}
+		drop.Logout{Daemon: n.Servers, Request: &gulmv1.LogoutRequest{LoginId: id}, HasDaemon: hasRecord, OnDelay: func() {}}.SendBriefly()
 	}
-	err = call("register the lease", func(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	_, err = n.Servers.WithMaster(ctx, "register the lease", func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Login(ctx, &gulmv1.LoginRequest{LoginId: id, Process: "lease", Program: &gulmv1.Program{LeaseMs: leaseMs}})
 		return err
 	})

@@ -86,7 +86,7 @@ func (s stream) prepare(uid int, text string) (*writer, error) {
 	}
 	if kind == socket {
 		err = sendAs(w.fd, text, &unix.Ucred{Pid: int32(s.PID), Uid: w.user.Uid, Gid: w.user.Gid})
-		go unix.Close(w.fd) // it may linger
+		go func() { _ = unix.Close(w.fd) }() // it may linger
 		return nil, err
 	}
 	return w, nil

@@ -162,7 +162,7 @@ func (s stream) borrow(uid int) (int, error) {
 		return -1, err
 	}
 	if jobtree.StreamID(os.Getpid(), fd) != s.id {
-		go unix.Close(fd) // it may be any kind of file
+		go func() { _ = unix.Close(fd) }() // it may be any kind of file
 		return -1, errors.New("the process has replaced the descriptor")
 	}
 	return fd, nil

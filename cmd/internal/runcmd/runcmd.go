@@ -192,14 +192,7 @@ func (j *job) run(ctx context.Context, args []string) error {
 		j.lock = filepath.Base(args[0])
 	}
 
-	began := time.Now()
-	err = j.exec(ctx, mode, args)
-	// The servers never turn the policy fence into a lease. A new session asks for it, so that the node daemon ends the job in time.
-	if lease, _ := time.ParseDuration(gulmerr.Meta(err, gulmerr.MetaClusterLease)); lease > 0 {
-		j.lease, j.wait = lease, max(j.wait-time.Since(began).Truncate(time.Second), 0)
-		err = j.exec(ctx, mode, args)
-	}
-	return j.explain(err)
+	return j.explain(j.exec(ctx, mode, args))
 }
 
 // exec is run with checked arguments.

@@ -327,7 +327,7 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(jobctl.ExplainTimeout, 2))
 	defer cancel()
 	holders := holdersAgainst(ctx, space, name, mode)
-	if len(holders) == 0 && mode == PR { // a reader queues behind a writer, which waits for the other readers
+	if len(holders) == 0 && mode != EX { // it queues behind a request that may wait for any holder
 		mode = EX
 		holders = holdersAgainst(ctx, space, name, mode)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -135,19 +137,38 @@ func TestRunLocked_NestedDeadlock(t *testing.T) {
 			r.t.Errorf("two readers: %v", err)
 		}
 		if err := under("a", client.EX, under("b", client.EX, under("a", client.EX, noWork)))(ctx); !errors.Is(err, client.ErrDeadlock) {
-			r.t.Errorf("a, b, a: %v", err)
+			r.t.Fatalf("a, b, a: %v", err)
 		}
-		writer := make(chan error, 1)
-		err := under("a", client.PR, func(reading context.Context) error {
-			go func() { writer <- under("a", client.EX, noWork)(ctx) }()
-			time.Sleep(time.Second)
-			return under("a", client.PR, noWork)(reading)
-		})(ctx)
-		if !errors.Is(err, client.ErrDeadlock) {
-			r.t.Fatalf("a reader behind a writer that waits for the enclosing reader: %v", err)
+		for _, mode := range []client.Mode{client.PR, client.CW, client.CR} {
+			writer := make(chan error, 1)
+			err := under("a", mode, func(sharing context.Context) error {
+				go func() { writer <- under("a", client.EX, noWork)(ctx) }()
+				time.Sleep(time.Second)
+				return under("a", mode, noWork)(sharing)
+			})(ctx)
+			if !errors.Is(err, client.ErrDeadlock) {
+				r.t.Fatalf("%v behind a writer that waits for the enclosing job: %v", mode, err)
+			}
+			if err := <-writer; err != nil {
+				r.t.Error(err)
+			}
 		}
-		if err := <-writer; err != nil {
-			r.t.Error(err)
+	})
+}
+
+func TestLead_StandsWhileItsHoldCannotBeRecorded(t *testing.T) {
+	withResident(t, 0, func(r *resident) {
+		other := r.lock("n2", "backup", client.ReleaseLocks, time.Minute)
+		records := filepath.Join(r.machine("n1").runDir, recordDir)
+		time.AfterFunc(time.Second, func() {
+			_ = os.RemoveAll(records)
+			other.exit()
+		})
+		time.AfterFunc(10*time.Second, func() { _ = os.Mkdir(records, 0o755) })
+		began := time.Now()
+		err := client.Lead(r.t.Context(), "backup", func(context.Context, uint64) error { return nil }, client.WithConfig(r.cfg), client.WithMinHold(time.Second))
+		if err != nil || time.Since(began) < 10*time.Second {
+			r.t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
 }

@@ -154,7 +154,7 @@ func (n *Node) logOutLater(ctx context.Context) error {
 func (n *Node) dropBriefly(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.servers.Allow(logoutMinimum, 2))
 	defer cancel()
-	ctx, stop := route.WithMinimum(ctx, drop.Grace)
+	ctx, stop := route.WithMinimum(ctx, n.grace())
 	defer stop()
 	return n.localLogout().Send(ctx)
 }

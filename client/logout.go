@@ -231,14 +231,20 @@ func (n *Node) localLogout() drop.Logout {
 	}
 }
 
-// noteLogout keeps OnEnd from applying if the process exits before its logout has arrived.
+// noteLogout covers a process that exits, executes a command or is stopped before its logout has arrived.
 func (n *Node) noteLogout() {
-	if n.cfg.OnEnd == ReleaseLocks {
-		return
+	if err := n.family.NoteLogout(n.cfg.Socket, n.cancelsHold.Load()); err != nil {
+		n.log.Warn("logout is lost if this process exits before the node daemon answers", "err", err)
 	}
-	if err := n.family.NoteLogout(n.cfg.Socket); err != nil {
-		n.log.Warn("OnEnd applies if this process exits before the node daemon has its logout", "err", err)
+}
+
+// grace is how long a call whose context has ended still waits for the node daemon. Where a lost logout costs a fence, it covers a
+// restart of the daemon.
+func (n *Node) grace() time.Duration {
+	if n.cfg.OnEnd == FenceNode {
+		return logoutMinimum
 	}
+	return drop.Grace
 }
 
 // dropExpired frees the node daemon's record of a session if the servers have ended that.
@@ -248,7 +254,7 @@ func (n *Node) dropExpired() {
 	}
 	logout := n.localLogout()
 	logout.Request.AfterJobs = true // the daemon needs the record to kill them
-	logout.SendBriefly()
+	logout.SendWithin(n.grace())
 }
 
 // logOutLogin logs out of the session with a login ID, if there is one. A login with the same ID finds

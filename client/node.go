@@ -174,9 +174,7 @@ func attemptLogin(ctx context.Context, cfg *Config, guard *watchdog.Guard) (_ *N
 	master, reply, err := n.login(ctx)
 	if err != nil {
 		n.closeFiles()
-		daemonExpired := cfg.local && stream.EndsSession(err)
-		awaitsRoom := cfg.stands && errors.Is(err, ErrLimit)
-		return nil, daemonExpired || awaitsRoom, err
+		return nil, cfg.local && stream.EndsSession(err), err // the node daemon logs in again
 	}
 	if err := n.start(ctx, master, reply); err != nil {
 		// The servers may have expired the node before it could send a heartbeat. Once it has armed a
@@ -286,7 +284,7 @@ func blockingIncarnation(err error) uint64 {
 // abandonLogin logs out of a session that may exist.
 func (n *Node) abandonLogin(ctx context.Context) {
 	if n.cfg.local {
-		n.localLogout().SendBriefly()
+		n.localLogout().SendWithin(n.grace())
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.servers.Allow(abandonTimeout, 3))

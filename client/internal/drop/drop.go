@@ -45,9 +45,9 @@ func (l Logout) Send(ctx context.Context) error {
 	return err
 }
 
-// SendBriefly is Send for a caller that has another error to report.
-func (l Logout) SendBriefly() {
-	ctx, cancel := context.WithTimeout(context.Background(), Grace)
+// SendWithin is Send for a caller that has another error to report.
+func (l Logout) SendWithin(d time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	_ = l.Send(ctx)
 }

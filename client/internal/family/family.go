@@ -53,11 +53,12 @@ func (m *Family) path(socket string) string {
 	return filepath.Join(filepath.Dir(socket), Dir, hex.EncodeToString(m.loginID))
 }
 
-// logoutNote is part of the protocol.
-const logoutNote = "logged out\n"
-
-// NoteLogout leaves a note that the node daemon reads when this process has exited. Without the file, the daemon knows no such login.
-func (m *Family) NoteLogout(socket string) error {
+// NoteLogout leaves a logout in the file, as protocol.md describes. Without the file, the daemon knows no such login.
+func (m *Family) NoteLogout(socket string, cancelsHold bool) error {
+	note := "logged out\n"
+	if cancelsHold {
+		note = "logged out without hold\n"
+	}
 	f, err := os.OpenFile(m.path(socket), os.O_WRONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -65,7 +66,7 @@ func (m *Family) NoteLogout(socket string) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(logoutNote)
+	_, err = f.WriteString(note)
 	return errors.Join(err, f.Close())
 }
 

@@ -12,6 +12,8 @@ import (
 const (
 	// logoutNote is what a program writes into its file in familyDir if its logout gets no answer; see protocol.md.
 	logoutNote = "logged out\n"
+	// noHoldNote also cancels the minimum hold.
+	noHoldNote = "logged out without hold\n"
 	// maxAbandoned is many more than the logins that can be on their way while one of them is delayed.
 	maxAbandoned = 4096
 	loginIDBytes = 16
@@ -47,10 +49,26 @@ func (p *programs) awaitLogout(ctx context.Context, r *record) error {
 	}
 }
 
-// hasNote reports whether a program has noted a logout that may not have arrived.
-func (p *programs) hasNote(r *record) bool {
-	content, err := smallfile.Read(filepath.Join(p.dir, familyDir, r.LoginID), smallfile.Line)
-	return err == nil && string(content) == logoutNote
+// noteOf returns the logout that a program has noted, "" for none.
+func (p *programs) noteOf(r *record) string {
+	content, _ := smallfile.Read(filepath.Join(p.dir, familyDir, r.LoginID), smallfile.Line) // an unreadable note releases nothing
+	if note := string(content); note == logoutNote || note == noHoldNote {
+		return note
+	}
+	return ""
+}
+
+// obeyNote logs a program out if it has noted that, and reports whether it has.
+func (p *programs) obeyNote(r *record) bool {
+	note := p.noteOf(r)
+	if note == "" {
+		return false
+	}
+	if note == noHoldNote {
+		_ = p.setHold(r, minHold{}) // it fails if the logout has arrived after all
+	}
+	p.logOutAfterJobs(r)
+	return true
 }
 
 // abandon rejects a login from now on, unless it has a record. Its caller has given up, and the logout may have overtaken it.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -78,10 +80,10 @@ func (r *resident) cutOff(d time.Duration) {
 	r.cluster.Net.HealAll()
 }
 
-// wantSessions checks after two minutes how many applications the node daemon and the lock server know on n1.
+// wantSessions checks after some time how many applications the node daemon and the lock server know on n1.
 func (r *resident) wantSessions(want int) {
 	r.t.Helper()
-	time.Sleep(2 * time.Minute)
+	time.Sleep(45 * time.Second)
 	r.wantFenced(false)
 	m := r.machine("n1")
 	d := locked(&m.mu, func() *daemonRun { return m.daemon })
@@ -101,18 +103,31 @@ func (r *resident) wantSessions(want int) {
 	})
 }
 
+// eraseNotes has the effect of a run directory that the process cannot write to, or of a node daemon that reads no notes.
+func (r *resident) eraseNotes() {
+	files, _ := filepath.Glob(filepath.Join(r.machine("n1").runDir, familyDir, "*"))
+	for _, file := range files {
+		_ = os.Truncate(file, 0)
+	}
+}
+
+// sequels are what can follow a logout that has got no answer.
+var sequels = map[string]func(*resident){
+	"exit":    func(r *resident) { r.machine("n1").end(r.process) },
+	"exec":    func(r *resident) { r.process.host.Crash() },
+	"no note": (*resident).eraseNotes,
+}
+
 func TestDropped_WhileTheDaemonIsAway(t *testing.T) {
 	for _, onEnd := range []client.ProgramEnd{client.ReleaseLocks, client.KeepLocks, client.FenceNode} {
-		for _, exits := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%v, exits: %v", gulmv1.ProgramEnd(onEnd), exits), func(t *testing.T) {
+		for name, sequel := range sequels {
+			t.Run(fmt.Sprint(gulmv1.ProgramEnd(onEnd), ",", name), func(t *testing.T) {
 				withResident(t, 0, func(r *resident) {
 					r.cfg.OnEnd = onEnd
-					if err := r.runLocked(time.Hour, func(context.Context) error { r.loseDaemon(time.Minute); return nil }); err != nil {
+					if err := r.runLocked(time.Hour, func(context.Context) error { r.loseDaemon(25 * time.Second); return nil }); err != nil {
 						r.t.Fatal(err)
 					}
-					if exits {
-						r.machine("n1").end(r.process)
-					}
+					sequel(r)
 					r.wantSessions(0)
 					if !r.isGranted("backup", time.Second) {
 						r.t.Error("the lock outlives RunLocked")
@@ -125,19 +140,51 @@ func TestDropped_WhileTheDaemonIsAway(t *testing.T) {
 
 func TestDropped_HoldEndsOnlyWithUnlock(t *testing.T) {
 	for _, unlocks := range []bool{false, true} {
-		withResident(t, 0, func(r *resident) {
-			_ = r.runLocked(time.Hour, func(ctx context.Context) error {
-				r.loseDaemon(time.Minute)
-				if unlocks {
-					return client.LockFrom(ctx).Unlock()
+		for name, sequel := range sequels {
+			withResident(t, 0, func(r *resident) {
+				_ = r.runLocked(time.Hour, func(ctx context.Context) error {
+					r.loseDaemon(25 * time.Second)
+					if unlocks {
+						return client.LockFrom(ctx).Unlock()
+					}
+					return nil
+				}, client.WithMinHold(time.Hour))
+				sequel(r)
+				if free := r.isGranted("backup", 30*time.Second); free != unlocks {
+					r.t.Errorf("%s: unlocked: %v, but free: %v", name, unlocks, free)
 				}
-				return nil
-			}, client.WithMinHold(time.Hour))
-			if free := r.isGranted("backup", 2*time.Minute); free != unlocks {
-				r.t.Errorf("unlocked: %v, but free: %v", unlocks, free)
-			}
-		})
+			})
+		}
 	}
+}
+
+func TestDropped_DuringARestartFencesNoOne(t *testing.T) {
+	withResident(t, 0, func(r *resident) {
+		r.cfg.OnEnd, r.cfg.PauseMax = client.FenceNode, 200*time.Millisecond
+		_ = r.runLocked(time.Second, func(ctx context.Context) error {
+			<-ctx.Done()
+			r.loseDaemon(600 * time.Millisecond)
+			return nil
+		})
+		r.eraseNotes()
+		r.machine("n1").end(r.process)
+		r.wantSessions(0)
+	})
+}
+
+func TestDropped_IsNotKilledForItsLease(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel() // guardLeases would read the clock of the real host
+		for note, want := range map[string]syscall.Signal{"": syscall.SIGKILL, "logged out\n": spared} {
+			a := d.loggedIn(client.ReleaseLocks, time.Minute)
+			r := d.programs.find(a.loginID)
+			if err := errors.Join(d.programs.endWaiting(r), os.WriteFile(d.programs.dir+r.descriptor(), []byte(note), 0)); err != nil {
+				t.Error(err)
+			}
+			d.programs.guard(r, time.Hour, false)
+			d.wantFate("with the note "+note, a.sleeper, want)
+		}
+	})
 }
 
 func TestDropped_CloseKeepsALiveSession(t *testing.T) {

@@ -24,7 +24,7 @@ const (
 	callTimeout = 2500 * time.Millisecond
 	// masterPeriod is how often a call that waits for a master looks for one.
 	masterPeriod = 5 * time.Millisecond
-	// stoppedPeriod is how often the daemon looks which programs are stopped.
+	// stoppedPeriod is how often the daemon looks which programs are stopped, or have noted a logout.
 	stoppedPeriod = 2 * time.Second
 )
 
@@ -94,8 +94,8 @@ func (f *forwarder) connectAhead(addr string) {
 	})
 }
 
-// showStopped tells the servers which programs are stopped, for display.
-func (f *forwarder) showStopped(ctx context.Context) {
+// inspectPrograms obeys the notes of programs, and tells the servers which ones are stopped, for display.
+func (f *forwarder) inspectPrograms(ctx context.Context) {
 	for tick := time.NewTicker(stoppedPeriod); ; {
 		select {
 		case <-ctx.Done():
@@ -105,6 +105,7 @@ func (f *forwarder) showStopped(ctx context.Context) {
 		}
 		var stopped []uint64
 		for _, r := range f.programs.list() {
+			f.programs.obeyNote(r)
 			if r.process().isStopped() {
 				stopped = append(stopped, f.programs.session(r))
 			}

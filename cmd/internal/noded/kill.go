@@ -224,7 +224,7 @@ func (p *programs) isAtWork(r *record) bool {
 	p.mu.Lock()
 	loggedIn := p.byID[r.LoginID] == r && !r.LoggedOut
 	p.mu.Unlock()
-	return loggedIn && r.process().inJob().Alive()
+	return loggedIn && p.noteOf(r) == "" && r.process().inJob().Alive()
 }
 
 // holders returns the other processes that have the lock descriptor of a program.

@@ -321,7 +321,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	d.programs.restore()
 	var running sync.WaitGroup
 	running.Go(d.forwarder.followMaster)
-	running.Go(func() { d.forwarder.showStopped(d.programs.ctx) })
+	running.Go(func() { d.forwarder.inspectPrograms(d.programs.ctx) })
 	running.Go(func() { d.programs.killed.deliver(d.programs.ctx, d.forwarder.sendKill) })
 
 	sockets := d.listen(&running)

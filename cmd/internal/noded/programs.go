@@ -378,8 +378,7 @@ func (p *programs) watch(r *record) {
 			p.log.Error("cannot see when a program ends: its locks stay held", "process", r, "err", err)
 			return
 		}
-		if r.OnEnd != client.ReleaseLocks && p.hasNote(r) {
-			p.logOutAfterJobs(r)
+		if p.obeyNote(r) {
 			return
 		}
 		if r.OnEnd == client.FenceNode && p.session(r) != 0 { // without a session it has begun no work

@@ -125,7 +125,8 @@ func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
 		n.bypassCallback()
 	}
 	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.isLeaving()
-	if n.err != nil || !protects && !abandoned && !n.pipe.HasUnconfirmed() {
+	waits := protects || abandoned || n.pipe.HasUnconfirmed() || n.undoesRanges()
+	if n.err != nil || !waits {
 		return nil, false
 	}
 	return n.nextProgress(), !protects

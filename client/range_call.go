@@ -204,12 +204,23 @@ func (ls *Lockspace) beginRange(msg *gulmv1.Request) *rangebook.Request {
 // endRange closes a request in the book, and undoes the grants that no caller wants any more.
 func (ls *Lockspace) endRange(r *rangebook.Request) {
 	undo := ls.book.End(r)
+	ls.node.noteProgress()
 	if ls.node.err != nil || ls.phase == spaceLeft {
 		return
 	}
 	for _, r := range undo {
 		ls.sendUndo(r)
 	}
+}
+
+// undoesRanges reports whether a failed call may still have a range. The node's lock is held.
+func (n *Node) undoesRanges() bool {
+	for _, ls := range n.spaces {
+		if ls.book.IsUndoing() {
+			return true
+		}
+	}
+	return false
 }
 
 // undoPause is the time after which a rejected undo is repeated. The servers may have had no room to split a range, or
@@ -226,7 +237,7 @@ func (ls *Lockspace) sendUndo(r *rangebook.Request) {
 	}
 	msg, _ := rangeMessage(op, r.File.Name, rangeOf(RangeOwner(r.Owner), r.Span), flags) // it is part of a valid one
 	msg.Lockspace = ls.number
-	ls.node.submit(&pipeline.Request{Msg: msg, Droppable: true}, want, func(err error) {
+	ls.node.submit(&pipeline.Request{Msg: msg}, want, func(err error) {
 		if err == nil {
 			ls.book.Applied(r)
 			ls.endRange(r)

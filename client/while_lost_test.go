@@ -156,3 +156,16 @@ func TestLost_FailedDowngradeIsADemotion(t *testing.T) {
 		wantErr(t, <-converted, ErrDemoted)
 	})
 }
+
+// The session may outlast its stream, as with a minimum hold or Exec.
+func TestDrain_WaitsForTheUndoOfARange(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		_, err := s.ls.TryRangeLock(shortly(t, time.Millisecond), "f", Range{Owner: 1})
+		wantErr(t, err, context.DeadlineExceeded)
+		drained := later(func() error { s.ls.node.drainForExec(t.Context()); return nil })
+		pending(t, drained)
+		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}")
+		s.wantSent("RANGE_UNLOCK")
+		wantOnlyAfter(t, drained, func() { s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED}") })
+	})
+}

@@ -127,6 +127,16 @@ func (b *Book) End(r *Request) (undo []*Request) {
 	return undo
 }
 
+// IsUndoing reports whether the servers hold, or may still grant, something that no caller has.
+func (b *Book) IsUndoing() bool {
+	for _, o := range b.owners {
+		if len(o.surplus) > 0 || slices.ContainsFunc(o.open, func(r *Request) bool { return r.Abandoned }) {
+			return true
+		}
+	}
+	return false
+}
+
 // Forget drops the ranges in the matching files, which the session has withdrawn.
 func (b *Book) Forget(matches func(name string) bool) {
 	gone := func(f File, _ spans.List) bool { return matches(f.Name) }

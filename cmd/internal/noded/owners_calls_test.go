@@ -27,6 +27,8 @@ type actor struct {
 	rnd  *rand.Rand
 	// calls numbers its logins, so that a session that is left names its call.
 	calls int
+	// hasty: all its timeouts are short.
+	hasty bool
 }
 
 func (o *owners) newActor(h *ownerHost, role string, i int) *actor {
@@ -47,6 +49,9 @@ func (a *actor) configOf(p *simulated, name string, onEnd client.ProgramEnd) cli
 
 // patience draws a timeout. The short ones end in the middle of a call on a healthy cluster.
 func (a *actor) patience() time.Duration {
+	if a.hasty {
+		return upTo(a.rnd, 40)
+	}
 	return time.Duration(a.rnd.Int64N(int64(oneOf(a.rnd, 4*time.Millisecond, 40*time.Millisecond, time.Second, 8*time.Second))))
 }
 
@@ -369,15 +374,19 @@ func (a *actor) useRanges(space *client.Lockspace) {
 }
 
 func (a *actor) useFlock(space *client.Lockspace) {
-	owner := space.Node().NewRangeOwner()
-	err := a.try("Flock", func(ctx context.Context) error {
-		_, err := space.Flock(ctx, "shared", owner, client.RangeWrite)
+	file, owner := oneOf(a.rnd, "shared", a.name), space.Node().NewRangeOwner()
+	err := a.try("Flock", func(ctx context.Context) (err error) {
+		if a.rnd.IntN(2) == 0 {
+			_, err = space.TryFlock(ctx, file, owner, client.RangeWrite)
+		} else {
+			_, err = space.Flock(ctx, file, owner, client.RangeWrite)
+		}
 		return err
 	})
 	if err != nil {
 		return
 	}
-	release := a.hold(holding{"flock", a.name, spans.Span{Mode: spans.Write}, space.Node().Valid})
+	release := a.hold(holding{"flock " + file, a.name, spans.Span{Mode: spans.Write}, space.Node().Valid})
 	time.Sleep(upTo(a.rnd, 300))
 	release()
 	_ = a.try("RangeCloseAll", func(ctx context.Context) error { return space.RangeCloseAll(ctx, owner) })

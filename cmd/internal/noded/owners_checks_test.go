@@ -118,6 +118,37 @@ func (o *owners) checkSuccession(remaining []*candidate) {
 	})
 }
 
+// checkHolds lets jobs with a minimum hold make calls that time out on a slow network. Their sessions outlast their streams, and must keep
+// nothing but the job's lock. It runs without faults, since an outage may leave a release unconfirmed until the hold ends.
+func (o *owners) checkHolds() {
+	const jobs, rule = 16, "a minimum hold keeps only the lock of its job"
+	h := o.hosts[0]
+	o.cluster.Net.SetRoundTrip(500*time.Millisecond, h.name)
+	var running sync.WaitGroup
+	for i := range jobs {
+		a := o.newActor(h, "held", i)
+		a.hasty = true
+		goAsApplication(&running, func() {
+			err := client.RunLocked(context.Background(), a.name, func(ctx context.Context) error {
+				oneOf(a.rnd, a.useSet, a.useRanges, a.useRanges, a.useFlock)(client.LockFrom(ctx).Lockspace())
+				return nil
+			}, client.WithConfig(a.config("RunLocked")), client.WithMinHold(ownersRecovery/2))
+			if err != nil {
+				o.violated("a job runs on a slow network", "%s: %v", a.name, err)
+			}
+		})
+	}
+	running.Wait()
+	time.Sleep(time.Second)
+	o.onMaster(func(st *state.State) []string {
+		if c := st.Locks().Counts(); c.Locks > jobs || c.Ranges.Ranges+c.Ranges.Waiting > 0 {
+			o.violated(rule, "%d jobs have %+v", jobs, c)
+		}
+		return nil
+	})
+	o.eventually("no lock after its hold", o.locksLeft)
+}
+
 // checkNothingLeft is for when all calls have returned. The applications still run.
 func (o *owners) checkNothingLeft() {
 	o.eventually("no session without an owner", o.sessionsLeft)

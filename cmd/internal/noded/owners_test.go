@@ -117,6 +117,7 @@ func (o *owners) run() {
 	o.eventually("no lock without an owner", o.locksLeft) // the residents are still logged in
 	leave()
 	residents.Wait()
+	o.checkHolds()
 	o.checkNothingLeft()
 }
 

@@ -35,7 +35,7 @@ machine() {
 	done
 }
 
-# plug_in NAME N boots a machine with the address 192.0.2.N. The link NAME is its cable.
+# plug_in NAME N [FUNCTION] boots a machine with the address 192.0.2.N. The link NAME is its cable. FUNCTION replaces machine.
 plug_in() {
 	ip netns add "$1"
 	ip link add name "$1" type veth peer name eth0 netns "$1"
@@ -45,6 +45,6 @@ plug_in() {
 	ip -n "$1" link set eth0 up
 	echo on >"$dir/power/$2"
 	chmod 666 "$dir/power/$2"
-	machine "$1" "$2" >"$dir/$1.log" 2>&1 &
+	"${3-machine}" "$1" "$2" >"$dir/$1.log" 2>&1 &
 	soon 30 test -e "$dir/power/$2.is"
 }

@@ -2,11 +2,14 @@
 # Runs the commands of deploy/docs/servers.md, maintenance.md, upgrading.md and disaster-recovery.md from the pages. Most stories use a cluster with a
 # history: a node was added, a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
 #
-#   deploy/ci/procedures.sh             all stories, one to three minutes each
+#   deploy/ci/procedures.sh             all stories, most of them one to three minutes
 #   deploy/ci/procedures.sh STORY...    these; `list` shows all
 #
 # Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN and GULM_RELEASE_BIN name
 # directories with the binaries of this tree and of the last release, which are built otherwise.
+#
+# The stories of services.md and cron.md boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
+# They mostly sleep, so several can run side by side. LOGS names a directory that receives each story's logs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -22,6 +25,10 @@ source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 . deploy/ci/procedures/disasters.sh
 # shellcheck source=procedures/maintenance.sh
 . deploy/ci/procedures/maintenance.sh
+# shellcheck source=procedures/systemd.sh
+. deploy/ci/procedures/systemd.sh
+# shellcheck source=procedures/jobs.sh
+. deploy/ci/procedures/jobs.sh
 
 # follow PAGE HEADING N [SERVER] runs a block of commands in the present directory, for another server than lk1 if one is given.
 follow() {
@@ -33,20 +40,23 @@ follow() {
 }
 
 explain() {
-	(($?)) || return 0
+	local status=$?
 	set +e
+	export_journals
+	[[ -z ${LOGS-} ]] || install -D -m 644 -t "$LOGS/$story" "$dir"/power/*.log
+	((status)) || return 0
 	echo "--- the story ends here; switched outlets: $(xargs <"$dir/power/switched")"
 	tail -n 12 "$dir"/power/*.log
 	gulm_tool status
 }
 
 if [[ ${1-} == --inside ]]; then
-	dir=$3 bin=$GULM_BIN PATH=$GULM_BIN:$system_path
+	story=$2 dir=$3 cgroups=$4 bin=$GULM_BIN PATH=$GULM_BIN:$system_path
 	unset GULM_CONFIG GULM_SOCKET
 	mount -t tmpfs -o mode=755 none "$dir"
 	create_network
 	trap explain EXIT
-	"story_$2"
+	"story_$story"
 	exit
 fi
 
@@ -59,8 +69,10 @@ for story in "${chosen[@]}"; do
 done
 ((EUID == 0)) || die "run this as root: it creates namespaces and mounts"
 
+[[ -z ${LOGS-} ]] || LOGS=$(realpath -m "$LOGS")
 work=$(mktemp -d)
-trap 'rm -rf --one-file-system "$work"' EXIT
+cgroups=$(findmnt --noheadings --first-only --types cgroup2 --output TARGET) && cgroups+=/gulm-${work##*.}
+trap 'rm -rf --one-file-system "$work"; remove_cgroups' EXIT
 mkdir "$work/machines"
 if [[ -z ${GULM_BIN-} ]]; then
 	export GULM_BIN=$work/bin
@@ -73,6 +85,6 @@ if [[ -z ${GULM_RELEASE_BIN-} && ${chosen[*]} == *upgrade* ]]; then
 fi
 for story in "${chosen[@]}"; do
 	echo "=== $story"
-	unshare --mount --net --pid --fork --kill-child deploy/ci/procedures.sh --inside "$story" "$work/machines" </dev/null || die "FAILED: $story"
+	unshare --mount --net --pid --fork --kill-child deploy/ci/procedures.sh --inside "$story" "$work/machines" "$cgroups" </dev/null || die "FAILED: $story"
 	step "passed: $story"
 done

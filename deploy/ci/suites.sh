@@ -36,7 +36,7 @@ demo         10m  both stories of the demo
 soak/combined  75m  real processes under load and every kind of fault, in the layout of the quick start
 soak/dedicated 75m  the same with dedicated lock servers
 soak/witness   75m  the same with two nodes and a witness
-$(sed -n 's|^story_\([a-z]*\)() { # |procedures/\1 15m |p' deploy/ci/procedures/*.sh)
+$(sed -n 's|^story_\([a-z]*\)() { # |procedures/\1 20m |p' deploy/ci/procedures/*.sh)
 $(story_rows)"
 
 # As in the gate's step tests, so a test that is skipped there notices nothing here.

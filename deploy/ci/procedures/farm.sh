@@ -89,12 +89,16 @@ healthy() {
 # fenced prints the machines whose outlets were switched off since the history ended.
 fenced() { sed -n 's/^off //p' "$dir/power/switched" | sort -u | xargs; }
 
-# first_day ARGUMENT... creates the cluster, and enters the operator's directory.
-first_day() {
+prepare_first_day() {
 	cp -r "$bin" "$dir/power/bin"
 	echo first-password >"$dir/power/password"
 	install -m 666 /dev/null "$dir/power/switched"
 	cd "$dir" || exit
+}
+
+# first_day ARGUMENT... creates the cluster, and enters the operator's directory.
+first_day() {
+	prepare_first_day
 	gulm_tool init farm --device rackpdu agent=fence_rack proves=power password_file="$dir/power/password" "$@"
 	cd farm || exit
 }

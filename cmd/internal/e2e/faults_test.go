@@ -28,6 +28,7 @@ var scaled = []struct{ alert, rule, test string }{
 	{"GulmNoSpareServer", "[5m]", "[3s]"},
 	{"GulmFencePending", "> 120", "> 1"},
 	{"GulmLockWaitsLong", "> 300", "> 1"},
+	{"GulmJobRunsLong", "[2m])) > 6 * 3600", "[3s])) > 1"},
 	{"GulmJournalNotReplayed", "> 600", "> 1"},
 	{"GulmNodeUnsteady", "> 5", "> 0"},
 	{"GulmSyncSlow", "[5m]", "[10s]"},
@@ -104,19 +105,21 @@ func TestFaults(t *testing.T) {
 	solo := newFarm(t, 1, 8, localcluster.Config{
 		Name: "solo", Settings: "heartbeat_rate = 1.0 allowed_misses = 7 max_locks = 20 lt_high_locks = 20 fence_rehearsal_interval = 1.0",
 	})
+	cron := newFarm(t, 1, 1, localcluster.Config{Name: "cron"})
+	cron.StartServers()
 	trio.StartServers()
 	solo.StartServers()
 	trio.startNode("fs00", "a", "b")
 	trio.startNode("fs01", "c")
 
 	rules := testRules(t)
-	p := startPrometheus(t, rules, trio, solo, disk)
+	p := startPrometheus(t, rules, trio, solo, disk, cron)
 	told := 0
 	t.Run("clusters", func(t *testing.T) {
 		for _, x := range []struct {
 			farm  *farm
 			story func(*faults, *farm)
-		}{{trio, serverFaults}, {solo, nodeFaults}, {disk, diskFaults}} {
+		}{{trio, serverFaults}, {solo, nodeFaults}, {disk, diskFaults}, {cron, jobFaults}} {
 			t.Run(x.farm.Name, func(t *testing.T) {
 				if x.farm == disk && noDisk != nil {
 					proctest.Missing(t, "mkfs.ext4, fsfreeze, a loop device and the right to mount it: %v", noDisk)
@@ -127,7 +130,7 @@ func TestFaults(t *testing.T) {
 			})
 		}
 	})
-	if told < 3 {
+	if told < 4 {
 		return
 	}
 	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {

@@ -14,12 +14,6 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-func startDaemon(c *clustertest.Cluster, node string) *proctest.Command {
-	daemon := c.StartNode(node)
-	c.Must(c.Machine(node).WaitNode(c.T.Context()))
-	return daemon
-}
-
 // startJob starts gulm_tool run with flags and a shell command, and returns when that has begun.
 func startJob(c *clustertest.Cluster, node, flags, script string) *proctest.Command {
 	args := append(strings.Fields("run "+flags), "--", "sh", "-c", "echo begun; "+script)
@@ -30,7 +24,7 @@ func startJob(c *clustertest.Cluster, node, flags, script string) *proctest.Comm
 
 // jobFaults has a service and a finished job, which raise no alert, then a job that hangs and one that is killed.
 func jobFaults(f *faults, farm *farm) {
-	startDaemon(farm.Cluster, "fs00")
+	farm.StartNode("fs00")
 	startJob(farm.Cluster, "fs00", "--lock finished --wait 0 --min-hold 1h", "true").Exits(0)
 	startJob(farm.Cluster, "fs00", "--lock service", "exec sleep 1000")
 	f.await(f.T, fmt.Sprintf(`time() - gulm_job_oldest_timestamp_seconds{cluster=%q, wait="unlimited"} > 4`, f.cluster), true)
@@ -64,7 +58,7 @@ func TestKilledJob_IsReportedByALaterSession(t *testing.T) {
 		})
 	}
 	c.StartServers()
-	daemon := startDaemon(c, "n1")
+	daemon := c.StartNode("n1")
 	job := startJob(c, "n1", "--lock report", "exec sleep 1000")
 	c.Kill("lk1")
 	proctest.Eventually(t, func() string {
@@ -77,7 +71,7 @@ func TestKilledJob_IsReportedByALaterSession(t *testing.T) {
 
 	c.StartServer("lk1", "--alert-program", c.Path("bin", "alert"))
 	awaitAlert("job_lost n1 jobs report node_failed")
-	startDaemon(c, "n1")
+	c.StartNode("n1")
 	awaitAlert("job_killed n1 jobs report lease")
 	startJob(c, "n1", "--lock last --max-time 3s", "exec sleep 1000") // reports arrive in order
 	awaitAlert("job_killed n1 jobs last max_time")

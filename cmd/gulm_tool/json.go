@@ -83,6 +83,8 @@ type statusJSON struct {
 	DirtyJournals []journalSpaceJSON `json:"dirty_journals"`
 	// ClusterLeaseMs is 0 unless the cluster has leases only.
 	ClusterLeaseMs int64 `json:"cluster_lease_ms"`
+	// KilledJobNodes are those on which jobs were killed or lost in the last hour.
+	KilledJobNodes []string `json:"killed_job_nodes"`
 }
 
 // serverJSON is one lock server. Without an answer only name, address,
@@ -147,6 +149,7 @@ func (v *view) json() statusJSON {
 		Locks: b.GetLocks(), Unused: b.GetUnusedLocks(), Waiters: b.GetWaiters(), Resources: b.GetResources(), Lockspaces: b.GetLockspaces(), Sessions: b.GetSessions(),
 		Ranges: b.GetRanges(), RangeWaiters: b.GetRangeWaiters(), RangeFiles: b.GetRangeFiles(), Waits: wirejson.List(v.Waits()),
 		InDoubt: b.GetInDoubt(), DirtyJournals: wirejson.List(b.GetDirtyJournals()), ClusterLeaseMs: b.GetClusterLeaseMs(),
+		KilledJobNodes: append([]string{}, b.GetKilledJobNodes()...),
 	}
 
 	for _, e := range v.EndingCertificates(time.Now()) {

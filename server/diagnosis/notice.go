@@ -17,6 +17,7 @@ const (
 	noticeLoggedOut     = "node_logged_out"
 	noticeNeverLoggedIn = "node_never_logged_in"
 	noticeConfiguration = "configuration"
+	noticeJobKilled     = "job_killed"
 
 	noticeDeviceUnreachable = "fence_device_unreachable"
 	noticeDeviceUnknown     = "fence_device_unknown"
@@ -24,11 +25,11 @@ const (
 
 // NoticeKinds returns the kinds of notices. They are labels of metrics, so they are never renamed.
 func NoticeKinds() []string {
-	return []string{noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown}
+	return []string{noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled}
 }
 
 // Notices returns the nodes that are absent without a failure, the lock servers that are not known to reach a fence
-// device, and the configuration warnings. It is never nil.
+// device, killed jobs, and the configuration warnings. It is never nil.
 func (c *Cluster) Notices() []Notice {
 	all, nodes := []Notice{}, c.census()
 	if names := nodes[loggedOut]; len(names) > 0 {
@@ -36,6 +37,10 @@ func (c *Cluster) Notices() []Notice {
 	}
 	if names := nodes[neverLoggedIn]; len(names) > 0 {
 		all = append(all, Notice{noticeNeverLoggedIn, "Nodes that have never logged in: " + list(names, "and") + ".", names})
+	}
+	if names := c.Best.GetKilledJobNodes(); len(names) > 0 {
+		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": gulm_tool events names them."
+		all = append(all, Notice{noticeJobKilled, text, names})
 	}
 	all = append(all, c.deviceNotices()...)
 	return append(all, c.configurationWarnings()...)

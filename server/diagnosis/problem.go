@@ -182,6 +182,9 @@ func (c *Cluster) well() Problem {
 		spare += fmt.Sprintf(" The cluster has leases only, of up to %v: no machine is fenced.", lease)
 	}
 	p := Problem{Level: Well, What: "All is well", Effect: spare}
+	if len(c.Best.GetKilledJobNodes()) > 0 {
+		p.What = "The cluster works, but jobs were interrupted"
+	}
 	if absent := nodes.absent(); absent > 0 {
 		p.What = "The cluster works, but " + Count(absent, "node is", "nodes are") + " absent"
 	}

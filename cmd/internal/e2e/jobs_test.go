@@ -46,8 +46,9 @@ func TestKilledJob_IsReportedByALaterSession(t *testing.T) {
 	c := newCluster(t, localcluster.Config{
 		Servers: []string{"lk1"}, Nodes: []string{"n1"}, TLS: true, Settings: clustertest.ShortExpiry + " cluster_lease = 8",
 		Methods: func(string) string { return "" },
-		Scripts: map[string]string{"alert": "#!/bin/sh\necho $GULM_ALERT_KIND $GULM_ALERT_NODE $GULM_ALERT_LOCKSPACE $GULM_ALERT_LOCK $GULM_ALERT_BY >>\"$0.out\"\n"},
 	})
+	const script = "#!/bin/sh\necho $GULM_ALERT_KIND $GULM_ALERT_NODE $GULM_ALERT_LOCKSPACE $GULM_ALERT_LOCK $GULM_ALERT_BY >>\"$0.out\"\n"
+	c.Must(os.WriteFile(c.Path("bin", "alert"), []byte(script), 0o700))
 	awaitAlert := func(line string) {
 		t.Helper()
 		proctest.Eventually(t, func() string {
@@ -79,5 +80,9 @@ func TestKilledJob_IsReportedByALaterSession(t *testing.T) {
 	if strings.Count(events, `job "report" in lockspace jobs killed on node n1`) != 1 {
 		t.Error("want one event of the kill")
 	}
-	t.Log(events)
+	status := waitTool(c, nil, "status", "--check")
+	if strings.Contains(status, "All is well") || !strings.Contains(status, "killed or lost their locks on n1") {
+		t.Error("status hides the kills")
+	}
+	t.Log(events, status)
 }

@@ -240,9 +240,11 @@ type StatusReply struct {
 	// See LoginReply.cluster_lease_ms.
 	ClusterLeaseMs int64 `protobuf:"varint,180,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
 	// Absent in development mode, and from release 0.3.0.
-	Revocations   *RevocationStatus `protobuf:"bytes,190,opt,name=revocations,proto3" json:"revocations,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Revocations *RevocationStatus `protobuf:"bytes,190,opt,name=revocations,proto3" json:"revocations,omitempty"`
+	// Nodes with an event job_killed or job_lost in the last hour. Empty for a caller that may not read events.
+	KilledJobNodes []string `protobuf:"bytes,210,rep,name=killed_job_nodes,json=killedJobNodes,proto3" json:"killed_job_nodes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -579,6 +581,13 @@ func (x *StatusReply) GetClusterLeaseMs() int64 {
 func (x *StatusReply) GetRevocations() *RevocationStatus {
 	if x != nil {
 		return x.Revocations
+	}
+	return nil
+}
+
+func (x *StatusReply) GetKilledJobNodes() []string {
+	if x != nil {
+		return x.KilledJobNodes
 	}
 	return nil
 }
@@ -5212,7 +5221,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xf0\f\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9b\r\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -5265,7 +5274,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x06key_id\x18\xa1\x01 \x01(\tR\x05keyId\x12\x1c\n" +
 	"\tdata_lost\x18\xa2\x01 \x01(\bR\bdataLost\x12)\n" +
 	"\x10cluster_lease_ms\x18\xb4\x01 \x01(\x03R\x0eclusterLeaseMs\x12<\n" +
-	"\vrevocations\x18\xbe\x01 \x01(\v2\x19.gulm.v1.RevocationStatusR\vrevocations\x1a;\n" +
+	"\vrevocations\x18\xbe\x01 \x01(\v2\x19.gulm.v1.RevocationStatusR\vrevocations\x12)\n" +
+	"\x10killed_job_nodes\x18\xd2\x01 \x03(\tR\x0ekilledJobNodes\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x7f\n" +

@@ -24,7 +24,7 @@ var mereAlarms = []diagnosis.Kind{
 type Scope struct {
 	// Brief leaves out nodes and lockspaces, and all waits but those of this server and for lost log entries.
 	Brief bool
-	// LeasesOnly leaves out the configuration warnings, which name fence devices.
+	// LeasesOnly leaves out the configuration warnings, which name fence devices, and what follows from events.
 	LeasesOnly bool
 }
 
@@ -41,6 +41,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 	reply.Configuration, reply.DifferingFiles = m.cfg.Configured()
 	if !scope.LeasesOnly {
 		reply.ConfigurationWarnings = m.otherWarnings()
+		reply.KilledJobNodes = killedJobNodes(m.cfg.Machine.EventsAfter(0))
 	}
 	m.cfg.Machine.View(func(st *state.State) {
 		counts := st.Locks().Counts()

@@ -195,7 +195,7 @@ func TestCheck_blamesTheSource(t *testing.T) {
 	t.Setenv("GULM_LOG_LEVEL", "debug")
 	s.expect("variable", good, nil, `log_level = "debug"`, "# GULM_LOG_LEVEL")
 	s.expect("flag", good, []string{"--log-level=error"}, `log_level = "error"`, "# --log-level")
-	for flag, bad := range map[string]string{"log-level": "loud", "fcntl-timeout": "30", "sessions-per-user": "0", "run-dir": "run", "tls-cert": "none", "name": "n2"} {
+	for flag, bad := range map[string]string{"log-level": "loud", "fcntl-timeout": "30x", "sessions-per-user": "0", "run-dir": "run", "tls-cert": "none", "name": "n2"} {
 		variable := "GULM_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 		out := s.expect(flag, rejected, []string{"--" + flag, bad}, "gulm_noded: --"+flag+": ")
 		t.Setenv(variable, bad)
@@ -207,6 +207,9 @@ func TestCheck_blamesTheSource(t *testing.T) {
 	}
 	s.write(`fcntl_timeout = "soon"`)
 	s.expect("overridden", good, []string{"--fcntl-timeout=5s"}, "--fcntl-timeout overrides it")
+	s.expect("seconds in a flag", good, []string{"--fcntl-timeout=45"}, `fcntl_timeout = "45s"`)
+	t.Setenv("GULM_FCNTL_TIMEOUT", "30")
+	s.expect("seconds in a variable", rejected, nil, "GULM_FCNTL_TIMEOUT: ")
 }
 
 func TestCheck_certificates(t *testing.T) {

@@ -128,9 +128,10 @@ func (s *State) InUse(node string) string {
 		return "the servers may have lost what it holds, and find out"
 	case n.State == member.LoggedIn:
 		return "it is logged in: unmount and log it out first"
-	case n.State == member.Expired && s.Unfenced(node):
-		return "it is expired, and its leases have not ended yet"
 	case n.State == member.Expired:
+		if s.Unfenced(node) {
+			return "it is expired, and its leases have not ended yet"
+		}
 		return "it is expired and not fenced yet"
 	case n.Ledger.Held:
 		return "an abandoned fence attempt may still cut it off"

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"lock_gulmd/client/internal/drop"
 	"lock_gulmd/client/internal/jobctl"
@@ -176,3 +177,11 @@ func withToken(env []string, token uint64) []string {
 	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, TokenVariable+"=") })
 	return append(env, TokenVariable+"="+strconv.FormatUint(token, 10))
 }
+
+// WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec. The node
+// daemon then sends SIGTERM to all processes that keep the lock, and SIGKILL ten seconds later, even if this process has exited or no
+// lock server is reachable. It does not limit the function of RunLocked itself. 0 means no limit.
+//
+// No command starts if the limit cannot be enforced: the error wraps ErrInvalid without a node daemon, and gulmerr.ErrVersion if
+// that is too old.
+func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.maxTime = max(d, 0) } }

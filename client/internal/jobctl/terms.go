@@ -93,7 +93,7 @@ func (j *Jobs) loginWithLease(ctx context.Context, leaseMs int64) (id []byte, lo
 	}
 	logout = func() {
 		_ = heirs.File().Close() // it may be nil
-		drop.Logout{Daemon: n.Servers, Request: &gulmv1.LogoutRequest{LoginId: id}, HasDaemon: hasRecord, OnDelay: func() {}}.SendBriefly()
+		drop.Logout{Daemon: n.Servers, Request: &gulmv1.LogoutRequest{LoginId: id}, HasDaemon: hasRecord, OnDelay: func() {}}.SendWithin(briefTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()

@@ -161,10 +161,11 @@ func eachSeed(t *testing.T, run func(t *testing.T, seed uint64)) {
 }
 
 // TestController_random mounts, unmounts and crashes on all nodes at once, and kills their daemons.
-func TestController_random(t *testing.T) { eachSeed(t, runRandom) }
+func TestController_random(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) { newWorld(t, 4).runRandom(seed) })
+}
 
-func runRandom(t *testing.T, seed uint64) {
-	w := newWorld(t, 4)
+func (w *world) runRandom(seed uint64) {
 	w.level2 = seed%2 == 0
 	w.startAll()
 	var nodes sync.WaitGroup

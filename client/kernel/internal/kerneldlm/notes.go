@@ -52,7 +52,7 @@ const (
 	stopped  run = "stopped"
 	starting run = "starting" // 1 is being written to control
 	running  run = "running"
-	stopping run = "stopping" // 0 is being written to control
+	stopping run = "stopping" // 0 is being written to control, or the kernel's thread is awaited
 )
 
 // spaceNote is what is known of a lockspace of the kernel.
@@ -70,6 +70,8 @@ type spaceNote struct {
 	Run run `json:"run"`
 	// Started is the view in which the kernel was started last.
 	Started uint64 `json:"started,omitempty"`
+	// Unread is that start, until a stop has made sure that the kernel has read it. It is nil while Run is stopped.
+	Unread *unreadStart `json:"unread,omitempty"`
 	// Generation is the number of that start, if the lock servers manage the locks.
 	Generation uint32 `json:"generation,omitempty"`
 	// Slots: when the kernel stopped last, it knew the slots of the members.

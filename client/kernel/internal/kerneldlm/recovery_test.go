@@ -36,12 +36,13 @@ func (m *machine) tell(name, key, value string) {
 		d.answers <- value
 	case key == "control" && value == "0":
 		switch {
-		case !d.running || d.slots && d.status != 0:
+		case !d.running || d.unread != nil || d.slots && d.status != 0:
 		case d.status == 0:
 			m.say(name, "dlm_recover_members 2 nodes", "dlm_recover_members error -4")
 		default:
 			m.say(name, "dlm_recover_members_wait error -4")
 		}
+		m.endRecovery(name, d, "interrupted")
 		d.running, d.status = false, 0
 		d.starts++
 	case key == "control" && value == "1":
@@ -51,24 +52,79 @@ func (m *machine) tell(name, key, value string) {
 		if m.w.onStart != nil {
 			m.w.onStart()
 		}
-		d.running, d.list = true, nil
-		d.starts++
-		nodes := cluster + "/spaces/" + name + "/nodes"
-		fresh := map[int]bool{}
-		for dir := range m.dirs {
-			if path.Dir(dir) == nodes {
-				n, _ := strconv.Atoi(path.Base(dir))
-				d.list = append(d.list, n)
-				fresh[n] = m.fresh[dir]
-				delete(m.fresh, dir)
+		m.startRecovery(name, d)
+	}
+}
+
+// startArgs is what a start takes from configfs. Only list and entries can be read there again.
+type startArgs struct {
+	number               int
+	list                 []int
+	entries              map[int]*joined
+	fresh                map[int]bool
+	gone, releaseRecover []int
+}
+
+// startRecovery hands the members to the kernel's thread, in place of a start that it has not read. The caller holds mu.
+func (m *machine) startRecovery(name string, d *dlm) {
+	d.starts++
+	args := &startArgs{number: d.starts, entries: map[int]*joined{}, fresh: map[int]bool{}, gone: d.gone, releaseRecover: d.releaseRecover}
+	for dir := range m.dirs {
+		if path.Dir(dir) == cluster+"/spaces/"+name+"/nodes" {
+			n, _ := strconv.Atoi(path.Base(dir))
+			args.list, args.fresh[n] = append(args.list, n), m.fresh[dir]
+			args.entries[n] = &joined{seq: m.peers[n], machine: m.w.machines[n], dlm: m.w.machines[n].spaces[name]}
+			delete(m.fresh, dir)
+		}
+	}
+	slices.Sort(args.list)
+	discarded := d.unread
+	d.running, d.list, d.unread, d.gone, d.releaseRecover = true, args.list, args, nil, nil
+	m.w.checkStart(m, name, d)
+	switch {
+	case discarded != nil:
+		for n := range d.members {
+			if discarded.fresh[n] && args.entries[n] != nil && !args.fresh[n] {
+				m.w.t.Errorf("node %d: %s: node %d has joined again and is taken for the former member", m.number, name, n)
 			}
 		}
-		slices.Sort(d.list)
-		m.w.checkStart(m, name, d)
-		m.say(name, fmt.Sprint("dlm_recover ", d.starts))
-		m.changeMembers(name, d, fresh)
-		go m.recover(name, d, d.starts)
+	case m.w.lag == nil:
+		m.readStart(name, d)
+	default:
+		time.AfterFunc(m.w.lag(m), func() { m.change(func() { m.readStart(name, d) }) })
 	}
+}
+
+// readStart is the kernel's thread when it wakes up. It changes the members even after a stop. The caller holds mu.
+func (m *machine) readStart(name string, d *dlm) {
+	if m.dead || d.left {
+		return
+	}
+	args := d.unread
+	d.unread, d.recovery = nil, args.number
+	m.say(name, fmt.Sprint("dlm_recover ", args.number))
+	for n := range d.members {
+		if m.minor >= 18 && args.entries[n] == nil && !slices.Contains(args.gone, n) {
+			m.say(name, fmt.Sprint("remove member ", n, " invalid"), "dlm_recover_members error -14")
+			m.endRecovery(name, d, "error -14")
+			return
+		}
+	}
+	m.changeMembers(name, d, args)
+	if !d.running {
+		m.say(name, "dlm_recover_members 2 nodes", "dlm_recover_members error -4")
+		m.endRecovery(name, d, "interrupted")
+		return
+	}
+	go m.recover(name, d, args.number)
+}
+
+// endRecovery logs why a recovery ends early, if there is one. The caller holds mu.
+func (m *machine) endRecovery(name string, d *dlm, why string) {
+	if d.recovery != 0 {
+		m.say(name, fmt.Sprint("do_ls_recovery ", d.recovery, " ", why))
+	}
+	d.recovery = 0
 }
 
 // checkStart reports members that run with another list. The caller holds mu.
@@ -82,15 +138,15 @@ func (w *world) checkStart(m *machine, name string, d *dlm) {
 }
 
 // changeMembers is the first step of a recovery, which no stop interrupts. The caller holds mu.
-func (m *machine) changeMembers(name string, d *dlm, fresh map[int]bool) {
+func (m *machine) changeMembers(name string, d *dlm, args *startArgs) {
 	for n, old := range d.members {
-		if slices.Contains(d.list, n) && !fresh[n] {
+		if slices.Contains(args.list, n) && !args.fresh[n] {
 			continue
 		}
 		delete(d.members, n)
 		needsReport := old.dlm != nil && old.dlm.withdrawn && max(m.minor, old.machine.minor) >= 19 // else GFS2 has asked for the replay
 		dirty := old.dlm != nil && old.dlm.used && (needsReport || !old.dlm.left && old.dlm.asked != "leaving")
-		if now, ok := m.peers[n]; ok && now == old.seq && !slices.Contains(d.releaseRecover, n) {
+		if now, ok := m.peers[n]; ok && now == old.seq && !slices.Contains(args.releaseRecover, n) {
 			if dirty && d.used { // a new mount recovers what all others have left
 				m.w.t.Errorf("node %d: %s: node %d has failed and is removed as if it had left", m.number, name, n)
 			}
@@ -104,10 +160,9 @@ func (m *machine) changeMembers(name string, d *dlm, fresh map[int]bool) {
 		}
 		d.failed = append(d.failed, n)
 	}
-	d.releaseRecover = nil
-	for _, n := range d.list {
+	for _, n := range args.list {
 		if _, ok := d.members[n]; !ok {
-			d.members[n] = &joined{seq: m.peers[n], machine: m.w.machines[n], dlm: m.w.machines[n].spaces[name]}
+			d.members[n] = args.entries[n]
 		}
 	}
 }
@@ -135,7 +190,7 @@ func (m *machine) recover(name string, d *dlm, start int) {
 			over := d.starts != start || m.dead
 			if !over && len(m.abandons) > 0 && m.abandons[0] == s {
 				m.abandons, over = m.abandons[1:], true
-				m.say(name, fmt.Sprint("do_ls_recovery ", start, " error -105"))
+				m.endRecovery(name, d, "error -105")
 			}
 			passed := !over && m.pass(name, d, s)
 			m.w.mu.Unlock()
@@ -179,6 +234,7 @@ func (m *machine) pass(name string, d *dlm, s stage) bool {
 		m.say(name, "generation 7 slots 2 1:1 2:2")
 	case s.gives == 0x80:
 		m.say(name, fmt.Sprint("dlm_recover ", d.starts, " generation 7 done: 9 ms"))
+		d.recovery = 0
 	}
 	d.used = d.used || s.gives == 0x40
 	return true

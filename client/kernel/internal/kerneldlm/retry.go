@@ -52,7 +52,7 @@ func (s *space) checkRecovery() {
 		return // another start follows
 	}
 	lines, err := s.Kernel.Log()
-	switch result := outcomeInLog(lines, s.name); {
+	switch result := recoveryInLog(lines, s.name).outcome; {
 	case err == nil && result == abandoned && s.hasStarted(v):
 		s.Log.Warn("kernel has abandoned a recovery, retrying", "lockspace", s.name)
 		s.mustRetry = true
@@ -69,20 +69,29 @@ func (s *space) untilCheck(pause time.Duration) time.Duration {
 	return pause
 }
 
-// outcomeInLog finds the newest line that begins or ends a recovery of a lockspace.
-func outcomeInLog(lines []string, name string) outcome {
+// loggedRecovery is a recovery in the kernel's log.
+type loggedRecovery struct {
+	// number differs for each start of a lockspace. It is empty if the log has no recovery.
+	number  string
+	outcome outcome
+}
+
+// recoveryInLog finds the newest line that begins or ends a recovery of a lockspace.
+func recoveryInLog(lines []string, name string) loggedRecovery {
 	const interrupted = "-4"
 	for _, line := range slices.Backward(lines) {
 		what, ok := strings.CutPrefix(strings.ReplaceAll(line, "/", "!"), "dlm: "+name+": ") // the name is that in sysfs
 		switch words := strings.Fields(what); {
+		case ok && what == joiningLine: // older lines are of a former lockspace, whose numbers may recur
+			return loggedRecovery{}
 		case !ok || len(words) < 2 || words[0] != "dlm_recover" && words[0] != "do_ls_recovery":
 		case len(words) == 2:
-			return underWay
+			return loggedRecovery{words[1], underWay}
 		case len(words) == 4 && words[2] == "error" && words[3] != interrupted:
-			return abandoned
+			return loggedRecovery{words[1], abandoned}
 		default:
-			return noRecovery
+			return loggedRecovery{words[1], noRecovery}
 		}
 	}
-	return noRecovery
+	return loggedRecovery{}
 }

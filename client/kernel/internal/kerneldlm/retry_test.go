@@ -55,11 +55,11 @@ func TestOutcomeInLog(t *testing.T) {
 		"dlm: data: dlm_recover_members 2 nodes":                   underWay,
 		"dlm: data: with a long name: do_ls_recovery 3 error -105": underWay,
 	} {
-		if got := outcomeInLog([]string{"dlm: data: do_ls_recovery 1 error -12", "dlm: data: dlm_recover 3", line}, "data"); got != want {
+		if got := recoveryInLog([]string{"dlm: data: do_ls_recovery 1 error -12", "dlm: data: dlm_recover 3", line}, "data").outcome; got != want {
 			t.Errorf("%q: outcome %d, want %d", line, got, want)
 		}
 	}
-	if got := outcomeInLog([]string{"dlm: a/b: do_ls_recovery 1 error -12"}, "a!b"); got != abandoned {
+	if got := recoveryInLog([]string{"dlm: a/b: do_ls_recovery 1 error -12"}, "a!b").outcome; got != abandoned {
 		t.Errorf("name with a slash: outcome %d", got)
 	}
 }

@@ -20,11 +20,19 @@ func (c *Controller) knowsSlot(name string, note *spaceNote, m member) bool {
 // recover_status does not say so. The status has no bit for the end of slot assignment on most members, and may change between
 // a read and a stop. The log is exact. The caller holds mu.
 func (c *Controller) hasOldSlots(name string, note *spaceNote) bool {
+	return slotsInLog(c.recoveryLog(), name, note.Slots || note.OldSlots)
+}
+
+// recoveryLog returns the kernel's log, or nothing if it cannot be read or the DLM does not log its recoveries.
+func (c *Controller) recoveryLog() []string {
 	if logged, _ := c.Kernel.ReadFile(cluster + "/log_info"); logged != "1" {
-		return false
+		return nil
 	}
 	lines, err := c.Kernel.Log()
-	return err == nil && slotsInLog(lines, name, note.Slots || note.OldSlots)
+	if err != nil {
+		return nil
+	}
+	return lines
 }
 
 // slotsInLog follows the recoveries of a lockspace in the kernel's log. Each one first asks every member for an answer, then forgets

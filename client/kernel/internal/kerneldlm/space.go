@@ -242,7 +242,10 @@ func (s *space) stop() error {
 	if err := s.stopKernel(); err != nil {
 		return err
 	}
-	return s.stopHiding()
+	if err := s.awaitRead(); err != nil {
+		return err
+	}
+	return s.finishStop()
 }
 
 func (s *space) stopKernel() error {
@@ -258,6 +261,9 @@ func (s *space) stopKernel() error {
 	if s.note.Run != stopping { // else a killed process has noted it, and the status may be reset
 		s.note.Run, s.note.OldSlots, s.note.Slots = stopping, s.note.OldSlots || s.note.Slots, false
 	}
+	if status != 0 {
+		s.note.Unread = nil
+	}
 	s.note.Slots = s.note.Slots || status&slotsDone != 0
 	for i := range s.note.Members { // the recovery may have begun or finished unobserved
 		m := &s.note.Members[i]
@@ -266,10 +272,22 @@ func (s *space) stopKernel() error {
 	if err := s.save(); err != nil {
 		return err
 	}
-	if err := s.write("control", "0"); err != nil {
+	return s.write("control", "0")
+}
+
+// finishStop notes that the kernel's thread is idle, and lets other lockspaces start. The next start hides withdrawn members again.
+func (s *space) finishStop() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.note.Run == stopped && !s.note.Hiding {
+		return nil
+	}
+	if err := s.show(); err != nil {
 		return err
 	}
-	s.note.Run, s.note.OldSlots = stopped, s.note.Slots || s.hasOldSlots(s.name, s.note)
+	if s.note.Run != stopped {
+		s.note.Run, s.note.Unread, s.note.OldSlots = stopped, nil, s.note.Slots || s.hasOldSlots(s.name, s.note)
+	}
 	return s.save()
 }
 
@@ -326,24 +344,35 @@ func (s *space) hasStarted(v client.View) bool {
 	return s.note.Run == running && s.note.Started == v.Number
 }
 
-// start starts the kernel with the members that it was told.
-func (s *space) start(v client.View) error {
+// resumeStart continues where a former process was killed during a start. As long as the status is 0, no member has got further than to
+// wait for this one, so the kernel is stopped, to be started again.
+func (s *space) resumeStart() (isRunning bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.note.Run == starting {
-		// A former process was killed here. As long as the status is 0, no member has got further than to
-		// wait for this one, so the kernel can be stopped and started again.
-		status, err := s.recoverStatus(s.name)
-		if err != nil {
-			return err
-		}
-		if status != 0 {
-			return s.started()
-		}
-		if err := s.write("control", "0"); err != nil {
-			return err
-		}
+	if s.note.Run != starting {
+		return false, nil
 	}
+	status, err := s.recoverStatus(s.name)
+	if err != nil {
+		return false, err
+	}
+	if status != 0 {
+		return true, s.started()
+	}
+	return false, s.write("control", "0")
+}
+
+// start starts the kernel with the members that it was told.
+func (s *space) start(v client.View) error {
+	if isRunning, err := s.resumeStart(); err != nil || isRunning {
+		return err
+	}
+	if err := s.awaitRead(); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.note.Unread = nil
 	if err := s.hide(); err != nil {
 		return err
 	}
@@ -352,13 +381,14 @@ func (s *space) start(v client.View) error {
 			return err
 		}
 	}
-	s.note.Run, s.note.Started = starting, v.Number
+	s.note.Run, s.note.Started, s.note.Unread = starting, v.Number, &unreadStart{After: s.newestRecovery().number}
 	if err := s.save(); err != nil {
 		return err
 	}
 	if err := s.write("control", "1"); err != nil {
 		return err
 	}
+	s.note.Unread.Written = true
 	return s.started()
 }
 
@@ -475,6 +505,9 @@ func (s *space) forget() error {
 	return s.save()
 }
 
+// joiningLine is the first line of a lockspace in the kernel's log.
+const joiningLine = "joining the lockspace group..."
+
 // parseLog returns what a line of the kernel's log says about joining and leaving: "joining", "leaving", or ""
 // when that is done. Other lines have no name.
 func parseLog(line string) (name, asked string) {
@@ -488,7 +521,7 @@ func parseLog(line string) (name, asked string) {
 	}
 	name, what := strings.ReplaceAll(text[:end], "/", "!"), text[end+len(": "):] // the name is that in sysfs
 	switch {
-	case what == "joining the lockspace group...":
+	case what == joiningLine:
 		return name, "joining"
 	case what == "leaving the lockspace group...":
 		return name, "leaving"

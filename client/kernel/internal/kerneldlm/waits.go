@@ -22,6 +22,7 @@ var (
 const (
 	causeStep         = "step"
 	causeLeave        = "leave"
+	causeThread       = "thread"
 	causeUncontrolled = "uncontrolled"
 	causeFileSystem   = "file system"
 )

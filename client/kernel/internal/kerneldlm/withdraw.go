@@ -11,7 +11,6 @@ import (
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/kernelname"
-	"lock_gulmd/proto/timing"
 )
 
 // A GFS2 that withdraws after an error leaves its lockspace with a dirty journal. Up to Linux 6.18 it first asks the other kernels
@@ -158,25 +157,6 @@ func (c *Controller) isHidden(number int) bool {
 		}
 	}
 	return false
-}
-
-// stopHiding lets other lockspaces start while this one is stopped. Its next start hides the members again.
-func (s *space) stopHiding() error {
-	s.mu.Lock()
-	hiding := s.note.Hiding
-	s.mu.Unlock()
-	if !hiding {
-		return nil
-	}
-	if !timing.Sleep(s.ctx, enterPause) { // the kernel's thread removes the members even if it wakes up after the stop
-		return s.ctx.Err()
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err := s.show(); err != nil {
-		return err
-	}
-	return s.save()
 }
 
 // show undoes hide. The caller holds mu, and saves the notes.

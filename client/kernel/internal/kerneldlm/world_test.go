@@ -51,6 +51,8 @@ type world struct {
 	masterAt time.Time
 	// level2: every change of the members interrupts a view that is starting.
 	level2 bool
+	// lag returns how long a kernel's thread takes to read a start. It is called with mu held, and may be nil.
+	lag func(*machine) time.Duration
 }
 
 func newWorld(t *testing.T, nodes int) *world {
@@ -114,6 +116,12 @@ type dlm struct {
 	withdrawn bool
 	// releaseRecover are the members for which that file was written since the last start.
 	releaseRecover []int
+	// gone are the members whose entry was removed since the last start.
+	gone []int
+	// unread is the start that the kernel's thread has not read yet, or nil.
+	unread *startArgs
+	// recovery is the number of the start that the thread works on, 0 while it is idle.
+	recovery int
 }
 
 // joined is a member as another kernel has added it.
@@ -136,6 +144,9 @@ func (w *world) boot(number int) *machine {
 		seqs: map[int]int{}, peers: map[int]int{}, fresh: map[string]bool{}, spaces: map[string]*dlm{}, arrive: make(chan struct{}, 1),
 	}
 	m.files[cluster+"/log_info"] = "1"
+	if old := w.machines[number]; old != nil {
+		m.minor = old.minor
+	}
 	w.machines[number] = m
 	return m
 }
@@ -391,6 +402,10 @@ func (m *machine) Rmdir(p string) error {
 	if path.Dir(p) == comms {
 		n, _ := strconv.Atoi(path.Base(p))
 		delete(m.peers, n)
+	}
+	if d := m.spaces[path.Base(path.Dir(path.Dir(p)))]; d != nil {
+		n, _ := strconv.Atoi(path.Base(p))
+		d.gone = append(d.gone, n)
 	}
 	return nil
 }

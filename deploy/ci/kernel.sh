@@ -10,8 +10,9 @@
 # package lists (apt-get update); no KVM. Nothing is installed.
 #
 # KERNEL=6.1 (the default) boots User-Mode Linux. KERNEL=6.12 boots Debian's kernel under QEMU, which is slower and also needs the
-# packages qemu-system-x86 and xz-utils. MEMORY=MB is the memory of each node.
-# DEBS=DIRECTORY keeps the packages, also unpacked. EXPIRY=SECONDS (10, with 6.12 30) is how long a node may be silent: a busy machine
+# packages qemu-system-x86 and xz-utils. So do KERNEL=newest, the newest kernel in the backports of Debian 13, and a series from there,
+# such as KERNEL=6.18. Under QEMU, KERNEL2 gives node 2 another of these kernels. MEMORY=MB is the memory of each node.
+# DEBS=DIRECTORY keeps the packages, also unpacked. EXPIRY=SECONDS (10, under QEMU 30) is how long a node may be silent: a busy machine
 # needs more, since a killed daemon has to be back until then. MASTER=servers lets the lock servers manage the locks of the DLM.
 # PAUSE=SECONDS (0.3) lies between the items of each writer. With all four users that keeps two CPUs busy.
 # GULM_BIN=DIRECTORY has lock_gulmd, gulm_noded and gulm_tool to use instead of this tree's. Several runs can share a machine and DEBS.
@@ -37,10 +38,13 @@ done
 # shellcheck source=deploy/ci/steps.sh
 . deploy/ci/steps.sh
 : "${KERNEL:=6.1}" "${MASTER:=nodes}" "${PAUSE:=0.3}"
+for word in "$KERNEL" ${KERNEL2:+"$KERNEL2"}; do
+	[[ $word =~ ^(newest|[0-9]+\.[0-9]+)$ ]] || die "kernel $word: want 6.1, 6.12, newest, or a series such as 6.18"
+	[[ $word != 6.1 || -z ${KERNEL2-} ]] || die "KERNEL2 needs QEMU, so neither kernel can be 6.1"
+done
 case $KERNEL in
-6.1) : "${EXPIRY:=10}" ;;
-6.12) : "${EXPIRY:=30}" ;;
-*) die "KERNEL=$KERNEL: want 6.1 or 6.12" ;;
+6.1) emulator=uml EXPIRY=${EXPIRY:-10} ;;
+*) emulator=qemu EXPIRY=${EXPIRY:-30} ;;
 esac
 [[ ${MEMORY-} =~ ^([1-9][0-9]{2,})?$ ]] || die "MEMORY=$MEMORY: want a number of MB, at least 100"
 [[ $EXPIRY =~ ^([4-9]|[1-9][0-9]+)$ ]] || die "EXPIRY=$EXPIRY: want a number of seconds, at least 4"
@@ -61,7 +65,7 @@ esac
 check_host
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-kernel.XXXXXX")
 DEBS=$(realpath -m "${DEBS:-$dir/debs}")
-for part in deploy/ci/kernel/{steps,machine,"machine-$KERNEL",cluster,stories*}.sh; do
+for part in deploy/ci/debian.sh deploy/ci/kernel/{steps,machine,"machine-$emulator",cluster,stories*}.sh; do
 	# shellcheck source=/dev/null
 	. "$part"
 done

@@ -82,9 +82,9 @@ func TestReleaseCheck_HasTheStories(t *testing.T) {
 
 func TestBoot_TakesTheHostsMirror(t *testing.T) {
 	r := newRepository(t)
-	r.borrow("deploy/ci/steps.sh", "deploy/ci/boot/machines.sh")
+	r.borrow("deploy/ci/steps.sh", "deploy/ci/debian.sh")
 	r.write("mirrors", "# a comment\nhttp://listed.example/debian\tpriority:1\n")
-	const command = `. deploy/ci/steps.sh; . deploy/ci/boot/machines.sh; apt-get() { echo "$0"; }; host_mirror`
+	const command = `. deploy/ci/steps.sh; . deploy/ci/debian.sh; apt-get() { echo "$0"; }; host_mirror`
 	for configured, want := range map[string]string{
 		"http://a.example/debian/\nhttp://b.example/debian/": "http://a.example/debian",
 		"mirror+file:" + r.dir + "/mirrors/":                 "http://listed.example/debian",

@@ -88,7 +88,7 @@ on_desk() {
 	return $status
 }
 
-# guide_machines boots machines that have nothing of ours.
+# guide_machines [PREPARE] boots machines that have nothing of ours.
 guide_machines() {
 	mkdir -p "$dir"/{disk,uml,share/{fs1,fs2,fs3,witness,power}}
 	chmod 777 "$dir/share/power"
@@ -99,13 +99,14 @@ guide_machines() {
 	fi
 	commands >"$dir/share/commands"
 	debian >>"$dir/setup.log" 2>&1
-	image for_guide >>"$dir/setup.log" 2>&1
+	image "${1:-for_guide}" >>"$dir/setup.log" 2>&1
 	truncate -s 1G "$dir"/disk/{shared,plain,sbd}
 	network
 	power_switch &
 	switch=$!
 	power_on "${machines[@]}"
 	each on 'systemctl start ssh'
+	step "$(on "${machines[0]}" 'echo "Debian $(</etc/debian_version), Linux $(uname -r), $(systemctl --version | head -n 1)"')"
 }
 
 # for_guide ROOT adds the shared disk's name and the PDU's agent, and copies the result for the workstation.

@@ -4,6 +4,10 @@
 # have written to their disks survives the loss of power.
 # shellcheck shell=bash
 
+# shellcheck source=deploy/ci/debian.sh
+. deploy/ci/debian.sh
+
+: "${SUITE:=bookworm}"
 # machines are the nodes, and dedicated those of the lock servers that are no nodes.
 machines=(fs1 fs2 fs3) servers=(fs1 fs2 fs3) dedicated=()
 [[ ${LAYOUT-} != dedicated ]] || servers=(lk1 lk2 lk3) dedicated=(lk1 lk2 lk3)
@@ -26,18 +30,6 @@ clean() {
 
 # --- the disk with which all machines begin ---
 
-# host_mirror prints the URL from which this machine gets Debian 12.
-host_mirror() {
-	local url
-	# shellcheck disable=SC2016 # a field of apt
-	url=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' 'Codename: bookworm' 'Component: main' | sed -n 1p)
-	url=${url%/}
-	# Debian's cloud images name a file with a list of mirrors, which debootstrap cannot read.
-	[[ $url != mirror+file:* ]] || url=$(awk '/^[a-z]/ { print $1; exit }' "${url#mirror+file:}")
-	[[ -n $url ]] || die "apt has no source for Debian 12 (bookworm main): add one to /etc/apt/sources.list, and run apt-get update"
-	echo "$url"
-}
-
 # debian makes the root folder of a Debian, unless it is there.
 debian() {
 	local mirror proxy=''
@@ -49,7 +41,7 @@ debian() {
 	(cd "$dir" && apt-get -q -o APT::Sandbox::User=root download debootstrap)
 	dpkg -x "$dir"/debootstrap_*.deb "$dir/tool"
 	DEBOOTSTRAP_DIR=$dir/tool/usr/share/debootstrap sh "$dir/tool/usr/sbin/debootstrap" --variant=minbase \
-		--include=systemd-sysv,udev,dbus,kmod,iproute2,procps,gfs2-utils,lvm2-lockd bookworm "$DEBIAN.new" "$mirror"
+		--include=systemd-sysv,udev,dbus,kmod,iproute2,procps,gfs2-utils,lvm2-lockd "$SUITE" "$DEBIAN.new" "$mirror"
 	apt-config dump Acquire::http Acquire::https >"$DEBIAN.new/etc/apt/apt.conf.d/90host" # such as a proxy
 	printf '#!/bin/sh\nexit 101\n' >"$DEBIAN.new/usr/sbin/policy-rc.d" # starts nothing
 	chmod +x "$DEBIAN.new/usr/sbin/policy-rc.d"
@@ -59,13 +51,27 @@ debian() {
 	mv "$DEBIAN.new" "$DEBIAN"
 }
 
+# unpack_uml gets the kernel of the machines' Debian.
+unpack_uml() {
+	local kernel=$dir/uml/usr/bin/linux.uml libraries=/usr/lib/x86_64-linux-gnu
+	(cd "$dir" && in_suite "$SUITE" apt-get -q download user-mode-linux)
+	dpkg -x "$dir"/user-mode-linux_*.deb "$dir/uml"
+	prepare_uml "$dir/uml"
+	[[ $SUITE != bookworm ]] || return 0
+	# It needs a newer C library than this machine has.
+	mv "$kernel" "$kernel.real"
+	install /dev/stdin "$kernel" <<-WRAPPER
+		#!/bin/sh
+		exec unshare --mount --propagation slave sh -c 'mount --bind "$DEBIAN$libraries" $libraries && exec "\$@"' - "$kernel.real" "\$@"
+	WRAPPER
+}
+
 # image PREPARE copies the root folder, adds kernel modules, lets the function PREPARE add to it, and makes a disk of it.
 image() {
 	local root=$dir/root modules m
+	grep -qx "VERSION_CODENAME=$SUITE" "$DEBIAN/usr/lib/os-release" || die "$DEBIAN is not Debian $SUITE"
 	cp -a "$DEBIAN" "$root"
-	(cd "$dir" && apt-get -q -o APT::Sandbox::User=root download user-mode-linux)
-	dpkg -x "$dir"/user-mode-linux_*.deb "$dir/uml"
-	prepare_uml "$dir/uml"
+	unpack_uml
 	modules=$(echo "$dir"/uml/usr/lib/uml/modules/*)
 	mkdir -p "$root"/usr/lib/modules "$root"/{data,share} "$root/etc/gulm"
 	cp -a "$modules" "$root/usr/lib/modules/"
@@ -194,7 +200,7 @@ power_on() {
 		for d in "${disks[@]}"; do [[ " ${absent[$m]-} " == *" $d "* ]] || attached+=("$(disk_option "$d")"); done
 		rm -f "$dir/share/$m"/*
 		[[ -p $dir/$m.keyboard ]] || mkfifo "$dir/$m.keyboard"
-		run_uml "$dir/uml" "$n" mem=512M root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
+		run_uml "$dir/uml" "$n" "mem=${memory:-512}M" root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
 			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:$(printf %02x "$n")" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
 			"ubd0=$dir/disk/$m,$dir/root.img" "${attached[@]}" </dev/null >>"$dir/$m.log" 2>&1 \
 			3<>"$dir/$m.keyboard" 4>"$dir/$m.screen" &
@@ -291,7 +297,7 @@ everywhere() {
 
 gulm() { (cd "$dir/conf" && COLUMNS=100000 within "$dir/bin/gulm_tool" "$@"); }
 
-# cluster_up makes the cluster as deploy/docs/quickstart.md does.
+# cluster_up [PREPARE] makes the cluster as deploy/docs/quickstart.md does.
 cluster_up() {
 	mkdir -p "$dir"/{bin,disk,uml,share/{fs{1,2,3},lk{1,2,3},power}}
 	chmod 777 "$dir/share/power"
@@ -303,7 +309,7 @@ cluster_up() {
 	commands >"$dir/share/commands"
 	describe "$dir/conf" >"$dir/setup.log" 2>&1
 	debian >>"$dir/setup.log" 2>&1
-	image without_packages >>"$dir/setup.log" 2>&1
+	image "${1:-without_packages}" >>"$dir/setup.log" 2>&1
 	truncate -s 1G "${disks[@]/#/$dir/disk/}"
 
 	step "boot"

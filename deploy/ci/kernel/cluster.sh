@@ -7,13 +7,15 @@ nodes=(1 2 3)
 disk_size=512M
 node_settings='' # assignments for users.sh
 # These stories need no third node.
-for_two='replay|snapshots|blip|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld|values|control|message|resets|timer'
+for_two='replay|snapshots|blip|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|files|relearn|contend|controld|values|control|message|resets|timer|libdlm|newleg'
 [[ ! " ${stories[*]}" =~ ^(\ ($for_two))+$ ]] || nodes=(1 2)
 
 cluster_up() {
 	mkdir -p "$dir"/{bin,conf,data,disk,written,tls,control} "${nodes[@]/#/$dir/node}" "$DEBS"
 	step "packages, programs, certificates"
-	download
+	download "${debs[*]}"
+	install_cached unpack "${debs[@]}"
+	install_kernel
 	packages >"$dir/setup.log" 2>&1
 	cp deploy/ci/kernel/{users.sh,churn.pl,mingle.pl,reset.pl} "$dir/"
 	echo "PAUSE=$PAUSE $node_settings" >>"$dir/users.sh"
@@ -25,6 +27,7 @@ cluster_up() {
 	server "${servers[@]}"
 	blank_disks
 	boot "${nodes[@]}"
+	step "kernels: $(each "${nodes[*]}" 'uname -r' | sort -u | xargs)"
 	gulm fence rehearse >"$dir/rehearse.log"
 }
 
@@ -187,7 +190,7 @@ daemon() {
 	[[ ! -e $dir/noded$1.log ]] || mv "$dir/noded$1.log" "$dir/noded$1.$SECONDS.log"
 	on "$1" "(while :; do [[ -e /run/hold ]] || nice -n -10 /share/bin/gulm_noded --servers 10.9.0.101,10.9.0.102,10.9.0.103 --group '' --tls-cert /share/tls/node$1.pem \
 		--tls-key /share/tls/node$1.key --tls-ca /share/tls/ca.pem || true; sleep 0.1; done) >>/share/noded$1.log 2>&1 &"
-	soon 60 started "$1" 1
+	soon $((60 + 2 * EXPIRY)) started "$1" 1
 }
 
 # started N TIMES: the node daemon was started so often in this boot, and controls the DLM.

@@ -2,11 +2,10 @@
 # them. What they write there stays in their memory. With each kernel a node has the disks /dev/ubda to /dev/ubde, the interfaces
 # eth0 and eth1, and the directory of the run at /share.
 #
-# What depends on the kernel is in machine-$KERNEL.sh:
+# What depends on the kernel is in machine-uml.sh and machine-qemu.sh:
 #
 #   default_memory            of a node, in MB
-#   kernel_package            prints the name of the package
-#   unpack_kernel DIRECTORY   unpacks it, with the modules in usr/lib/modules
+#   install_kernel            downloads it and adds it to the nodes' files, with the modules in usr/lib/modules
 #   prepare_boot              writes what mounts the root and executes /share/init
 #   run_machine N MEGABYTES   runs a node, in processes that find_machine finds: signals freeze it and power it off
 #   log_blocked_tasks N       makes its kernel log the stacks of blocked tasks
@@ -16,14 +15,14 @@ debs=(kmod procps libproc2-0 dmsetup libdevmapper1.02.1 gfs2-utils ocfs2-tools m
 	libdlm3 libaio1 libsanlock-client1 libdevmapper-event1.02.1 liblvm2cmd2.03 ctdb sqlite3 libsqlite3-0 libreadline8
 	stress-ng lib{apparmor1,bsd0,drm2,egl1,expat1,gbm1,gles2,glvnd0,ipsec-mb1,jpeg62-turbo,judydebian1,md0,sctp1,wayland-server0,xxhash0})
 
-# download fetches the packages that $DEBS lacks. Several runs may share $DEBS, so everything gets there by a rename.
+# download "PACKAGE..." [WRAPPER...] fetches the packages that $DEBS lacks. The wrapper runs apt-get.
+# Several runs may share $DEBS, so everything gets there by a rename.
 download() {
 	local p new missing=()
-	p=$(kernel_package)
-	for p in "$p" "${debs[@]}"; do compgen -G "$DEBS/${p}_*.deb" >/dev/null || missing+=("$p"); done
+	for p in $1; do compgen -G "$DEBS/${p}_*.deb" >/dev/null || missing+=("$p"); done
 	((${#missing[@]})) || return 0
 	new=$(mktemp -d "$DEBS/.$net.XXXXXX")
-	(cd "$new" && apt-get -qq -o APT::Sandbox::User=root -o Acquire::Retries=3 download "${missing[@]}") ||
+	(cd "$new" && "${@:2}" apt-get -qq -o APT::Sandbox::User=root -o Acquire::Retries=3 download "${missing[@]}") ||
 		die "cannot download the packages of the nodes: check the network, and run apt-get update"
 	mv "$new"/*.deb "$DEBS/"
 }
@@ -39,8 +38,6 @@ unpack() { # DIRECTORY PACKAGE...
 	done
 }
 
-unpack_tools() { unpack "$1" "${debs[@]}"; }
-
 index_modules() { (exec -a depmod "$dir/pkg/usr/bin/kmod" -b "$1/usr" "$(basename "$1"/usr/lib/modules/*)"); } # DIRECTORY
 
 # install_cached FUNCTION PACKAGE... adds to the nodes' files what the function unpacks. $DEBS keeps that until a package or the
@@ -53,7 +50,7 @@ install_cached() {
 	} | sha256sum | head -c 16)
 	if [[ ! -d $cache ]]; then
 		new=$(mktemp -d "$DEBS/.$net.XXXXXX")
-		"$1" "$new"
+		"$1" "$new" "${@:2}"
 		chmod 755 "$new"
 		mv -T "$new" "$cache" || [[ -d $cache ]] # another run was faster
 	fi
@@ -62,8 +59,6 @@ install_cached() {
 
 packages() {
 	local pkg=$dir/pkg
-	install_cached unpack_tools "${debs[@]}"
-	install_cached unpack_kernel "$(kernel_package)"
 	mkdir -p "$pkg"/etc/{lvm,mdadm}
 	install -D -t "$pkg/usr/libexec/gulm" deploy/systemd/cluster-md-start
 	install -D -m 644 -t "$pkg/usr/lib/systemd/system" deploy/systemd/cluster-md@.service

@@ -5,7 +5,7 @@
 unpack_controld() {
 	local n debs=(corosync dlm-controld lib{cfg7,cmap4,corosync-common4,cpg4,dlmcontrol3,knet1,nl-3-200,nl-route-3-200,nozzle1,qb100,quorum5}
 		lib{statgrab10,votequorum8})
-	download
+	download "${debs[*]}"
 	unpack "$dir/controld" "${debs[@]}"
 	cat >"$dir/controld/corosync.conf" <<-CONF
 		totem {

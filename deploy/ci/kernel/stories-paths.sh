@@ -174,7 +174,7 @@ purge() { # story: a node purges the orphans of another one, among them a lock w
 udev() { # story: udev has the rules of dlm_controld, and is late for a lockspace that is removed and created again
 	local p debs=(udev dlm-controld libkmod2)
 	rm -rf "$dir/download"
-	download
+	download "${debs[*]}"
 	for p in "${debs[@]}"; do dpkg -x "$DEBS/$p"_*.deb "$dir/udev"; done
 	mkdir -p "$dir/udev/rules"
 	cp deploy/udev/70-gulm-dlm.rules "$(find "$dir/udev" -name 51-dlm.rules -not -path '*/rules/*')" "$dir/udev/rules/"

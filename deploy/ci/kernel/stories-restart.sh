@@ -2,7 +2,6 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016 # kernel.sh and its other parts set and use them; the nodes expand commands
 
 debs+=(nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libgmp10 libedit2)
-modules+=(net/netfilter/{nf_tables,nfnetlink}.ko.xz)
 
 # test_devices TESTS [FLAG] runs tests of the package dlmmaster against the DLM of nodes 1 and 2.
 test_devices() {

@@ -1,4 +1,4 @@
-# Nodes with Debian's Linux 6.12, under QEMU without KVM. machine.sh describes these functions.
+# Nodes with Debian's Linux 6.12 or later, under QEMU without KVM. machine.sh describes these functions.
 # shellcheck shell=bash disable=SC2034,SC2153,SC2154 # kernel.sh and its other parts set and read them
 
 default_memory=512
@@ -8,20 +8,39 @@ debs+=(busybox-static)
 modules=(arch/x86/crypto crypto lib fs/{9p,configfs,dlm,ext4,gfs2,jbd2,mbcache.ko.xz,netfs,ocfs2,overlayfs,quota}
 	net/{9p,core,ipv4,ipv6,netfilter,sched,sctp} drivers/{block,md,net/{net_failover,virtio_net}.ko.xz,watchdog/softdog.ko.xz})
 # Those that the initramfs loads.
-boot_modules=(virtio_blk virtio_net 9pnet_virtio 9p overlay crc32c_generic dm-mod md-mod)
+boot_modules=(virtio_blk virtio_net 9pnet_virtio 9p overlay crypto-crc32c dm-mod md-mod)
 
-# The one in $DEBS, so that all runs test the same kernel, or else the newest.
-kernel_package() {
-	local pattern='^linux-image-6\.12\.[0-9]+\+[a-z0-9]+-amd64$'
-	find "$DEBS" -maxdepth 1 -name '*.deb' -printf '%f\n' | sed 's/_.*//' | grep -E "$pattern" | sort -V | tail -n 1 | grep . ||
-		apt-cache pkgnames linux-image-6.12. | grep -E "$pattern" | sort -V | tail -n 1 | grep . ||
-		die "no package linux-image-6.12.*-amd64: enable bookworm-security, and run apt-get update"
+# release_of is what uname -r prints, by the value of KERNEL or KERNEL2.
+declare -A release_of=()
+
+# apt_for KERNEL PROGRAM ARGUMENT... runs apt-get or apt-cache where that kernel is: in Debian 12, or in the backports of Debian 13.
+apt_for() { if [[ $1 == 6.12 ]]; then "${@:2}"; else in_suite trixie-backports "${@:2}"; fi; }
+
+# newest_release KERNEL reads the names of packages.
+newest_release() {
+	local series=${1/./\\.}
+	[[ $1 != newest ]] || series='[0-9]+\.[0-9]+'
+	sed -En "s/^linux-image-($series\.[0-9]+\+[a-z0-9]+-amd64)\$/\1/p" | sort -V | tail -n 1 | grep .
 }
 
-unpack_kernel() { # DIRECTORY
+install_kernel() {
+	local kernel names parts
+	for kernel in "$KERNEL" ${KERNEL2:+"$KERNEL2"}; do
+		names=$(apt_for "$kernel" apt-cache pkgnames linux-)
+		release_of[$kernel]=$(newest_release "$kernel" <<<"$names") ||
+			die "Debian has no kernel $kernel; for 6.12, enable bookworm-security and run apt-get update"
+		# Since 6.19 linux-image only depends on the other three.
+		mapfile -t parts < <(grep -Fx -e"linux-"{image,base,binary,modules}"-${release_of[$kernel]}" <<<"$names" | sort)
+		download "${parts[*]}" apt_for "$kernel"
+		install_cached unpack_kernel "${parts[@]}"
+	done
+}
+
+unpack_kernel() { # DIRECTORY PACKAGE...
 	local release
-	unpack "$1" "$(kernel_package)"
+	unpack "$@"
 	release=$(echo "$1"/usr/lib/modules/*)
+	[[ -e $release/vmlinuz ]] || mv "$1"/boot/vmlinuz-* "$release/vmlinuz"
 	mv "$release/kernel" "$1/all"
 	mkdir "$release/kernel"
 	(cd "$1/all" && cp -a --parents "${modules[@]}" "$release/kernel/")
@@ -31,11 +50,16 @@ unpack_kernel() { # DIRECTORY
 }
 
 prepare_boot() {
-	local root=$dir/initramfs release module
-	release=$(basename "$dir"/pkg/usr/lib/modules/*)
-	mkdir -p "$root"/{bin,modules,host,pkg,rw,new}
+	local release
+	for release in "$dir"/pkg/usr/lib/modules/*; do initramfs "${release##*/}"; done
 	# Only for the initramfs: some scripts prefer it to the real tools when they find it.
-	mv "$dir/pkg/usr/bin/busybox" "$root/bin/"
+	rm "$dir/pkg/usr/bin/busybox"
+}
+
+initramfs() { # RELEASE
+	local root=$dir/initramfs-$1 release=$1 module
+	mkdir -p "$root"/{bin,modules,host,pkg,rw,new}
+	cp "$dir/pkg/usr/bin/busybox" "$root/bin/"
 	(exec -a modprobe "$dir/pkg/usr/bin/kmod" -d "$dir/pkg/usr" -S "$release" -a --show-depends "${boot_modules[@]}") |
 		awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r module; do
 		cp "$module" "$root/modules/"
@@ -61,11 +85,12 @@ prepare_boot() {
 		exec switch_root /new /share/init
 	INIT
 	chmod +x "$root/init"
-	(cd "$root" && find . | bin/busybox cpio -o -H newc) >"$dir/initrd"
+	(cd "$root" && find . | bin/busybox cpio -o -H newc) >"$dir/initrd-$release"
 }
 
 run_machine() { # N MEGABYTES
-	local devices=() i khz
+	local devices=() i khz release=${release_of[$KERNEL]}
+	(($1 != 2)) || release=${release_of[${KERNEL2:-$KERNEL}]}
 	# A node reads the host's time stamp counter. On a busy host it would misjudge its frequency, and its clock would race.
 	khz=$(awk '/^bogomips/ { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
 	for i in a b c d e; do devices+=(-drive "file=$dir/disk/$i,format=raw,if=virtio,cache=unsafe,discard=unmap,file.locking=off"); done
@@ -79,7 +104,8 @@ run_machine() { # N MEGABYTES
 	# discarding the translations stops the whole node for seconds, and it may be fenced.
 	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
 		-chardev "file,id=console,path=$dir/kernel$1.log,append=on" -serial chardev:console -monitor "unix:$dir/control/node$1,server,nowait" \
-		-kernel "$dir"/pkg/boot/vmlinuz-* -initrd "$dir/initrd" -append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \
+		-kernel "$dir/pkg/usr/lib/modules/$release/vmlinuz" -initrd "$dir/initrd-$release" \
+		-append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \
 			norandmaps mitigations=off tsc=reliable tsc_early_khz=$khz no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
 }
 

@@ -3,10 +3,13 @@
 
 default_memory=320
 
-kernel_package() { echo user-mode-linux; }
+install_kernel() {
+	download user-mode-linux
+	install_cached unpack_kernel user-mode-linux
+}
 
-unpack_kernel() { # DIRECTORY
-	unpack "$1" "$(kernel_package)"
+unpack_kernel() { # DIRECTORY PACKAGE
+	unpack "$@"
 	mkdir -p "$1/usr/lib/modules"
 	mv "$1"/usr/lib/uml/modules/* "$1/usr/lib/modules/"
 	index_modules "$1"

@@ -14,7 +14,7 @@ type Condemned struct {
 	Keepers []Process
 }
 
-// Condemn returns the running jobs of a session that match, unless they have been killed. It sends no signal. Until Pardon it returns
+// Condemn returns the running jobs of a session that match, unless they have been killed. It sends no signal. It returns
 // each job only once, also to the next process with this directory.
 func (r *Registry) Condemn(login string, match func(id string, deadline time.Duration) bool) (jobs []Condemned) {
 	for _, e := range r.of(login) {
@@ -32,13 +32,6 @@ func (r *Registry) Condemn(login string, match func(id string, deadline time.Dur
 		})
 	}
 	return jobs
-}
-
-// Pardon undoes Condemn for the jobs of a session.
-func (r *Registry) Pardon(login string) {
-	for _, e := range r.of(login) {
-		r.with(e, func() { e.Condemned = false })
-	}
 }
 
 // rootFirst returns the keepers.

@@ -49,7 +49,7 @@ type record struct {
 	Deadline time.Duration `json:"deadline,omitempty"`
 	// Killed: the children that it still forks are killed too.
 	Killed bool `json:"killed,omitempty"`
-	// Condemned: Condemn has returned it since the last Pardon.
+	// Condemned: Condemn has returned it.
 	Condemned bool `json:"condemned,omitempty"`
 }
 

@@ -22,7 +22,7 @@ func (c *command) announceAlone() {
 		j.describe(job)
 	}
 	c.unreported.Store(job)
-	j.session.Log.Error("job is killed, its lock is in doubt", "lockspace", j.Lockspace, "lock", j.Lock)
+	j.session.Log.Error("job is killed, its lock is in doubt", "lockspace", j.Lockspace, "resource", j.Lock)
 
 	stderr, _ := c.cmd.Stderr.(*os.File) // another writer need not be safe for concurrent use
 	raw, err := stderr.SyscallConn()

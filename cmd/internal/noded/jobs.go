@@ -136,7 +136,7 @@ func (s localService) reportLate(ctx context.Context, id string, owner jobtree.P
 		return
 	}
 	lockspace, lock := text.Clip(string(job.GetLockspace()), maxKillText), text.Clip(string(job.GetLock()), maxKillText)
-	p.report(killedJob{Key: killKey(id, 0), Lockspace: lockspace, Lock: lock, Process: process, Reason: lockInDoubt})
+	p.report(killedJob{Key: id, Lockspace: lockspace, Lock: lock, Process: process, Reason: lockInDoubt})
 }
 
 // announceDoubt is for a job that its owner is about to end because its lock is in doubt.

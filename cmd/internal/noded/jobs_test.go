@@ -387,7 +387,7 @@ func TestJob_KilledWhenTheSessionIsOver(t *testing.T) {
 				f.startNode("n1") // which cannot log in
 			}
 			f.eventually("the job to be killed", func() bool { return !procstat.Running(x.writer) && !x.launcher.Running() })
-			f.WaitLog(f.procs["n1"].Command, "job is killed, its session is over")
+			f.WaitLog(f.procs["n1"].Command, `"job is killed" reason="its session is over"`)
 		})
 	}
 }

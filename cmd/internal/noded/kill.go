@@ -58,8 +58,6 @@ type ending struct {
 	At     time.Duration     `json:"at,omitempty"`
 	// Program: an order has covered the program.
 	Program bool `json:"program,omitempty"`
-	// Pardons counts the earlier endings, which the session has survived.
-	Pardons int `json:"pardons,omitempty"`
 }
 
 func (p *programs) endingOf(r *record) ending {
@@ -128,14 +126,6 @@ func (p *programs) condemn(r *record, order killOrder) []jobtree.Condemned {
 	return victims
 }
 
-// pardon is for a session whose lease was renewed between SIGTERM and SIGKILL. What has survived is announced again next time.
-func (p *programs) pardon(r *record) {
-	r.killing.Lock()
-	defer r.killing.Unlock()
-	p.jobs.Pardon(r.LoginID)
-	_ = p.update(r, func() { r.Ending = ending{Pardons: r.Ending.Pardons + 1} }) // else the next process repeats this
-}
-
 // announce does all that a kill entails besides the signal, and must precede that: the exit of a job closes its standard error and
 // begins its hold. It returns the lines that are being written.
 func (p *programs) announce(r *record, reason gulmv1.KillReason, victims []jobtree.Condemned) (lines []<-chan struct{}) {
@@ -146,7 +136,7 @@ func (p *programs) announce(r *record, reason gulmv1.KillReason, victims []jobtr
 		}
 		terms := p.termsOfJob(r, job)
 		lockspace, lock := string(terms.Lockspace), string(terms.Lock)
-		p.report(killedJob{Key: killKey(job.ID, p.endingOf(r).Pardons), Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason})
+		p.report(killedJob{Key: job.ID, Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason})
 
 		what := escape.Line(r.String())
 		if lock != "" {
@@ -163,12 +153,9 @@ func (p *programs) announce(r *record, reason gulmv1.KillReason, victims []jobtr
 	return lines
 }
 
-// killKey returns a killedJob.Key. A job that has survived one SIGTERM is reported again with the next.
-func killKey(job string, pardons int) string { return fmt.Sprint(job, "/", pardons) }
-
 // report tells the log and the servers.
 func (p *programs) report(j killedJob) {
-	p.log.Error("job is killed, "+killReasons[j.Reason].text, "lockspace", j.Lockspace, "lock", j.Lock, "process", j.Process)
+	p.log.Error("job is killed", "reason", killReasons[j.Reason].text, "lockspace", j.Lockspace, "resource", j.Lock, "process", j.Process)
 	p.killed.report(j)
 }
 

@@ -85,7 +85,7 @@ func TestLease_EndsOnlyRunningJobsAndTheirHolds(t *testing.T) {
 	f.Kill("lk1")
 	job.wantTold(t, "lease")
 	time.Sleep(2 * time.Second) // past SIGKILL
-	if log := f.procs["n1"].Log.String(); strings.Count(log, "is killed") != 1 || !strings.Contains(log, "lock=job") {
+	if log := f.procs["n1"].Log.String(); strings.Count(log, "is killed") != 1 || !strings.Contains(log, "resource=job") {
 		t.Errorf("want one kill with the lock's name:\n%s", log)
 	}
 	f.procs["n1"].End(syscall.SIGKILL)
@@ -113,8 +113,8 @@ func TestCommand_IsToldOnlyIfItsLockIsInDoubt(t *testing.T) {
 	}
 	f.procs["n2"].Signal(syscall.SIGCONT)
 	for _, node := range f.Nodes {
-		f.WaitLog(f.procs[node].Command, "lock="+node+"default")
-		f.WaitLog(f.procs[node].Command, "lock="+node+"graceful")
+		f.WaitLog(f.procs[node].Command, "resource="+node+"default")
+		f.WaitLog(f.procs[node].Command, "resource="+node+"graceful")
 	}
 	if got := cancelled.Log.String(); got != "started\n" {
 		t.Errorf("a cancelled command gets %q", got)
@@ -166,17 +166,16 @@ func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
 	})
 }
 
-func TestLease_WarnsOncePerOutage(t *testing.T) {
+func TestLease_KillFollowsTheWarningDespiteARenewal(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		d.programs.cancel()
-		for renewed, want := range map[bool]syscall.Signal{false: spared, true: syscall.SIGTERM} {
+		for ago, want := range map[time.Duration]syscall.Signal{-time.Hour: spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(time.Minute)
 			r := d.programs.find(a.loginID)
 			d.programs.condemn(r, killOrder{reason: leaseExpiring}) // as if it had ignored SIGTERM
-			if renewed {
-				d.programs.guard(r, 0, false)
-			}
-			d.programs.guard(r, d.programs.leaseOf(r).Term, false)
+			d.programs.guard(r, d.programs.leaseOf(r).Term, false)  // which is not repeated
+			d.must(d.programs.update(r, func() { r.Ending.At -= ago }))
+			d.programs.guard(r, 0, false)
 			d.wantFate("the job", a.sleeper, want)
 		}
 	})

@@ -115,14 +115,19 @@ func (p *programs) guard(r *record, silence time.Duration, over bool) {
 func (p *programs) enforceLeases(r *record, silence time.Duration, reason gulmv1.KillReason) {
 	switch lease := p.leaseOf(r); {
 	case lease.Kill == 0:
-	case silence >= lease.Kill:
+	case silence >= lease.Kill, p.isPastGrace(r, lease):
 		p.kill(r, killOrder{reason: reason, signal: unix.SIGKILL, program: true})
 		return
 	case silence >= lease.Term:
 		p.kill(r, killOrder{reason: reason, signal: unix.SIGTERM, program: true})
-	case p.endingOf(r).Reason == leaseExpiring:
-		p.pardon(r)
 	}
 	p.announceJobs(r, reason, func(_ string, deadline time.Duration) bool { return deadline != 0 && silence >= deadline })
 	p.jobs.KillOverdue(r.LoginID, silence)
+}
+
+// isPastGrace reports whether SIGKILL is due after the SIGTERM of a lease. It follows even if the lease is renewed meanwhile: the
+// kill has been reported, and the rest of a job would keep other hosts from repeating it.
+func (p *programs) isPastGrace(r *record, lease leaseDeadlines) bool {
+	e := p.endingOf(r)
+	return e.Reason == leaseExpiring && boot.Elapsed()-e.At >= lease.Kill-lease.Term
 }

@@ -144,7 +144,7 @@ func TestRun_leaseEndsTheCommand(t *testing.T) {
 	for range a.lines { // until no process has the pipe open
 		continue
 	}
-	if log := f.procs["n1"].Log.String(); !strings.Contains(log, "job is killed, its lease is expiring") {
+	if log := f.procs["n1"].Log.String(); !strings.Contains(log, `"job is killed" reason="its lease is expiring`) {
 		t.Error("the daemon does not say why")
 	}
 }

@@ -230,7 +230,7 @@ func TestDev_WithoutCommand(t *testing.T) {
 func TestDev_FenceKillsJobsAndNodeBoots(t *testing.T) {
 	h := newDevHost(t, "tmp")
 	// The daemon is stopped, so that only the fence can kill its job.
-	h.run(0, "All is well", "--nodes", "2", "--", "sh", "-ec", `
+	h.run(0, "The cluster works, but jobs were interrupted", "--nodes", "2", "--", "sh", "-ec", `
 GULM_SOCKET=$GULM_SOCKET_N2 gulm_tool run --lock a -- sh -c 'echo $$ >job; exec sleep 1000' &
 until [ -s job ]; do sleep 0.05; done
 kill -STOP "$(cat "${GULM_SOCKET_N2%/*}/pid")"

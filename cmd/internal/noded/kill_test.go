@@ -67,10 +67,10 @@ func TestRun_MaxTimeEndsTheJob(t *testing.T) {
 
 func TestRun_MaxTimeNeedsNoServerAndOutlastsTheDaemon(t *testing.T) {
 	f := newFarm(t, 1, "n1")
-	job := f.run("n1", "echo held; sleep 1000", "--max-time", "2s")
+	job := f.run("n1", "echo held; sleep 1000", "--max-time", "4s")
 	job.reads(t, "held")
-	f.Kill("lk1")
 	f.procs["n1"].End(syscall.SIGKILL)
+	f.Kill("lk1")
 	f.startNode("n1")
 	job.wantTold(t, "maximum run time")
 }

@@ -2,7 +2,9 @@ package noded
 
 import (
 	"cmp"
+	"fmt"
 	"math"
+	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -31,13 +33,15 @@ type execTerms struct {
 	Lease leaseDeadlines `json:"lease"`
 	// Stderr is the standard error with which it has started; see notice.Target.
 	Stderr string `json:"stderr,omitempty"`
+	// Launcher is the binary of the program before its exec.
+	Launcher string `json:"launcher,omitempty"`
 }
 
 // setTerms records the terms of a job that has been added. After an error the job must be dropped.
 func (p *programs) setTerms(r *record, job string, lease leaseDeadlines, req *gulmv1.AddJobRequest) error {
 	var exec execTerms
 	if req.GetExec() {
-		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob())}
+		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob()), Launcher: r.process().binary()}
 	}
 	return p.update(r, func() {
 		r.Terms.Lockspace, r.Terms.Lock = req.GetLockspace(), req.GetLock()
@@ -79,10 +83,31 @@ func (p *programs) termsOfJob(r *record, job jobtree.Condemned) jobTerms {
 // isOverdue reports whether the maximum run time is over at a time since boot.
 func (t jobTerms) isOverdue(now time.Duration) bool { return t.Until != 0 && now >= t.Until }
 
+// execPatience is how long the maximum run time waits for a command that has not started yet. During the exec of a process with
+// several threads, /proc shows no standard error to write to.
+const execPatience = 2 * time.Second
+
+func (t execTerms) isPending(program process) bool {
+	if t.Launcher == "" || !program.inJob().Alive() {
+		return false
+	}
+	binary := program.binary()
+	return binary == "" || binary == t.Launcher
+}
+
+// binary returns the path of what the process executes, "" if that is not known.
+func (p process) binary() string {
+	path, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", p.pid))
+	return path
+}
+
 // guardMaxTime ends the jobs of a session whose maximum run time is over. now is the time since boot.
 func (p *programs) guardMaxTime(r *record, now time.Duration) {
 	terms := p.termsOf(r)
 	if !terms.isOverdue(now) {
+		return
+	}
+	if now < terms.Until+execPatience && terms.Exec.isPending(r.process()) {
 		return
 	}
 	order := killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: terms.Exec.Job != ""}

@@ -35,6 +35,12 @@ const (
 	WaitLog WaitKind = "node_log_dropped"
 	// WaitSettings: the node daemon runs although its settings or certificates are faulty.
 	WaitSettings WaitKind = "node_settings"
+	// WaitStorage: reads from a device below the lockspace hang or fail.
+	WaitStorage WaitKind = "node_storage"
+	// WaitStorageUnknown: the node cannot test whether its shared storage answers.
+	WaitStorageUnknown WaitKind = "node_storage_unknown"
+	// WaitRunDirectory: the node daemon cannot write to its run directory, so applications cannot log in.
+	WaitRunDirectory WaitKind = "node_run_directory"
 	// waitSlow: heartbeats are acknowledged late. Only the library reports it.
 	waitSlow WaitKind = "node_slow"
 )

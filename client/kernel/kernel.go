@@ -120,3 +120,22 @@ func Mounts() []Mount {
 	}
 	return mounts
 }
+
+// Device is a block device that a kernel lockspace protects: that of a file system, an array, or an active logical volume.
+type Device struct {
+	// Lockspace is the name on the lock servers. It is empty for an OCFS2 that has not been identified yet.
+	Lockspace string
+	// Number is "major:minor".
+	Number string
+	// Mounted reports whether the device is in the caller's mount table.
+	Mounted bool
+}
+
+// Devices returns the devices of this machine's lockspaces, without reading from any. runDir is Config.RunDir.
+func Devices(runDir string) []Device {
+	var devices []Device
+	for _, d := range kerneldlm.Devices(kerneldlm.Linux{}, runDir) {
+		devices = append(devices, Device(d))
+	}
+	return devices
+}

@@ -11,7 +11,7 @@ groups:
       - record: cluster_kind_level:problems:max
         expr: >
           max by (cluster, kind, level) (
-            gulm_problems{kind!~"fence_(pending|failed|manual|needs_server|ineffective)|fencing_paused.*|journal_(replay|not_replayed)|certificate"} > 0
+            gulm_problems{kind!~"fence_(pending|failed|manual|needs_server|ineffective)|fencing_paused.*|journal_(replay|not_replayed)|certificate|node_storage|storage_outage"} > 0
             and on (cluster, instance) gulm_server_role{role="master"} == 1)
           unless on (cluster, kind) (
             gulm_problems{kind=~"server_(down|stopped|not_ready)"} and on (cluster) ALERTS{alertname="GulmNoSpareServer"})
@@ -82,6 +82,13 @@ groups:
         annotations:
           summary: "The power of {{ $labels.node }} was reported as cut, and it was still running"
           action: "two machines may have written: check the data, then the outlets in nodes.ccs"
+      # A failover to another path takes less than a minute.
+      - alert: GulmStorageFailing
+        expr: max by (cluster, node) (gulm_node_storage_failing_seconds) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: "Shared storage does not answer on {{ $labels.node }}"
+          action: "gulm_tool status names the device, and says if all nodes are affected"
       # Set this for each application. Waits behind failed nodes are left to GulmFencePending.
       # The standbys of a service wait by design, so the lockspace "services" is left out.
       - alert: GulmLockWaitsLong

@@ -286,3 +286,20 @@ tests:
           - exp_labels: {severity: warning, cluster: c, lockspace: jobs}
             exp_annotations: {summary: "A job in jobs has been running for 6h 13m 0s, and its later runs are skipped", action: "find it in the console or with gulm_tool locks; limit it with --max-time"}
       - {eval_time: 6h30m, alertname: GulmJobRunsLong}
+
+  - name: storage that fails for over a minute alerts once, with its node; a slow path failover does not
+    interval: 1m
+    input_series:
+      - {series: 'gulm_node_storage_failing_seconds{cluster="c",node="fs1",instance="lk1"}', values: '_ _ 30 stale'}
+      - {series: 'gulm_node_storage_failing_seconds{cluster="c",node="fs2",instance="lk1"}', values: '_ 20+60x4 stale'}
+      - {series: 'gulm_problems{cluster="c",kind="node_storage",level="stopped",instance="lk1"}', values: '0 1x4 0'}
+      - {series: 'gulm_server_role{cluster="c",role="master",instance="lk1"}', values: '1x10'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: GulmStorageFailing}
+      - eval_time: 2m
+        alertname: GulmStorageFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c, node: fs2}
+            exp_annotations: {summary: "Shared storage does not answer on fs2", action: "gulm_tool status names the device, and says if all nodes are affected"}
+      - {eval_time: 5m, alertname: GulmStopped}
+      - {eval_time: 7m, alertname: GulmStorageFailing}

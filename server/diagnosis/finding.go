@@ -115,7 +115,7 @@ func (c *Cluster) addWaits(derived []finding, now time.Time) []finding {
 	all, places := slices.Clone(derived), map[key]int{}
 	for _, w := range c.Waits() {
 		k, age := key{Kind(w.GetKind()).known(), w.GetNode(), w.GetLockspace(), w.GetServer()}, ageOf(w)
-		if rules[k.kind].level == Well {
+		if rules[k.kind].level == Well || k.kind == KindNodeStorage { // the method storage covers those
 			continue
 		}
 		if i := slices.IndexFunc(derived, func(f finding) bool { return f.node == k.node && slices.Contains(rules[f.kind].explains, k.kind) }); i >= 0 {

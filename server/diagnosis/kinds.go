@@ -86,6 +86,10 @@ const (
 	KindNodeSettings  Kind = "node_settings"
 	KindNodeSlow      Kind = "node_slow"
 	KindNodeOther     Kind = "node_other"
+
+	KindNodeStorage        Kind = "node_storage"
+	KindNodeStorageUnknown Kind = "node_storage_unknown"
+	KindNodeRunDirectory   Kind = "node_run_directory"
 )
 
 // Kinds that this package derives from other fields of the answers, or from missing answers.
@@ -118,6 +122,7 @@ const (
 	KindProbe            Kind = "probe"
 	KindCertificate      Kind = "certificate"
 	KindRevocations      Kind = "revocations_differ"
+	KindStorageOutage    Kind = "storage_outage"
 	// KindUnknown stands for a kind of a newer server, or a sentence of an older one that is not recognized.
 	KindUnknown Kind = "unknown"
 )

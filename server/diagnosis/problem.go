@@ -112,7 +112,7 @@ func (c *Cluster) All(now time.Time) []Problem {
 	if len(c.Contradictions) > 0 {
 		found = append(found, finding{kind: KindContradiction, details: c.Contradictions})
 	}
-	found = slices.Concat(found, c.journals(now), c.silentNodes(now), c.unknownServers(), c.revocations(), c.warnings(now))
+	found = slices.Concat(found, c.storage(now), c.journals(now), c.silentNodes(now), c.unknownServers(), c.revocations(), c.warnings(now))
 	found = c.addWaits(found, now)
 	found = append(found, c.absentNodes(found)...)
 	c.chooseRemedies(found)

@@ -436,5 +436,27 @@ var rules = map[Kind]rule{
 		level: Warning, fromNode: true, what: "The master answers {node} slowly", remedy: "reduce the load on the network, or raise the expiry time",
 		effect: "The node may lose its locks in a failover.",
 	},
+	KindNodeStorage: {
+		level: Stopped, fromNode: true, what: "Shared storage does not answer on {node}", remedy: "restore its paths to the storage",
+		effect: "The node keeps its locks, so other nodes may be blocked. It is not expired automatically.",
+		steps: []Step{
+			{Text: "On {node}, check the kernel log", Command: "journalctl -k -n 50"},
+			{Text: "With multipath, check the paths", Command: "multipathd show paths"},
+			{Text: "If other nodes reach the storage and cannot wait, expire {node}", Command: "gulm_tool expire --reason storage {node}"},
+		},
+	},
+	KindStorageOutage: {
+		level: Stopped, what: "Shared storage does not answer on all nodes that use it ({nodes})", remedy: "check the storage array and its network",
+		effect: "No node is expired for this, and expiring one would not help.",
+		steps:  []Step{{Text: "On one of the nodes, check the kernel log", Command: "journalctl -k -n 50"}},
+	},
+	KindNodeStorageUnknown: {
+		level: Warning, fromNode: true, what: "The state of the shared storage on {node} is unknown", remedy: "remove the cause", steps: nodeLogs,
+	},
+	KindNodeRunDirectory: {
+		level: Stopped, fromNode: true, what: "{node} cannot start jobs or applications", remedy: "make room in its run directory",
+		effect: "The node daemon then resumes automatically.",
+		steps:  []Step{{Text: "On {node}, show the free space and inodes", Command: "df -h --output=target,avail,iavail -t tmpfs"}},
+	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

@@ -32,6 +32,7 @@ var (
 // serverGauges are all of them.
 var serverGauges = []*prometheus.Desc{
 	buildInfo, serverRole, spareServers, servers, term, commitIndex, appliedIndex, dataFree, certificateEnds, connections, problems, notices,
+	storageFailing,
 	diskLatency, networkLatency, latencyLimit, deviceReachable,
 }
 

@@ -37,7 +37,7 @@ func (m *Monitor) readProblems() *[]prometheus.Metric {
 	ctx, cancel := context.WithTimeout(context.Background(), askLimit)
 	defer cancel()
 	cluster := diagnosis.New(m.cfg.Answers(ctx))
-	out = m.readServers(cluster)
+	out = append(m.readServers(cluster), m.readStorage(cluster)...)
 	for _, p := range cluster.All(time.Now()) {
 		counts[series{p.Kind, p.Level}]++
 	}

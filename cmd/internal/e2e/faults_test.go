@@ -27,6 +27,7 @@ var scaled = []struct{ alert, rule, test string }{
 	{"GulmNoMaster", "[1m]", "[3s]"},
 	{"GulmNoSpareServer", "[5m]", "[3s]"},
 	{"GulmFencePending", "> 120", "> 1"},
+	{"GulmStorageFailing", "> 60", "> 1"},
 	{"GulmLockWaitsLong", "> 300", "> 1"},
 	{"GulmJobRunsLong", "[2m])) > 6 * 3600", "[3s])) > 1"},
 	{"GulmJournalNotReplayed", "> 600", "> 1"},
@@ -99,7 +100,7 @@ func (f *faults) after(alert string) {
 // restart makes none true. That alerts come after the right time is checked by promtool in TestRules.
 func TestFaults(t *testing.T) {
 	proctest.Need(t, "prometheus")
-	disk := newFarm(t, 1, 1, localcluster.Config{Name: "disk", TLS: true})
+	disk := newFarm(t, 1, 2, localcluster.Config{Name: "disk", TLS: true})
 	noDisk := startOnOwnDisk(disk)
 	trio := newFarm(t, 3, 2, localcluster.Config{Name: "trio"})
 	solo := newFarm(t, 1, 8, localcluster.Config{
@@ -314,4 +315,6 @@ func diskFaults(f *faults, farm *farm) {
 		f.Fatal(err)
 	}
 	f.after("GulmDataFolderFull")
+
+	storageFault(f, farm)
 }

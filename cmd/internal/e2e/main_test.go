@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"lock_gulmd/cmd/internal/storageprobe"
 	"lock_gulmd/cmd/internal/version"
 )
 
@@ -24,6 +25,10 @@ var binDir string
 
 // TestMain builds the binaries once for all tests. Under another name the test binary is one of applications.
 func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == storageprobe.Hook {
+		storageprobe.Serve()
+		return
+	}
 	if name := filepath.Base(os.Args[0]); applications[name] != nil {
 		fmt.Fprintln(os.Stderr, runApplication(name, os.Args[1:]))
 		os.Exit(1)

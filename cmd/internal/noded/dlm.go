@@ -5,6 +5,7 @@ import (
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/storageprobe"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -38,6 +39,17 @@ func (d *nodeDaemon) startDLM() {
 	if d.dlm != nil {
 		d.dlm.Start(d.forwarder.node)
 	}
+}
+
+// watchStorage reports shared storage that does not answer, until the daemon ends.
+func (d *nodeDaemon) watchStorage() {
+	if d.dlm == nil {
+		return
+	}
+	dir := d.settings.RunDir
+	storageprobe.Watch(d.programs.ctx, storageprobe.Config{
+		RunDir: dir, Devices: func() []kerneldlm.Device { return kerneldlm.Devices(dir) }, Show: d.showStorage, Log: d.log,
+	})
 }
 
 // leaveDLM leaves the kernel's lockspaces to the next process.

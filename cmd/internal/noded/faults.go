@@ -12,6 +12,8 @@ import (
 type faultList struct {
 	mu     sync.Mutex
 	kernel []client.NodeWait
+	// storage has the results of the storage probe.
+	storage []client.NodeWait
 	// byPart has what a daemon that has taken over runs without, by the part that has failed.
 	byPart map[string][]string
 }
@@ -37,12 +39,21 @@ func (d *nodeDaemon) showKernelWaits(waits []client.NodeWait) {
 	f.publish(d.forwarder.node)
 }
 
-// publish puts the kernel's waits first, since a long list is cut. The caller holds mu.
+// showStorage replaces the results of the storage probe.
+func (d *nodeDaemon) showStorage(waits []client.NodeWait) {
+	f := &d.faults
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.storage = waits
+	f.publish(d.forwarder.node)
+}
+
+// publish puts causes before the kernel's waits, and those before the rest, since a long list is cut. The caller holds mu.
 func (f *faultList) publish(node *client.Node) {
 	if node == nil {
 		return
 	}
-	all := slices.Clone(f.kernel)
+	all := slices.Concat(f.storage, f.kernel)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
 			all = append(all, client.NodeWait{Kind: client.WaitSettings, Text: text})

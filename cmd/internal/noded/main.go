@@ -25,6 +25,7 @@ import (
 	"lock_gulmd/cmd/internal/lastgood"
 	"lock_gulmd/cmd/internal/secrets"
 	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/storageprobe"
 	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/dial"
@@ -75,6 +76,10 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 }
 
 func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdout, stderr io.Writer) int {
+	if len(args) == 1 && args[0] == storageprobe.Hook {
+		storageprobe.Serve()
+		return ExitOK
+	}
 	if len(args) == 1 && args[0] == secrets.PackageHook {
 		secrets.Locate("/", "").Restrict(stderr, "gulm_noded")
 		return ExitOK
@@ -322,6 +327,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	var running sync.WaitGroup
 	running.Go(d.forwarder.followMaster)
 	running.Go(func() { d.forwarder.inspectPrograms(d.programs.ctx) })
+	running.Go(d.watchStorage)
 	running.Go(func() { d.programs.killed.deliver(d.programs.ctx, d.forwarder.sendKill) })
 
 	sockets := d.listen(&running)

@@ -144,7 +144,7 @@ func (c *Controller) isSpectator(table string) bool {
 // findOCFS2 reads a disk once for each mount, and records the result for later calls and processes. A disk of Cluster MD may block reads until
 // a recovery is over, and a thread that waits there would keep this process from exiting.
 func (c *Controller) findOCFS2(device, disk string) string {
-	record := path.Join(c.RunDir, "ocfs2-"+device)
+	record := ocfs2Record(c.RunDir, device)
 	if name, err := smallfile.Read(record, smallfile.Line); err == nil && slices.Contains(c.Lockspaces(), string(name)) {
 		return string(name)
 	}

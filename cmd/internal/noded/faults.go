@@ -14,6 +14,8 @@ type faultList struct {
 	kernel []client.NodeWait
 	// storage has the results of the storage probe.
 	storage []client.NodeWait
+	// room is empty unless the run directory is full.
+	room []client.NodeWait
 	// byPart has what a daemon that has taken over runs without, by the part that has failed.
 	byPart map[string][]string
 }
@@ -30,21 +32,18 @@ func (d *nodeDaemon) showFaults(part string, texts ...string) {
 	f.publish(d.forwarder.node)
 }
 
-// showKernelWaits replaces the waits of the kernel's DLM.
-func (d *nodeDaemon) showKernelWaits(waits []client.NodeWait) {
-	f := &d.faults
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.kernel = waits
-	f.publish(d.forwarder.node)
-}
+func (d *nodeDaemon) showKernelWaits(waits []client.NodeWait) { d.replace(&d.faults.kernel, waits) }
 
-// showStorage replaces the results of the storage probe.
-func (d *nodeDaemon) showStorage(waits []client.NodeWait) {
+func (d *nodeDaemon) showStorage(waits []client.NodeWait) { d.replace(&d.faults.storage, waits) }
+
+func (d *nodeDaemon) showRoom(waits []client.NodeWait) { d.replace(&d.faults.room, waits) }
+
+// replace sets one of the lists of d.faults.
+func (d *nodeDaemon) replace(list *[]client.NodeWait, waits []client.NodeWait) {
 	f := &d.faults
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.storage = waits
+	*list = waits
 	f.publish(d.forwarder.node)
 }
 
@@ -53,7 +52,7 @@ func (f *faultList) publish(node *client.Node) {
 	if node == nil {
 		return
 	}
-	all := slices.Concat(f.storage, f.kernel)
+	all := slices.Concat(f.storage, f.room, f.kernel)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
 			all = append(all, client.NodeWait{Kind: client.WaitSettings, Text: text})

@@ -60,7 +60,7 @@ func (p *programs) setHold(r *record, h minHold) error {
 	r.Hold = h
 	if err := p.save(r); err != nil {
 		r.Hold = earlier
-		return gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the minimum hold time: %v", err)
+		return p.recordError("the minimum hold time", err)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 	}
 	if err != nil {
 		_ = p.dropJob(j.ID, j.Owner) // it may not have been added
-		return nil, gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record the job: %v", err)
+		return nil, p.recordError("the job", err)
 	}
 	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup, EnforcesTerms: true}, nil
 }

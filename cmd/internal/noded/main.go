@@ -328,6 +328,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	running.Go(d.forwarder.followMaster)
 	running.Go(func() { d.forwarder.inspectPrograms(d.programs.ctx) })
 	running.Go(d.watchStorage)
+	running.Go(d.watchRoom)
 	running.Go(func() { d.programs.killed.deliver(d.programs.ctx, d.forwarder.sendKill) })
 
 	sockets := d.listen(&running)

@@ -223,7 +223,7 @@ func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession)
 	}
 	if errors.Is(err, unix.ENOSPC) {
 		_ = os.Remove(filepath.Join(p.dir, recordDir, id)) // it may not exist
-		return nil, gulmerr.New(gulmerr.ErrLimit, "the run directory of the node daemon, %s, is full: free some space there", p.dir)
+		return nil, p.recordError("the application", err)
 	}
 	if err != nil {
 		return nil, err
@@ -253,7 +253,10 @@ func (p *programs) loggedIn(r *record, session uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r.Session = session
-	return p.save(r)
+	if err := p.save(r); err != nil {
+		return p.recordError("the session", err)
+	}
+	return nil
 }
 
 // loggedOut records that a program has stopped using its locks, so that its end means nothing any more. A new watcher ends its session.

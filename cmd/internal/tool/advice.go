@@ -38,7 +38,6 @@ var advices = []struct {
 	{gulmerr.ErrPermission, "use a certificate with a gulm://CLUSTER/admin/NAME URI (--tls-cert, --tls-key, --tls-ca)"},
 	{gulmerr.ErrVersion, "use the gulm_tool of the version that the servers run"},
 	{gulmerr.ErrWrongCluster, "name the configuration or the servers of the right cluster (--config, --server)"},
-	{gulmerr.ErrLimit, "retry later, or narrow the request"},
 	{gulmerr.ErrCanceled, "run it again when you are sure"},
 	{gulmerr.ErrBadConfig, "correct it, or name another one"},
 	{gulmerr.ErrInternal, "the server's log has the details"},

@@ -49,7 +49,7 @@ const noSpare = "A failover may take so long that nodes lose their locks, so thi
 
 // Steps that several rules share.
 var (
-	whyItExits   = Step{Text: "If it exits again, check its log", Command: logCommand}
+	whyItExits   = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
 	acknowledge  = Step{Text: "Make sure that {node} is off and stays off, then acknowledge the fence", Command: ackCommand}
 	serverLogs   = []Step{{Text: "On each lock server", Command: logCommand}}
 	serverLog    = []Step{{Text: "On {server}", Command: logCommand}}
@@ -136,7 +136,7 @@ var rules = map[Kind]rule{
 	// Lock servers.
 	KindServerDown: {
 		level: Warning, service: NotRedundant, what: "{servers} down", remedy: "{verb} {them}",
-		steps: []Step{{Text: "On {start}", Command: "systemctl {verb} lock_gulmd"}},
+		steps: []Step{{Text: "On {start}", Command: "systemctl {verb} lock_gulmd"}, whyItExits},
 	},
 	KindServerStopped: {level: Warning, service: NotRedundant, what: "{servers} stopped", remedy: "start {them} again", steps: startServers},
 	KindServerOff: {
@@ -441,7 +441,6 @@ var rules = map[Kind]rule{
 		effect: "The node keeps its locks, so other nodes may be blocked. It is not expired automatically.",
 		steps: []Step{
 			{Text: "On {node}, check the kernel log", Command: "journalctl -k -n 50"},
-			{Text: "With multipath, check the paths", Command: "multipathd show paths"},
 			{Text: "If other nodes reach the storage and cannot wait, expire {node}", Command: "gulm_tool expire --reason storage {node}"},
 		},
 	},
@@ -454,9 +453,8 @@ var rules = map[Kind]rule{
 		level: Warning, fromNode: true, what: "The state of the shared storage on {node} is unknown", remedy: "remove the cause", steps: nodeLogs,
 	},
 	KindNodeRunDirectory: {
-		level: Stopped, fromNode: true, what: "{node} cannot start jobs or applications", remedy: "make room in its run directory",
-		effect: "The node daemon then resumes automatically.",
-		steps:  []Step{{Text: "On {node}, show the free space and inodes", Command: "df -h --output=target,avail,iavail -t tmpfs"}},
+		level: Stopped, fromNode: true, what: "{node} cannot start jobs or applications", remedy: "free space on the file system of its run directory",
+		effect: "Do not delete the files of the node daemon. It needs no restart.",
 	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

@@ -28,8 +28,8 @@ import (
 const usage = `usage: lock_gulmd [options]
 
 The lock server. It reads cluster.ccs, nodes.ccs and fence.ccs from the
-configuration directory, and by default runs as the server with this host's name,
-or else as the one that its certificate names.
+configuration directory, and by default runs as the server that its certificate names,
+or else as the one with this host's name.
 
   --config DIR     configuration directory ($GULM_CONFIG, else /etc/gulm)
   --name NAME      run as the lock server NAME
@@ -205,10 +205,10 @@ func (c *configuration) configureSelf() {
 	l, s := c.loader, &c.settings
 	var err error
 	c.self, c.nameSource, err = findSelf(c.cluster, s.Name, l.Source("name"), os.Hostname)
-	if err != nil && s.Name == "" {
+	if s.Name == "" {
 		if self, named := s.certifiedServer(c.cluster); named {
 			c.self, c.nameSource, err = self, "the certificate", nil
-		} else {
+		} else if err != nil {
 			err = lateHostName(c.cluster, err)
 		}
 	}
@@ -240,7 +240,7 @@ func (c *configuration) configureSelf() {
 	}
 }
 
-// certifiedServer returns the lock server that the certificate names, for a host whose name is none of theirs.
+// certifiedServer returns the lock server that the certificate names. That outranks the host name, which a provider may change.
 func (s *Settings) certifiedServer(cluster *ccs.Config) (self ccs.Server, named bool) {
 	text, err := smallfile.Read(s.TLSCert, smallfile.PEM) // "" in development mode
 	block, _ := pem.Decode(text)

@@ -83,7 +83,8 @@ func (h *host) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
 			"the bundle is for the machine %s %v, but this is %q", b.Machine, b.Addresses, h.hostname)
 	}
 	if !hasAddress && !h.image && len(b.Addresses) > 0 {
-		fmt.Fprintf(h.warnings, "warning: this machine has none of the addresses %v, which %s gives it\n", b.Addresses, ccs.NodesFile)
+		fmt.Fprintf(h.warnings, "warning: this machine has none of the addresses %v, which %s gives it; "+
+			"for a lock server behind 1:1 NAT, follow \"Lock servers behind NAT\" in networking.md\n", b.Addresses, ccs.NodesFile)
 	}
 	return nil
 }

@@ -34,9 +34,17 @@ groups:
         annotations:
           summary: "The cluster is degraded: {{ $labels.kind }}"
           action: "gulm_tool status"
-      # An election takes 1 to 5 s, and two scrapes may see two masters or none for a moment.
+      # Servers are scraped at different times, up to a minute apart, so the count alone can be 0 or 2 after a handover.
+      # Quick handovers can hide every master from the scrapes; a standby then shows that there is one.
       - alert: GulmNoMaster
-        expr: max_over_time(cluster:masters:count[1m]) == 0 or min_over_time(cluster:masters:count[1m]) > 1
+        expr: >
+          (cluster:masters:count == 0 and on (cluster) up{job="gulm"} offset 85s
+            unless on (cluster) max_over_time(gulm_server_role{role="master"}[85s]) == 1
+            unless on (cluster) (
+              gulm_server_role{role="standby"} == 1 and on (cluster) max_over_time(gulm_server_role{role="master"}[5m]) == 1))
+          or count by (cluster) (
+            gulm_server_role{role="master"} == 1 and gulm_server_role offset 85s == 1
+            and min_over_time(gulm_server_role{role="master"}[85s]) == 1) > 1
         for: 30s
         labels: {severity: critical}
         annotations:

@@ -24,7 +24,7 @@ import (
 // scaled are times and numbers of the rules that are too large for a test, with those that it has instead.
 var scaled = []struct{ alert, rule, test string }{
 	{"GulmDegraded", "offset 5m", "offset 1s"},
-	{"GulmNoMaster", "[1m]", "[3s]"},
+	{"GulmNoMaster", "85s", "3s"},
 	{"GulmNoSpareServer", "[5m]", "[3s]"},
 	{"GulmFencePending", "> 120", "> 1"},
 	{"GulmStorageFailing", "> 60", "> 1"},

@@ -25,6 +25,7 @@ fresh        30m  the README's two commands, with an empty build cache
 e2e          60m  the end-to-end tier: all tests, at full size
 e2ebolt      20m  its scenarios on raft-boltdb
 agents       25m  real fence agents against models of their devices
+prometheus   20m  the alert rules and the documented scrape with Prometheus 3
 modules      20m  the comparison with other systems, and the compatibility checker
 racesim      90m  all packages under the race detector
 twins        15m  lock engines against naive ones, 500,000 operations
@@ -97,6 +98,8 @@ step_simulation() {
 step_benchmarks() { run go test -tags e2e -short -run '^$' -bench . -benchtime 1x ./...; }
 
 step_install() { run deploy/ci/install.sh; }
+
+step_prometheus() { run deploy/ci/prometheus3.sh; }
 
 step_demo() {
 	run go run ./cmd/gulm_tool demo --show-lease

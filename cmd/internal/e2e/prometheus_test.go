@@ -81,17 +81,22 @@ type scraper struct{ address string }
 // startPrometheus starts one that scrapes these clusters and evaluates rules.
 func startPrometheus(t testing.TB, rules string, farms ...*farm) *scraper {
 	t.Helper()
-	dir := t.TempDir()
 	var targets strings.Builder
 	for _, f := range farms {
 		for _, name := range f.Servers {
 			fmt.Fprintf(&targets, "      - {targets: [%q], labels: {cluster: %q, server: %q}}\n", f.Machine(name).HTTP, f.Name, name)
 		}
 	}
+	return runPrometheus(t, rules, "scrape_configs:\n  - job_name: gulm\n    static_configs:\n"+targets.String())
+}
+
+// runPrometheus starts one with the given section scrape_configs.
+func runPrometheus(t testing.TB, rules, scrapes string) *scraper {
+	t.Helper()
+	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"rules.yml": rules,
-		"prometheus.yml": "global: {scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\n" +
-			"scrape_configs:\n  - job_name: gulm\n    static_configs:\n" + targets.String(),
+		"prometheus.yml": "global: {scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\n" + scrapes,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -170,6 +170,10 @@ func (a *Authority) DropEarlier() {
 	a.lists = slices.DeleteFunc(a.lists, func(list *x509.RevocationList) bool { return list.CheckSignatureFrom(newest) != nil })
 }
 
+// serverName is the DNS name by which standard TLS clients verify a lock server. It is the same everywhere, so it outlasts any
+// address: the CA already tells clusters apart. It gives no role.
+const serverName = "lock-server.gulm.internal"
+
 // Issue returns a certificate for a key. It does not outlive the CA. The revocations of its name so far do not apply to it, so
 // the key must not be that of a revoked certificate.
 func (a *Authority) Issue(id identity.ID, key crypto.PublicKey, valid time.Duration) (*x509.Certificate, error) {
@@ -190,12 +194,14 @@ func (a *Authority) Issue(id identity.ID, key crypto.PublicKey, valid time.Durat
 		return nil, err
 	}
 	uses := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	var names []string
 	if id.Role == identity.Server {
 		uses = append(uses, x509.ExtKeyUsageServerAuth)
+		names = []string{serverName}
 	}
 	return sign(&x509.Certificate{
 		Subject: pkix.Name{CommonName: id.String(), OrganizationalUnit: known.Citations(id)}, URIs: []*url.URL{uri}, NotAfter: ends,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: uses,
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: uses, DNSNames: names,
 	}, signer, key)
 }
 

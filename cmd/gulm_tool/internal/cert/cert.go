@@ -109,8 +109,8 @@ func (o *certOptions) renewCommand(env *tool.Env) *cobra.Command {
 		Long: `Issues new certificates for the existing keys. Install the updated bundles with "gulm_tool join", or
 copy each certificate, for example node-fs01.pem, over the old file on its host. New connections use
 it without a restart. Without arguments, renews every certificate that expires within 30 days or was
-signed by a previous CA; with --all, every one that is not revoked. Both skip machines and roles
-that the .ccs files in the directory no longer have.
+signed by a previous CA, and server certificates without a DNS name; with --all, every one that is
+not revoked. Both skip machines and roles that the .ccs files in the directory no longer have.
 
 "cert renew ca" rotates the CA; ca.pem then contains both CAs. First copy it to every host, then
 renew and distribute the certificates, and finally remove the previous CA with "cert revoke ca".`,

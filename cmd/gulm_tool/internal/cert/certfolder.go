@@ -283,7 +283,7 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 			return nil, err
 		}
 		at := slices.IndexFunc(ids, func(id identity.ID) bool { return id.String() == cert.Subject.CommonName })
-		needed := !revoked && (all || time.Until(cert.NotAfter) < identity.WarnBefore || cert.CheckSignatureFrom(f.ca.Newest()) != nil)
+		needed := !revoked && (all || f.isDue(cert))
 		switch {
 		case at >= 0 && revoked:
 			return nil, &tool.Advised{Err: fmt.Errorf("the certificate of %s is revoked, and its key with it", ids[at]), Advice: "gulm_tool cert issue --replace " + ids[at].String()}
@@ -307,6 +307,14 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 		r.byHand = "copy each to its machine, over the old one: no restart is needed"
 	}
 	return r, nil
+}
+
+// isDue reports whether a certificate is renewed without being named.
+func (f *caFolder) isDue(cert *x509.Certificate) bool {
+	expires := time.Until(cert.NotAfter) < identity.WarnBefore
+	ofEarlierCA := cert.CheckSignatureFrom(f.ca.Newest()) != nil
+	lacksDNSName := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && len(cert.DNSNames) == 0
+	return expires || ofEarlierCA || lacksDNSName
 }
 
 func (f *caFolder) renewOne(r *certResult, old *x509.Certificate, valid time.Duration) error {

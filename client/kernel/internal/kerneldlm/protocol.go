@@ -85,7 +85,9 @@ func (c *Controller) prepareProtocol() {
 }
 
 // LoadSCTP implements Kernel.
-func (Linux) LoadSCTP() error {
+func (Linux) LoadSCTP() error { return needModule("sctp", openSCTP) }
+
+func openSCTP() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, unix.IPPROTO_SCTP)
 	if err != nil {
 		return err

@@ -49,7 +49,37 @@ inside() {
 	check "version" "lock_gulmd v$VERSION" "$(lock_gulmd --version)"
 	deploy/ci/secrets.sh rpm
 	rpm --nodeps -e lock-gulmd gulm-noded gulm-tools
-	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* 2>/dev/null || true)"
+	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* /etc/init.d/*gulm* 2>/dev/null || true)"
+
+	step "an upgrade of the RPMs keeps the init scripts and the units"
+	install_former_rpm lock-gulmd
+	install_former_rpm gulm-noded
+	echo 'echo edited' >/etc/init.d/gulm_noded
+	rpm --nodeps -U /packages/*.rpm
+	check "the init scripts" "former edited" "$(/etc/init.d/lock_gulmd) $(/etc/init.d/gulm_noded)"
+	rpm --nodeps -V lock-gulmd gulm-noded | grep systemd && die "the upgrade has damaged units"
+	check "copies that are left" "" "$(find /etc/init.d -name '*.saved')"
+}
+
+# install_former_rpm PACKAGE installs one that has its init script and unit as in release 0.3.0.
+install_former_rpm() {
+	local script=/etc/init.d/${1/-/_} unit=/lib/systemd/system/${1/-/_}.service
+	cat >/tmp/former.spec <<-SPEC
+		Name: $1
+		Version: 0.0.1
+		Release: 1
+		Summary: former
+		License: none
+		%description
+		%install
+		mkdir -p %{buildroot}/etc/init.d %{buildroot}/lib/systemd/system
+		echo 'echo former' | tee %{buildroot}$unit >%{buildroot}$script
+		%files
+		%config(noreplace) %attr(755,root,root) $script
+		$unit
+	SPEC
+	rpmbuild --quiet --define '_topdir /tmp/former' -bb /tmp/former.spec
+	rpm --nodeps -i /tmp/former/RPMS/*/"$1"-*.rpm
 }
 
 export VERSION=${VERSION:-$(<cmd/internal/version/VERSION)}
@@ -88,6 +118,11 @@ printf '%s\0' "$dir"/packages/*.deb | xargs -0 -n 1 -P 0 lintian --fail-on error
 step "names that belong to Pacemaker, corosync and the fence agents"
 for package in "$dir"/packages/*.deb; do dpkg-deb --fsys-tarfile "$package" | tar -t; done >"$dir/files"
 check "such files" "" "$(grep -E '/(s?bin|man8)/fence_|libcmap\.so|resource\.d/(heartbeat|pacemaker)' "$dir/files" | grep -vw fence_node || true)"
+
+step "conventions of Red Hat and SUSE"
+rpm --dbpath "$dir/rpmdb" -qlpR "$dir"/packages/*.rpm >"$dir/files"
+check "foreign paths and names" "" "$(grep -E '^(/etc/init\.d|/lib/|shadow|passwd)' "$dir/files" || true)"
+check "units, examples and useradd" 6 "$(grep -cE '^/usr/(lib/systemd/system/(lock_gulmd|gulm_noded)\.service|.*/examples/.*\.init|sbin/useradd)$' "$dir/files")"
 
 step "links of the documents"
 dpkg-deb -x "$dir"/packages/gulm-tools_*.deb "$dir/tools"

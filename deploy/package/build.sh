@@ -51,6 +51,11 @@ cat >"$FILES/changelog.yaml" <<-END
 	  changes: [{note: "NEWS.gz says what is new."}]
 END
 sed 's/lock_gulmd/gulm_noded/g' deploy/init.d/lock_gulmd >"$FILES/gulm_noded.init"
+for daemon in lock_gulmd gulm_noded; do
+	sed "s/lock_gulmd/$daemon/g" deploy/package/scripts/{account,init-saves}.sh >"$FILES/$daemon.pre"
+	sed "s/lock_gulmd/$daemon/g" deploy/package/scripts/init-restores.sh >"$FILES/$daemon.posttrans"
+done
+cat deploy/package/scripts/server-installed.sh >>"$FILES/lock_gulmd.posttrans"
 
 # Each page goes to the package of its program.
 go run ./deploy/tools/manual "$tools" "$FILES/pages"

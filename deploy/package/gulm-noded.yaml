@@ -33,15 +33,21 @@ contents:
   - {src: deploy/udev/70-gulm-dlm.rules, dst: /lib/udev/rules.d/70-gulm-dlm.rules}
   - {src: deploy/udev/70-gulm-lvm.rules, dst: /lib/udev/rules.d/70-gulm-lvm.rules}
   - {src: deploy/ocf/controld, dst: /usr/lib/ocf/resource.d/gulm/controld, file_info: {mode: 0755}}
-  - {src: gulm_noded.init, dst: /etc/init.d/gulm_noded, type: config|noreplace, file_info: {mode: 0755}}
+  - {src: gulm_noded.init, dst: /etc/init.d/gulm_noded, type: config|noreplace, file_info: {mode: 0755}, packager: deb}
+  # In /etc/init.d it would conflict with Red Hat's chkconfig, and break systemctl enable on SUSE.
+  - {src: gulm_noded.init, dst: /usr/share/doc/gulm-noded/examples/gulm_noded.init, type: doc, file_info: {mode: 0644}, packager: rpm}
   - {dst: /etc/gulm, type: dir}
   - {src: man/gulm-noded/man8/*, dst: /usr/share/man/man8}
   - {src: copyright, dst: /usr/share/doc/gulm-noded/copyright}
   - {src: NEWS.gz, dst: /usr/share/doc/gulm-noded/NEWS.gz}
 overrides:
   rpm:
-    depends: [gulm-tools, shadow-utils]
+    depends: [gulm-tools, /usr/sbin/groupadd, /usr/sbin/useradd]
+    scripts:
+      preinstall: gulm_noded.pre
 rpm:
+  scripts:
+    posttrans: gulm_noded.posttrans
   compression: zstd
   summary: Node daemon of the cluster lock manager
   group: System Environment/Daemons

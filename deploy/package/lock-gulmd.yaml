@@ -24,7 +24,9 @@ contents:
   - {src: bin/fence_watchdog, dst: /usr/libexec/gulm/fence_watchdog}
   - {src: bin/fence_pacemaker, dst: /usr/libexec/gulm/fence_pacemaker}
   - {src: deploy/systemd/lock_gulmd.service, dst: /lib/systemd/system/lock_gulmd.service}
-  - {src: deploy/init.d/lock_gulmd, dst: /etc/init.d/lock_gulmd, type: config|noreplace, file_info: {mode: 0755}}
+  - {src: deploy/init.d/lock_gulmd, dst: /etc/init.d/lock_gulmd, type: config|noreplace, file_info: {mode: 0755}, packager: deb}
+  # In /etc/init.d it would conflict with Red Hat's chkconfig, and break systemctl enable on SUSE.
+  - {src: deploy/init.d/lock_gulmd, dst: /usr/share/doc/lock-gulmd/examples/lock_gulmd.init, type: doc, file_info: {mode: 0644}, packager: rpm}
   - {dst: /etc/gulm, type: dir}
   - {src: man/lock-gulmd/man5/*, dst: /usr/share/man/man5}
   - {src: man/lock-gulmd/man8/*, dst: /usr/share/man/man8}
@@ -35,11 +37,13 @@ overrides:
     scripts:
       postinstall: deploy/package/scripts/server-installed.sh
   rpm:
-    depends: [gulm-tools, shadow-utils]
+    depends: [gulm-tools, /usr/sbin/groupadd, /usr/sbin/useradd]
+    scripts:
+      preinstall: lock_gulmd.pre
     recommends: [fence-agents-all]
 rpm:
   scripts:
-    posttrans: deploy/package/scripts/server-installed.sh # RPM removes the older package's files after postinstall
+    posttrans: lock_gulmd.posttrans # RPM removes the older package's files after postinstall
   compression: zstd
   summary: Cluster lock server
   group: System Environment/Daemons

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/goreleaser/nfpm/v2"
@@ -42,6 +43,11 @@ func write(folder, description, format string) error {
 	info, err := config.Get(format)
 	if err != nil {
 		return err
+	}
+	for _, file := range info.Contents {
+		if format == "rpm" && strings.HasPrefix(file.Destination, "/lib/") { // Debian 12 still wants /lib
+			file.Destination = "/usr" + file.Destination
+		}
 	}
 	seconds, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
 	if err != nil {

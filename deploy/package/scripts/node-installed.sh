@@ -6,6 +6,6 @@ gulm_noded --post-install || echo "the permissions of secrets were not corrected
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	systemctl try-restart --no-block gulm_noded
-elif command -v update-rc.d >/dev/null; then
+elif [ -x /etc/init.d/gulm_noded ] && command -v update-rc.d >/dev/null; then
 	update-rc.d gulm_noded defaults-disabled
 fi

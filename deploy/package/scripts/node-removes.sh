@@ -10,7 +10,7 @@ remove | 0)
 		fi
 		systemctl stop gulm-logins || true # it may be masked
 		systemctl disable gulm_noded
-	elif command -v invoke-rc.d >/dev/null; then
+	elif [ -x /etc/init.d/gulm_noded ] && command -v invoke-rc.d >/dev/null; then
 		invoke-rc.d gulm_noded stop
 	fi
 	;;

@@ -5,7 +5,7 @@ set -e
 lock_gulmd --post-install || echo "the permissions of secrets were not corrected: run lock_gulmd --check" >&2
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-elif command -v update-rc.d >/dev/null; then
+elif [ -x /etc/init.d/lock_gulmd ] && command -v update-rc.d >/dev/null; then
 	update-rc.d lock_gulmd defaults-disabled
 fi
 # Until then an older one still looks for its agents in /usr/sbin. These links belong to no package, so Pacemaker's

@@ -1,7 +1,7 @@
 // Package notice writes a line to the standard error of another process, which is about to be killed.
 //
-// The caller never waits for the reader or for a file system, not even at its exit: a write that can block is made by a child
-// process. That child has the identity of the stream's user, because some files check the privileges of each writer.
+// The caller never waits for the reader. No child process makes the write, since Go's vfork can stop the whole caller, and with it the
+// kill. So files get no line if their file system can depend on the network or on the caller.
 package notice
 
 import (
@@ -9,22 +9,24 @@ import (
 	"fmt"
 	"os"
 	"sync"
-	"syscall"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/fence/procstat"
 )
 
 const (
-	// writeTimeout is how long the child may be blocked.
+	// writeTimeout is how long a line waits for room in a pipe or terminal.
 	writeTimeout = time.Minute
-	// toDescriptor rejects devices other than terminals.
-	toDescriptor = `{ [ -t 1 ] || [ -p /proc/self/fd/1 ] || [ -f /proc/self/fd/1 ]; } && printf %s "$LINE"`
-	// toPath makes sure that the path still leads to the same file.
-	toPath = `[ -f "$FILE" ] && exec 3>>"$FILE" && [ "$(stat -Lc %i /proc/self/fd/3)" = "$INODE" ] && printf %s "$LINE" >&3`
+	// maxWriters bounds the threads that blocked writes occupy.
+	maxWriters = 256
+)
+
+var (
+	writers        = semaphore.NewWeighted(maxWriters)
+	errUnsupported = errors.New("this kind of file is not written to")
 )
 
 // Target is the standard error of some processes.
@@ -44,52 +46,67 @@ func Send(to Target, line string, failed func(error)) (settled <-chan struct{}) 
 	if !found {
 		return nil
 	}
-	w, err := s.prepare(to.UID, line+"\n")
-	if err != nil {
-		failed(fmt.Errorf("%s: %w", s.link, err))
-	}
-	if w == nil {
+	fail := func(err error) { failed(fmt.Errorf("%s: %w", s.link, err)) }
+	if !writers.TryAcquire(1) {
+		fail(errors.New("too many writes are blocked"))
 		return nil
 	}
+	fd, err := s.borrow(to.UID)
+	if err != nil {
+		writers.Release(1)
+		fail(err)
+		return nil
+	}
+	if s.isSocket() { // at once, while the sender is alive
+		err = sendAs(fd, line+"\n", s.credential(to.UID))
+	}
 	done := make(chan struct{})
-	go func() { // not awaited: a child in a hung file system survives SIGKILL
-		if err := w.run(sync.OnceFunc(func() { close(done) })); err != nil {
-			failed(fmt.Errorf("%s: %w", s.link, err))
+	settle := sync.OnceFunc(func() { close(done) })
+	go func() { // not awaited: the write and the close may block
+		defer writers.Release(1)
+		defer unix.Close(fd)
+		defer settle()
+		if !s.isSocket() {
+			err = writeTo(fd, line+"\n", settle)
+		}
+		if err != nil {
+			fail(err)
 		}
 	}()
 	return done
 }
 
-// writer is a child that has not started yet.
-type writer struct {
-	script string
-	env    []string
-	user   *syscall.Credential
-	// fd becomes its standard output, and is closed by start. It is -1 for none.
-	fd int
+// writeTo calls blocked before it waits for a reader. It uses no os.File, which could change the blocking mode that fd shares with
+// the target.
+func writeTo(fd int, text string, blocked func()) error {
+	if !takesText(fd) {
+		return errUnsupported
+	}
+	for began := time.Now(); time.Since(began) < writeTimeout; time.Sleep(time.Second / 10) {
+		if ready, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0); ready > 0 {
+			_, err := unix.Write(fd, []byte(text))
+			return err
+		}
+		blocked()
+	}
+	return os.ErrDeadlineExceeded
 }
 
-// prepare does all that needs the process alive. It returns nil if that has completed the write.
-func (s stream) prepare(uid int, text string) (*writer, error) {
-	kind := s.kind()
-	if kind == unsupported {
-		return nil, errors.New("this kind of file is not written to")
+// takesText reports whether a write by root does no more than one by any user. Other devices may take it as a privileged command, and
+// it would not clear a set-user-ID bit.
+func takesText(fd int) bool {
+	var file unix.Stat_t
+	if unix.Fstat(fd, &file) != nil {
+		return false
 	}
-	w := &writer{script: toDescriptor, env: []string{"PATH=/usr/bin:/bin", "LINE=" + text}, user: s.credential(uid), fd: -1}
-	if kind == sharedFile {
-		w.script, w.env = toPath, append(w.env, "FILE="+s.link, "INODE="+s.info("ino"))
-		return w, nil
+	switch file.Mode & unix.S_IFMT {
+	case unix.S_IFIFO, unix.S_IFREG:
+		return file.Mode&(unix.S_ISUID|unix.S_ISGID) == 0
+	case unix.S_IFCHR:
+		_, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+		return err == nil
 	}
-	var err error
-	if w.fd, err = s.borrow(uid); err != nil {
-		return nil, err
-	}
-	if kind == socket {
-		err = sendAs(w.fd, text, &unix.Ucred{Pid: int32(s.PID), Uid: w.user.Uid, Gid: w.user.Gid})
-		go func() { _ = unix.Close(w.fd) }() // it may linger
-		return nil, err
-	}
-	return w, nil
+	return false
 }
 
 // sendAs writes to a Unix socket in the name of a process. journald assigns each line to the unit of its sender.
@@ -103,51 +120,4 @@ func sendAs(fd int, text string, sender *unix.Ucred) error {
 		return unix.Sendmsg(fd, []byte(text), nil, nil, flags)
 	}
 	return err
-}
-
-// starting keeps the forks for many jobs from occupying all threads of the caller.
-var starting sync.Mutex
-
-// start uses no os.File, which could change the blocking mode that fd shares with the target.
-func (w *writer) start() (*os.Process, error) {
-	starting.Lock()
-	defer starting.Unlock()
-	if w.fd >= 0 {
-		defer unix.Close(w.fd)
-	}
-	const closed = ^uintptr(0)
-	attr := &syscall.ProcAttr{Dir: "/", Env: w.env, Files: []uintptr{closed, uintptr(w.fd), closed}, Sys: &syscall.SysProcAttr{Setsid: true}}
-	if int(w.user.Uid) != os.Geteuid() {
-		attr.Sys.Credential = w.user
-	}
-	pid, err := syscall.ForkExec("/bin/sh", []string{"sh", "-c", w.script}, attr)
-	if err != nil {
-		return nil, fmt.Errorf("start /bin/sh: %w", err)
-	}
-	return os.FindProcess(pid)
-}
-
-// run returns when the child has exited. It calls settle as soon as the child needs more than CPU time.
-func (w *writer) run(settle func()) error {
-	defer settle()
-	child, err := w.start()
-	if err != nil {
-		return err
-	}
-	timeout := time.AfterFunc(writeTimeout, func() { _ = child.Kill() })
-	defer timeout.Stop()
-	for isRunnable(child.Pid) {
-		time.Sleep(time.Millisecond)
-	}
-	settle()
-	state, err := child.Wait()
-	if err == nil && !state.Success() {
-		return fmt.Errorf("the write has failed (%v)", state)
-	}
-	return err
-}
-
-func isRunnable(pid int) bool {
-	stat, err := procstat.Process(pid)
-	return err == nil && stat.State == 'R'
 }

@@ -59,16 +59,11 @@ func start(t *testing.T, stderr *os.File) (to Target, finish func()) {
 }
 
 // write is Send for a file, and waits for the result.
-func write(to Target) error {
-	s, found := to.find()
-	if !found {
-		return os.ErrNotExist
+func write(to Target) (err error) {
+	if settled := Send(to, line, func(failure error) { err = failure }); settled != nil {
+		<-settled
 	}
-	w, err := s.prepare(to.UID, line+"\n")
-	if err != nil {
-		return err
-	}
-	return w.run(func() {})
+	return err
 }
 
 func TestSend_ToFile(t *testing.T) {
@@ -151,16 +146,10 @@ func TestFind_InAnotherUsersProcessOnlyTheOriginalStream(t *testing.T) {
 	}
 }
 
-func TestWriter_ByPathOnlyToTheSameFile(t *testing.T) {
-	for other, want := range []string{line, ""} {
-		path := filepath.Join(t.TempDir(), "log")
-		must(0, os.WriteFile(path, nil, 0o600))
-		inode := must(os.Stat(path)).Sys().(*syscall.Stat_t).Ino + uint64(other)
-		w := writer{script: toPath, env: []string{"LINE=" + line, "FILE=" + path, fmt.Sprint("INODE=", inode)}, fd: -1}
-		w.user = &syscall.Credential{Uid: uint32(os.Geteuid())}
-		err := w.run(func() {})
-		if got := string(must(os.ReadFile(path))); got != want {
-			t.Errorf("got %q, %v; want %q", got, err, want)
-		}
+func TestSend_NotToASetuidFile(t *testing.T) {
+	file := must(os.Create(filepath.Join(t.TempDir(), "log")))
+	must(0, file.Chmod(0o777|os.ModeSetuid))
+	if to, _ := start(t, file); write(to) == nil {
+		t.Error("it was written to")
 	}
 }

@@ -23,23 +23,8 @@ type stream struct {
 	id, link string
 }
 
-// kind says how a stream is written to.
-type kind int
-
-const (
-	unsupported kind = iota
-	socket
-	// local is a pipe, a terminal or a file whose descriptor can be closed without waiting.
-	local
-	// sharedFile is opened again by the child: even closing a descriptor of it could block the caller.
-	sharedFile
-)
-
-// Types of file systems. Those through which the kernel takes commands are in neither list.
-var (
-	localTypes  = strings.Fields("bcachefs btrfs exfat ext2 ext3 ext4 f2fs jfs overlay ramfs rootfs tmpfs ubifs vfat xfs zfs devpts devtmpfs")
-	sharedTypes = strings.Fields("9p afs beegfs ceph cifs ecryptfs fuse fuseblk gfs2 gpfs hostfs lustre nfs nfs4 ocfs2 smb3 virtiofs")
-)
+// localTypes are the file systems that are written to. The kernel takes no commands through them.
+var localTypes = strings.Fields("bcachefs btrfs exfat ext2 ext3 ext4 f2fs jfs overlay ramfs rootfs tmpfs ubifs vfat xfs zfs devpts devtmpfs")
 
 const (
 	// searchedDescriptors covers those to which shells move their standard error during a redirection.
@@ -112,12 +97,13 @@ func (s stream) runsAs(uid int) bool {
 	return slices.Equal(slices.Compact(s.ids("Uid")), []uint32{uint32(uid)}) && len(slices.Compact(s.ids("Gid"))) == 1
 }
 
-// credential returns a user, with the groups of the process if they are that user's.
-func (s stream) credential(uid int) *syscall.Credential {
+// credential returns the process as a user, with its group if that is the user's.
+func (s stream) credential(uid int) *unix.Ucred {
+	sender := &unix.Ucred{Pid: int32(s.PID), Uid: uint32(uid), Gid: noGroup}
 	if gids := s.ids("Gid"); len(gids) > 0 && s.runsAs(uid) {
-		return &syscall.Credential{Uid: uint32(uid), Gid: gids[0], Groups: s.ids("Groups")}
+		sender.Gid = gids[0]
 	}
-	return &syscall.Credential{Uid: uint32(uid), Gid: noGroup}
+	return sender
 }
 
 // fileSystem returns the type of the stream's mount, "" if the process with this PID does not see that.
@@ -127,28 +113,24 @@ func (s stream) fileSystem(pid int) string {
 	if len(mounts) == 0 {
 		return ""
 	}
-	name, _, _ := strings.Cut(mounts[0].Type, ".")
-	return name
+	return mounts[0].Type
 }
 
-func (s stream) kind() kind {
-	switch {
-	case strings.HasPrefix(s.link, "socket:"):
-		return socket
-	case strings.HasPrefix(s.link, "pipe:"):
-		return local
+func (s stream) isSocket() bool { return strings.HasPrefix(s.link, "socket:") }
+
+// isLocal is false if even closing a descriptor of the stream could block the caller's exit.
+func (s stream) isLocal() bool {
+	if s.isSocket() || strings.HasPrefix(s.link, "pipe:") {
+		return true
 	}
-	switch own := s.fileSystem(os.Getpid()); {
-	case slices.Contains(sharedTypes, own): // a path of another mount namespace would mean another file here
-		return sharedFile
-	case slices.Contains(localTypes, own), slices.Contains(localTypes, s.fileSystem(s.PID)):
-		return local
-	}
-	return unsupported
+	return slices.Contains(localTypes, s.fileSystem(os.Getpid())) || slices.Contains(localTypes, s.fileSystem(s.PID))
 }
 
 // borrow duplicates the descriptor. The copy shares its offset, so that later output of the process does not overwrite the line.
 func (s stream) borrow(uid int) (int, error) {
+	if !s.isLocal() {
+		return -1, errUnsupported
+	}
 	pidfd, err := unix.PidfdOpen(s.PID, 0)
 	if err != nil {
 		return -1, err

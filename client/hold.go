@@ -55,4 +55,8 @@ func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {
 }
 
 // dropUnusedHold lets the logout end the session at once if the lock was unlocked: that request may not have been sent yet.
-func (l *Lock) dropUnusedHold() { l.space.node.cancelsHold.Store(!l.held.Load()) }
+func (l *Lock) dropUnusedHold() {
+	if !l.held.Load() {
+		l.space.node.jobs.CancelHold()
+	}
+}

@@ -222,18 +222,19 @@ func (n *Node) sendLogout(ctx context.Context) error {
 
 // localLogout returns the logout of a program of the node daemon, whose login may have failed.
 func (n *Node) localLogout() drop.Logout {
+	cancelsHold := n.jobs != nil && n.jobs.CancelsHold()
 	return drop.Logout{
 		Daemon:      n.servers,
 		Request:     &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, AfterJobs: n.jobs != nil && n.jobs.Awaited()},
-		CancelsHold: n.cancelsHold.Load(),
+		CancelsHold: cancelsHold,
 		HasDaemon:   func() bool { return hasDaemon(n.cfg.Socket) },
-		OnDelay:     n.noteLogout,
+		OnDelay:     func() { n.noteLogout(cancelsHold) },
 	}
 }
 
 // noteLogout covers a process that exits, executes a command or is stopped before its logout has arrived.
-func (n *Node) noteLogout() {
-	if err := n.family.NoteLogout(n.cfg.Socket, n.cancelsHold.Load()); err != nil {
+func (n *Node) noteLogout(cancelsHold bool) {
+	if err := n.family.NoteLogout(n.cfg.Socket, cancelsHold); err != nil {
 		n.log.Warn("logout is lost if this process exits before the node daemon answers", "err", err)
 	}
 }

@@ -80,8 +80,6 @@ type Node struct {
 	firstLogout atomic.Pointer[chan struct{}]
 	// dropped is set once, before ended is closed.
 	dropped unconfirmed
-	// cancelsHold: the logout first cancels the minimum hold time, since no job has run or it has unlocked.
-	cancelsHold atomic.Bool
 
 	mu          sync.Mutex
 	err         error                 // what ended the session

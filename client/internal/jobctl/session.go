@@ -36,12 +36,20 @@ type Session struct {
 
 	// awaited: the logout is to wait for the jobs; see gulmv1.LogoutRequest.
 	awaited atomic.Bool
+	// cancelsHold: the logout is to cancel the minimum hold time.
+	cancelsHold atomic.Bool
 	// loggedOut tells Logout from Close, which releases nothing.
 	loggedOut atomic.Bool
 }
 
 // Awaited reports whether the node daemon is to keep the session after its logout, until the jobs have ended.
 func (s *Session) Awaited() bool { return s.awaited.Load() }
+
+// CancelHold makes CancelsHold true.
+func (s *Session) CancelHold() { s.cancelsHold.Store(true) }
+
+// CancelsHold reports whether the logout is to cancel the minimum hold time.
+func (s *Session) CancelsHold() bool { return s.cancelsHold.Load() }
 
 // NoteLogout is called before a logout ends the contexts of the locks.
 func (s *Session) NoteLogout() { s.loggedOut.Store(true) }

@@ -22,6 +22,9 @@ func (c *command) announceAlone() {
 		j.describe(job)
 	}
 	c.unreported.Store(job)
+	for killed := j; killed != nil && job.GetLeaseMs() != 0; killed = killed.outer {
+		killed.session.CancelHold()
+	}
 	j.session.Log.Error("job is killed, its lock is in doubt", "lockspace", j.Lockspace, "resource", j.Lock)
 
 	stderr, _ := c.cmd.Stderr.(*os.File) // another writer need not be safe for concurrent use

@@ -49,6 +49,8 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "streams: want up to 3, of 1 to %d bytes each", maxJobText)
 	case req.GetLeaseMs() < 0 || req.GetLeaseMs() > 1<<32:
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "lease_ms is %d, which is negative or too large", req.GetLeaseMs())
+	case !mayName(ctx, req.GetLockspace()):
+		return nil, gulmerr.New(gulmerr.ErrPermission, "this socket is for another lockspace")
 	case req.GetMaxTimeMs() < 0:
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "max_time_ms is %d, which is negative", req.GetMaxTimeMs())
 	case max(len(req.GetLockspace()), len(req.GetLock())) > maxJobText:
@@ -76,6 +78,16 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		return nil, p.recordError("the job", err)
 	}
 	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup, EnforcesTerms: true}, nil
+}
+
+// mayName reports whether the caller's socket permits the lockspace that a report would name. Older libraries name none.
+func mayName(ctx context.Context, lockspace []byte) bool {
+	c, err := callerOf(ctx)
+	if err != nil {
+		return false
+	}
+	only := c.socket.confinedTo()
+	return only == "" || len(lockspace) == 0 || only == string(lockspace)
 }
 
 // forOwner makes a call that concerns a job of the caller, who need not be logged in any more.
@@ -122,17 +134,10 @@ func (s localService) KillJob(ctx context.Context, req *gulmv1.KillJobRequest) (
 // reportLate is for a job that its owner has killed and told by itself.
 func (s localService) reportLate(ctx context.Context, id string, owner jobtree.Process, job *gulmv1.AddJobRequest) {
 	p, process := s.forwarder.programs, fmt.Sprintf("application[%d]", owner.PID)
-	for _, login := range slices.Concat(job.GetOuterLoginIds(), [][]byte{job.GetLoginId()}) {
-		r, err := s.forwarder.own(ctx, login)
-		if err != nil {
-			continue
-		}
+	if r, err := s.forwarder.own(ctx, job.GetLoginId()); err == nil {
 		process = r.String()
-		if job.GetLeaseMs() != 0 {
-			p.dropHolds(jobtree.Condemned{Logins: []string{r.LoginID}})
-		}
 	}
-	if s.forwarder.pace(ctx, 1) != nil { // it becomes an entry in the servers' log
+	if !mayName(ctx, job.GetLockspace()) || s.forwarder.pace(ctx, 1) != nil { // it becomes an entry in the servers' log
 		return
 	}
 	lockspace, lock := text.Clip(string(job.GetLockspace()), maxKillText), text.Clip(string(job.GetLock()), maxKillText)

@@ -39,7 +39,7 @@ var killReasons = map[gulmv1.KillReason]struct {
 	recordDamaged: {"its record is damaged", false},
 }
 
-// noticePatience is how long SIGTERM and the daemon's exit wait for a line that only lacks CPU time. Nothing waits for a blocked one.
+// noticePatience is how long SIGTERM and the daemon's exit wait for a line that is being written.
 const noticePatience = 250 * time.Millisecond
 
 // killOrder is a decision to end processes of a session.
@@ -53,7 +53,7 @@ type killOrder struct {
 
 // ending is what has been announced to a session as a whole.
 type ending struct {
-	// Reason is that of the first order that has found a process, 0 for none. At is its time since boot.
+	// Reason is that of the first order that has found a process, or of a later one for the lease; 0 for none. At is its time since boot.
 	Reason gulmv1.KillReason `json:"reason,omitempty"`
 	At     time.Duration     `json:"at,omitempty"`
 	// Program: an order has covered the program.
@@ -119,7 +119,7 @@ func (p *programs) condemn(r *record, order killOrder) []jobtree.Condemned {
 	if len(victims) == 0 {
 		return nil
 	}
-	if e.Reason == 0 {
+	if e.Reason == 0 || order.reason == leaseExpiring {
 		e.Reason, e.At = order.reason, boot.Elapsed()
 	}
 	_ = p.update(r, func() { r.Ending = e }) // else the next process announces it again

@@ -1,10 +1,14 @@
 package noded
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
@@ -196,4 +200,51 @@ func TestLease_SparesAProgramWhoseExecHasFailed(t *testing.T) {
 			d.wantFate("the program", a.sleeper, want)
 		}
 	})
+}
+
+func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		child, r := d.heir(a), d.programs.find(a.loginID)
+		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+		d.programs.guardMaxTime(r, boot.Elapsed()+time.Hour)
+		d.wantFate("its child", child, spared)
+		d.wantFate("the application", a.sleeper, spared)
+	})
+}
+
+func TestLease_KillDoesNotWaitForSlowReports(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		overdue, other := d.withJob(time.Minute), d.withJob(time.Hour)
+		d.programs.killIfSlow(d.programs.list(), time.Minute)
+		time.Sleep(2 * announceLimit)
+		d.wantFate("the overdue job", overdue.sleeper, syscall.SIGKILL)
+		d.wantFate("the other", other.sleeper, spared)
+	})
+}
+
+func TestCommand_KilledByTheLibraryLosesItsHold(t *testing.T) {
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 600")
+	err := client.RunLocked(t.Context(), "job", func(ctx context.Context) error {
+		sleep := client.Command(ctx, "sleep", "1000")
+		f.Must(sleep.Start())
+		f.procs["n1"].End(syscall.SIGKILL)
+		return sleep.Wait()
+	}, client.WithConfig(client.Config{Socket: f.socketPath("n1")}), client.WithMinHold(time.Hour))
+	if !errors.Is(err, client.ErrLost) {
+		t.Error(err)
+	}
+	f.startNode("n1")
+	f.run("n2", "echo held").reads(t, "held")
+}
+
+func TestMayName(t *testing.T) {
+	ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: caller{socket: &socket{lockspaces: []string{"web"}}}})
+	for lockspace, want := range map[string]bool{"": true, "web": true, "jobs": false} {
+		if got := mayName(ctx, []byte(lockspace)); got != want {
+			t.Errorf("%q: %v", lockspace, got)
+		}
+	}
 }

@@ -110,6 +110,9 @@ func (p *programs) guardMaxTime(r *record, now time.Duration) {
 	if now < terms.Until+execPatience && terms.Exec.isPending(r.process()) {
 		return
 	}
+	if terms.Exec.Job == "" && p.isAtWork(r) && !p.jobs.Runs(r.LoginID, false) {
+		return // the application goes on after its commands, and any child of it has the lock descriptor until its exec
+	}
 	order := killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: terms.Exec.Job != ""}
 	p.kill(r, order)
 	if signalled := max(terms.Until, p.endingOf(r).At); now >= signalled+endGrace { // the daemon may have been away

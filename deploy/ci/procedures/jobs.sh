@@ -299,6 +299,7 @@ story_leases() { # a service and periodic jobs in a leases-only cluster, through
 	standby_outage
 	outage 10 network survive
 	outage 10 host survive
+	outage 26 network killed # it ends between SIGTERM and SIGKILL
 	outage 35 network killed
 	outage 35 host killed
 	outage 120 network killed

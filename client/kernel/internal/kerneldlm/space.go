@@ -370,6 +370,7 @@ func (s *space) start(v client.View) error {
 	if err := s.awaitRead(); err != nil {
 		return err
 	}
+	unread := &unreadStart{After: s.newestRecovery().number} // not under mu: the log can be long
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.note.Unread = nil
@@ -381,7 +382,7 @@ func (s *space) start(v client.View) error {
 			return err
 		}
 	}
-	s.note.Run, s.note.Started, s.note.Unread = starting, v.Number, &unreadStart{After: s.newestRecovery().number}
+	s.note.Run, s.note.Started, s.note.Unread = starting, v.Number, unread
 	if err := s.save(); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 //	6.13 to 6.17  none: the lockspace waits until the node is fenced
 //	since 6.18    the member's file release_recover
 //
+// Vendors backport these changes, so the code tests for the files and never for a version.
 // Removing comms/N would close the connection that the node's other lockspaces use.
 
 // noNode is a nodeid that no node has.

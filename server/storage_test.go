@@ -20,7 +20,7 @@ func TestStatus_StorageOfOneNodeOrOfAll(t *testing.T) {
 		n1 := w.bootKernel("n1").node
 		report(n1, "dlm:data", diagnosis.KindNodeStorage)
 		n2 := w.bootKernel("n2").node
-		report(n2, "dlm:other", diagnosis.KindNodeStorage)
+		report(n2, "dlm:other", diagnosis.KindStorageOutage)
 		report(n2, "dlm:data", diagnosis.KindStorageOutage)
 		n1.ShowWaits(nil)
 		report(n2, "dlm:data", diagnosis.KindNodeStorage)

@@ -36,6 +36,8 @@ const (
 	longFence    = 3 * time.Minute // an agent may take a minute, and there are often two methods
 	longCatchUp  = 5 * time.Minute
 	longReplay   = 10 * time.Minute
+
+	longProbeStart = 30 * time.Second
 )
 
 const (
@@ -445,12 +447,13 @@ var rules = map[Kind]rule{
 		},
 	},
 	KindStorageOutage: {
-		level: Stopped, what: "Shared storage does not answer on all nodes that use it ({nodes})", remedy: "check the storage array and its network",
-		effect: "No node is expired for this, and expiring one would not help.",
+		level: Stopped, what: "Shared storage does not answer on {nodes}", remedy: "check the storage array and its network",
+		effect: "The nodes keep their sessions, and queued I/O continues when the storage returns.",
 		steps:  []Step{{Text: "On one of the nodes, check the kernel log", Command: "journalctl -k -n 50"}},
 	},
 	KindNodeStorageUnknown: {
-		level: Warning, fromNode: true, what: "The state of the shared storage on {node} is unknown", remedy: "remove the cause", steps: nodeLogs,
+		level: Handled, fromNode: true, what: "The state of the shared storage on {node} is unknown", remedy: "wait", steps: nodeLogs,
+		rise: &rise{longProbeStart, Warning, "", "remove the cause"},
 	},
 	KindNodeRunDirectory: {
 		level: Stopped, fromNode: true, what: "{node} cannot start jobs or applications", remedy: "free space on the file system of its run directory",

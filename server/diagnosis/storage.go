@@ -7,34 +7,30 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// storage returns one finding for the storage that has failed for all its users, and one for each node that has lost other storage.
-// Their remedies differ: fencing a node helps only if another one can replay its journal.
-func (c *Cluster) storage(now time.Time) (all []finding) {
+// storage returns one finding for all nodes whose storage fails. Expiring a node helps only if another one can replay its journal, so
+// that is advised only for a single node: the silence of the rest proves little, since they may not probe that disk.
+func (c *Cluster) storage(now time.Time) []finding {
 	records := ofKind(c.Waits(), KindNodeStorage)
-	everywhere := map[string]bool{}
-	for _, space := range c.Best.GetKernelLockspaces() {
-		everywhere[space.GetLockspace()] = isReportedByAll(space, records)
+	if len(records) == 0 {
+		return nil
 	}
-	outage := finding{kind: KindStorageOutage}
+	var f finding
 	for _, w := range records {
-		if everywhere[w.GetLockspace()] {
-			outage.addRecord(w, now)
-			outage.machines = append(outage.machines, w.GetNode())
-			continue
-		}
-		i := slices.IndexFunc(all, func(f finding) bool { return f.node == w.GetNode() })
-		if i < 0 {
-			i, all = len(all), append(all, finding{kind: KindNodeStorage, node: w.GetNode()})
-		}
-		all[i].addRecord(w, now)
+		f.addRecord(w, now)
+		f.machines = append(f.machines, w.GetNode())
 	}
-	if len(outage.machines) == 0 {
-		return all
+	slices.Sort(f.machines)
+	f.machines = slices.Compact(f.machines)
+	if len(f.machines) == 1 {
+		f.kind, f.node = KindNodeStorage, f.machines[0]
+		return []finding{f}
 	}
-	slices.Sort(outage.machines)
-	outage.machines = slices.Compact(outage.machines)
-	outage.values = []string{"{nodes}", list(outage.machines, "and")}
-	return slices.Insert(all, 0, outage)
+	which := "several nodes"
+	if slices.ContainsFunc(c.Best.GetKernelLockspaces(), func(space *gulmv1.LockspaceInfo) bool { return isReportedByAll(space, records) }) {
+		which = "all nodes that use it"
+	}
+	f.kind, f.values = KindStorageOutage, []string{"{nodes}", which + " (" + list(f.machines, "and") + ")"}
+	return []finding{f}
 }
 
 // isReportedByAll is false for a single member, whose own paths may be at fault.

@@ -41,6 +41,7 @@ func storageFault(f *faults, farm *farm) {
 	defer cancel()
 	watching.Go(func() {
 		storageprobe.Watch(ctx, storageprobe.Config{
+			Calm:   func() bool { return true },
 			RunDir: farm.Dir, Devices: func() []kernel.Device { return devices }, Show: node.ShowWaits, Log: slog.New(slog.DiscardHandler),
 		})
 	})

@@ -38,6 +38,7 @@ func openDLM(s *Settings, showWaits func([]client.NodeWait), log *slog.Logger) (
 func (d *nodeDaemon) startDLM() {
 	if d.dlm != nil {
 		d.dlm.Start(d.forwarder.node)
+		d.dlmStarted.Store(true)
 	}
 }
 
@@ -49,6 +50,7 @@ func (d *nodeDaemon) watchStorage() {
 	dir := d.settings.RunDir
 	storageprobe.Watch(d.programs.ctx, storageprobe.Config{
 		RunDir: dir, Devices: func() []kerneldlm.Device { return kerneldlm.Devices(dir) }, Show: d.showStorage, Log: d.log,
+		Calm: func() bool { return d.dlmStarted.Load() && d.forwarder.node.State() == client.StateSafe },
 	})
 }
 

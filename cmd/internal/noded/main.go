@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -220,6 +221,8 @@ type nodeDaemon struct {
 	programs  *programs
 	// dlm controls the DLM of the kernel, nil if that is switched off.
 	dlm dlmControl
+	// dlmStarted: dlm has taken the kernel's lockspaces over.
+	dlmStarted atomic.Bool
 	// leftHolding: there is no dlm, but the kernel may have lockspaces from an earlier process.
 	leftHolding bool
 	stop        stopKind

@@ -63,9 +63,16 @@ func Serve() {
 	var r reader
 	defer r.probes.Wait()
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
-	for {
+	for first := true; ; first = false {
 		var q request
-		if in.Decode(&q) != nil || out.Encode(r.round(q)) != nil {
+		if in.Decode(&q) != nil {
+			return
+		}
+		if first { // a reply without any result would show a failed disk as healthy
+			r.round(q)
+			time.Sleep(min(time.Second, q.Limit/2))
+		}
+		if out.Encode(r.round(q)) != nil {
 			return
 		}
 	}

@@ -1,7 +1,9 @@
 package storageprobe
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -18,11 +20,16 @@ const (
 	period = 3 * time.Second
 	// limit is how long a read may take. It is about as long as multipath takes to give up a silent iSCSI path.
 	limit = 15 * time.Second
+	// settleTime is how long Config.Calm must hold before the process starts, and retryTime the pause after its failure.
+	settleTime = 5 * time.Second
+	retryTime  = time.Minute
 	// maxLockspaces and maxDisks leave room in a heartbeat for other waits. All nodes choose the first lockspaces by name, so the
 	// lock servers can tell when one has failed everywhere.
 	maxLockspaces = 5
 	maxDisks      = 2
 )
+
+var errNotStarted = errors.New("has not started yet")
 
 // Config says what to probe, and where the results go. All fields are required.
 type Config struct {
@@ -30,6 +37,9 @@ type Config struct {
 	RunDir string
 	// Devices returns what is in use now. It must not read from a disk.
 	Devices func() []kernel.Device
+	// Calm reports whether the daemon answers the kernel's requests. The start of a process suspends its parent and needs memory,
+	// whose reclaim may be waiting for those answers.
+	Calm func() bool
 	// Show replaces the present faults.
 	Show func([]client.NodeWait)
 	Log  *slog.Logger
@@ -38,8 +48,14 @@ type Config struct {
 type watcher struct {
 	Config
 	// root is the directory that has sys and dev.
-	root          string
-	period, limit time.Duration
+	root                         string
+	period, limit, settle, retry time.Duration
+	// notBefore is the earliest start of a process. It never decreases.
+	notBefore time.Time
+	// failure is why there is no process.
+	failure error
+	// unknownSince is when rounds began to give no result, zero if the last one gave one.
+	unknownSince time.Time
 	// process is nil until there is a device, and after a failure.
 	process *process
 	// logged is the text of the fault in the newest log line, "" if that reported none.
@@ -48,21 +64,29 @@ type watcher struct {
 
 // Watch probes until ctx ends, and then returns at once. The binary must handle Hook.
 func Watch(ctx context.Context, cfg Config) {
-	(&watcher{Config: cfg, root: "/", period: period, limit: limit}).run(ctx)
+	(&watcher{Config: cfg, root: "/", period: period, limit: limit, settle: settleTime, retry: retryTime}).run(ctx)
 }
 
 func (w *watcher) run(ctx context.Context) {
 	defer w.dropProcess()
+	w.failure = errNotStarted
+	w.postpone(w.settle)
 	for {
 		faults, err := w.round(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if err != nil {
-			w.dropProcess()
-			faults = []fault{{Text: "the process " + processName + " has failed: " + err.Error(), Untested: true}}
+		if err == nil {
+			w.unknownSince = time.Time{}
+		} else {
+			w.unknownSince = cmp.Or(w.unknownSince, time.Now())
+			faults = []fault{{Text: "the process " + processName + " " + err.Error(), Age: time.Since(w.unknownSince), Untested: true}}
 		}
-		w.show(faults)
+		waits := summarize(faults)
+		w.Show(waits)
+		if !errors.Is(err, errNotStarted) { // that is part of every restart
+			w.log(waits)
+		}
 		if !timing.Sleep(ctx, w.period) {
 			return
 		}
@@ -79,23 +103,46 @@ func (w *watcher) round(ctx context.Context) (faults []fault, err error) {
 	select {
 	case <-done:
 	case <-time.After(w.limit):
-		w.show([]fault{{Text: "the process " + processName + " does not answer", Age: w.limit, Untested: true}})
+		waits := summarize([]fault{{Text: "the process " + processName + " does not answer", Age: w.limit, Untested: true}})
+		w.Show(waits)
+		w.log(waits)
 		<-done
 	}
 	return faults, err
 }
 
-func (w *watcher) ask(ctx context.Context) (_ []fault, err error) {
+// ask returns an error that continues a sentence about the process.
+func (w *watcher) ask(ctx context.Context) (faults []fault, err error) {
 	devices := w.Devices()
-	if w.process == nil {
-		if len(devices) == 0 {
-			return nil, nil
-		}
-		if w.process, err = startProcess(); err != nil {
-			return nil, err
-		}
+	calm := w.Calm()
+	if !calm {
+		w.postpone(w.settle)
 	}
-	return w.process.ask(ctx, request{Root: w.root, RunDir: w.RunDir, Limit: w.limit, Devices: devices})
+	switch {
+	case w.process != nil:
+	case len(devices) == 0:
+		return nil, nil
+	case !calm, time.Now().Before(w.notBefore):
+		return nil, w.failure
+	default:
+		w.process, err = startProcess()
+	}
+	if err == nil {
+		faults, err = w.process.ask(ctx, request{Root: w.root, RunDir: w.RunDir, Limit: w.limit, Devices: devices})
+	}
+	if err != nil {
+		w.dropProcess()
+		w.postpone(w.retry)
+		w.failure = fmt.Errorf("has failed: %w", err)
+		return nil, w.failure
+	}
+	return faults, nil
+}
+
+func (w *watcher) postpone(by time.Duration) {
+	if at := time.Now().Add(by); at.After(w.notBefore) {
+		w.notBefore = at
+	}
 }
 
 func (w *watcher) dropProcess() {
@@ -105,9 +152,8 @@ func (w *watcher) dropProcess() {
 	}
 }
 
-func (w *watcher) show(faults []fault) {
-	waits, first := summarize(faults), ""
-	w.Show(waits)
+func (w *watcher) log(waits []client.NodeWait) {
+	first := ""
 	if len(waits) > 0 {
 		first = waits[0].Text
 	}

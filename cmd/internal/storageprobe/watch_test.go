@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,7 +32,11 @@ func TestMain(m *testing.M) {
 // machine has a sysfs and devices that are plain files.
 type machine struct {
 	*testing.T
-	root string
+	root  string
+	retry time.Duration
+	busy  atomic.Bool
+	// seemedHealthy: an empty list was shown.
+	seemedHealthy atomic.Bool
 
 	mu      sync.Mutex
 	devices []kernel.Device
@@ -104,7 +109,8 @@ func (m *machine) hang(name string) (resume func()) {
 }
 
 func (m *machine) watch(limit time.Duration) (stop func()) {
-	w := &watcher{root: m.root, period: 10 * time.Millisecond, limit: limit, Config: Config{
+	w := &watcher{root: m.root, period: 10 * time.Millisecond, limit: limit, retry: m.retry, Config: Config{
+		Calm:   func() bool { return !m.busy.Load() },
 		RunDir: m.root, Log: slog.New(slog.DiscardHandler),
 		Devices: func() []kernel.Device {
 			m.mu.Lock()
@@ -115,6 +121,9 @@ func (m *machine) watch(limit time.Duration) (stop func()) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.shown = waits
+			if len(waits) == 0 {
+				m.seemedHealthy.Store(true)
+			}
 		},
 	}}
 	w.Show([]client.NodeWait{{Text: "no result yet"}})
@@ -239,6 +248,27 @@ func TestWatch_SilentReaderIsNotHealthy(t *testing.T) {
 		m.await("node_storage_unknown [] the process gulm_storage does not answer")
 		end()
 		m.must(unix.Kill(pid, unix.SIGKILL))
+	}
+}
+
+func TestWatch_StartsOnlyWhenCalmAndNeverSeemsHealthy(t *testing.T) {
+	m := newMachine(t)
+	m.mount("sda")
+	m.must(os.Truncate(m.path("dev/sda"), 0))
+	m.retry = time.Hour
+	m.busy.Store(true)
+	stop := m.watch(time.Hour)
+	m.await("node_storage_unknown [] the process gulm_storage has not started yet")
+	m.awaitReaders(0)
+	m.busy.Store(false)
+	m.await("node_storage [dlm:sda] /dev/sda cannot be read: its size is 0")
+
+	m.must(unix.Kill(m.awaitReaders(1)[0], unix.SIGKILL))
+	time.Sleep(3 * short) // many rounds, none of which may start another
+	m.awaitReaders(0)
+	stop()
+	if m.seemedHealthy.Load() {
+		t.Error("the failed disk was shown as healthy")
 	}
 }
 

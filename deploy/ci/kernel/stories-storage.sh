@@ -45,6 +45,7 @@ stuck_file_system() {
 	step "the disk hangs on all nodes, and returns"
 	on 1 'dmsetup suspend --nolockfs --noflush disk'
 	soon 60 storage_is storage_outage:
+	soon 30 storage_says 'on all nodes that use it'
 	gulm status >>"$dir/use.log" 2>&1 || true
 	each "1 2" 'dmsetup resume disk'
 	soon 60 storage_is ''

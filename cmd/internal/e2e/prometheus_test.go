@@ -95,7 +95,7 @@ func runPrometheus(t testing.TB, rules, scrapes string) *scraper {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"rules.yml": rules,
+		"rules.yml":      rules,
 		"prometheus.yml": "global: {scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\n" + scrapes,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

@@ -137,7 +137,10 @@ func (s localService) reportLate(ctx context.Context, id string, owner jobtree.P
 	if r, err := s.forwarder.own(ctx, job.GetLoginId()); err == nil {
 		process = r.String()
 	}
-	if !mayName(ctx, job.GetLockspace()) || s.forwarder.pace(ctx, 1) != nil { // it becomes an entry in the servers' log
+	if len(job.GetLockspace()) == 0 || !mayName(ctx, job.GetLockspace()) {
+		return
+	}
+	if s.forwarder.pace(ctx, 1) != nil { // it becomes an entry in the servers' log
 		return
 	}
 	lockspace, lock := text.Clip(string(job.GetLockspace()), maxKillText), text.Clip(string(job.GetLock()), maxKillText)

@@ -119,7 +119,7 @@ func (p *programs) condemn(r *record, order killOrder) []jobtree.Condemned {
 	if len(victims) == 0 {
 		return nil
 	}
-	if e.Reason == 0 || order.reason == leaseExpiring {
+	if firstForLease := order.reason == leaseExpiring && e.Reason != leaseExpiring; e.Reason == 0 || firstForLease {
 		e.Reason, e.At = order.reason, boot.Elapsed()
 	}
 	_ = p.update(r, func() { r.Ending = e }) // else the next process announces it again

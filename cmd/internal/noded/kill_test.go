@@ -3,6 +3,8 @@ package noded
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -217,11 +219,16 @@ func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
 func TestLease_KillDoesNotWaitForSlowReports(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		d.programs.cancel()
-		overdue, other := d.withJob(time.Minute), d.withJob(time.Hour)
-		d.programs.killIfSlow(d.programs.list(), time.Minute)
-		time.Sleep(2 * announceLimit)
-		d.wantFate("the overdue job", overdue.sleeper, syscall.SIGKILL)
-		d.wantFate("the other", other.sleeper, spared)
+		leased, fenced, program := d.withJob(time.Minute), d.withJob(0), d.loggedIn(client.ReleaseLocks, time.Minute)
+		d.must(d.programs.endWaiting(d.programs.find(program.loginID)))
+		d.must(os.Remove(filepath.Join(d.programs.dir, "proof"))) // so all leases are over
+		passed := make(chan struct{})
+		defer close(passed)
+		go d.programs.killIfSlow(d.programs.list(), passed)
+		time.Sleep(announceLimit + time.Millisecond)
+		d.wantFate("the job with a lease", leased.sleeper, syscall.SIGKILL)
+		d.wantFate("the program with one", program.sleeper, syscall.SIGKILL)
+		d.wantFate("the job without", fenced.sleeper, spared)
 	})
 }
 

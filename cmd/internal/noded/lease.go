@@ -16,8 +16,6 @@ import (
 const (
 	// guardPeriod is how often the daemon looks whether leases are about to end.
 	guardPeriod = 100 * time.Millisecond
-	// announceLimit is half of the time between SIGKILL and the end of a lease, with the default expiry time.
-	announceLimit = 500 * time.Millisecond
 	// endGrace is the longest time between SIGTERM and SIGKILL, and endShare its greatest share of the
 	// lease.
 	endGrace = 10 * time.Second
@@ -74,24 +72,15 @@ func (p *programs) guardAll() {
 	if !known {
 		silence = math.MaxInt64
 	}
-	defer p.killIfSlow(guarded, silence).Stop()
+	passed := make(chan struct{})
+	defer close(passed)
+	go p.killIfSlow(guarded, passed)
 	for _, r := range guarded {
 		p.guard(r, silence, known && session != r.Daemon)
 	}
 	for _, r := range guarded { // afterwards: leases are more urgent
 		p.guardMaxTime(r, boot.Elapsed())
 	}
-}
-
-// killIfSlow keeps the announcements of many jobs from using up the margin of their lease.
-func (p *programs) killIfSlow(guarded []*record, silence time.Duration) *time.Timer {
-	return time.AfterFunc(announceLimit, func() {
-		for _, r := range guarded {
-			if p.jobs.KillOverdue(r.LoginID, silence) {
-				p.log.Error("lease is expiring, no time is left to report each killed job", "process", r)
-			}
-		}
-	})
 }
 
 // hasLeases reports whether a process runs that only this daemon would end before its lease does.

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-const modprobeTimeout = 10 * time.Second
+// modprobeTimeout is short because the caller holds a mutex that a probe of the heartbeats needs.
+const modprobeTimeout = 3 * time.Second
 
 // needModule returns nil if use succeeds, if need be after modprobe. Red Hat's blacklists keep the kernel from loading some modules
 // on their first use, but not from loading them by name.

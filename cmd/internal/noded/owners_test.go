@@ -94,7 +94,7 @@ func (o *owners) run() {
 			goAsApplication(&callers, func() { a.makeCalls(calling) })
 		}
 		for i := range 6 {
-			candidates = append(candidates, o.newActor(h, "candidate", i).stand(staying, &residents, fmt.Sprint("election", i), min(time.Duration(i), 1)*ownersExpiry))
+			candidates = append(candidates, o.newActor(h, "candidate", i).stand(staying, &residents, fmt.Sprint("election", i), time.Duration(min(i, 1))*ownersExpiry))
 		}
 		a := o.newActor(h, "resident", 0)
 		callers.Add(1)

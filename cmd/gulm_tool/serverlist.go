@@ -32,7 +32,7 @@ With --json, prints one object with the keys master, quorate and servers.`,
 				status := v.json()
 				err = env.PrintJSON(serverListJSON{status.Master, status.Quorate, status.Servers})
 			} else {
-				err = tool.Table(env.Stdout, "", v.serverRows(), spareServer...)
+				err = tool.Table(env.Stdout, "", v.serverRows(), v.spareServerColumns()...)
 			}
 			if err != nil {
 				return err

@@ -120,7 +120,7 @@ func (v *view) print(w io.Writer) error {
 	v.printProblems(w)
 
 	fmt.Fprintln(w)
-	if err := tool.Table(w, "", v.serverRows(), spareServer...); err != nil {
+	if err := tool.Table(w, "", v.serverRows(), v.spareServerColumns()...); err != nil {
 		return err
 	}
 	if v.Best == nil {
@@ -231,6 +231,14 @@ func (v *view) serverRows() [][]string {
 		})
 	}
 	return v.withLatencies(withCertificates(rows, ends))
+}
+
+// spareServerColumns drops the latencies of a single server first, since they matter for a failover.
+func (v *view) spareServerColumns() []string {
+	if len(v.Answers) == 1 {
+		return append([]string{"RTT", "SYNC"}, spareServer...)
+	}
+	return spareServer
 }
 
 // withLatencies adds two columns before the notes of the servers, unless none of them reports a latency.

@@ -25,12 +25,14 @@
 #   procedures   the commands for crm and pcs in deploy/docs/moving-from-pacemaker.md
 #   pacemaker    Pacemaker runs the node daemon and a file system
 #   migration    on machines of its own, from Pacemaker with dlm_controld and back, as on that page
+#   o2cb         on machines of its own, an OCFS2 volume moves from o2cb and back, as in deploy/docs/moving-from-o2cb.md
 #
 # After procedures or pacemaker the machines belong to Pacemaker: only these can follow.
 #
 # It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, gcc, libc6-dev, Go, current package lists (apt-get update), 5 GB of disk and
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
+# SUITE=trixie gives the machines Debian 13 and its kernel, instead of Debian 12 (bookworm).
 # DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of release 0.1.0,
 # PACKAGES=FOLDER those of this tree for the story guide.
 # EXPIRY=SECONDS (20) is how long a node may be silent. MASTER=servers lets the lock servers manage the locks of the DLM.
@@ -63,12 +65,15 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/ci/boot/migration.sh
 # shellcheck source=deploy/ci/boot/late.sh
 . deploy/ci/boot/late.sh
-stories=(guide restart crash home reboot shutdown alone late outage agents softdog pause idle sbd packages procedures pacemaker migration)
+# shellcheck source=deploy/ci/boot/o2cb.sh
+. deploy/ci/boot/o2cb.sh
+stories=(guide restart crash home reboot shutdown alone late outage agents softdog pause idle sbd packages procedures pacemaker migration o2cb)
 (($#)) || set -- "${stories[@]}"
 for story in "$@"; do
 	[[ " ${stories[*]} " == *" $story "* ]] || die "there is no story $story, only ${stories[*]}"
 done
 [[ ${LAYOUT:-combined} =~ ^(combined|dedicated)$ ]] || die "LAYOUT is combined or dedicated"
+[[ $SUITE =~ ^(bookworm|trixie)$ ]] || die "SUITE is bookworm or trixie"
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-boot.XXXXXX")
 net=gulm-${dir##*.} switch=''
@@ -76,6 +81,9 @@ net=gulm-${dir##*.} switch=''
 trap clean EXIT
 if [[ $* == guide ]]; then
 	guide
+elif [[ $* == o2cb ]]; then
+	cluster_up with_ocfs2
+	o2cb
 elif [[ $* == late ]]; then
 	disks=(shared plain first second)
 	cluster_up
@@ -85,11 +93,11 @@ elif [[ $* == migration || $* == idle ]]; then
 	install_volume
 	"$1"
 else
-	for story in guide migration idle late; do
+	for story in guide migration idle late o2cb; do
 		[[ " $* " != *" $story "* ]] || DEBIAN=$DEBIAN EXPIRY=$EXPIRY deploy/ci/boot.sh $story
 	done
 	cluster_up
 	install_volume
-	for story in "$@"; do [[ $story =~ ^(guide|migration|idle|late)$ ]] || "$story"; done
+	for story in "$@"; do [[ $story =~ ^(guide|migration|idle|late|o2cb)$ ]] || "$story"; done
 fi
 step "passed"

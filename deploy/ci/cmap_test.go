@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-// Programs other than mdadm that load the library of deploy/cmap reach the next libcmap in their search path.
+// Programs other than mdadm and two tools of OCFS2 that load the library of deploy/cmap reach the next libcmap in their search path.
 func TestCmap_ShadowsNothing(t *testing.T) {
 	cc, dir := proctest.Need(t, "cc"), t.TempDir()
 	run := func(program string, args ...string) string {
@@ -38,7 +38,7 @@ func TestCmap_ShadowsNothing(t *testing.T) {
 	run("mkdir", "ours", "theirs")
 	run(cc, "-shared", "-fPIC", "-Wall", "-Werror", "-Wl,-soname,libcmap.so.4", "-o", "ours/libcmap.so.4", source, "-ldl")
 	run(cc, "-shared", "-fPIC", "-Wl,-soname,libcmap.so.4", "-o", "theirs/libcmap.so.4", "theirs.c")
-	for program, want := range map[string]string{"cmapctl": "1 7 8", "mdadm": "1 1 0"} {
+	for program, want := range map[string]string{"cmapctl": "1 7 8", "mdadm": "1 1 0", "fsck.ocfs2": "1 1 0", "tunefs.ocfs2": "1 1 0"} {
 		run(cc, "-o", program, "tool.c", "theirs/libcmap.so.4")
 		if got := run(filepath.Join(dir, program)); got != want {
 			t.Errorf("%s: status, handle and descriptor are %q, want %q", program, got, want)

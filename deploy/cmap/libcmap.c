@@ -1,9 +1,9 @@
 /*
  * mdadm asks corosync's library libcmap for the cluster's name when it creates or changes an array with a
- * clustered bitmap, and exits if there is no answer. This library answers without corosync: the name is that
- * of the kernel's DLM, which gulm_noded has set.
+ * clustered bitmap, and exits if there is no answer. So do fsck.ocfs2 and tunefs.ocfs2 before they write.
+ * This library answers these three without corosync: the name is that of the kernel's DLM, which gulm_noded has set.
  *
- * Where corosync runs with the same cluster name, it is not needed. Elsewhere install it for mdadm alone, in a
+ * Where corosync runs with the same cluster name, it is not needed. Elsewhere install it for them alone, in a
  * directory that the dynamic linker does not search, and never in /usr/local/lib or /usr/lib:
  *
  *   mkdir -p /usr/local/lib/gulm
@@ -28,12 +28,14 @@ enum { OK = 1, ERR_LIBRARY = 2, NOT_EXIST = 12 };
 /* Marks each copy of this library. */
 const char gulm_libcmap = 1;
 
-/* corosync's library. NULL in mdadm, and if it is not installed. */
+/* corosync's library. NULL in the three programs, and if it is not installed. */
 static void *corosync;
 
-static int in_mdadm(void)
+static int is_answered(void)
 {
-	return strcmp(program_invocation_short_name, "mdadm") == 0;
+	const char *name = program_invocation_short_name;
+
+	return strcmp(name, "mdadm") == 0 || strcmp(name, "fsck.ocfs2") == 0 || strcmp(name, "tunefs.ocfs2") == 0;
 }
 
 /* The name of the library would lead back here, so each directory of the search path is tried. */
@@ -43,7 +45,7 @@ __attribute__((constructor)) static void find_corosync(void)
 	Dl_serinfo size, *dirs;
 	char path[PATH_MAX];
 
-	if (in_mdadm() || dlinfo(program, RTLD_DI_SERINFOSIZE, &size) != 0 || (dirs = malloc(size.dls_size)) == NULL)
+	if (is_answered() || dlinfo(program, RTLD_DI_SERINFOSIZE, &size) != 0 || (dirs = malloc(size.dls_size)) == NULL)
 		return;
 	*dirs = size;
 	if (dlinfo(program, RTLD_DI_SERINFO, dirs) != 0)
@@ -77,12 +79,12 @@ static int cluster_name(const char *key, char **value)
 	return *value == NULL ? NOT_EXIST : OK;
 }
 
-/* ANSWER defines a function that returns answer in mdadm, and elsewhere calls corosync's. */
+/* ANSWER defines a function that returns answer in the three programs, and elsewhere calls corosync's. */
 #define ANSWER(name, parameters, arguments, answer) \
 	int cmap_##name parameters \
 	{ \
 		int (*real) parameters = corosync == NULL ? NULL : dlsym(corosync, "cmap_" #name); \
-		if (in_mdadm()) \
+		if (is_answered()) \
 			return answer; \
 		return real == NULL ? ERR_LIBRARY : real arguments; \
 	}

@@ -8,11 +8,14 @@ story_rows() {
 		for master in nodes servers; do
 			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
 			[[ $master/$story != nodes/sharing ]] || continue # it measures both
+			[[ ! $story =~ ^(crash|restart)$ ]] || echo "kernel/newest/$master/$story 90m $about"
+			[[ $story != oops ]] || continue # on older kernels it repeats withdraw
 			echo "kernel/6.1/$master/$story 60m $about"
 			# 6.12 runs under emulation, so it gets only the stories about the DLM's protocol and its recovery.
 			[[ ! $story =~ ^(replay|crash|restart|agree|locks|resets)$ ]] || echo "kernel/6.12/$master/$story 90m $about"
 		done
 	done < <(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/stories*.sh) | sort
+	echo 'boot/trixie/guide 90m the GFS2 guide on Debian 13'
 	sed -n 's/^stories=(\(.*\))$/\1/p' deploy/ci/boot.sh | xargs printf 'boot/nodes/%s 60m machines with systemd\n'
 	printf 'boot/servers/%s 60m machines with systemd\n' guide restart crash home reboot shutdown late outage
 	printf 'boot/dedicated/%s 60m machines with systemd, and dedicated lock servers\n' crash shutdown alone outage
@@ -112,13 +115,16 @@ step_procedures() { run deploy/ci/procedures.sh "$1"; }
 
 # The times are those for a machine with two CPUs.
 step_kernel() {
-	local expiry=30
+	local expiry=30 kernel second
+	IFS=+ read -r kernel second <<<"$1"
 	[[ $1 == 6.1 ]] || expiry=60
-	run env KERNEL="$1" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "$3"
+	run env KERNEL="$kernel" KERNEL2="$second" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "$3"
 }
 
 step_boot() {
-	local variant=MASTER
-	[[ $1 != dedicated ]] || variant=LAYOUT
-	run env "$variant=$1" deploy/ci/boot.sh "$2"
+	case $1 in
+	dedicated) run env LAYOUT="$1" deploy/ci/boot.sh "$2" ;;
+	trixie) run env SUITE="$1" DEBIAN="$DEBIAN-$1" deploy/ci/boot.sh "$2" ;;
+	*) run env MASTER="$1" deploy/ci/boot.sh "$2" ;;
+	esac
 }

@@ -87,9 +87,9 @@ image() {
 	mkdir "$root/etc/systemd/system/systemd-udev-trigger.service.d"
 	printf '[Service]\nExecStart=\nExecStart=udevadm trigger --action=add --subsystem-match=block --subsystem-match=misc --subsystem-match=net\n' \
 		>"$root/etc/systemd/system/systemd-udev-trigger.service.d/few.conf"
-	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker dlm sbd sbd_remote pcsd pcsd-ruby logd tgt open-iscsi openipmi e2scrub_reap {apt-daily,apt-daily-upgrade,fstrim}.timer
+	chroot "$root" systemctl -q disable lvmlockd lvmlocks corosync pacemaker dlm sbd sbd_remote pcsd pcsd-ruby logd tgt open-iscsi openipmi {apt-daily,apt-daily-upgrade,fstrim}.timer
 	chroot "$root" systemctl -q enable host systemd-networkd
-	chroot "$root" systemctl -q mask getty-static systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
+	chroot "$root" systemctl -q mask e2scrub_reap getty-static systemd-update-utmp systemd-update-utmp-runlevel lvm2-monitor
 	chroot "$root" chpasswd <<<"root:$password"
 	install -d -m 700 "$root/root/.ssh"
 	chroot "$root" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
@@ -127,7 +127,8 @@ host_unit() {
 		Description=Commands from the host
 		After=systemd-networkd.service
 		[Service]
-		ExecStartPre=/bin/mount -t hostfs -o $dir/share host /share
+		# The newer system calls for mounts reject an option without a name.
+		ExecStartPre=/usr/bin/env LIBMOUNT_FORCE_MOUNT2=always mount -t hostfs -o $dir/share host /share
 		ExecStart=/bin/bash /share/commands
 		KillMode=process
 		[Install]

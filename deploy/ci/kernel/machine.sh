@@ -9,7 +9,7 @@
 #   prepare_boot              writes what mounts the root and executes /share/init
 #   run_machine N MEGABYTES   runs a node, in processes that find_machine finds: signals freeze it and power it off
 #   log_blocked_tasks N       makes its kernel log the stacks of blocked tasks
-# shellcheck shell=bash disable=SC2154 # kernel.sh and its other parts set them
+# shellcheck shell=bash disable=SC2034,SC2153,SC2154 # kernel.sh and its other parts set and read them
 
 debs=(kmod procps libproc2-0 dmsetup libdevmapper1.02.1 gfs2-utils ocfs2-tools mdadm lvm2 lvm2-lockd dmeventd
 	libdlm3 libaio1 libsanlock-client1 libdevmapper-event1.02.1 liblvm2cmd2.03 ctdb sqlite3 libsqlite3-0 libreadline8

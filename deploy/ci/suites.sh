@@ -40,6 +40,7 @@ demo         10m  both stories of the demo
 soak/combined  75m  real processes under load and every kind of fault, in the layout of the quick start
 soak/dedicated 75m  the same with dedicated lock servers
 soak/witness   75m  the same with two nodes and a witness
+san/nodes    60m  the KVM page: iSCSI, multipath, GFS2 and a live migration
 $(sed -n 's|^story_\([a-z]*\)() { # |procedures/\1 20m |p' deploy/ci/procedures/*.sh)
 $(story_rows)"
 
@@ -112,6 +113,8 @@ step_demo() {
 step_soak() { run deploy/ci/soak.sh --seed 1 --faults all --layout "$1"; }
 
 step_procedures() { run deploy/ci/procedures.sh "$1"; }
+
+step_san() { run env MASTER="$1" deploy/ci/san.sh; }
 
 # The times are those for a machine with two CPUs.
 step_kernel() {

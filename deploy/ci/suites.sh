@@ -72,6 +72,8 @@ step_e2ebolt() {
 
 step_agents() { run go test -tags e2e -timeout 20m ./cmd/internal/agenttest; }
 
+step_prometheus() { run deploy/ci/prometheus3.sh; }
+
 step_modules() {
 	run go test -C cmd/gulm_bench/full -tags e2e ./...
 	run go test -C deploy/ci/internal ./...
@@ -102,8 +104,6 @@ step_simulation() {
 step_benchmarks() { run go test -tags e2e -short -run '^$' -bench . -benchtime 1x ./...; }
 
 step_install() { run deploy/ci/install.sh; }
-
-step_prometheus() { run deploy/ci/prometheus3.sh; }
 
 step_demo() {
 	run go run ./cmd/gulm_tool demo --show-lease

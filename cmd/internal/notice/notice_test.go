@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
 )
 
@@ -49,7 +50,7 @@ func start(t *testing.T, stderr *os.File) (to Target, finish func()) {
 	defer unix.Close(pidfd)
 	fd, err := unix.PidfdGetfd(pidfd, 0, 0)
 	if err != nil {
-		t.Skipf("pidfd_getfd: %v", err)
+		proctest.Missing(t, "the right to use pidfd_getfd: %v", err)
 	}
 	_ = unix.Close(fd)
 	return to, func() {

@@ -8,8 +8,7 @@ story_rows() {
 		for master in nodes servers; do
 			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
 			[[ $master/$story != nodes/sharing ]] || continue # it measures both
-			[[ ! $story =~ ^(crash|restart)$ ]] || echo "kernel/newest/$master/$story 90m $about"
-			[[ $story != oops ]] || continue # on older kernels it repeats withdraw
+			[[ ! $story =~ ^(crash|restart|withdraw)$ ]] || echo "kernel/newest/$master/$story 90m $about"
 			echo "kernel/6.1/$master/$story 60m $about"
 			# 6.12 runs under emulation, so it gets only the stories about the DLM's protocol and its recovery.
 			[[ ! $story =~ ^(replay|crash|restart|agree|locks|resets)$ ]] || echo "kernel/6.12/$master/$story 90m $about"
@@ -118,10 +117,9 @@ step_san() { run env MASTER="$1" deploy/ci/san.sh; }
 
 # The times are those for a machine with two CPUs.
 step_kernel() {
-	local expiry=30 kernel second
-	IFS=+ read -r kernel second <<<"$1"
+	local expiry=30
 	[[ $1 == 6.1 ]] || expiry=60
-	run env KERNEL="$kernel" KERNEL2="$second" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "$3"
+	run env KERNEL="$1" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "$3"
 }
 
 step_boot() {

@@ -7,7 +7,7 @@
 guide() {
 	local page=deploy/docs/filesystems.md n
 	machines=(fs1 fs2 fs3 witness) dedicated=() subnet=192.0.2 bridge=192.0.2.200
-	guide_machines
+	guide_machines for_guide
 
 	step "guide: install the packages"
 	from_page $page 'Set up GFS2' 1

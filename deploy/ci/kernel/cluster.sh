@@ -218,7 +218,7 @@ on() {
 	while [[ -e $folder/$i.run ]]; do ((i++)); done
 	echo "$2" >"$folder/new"
 	mv "$folder/new" "$folder/$i.run"
-	soon "${limit:-120}" test -e "$folder/$i.status"
+	soon "${limit:-$((120 + 3 * EXPIRY))}" test -e "$folder/$i.status"
 	cat "$folder/$i.out"
 	return "$(<"$folder/$i.status")"
 }

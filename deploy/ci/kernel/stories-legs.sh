@@ -122,3 +122,29 @@ stale_leg_for_late_one() {
 	has_opened 2 '[UU_]'
 	forget_array
 }
+
+newleg() { # story: a leg of a mirror, and one of a RAID10, dies while all nodes are down; a blank disk replaces it as the manual says
+	local commands
+	commands=$(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')
+	replace_dead_leg 1 "$commands"
+	replace_dead_leg 10 "${commands%%$'\n'*}"
+}
+
+replace_dead_leg() { # LEVEL COMMANDS
+	local n
+	step "RAID$1"
+	on 1 "level=$1 md_make; md_open; block_write /dev/md0 1 old; md_close" >>"$dir/use.log"
+	for n in 1 2; do sees $n /dev/ubdd /dev/ubde; done
+	waits_for 1 'waiting for leg 0 of /dev/md0'
+	on 1 "$2; mdadm /dev/md0 --add /dev/ubde" >>"$dir/use.log"
+	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
+	has_opened 1 '[UU]'
+	on 1 "md_close; $(blocks deploy/docs/filesystems.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s/sdb/ubdd/; s/sdc/ubde/')" >>"$dir/use.log"
+	each "1 2" md_open >>"$dir/use.log"
+	check "legs of node2" '[UU]' "$(legs_of 2)"
+	on 2 md_close >>"$dir/use.log"
+	on 1 'mdadm -q /dev/md0 --fail /dev/ubdd'
+	on 2 md_open >>"$dir/use.log"
+	check "what the new leg has" old "$(on 2 'block_read /dev/md0 0 1')"
+	forget_array
+}

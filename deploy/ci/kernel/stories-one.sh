@@ -1,21 +1,46 @@
 # What only one user of the DLM has.
 # shellcheck shell=bash disable=SC2034,SC2154 # other parts read $users, and set the rest
 
-withdraw() { # story: a GFS2 gives up on one node, whose disk fails, and that machine is restarted
+# fail_disk makes GFS2 withdraw on node 2. A failed read is not enough. The change of a cached file needs no read, and a write to the journal.
+fail_disk() {
+	on 2 'exec 3>/gfs2/cached; disk error; chmod 600 /dev/fd/3 || true; sync -f /dev/fd/3 || true
+		until grep 1 /sys/fs/gfs2/e2e:data/withdraw; do sleep 0.1; done' >"$dir/withdraw.log"
+}
+
+withdraw() { # story: a GFS2 gives up on one node, whose disk fails; the others replay its journal without a fence, and it mounts again
 	local users=(gfs2)
 	use 1 2 3
 	goes_on 1 2 3
-	# A failed read is not enough. The change of a cached file needs no read, and a write to the journal.
-	on 2 'exec 3>/gfs2/cached; disk error; chmod 600 /dev/fd/3 || true; sync -f /dev/fd/3 || true
-		until grep 1 /sys/fs/gfs2/e2e:data/withdraw; do sleep 0.1; done' >"$dir/withdraw.log"
-	on 1 "has gfs2 2 $(synced gfs2 2)"
-	goes_on 1 3
-	not_fenced
+	if on 2 'test -e /sys/fs/gfs2/e2e:data/tune/withdraw_helper_timeout'; then withdraw_by_dlm; else withdraw_by_gfs2; fi
+	use 2
+	finish 1 2 3
+}
+
+# Up to Linux 6.18, GFS2 itself asks the other nodes for the replay.
+withdraw_by_gfs2() {
+	fail_disk
+	others_continue
 	# Not unmounted: Linux 6.1 then waits ten minutes for locks that it does not have any more.
 	power_off 2
 	boot 2
-	use 2
-	finish 1 2 3
+}
+
+# Later kernels leave the lockspace. The other nodes are idle until then: Linux 7.3 fails an assertion if a node that
+# withdraws has to demote an exclusive lock to a shared one.
+withdraw_by_dlm() {
+	each "1 3" 'stop; dmesg --clear'
+	fail_disk
+	on 2 'while [[ -e /sys/kernel/dlm/data ]]; do pause 0.5; done'
+	each "1 3" 'rm /run/stop; touch /run/writing.gfs2; keep_writing gfs2 &'
+	others_continue
+	each "1 3" replayed_journals | grep . || die "no node has replayed the journal"
+	on 2 'stop || true; close gfs2'
+}
+
+others_continue() {
+	on 1 "has gfs2 2 $(synced gfs2 2)"
+	goes_on 1 3
+	not_fenced
 }
 
 programs() { # story: ping_pong, sqlite3, git and stress-ng use files on two nodes
@@ -73,7 +98,7 @@ grow() { # story: a GFS2 on a shared volume grows, and gets a journal for one mo
 	on 1 'gfs2_jadd -j 1 -J 32 /data'
 	on 3 'mount -t gfs2 /dev/mapper/vg-data /data'
 
-	on 1 'lvextend -L 192M vg/data'
+	on 1 'lvextend --lockopt norefresh -L 192M vg/data'
 	each "2 3" 'lvchange --refresh vg/data'
 	on 2 'gfs2_grow /data'
 	on 3 'dd if=/dev/zero of=/data/large bs=1M count=100 && sync /data/large'

@@ -10,7 +10,11 @@ gfs2_open() { # Nodes add their files to the common count when they unmount, not
 	mkdir -p /gfs2 && disk linear && mount -t gfs2 -o "statfs_quantum=900${options:+,$options}" /dev/mapper/disk /gfs2
 }
 gfs2_close() { umount /gfs2; }
-gfs2_write() { file_write /gfs2 "$1"; }
+gfs2_write() { # On Linux 7.3, the fsync whose journal write fails and causes the withdrawal reports success.
+	local sysfs=/sys/fs/gfs2/e2e:data
+	file_write /gfs2 "$1" || return
+	[[ ! -e $sysfs/tune/withdraw_helper_timeout || $(<$sysfs/withdraw) == 0 ]]
+}
 gfs2_read() { file_read /gfs2 "$1" "$2"; }
 gfs2_check() { gfs2_fsck && gfs2_trim; }
 gfs2_fsck() {
@@ -89,9 +93,9 @@ file_read() { # FOLDER NODE COUNT
 }
 
 # A mirror, in which each node has 32 MB.
-md_make() { # [DISK...]
+md_make() { # [DISK...]; level=10 makes it a RAID10
 	(($#)) || set -- /dev/ubdc /dev/ubdd
-	mdadm --create /dev/md0 --run --assume-clean --bitmap=clustered --nodes=3 --level=1 --size=128M "--raid-devices=$#" \
+	mdadm --create /dev/md0 --run --assume-clean --bitmap=clustered --nodes=3 "--level=${level:-1}" --size=128M "--raid-devices=$#" \
 		"--uuid=$(sed -n 's/.*UUID=\([^ ]*\).*/\1/p' /etc/mdadm/mdadm.conf)" "$@"
 	mdadm --stop /dev/md0
 }

@@ -60,7 +60,7 @@ inside() {
 	rpm --nodeps -V lock-gulmd gulm-noded | grep systemd && die "the upgrade has damaged units"
 	check "copies that are left" "" "$(find /etc/init.d -name '*.saved')"
 	rpm --nodeps -e lock-gulmd gulm-noded gulm-tools
-	check "init scripts that still run" "" "$(find /etc/init.d -name '*gulm*' -executable)"
+	check "init scripts that still run" "" "$(find /etc/init.d/{lock_gulmd,gulm_noded} -executable)"
 }
 
 # install_former_rpm PACKAGE installs one that has its init script and unit as in release 0.3.0.

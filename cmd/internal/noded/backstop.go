@@ -9,20 +9,19 @@ import (
 	"lock_gulmd/client"
 )
 
-// announceLimit is half of the time between SIGKILL and the end of a lease, with the default expiry time.
-const announceLimit = 500 * time.Millisecond
+// announceLimit fits twice, with guardPeriod, between SIGKILL and the end of a lease at the default expiry time.
+const announceLimit = time.Second / 3
 
 // killIfSlow keeps a long pass of guardAll, which announces each job before it signals it, from using up the margin of a lease.
-func (p *programs) killIfSlow(guarded []*record, passed <-chan struct{}) {
+func (p *programs) killIfSlow(passed <-chan struct{}) {
 	for {
 		select {
 		case <-passed:
 			return
 		case <-time.After(announceLimit):
 		}
-		session, silence, known := client.Silence(p.dir)
-		for _, r := range guarded {
-			if known && session == r.Daemon {
+		for _, r := range p.list() {
+			if session, silence, known := client.Silence(p.dir); known && session == r.Daemon {
 				p.killUnannounced(r, silence)
 			} else {
 				p.killUnannounced(r, math.MaxInt64)

@@ -224,7 +224,7 @@ func TestLease_KillDoesNotWaitForSlowReports(t *testing.T) {
 		d.must(os.Remove(filepath.Join(d.programs.dir, "proof"))) // so all leases are over
 		passed := make(chan struct{})
 		defer close(passed)
-		go d.programs.killIfSlow(d.programs.list(), passed)
+		go d.programs.killIfSlow(passed)
 		time.Sleep(announceLimit + time.Millisecond)
 		d.wantFate("the job with a lease", leased.sleeper, syscall.SIGKILL)
 		d.wantFate("the program with one", program.sleeper, syscall.SIGKILL)

@@ -68,14 +68,14 @@ func (p *programs) guardAll() {
 	if len(guarded) == 0 {
 		return
 	}
-	session, silence, known := client.Silence(p.dir) // after the list, so that no program is of a later session
-	if !known {
-		silence = math.MaxInt64
-	}
 	passed := make(chan struct{})
 	defer close(passed)
-	go p.killIfSlow(guarded, passed)
+	go p.killIfSlow(passed)
 	for _, r := range guarded {
+		session, silence, known := client.Silence(p.dir) // after the list, so that no program is of a later session
+		if !known {
+			silence = math.MaxInt64
+		}
 		p.guard(r, silence, known && session != r.Daemon)
 	}
 	for _, r := range guarded { // afterwards: leases are more urgent

@@ -29,7 +29,7 @@ func TestScrape_AsDocumented(t *testing.T) {
 	files := f.Cert(identity.Observer, "prometheus")
 	changes := []string{"observer-prometheus.pem", files.Cert, "observer-prometheus.key", files.Key, "ca.pem", files.CA}
 	for i, port := range proctest.FreePorts(t, "127.0.0.1", len(f.Servers)) {
-		f.Machine(f.Servers[i]).HTTP = fmt.Sprint("localhost:", port) // only a loopback address turns TLS off
+		f.Machine(f.Servers[i]).HTTP = fmt.Sprint("0.0.0.0:", port) // a loopback address turns TLS off
 		changes = append(changes, fmt.Sprintf("192.0.2.%d:40042", i+1), fmt.Sprint("127.0.0.1:", port))
 	}
 	f.StartServers()

@@ -111,9 +111,9 @@ step_demo() {
 
 step_soak() { run deploy/ci/soak.sh --seed 1 --faults all --layout "$1"; }
 
-step_procedures() { run deploy/ci/procedures.sh "$1"; }
-
 step_san() { run env MASTER="$1" deploy/ci/san.sh; }
+
+step_procedures() { run deploy/ci/procedures.sh "$1"; }
 
 # The times are those for a machine with two CPUs.
 step_kernel() {

@@ -114,7 +114,7 @@ func (b *Book) End(r *Request) (undo []*Request) {
 	o := b.owners[r.Owner]
 	o.open = slices.DeleteFunc(o.open, func(other *Request) bool { return other == r })
 	for file := range o.surplus {
-		for _, s := range o.unwanted(file) {
+		for _, s := range o.unwanted(file, r) {
 			for _, p := range o.owned.parts(file, s) {
 				undo = append(undo, &Request{Owner: r.Owner, File: file, Span: p})
 			}
@@ -147,10 +147,20 @@ func (b *Book) Forget(matches func(name string) bool) {
 	})
 }
 
-// unwanted returns the surplus in a file that no open request overlaps.
-func (o *owner) unwanted(file File) spans.List {
+// unwanted returns the surplus in a file that no open request overlaps. There was none before a request ended, so only the
+// bytes of that one are examined.
+func (o *owner) unwanted(file File, ended *Request) spans.List {
 	left := o.surplus[file]
+	if ended.File == file {
+		from, to := around(left, ended.Span)
+		left = left[from:to]
+	} else if ended.File != (File{}) {
+		return nil
+	}
 	for _, r := range o.open {
+		if from, to := around(left, r.Span); from == to {
+			continue
+		}
 		if r.File == file || r.File == (File{}) {
 			left = left.Set(spans.New(r.Span.Start, r.Span.End, spans.Nothing))
 		}

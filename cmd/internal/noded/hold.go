@@ -54,7 +54,7 @@ func (p *programs) setHold(r *record, h minHold) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.LoggedOut || p.byID[r.LoginID] != r {
-		return gulmerr.New(gulmerr.ErrNoSession, "this application has logged out")
+		return errLoggedOut
 	}
 	earlier := r.Hold
 	r.Hold = h

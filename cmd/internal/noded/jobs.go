@@ -44,7 +44,7 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 	case err != nil:
 		return nil, err
 	case p.hasLoggedOut(r):
-		return nil, gulmerr.New(gulmerr.ErrNoSession, "this application has logged out")
+		return nil, errLoggedOut
 	case len(streams) > 3 || slices.ContainsFunc(streams, func(id string) bool { return id == "" || len(id) > maxJobText }):
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "streams: want up to 3, of 1 to %d bytes each", maxJobText)
 	case req.GetLeaseMs() < 0 || req.GetLeaseMs() > 1<<32:

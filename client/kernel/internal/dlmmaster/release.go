@@ -45,11 +45,14 @@ func (k *kernelLock) expectsTry() bool {
 	return k.isOfApplication() || k.newest.flags&flagNoQueue != 0
 }
 
-// slowsKernel reports whether an unlock is answered late to keep the backlog short. OCFS2 waits for each, and its tries cause no
-// callbacks. Below level 3 they never find an open lock that is unlocked. GFS2 cannot be slowed.
+// slowsKernel reports whether an unlock is answered late, because another node's try could overtake it behind a long backlog. OCFS2 waits
+// for each unlock, so that also keeps its backlog short. Below level 3 its tries never find an open lock that is unlocked.
 func (s *Space) slowsKernel(k *kernelLock) bool {
 	isOpen := k.name[0] == 'O' && k.mode != client.NL
-	return isOpen && (!s.shares || s.backlog.isLong())
+	if s.backlog.isLong() {
+		return isOpen || k.expectsTry()
+	}
+	return isOpen && !s.shares
 }
 
 // weakenToNull does what a file system could have done itself before an unlock, so that the kernel need not wait for the servers. They

@@ -98,6 +98,7 @@ func (s *Space) perform(d *delegation, action rangestate.Actions) {
 	case rangestate.ReportWritten:
 		s.reportLocks(d, d.writtenLocks())
 		d.values = nil
+		d.takeBack.shared()
 	case rangestate.ReportAll:
 		s.reportLocks(d, d.sortedLocks())
 		d.locks, d.values = nil, nil

@@ -82,6 +82,9 @@ func (t *takeBacks) unlocking(k *kernelLock) {
 // asked follows the request for an offer.
 func (t *takeBacks) asked() { t.released = nil }
 
+// shared follows the reports for readers. The first write after them asks for an offer.
+func (t *takeBacks) shared() { t.patience = 0 }
+
 // grantedLocally follows the grant of a new local lock.
 func (t *takeBacks) grantedLocally() { t.refreshes = 0 }
 

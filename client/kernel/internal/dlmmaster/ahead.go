@@ -12,8 +12,6 @@ import (
 const (
 	// groupRanges is how many ranges a group has: 256 MiB with blocks of 4 KiB.
 	groupRanges = 128
-	// sparseLocks is the most that a sparse range has.
-	sparseLocks = 128
 	// maxGroups is in how many groups unused delegations are kept.
 	maxGroups = 8
 	// maxPrefetched is the room that the servers must have for them.
@@ -44,13 +42,11 @@ type group struct {
 	read, write streak
 }
 
-// streak counts the grants in a group that have followed that of another, sparse range.
+// streak counts the grants in a group that have followed that of another range.
 type streak struct {
 	last  *delegation
 	count int
 }
-
-func (d *delegation) isSparse() bool { return len(d.locks) > 0 && len(d.locks) <= sparseLocks }
 
 // isUnused reports whether it was requested ahead, and no lock has needed it.
 func (d *delegation) isUnused() bool {
@@ -63,7 +59,7 @@ func (d *delegation) isUnused() bool {
 func (r *streak) extend(d *delegation) bool {
 	last := r.last
 	r.last = d
-	if last == nil || last == d || !last.isSparse() {
+	if last == nil || last == d {
 		return false
 	}
 	r.count++
@@ -71,7 +67,7 @@ func (r *streak) extend(d *delegation) bool {
 	return r.count == firstBurst || isRepeat
 }
 
-// granted follows a grant. The third one among sparse ranges for which a request has waited requests the rest of the
+// granted follows a grant. The third one for which a request has waited requests the rest of the
 // group in that mode.
 func (p *prefetcher) granted(host prefetchHost, d *delegation) {
 	if len(d.parked) == 0 {

@@ -36,7 +36,7 @@ func (all pauses) begin(d *delegation, shares bool) {
 	if shares && isRefusedReader { // one request makes the holder share
 		left = 1
 	}
-	all[d.number] = pause{left: max(left, len(d.parked))} // no request waits for two refusals
+	all[d.number] = pause{left: max(left, len(d.parked))} // those that have waited must not ask again
 }
 
 // preferExclusive follows a refused conversion. Another shared delegation could cover locks that prevent it again.

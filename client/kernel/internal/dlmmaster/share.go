@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,10 @@ import (
 const (
 	// yieldLimit bounds the wait for the kernel. GFS2 keeps a lock that it has just got for up to 200 ms.
 	yieldLimit = 300 * time.Millisecond
+	// yieldPerLock is how long it pays to wait for one lock: if it is reported instead, its readers need a few commits.
+	yieldPerLock = 10 * time.Millisecond
+	// sparseLocks is the most that a sparse range has.
+	sparseLocks = 128
 	// neighborLocks bounds the local locks of the sparse ranges that are shared together with a recalled one.
 	neighborLocks = 1024
 )
@@ -36,6 +41,8 @@ type yield struct {
 	// asked have not been weakened or unlocked yet.
 	asked map[*kernelLock]bool
 }
+
+func (d *delegation) isSparse() bool { return len(d.locks) > 0 && len(d.locks) <= sparseLocks }
 
 // sparseNeighbors returns the exclusive delegations that the reader of a sparse one is likely to want next.
 func sparseNeighbors(host yieldHost, d *delegation) (all []*delegation) {
@@ -80,11 +87,17 @@ func askToYield(host yieldHost, recalled *delegation) {
 			y.ask(k)
 		}
 	}
-	if len(y.asked) == 0 {
+	y.await(0)
+}
+
+// await ends the wait once it has cost more than the remaining locks can save. Some never give way, such as that of a journal.
+func (y *yield) await(waited time.Duration) {
+	maps.DeleteFunc(y.asked, func(k *kernelLock, _ bool) bool { return k.in == nil }) // its delegation was returned meanwhile
+	if waited >= min(time.Duration(len(y.asked))*yieldPerLock, yieldLimit) {
 		y.end()
-	} else {
-		host.after(yieldLimit, y.end)
+		return
 	}
+	y.host.after(yieldPerLock, func() { y.await(waited + yieldPerLock) })
 }
 
 // ask calls the kernel back for a cached lock that readers cannot share, unless it has a callback already.

@@ -134,6 +134,22 @@ func TestSharing_ReportsOnlyWrittenInodes(t *testing.T) {
 	})
 }
 
+// A file system holds a few locks until its unmount, such as that of its journal. They must not cost a reader the whole limit.
+func TestSharing_WaitsInProportionToTheLocks(t *testing.T) {
+	for locks, want := range map[uint64]time.Duration{2: 20 * time.Millisecond, 15: 150 * time.Millisecond, 100: yieldLimit} {
+		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+			for inode := range locks {
+				a.hold(nameOfInode(1, inode))
+			}
+			began := time.Now()
+			b.holdIn(nameOfInode(1, locks), client.PR)
+			if got := time.Since(began); got < want || got > want+100*time.Millisecond {
+				t.Errorf("a reader waits %v for %d locks that stay in EX, want about %v", got, locks, want)
+			}
+		})
+	}
+}
+
 // While its conversion to PR is under way, the holder grants no write.
 func TestSharing_NoWriteDuringTheConversion(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
@@ -241,6 +257,29 @@ func TestTakeBack_KeepsModesAndValues(t *testing.T) {
 		b.lock(held.name, client.PR, flagNoQueue).want(notGranted, none)
 		held.release()
 		b.hold(held.name)
+	})
+}
+
+// A reader that comes regularly, such as a backup, must not leave the owner's busy files with the servers for longer each time.
+func TestTakeBack_AfterEachReader(t *testing.T) {
+	runLight(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		var files []*lkb
+		for inode := range uint64(50) {
+			files = append(files, a.hold(nameOfInode(1, inode)))
+		}
+		for round := range 5 {
+			b.holdIn(nameOfInode(1, 100), client.PR).release()
+			b.inSpace((*Space).shed)
+			time.Sleep(5 * time.Second)
+			a.wantLocal(0)
+			before := statusOf(t, c).GetCommitIndex()
+			for _, x := range files {
+				x.change(client.PR, 0)
+				x.change(client.EX, 0)
+			}
+			t.Logf("round %d: %d log entries", round, statusOf(t, c).GetCommitIndex()-before)
+			a.wantLocal(len(files))
+		}
 	})
 }
 

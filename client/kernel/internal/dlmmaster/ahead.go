@@ -42,7 +42,7 @@ type group struct {
 	read, write streak
 }
 
-// streak counts the grants in a group that have followed that of another range.
+// streak counts the grants in a group that have followed that of another range, which is still held.
 type streak struct {
 	last  *delegation
 	count int
@@ -59,7 +59,7 @@ func (d *delegation) isUnused() bool {
 func (r *streak) extend(d *delegation) bool {
 	last := r.last
 	r.last = d
-	if last == nil || last == d {
+	if last == nil || last == d || last.state.IsGivenUp() {
 		return false
 	}
 	r.count++

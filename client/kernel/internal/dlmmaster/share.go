@@ -87,17 +87,17 @@ func askToYield(host yieldHost, recalled *delegation) {
 			y.ask(k)
 		}
 	}
-	y.await(0)
+	y.await(time.Now())
 }
 
 // await ends the wait once it has cost more than the remaining locks can save. Some never give way, such as that of a journal.
-func (y *yield) await(waited time.Duration) {
+func (y *yield) await(began time.Time) {
 	maps.DeleteFunc(y.asked, func(k *kernelLock, _ bool) bool { return k.in == nil }) // its delegation was returned meanwhile
-	if waited >= min(time.Duration(len(y.asked))*yieldPerLock, yieldLimit) {
+	if time.Since(began) >= min(time.Duration(len(y.asked))*yieldPerLock, yieldLimit) {
 		y.end()
 		return
 	}
-	y.host.after(yieldPerLock, func() { y.await(waited + yieldPerLock) })
+	y.host.after(yieldPerLock, func() { y.await(began) })
 }
 
 // ask calls the kernel back for a cached lock that readers cannot share, unless it has a callback already.

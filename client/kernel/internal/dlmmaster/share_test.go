@@ -92,6 +92,20 @@ func TestSharing_UnusedDelegationsAreBounded(t *testing.T) {
 	})
 }
 
+func TestSharing_ContendedRangePrefetchesNothing(t *testing.T) {
+	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		for range 4 {
+			for range pauseLength + 1 {
+				a.hold(nameOfInode(1, 1)).release()
+				time.Sleep(time.Second)
+			}
+			a.wantDelegations(1)
+			b.hold(nameOfInode(1, 2)).release()
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 func TestSharing_NotAtLevel2(t *testing.T) {
 	runMounted(t, gulmtest.ClusterOptions{Level: 2}, func(_ *testing.T, _ *gulmtest.Cluster, m []*mount) {
 		x := tree{files: 40, step: inoderange.RangeInodes / 10}
@@ -207,6 +221,7 @@ func eachInterruption(t *testing.T, phases []rangestate.Phase, f func(a, b *kern
 							begin()
 							a.awaitPhase(p)
 							time.Sleep(after)
+							a.awaitPhase(p)
 							outages[how](a, func() { delay(0) })
 						})
 					})
@@ -220,6 +235,9 @@ func TestSharing_Interrupted(t *testing.T) {
 	eachInterruption(t, []rangestate.Phase{rangestate.Yielding, rangestate.Reporting, rangestate.Settling}, func(a, b *kernel, interrupt func(func())) {
 		busy, written, read := makeInode(a, 1)[1], makeInode(a, 2)[1], a.holdIn(nameOfInode(1, 3), client.PR)
 		written.write("new", client.PR)
+		for inode := range uint64(yieldLimit / yieldPerLock) { // so that the yield lasts until the interruption
+			a.hold(nameOfInode(1, 10+inode))
+		}
 		var y *lkb
 		interrupt(func() { y = b.lock(written.name, client.PR, flagValue) })
 		y.want(granted, client.PR)

@@ -263,8 +263,9 @@ func (a *admission) commandCount() int {
 }
 
 func (r *Replica) peerStatus(l Leadership) []PeerStatus {
-	var out []PeerStatus
-	for _, srv := range r.raft.GetConfiguration().Configuration().Servers {
+	servers := r.raft.GetConfiguration().Configuration().Servers
+	out := slices.Grow([]PeerStatus(nil), len(servers))
+	for _, srv := range servers {
 		p := PeerStatus{
 			Name:        string(srv.ID),
 			Voter:       srv.Suffrage == raft.Voter,

@@ -75,10 +75,11 @@ type answerNote struct {
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")
 
-func (n requestNote) encode() []byte { return encodeNote(n) }
+func (n requestNote) encode() []byte { return encodeNote(&n) }
 
-func (n answerNote) encode() []byte { return encodeNote(n) }
+func (n answerNote) encode() []byte { return encodeNote(&n) }
 
+// encodeNote takes a pointer: for a value, encoding/binary looks up the name of every field, which costs more than the encoding.
 func encodeNote(n any) []byte {
 	b := appendFixed(nil, n)
 	return binary.BigEndian.AppendUint16(b, uint16(len(b)))

@@ -17,6 +17,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/server"
 	"lock_gulmd/server/codec"
@@ -136,7 +137,7 @@ func NewCluster(t testing.TB, seed uint64, opt ClusterOptions) *Cluster {
 	}
 
 	c := &Cluster{
-		Net: NewNetwork(seed), Disk: NewDisk(seed), t: t, opt: opt, runDir: t.TempDir(), hosts: map[string]string{},
+		Net: NewNetwork(seed), Disk: NewDisk(seed), t: t, opt: opt, runDir: proctest.MemoryDir(t), hosts: map[string]string{},
 		servers: map[string]*serverHost{}, nodes: map[string]*Node{},
 	}
 

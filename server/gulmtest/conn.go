@@ -32,6 +32,7 @@ type conn struct {
 
 	readBy, writeBy time.Time // deadlines, zero for none
 	writing         bool      // a Write is under way, whose bytes must stay together
+	blockedWriters  int       // calls of Write that wait for wake
 
 	// closed: local calls fail. gone: the machine knows nothing of this end any
 	// more. They differ while the host is paused, since a stopped process cannot
@@ -98,7 +99,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	c.writing = true
 	defer func() {
 		c.writing = false
-		c.wake.broadcast()
+		c.wakeWriters()
 	}()
 
 	written := 0
@@ -136,7 +137,16 @@ func (c *conn) ready(cond func() bool) error {
 			}
 			until = earliest(c.writeBy, c.resetAt)
 		}
+		c.blockedWriters++
 		c.net.wait(&c.wake, until, nil)
+		c.blockedWriters--
+	}
+}
+
+// wakeWriters is for a change that only a Write waits for. A Read is nearly always waiting too, and would wake for nothing.
+func (c *conn) wakeWriters() {
+	if c.blockedWriters > 0 {
+		c.wake.broadcast()
 	}
 }
 

@@ -88,7 +88,7 @@ func (p *pipe) take(b []byte, now time.Time) (n int, eof bool) {
 	}
 
 	if n > 0 {
-		p.from.wake.broadcast()
+		p.from.wakeWriters()
 	}
 	return n, eof
 }

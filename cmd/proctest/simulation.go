@@ -18,6 +18,9 @@ func TuneForSimulation() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
+	if flag.Lookup("test.memprofile").Value.String() == "" {
+		runtime.MemProfileRate = 0 // a test binary samples its allocations even if nothing reads the profile
+	}
 	if !EndToEnd && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)
 	}

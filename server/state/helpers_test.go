@@ -12,6 +12,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/lock"
@@ -24,6 +25,9 @@ import (
 func TestMain(m *testing.M) {
 	if err := flag.Set("rapid.steps", "60"); err != nil {
 		panic(err)
+	}
+	if !proctest.EndToEnd { // at full size the heap is too large to collect less often
+		proctest.TuneForSimulation()
 	}
 	m.Run()
 }

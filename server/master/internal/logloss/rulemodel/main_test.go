@@ -1,0 +1,14 @@
+package rulemodel
+
+import (
+	"testing"
+
+	"lock_gulmd/cmd/proctest"
+)
+
+func TestMain(m *testing.M) {
+	if !proctest.EndToEnd { // at full size the heap is too large to collect less often
+		proctest.TuneForSimulation()
+	}
+	m.Run()
+}

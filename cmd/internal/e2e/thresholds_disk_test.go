@@ -142,7 +142,12 @@ func crossBoltSize(t *testing.T) {
 		return info.Size()
 	}
 
-	snapshotAfter(replica.DefaultMaxLog >> 20 * mib)
+	// The log is trimmed only as far as a snapshot covers it. With an early snapshot alone it would stay just below
+	// its limit, and the file would have no free pages for the last entries.
+	const limit = replica.DefaultMaxLog >> 20 * mib
+	c.appendEntries(limit*3/4, kib)
+	snapshotAfter(20 * mib)
+	snapshotAfter(limit/4 - 20*mib)
 	// The size is checked before a snapshot is made, so after two more the log has been trimmed.
 	snapshotAfter(20 * mib)
 	snapshotAfter(20 * mib)
@@ -242,10 +247,11 @@ func crossStartIDs(t *testing.T) {
 // startUnseen kills all servers. Then it starts one n times, and kills it each time when it has recorded the start.
 func (c *defaultCluster) startUnseen(m *localcluster.Machine, n int) {
 	c.t.Helper()
+	before, _ := c.starts(m)
+	c.waitSeen(m, before)
 	for _, name := range c.Servers {
 		c.Machine(name).Server().Kill()
 	}
-	before, _ := c.starts(m)
 	for i := range n {
 		c.start(m)
 		c.must(c.Wait(c.ctx, "the start to be recorded", func(context.Context) error {
@@ -258,6 +264,28 @@ func (c *defaultCluster) startUnseen(m *localcluster.Machine, n int) {
 			return errors.New("it is not")
 		}))
 		m.Server().Kill()
+	}
+}
+
+// waitSeen waits until the other servers have recorded a start of m. Two standbys can both vote before they have met.
+func (c *defaultCluster) waitSeen(m *localcluster.Machine, start int) {
+	c.t.Helper()
+	for _, name := range c.Servers {
+		if name == m.Name {
+			continue
+		}
+		c.wait(fmt.Sprintf("%s to see start %d of %s", name, start, m.Name), func(context.Context) error {
+			text, err := os.ReadFile(filepath.Join(c.Machine(name).DataDir, "peers.json"))
+			c.must(err)
+			var peers map[string]struct {
+				Starts int `json:"starts"`
+			}
+			c.must(json.Unmarshal(text, &peers))
+			if seen := peers[m.Name].Starts; seen != start {
+				return fmt.Errorf("it has seen start %d", seen)
+			}
+			return nil
+		})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/tool/tooltest"
@@ -31,9 +33,7 @@ func TestMain(m *testing.M) {
 	for _, name := range []string{"GULM_CONFIG", tool.EnvSocket, tool.EnvCert, tool.EnvKey, tool.EnvCA} {
 		os.Unsetenv(name)
 	}
-	if err := flag.Set("test.parallel", "10"); err != nil { // the parallel tests mostly wait
-		panic(err)
-	}
+	clustertest.SetParallel(10)
 	testscript.Main(everyTest{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr)) },
@@ -47,6 +47,7 @@ var texts sync.Map
 type everyTest struct{ *testing.M }
 
 func (all everyTest) Run() int {
+	debug.SetGCPercent(400) // each run of the tool builds all commands and connections again
 	code := all.M.Run()
 	for _, name := range []string{"test.run", "test.skip", "test.list", "test.fuzz"} {
 		if flag.Lookup(name).Value.String() != "" {

@@ -42,6 +42,7 @@ var messageAt = map[string]int{
 }
 
 func TestLogs(t *testing.T) {
+	t.Parallel()
 	m := theModule(t)
 	keys, err := documentedKeys(m.root)
 	if err != nil {

@@ -35,6 +35,7 @@ var pureImports = []string{
 var pureMaps = []string{"Clone", "Copy", "Equal"}
 
 func TestPure(t *testing.T) {
+	t.Parallel()
 	m := theModule(t)
 	var faults []string
 	for _, tags := range []string{"", "invariants", "nextlevel"} {

@@ -13,6 +13,7 @@ import (
 
 // TestSBDStop_WaitsForTheLogout: a sleeping process stands in for sbd.
 func TestSBDStop_WaitsForTheLogout(t *testing.T) {
+	t.Parallel()
 	for _, file := range []string{"login", "ended"} {
 		run := t.TempDir()
 		marker := filepath.Join(run, file)

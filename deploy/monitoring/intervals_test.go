@@ -4,12 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
 // history gives the role of a server at a second, "" while it is down.
@@ -80,7 +77,7 @@ func after(roles ...string) history {
 }
 
 func TestRules_AtDefaultIntervals(t *testing.T) {
-	tool := proctest.Need(t, "promtool")
+	t.Parallel()
 	rules, err := filepath.Abs("gulm.rules.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +100,5 @@ func TestRules_AtDefaultIntervals(t *testing.T) {
 	if err := os.WriteFile(path, []byte(strings.Join(tests, "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(t.Context(), tool, "test", "rules", path).CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
+	promtool(t, "test", "rules", path)
 }

@@ -74,12 +74,9 @@ func TestNames(t *testing.T) {
 
 // TestRules: the alerts come when they should, and not before.
 func TestRules(t *testing.T) {
-	tool := proctest.Need(t, "promtool")
-	for _, args := range [][]string{{"check", "rules", "gulm.rules.yml"}, {"test", "rules", "gulm.test.yml"}} {
-		if out, err := exec.CommandContext(t.Context(), tool, args...).CombinedOutput(); err != nil {
-			t.Errorf("promtool %v: %v\n%s", args, err, out)
-		}
-	}
+	t.Parallel()
+	promtool(t, "check", "rules", "gulm.rules.yml")
+	promtool(t, "test", "rules", "gulm.test.yml")
 
 	rules, err := os.ReadFile("gulm.rules.yml")
 	if err != nil {
@@ -140,5 +137,16 @@ func TestDashboard(t *testing.T) {
 	}
 	if out, err := exec.CommandContext(t.Context(), tool, "check", "rules", path).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// promtool runs that program, which must succeed.
+func promtool(t *testing.T, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), proctest.Need(t, "promtool"), args...)
+	// It creates and syncs a database for each case, and each evaluation leaves garbage in a small heap.
+	cmd.Env = append(os.Environ(), "TMPDIR="+proctest.MemoryDir(t), "GOGC=800", "GOMAXPROCS=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("promtool %v: %v\n%s", args, err, out)
 	}
 }

@@ -32,12 +32,21 @@ func (f *farm) revoke(cert *x509.Certificate) {
 	certtest.WriteCA(f.T, f.Cert(identity.Admin, localcluster.Admin).CA, f.ca)
 }
 
+// newTLSFarm is newFarm with TLS. The test runs alone unless clusters are light: beside other clusters, a handshake under
+// the race detector can take longer than a client waits.
+func newTLSFarm(t *testing.T, settings string) *farm {
+	t.Helper()
+	if clustertest.IsLight() {
+		t.Parallel()
+	}
+	return newSerialFarm(t, localcluster.Config{TLS: true, Settings: settings})
+}
+
 // startCertified starts servers with TLS, and returns their master and the certificates of the servers and of fs01.
-// No two of them expire at the same time. The test runs alone: beside other clusters, a handshake under the race detector
-// can take longer than a client waits.
+// No two of them expire at the same time.
 func startCertified(t *testing.T, settings string) (f *farm, master string, issued map[string]*x509.Certificate) {
 	t.Helper()
-	f = newSerialFarm(t, localcluster.Config{TLS: true, Settings: settings})
+	f = newTLSFarm(t, settings)
 	issued = map[string]*x509.Certificate{"fs01": f.renew(identity.Node, "fs01", f.ca, f.ca)}
 	// A login's parallel handshakes would show the old certificate while one of them reads the new files.
 	_, err := f.Machine("fs01").ClientConfig().TLS.GetClientCertificate(&tls.CertificateRequestInfo{Version: tls.VersionTLS13})
@@ -159,7 +168,7 @@ func TestCertificates_refusedHandshake(t *testing.T) {
 // TestCertificates_missedRevocation: a server that was off rejects a revoked administrator although its CA file is old,
 // also when it later starts alone.
 func TestCertificates_missedRevocation(t *testing.T) {
-	f := newSerialFarm(t, localcluster.Config{TLS: true})
+	f := newTLSFarm(t, clustertest.LongExpiry)
 	standbys := f.Standbys(f.StartServers())
 	stale, old := standbys[0], f.Path("cert", "old-ca.pem")
 	certtest.WriteCA(t, old, f.ca)

@@ -68,16 +68,20 @@ func TestBlockedLog_JobEndsWithItsLease(t *testing.T) {
 
 func TestBlockedLog_FatalErrorEndsTheDaemon(t *testing.T) {
 	f := newFarm(t, 1, "n1")
-	for daemon, status := range map[*exec.Cmd]int{
+	statuses := map[*exec.Cmd]int{
 		f.Machine("lk1").ServerCommand():                   ExitFailed, // one is running
 		f.Machine("n1").NodeCommand():                      ExitFailed,
 		f.Machine("lk1").ServerCommand("--log-level=loud"): ExitConfig,
 		f.Machine("n1").NodeCommand("--log-level=loud"):    ExitConfig,
-	} {
-		f.startLoggingTo(f.fullPipe(), daemon).Exits(status)
-		read := proctest.Start(t, daemon)
-		read.Exits(status)
-		if log := read.Log.String(); !strings.Contains(log, "level=ERROR") && !strings.Contains(log, "loud") {
+	}
+	blocked, read := map[*exec.Cmd]*command{}, map[*exec.Cmd]*proctest.Command{}
+	for daemon := range statuses { // all at once, since most wait for seconds before they exit
+		blocked[daemon], read[daemon] = f.startLoggingTo(f.fullPipe(), daemon), proctest.Start(t, daemon)
+	}
+	for daemon, status := range statuses {
+		blocked[daemon].Exits(status)
+		read[daemon].Exits(status)
+		if log := read[daemon].Log.String(); !strings.Contains(log, "level=ERROR") && !strings.Contains(log, "loud") {
 			t.Errorf("%v gives no reason:\n%s", daemon.Args, log)
 		}
 	}

@@ -3,7 +3,6 @@ package noded
 import (
 	"bufio"
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -32,10 +31,8 @@ import (
 func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
-	if err := flag.Set("test.parallel", "12"); err != nil { // tests with real processes mostly wait
-		panic(err)
-	}
-	testscript.Main(m, map[string]func(){
+	clustertest.SetParallel(12)
+	testscript.Main(tuned{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"program":    program,
@@ -43,6 +40,14 @@ func TestMain(m *testing.M) {
 		"runner":     runner,
 		"jobapp":     jobApp,
 	})
+}
+
+// tuned tunes the process that runs the tests. The commands, which are the same binary, keep the product's settings.
+type tuned struct{ *testing.M }
+
+func (m tuned) Run() int {
+	proctest.TuneForSimulation()
+	return m.M.Run()
 }
 
 // toolCommand is gulm_tool as far as it needs a node daemon.

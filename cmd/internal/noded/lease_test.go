@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -58,7 +59,7 @@ func TestLease_Deadlines(t *testing.T) {
 }
 
 func TestLease_IsOverWithoutAProofOfLife(t *testing.T) {
-	dir := t.TempDir()
+	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		p, err := newPrograms(dir, ended{}, nil, slog.New(slog.DiscardHandler))
 		if err != nil {

@@ -27,7 +27,7 @@ func TestNothingOutlivesItsOwner(t *testing.T) {
 	for _, kind := range []string{"fencing", "leases"} {
 		t.Run(kind, func(t *testing.T) {
 			for seed := range gulmtest.Seeds(t, *schedules) {
-				dir := t.TempDir()
+				dir := proctest.MemoryDir(t)
 				synctest.Test(t, func(t *testing.T) {
 					o := &owners{simulation: newSimulation(t, seed, dir, "", false), leasesOnly: kind == "leases", reported: map[string]int{}}
 					o.run()

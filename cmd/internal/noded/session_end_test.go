@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -105,7 +106,7 @@ func TestSession_EndsOnlyIfTheWorkHasEnded(t *testing.T) {
 		"agent":             {onEnd: client.FenceNode, stays: true, fails: true},
 		"agent at shutdown": {onEnd: client.FenceNode, stop: stopForShutdown, stays: true},
 	} {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			p, err := newPrograms(dir, ended{}, answeringKernel{endingKernel{stop: c.stop}, c.err}, slog.New(slog.DiscardHandler))
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -29,7 +30,7 @@ func (k endingKernel) stopKind() stopKind { return k.stop }
 // machine goes on to shut down for longer than its expiry time.
 func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
 	for stop, fails := range map[stopKind]bool{stopUnmanaged: true, stopForShutdown: false} {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			p, err := newPrograms(dir, nil, endingKernel{stop: stop}, slog.New(slog.DiscardHandler))
 			if err != nil {

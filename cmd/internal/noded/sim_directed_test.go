@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -22,7 +23,7 @@ func (s *simulation) await(events ...string) {
 // TestSimulation_everyEnd: programs end in each way, and then their machine is cut off and fails.
 func TestSimulation_everyEnd(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
 			s := newSimulation(t, seed, dir, "", true)
 			s.rest = time.Second
@@ -93,7 +94,7 @@ func TestSimulation_seedFixesThePlan(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		var logs [2]gulmtest.PlanLog
 		for run := range logs {
-			dir := t.TempDir()
+			dir := proctest.MemoryDir(t)
 			synctest.Test(t, func(t *testing.T) {
 				s := newSimulation(t, seed, dir, "", true)
 				s.log, s.rest = slog.New(&logs[run]), time.Second

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
@@ -121,7 +122,7 @@ type guard struct {
 // guarded runs a test with two idle machines. Violations go to found, or to t if that is nil.
 func guarded(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, opt gulmtest.ClusterOptions, test func(*guard)) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(t, seed, dir, f, true)
 		g := &guard{outage: &outage{s, t}, found: found, operator: func() {}, writers: map[*machine]int{}}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
@@ -17,7 +18,7 @@ import (
 // nothing fences no one.
 func TestSimulation_lostEntries(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, *schedules) {
-		dir := t.TempDir()
+		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) { newSimulation(t, seed, dir, "", true).loseEntries() })
 	}
 }

@@ -145,7 +145,7 @@ func newSimulation(t testing.TB, seed *gulmtest.Seed, dir string, f fault, storm
 
 // simulate runs a schedule. Faults go to found.
 func simulate(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, storm bool) {
-	dir := t.TempDir()
+	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		done := make(chan struct{})
 		go func() {

@@ -58,6 +58,7 @@ func generated(t *testing.T, dir string) map[string][]byte {
 }
 
 func TestRun(t *testing.T) {
+	t.Parallel()
 	dir := sources(t, map[string]string{"a/v1/lock.proto": lockProto, "a/v1/types.proto": typesProto})
 
 	if err := run(t.Context(), dir, true); err != errStale {
@@ -89,6 +90,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestRun_leftovers(t *testing.T) {
+	t.Parallel()
 	dir := sources(t, map[string]string{
 		"a/v1/types.proto":  typesProto,
 		"a/v1/types.pb.go":  "package av1 // written for an older types.proto",

@@ -70,7 +70,7 @@ func runNodes(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing.T
 
 func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx context.Context, number uint32) *kernel {
 	k := newKernel(t, number)
-	began, dir := time.Now(), t.TempDir()
+	began, dir := time.Now(), proctest.MemoryDir(t)
 	k.daemon = func() (kill func()) {
 		host := c.Net.Host(boot.Node().Name)
 		m := New(Config{

@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/kernelname"
 )
 
@@ -106,7 +107,7 @@ func TestCentral_NewMaster(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			master := dlmmaster.New(dlmmaster.Config{
-				Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
+				Dir: proctest.MemoryDir(t), Log: slog.New(slog.DiscardHandler),
 				Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
 			})
 			defer master.Close()

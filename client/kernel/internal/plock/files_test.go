@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/spans"
 	"lock_gulmd/server/gulmtest"
 )
@@ -66,7 +67,7 @@ type answersIgnored struct{ *life }
 func (answersIgnored) Write([][]byte) error { return nil }
 
 func writeRunFiles(t *testing.T, requests, held []byte) string {
-	dir := t.TempDir()
+	dir := proctest.MemoryDir(t)
 	err := errors.Join(os.WriteFile(dir+"/fcntl-requests", requests, 0o600), os.WriteFile(dir+"/fcntl-held", held, 0o600))
 	if err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func inLightCluster(t *testing.T, settings string, names []string, test func(t *
 }
 
 func onServers(t *testing.T, servers int, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
-	dir := t.TempDir()
+	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: servers, Log: logOf(t), Settings: settings})
 		defer c.Close()

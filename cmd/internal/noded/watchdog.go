@@ -1,8 +1,10 @@
 package noded
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 
 	"lock_gulmd/client"
@@ -24,6 +26,10 @@ func (s *Settings) checkWatchdog(w io.Writer) {
 		return
 	}
 	info, err := s.watchdog().Inspect()
+	if errors.Is(err, fs.ErrNotExist) {
+		warn("watchdog: %v; the daemon exits without it, so load its driver or correct watchdog in gulm_noded.toml", err)
+		return
+	}
 	if err != nil {
 		warn("watchdog %s will not be armed, so fence_watchdog cannot fence this node: %v", s.Watchdog, err)
 		return

@@ -25,7 +25,7 @@ func TestCheck_Watchdog(t *testing.T) {
 		"":                                        "",
 		"--watchdog-feed-idle":                    "no effect without watchdog",
 		"--watchdog=" + os.DevNull:                "will not be armed",
-		"--watchdog=" + dir + "/none":             "no such file",
+		"--watchdog=" + dir + "/none":             "no such file or directory; the daemon exits",
 		"--servers=127.0.0.2 --watchdog=" + pipe:  "named pipe",
 		"--watchdog=" + pipe:                      "resets this machine after at most 25s (with the default expiry time), even if it holds no lock",
 		"--watchdog-feed-idle --watchdog=" + pipe: "if it has a logged-in application",

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -41,7 +42,7 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 			continue // most likely a reboot. It waits for the end of a lease, which has its own record
 		}
 		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node must log out, or %s, first%s",
-			n.Name, c.Address, c.BootID, m.FailureText(n.Name), conflictTexts[c.Conflict])
+			n.Name, cmp.Or(c.Address, "an unknown address"), c.BootID, m.FailureText(n.Name), conflictTexts[c.Conflict])
 		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 	}
 	return out

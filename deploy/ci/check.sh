@@ -17,7 +17,7 @@ set -euo pipefail
 static='
 format       5m   gofumpt
 tidy         5m   go.mod and go.sum are tidy
-generated    5m   generated code and the mutant lists match the source
+generated    10m  generated code and the mutant lists match the source
 build        10m  all packages build
 vet          10m  go vet, with all build tags
 staticcheck  10m  staticcheck

@@ -22,7 +22,7 @@ import (
 const lists = "deploy/ci/mutants"
 
 func main() {
-	check := flag.Bool("check", false, "only check that each entry matches the source and names a test")
+	check := flag.Bool("check", false, "only check that each entry matches the source, compiles and names a test")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, os.Stdout, *check, flag.Args())
@@ -55,6 +55,9 @@ func run(ctx context.Context, out io.Writer, checkOnly bool, words []string) err
 		return err
 	}
 	if checkOnly {
+		if err := compile(ctx, overlay, chosen); err != nil {
+			return err
+		}
 		fmt.Fprintf(out, "all %d mutants match the tree\n", len(chosen))
 		return nil
 	}

@@ -64,6 +64,7 @@ func TestCheck(t *testing.T) {
 		{entry("low", "func", "TestNegative"), "", "not valid Go"},
 		{entry("low", "n < 0", "TestGone"), "", `no test "TestGone"`},
 		{strings.Replace(good, "!ON", "false", 1), "", "needs ON"},
+		{strings.Replace(good, "!ON", "!ON && renamed", 1), "", "undefined: renamed"},
 		{"", "", "no mutants"},
 	} {
 		enterSample(t, test.list)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -36,6 +37,20 @@ func (t *trials) build(ctx context.Context, pkg string) error {
 		return fmt.Errorf("compile %s: %w\n%s", pkg, err, out)
 	}
 	t.built, t.sound = pkg, map[string]bool{}
+	return nil
+}
+
+// compile builds the edited packages. An entry can still match its file after a name that it uses is gone.
+func compile(ctx context.Context, overlay string, mutants []mutant) error {
+	var packages []string
+	for _, m := range mutants {
+		packages = append(packages, "./"+filepath.Dir(m.File))
+	}
+	slices.Sort(packages)
+	args := append([]string{"build", "-overlay", overlay, "-o", os.DevNull}, slices.Compact(packages)...)
+	if out, err := exec.CommandContext(ctx, "go", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("compile the mutants: %w\n%s", err, out)
+	}
 	return nil
 }
 

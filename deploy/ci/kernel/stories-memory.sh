@@ -32,7 +32,7 @@ status_shows() { { gulm status --json || true; } | jq -e --arg kind "$1" '[del(.
 table_locks() { { gulm status --json || true; } | jq -e '.locks'; }
 
 scan() { # story: a node writes and reads ten times as many files as max_locks allows, while another one works and then changes them
-	local count=$((10 * few_locks / 2)) began index u before
+	local count=$((10 * few_locks / 2)) began spent index u before
 	file_systems_only || return 0
 	index=$(commit_index)
 	use 1 2
@@ -41,8 +41,11 @@ scan() { # story: a node writes and reads ten times as many files as max_locks a
 		began=$SECONDS before=$(synced "$u" 2)
 		limit=600 on 1 "$(make_files "/$u/scan" $count)"
 		step "$u: $count files written in $((SECONDS - began)) s"
-		began=$SECONDS
-		limit=600 on 1 "perl -e 'for (1 .. $count) { open my \$f, q(<), qq(/$u/scan/\$_) or die \$!; <\$f> == \$_ or die qq(file \$_) }'"
+		# Node 2 sleeps between its items. A fast machine repeats the reads until there was time for three.
+		spent=$((SECONDS - began)) began=$SECONDS
+		limit=600 on 1 "perl -e 'do {
+			for (1 .. $count) { open my \$f, q(<), qq(/$u/scan/\$_) or die \$!; <\$f> == \$_ or die qq(file \$_) }
+		} while ($spent + time - \$^T < 5 * $PAUSE)'"
 		step "$u: read in $((SECONDS - began)) s; node 2 has written $(($(synced "$u" 2) - before)) items"
 		has_written "$u" 2 $((before + 3)) || die "$u: node 2 has stood still"
 		began=$SECONDS

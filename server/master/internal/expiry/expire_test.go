@@ -182,6 +182,21 @@ func TestBreaker_PausesUntilVanishedNodesAreDealtWith(t *testing.T) {
 	})
 }
 
+func TestBreaker_ExpiresNoOneUntilItResumes(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Config.Lock.BreakerNodes, r.Config.Lock.BreakerWindow = 2, 2*rigtest.Expiry
+		r.Holder("n1")
+		r.Fail("n2")
+		r.Fail("n3")
+		r.watch(2 * rigtest.Expiry)
+		rigtest.OnCommit(r.Rig, func(c state.Command) { r.T.Errorf("%T during a pause", c) })
+		r.watch(rigtest.Expiry)
+		rigtest.OnCommit(r.Rig, func(state.Command) {})
+		r.Rig.Acknowledge("n2")
+		r.wantExpiry(rigtest.Expiry)
+	})
+}
+
 // beatFor watches while sessions of a node send heartbeats, and reports whether all were acknowledged at once.
 func (r *rig) beatFor(d time.Duration, node string, sessions ...uint64) bool {
 	r.T.Helper()

@@ -262,3 +262,17 @@ func TestFence_OnlyAnOperatorsFenceSkipsTheBootDelay(t *testing.T) {
 		})
 	}
 }
+
+// unrecordedLosses are those below level 4, where only the master's memory says that a machine is ahead.
+type unrecordedLosses struct{ stateLosses }
+
+func (unrecordedLosses) IsAhead(*state.State, string) bool { return true }
+
+func TestWatchdog_ProvesNothingForAnUnrecordedLoss(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+		r.Want("before", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Second)
+		r.losses = unrecordedLosses{}
+		r.Want("ahead", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Duration(0))
+	})
+}

@@ -175,23 +175,11 @@ func TestBreaker_PausesUntilVanishedNodesAreDealtWith(t *testing.T) {
 		r.Holder("n1")
 		r.Fail("n2")
 		r.Fail("n3")
-		r.watch(5 * rigtest.Expiry)
-		r.Want("long after the window", r.StateOf("n1"), member.LoggedIn)
-		r.Rig.Acknowledge("n2")
-		r.wantExpiry(rigtest.Expiry)
-	})
-}
-
-func TestBreaker_ExpiresNoOneUntilItResumes(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		r.Config.Lock.BreakerNodes, r.Config.Lock.BreakerWindow = 2, 2*rigtest.Expiry
-		r.Holder("n1")
-		r.Fail("n2")
-		r.Fail("n3")
 		r.watch(2 * rigtest.Expiry)
 		rigtest.OnCommit(r.Rig, func(c state.Command) { r.T.Errorf("%T during a pause", c) })
-		r.watch(rigtest.Expiry)
+		r.watch(3 * rigtest.Expiry)
 		rigtest.OnCommit(r.Rig, func(state.Command) {})
+		r.Want("long after the window", r.StateOf("n1"), member.LoggedIn)
 		r.Rig.Acknowledge("n2")
 		r.wantExpiry(rigtest.Expiry)
 	})

@@ -102,11 +102,12 @@ run_machine() { # N MEGABYTES
 	done
 	# norandmaps: QEMU translates a library again for each address at which it is mapped. When memory pressure reuses such a page,
 	# discarding the translations stops the whole node for seconds, and it may be fenced.
+	# highres=off: the Go runtime of a busy daemon wakes every 20 µs, and under emulation each wake-up takes longer than that.
 	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
 		-chardev "file,id=console,path=$dir/kernel$1.log,append=on" -serial chardev:console -monitor "unix:$dir/control/node$1,server,nowait" \
 		-kernel "$dir/pkg/usr/lib/modules/$release/vmlinuz" -initrd "$dir/initrd-$release" \
 		-append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \
-			norandmaps mitigations=off tsc=reliable tsc_early_khz=$khz no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
+			norandmaps highres=off mitigations=off tsc=reliable tsc_early_khz=$khz no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
 }
 
 log_blocked_tasks() { # N

@@ -90,3 +90,62 @@ func TestViews_LeaveWaitsForItsOwnLockspace(t *testing.T) {
 		wantOnlyAfter(t, left, func() { s.accept("views {lockspace: 1 phase: VIEW_PHASE_LEFT}") })
 	})
 }
+
+func TestViews_AskedAgainOnlyWhileUnknown(t *testing.T) {
+	const noted = "replies {seq: 2 outcome: OUTCOME_NOTED} "
+	for _, x := range []struct {
+		name, answer string
+		leaves       bool
+		want         string
+	}{
+		{"lost after the reply", noted, false, "ENTER_VIEW"},
+		{"told", noted + "views {lockspace: 1 number: 1 phase: VIEW_PHASE_READY}", false, ""},
+		{"rejected", `replies {seq: 2 outcome: OUTCOME_REFUSED reason: "IN_USE"}`, false, ""},
+		{"leaving", noted, true, "LEAVE_VIEW"},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			withScript(t, func(t *testing.T, s *script) {
+				later(func() error { return s.ls.EnterViews(t.Context(), func(View) {}) })
+				s.accept(x.answer)
+				if x.leaves {
+					later(func() error { return s.ls.LeaveViews(t.Context(), false) })
+				}
+				s.resume(2)
+				s.wantSent(x.want)
+			})
+		})
+	}
+}
+
+func TestViews_LeaveOfFormerProcessEnds(t *testing.T) {
+	const noted, left = "replies {seq: 2 outcome: OUTCOME_NOTED}", "views {lockspace: 1 phase: VIEW_PHASE_LEFT}"
+	enter := func(s *script) <-chan View {
+		views := make(chan View, 1)
+		later(func() error { return s.ls.EnterViews(s.t.Context(), func(v View) { views <- v }) })
+		return views
+	}
+	withScript(t, func(t *testing.T, s *script) { // before this one enters, which is a new member then
+		views := enter(s)
+		s.accept(left)
+		s.accept(noted)
+		pending(t, views)
+		later(func() error { return s.ls.RenewViews(t.Context()) })
+		s.wantSent("ENTER_VIEW")
+	})
+	withScript(t, func(t *testing.T, s *script) { // afterwards
+		views := enter(s)
+		s.accept(noted)
+		s.accept(left)
+		wantEqual(t, "phase", (<-views).Phase, ViewLeft)
+		wantErr(t, s.ls.RenewViews(t.Context()), ErrNoLockspace)
+		s.wantSent("")
+	})
+	withScript(t, func(t *testing.T, s *script) { // between two streams, and it was a withdrawal
+		views := enter(s)
+		s.accept(noted)
+		s.resume(2)
+		s.accept(`replies {seq: 3 outcome: OUTCOME_REFUSED reason: "IN_USE"}`)
+		wantEqual(t, "phases", len(views), 1)
+		wantEqual(t, "phase", (<-views).Phase, ViewLeft)
+	})
+}

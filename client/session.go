@@ -62,7 +62,7 @@ func (n streamSession) Resume(a *gulmv1.Attached) error {
 	}
 	for _, ls := range n.spaces {
 		if ls.membership != nil {
-			signal(ls.membership.resumed)
+			ls.membership.resume()
 		}
 	}
 	n.pipe.Restart()

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -75,6 +77,12 @@ type membership struct {
 	// resumed gets a message when a stream begins, since the servers may have told an earlier one that the
 	// process has left.
 	resumed chan struct{}
+	// missed gets the same messages, for run.
+	missed chan struct{}
+	// told: a phase has arrived.
+	told bool
+	// entering counts the unanswered requests of enter.
+	entering int
 }
 
 // EnterViews makes this process a member of the lockspace's views, one for each node. onView is called for
@@ -83,35 +91,56 @@ type membership struct {
 //
 // Errors: ErrInUse if another process of the node is a member, or this one, or what an earlier incarnation left is
 // still being recovered (try again); gulmerr.ErrNoProof if the policy of
-// the lockspace is not PolicyFence; ErrClosed; ctx's.
+// the lockspace is not PolicyFence; ErrClosed; ctx's, after which the session may be a member: repeat the call.
 func (ls *Lockspace) EnterViews(ctx context.Context, onView func(View)) error {
-	n := ls.node
-	m := &membership{onView: onView, wake: make(chan struct{}, 1), left: make(chan struct{}), resumed: make(chan struct{}, 1)}
-	n.mu.Lock()
-	isMember := ls.membership != nil
-	if !isMember {
-		ls.membership = m
-	}
-	n.mu.Unlock()
-	if isMember {
-		return gulmerr.New(ErrInUse, "this process is a member of %q already", ls.name)
-	}
-
-	if _, err := ls.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW}, gulmv1.Outcome_OUTCOME_NOTED, nil); err != nil {
-		n.mu.Lock()
-		ls.membership = nil
-		n.mu.Unlock()
+	slot, err := ls.lockForRequest(ctx)
+	if err != nil {
 		return fmt.Errorf("become a member of %q: %w", ls.name, err)
 	}
-	go m.run(n) // onView may wait for all others in Logout
+	if ls.membership != nil {
+		slot.unlock()
+		return gulmerr.New(ErrInUse, "this process is a member of %q already", ls.name)
+	}
+	m := &membership{
+		onView: onView, wake: make(chan struct{}, 1), left: make(chan struct{}), resumed: make(chan struct{}, 1), missed: make(chan struct{}, 1),
+	}
+	ls.membership = m
+	answered := m.enter(ls, &pipeline.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
+	slot.unlock()
+
+	if _, err := awaitAnswer(ctx, answered); err != nil {
+		ls.node.mu.Lock()
+		defer ls.node.mu.Unlock()
+		if ls.membership == m {
+			ls.membership = nil
+		}
+		return fmt.Errorf("become a member of %q: %w", ls.name, err)
+	}
+	go m.run(ls) // onView may wait for all others in Logout
 	return nil
 }
 
+// enter queues a request that makes the session a member unless it is one. A leave that the former process began can end at any
+// time, so the reply decides whether the membership continues. The node's lock is held.
+func (m *membership) enter(ls *Lockspace, r *pipeline.Request, flags gulmv1.ViewFlag) <-chan answer {
+	m.entering++
+	r.Msg = &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Lockspace: ls.number, Flags: uint32(flags)}
+	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
+		m.entering--
+		if errors.Is(err, ErrInUse) {
+			ls.handleLeft(View{Phase: ViewLeft})
+		}
+	})
+}
+
 // run calls onView until the membership or the session ends.
-func (m *membership) run(n *Node) {
+func (m *membership) run(ls *Lockspace) {
+	n := ls.node
 	for {
 		select {
 		case <-m.wake:
+		case <-m.missed:
+			m.askAgain(ls)
 		case <-n.ctx.Done():
 			return
 		}
@@ -129,9 +158,25 @@ func (m *membership) run(n *Node) {
 	}
 }
 
+// resume is called when a stream begins.
+func (m *membership) resume() {
+	signal(m.resumed)
+	signal(m.missed)
+}
+
+// askAgain requests the present phase if none has arrived. A new stream repeats only views that have changed, and the EnterViews of
+// a process that continues a session changes nothing.
+func (m *membership) askAgain(ls *Lockspace) {
+	ls.node.mu.Lock()
+	defer ls.node.mu.Unlock()
+	if !m.told && !m.leaving { // after a leave, the request would begin another membership
+		m.enter(ls, &pipeline.Request{Droppable: true}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
+	}
+}
+
 // tell passes a phase on to onView.
 func (m *membership) tell(v View) {
-	m.newest = &v
+	m.newest, m.told = &v, true
 	signal(m.wake)
 }
 
@@ -143,12 +188,19 @@ func (n *Node) handleViewEvent(e *gulmv1.ViewEvent) {
 		}
 		v := View{Number: e.GetNumber(), Phase: ViewPhase(e.GetPhase()), Members: viewMembers(e.GetMembers()), Gone: viewMembers(e.GetGone())}
 		if v.Phase == ViewLeft {
-			ls.endMembership(v)
+			ls.handleLeft(v)
 			return
 		}
 		if !ls.membership.leaving {
 			ls.membership.tell(v)
 		}
+	}
+}
+
+// handleLeft takes the news that the session is no member, unless a request is about to make it one again.
+func (ls *Lockspace) handleLeft(last View) {
+	if m := ls.membership; m != nil && m.entering == 0 {
+		ls.endMembership(last)
 	}
 }
 
@@ -188,15 +240,34 @@ func (ls *Lockspace) ConfirmView(ctx context.Context, v View, journal int) error
 	return nil
 }
 
-// RenewViews lets all members stop and start as for a change of the members. Errors: ErrNoLockspace; ctx's; what ended the
-// session.
+// RenewViews lets all members stop and start as for a change of the members. Errors: ErrNoLockspace if this process is no
+// member, or leaves; ctx's; what ended the session.
 func (ls *Lockspace) RenewViews(ctx context.Context) error {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Flags: uint32(gulmv1.ViewFlag_VIEW_FLAG_RENEWS)}
-	if _, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_NOTED, nil); err != nil {
+	if err := ls.renewViews(ctx); err != nil {
 		return fmt.Errorf("renew the view of %q: %w", ls.name, err)
 	}
 	return nil
 }
+
+func (ls *Lockspace) renewViews(ctx context.Context) error {
+	slot, err := ls.lockForRequest(ctx)
+	if err != nil {
+		return err
+	}
+	m := ls.membership
+	if m == nil || m.leaving { // the request would make a member that confirms no phase
+		slot.unlock()
+		return errNoMember
+	}
+	answered := m.enter(ls, &pipeline.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_RENEWS)
+	slot.unlock()
+	if _, err = awaitAnswer(ctx, answered); errors.Is(err, ErrInUse) { // the former process has withdrawn
+		return errNoMember
+	}
+	return err
+}
+
+var errNoMember = gulmerr.New(ErrNoLockspace, "this process is no member")
 
 // LeaveViews ends the membership, and returns when all other members have stopped. The caller has stopped
 // and does not start again, even if onView was told so before; it gets nothing more but ViewLeft. With

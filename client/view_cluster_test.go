@@ -182,3 +182,25 @@ func TestViews_JournalBeforeWithdrawal(t *testing.T) {
 		}
 	})
 }
+
+// The servers tell a restarted member its view in answer to a request that changes nothing, so no later stream repeats it.
+func TestViews_RestartedMemberLosesItsStream(t *testing.T) {
+	withRestartable(t, func(t *testing.T, d *restartable) {
+		before := enter(t, d.node, 0).await(1)
+		d.restart()
+		ls, err := d.node.Join(t.Context(), "disk", client.JoinOptions{})
+		d.must(err)
+
+		master := d.c.Master()
+		d.c.Net.CutOneWay(master, "n1")
+		time.AfterFunc(100*time.Millisecond, func() {
+			d.c.Net.Break(master, "n1")
+			d.c.Net.HealAll()
+		})
+		s := &station{t: t, ls: ls, ready: make(chan client.View, 1)}
+		d.must(ls.EnterViews(t.Context(), s.onView))
+		if got := s.await(1); got.Number != before.Number {
+			t.Errorf("the next process has view %d, want %d", got.Number, before.Number)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package kerneldlm
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -149,7 +150,10 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return c.RenewViews(ctx)
+	if err := c.RenewViews(ctx); !errors.Is(err, client.ErrNoLockspace) {
+		return err
+	}
+	return nil // the leave that the former process began has ended
 }
 
 // enterPhase lets the controller do what a phase asks for. generation is the number of the start. The caller holds mu.

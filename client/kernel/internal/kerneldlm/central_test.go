@@ -75,6 +75,7 @@ type settledViews struct {
 	Views
 	view               client.View
 	confirmed, renewed int
+	renewErr           error
 	onView             func(client.View)
 }
 
@@ -91,7 +92,7 @@ func (s *settledViews) ConfirmView(context.Context, client.View, int) error {
 
 func (s *settledViews) RenewViews(context.Context) error {
 	s.renewed++
-	return nil
+	return s.renewErr
 }
 
 // TestCentral_NewMaster: after a restart of the node daemon only this kernel stops and starts. While another node mounts the file
@@ -101,9 +102,11 @@ func TestCentral_NewMaster(t *testing.T) {
 		isMounted bool
 		want      []client.ViewPhase
 		renewed   int
+		renewErr  error
 	}{
-		"mounted":  {true, []client.ViewPhase{client.ViewReady, client.ViewStopping, client.ViewStarting, client.ViewReady}, 0},
-		"mounting": {false, []client.ViewPhase{client.ViewReady}, 1},
+		"mounted":        {true, []client.ViewPhase{client.ViewReady, client.ViewStopping, client.ViewStarting, client.ViewReady}, 0, nil},
+		"mounting":       {false, []client.ViewPhase{client.ViewReady}, 1, nil},
+		"left meanwhile": {false, []client.ViewPhase{client.ViewReady}, 1, client.ErrNoLockspace},
 	} {
 		t.Run(what, func(t *testing.T) {
 			master := dlmmaster.New(dlmmaster.Config{
@@ -123,6 +126,7 @@ func TestCentral_NewMaster(t *testing.T) {
 				notes:  &notes{Lockspaces: map[string]*spaceNote{"data": {Generation: 3*startsPerView + 5}}},
 			}
 			servers := &settledViews{view: client.View{Number: 3, Phase: client.ViewReady, Members: []client.ViewMember{{Number: 1, Confirmed: true}, {Number: 2, Confirmed: c.isMounted}}}}
+			servers.renewErr = c.renewErr
 			views := &centralViews{Views: servers, name: "data", space: space, controller: controller, own: 2, since: 9, told: make(chan struct{}, 1)}
 
 			var phases []client.ViewPhase

@@ -34,6 +34,8 @@ type lkb struct {
 	pending, ended bool
 	// madeUp: a recovery has queued the newest conversion. doubtful: a later one has canceled it.
 	madeUp, doubtful bool
+	// calledBack: its user has had a blocking callback since the newest grant.
+	calledBack bool
 	// results gets what the user of the lock is told, wanted what others want.
 	results chan int32
 	wanted  chan client.Mode
@@ -198,6 +200,9 @@ func (l *lkb) complete(result int32) {
 		l.results <- result
 	}
 	l.pending = false
+	if result == granted {
+		l.calledBack = false
+	}
 }
 
 // end tells the user the last result. The number is free unless a reply is missing.
@@ -269,6 +274,7 @@ func (l *lkb) takeBlocking(wanted client.Mode) {
 	if wanted == client.PW {
 		l.t.Errorf("%q: PW is wanted, which GFS2 takes for a fault of the kernel", l.name)
 	}
+	l.calledBack = true
 	select {
 	case l.wanted <- wanted:
 	default:

@@ -13,11 +13,16 @@ import (
 )
 
 // TestRestart_random: daemons are killed, connections reset and recoveries interrupted at any message, while users convert between all modes, try, cancel and
-// exit. No two hold modes that conflict, every request ends, and in the end no lock is left.
+// exit. No two hold modes that conflict, every request ends, and in the end no lock is left. At rest, a granted lock that blocks a request
+// has had a callback.
 func TestRestart_random(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 60)) {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			failWhileUsed(t, seed, a, b, func(*rand.Rand) string { return "r" })
+			rnd := seed.Rand("callbacks")
+			for i := 0; i < 8 && !t.Failed(); i++ {
+				contendAcrossRestart(a, b, "r", rnd)
+			}
 			for _, k := range []*kernel{a, b} {
 				k.hold("r").release()
 			}
@@ -100,6 +105,60 @@ func failWhileUsed(t *testing.T, seed *gulmtest.Seed, a, b *kernel, name func(*r
 	users.Wait()
 	close(over)
 	faults.Wait()
+}
+
+// contendAcrossRestart makes requests for a shared resource before and during an outage of a's daemon, and then cancels them one by one.
+// Unlike the users of failWhileUsed, these keep their locks, so a lost callback shows.
+func contendAcrossRestart(a, b *kernel, name string, rnd *rand.Rand) {
+	const rest = 200 * time.Millisecond
+	shared := []client.Mode{client.CR, client.CW, client.PR}[rnd.IntN(3)]
+	all := []*lkb{a.holdIn(name, shared), a.holdIn(name, shared), b.holdIn(name, shared)}
+	var steps []func()
+	for _, l := range all[:1+rnd.IntN(len(all))] {
+		steps = append(steps, func() { l.convert(randomMode(rnd), []uint32{0, uint32(client.NoVictim)}[rnd.IntN(2)]) })
+	}
+	for _, flags := range []client.Flag{0, 0, notifyingTry} {
+		steps = append(steps, func() { all = append(all, b.lock(name, randomMode(rnd), uint32(flags))) })
+	}
+	take := func(order []int) {
+		for _, i := range order {
+			steps[i]()
+			time.Sleep(rest)
+		}
+	}
+	order, before := rnd.Perm(len(steps)), rnd.IntN(3)
+	take(order[:before])
+	a.losing(func() { take(order[before:]) })
+	time.Sleep(rest)
+	for _, l := range all {
+		wantCallbacks(all)
+		l.cancel()
+		time.Sleep(rest)
+	}
+	for _, l := range all {
+		l.forceUnlock()
+	}
+	time.Sleep(rest)
+}
+
+// wantCallbacks checks the locks of a resource at rest: one that is granted and blocks a request has had a callback.
+func wantCallbacks(all []*lkb) {
+	var wanted []client.Mode
+	for _, l := range all {
+		l.mu.Lock()
+		if l.pending {
+			wanted = append(wanted, l.requested)
+		}
+		l.mu.Unlock()
+	}
+	for _, l := range all {
+		l.mu.Lock()
+		isIdle := l.queue == isGranted && !l.pending
+		if isIdle && !l.calledBack && slices.ContainsFunc(wanted, func(m client.Mode) bool { return conflicts[l.held][m] }) {
+			l.t.Errorf("member %d, %q: no callback for lock %d in %v, although requests for %v wait", l.node, l.name, l.id, l.held, wanted)
+		}
+		l.mu.Unlock()
+	}
 }
 
 // keepFailing kills the daemon, resets its connection or stops the kernel at random messages, until over is closed and a recovery is complete.

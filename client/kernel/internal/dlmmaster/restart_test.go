@@ -146,6 +146,53 @@ func TestRestart_CanceledAfterUntoldGrant(t *testing.T) {
 	})
 }
 
+// TestRestart_CallbackAfterCancel: a blocking callback is lost with the process, and the next one finds the lock converting. The
+// callback is repeated when the conversion is canceled.
+func TestRestart_CallbackAfterCancel(t *testing.T) {
+	for name, x := range map[string]struct {
+		held, other, requested client.Mode
+		flags                  client.Flag
+		inOutage               bool
+	}{
+		"sent again":             {held: client.PR, other: client.PR, requested: client.EX},
+		"queued by the recovery": {held: client.PR, other: client.PR, requested: client.CW, inOutage: true},
+		"queued by the master":   {held: client.PR, other: client.PR, requested: client.EX, flags: client.NoVictim},
+		"writer":                 {held: client.PW, other: client.CR, requested: client.EX, flags: client.NoVictim | client.Value},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+				holder, other := a.holdIn("c", x.held), b.holdIn("c", x.other)
+				holder.fill("not written")
+				if !x.inOutage {
+					holder.convert(x.requested, uint32(x.flags))
+					holder.wantNoResult()
+				}
+				var waiter *lkb
+				a.losing(func() {
+					if x.inOutage {
+						holder.convert(x.requested, uint32(x.flags))
+					} else { // only a try calls a converting lock back
+						b.lock("c", client.EX, uint32(notifyingTry)).want(notGranted, none)
+					}
+					waiter = b.lock("c", client.EX, flagValue)
+					waiter.wantNoResult()
+				})
+				holder.wantNoResult()
+				holder.cancel()
+				holder.want(canceled, x.held)
+				other.release()
+				if waiter.wantNoResult(); len(holder.wanted) != 1 {
+					t.Errorf("the holder has got %d callbacks, want 1", len(holder.wanted))
+				}
+				holder.convert(client.NL, 0)
+				if waiter.want(granted, client.EX); waiter.status != 0 || waiter.value[0] != 0 {
+					t.Errorf("value block %q with status %#x, want it unchanged", waiter.value, waiter.status)
+				}
+			})
+		})
+	}
+}
+
 // TestRestart_Overlaps: a cancel or an exit follows a conversion that has no reply. The recovery sends neither again.
 func TestRestart_Overlaps(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

@@ -283,6 +283,7 @@ func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 // servers may never have checked that for a deadlock; see insist.
 func (k *kernelLock) recalledTask() task {
 	x := k.waitTask(convert, grant, nil)
+	x.recalled = true
 	if k.isBetween() {
 		x.flags &^= client.NoVictim
 	}

@@ -18,6 +18,8 @@ type task struct {
 	value []byte
 	// waited: the servers have queued it, so it did not begin a deadlock.
 	waited bool
+	// recalled: it is a conversion that the kernel had queued at a takeover.
+	recalled bool
 	// inBackground: it is an unlock whose answer no process waits for.
 	inBackground bool
 	// tries is how often a request that does not wait has failed.
@@ -211,6 +213,9 @@ func (s *Space) end(k *kernelLock, err error) {
 	s.answerKernel(k, &x, err)
 	if x.kind == convert && x.answer != 0 && k.grantedMode() != k.mode {
 		k.tasks = []task{{kind: confirm}, {kind: weaken, mode: k.mode}}
+	} else if x.recalled && x.answer != 0 && err != nil {
+		// A blocking callback may have been lost before the takeover. The servers repeat it only after a grant, also of the same mode.
+		k.tasks = append(k.tasks, task{kind: weaken, mode: k.mode})
 	}
 	switch {
 	case len(k.tasks) > 0 && isOver: // it was withdrawn, and is unlocked already

@@ -169,7 +169,7 @@ func (m *membership) resume() {
 func (m *membership) askAgain(ls *Lockspace) {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
-	if !m.told && !m.leaving { // after a leave, the request would begin another membership
+	if !m.told && !m.leaving && ls.checkJoined() == nil { // after a leave, the request would begin another membership
 		m.enter(ls, &pipeline.Request{Droppable: true}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
 	}
 }

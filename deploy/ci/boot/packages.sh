@@ -6,6 +6,7 @@ packages() {
 	deploy/package/build.sh 99.0.0 "$dir/share/new" >>"$dir/packages.log"
 	if [[ ! -e $RELEASE ]]; then
 		deploy/tools/migrate/unpack-release.sh "$PWD" "$(awk '$1 == "0.1.0" { print $3 }' deploy/released/releases)" "$dir/source"
+		go list -C "$dir/source" -mod=mod -m all >>"$dir/packages.log" # completes go.sum for the substituted raft
 		"$dir/source/deploy/package/build.sh" 0.1.0 "$RELEASE.new" >>"$dir/packages.log"
 		mv "$RELEASE.new" "$RELEASE"
 	fi

@@ -141,10 +141,14 @@ fail_leg() {
 	each "2 3" 'until grep -q U_ /proc/mdstat; do sleep 0.1; done'
 }
 
-# Without --remove before: with it, the kernel does not copy what the other nodes have written meanwhile.
+# readd_leg follows "Replace a failed leg" in filesystems.md. Only the node that re-adds the leg gathers the bitmaps of all, so it must
+# be the one that copies. After a --remove it would gather none.
 readd_leg() {
-	on 1 'mdadm /dev/md0 --re-add /dev/ubdd'
-	each "1 2 3" 'until grep -q UU /proc/mdstat; do sleep 0.1; done; mdadm --wait /dev/md0 || true'
+	local copied='until grep -q UU /proc/mdstat; do sleep 0.1; done; mdadm --wait /dev/md0 || true'
+	each "2 3" 'echo frozen >/sys/block/md0/md/sync_action'
+	on 1 "mdadm /dev/md0 --re-add /dev/ubdd; $copied"
+	each "2 3" 'echo idle >/sys/block/md0/md/sync_action'
+	each "1 2 3" "$copied"
 }
 
 # mismatches prints in how many sectors the legs differ.

@@ -97,7 +97,7 @@ image() {
 	echo "* $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"
 	"$1" "$root"
 
-	truncate -s 3G "$dir/root.img"
+	truncate -s 5G "$dir/root.img" # Debian 13 with all fence agents takes nearly 3 GB
 	mke2fs -q -t ext4 -d "$root" "$dir/root.img"
 	rm -r "$root"
 }

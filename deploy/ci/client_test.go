@@ -21,7 +21,8 @@ const (
 // generalNames are meant for applications, although only the node daemon uses them in this module.
 var generalNames = strings.Fields(`
 	AdoptOrphan AnyOrder AtHead Config.Watchdog Deadlines.Lost DefaultWatchdogTimeout DemoteOnDeadlock Demoted ErrInvalid ErrLimit ErrNotConfirmed
-	ErrNotHeld ErrWaits Event EventConnected EventDisconnected Expedite GulmHolder.Sub KeepLocks Lock.Sub Lockspace.Flock Lockspace.RangeTest NoVictim
+	ErrNoLockspace ErrNotHeld ErrWaits Event EventConnected EventDisconnected Expedite GulmHolder.Sub KeepLocks Lock.Sub Lockspace.Flock
+	Lockspace.RangeTest NoVictim
 	Node.Expiry Node.Lost NodeExpired NodeFenced NodeInfo NodeLoggedIn NotifyHolders OrDeferred OrShared OtherMode PolicyFence Probe.Bound
 	Probe.Every Probe.Run ProgramEnd QueueBehind RangeConflict ReleaseLocks RoundTripProbe TLSIdentity TellWait Watchdog Watchdog.Inspect
 	WatchdogInfo.ResetWithin WatchdogInfo.Warning WithOwner

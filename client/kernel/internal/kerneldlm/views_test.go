@@ -58,8 +58,16 @@ func (m *machine) JoinViews(_ context.Context, name string, _ client.JoinOptions
 func (s *membership) RenewViews(context.Context) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
+	if !s.isMember() {
+		return client.ErrNoLockspace
+	}
 	s.g.change()
 	return nil
+}
+
+// isMember reports whether the machine has entered the views, and has not left them yet. The caller holds mu.
+func (s *membership) isMember() bool {
+	return s.g.has(s.m) || s.g.joining[s.m.number] == s.m.incarnation
 }
 
 func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) error {
@@ -261,4 +269,11 @@ func (s *membership) LeaveViews(ctx context.Context, withdrawn bool) error {
 	}
 }
 
-func (s *membership) Leave(context.Context) error { return nil }
+func (s *membership) Leave(context.Context) error {
+	s.m.w.mu.Lock()
+	defer s.m.w.mu.Unlock()
+	if s.isMember() {
+		return client.ErrInUse
+	}
+	return nil
+}

@@ -118,7 +118,18 @@ func (m mutant) checkEdit() error {
 	if n := strings.Count(string(source), m.Text); n != 1 {
 		return fmt.Errorf("%s has %q %d times, want once; if the check has moved, update the entry", m.File, m.Text, n)
 	}
+	if m.splitsConjunction(string(source)) {
+		return fmt.Errorf("with = %q stands next to && in %s, and needs parentheses", m.With, m.File)
+	}
 	return nil
+}
+
+// splitsConjunction reports whether an && of the source would bind to ON. That drops a condition while other mutants are tried.
+func (m mutant) splitsConjunction(source string) bool {
+	before, after, _ := strings.Cut(source, m.Text)
+	bindsBefore := strings.HasSuffix(strings.TrimSpace(before), "&&") && strings.HasPrefix(m.With, "ON ||")
+	bindsAfter := strings.HasSuffix(m.With, "|| ON") && strings.HasPrefix(strings.TrimSpace(after), "&&")
+	return bindsBefore || bindsAfter
 }
 
 // checkTest returns an error if the package has no test of that name.

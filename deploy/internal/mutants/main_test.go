@@ -52,6 +52,24 @@ func TestRun_CountsOnlyFailuresThatTheMutantCauses(t *testing.T) {
 	}
 }
 
+func TestSplitsConjunction(t *testing.T) {
+	for _, test := range []struct {
+		text, with string
+		want       bool
+	}{
+		{"a", "@ || ON", true},
+		{"a", "(@ || ON)", false},
+		{"a", "ON || @", false},
+		{"b", "ON || @", true},
+		{"b", "(ON || @)", false},
+		{"b", "@ || ON", false},
+	} {
+		if got := (mutant{Text: test.text, With: test.with}).splitsConjunction("if a &&\n\tb {"); got != test.want {
+			t.Errorf("%q at %s: got %v", test.with, test.text, got)
+		}
+	}
+}
+
 func TestCheck(t *testing.T) {
 	good := entry("low", "n < 0", "TestNegative")
 	for _, test := range []struct{ list, words, want string }{

@@ -14,6 +14,8 @@ install_volume() {
 		cp /share/writer.service /etc/systemd/system/
 		systemctl daemon-reload
 		systemctl enable --now writer' >>"$dir/install.log"
+	# A story may cut the power at once. The product has to sync its own files.
+	each on 'sync /etc/fstab /etc/systemd/system/{writer.service,multi-user.target.wants}'
 	each writes
 }
 

@@ -22,9 +22,13 @@ const slice = 10
 // BenchmarkPairs measures lock and unlock through the node daemon beside a direct login, in turns in one
 // process, with three lock servers. The figures are medians of slices: how long one caller waits for a pair.
 func BenchmarkPairs(b *testing.B) {
-	f := newFarm(b, 3, "n1", "n2")
+	f := newServers(b, 3, "n1", "n2")
+	f.startNode("n1") // a daemon on n2 would keep out the direct login, which has another boot ID
+	f.awaitNode("n1")
 	join := func(cfg client.Config) *client.Lockspace {
-		node, err := client.Dial(b.Context(), cfg)
+		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+		defer cancel()
+		node, err := client.Dial(ctx, cfg)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -47,6 +47,8 @@ type Workload struct {
 	KernelPace time.Duration
 
 	kernel kernelLedger
+	// defaults are set by the first Boot only: afterwards workers read the fields without a lock.
+	defaults sync.Once
 	// slowReplays keeps replays of journals from finishing.
 	slowReplays atomic.Bool
 	// slowMounts keeps nodes from using a new mount.
@@ -80,8 +82,10 @@ func (w *Workload) Rounds(node string) int {
 
 // Boot switches a node on with this workload; false if it is on already.
 func (w *Workload) Boot(node string) bool {
-	w.Resources = cmp.Or(w.Resources, 4)
-	w.Workers = cmp.Or(w.Workers, 2)
+	w.defaults.Do(func() {
+		w.Resources = cmp.Or(w.Resources, 4)
+		w.Workers = cmp.Or(w.Workers, 2)
+	})
 	program := w.run
 	if w.Program != nil {
 		program = w.Program

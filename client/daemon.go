@@ -101,7 +101,7 @@ func (n *Node) keepLogin() error {
 	old, err := smallfile.Read(path, smallfile.Line)
 	if err == nil && len(old) == loginIDBytes {
 		n.loginID = old
-		n.takesOver = true
+		n.takesOver.Store(true)
 		n.lastLock = uint64(n.cfg.SinceBoot().Microseconds()) // above the numbers of the earlier process
 		n.lastOwner, n.firstLock = n.lastLock, n.lastLock+1
 		return nil

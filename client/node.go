@@ -65,6 +65,8 @@ type Node struct {
 	events *events.Queue[Event]
 	// kernelDLM: see KernelDLM.
 	kernelDLM atomic.Int32
+	// takesOver: an earlier process has used the session, and no stream has begun since.
+	takesOver atomic.Bool
 
 	// ctx ends all goroutines, and running waits for them.
 	ctx     context.Context
@@ -98,8 +100,6 @@ type Node struct {
 	lastLock  uint64
 	// firstLock is above the numbers of an earlier process of this session, 0 if there was none.
 	firstLock uint64
-	// takesOver: an earlier process has used the session, and no stream has begun since.
-	takesOver bool
 	// usesPersistent: a request has had the flag Persistent.
 	usesPersistent bool
 	// lastOwner is the newest number of NewRangeOwner.
@@ -199,7 +199,7 @@ func newNode(cfg *Config, guard *watchdog.Guard) (*Node, error) {
 	n.servers = route.New(routes)
 	if cfg.RunDir != "" && err == nil {
 		err = n.keepLogin()
-		if expiry := n.servers.Recall(n.takesOver); n.takesOver {
+		if expiry := n.servers.Recall(n.takesOver.Load()); n.takesOver.Load() {
 			n.servers.SetExpiry(cmp.Or(expiry, timing.DefaultExpiry))
 		}
 	}
@@ -255,7 +255,7 @@ func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	return &gulmv1.LoginRequest{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, BootId: n.cfg.BootID, LoginId: n.loginID, Process: n.cfg.Process,
 		Unimportant: n.cfg.Unimportant, Locked: n.cfg.Locked, Container: n.cfg.Container != nil && *n.cfg.Container,
-		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver, WatchdogUse: n.guard.FirstUse(), Job: n.cfg.job,
+		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver.Load(), WatchdogUse: n.guard.FirstUse(), Job: n.cfg.job,
 	}
 }
 

@@ -160,8 +160,8 @@ func TestRemember_TakeoverWithinGrace(t *testing.T) {
 func TestHasLogin_UntilALogout(t *testing.T) {
 	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes), family: &family.Family{}}
 	for _, loggedOut := range []bool{false, true} {
-		if err := n.keepLogin(); err != nil || n.takesOver {
-			t.Fatalf("takes over: %v, %v", n.takesOver, err)
+		if err := n.keepLogin(); err != nil || n.takesOver.Load() {
+			t.Fatalf("takes over: %v, %v", n.takesOver.Load(), err)
 		}
 		if n.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
 			t.Errorf("logged out: %v, and HasLogin says the opposite", loggedOut)

@@ -56,7 +56,7 @@ func (n streamSession) Resume(a *gulmv1.Attached) error {
 		n.seenTerm = told.Term
 	}
 	n.kernelLocks = nil // another stream has the question
-	n.takesOver = false
+	n.takesOver.Store(false)
 	if n.awaitsTakeover() {
 		n.pipe.StartAfter(a.GetApplied()) // an earlier process has sent them
 	}

@@ -85,7 +85,7 @@ step_racesim() {
 	use_race_detector
 	test_all "${race[@]}"
 	# Too long for -short, but worth the detector's time.
-	must_run 'TestNetworks_LossOfOne|TestDoubt_BlackoutDisturbsNoJob|TestDoubt_WaitsForAJobWithALostGrant' \
+	must_run 'TestNetworks_LossOfOne|TestDoubt_BlackoutDisturbsNoJob|TestDoubt_JobWithALostGrantIsFenced' \
 		-tags e2e "${race[@]}" -short=false ./cmd/internal/{daemon,noded}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
@@ -25,5 +26,17 @@ func TestProgramLogin_duringReconnect(t *testing.T) {
 		})
 		c.Net.Break("n1", c.Config.Lock.Servers[0])
 		logins.Wait()
+
+		streams := 0
+		for streams < 2 {
+			select {
+			case e := <-node.Events():
+				if e.Kind == client.EventConnected {
+					streams++
+				}
+			case <-time.After(time.Millisecond):
+				t.Fatalf("%d streams began, want 2", streams)
+			}
+		}
 	})
 }

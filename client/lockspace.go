@@ -70,15 +70,15 @@ func (n *Node) Join(ctx context.Context, name string, opts JoinOptions) (*Locksp
 		return nil, err
 	}
 	for {
-		ls, leaving, err := n.startJoin(ctx, name, opts)
+		ls, answered, err := n.startJoin(ctx, name, opts)
 		if err != nil {
 			return nil, fmt.Errorf("join lockspace %q: %w", name, err)
 		}
-		if leaving == nil {
-			return ls.awaitJoin(ctx)
+		if ls != nil {
+			return ls.awaitJoin(ctx, answered)
 		}
 		select {
-		case <-leaving:
+		case <-answered:
 		case <-ctx.Done():
 			return nil, fmt.Errorf("join lockspace %q: %w", name, context.Cause(ctx))
 		}
@@ -102,9 +102,9 @@ func (o *JoinOptions) check(name string) error {
 	return nil
 }
 
-// startJoin queues the request to join. While the lockspace is being left it returns nil and what
-// is closed when that is answered.
-func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls *Lockspace, leaving <-chan struct{}, err error) {
+// startJoin queues the request to join. While the lockspace is being left it queues nothing, and ls is nil.
+// answered is closed with the reply to the join or to that leave.
+func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls *Lockspace, answered <-chan struct{}, err error) {
 	slot, err := n.takeSlot(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -140,7 +140,7 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
 		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
 	}})
-	return ls, nil, nil
+	return ls, ls.answered, nil
 }
 
 // flags returns the bits of JoinFlag.
@@ -162,10 +162,10 @@ func (o *JoinOptions) flags() uint32 {
 }
 
 // awaitJoin waits for the answer to JOIN, until ctx ends.
-func (ls *Lockspace) awaitJoin(ctx context.Context) (*Lockspace, error) {
+func (ls *Lockspace) awaitJoin(ctx context.Context, answered <-chan struct{}) (*Lockspace, error) {
 	n := ls.node
 	select {
-	case <-ls.answered:
+	case <-answered:
 	case <-ctx.Done():
 		n.mu.Lock()
 		ls.joinAbandoned = ls.phase == spaceJoining

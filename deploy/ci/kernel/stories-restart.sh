@@ -22,6 +22,7 @@ test_devices() {
 serve_device() {
 	cat <<'PERL'
 use Fcntl; use IO::Select; use IO::Socket::INET; use Socket qw(MSG_WAITALL IPPROTO_TCP TCP_NODELAY);
+use Errno qw(EAGAIN ENOENT); use constant { LOCK => 1, CONVERT => 4 };
 sub nap { select undef, undef, undef, shift }
 sub slurp { open my $file, "<", shift or die $!; local $/; <$file> }
 sub ask { my $result = syswrite $_[0], $_[1]; defined $result ? $result : -$! }
@@ -46,16 +47,27 @@ open my $begins, ">", "/share/begins$ENV{NODE}" or die $!;
 while (my $peer = $listener->accept) {
   setsockopt $peer, IPPROTO_TCP, TCP_NODELAY, 1;
   sysopen my $dlm, "/dev/misc/dlm_agree", O_RDWR or die $!;
-  my $both = IO::Select->new($peer, $dlm);
-  for (my ($request, $result) = "-"; $request;) {
-    for my $from ($both->can_read) {
-      if ($from == $dlm) { sysread $dlm, $result, 104; syswrite $peer, pack "a104", $result; next }
-      recv $peer, $request, 184, MSG_WAITALL;
-      next if !$request;
-      my $command = $own{unpack "x12 C", $request};
-      $command->() if $command;
-      syswrite $peer, pack "l x100", $command ? 0 : ask($dlm, $request);
+  my ($both, $results) = (IO::Select->new($peer, $dlm), IO::Select->new($dlm));
+  my (%is_new, %is_rejected); # of each user's newest lock request
+  while (1) {
+    my $has_request = grep { $_ == $peer } $both->can_read;
+    while ($results->can_read(0)) {
+      sysread $dlm, my $result, 104 or die $!;
+      my ($user, $status) = unpack "x32 Q l", $result;
+      $is_rejected{$user} = $status == -EAGAIN();
+      syswrite $peer, pack "a104", $result;
     }
+    next if !$has_request;
+    recv $peer, my $request, 184, MSG_WAITALL;
+    last if !$request;
+    my ($what, $flags, $user) = unpack "x12 C x7 L x56 Q", $request;
+    ($is_new{$user}, $is_rejected{$user}) = (!($flags & CONVERT), 0) if $what == LOCK;
+    my $answer = 0;
+    if ($own{$what}) { $own{$what}->() }
+    # The ID of a rejected lock is free. If a lock of another node has it by now, a cancel crashes Linux.
+    elsif ($is_new{$user} && $is_rejected{$user}) { $answer = -ENOENT() }
+    else { $answer = ask($dlm, $request) }
+    syswrite $peer, pack "l x100", $answer;
   }
 }
 PERL

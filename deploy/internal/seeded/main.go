@@ -29,6 +29,12 @@ var edits = []struct{ file, text, with string }{
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededUser"},
 	{"crypto/rand/rand.go", "\t\"io\"\n", "@\t\"internal/synctest\"\n\tseeded \"math/rand/v2\"\n"},
 	{"crypto/rand/rand.go", "func Read(b []byte) (n int, err error) {", "@ if synctest.IsInBubble() { for i := range b { b[i] = byte(seeded.Uint64()) }; return len(b), nil }"},
+	// A context cancels its children in the order of their creation, instead of that of their addresses.
+	{"context/context.go", "\t\"sync\"\n", "@\t\"maps\"\n\t\"slices\"\n"},
+	{"context/context.go", "children map[canceler]struct{}", "created int; children map[canceler]int"},
+	{"context/context.go", "make(map[canceler]struct{})", "make(map[canceler]int)"},
+	{"context/context.go", "p.children[child] = struct{}{}", "p.created++; p.children[child] = p.created"},
+	{"context/context.go", "for child := range c.children", "for _, child := range slices.SortedFunc(maps.Keys(c.children), func(a, b canceler) int { return c.children[a] - c.children[b] })"},
 	{"runtime/alg.go", "\tkey[i] = bootstrapRand()", "\ts := uint64(i); key[i] = seededNext(&s)"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededOrder(getg().bubble) % uint32(norder+1)"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = seededOrder(getg().bubble)"},

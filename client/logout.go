@@ -34,7 +34,8 @@ var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls"
 // recoveries, since they write to the file system. Others may still run when it returns.
 //
 // Logout waits for the servers' answer until ctx ends. Each of the two waits gets two seconds even after that: a program that is
-// told to end may pass the context that has ended for it. After an error other than ErrNotConfirmed the node has ended as by Close,
+// told to end may pass the context that has ended for it. Without a node daemon, the second wait is longer if the servers have been slow.
+// After an error other than ErrNotConfirmed the node has ended as by Close,
 // but with a node daemon the logout continues in the background, also if that daemon is away. After Logout or Close, Logout returns ErrClosed.
 //
 // In two cases a logout would release locks that Config.OnEnd protects, so the node ends as by Close instead, and OnEnd applies when the
@@ -208,11 +209,13 @@ func (n *Node) isLeaving() bool {
 
 // sendLogout tells the servers that the session has ended.
 func (n *Node) sendLogout(ctx context.Context) error {
-	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
-	defer cancel()
-	if n.cfg.local {
+	if n.cfg.local { // it continues in the background, so slow servers need not delay the caller
+		ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
+		defer cancel()
 		return n.localLogout().Send(ctx)
 	}
+	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
+	defer cancel()
 	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != ""})
 		return err

@@ -46,6 +46,26 @@ func TestLogout_WaitNeverCostsTheLogout(t *testing.T) {
 	}
 }
 
+// Only a logout that cannot continue in the background gets more time for slow lock servers.
+func TestLogout_AfterSlowAnswers(t *testing.T) {
+	const latency = time.Second
+	for local, want := range map[bool]time.Duration{true: logoutMinimum, false: 4 * latency} {
+		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+			n := dialNode(t, c, "n1")
+			c.stop(c.addr(0))
+			synctest.Wait()
+			n.cfg.local, n.cfg.Socket = local, filepath.Join(t.TempDir(), "gone", "node.sock")
+			for range 3 {
+				n.servers.NoteLatency(latency)
+			}
+			began := time.Now()
+			wantErr(t, n.Logout(shortly(t, 0)), context.DeadlineExceeded)
+			wantEqual(t, fmt.Sprint("time with a node daemon: ", local), time.Since(began), want)
+			time.Sleep(time.Minute) // for the logout in the background
+		})
+	}
+}
+
 // A caller that still waits gets its own error.
 func TestLogout_DoesNotWaitForBlockedCalls(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {

@@ -65,6 +65,7 @@ while (my $peer = $listener->accept) {
     my $answer = 0;
     if ($own{$what}) { $own{$what}->() }
     # The ID of a rejected lock is free. If a lock of another node has it by now, a cancel crashes Linux.
+    # A rejection that arrives after the loop above can still do so.
     elsif ($is_new{$user} && $is_rejected{$user}) { $answer = -ENOENT() }
     else { $answer = ask($dlm, $request) }
     syswrite $peer, pack "l x100", $answer;

@@ -156,6 +156,7 @@ func TestMaster_Exclusion(t *testing.T) {
 const commit = 100 * time.Millisecond
 
 func slowCommits(c *gulmtest.Cluster) {
+	synctest.Wait() // an entry of the cluster's start would delay the commit that is measured
 	for _, x := range []string{"lk1", "lk2", "lk3"} {
 		for _, y := range []string{"lk1", "lk2", "lk3"} {
 			c.Net.SetDelay(x, y, commit/2, 0)

@@ -243,10 +243,10 @@ until gulm_tool status --check; do sleep 0.2; done`)
 
 func TestDev_PersistentDirectory(t *testing.T) {
 	h := newDevHost(t, "tmp")
-	last := 0
+	last, verdict := 0, "All is well"
 	expectNextToken := func(args ...string) {
 		t.Helper()
-		out := h.run(0, "All is well", append(args, "--", "sh", "-ec", "gulm_tool run -- printenv GULM_TOKEN; gulm_tool fence rehearse; gulm_tool status --check")...)
+		out := h.run(0, verdict, append(args, "--", "sh", "-ec", "gulm_tool run -- printenv GULM_TOKEN; gulm_tool fence rehearse; gulm_tool status --check")...)
 		first, _, _ := strings.Cut(out, "\n")
 		token, _ := strconv.Atoi(first)
 		if token <= last || token > last+10 { // a recovery from log loss would skip many
@@ -262,6 +262,9 @@ func TestDev_PersistentDirectory(t *testing.T) {
 	h.awaitOutput(p, "locked")
 	h.run(125, "is in use", "--dir", "state", "--", "true")
 	p.End(proctest.Size(syscall.SIGTERM, syscall.SIGKILL)) // after a kill the next start waits for the old sessions to expire
+	if proctest.Full() {
+		verdict = "The cluster works, but jobs were interrupted"
+	}
 	proctest.Eventually(t, h.leftovers)
 	expectNextToken("--dir", "state")
 

@@ -52,7 +52,7 @@ leave_o2cb() {
 	step "o2cb: the move"
 	on fs3 "$(o2cb_block "$heading" 1)"
 	on fs1 "$(o2cb_block "$heading" 2)"
-	each on "echo '$(o2cb_block "$heading" 3 | tail -n 1)' >/etc/fstab"
+	each on "echo '$(o2cb_block "$heading" 3 | tail -n 1)' >/etc/fstab && sync /etc/fstab"
 	each on "$(o2cb_block "$heading" 4)"
 	share_volume pcmk
 	gulm lockspaces | grep "$(on fs1 'tunefs.ocfs2 -Q %U /dev/sdb')"

@@ -52,6 +52,34 @@ func TestNote_OfAWriterStaysUntilTheServersHaveTheWrite(t *testing.T) {
 	})
 }
 
+// A request that was never sent ends at once when it is withdrawn, before the unlock of its number's previous owner.
+func TestNote_StaysUntilTheServersHaveTheUnlock(t *testing.T) {
+	for _, isKilled := range []bool{false, true} {
+		run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+			a.hold("first") // the model begins every second lock with a lookup
+			b.holdIn(nameOfInode(1, 1), client.NL)
+			old := a.hold(nameOfInode(1, 1))
+			c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers, gulmtest.Reset)
+			time.Sleep(time.Millisecond)
+			old.release()
+			a.lockFor(7, "withdrawn", client.EX, 0).forceUnlock()
+			time.Sleep(time.Millisecond)
+			a.restart(2)
+			a.wantNoted(old.id, there)
+
+			if isKilled {
+				a.withoutDaemon(c.Net.HealAll)
+			} else {
+				c.Net.HealAll()
+			}
+			b.hold(old.name)
+			time.Sleep(time.Second)
+			a.wantNoted(old.id, gone)
+			a.hold("same number")
+		})
+	}
+}
+
 // heldReports leaves the results of reports to the test.
 type heldReports struct {
 	Locks

@@ -57,7 +57,13 @@ func TestRestart_randomReuse(t *testing.T) {
 					}
 					time.Sleep(30 * randomPause(rnd))
 				}
-				mend := func() { c.Net.SetDelay("n1", c.Master(), 0, 0) }
+				if rnd.IntN(2) == 0 {
+					held = useWithoutServers(c, a, held, rnd)
+				}
+				mend := func() {
+					c.Net.SetDelay("n1", c.Master(), 0, 0)
+					c.Net.HealAll()
+				}
 				if rnd.IntN(4) > 0 {
 					a.withoutDaemon(mend)
 				} else {
@@ -77,6 +83,26 @@ func TestRestart_randomReuse(t *testing.T) {
 			}
 		})
 	}
+}
+
+// useWithoutServers cuts node n1 off, so that its requests stay unsent. Its kernel then unlocks, withdraws new requests and changes
+// views. It returns the locks that are still held.
+func useWithoutServers(c *gulmtest.Cluster, k *kernel, held []*lkb, rnd *rand.Rand) []*lkb {
+	time.Sleep(time.Second) // the unlock of an idle lock needs no answer from the servers
+	c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers, gulmtest.Reset)
+	for range 1 + rnd.IntN(len(held)) {
+		i := rnd.IntN(len(held))
+		held[i].release()
+		held = slices.Delete(held, i, i+1)
+		if rnd.IntN(4) > 0 {
+			k.lockFor(7, "withdrawn", randomMode(rnd), 0).forceUnlock()
+		}
+		time.Sleep(time.Millisecond)
+		if rnd.IntN(2) == 0 {
+			k.restart(2)
+		}
+	}
+	return held
 }
 
 // failWhileUsed runs users of the given names on both kernels, and keepFailing.

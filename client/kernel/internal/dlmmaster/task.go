@@ -168,12 +168,19 @@ func (s *Space) weakened(k *kernelLock) {
 
 // noteAnswered notes what the servers have of a lock after an answer, unless they may have another one with its number.
 func (s *Space) noteAnswered(k *kernelLock, isOver bool) {
-	switch present := s.byNumber[k.number]; {
-	case isOver && (present == nil || present.noted == gone):
+	switch {
+	case isOver && !s.sharesNote(k):
 		s.noteOrLog(k, gone)
-	case present == k:
+	case s.byNumber[k.number] == k:
 		s.endWrite(k)
 	}
+}
+
+// sharesNote reports whether another lock with k's number needs the note. That may be an earlier one: a request that was never sent can
+// end before the unlock that precedes it.
+func (s *Space) sharesNote(k *kernelLock) bool {
+	needsIt := func(other *kernelLock) bool { return other != nil && other != k && other.noted != gone }
+	return needsIt(s.byNumber[k.number]) || needsIt(s.unlocking[k.number])
 }
 
 // OnResult takes the result of a request.

@@ -44,10 +44,10 @@ func TestDelegation_agrees(t *testing.T) {
 // TestDelegation_restarts is TestRestart_random on inodes. The users move on to new ranges, where they meet each other now and then.
 func TestDelegation_restarts(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 40)) {
-		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		runLight(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			var mu sync.Mutex
 			first, names := uint64(0), map[string]bool{}
-			failWhileUsed(t, seed, a, b, func(rnd *rand.Rand) string {
+			failWhileUsed(t, seed, c, a, b, func(rnd *rand.Rand) string {
 				mu.Lock()
 				defer mu.Unlock()
 				first += rnd.Uint64N(5) / 4

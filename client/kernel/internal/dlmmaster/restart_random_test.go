@@ -17,8 +17,8 @@ import (
 // has had a callback.
 func TestRestart_random(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(2, 60)) {
-		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			failWhileUsed(t, seed, a, b, func(*rand.Rand) string { return "r" })
+		runLight(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+			failWhileUsed(t, seed, c, a, b, func(*rand.Rand) string { return "r" })
 			rnd := seed.Rand("callbacks")
 			for i := 0; i < 8 && !t.Failed(); i++ {
 				contendAcrossRestart(a, b, "r", rnd)
@@ -105,8 +105,8 @@ func useWithoutServers(c *gulmtest.Cluster, k *kernel, held []*lkb, rnd *rand.Ra
 	return held
 }
 
-// failWhileUsed runs users of the given names on both kernels, and keepFailing.
-func failWhileUsed(t *testing.T, seed *gulmtest.Seed, a, b *kernel, name func(*rand.Rand) string) {
+// failWhileUsed runs users of the given names on both kernels, with keepFailing and, for every second seed, keepCutting.
+func failWhileUsed(t *testing.T, seed *gulmtest.Seed, c *gulmtest.Cluster, a, b *kernel, name func(*rand.Rand) string) {
 	rnd := seed.Rand("restart")
 	split := func() *rand.Rand { return rand.New(rand.NewPCG(rnd.Uint64(), 0)) }
 	r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
@@ -128,9 +128,26 @@ func failWhileUsed(t *testing.T, seed *gulmtest.Seed, a, b *kernel, name func(*r
 		own := split()
 		faults.Go(func() { k.keepFailing(over, own) })
 	}
+	if seed.N%2 == 0 {
+		faults.Go(func() { keepCutting(c, over, seed.Rand("cuts")) })
+	}
 	users.Wait()
 	close(over)
 	faults.Wait()
+}
+
+// keepCutting separates nodes from the lock servers for moments, in which their requests stay unsent, until over is closed.
+func keepCutting(c *gulmtest.Cluster, over <-chan struct{}, rnd *rand.Rand) {
+	for {
+		select {
+		case <-over:
+			return
+		case <-time.After(time.Duration(rnd.IntN(300)) * time.Millisecond):
+		}
+		c.Net.Partition(gulmtest.Deal(rnd, c.NodeNames(), 1), c.Config.Lock.Servers, gulmtest.Reset)
+		time.Sleep(randomPause(rnd))
+		c.Net.HealAll()
+	}
 }
 
 // contendAcrossRestart makes requests for a shared resource before and during an outage of a's daemon, and then cancels them one by one.

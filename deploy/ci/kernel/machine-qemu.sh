@@ -103,7 +103,8 @@ run_machine() { # N MEGABYTES
 	# norandmaps: QEMU translates a library again for each address at which it is mapped. When memory pressure reuses such a page,
 	# discarding the translations stops the whole node for seconds, and it may be fenced.
 	# highres=off: the Go runtime of a busy daemon wakes every 20 µs, and under emulation each wake-up takes longer than that.
-	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
+	# maxcpus: for a machine that can have only one CPU, QEMU leaves out memory barriers. Without them virtio can lose a notification.
+	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -smp 1,maxcpus=2 -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
 		-chardev "file,id=console,path=$dir/kernel$1.log,append=on" -serial chardev:console -monitor "unix:$dir/control/node$1,server,nowait" \
 		-kernel "$dir/pkg/usr/lib/modules/$release/vmlinuz" -initrd "$dir/initrd-$release" \
 		-append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \

@@ -286,14 +286,14 @@ func TestRestart_ServesWithoutASocketThatFails(t *testing.T) {
 	h.put(h.toml(), h.good+"[[socket]]\nlockspace = \"a\"")
 	h.restart()
 	h.wantTakenOver("obstacle", obstacle)
-	h.Must(os.RemoveAll(obstacle))
+	h.Must(os.Rename(obstacle, obstacle+".gone")) // in one step, since the daemon replaces an empty directory
 	h.wantTakenOver("removed", "")
 
 	obstacle = h.socketPath("n1") + newSuffix
 	h.Must(os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
 	h.restart()
 	h.eventually("the fault of node.sock", func() bool { return strings.Contains(h.faults(), obstacle) })
-	h.Must(os.RemoveAll(obstacle))
+	h.Must(os.Rename(obstacle, obstacle+".gone")) // in one step, since the daemon replaces an empty directory
 	h.wantTakenOver("node.sock", "")
 }
 

@@ -14,22 +14,21 @@ type Condemned struct {
 	Keepers []Process
 }
 
-// Condemn returns the running jobs of a session that match, unless they have been killed. It sends no signal. It returns
-// each job only once, also to the next process with this directory.
+// Condemn returns the jobs of a session that match and have a known keeper, unless they have been killed. It sends no signal, and
+// does not search. It returns each job only once, also to the next process with this directory.
 func (r *Registry) Condemn(login string, match func(id string, deadline time.Duration) bool) (jobs []Condemned) {
 	for _, e := range r.of(login) {
 		if !match(e.ID, e.Deadline) {
 			continue
 		}
-		r.with(e, func() {
-			if e.Condemned || e.Killed {
-				return
-			}
+		e.mu.Lock()
+		if !e.over && !e.Condemned && !e.Killed {
 			if keepers := e.rootFirst(); len(keepers) > 0 {
 				e.Condemned = true
 				jobs = append(jobs, Condemned{ID: e.ID, UID: e.UID, Logins: e.Logins, Deadline: e.Deadline, Keepers: keepers})
 			}
-		})
+		}
+		e.mu.Unlock()
 	}
 	return jobs
 }
@@ -39,7 +38,7 @@ func (j *Job) rootFirst() (keepers []Process) {
 	if j.Root.Alive() {
 		keepers = append(keepers, j.Root)
 	}
-	m, _ := j.survey(len(keepers) == 0)
+	m, _ := j.survey(nil)
 	for _, k := range j.keepers(m) {
 		if k.Process != j.Root {
 			keepers = append(keepers, k.Process)

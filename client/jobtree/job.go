@@ -116,9 +116,25 @@ func (j *Job) isAlone() bool { return j.Only && j.Root != Process{} }
 // members are the living processes of a job, by PID.
 type members map[int]stat
 
-// survey returns the members. With scan it also searches /proc for those of a job without a cgroup. complete is false if a
+// query returns what a search must look for, nil if the job needs none.
+func (j *Job) query() *marked {
+	if j.Cgroup != "" || j.isAlone() {
+		return nil
+	}
+	return &marked{id: j.ID, uid: j.UID, since: max(j.Owner.Started, j.Root.Started)}
+}
+
+// search answers a query, which may be nil.
+func search(q *marked) *marked {
+	if q != nil {
+		markSearch.answer(q)
+	}
+	return q
+}
+
+// survey returns the members, including those of an answered query, which may be nil. It does not search. complete is false if a
 // process could not be examined: it may be a member, or have left a child.
-func (j *Job) survey(scan bool) (m members, complete bool) {
+func (j *Job) survey(answer *marked) (m members, complete bool) {
 	m, complete = members{}, true
 	seeds := []Process{j.Root}
 	if !j.isAlone() {
@@ -144,8 +160,8 @@ func (j *Job) survey(scan bool) (m members, complete bool) {
 		}
 		complete = complete && len(inside) > 0
 		maps.Copy(m, inside)
-	} else if c == "" && scan {
-		complete = j.addMarked(m)
+	} else if answer != nil {
+		complete = answer.addTo(m)
 	}
 	j.addDescendants(m)
 
@@ -158,28 +174,14 @@ func (j *Job) survey(scan bool) (m members, complete bool) {
 	return m, complete
 }
 
-// addMarked adds the processes that have the job's ID in their environment. It returns false if it could not tell for some.
-func (j *Job) addMarked(m members) (complete bool) {
-	seen, since := map[int]bool{}, max(j.Owner.Started, j.Root.Started)
-	for round, again := 0, true; again && round < rounds; round++ { // a process may fork and exit during a round
-		again, complete = false, true
-		all, _ := listNumbers("/proc")
-		for _, pid := range all {
-			if seen[pid] {
-				continue
-			}
-			seen[pid], again = true, true
-			s, ok := readStat(pid)
-			if !ok || s.exited || s.Started < since {
-				continue
-			}
-			switch marked, known := s.hasInEnvironment(j.ID); {
-			case known && !marked, !mayKill(j.UID, pid):
-			case marked:
-				m[pid] = s
-			default:
-				seen[pid], complete = false, false
-			}
+// addTo adds the processes that were found. It returns false if there may be others.
+func (q *marked) addTo(m members) (complete bool) {
+	complete = !q.unsure
+	for _, p := range q.found {
+		if s, alive := p.stat(); alive {
+			m[p.PID] = s
+		} else {
+			complete = false // it may have forked since
 		}
 	}
 	return complete
@@ -240,13 +242,20 @@ func (j *Job) keepers(m members) []Named {
 
 // Keepers returns the processes that keep the lock. done is true if there are none and there will be none. With no keepers it
 // can be false while processes come and go: ask again soon.
-func (j *Job) Keepers() (keepers []Named, done bool) {
+func (j *Job) Keepers() (keepers []Named, done bool) { return j.findKeepers(search) }
+
+// findKeepers is Keepers with a function in the place of search.
+func (j *Job) findKeepers(search func(*marked) *marked) (keepers []Named, done bool) {
 	var daemons members
 	for round := range rounds {
 		// The known members usually suffice for the answer, but orphans must be found once to be named and followed.
 		first := !j.scanned && !j.Root.Alive()
 		j.scanned = j.scanned || first && j.Root != Process{}
-		m, complete := j.survey(round > 0 || first)
+		var answer *marked
+		if round > 0 || first {
+			answer = search(j.query())
+		}
+		m, complete := j.survey(answer)
 		if keepers = j.keepers(m); len(keepers) > 0 {
 			return keepers, false
 		}
@@ -267,7 +276,7 @@ func (j *Job) Keepers() (keepers []Named, done bool) {
 }
 
 // Follow notes the descendants of the members, so that they stay known when their parents exit.
-func (j *Job) Follow() { j.survey(false) }
+func (j *Job) Follow() { j.survey(nil) }
 
 // Doom records the keepers in Doomed, before something else than Signal ends the command.
 func (j *Job) Doom() { j.Signal(0) }
@@ -275,16 +284,29 @@ func (j *Job) Doom() { j.Signal(0) }
 // Signal sends a signal to the processes that keep the lock, as far as the caller may. Unless the whole cgroup can be killed,
 // a child that is forked at that moment is missed: repeat SIGKILL until Keepers is done. Doomed has the processes afterwards.
 func (j *Job) Signal(s syscall.Signal) {
-	m, _ := j.survey(true)
+	q := j.query()
+	if q != nil && s == syscall.SIGKILL {
+		j.signal(s, nil) // the known ones need not wait
+	}
+	j.signal(s, search(q))
+}
+
+// signal is Signal for the members of a survey.
+func (j *Job) signal(s syscall.Signal, answer *marked) {
+	m, _ := j.survey(answer)
 	keepers := j.keepers(m)
 	j.Doomed = nil
 	for _, p := range keepers {
 		j.Doomed = append(j.Doomed, p.Process)
 	}
-	if s == syscall.SIGKILL && j.Cgroup != "" && !j.isAlone() && len(keepers) == len(m) {
-		_ = cgroup(j.Cgroup).write("cgroup.kill", "1") // needs Linux 5.14, and the right to write
+	if s == 0 {
+		return
 	}
 	for _, p := range keepers {
 		p.Signal(s)
+	}
+	// Last, since it waits for the kernel's lock on all cgroups.
+	if s == syscall.SIGKILL && j.Cgroup != "" && !j.isAlone() && len(keepers) == len(m) {
+		_ = cgroup(j.Cgroup).write("cgroup.kill", "1") // needs Linux 5.14, and the right to write
 	}
 }

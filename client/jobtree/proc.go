@@ -1,7 +1,6 @@
 package jobtree
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -60,18 +59,23 @@ func readStat(pid int) (stat, bool) {
 	return s, true
 }
 
-// hasInEnvironment reports whether the environment of a process contains a text. known is false if an exec may have hidden that:
-// the environment then reads as empty or cut short.
-func (s stat) hasInEnvironment(text string) (has, known bool) {
+// marks returns the job IDs in the environment of a process. known is false if an exec may have hidden some: the environment then
+// reads as empty or cut short.
+func (s stat) marks() (ids []string, known bool) {
 	env, err := os.ReadFile(procPath(s.PID, "environ"))
 	if len(env) == 0 { // without address space randomisation, nothing else shows an exec between open and read
 		env, err = os.ReadFile(procPath(s.PID, "environ"))
 	}
-	if has = bytes.Contains(env, []byte(text)); has || errors.Is(err, fs.ErrPermission) {
-		return has, true
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, true
+	}
+	for entry := range strings.SplitSeq(string(env), "\x00") {
+		if value, is := strings.CutPrefix(entry, Variable+"="); is {
+			ids = append(ids, strings.Split(value, ":")...)
+		}
 	}
 	after, alive := s.stat()
-	return false, !alive || !showsAddresses() || !s.loading && after.stack == s.stack
+	return ids, !alive || !showsAddresses() || !s.loading && after.stack == s.stack
 }
 
 // showsAddresses is false under gVisor, where every process seems to be loading.
@@ -198,10 +202,13 @@ func findChild(parent Process, pid int) (stat, bool) {
 	return s, ok && s.parent == parent.PID && parent.Alive()
 }
 
+// deletedSuffix follows the name of an open file that was deleted.
+const deletedSuffix = " (deleted)"
+
 // linkOf returns the name of an open file, "" if there is none.
 func linkOf(pid, fd int) string {
 	link, _ := os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fd)))
-	return strings.TrimSuffix(link, " (deleted)")
+	return strings.TrimSuffix(link, deletedSuffix)
 }
 
 // StreamID identifies an open file of a process; it is "" for /dev/null and for a closed one. It does not call stat, which on
@@ -226,23 +233,4 @@ func hasOpen(pid int, is func(fd int) bool) (has, known bool) {
 		_, err = os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fds[0])))
 	}
 	return slices.ContainsFunc(fds, is), !errors.Is(err, fs.ErrPermission)
-}
-
-// Holders returns the processes that have a file open whose path ends with suffix. It scans /proc. It leaves out those that
-// the user uid may not kill if they have started before since: they cannot descend from a process that started then, and any
-// service that accepts descriptors can be made to hold this one.
-func Holders(suffix string, uid int, since uint64) []Named {
-	var found []Named
-	all, _ := listNumbers("/proc")
-	for _, pid := range all {
-		s, ok := readStat(pid)
-		if !ok || pid == os.Getpid() {
-			continue
-		}
-		has, _ := hasOpen(pid, func(fd int) bool { return strings.HasSuffix(linkOf(pid, fd), suffix) })
-		if has && (s.Started >= since || mayKill(uid, pid)) {
-			found = append(found, s.Named)
-		}
-	}
-	return found
 }

@@ -69,8 +69,8 @@ func TestEnvironment_IsUnknownAcrossAnExec(t *testing.T) {
 	loading, replaced := steady, steady
 	loading.loading, replaced.stack = true, "1"
 	for _, s := range []stat{steady, loading, replaced} {
-		if has, known := s.hasInEnvironment("\x00no such variable="); has || known != (s == steady || !showsAddresses()) {
-			t.Errorf("%+v: has %v, known %v", s, has, known)
+		if ids, known := s.marks(); slices.Contains(ids, "no such job") || known != (s == steady || !showsAddresses()) {
+			t.Errorf("%+v: marks %q, known %v", s, ids, known)
 		}
 	}
 }

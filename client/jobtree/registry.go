@@ -55,6 +55,9 @@ type record struct {
 
 // entry is a job in a registry. ID, Owner, Logins and Deadline never change; mu guards the rest.
 type entry struct {
+	// tended: a goroutine of tendAll is at work on it.
+	tended atomic.Bool
+	// mu is never held during a search, since a signal needs it.
 	mu sync.Mutex
 	record
 	// saved is the content of its file.
@@ -138,6 +141,15 @@ func (r *Registry) Close() {
 	}
 	r.mu.Unlock()
 	r.tending.Wait()
+	for _, e := range r.all() {
+		r.with(e, func() {}) // see signal
+	}
+}
+
+func (r *Registry) all() []*entry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.jobs))
 }
 
 func (r *Registry) isClosed() bool {
@@ -188,8 +200,20 @@ func (r *Registry) with(e *entry, do func()) {
 	defer e.mu.Unlock()
 	if !e.over {
 		do()
+	}
+	if !e.over { // else its file may have been removed during a search
 		_ = r.save(e)
 	}
+}
+
+// search is the function search for a caller that holds mu. It releases mu meanwhile.
+func (e *entry) search(q *marked) *marked {
+	if q == nil {
+		return nil
+	}
+	e.mu.Unlock()
+	defer e.mu.Lock()
+	return search(q)
 }
 
 // Add records a job of some sessions before its command starts. deadline is for KillOverdue. Unless noCgroup says why not, it makes
@@ -283,7 +307,7 @@ func (r *Registry) Drop(id string, owner Process) error {
 func (r *Registry) Doom(id string, owner Process) error {
 	e, err := r.owned(id, owner)
 	if err == nil {
-		r.with(e, e.Doom)
+		r.signalAll(e, 0)
 	}
 	return err
 }
@@ -292,21 +316,63 @@ func (r *Registry) Doom(id string, owner Process) error {
 func (r *Registry) Kill(id string, owner Process) error {
 	e, err := r.owned(id, owner)
 	if err == nil {
-		r.signal(e, syscall.SIGKILL)
+		r.signalAll(e, syscall.SIGKILL)
 	}
 	return err
 }
 
-func (r *Registry) signal(e *entry, s syscall.Signal) (got []Process) {
-	r.with(e, func() {
-		e.Killed = e.Killed || s == syscall.SIGKILL
-		e.Signal(s)
-		got = slices.Clone(e.Doomed)
-	})
-	return got
+// signalAll signals the known keepers of a job, and then those that a search finds.
+func (r *Registry) signalAll(e *entry, s syscall.Signal) {
+	r.signal(e, s)
+	if r.search([]*entry{e}) {
+		r.signal(e, s)
+	}
 }
 
-// Signal sends a signal to the keepers of all jobs of a session, and returns them.
+// Search makes the processes known that only their environment connects with the jobs of some sessions. It searches /proc once,
+// and only if one of the jobs has no cgroup. It reports whether it has.
+func (r *Registry) Search(logins []string) bool {
+	var jobs []*entry
+	for _, login := range logins {
+		jobs = append(jobs, r.of(login)...)
+	}
+	return r.search(jobs)
+}
+
+func (r *Registry) search(jobs []*entry) bool {
+	queries := map[*entry]*marked{}
+	for _, e := range jobs {
+		e.mu.Lock()
+		if q := e.query(); q != nil && !e.over {
+			queries[e] = q
+		}
+		e.mu.Unlock()
+	}
+	markSearch.answer(slices.Collect(maps.Values(queries))...)
+	for e, q := range queries {
+		if len(q.found) > 0 {
+			r.with(e, func() { e.survey(q) })
+		}
+	}
+	return len(queries) > 0
+}
+
+func (r *Registry) signal(e *entry, s syscall.Signal) []Process {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.over {
+		return nil
+	}
+	e.Killed = e.Killed || s == syscall.SIGKILL
+	e.signal(s, nil)
+	if !e.Killed { // else the next job need not wait for the file: tend saves it, if the job lives that long
+		_ = r.save(e) // as in with
+	}
+	return slices.Clone(e.Doomed)
+}
+
+// Signal sends a signal to the known keepers of all jobs of a session, and returns them. It does not search; see Search. SIGKILL
+// continues until no keeper is left.
 func (r *Registry) Signal(login string, s syscall.Signal) (got []Process) {
 	for _, e := range r.of(login) {
 		got = append(got, r.signal(e, s)...)
@@ -314,7 +380,7 @@ func (r *Registry) Signal(login string, s syscall.Signal) (got []Process) {
 	return got
 }
 
-// KillOverdue kills the jobs of a session whose deadline a silence has reached. It reports whether there are any.
+// KillOverdue is Signal with SIGKILL for the jobs of a session whose deadline a silence has reached. It reports whether there are any.
 func (r *Registry) KillOverdue(login string, silence time.Duration) (some bool) {
 	for _, e := range r.of(login) {
 		if e.Deadline != 0 && silence >= e.Deadline {
@@ -323,6 +389,16 @@ func (r *Registry) KillOverdue(login string, silence time.Duration) (some bool) 
 		}
 	}
 	return some
+}
+
+// Leased returns how many jobs have a deadline.
+func (r *Registry) Leased() (count int) {
+	for _, e := range r.all() {
+		if e.Deadline != 0 {
+			count++
+		}
+	}
+	return count
 }
 
 // Has reports whether a session has a job.
@@ -357,14 +433,16 @@ func (r *Registry) Keepers(login string) (keepers []Named, done bool) {
 	return keepers, done
 }
 
-// look returns the keepers, and sets over. The caller holds mu.
+// look returns the keepers, and sets over. The caller holds mu, which is released during a search.
 func (e *entry) look() []Named {
 	if len(e.keepers) > 0 && time.Now().Before(e.restUntil) && e.keepers[0].Alive() {
 		return e.keepers
 	}
 	defer e.rest(time.Now())
-	if e.keepers, e.over = e.Keepers(); e.Killed && !e.over {
-		e.Signal(syscall.SIGKILL)
+	keepers, done := e.findKeepers(e.search)
+	e.keepers, e.over = keepers, e.over || done
+	if e.Killed && !e.over {
+		e.signal(syscall.SIGKILL, nil)
 	}
 	return e.keepers
 }
@@ -426,9 +504,20 @@ func (r *Registry) tendAll() {
 			return
 		}
 		for _, e := range all {
-			r.tend(e, round%cgroupTends == 0)
+			r.tendInBackground(e, round%cgroupTends == 0)
 		}
 	}
+}
+
+// tendInBackground lets the jobs that need a search share it.
+func (r *Registry) tendInBackground(e *entry, withCgroups bool) {
+	if !e.tended.CompareAndSwap(false, true) {
+		return
+	}
+	r.tending.Go(func() {
+		defer e.tended.Store(false)
+		r.tend(e, withCgroups)
+	})
 }
 
 // tend follows a job, and removes it when it is over.
@@ -442,7 +531,7 @@ func (r *Registry) tend(e *entry, withCgroups bool) {
 	switch {
 	case e.over:
 	case starting && e.Killed:
-		e.Signal(syscall.SIGKILL)
+		e.signal(syscall.SIGKILL, e.search(e.query()))
 	case e.Killed || !starting && !e.Root.Alive():
 		e.look()
 	case time.Now().After(e.restUntil):

@@ -4,11 +4,25 @@ package jobtree
 // not: it may yet become a daemon.
 func (r *Registry) Ties(login string, p Process) (tied bool) {
 	for _, e := range r.of(login) {
+		var q *marked
+		if r.with(e, func() { q = e.query() }); q != nil {
+			q.searchLineage(p)
+		}
 		r.with(e, func() {
-			m, _ := e.survey(true)
+			m, _ := e.survey(q)
 			s, member := m[p.PID]
 			tied = tied || member && s.Process == p && e.isTied(s)
 		})
 	}
 	return tied
+}
+
+// searchLineage answers a query as far as one process is concerned: only it and its ancestors can make it a member.
+func (q *marked) searchLineage(p Process) {
+	seen := map[int]bool{} // parents that were read at different times could form a cycle
+	for s, ok := p.stat(); ok && s.Started >= q.since && !seen[s.PID]; s, ok = readStat(s.parent) {
+		seen[s.PID] = true
+		ids, _ := s.marks()
+		q.note(s, ids)
+	}
 }

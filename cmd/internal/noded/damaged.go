@@ -23,13 +23,15 @@ func remakeDir(path string, mode os.FileMode) error {
 // their sessions. It knows them by the file in familyDir, which exists only while the record does.
 func (p *programs) killUnrecorded() {
 	families, _ := os.ReadDir(filepath.Join(p.dir, familyDir)) // remakeDir has checked it
+	var all []*record
 	for _, f := range families {
-		lost := &record{LoginID: f.Name(), Name: "unknown"}
-		if p.byID[lost.LoginID] != nil {
-			continue
+		if lost := (&record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
+			p.log.Error("record of a program is damaged", "file", filepath.Join(p.dir, recordDir, lost.LoginID))
+			all = append(all, lost)
 		}
-		p.log.Error("record of a program is damaged", "file", filepath.Join(p.dir, recordDir, lost.LoginID))
-		p.kill(lost, killOrder{reason: recordDamaged, signal: unix.SIGKILL})
+	}
+	p.kill(all, func(k *killing) { k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL}) })
+	for _, lost := range all {
 		_ = os.Remove(p.waitingFile(lost)) // most programs have none
 		for _, folder := range []string{familyDir, recordDir} {
 			_ = os.RemoveAll(filepath.Join(p.dir, folder, lost.LoginID)) // else the next process repeats this

@@ -181,7 +181,7 @@ func TestDropped_IsNotKilledForItsLease(t *testing.T) {
 			if err := errors.Join(d.programs.endWaiting(r), os.WriteFile(d.programs.dir+r.descriptor(), []byte(note), 0)); err != nil {
 				t.Error(err)
 			}
-			d.programs.guard(r, time.Hour, false)
+			d.guard(r, time.Hour, false)
 			d.wantFate("with the note "+note, a.sleeper, want)
 		}
 	})

@@ -64,18 +64,21 @@ func (p *programs) setHold(r *record, h minHold) error {
 	return nil
 }
 
-// dropHolds ends the holds of a job that is about to be killed, and those of the jobs that run inside it.
-func (p *programs) dropHolds(job jobtree.Condemned) {
-	for _, r := range p.list() {
-		nested := slices.Contains(job.Keepers, r.process().inJob()) && !p.hasLoggedOut(r)
-		affected := nested || slices.Contains(job.Logins, r.LoginID)
-		if !affected || p.holdLeft(r) == 0 {
+// dropHolds ends the holds of a job that is about to be killed, and those of the jobs that run inside it. It returns the records,
+// which the caller must save.
+func (p *programs) dropHolds(job jobtree.Condemned) (changed []*record) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.byID {
+		if r.Hold.For == 0 {
 			continue
 		}
-		if err := p.update(r, func() { r.Hold = minHold{} }); err != nil {
-			p.log.Warn("end of a minimum hold is not recorded", "process", r, "err", err)
+		nested := slices.Contains(job.Keepers, r.process().inJob()) && !r.LoggedOut
+		if nested || slices.Contains(job.Logins, r.LoginID) {
+			r.Hold, changed = minHold{}, append(changed, r)
 		}
 	}
+	return changed
 }
 
 // holdLeft returns how long the session of a program must still last.

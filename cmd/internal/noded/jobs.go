@@ -69,6 +69,13 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		j.Become()
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
+	if lease.Kill != 0 {
+		done, err := p.admitLeased(s.forwarder.node.Expiry())
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+	}
 	noCgroup, err := p.jobs.Add(j, logins, lease.Kill, cmp.Or(p.noCgroup, text.Clip(req.GetNoCgroup(), maxJobText)))
 	if err == nil {
 		err = p.setTerms(r, j.ID, lease, req)
@@ -149,11 +156,8 @@ func (s localService) reportLate(ctx context.Context, id string, owner jobtree.P
 
 // announceDoubt is for a job that its owner is about to end because its lock is in doubt.
 func (p *programs) announceDoubt(job string, owner jobtree.Process) {
-	for _, r := range p.list() {
-		if r.process().inJob() == owner {
-			p.announceJobs(r, lockInDoubt, func(id string, _ time.Duration) bool { return id == job })
-		}
-	}
+	own := slices.DeleteFunc(p.list(), func(r *record) bool { return r.process().inJob() != owner })
+	p.kill(own, func(k *killing) { k.announceJobs(lockInDoubt, func(id string, _ time.Duration) bool { return id == job }) })
 }
 
 // DropJob implements gulmv1.LocalServiceServer.
@@ -249,15 +253,11 @@ func (p *programs) showKeepers() {
 func (f *forwarder) showKeepers(all []*gulmv1.Keepers) { f.node.ShowKeepers(all) }
 
 // killLostJobs kills the jobs of a program whose session is over: others may have its locks, and nothing else tells a command.
-func (p *programs) killLostJobs(r *record) {
-	if p.jobs.Has(r.LoginID) {
-		p.kill(r, killOrder{reason: sessionOver, signal: unix.SIGKILL})
+func (k *killing) killLostJobs() {
+	if k.jobs.Has(k.r.LoginID) {
+		k.order(killOrder{reason: sessionOver, signal: unix.SIGKILL})
 	}
 }
 
 // killAllJobs is for the end of the node's session.
-func (p *programs) killAllJobs() {
-	for _, r := range p.list() {
-		p.killLostJobs(r)
-	}
-}
+func (p *programs) killAllJobs() { p.startKill(p.list(), (*killing).killLostJobs) }

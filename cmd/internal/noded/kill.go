@@ -39,7 +39,7 @@ var killReasons = map[gulmv1.KillReason]struct {
 	recordDamaged: {"its record is damaged", false},
 }
 
-// noticePatience is how long SIGTERM and the daemon's exit wait for a line that is being written.
+// noticePatience is how long SIGTERM and the daemon's exit wait for the line of their own job.
 const noticePatience = 250 * time.Millisecond
 
 // killOrder is a decision to end processes of a session.
@@ -77,44 +77,89 @@ func (p *programs) update(r *record, change func()) error {
 	return p.save(r)
 }
 
-// kill carries out an order. Each job that it finds running is announced once.
-func (p *programs) kill(r *record, order killOrder) {
-	r.killing.Lock()
-	defer r.killing.Unlock()
-	victims := p.condemn(r, order)
-	lines := p.announce(r, order.reason, victims)
-	switch {
-	case order.signal == unix.SIGKILL:
-		p.signal(r, order)
-		p.after(lines, func() {})
-	case len(victims) > 0:
-		p.after(lines, func() { p.signal(r, order) }) // so that whoever waits for the job finds the line
+// killing is what a pass does to one session. Until record, its methods wait for no other session, search nothing, and write no report.
+type killing struct {
+	*programs
+	*pass
+	r *record
+
+	// lines are being written to the standard error of the victims.
+	lines []<-chan struct{}
+	// reports are those of the victims, and changed are the records that differ from their files.
+	reports []killedJob
+	changed []*record
+	// wanted is the strongest signal for which processes may be left, 0 for none. coversHolders: they include those with the lock descriptor.
+	wanted        unix.Signal
+	coversHolders bool
+	// searches: it has claimed a search for them.
+	searches bool
+}
+
+// carryOut is step 1 of a pass.
+func (k *killing) carryOut(decide judge) {
+	k.r.killing.Lock()
+	defer k.r.killing.Unlock()
+	decide(k)
+	if k.wanted != 0 && !k.afterSearch {
+		k.searches = k.claimSearch(k.r, len(k.reports) > 0, k.wanted == unix.SIGKILL)
 	}
 }
 
-// announceJobs is kill for single jobs of a session, which the caller signals afterwards.
-func (p *programs) announceJobs(r *record, reason gulmv1.KillReason, match func(id string, deadline time.Duration) bool) {
-	r.killing.Lock()
-	defer r.killing.Unlock()
-	p.after(p.announce(r, reason, p.jobs.Condemn(r.LoginID, match)), func() {})
+// order carries out an order for the known processes. Each job that it finds running is announced once.
+func (k *killing) order(o killOrder) {
+	victims := k.condemn(o)
+	k.announce(o.reason, victims)
+	announced := k.endingOf(k.r).Reason != 0
+	switch {
+	case o.signal == unix.SIGKILL:
+		// The registry would kill the processes of a job as it finds them, and none would be left to report.
+		if announced || k.afterSearch || k.hasKnownJob() {
+			k.sendKill(o)
+		}
+	case len(victims) > 0:
+		k.after(k.lines, func() { k.warn(k.r, o) }) // so that whoever waits for the job finds the line
+	case k.afterSearch:
+		k.warnOlder(k.r, o)
+	case announced:
+		return // SIGTERM has had its search
+	}
+	if k.jobs.Has(k.r.LoginID) || k.isInherited(k.r) {
+		k.wantSearch(o.signal)
+		k.coversHolders = true
+	}
 }
 
-// condemn returns the victims of an order that have not been announced yet, and records that they are. Processes outside the
+func (k *killing) wantSearch(signal unix.Signal) {
+	if k.wanted != unix.SIGKILL {
+		k.wanted = signal
+	}
+}
+
+// hasKnownJob reports whether a job that is to be ended has a known process.
+func (k *killing) hasKnownJob() bool { return len(k.jobs.Signal(k.r.LoginID, 0)) > 0 }
+
+// announceJobs is the first half of order for single jobs of the session, which the caller signals afterwards.
+func (k *killing) announceJobs(reason gulmv1.KillReason, match func(id string, deadline time.Duration) bool) {
+	k.announce(reason, k.jobs.Condemn(k.r.LoginID, match))
+}
+
+// condemn returns the victims of an order that have not been announced yet, and notes that they are. Processes outside the
 // session's jobs count as one more job.
-func (p *programs) condemn(r *record, order killOrder) []jobtree.Condemned {
-	victims := p.jobs.Condemn(r.LoginID, func(string, time.Duration) bool { return true })
-	program, e := r.process().inJob(), p.endingOf(r)
+func (k *killing) condemn(order killOrder) []jobtree.Condemned {
+	r := k.r
+	victims := k.jobs.Condemn(r.LoginID, func(string, time.Duration) bool { return true })
+	program, e := r.process().inJob(), k.endingOf(r)
 	e.Program = e.Program || slices.ContainsFunc(victims, func(j jobtree.Condemned) bool { return slices.Contains(j.Keepers, program) })
 
 	var others []jobtree.Process
 	switch {
-	case order.program && !e.Program && p.isAtWork(r):
+	case order.program && !e.Program && k.isAtWork(r):
 		others, e.Program = []jobtree.Process{program}, true
-	case e.Reason == 0 && len(victims) == 0 && !p.jobs.Runs(r.LoginID, false):
-		others = p.holders(r)
+	case e.Reason == 0 && len(victims) == 0 && !k.hasKnownJob():
+		others = k.holders(r)
 	}
 	if len(others) > 0 {
-		victims = append(victims, jobtree.Condemned{ID: r.LoginID, UID: p.userOf(r), Logins: []string{r.LoginID}, Keepers: others})
+		victims = append(victims, jobtree.Condemned{ID: r.LoginID, UID: k.userOf(r), Logins: []string{r.LoginID}, Keepers: others})
 	}
 	if len(victims) == 0 {
 		return nil
@@ -122,21 +167,22 @@ func (p *programs) condemn(r *record, order killOrder) []jobtree.Condemned {
 	if firstForLease := order.reason == leaseExpiring && e.Reason != leaseExpiring; e.Reason == 0 || firstForLease {
 		e.Reason, e.At = order.reason, boot.Elapsed()
 	}
-	_ = p.update(r, func() { r.Ending = e }) // else the next process announces it again
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r.Ending, k.changed = e, append(k.changed, r)
 	return victims
 }
 
-// announce does all that a kill entails besides the signal, and must precede that: the exit of a job closes its standard error and
-// begins its hold. It returns the lines that are being written.
-func (p *programs) announce(r *record, reason gulmv1.KillReason, victims []jobtree.Condemned) (lines []<-chan struct{}) {
-	why := killReasons[reason]
+// announce does what must precede the signal: the exit of a job closes its standard error and begins its hold.
+func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned) {
+	r, why := k.r, killReasons[reason]
 	for _, job := range victims {
-		if leased := job.Deadline != 0 || p.leaseOf(r).Kill != 0; leased && why.endsHold {
-			p.dropHolds(job)
+		if leased := job.Deadline != 0 || k.leaseOf(r).Kill != 0; leased && why.endsHold {
+			k.changed = append(k.changed, k.dropHolds(job)...)
 		}
-		terms := p.termsOfJob(r, job)
+		terms := k.termsOfJob(r, job)
 		lockspace, lock := string(terms.Lockspace), string(terms.Lock)
-		p.report(killedJob{Key: job.ID, Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason})
+		k.reports = append(k.reports, killedJob{Key: job.ID, Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason})
 
 		what := escape.Line(r.String())
 		if lock != "" {
@@ -144,13 +190,27 @@ func (p *programs) announce(r *record, reason gulmv1.KillReason, victims []jobtr
 		}
 		to := notice.Target{Processes: job.Keepers, Stream: terms.Exec.Stderr, UID: job.UID}
 		failed := func(err error) {
-			p.log.Warn("killed job gets no message on its standard error", "process", r, "err", err)
+			k.log.Warn("killed job gets no message on its standard error", "process", r, "err", err)
 		}
-		if line := notice.Send(to, "gulm_noded: killing "+what+": "+why.text, failed); line != nil {
-			lines = append(lines, line)
+		if line := k.notices.Send(to, "gulm_noded: killing "+what+": "+why.text, failed); line != nil {
+			k.lines = append(k.lines, line)
 		}
 	}
-	return lines
+}
+
+// record is step 2 of a pass.
+func (k *killing) record() {
+	for _, r := range k.changed {
+		if err := k.update(r, func() {}); err != nil {
+			k.log.Warn("kill of a job is not recorded: a restart would report it again, and keep its minimum hold", "process", r, "err", err)
+		}
+	}
+	for _, job := range k.reports {
+		k.report(job)
+	}
+	if len(k.lines) > 0 {
+		k.after(k.lines, func() {})
+	}
 }
 
 // report tells the log and the servers.
@@ -159,16 +219,10 @@ func (p *programs) report(j killedJob) {
 	p.killed.report(j)
 }
 
-// after calls do when lines have settled, or after noticePatience. Only a daemon that is exiting waits for that.
+// after calls do in the background when lines have settled, or after noticePatience.
 func (p *programs) after(lines []<-chan struct{}, do func()) {
-	if len(lines) == 0 {
-		do()
-		return
-	}
 	deadline := time.Now().Add(noticePatience)
-	p.announcing.Add(1)
-	go func() {
-		defer p.announcing.Add(-1)
+	p.inBackground(func() {
 		for _, line := range lines {
 			select {
 			case <-line:
@@ -176,33 +230,66 @@ func (p *programs) after(lines []<-chan struct{}, do func()) {
 			}
 		}
 		do()
-	}()
+	})
 }
 
-// finishKills is for the exit of the daemon. It cannot use a WaitGroup, since jobs are still killed after close.
-func (p *programs) finishKills() {
-	for p.announcing.Load() > 0 {
-		time.Sleep(time.Millisecond)
+// sendKill sends SIGKILL to the known processes of an order.
+func (k *killing) sendKill(order killOrder) {
+	done := k.jobs.Signal(k.r.LoginID, unix.SIGKILL) // first: their processes are found by their living ancestors
+	for _, other := range k.outsideJobs(k.r, order) {
+		if !slices.Contains(done, other) {
+			other.Signal(unix.SIGKILL)
+		}
 	}
 }
 
-// signal sends the signal of an order, to no process twice.
-func (p *programs) signal(r *record, order killOrder) {
-	done := p.jobs.Signal(r.LoginID, order.signal) // first: their processes are found by their living ancestors
+// outsideJobs returns the known processes of an order that may belong to no job.
+func (p *programs) outsideJobs(r *record, order killOrder) []jobtree.Process {
 	others := p.holders(r)
 	if order.program && p.isAtWork(r) {
 		others = append(others, r.process().inJob())
 	}
-	for _, other := range others {
-		if !slices.Contains(done, other) {
-			other.Signal(order.signal)
-			done = append(done, other)
+	return others
+}
+
+// warning is the SIGTERM of a session. record.killing guards it.
+type warning struct {
+	// sent is when the latest one was sent; zero if this process has sent none.
+	sent birthMark
+	// got are the processes that have got one.
+	got map[jobtree.Process]bool
+}
+
+// warn sends SIGTERM to the known processes of an order.
+func (p *programs) warn(r *record, order killOrder) {
+	r.killing.Lock()
+	defer r.killing.Unlock()
+	known := slices.Concat(p.jobs.Signal(r.LoginID, 0), p.outsideJobs(r, order))
+	r.warning.sent = markBirths()
+	r.warning.send(known)
+}
+
+// warnOlder sends SIGTERM to the processes that only the search has found. It spares those that the job has started since, in order
+// to clean up. The caller holds r.killing.
+func (p *programs) warnOlder(r *record, order killOrder) {
+	known := slices.Concat(p.jobs.Signal(r.LoginID, 0), p.outsideJobs(r, order))
+	r.warning.send(slices.DeleteFunc(known, func(other jobtree.Process) bool { return !r.warning.sent.isAfter(other) }))
+}
+
+// send signals no process twice.
+func (w *warning) send(to []jobtree.Process) {
+	if w.got == nil {
+		w.got = map[jobtree.Process]bool{}
+	}
+	var warned []jobtree.Process
+	for _, process := range to {
+		if !w.got[process] {
+			w.got[process], warned = true, append(warned, process)
+			process.Signal(unix.SIGTERM)
 		}
 	}
-	if order.signal == unix.SIGTERM {
-		for _, stopped := range done {
-			stopped.Signal(unix.SIGCONT)
-		}
+	for _, stopped := range warned {
+		stopped.Signal(unix.SIGCONT)
 	}
 }
 
@@ -212,17 +299,4 @@ func (p *programs) isAtWork(r *record) bool {
 	loggedIn := p.byID[r.LoginID] == r && !r.LoggedOut
 	p.mu.Unlock()
 	return loggedIn && p.noteOf(r) == "" && r.process().inJob().Alive()
-}
-
-// holders returns the other processes that have the lock descriptor of a program.
-func (p *programs) holders(r *record) (all []jobtree.Process) {
-	if !p.isInherited(r) {
-		return nil
-	}
-	for _, holder := range jobtree.Holders(r.descriptor(), r.UID, r.Started) {
-		if holder.Process != r.process().inJob() {
-			all = append(all, holder.Process)
-		}
-	}
-	return all
 }

@@ -3,8 +3,6 @@ package noded
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -160,14 +158,14 @@ func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
 			a := d.withJob(0)
 			r := d.programs.find(a.loginID)
 			d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-			d.programs.condemn(r, killOrder{reason: maxTimeOver}) // as if it had ignored SIGTERM
-			d.programs.guardMaxTime(r, d.programs.endingOf(r).At+after)
+			d.condemn(r, maxTimeOver) // as if it had ignored SIGTERM
+			d.guardMaxTime(r, d.programs.endingOf(r).At+after)
 			d.wantFate(after.String(), a.sleeper, want)
 		}
 		late := d.withJob(0)
 		r := d.programs.find(late.loginID)
 		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.programs.guardMaxTime(r, boot.Elapsed())
+		d.guardMaxTime(r, boot.Elapsed())
 		d.wantFate("a job that is long overdue", late.sleeper, syscall.SIGTERM)
 	})
 }
@@ -178,10 +176,10 @@ func TestLease_KillFollowsTheWarningDespiteARenewal(t *testing.T) {
 		for ago, want := range map[time.Duration]syscall.Signal{-time.Hour: spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(time.Minute)
 			r := d.programs.find(a.loginID)
-			d.programs.condemn(r, killOrder{reason: leaseExpiring}) // as if it had ignored SIGTERM
-			d.programs.guard(r, d.programs.leaseOf(r).Term, false)  // which is not repeated
+			d.condemn(r, leaseExpiring) // as if it had ignored SIGTERM
+			d.guard(r, d.programs.leaseOf(r).Term, false)  // which is not repeated
 			d.must(d.programs.update(r, func() { r.Ending.At -= ago }))
-			d.programs.guard(r, 0, false)
+			d.guard(r, 0, false)
 			d.wantFate("the job", a.sleeper, want)
 		}
 	})
@@ -198,7 +196,7 @@ func TestLease_SparesAProgramWhoseExecHasFailed(t *testing.T) {
 				_, err = d.local.DropJob(a.ctx, &gulmv1.DropJobRequest{Job: id})
 				d.must(err)
 			}
-			d.programs.guard(d.programs.find(a.loginID), time.Hour, false)
+			d.guard(d.programs.find(a.loginID), time.Hour, false)
 			d.wantFate("the program", a.sleeper, want)
 		}
 	})
@@ -210,25 +208,9 @@ func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
 		child, r := d.heir(a), d.programs.find(a.loginID)
 		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.programs.guardMaxTime(r, boot.Elapsed()+time.Hour)
+		d.guardMaxTime(r, boot.Elapsed()+time.Hour)
 		d.wantFate("its child", child, spared)
 		d.wantFate("the application", a.sleeper, spared)
-	})
-}
-
-func TestLease_KillDoesNotWaitForSlowReports(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel()
-		leased, fenced, program := d.withJob(time.Minute), d.withJob(0), d.loggedIn(client.ReleaseLocks, time.Minute)
-		d.must(d.programs.endWaiting(d.programs.find(program.loginID)))
-		d.must(os.Remove(filepath.Join(d.programs.dir, "proof"))) // so all leases are over
-		passed := make(chan struct{})
-		defer close(passed)
-		go d.programs.killIfSlow(passed)
-		time.Sleep(announceLimit + time.Millisecond)
-		d.wantFate("the job with a lease", leased.sleeper, syscall.SIGKILL)
-		d.wantFate("the program with one", program.sleeper, syscall.SIGKILL)
-		d.wantFate("the job without", fenced.sleeper, spared)
 	})
 }
 

@@ -27,8 +27,8 @@ import (
 const (
 	// killedDir in the run directory has a file for each report that the servers have not confirmed.
 	killedDir = "killed"
-	// maxKillReports bounds these reports, and maxKillText each of their texts.
-	maxKillReports = 256
+	// maxKillReports bounds these reports, and maxKillText each of their texts. An outage kills all leased jobs together.
+	maxKillReports = maxLeased
 	maxKillText    = 255
 	// upgradePeriod is the pause after servers have turned out to be too old for a report.
 	upgradePeriod = 10 * time.Second

@@ -3,6 +3,8 @@ package noded
 import (
 	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -10,6 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
@@ -20,6 +23,14 @@ const (
 	// lease.
 	endGrace = 10 * time.Second
 	endShare = 5
+	// maxLeased is how many leased jobs and applications a node may have together, and marginPerJob how much of the margin between
+	// SIGKILL and the end of a lease each of them needs.
+	maxLeased    = 1000
+	marginPerJob = time.Millisecond
+	// leadPerJob is how much earlier each job makes SIGKILL come, so that a crowd of them leaves that margin to a busy machine.
+	// leadShare bounds the sum to a share of the silence that keeps SIGKILL after SIGTERM.
+	leadPerJob = 2 * marginPerJob
+	leadShare  = 2 * endShare
 )
 
 // leaseDeadlines say after which silence of the node a program is ended that uses locks under a
@@ -35,8 +46,16 @@ func newLeaseDeadlines(lease, expiry time.Duration) leaseDeadlines {
 	if lease == 0 {
 		return leaseDeadlines{}
 	}
-	kill := timing.LeaseEnd(lease, expiry) - (expiry - timing.LostSilence(expiry))
+	kill := timing.LeaseEnd(lease, expiry) - killMargin(expiry)
 	return leaseDeadlines{kill - min(endGrace, kill/endShare), kill}
+}
+
+func killMargin(expiry time.Duration) time.Duration { return expiry - timing.LostSilence(expiry) }
+
+// withLead returns the silence by which SIGKILL is due on a node with so many jobs.
+func withLead(silence time.Duration, jobs int) time.Duration {
+	lead := min(time.Duration(min(jobs, maxLeased))*leadPerJob, silence/leadShare).Truncate(guardPeriod)
+	return silence + min(lead, math.MaxInt64-max(silence, 0))
 }
 
 // leaseOf returns the deadlines for a program and all that keep its locks: the earlier of those of its login and of the job
@@ -52,6 +71,24 @@ func (p *programs) leaseOf(r *record) leaseDeadlines {
 	return r.Lease
 }
 
+// admitLeased returns an error if the node cannot take one more job or application with a lease. Otherwise the caller records it,
+// and then calls done.
+func (p *programs) admitLeased(expiry time.Duration) (done func(), err error) {
+	p.admitting.Lock()
+	count := p.jobs.Leased()
+	for _, r := range p.list() {
+		if r.Lease.Kill != 0 {
+			count++
+		}
+	}
+	if count >= min(p.leasedLimit, int(killMargin(expiry)/marginPerJob)) {
+		p.admitting.Unlock()
+		return nil, gulmerr.New(gulmerr.ErrLimit,
+			"this node has %d jobs and applications with a lease, and could not end more in time: run it later or on another node", count)
+	}
+	return p.admitting.Unlock, nil
+}
+
 // guardLeases ends programs under a lease before others can get their locks: nothing fences the machine
 // for such locks. It also kills the jobs of an earlier session of the node, and those past their maximum run time.
 // It works without the servers, and before the daemon has logged in again.
@@ -61,30 +98,48 @@ func (p *programs) guardLeases() {
 	}
 }
 
+// guardAll starts a pass over the sessions that have a deadline or a job.
 func (p *programs) guardAll() {
-	guarded := slices.DeleteFunc(p.list(), func(r *record) bool {
+	guarded := slices.DeleteFunc(p.listIdle(), func(r *record) bool {
 		return p.leaseOf(r).Kill == 0 && p.termsOf(r).Until == 0 && !p.jobs.Has(r.LoginID)
 	})
-	if len(guarded) == 0 {
-		return
+	p.startKill(guarded, func(k *killing) {
+		silence := k.silence()
+		k.guard(silence.lasts, silence.known && silence.session != k.r.Daemon)
+		k.guardMaxTime(boot.Elapsed()) // afterwards: leases are more urgent
+	})
+}
+
+// nodeSilence has the results of client.Silence.
+type nodeSilence struct {
+	session uint64
+	// lasts is the longest duration unless known.
+	lasts time.Duration
+	known bool
+}
+
+func (p *programs) readSilence() nodeSilence {
+	session, silence, known := client.Silence(p.dir)
+	if !known {
+		silence = math.MaxInt64
 	}
-	passed := make(chan struct{})
-	defer close(passed)
-	go p.killIfSlow(passed)
-	for _, r := range guarded {
-		session, silence, known := client.Silence(p.dir) // after the list, so that no program is of a later session
-		if !known {
-			silence = math.MaxInt64
-		}
-		p.guard(r, silence, known && session != r.Daemon)
-	}
-	for _, r := range guarded { // afterwards: leases are more urgent
-		p.guardMaxTime(r, boot.Elapsed())
-	}
+	return nodeSilence{session, silence, known}
 }
 
 // hasLeases reports whether a process runs that only this daemon would end before its lease does.
-func (p *programs) hasLeases() bool { return slices.ContainsFunc(p.list(), p.runsUnderLease) }
+func (p *programs) hasLeases() bool {
+	var some atomic.Bool
+	var asking sync.WaitGroup
+	for _, r := range p.list() {
+		asking.Go(func() { // together, so that they share the search for their jobs
+			if p.runsUnderLease(r) {
+				some.Store(true)
+			}
+		})
+	}
+	asking.Wait()
+	return some.Load()
+}
 
 func (p *programs) runsUnderLease(r *record) bool {
 	if p.leaseOf(r).Kill == 0 {
@@ -95,37 +150,42 @@ func (p *programs) runsUnderLease(r *record) bool {
 
 // killLeased is for a process that exits and expects no successor.
 func (p *programs) killLeased() {
-	for began := time.Now(); p.hasLeases() && time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
-		for _, r := range p.list() {
-			p.enforceLeases(r, math.MaxInt64, unsupervised)
+	defer p.finishKills()
+	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
+		p.startKill(p.listIdle(), func(k *killing) { k.enforceLeases(math.MaxInt64, unsupervised) })
+		if !p.hasLeases() {
+			return
 		}
 	}
 }
 
 // guard acts on the silence of the node. over says that the program's session is over.
-func (p *programs) guard(r *record, silence time.Duration, over bool) {
+func (k *killing) guard(silence time.Duration, over bool) {
 	switch {
 	case !over:
-		p.enforceLeases(r, silence, leaseExpiring)
-	case p.leaseOf(r).Kill != 0:
-		p.enforceLeases(r, math.MaxInt64, sessionOver)
+		k.enforceLeases(silence, leaseExpiring)
+	case k.leaseOf(k.r).Kill != 0:
+		k.enforceLeases(math.MaxInt64, sessionOver)
 	default:
-		p.killLostJobs(r)
+		k.killLostJobs()
 	}
 }
 
 // enforceLeases ends the processes of a session whose deadlines a silence has reached.
-func (p *programs) enforceLeases(r *record, silence time.Duration, reason gulmv1.KillReason) {
-	switch lease := p.leaseOf(r); {
+func (k *killing) enforceLeases(silence time.Duration, reason gulmv1.KillReason) {
+	killSilence := withLead(silence, k.jobCount)
+	switch lease := k.leaseOf(k.r); {
 	case lease.Kill == 0:
-	case silence >= lease.Kill, p.isPastGrace(r, lease):
-		p.kill(r, killOrder{reason: reason, signal: unix.SIGKILL, program: true})
+	case killSilence >= lease.Kill, k.isPastGrace(k.r, lease):
+		k.order(killOrder{reason: reason, signal: unix.SIGKILL, program: true})
 		return
 	case silence >= lease.Term:
-		p.kill(r, killOrder{reason: reason, signal: unix.SIGTERM, program: true})
+		k.order(killOrder{reason: reason, signal: unix.SIGTERM, program: true})
 	}
-	p.announceJobs(r, reason, func(_ string, deadline time.Duration) bool { return deadline != 0 && silence >= deadline })
-	p.jobs.KillOverdue(r.LoginID, silence)
+	k.announceJobs(reason, func(_ string, deadline time.Duration) bool { return deadline != 0 && killSilence >= deadline })
+	if k.jobs.KillOverdue(k.r.LoginID, killSilence) {
+		k.wantSearch(unix.SIGKILL)
+	}
 }
 
 // isPastGrace reports whether SIGKILL is due after the SIGTERM of a lease. It follows even if the lease is renewed meanwhile: the

@@ -3,6 +3,7 @@ package noded
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -42,7 +43,7 @@ func TestLease_Deadlines(t *testing.T) {
 			heir, jobHeir, standby := d.heir(program), d.heir(leased), d.loggedIn(client.ReleaseLocks, lease)
 			command := d.withCommand(lease)
 			for _, a := range []*applicant{program, leased, fenced, standby, command} {
-				d.programs.guard(d.programs.find(a.loginID), c.silence, c.over)
+				d.guard(d.programs.find(a.loginID), c.silence, c.over)
 			}
 			when := fmt.Sprintf("silent for %v, session over: %v: ", c.silence, c.over)
 			d.wantFate(when+"the program", program.sleeper, c.program)
@@ -122,6 +123,37 @@ func TestJob_IsKilledOnlyForItsOwner(t *testing.T) {
 				d.t.Errorf("by its owner: %v: %v", own, err)
 			}
 			d.wantFate("the job", owner.sleeper, want)
+		}
+	})
+}
+
+func TestLease_ManyJobsAreKilledEarlier(t *testing.T) {
+	for _, c := range []struct {
+		lease, want time.Duration
+		jobs        int
+	}{
+		{30 * time.Second, 0, 49},
+		{30 * time.Second, time.Second, 500},
+		{30 * time.Second, 2 * time.Second, 100 * maxLeased},
+		{6 * time.Second, 400 * time.Millisecond, maxLeased},
+	} {
+		d := newLeaseDeadlines(c.lease, 6*time.Second)
+		if due := d.Kill - c.want; withLead(due, c.jobs) < d.Kill || withLead(due-1, c.jobs) >= d.Kill || due <= d.Term {
+			t.Errorf("lease %v, %d jobs: SIGKILL is not due %v early, and after SIGTERM", c.lease, c.jobs, c.want)
+		}
+	}
+	if got := withLead(math.MaxInt64, maxLeased); got != math.MaxInt64 {
+		t.Errorf("the longest silence becomes %v", got)
+	}
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		for jobs, want := range map[int]syscall.Signal{1: syscall.SIGTERM, 500: syscall.SIGKILL} {
+			a := d.withJob(time.Minute)
+			d.pass(func(k *killing) {
+				k.jobCount = jobs
+				k.guard(k.leaseOf(k.r).Kill-time.Second, false)
+			}, d.programs.find(a.loginID))
+			d.wantFate(fmt.Sprintf("one of %d jobs", jobs), a.sleeper, want)
 		}
 	})
 }

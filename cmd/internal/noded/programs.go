@@ -75,6 +75,10 @@ type record struct {
 	forgotten context.CancelFunc
 	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before programs.mu.
 	killing sync.Mutex
+	// judged counts the passes that hold killing or wait for it.
+	judged  atomic.Int32
+	warning warning
+	remains remains
 	// due: its watcher has decided to end its session. It is set before finished, and never cleared.
 	due atomic.Bool
 	// finished: its job has ended, and only Hold keeps the session.
@@ -135,8 +139,11 @@ type programs struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	watchers sync.WaitGroup
-	// announcing counts the goroutines of after.
-	announcing atomic.Int32
+	// leasedLimit is maxLeased, except in tests. admitting is held from the check of that limit until the newcomer counts.
+	leasedLimit int
+	admitting   sync.Mutex
+	// background counts the goroutines of inBackground.
+	background atomic.Int32
 
 	mu   sync.Mutex
 	byID map[string]*record
@@ -147,7 +154,7 @@ type programs struct {
 }
 
 func newPrograms(dir string, s servers, k kernel, log *slog.Logger) (*programs, error) {
-	p := &programs{dir: dir, servers: s, kernel: k, log: log, byID: map[string]*record{}}
+	p := &programs{dir: dir, servers: s, kernel: k, log: log, leasedLimit: maxLeased, byID: map[string]*record{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	for _, folder := range []string{recordDir, familyDir} {
 		if err := remakeDir(filepath.Join(dir, folder), 0o755); err != nil {
@@ -165,9 +172,9 @@ func newPrograms(dir string, s servers, k kernel, log *slog.Logger) (*programs, 
 	if p.jobs, err = jobtree.Open(filepath.Join(dir, jobDir), log); err != nil {
 		return nil, err
 	}
-	p.killUnrecorded()
 	p.guardAll() // at once: this process may not live long
 	p.watchers.Go(p.guardLeases)
+	p.killUnrecorded()
 	return p, nil
 }
 
@@ -202,6 +209,13 @@ func (p *programs) restore() {
 
 // add records a program that is about to log in, and watches it. A repeated login finds its record.
 func (p *programs) add(c caller, req *gulmv1.LoginRequest, daemon daemonSession) (*record, error) {
+	if req.GetProgram().GetLeaseMs() != 0 && p.find(req.GetLoginId()) == nil {
+		done, err := p.admitLeased(daemon.expiry)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+	}
 	id := hex.EncodeToString(req.GetLoginId())
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -155,11 +155,11 @@ func (d *nodeDaemon) refuseStop() {
 // killPrograms ends the programs that a shutdown has left running: systemd would wait for the daemon
 // before it ends them. It returns an error if they do not end; then the node expires.
 func (d *nodeDaemon) killPrograms() error {
-	for _, r := range d.programs.list() {
-		if r.OnEnd == client.ReleaseLocks {
-			d.programs.kill(r, killOrder{reason: shuttingDown, signal: unix.SIGKILL, program: true})
+	d.programs.startKill(d.programs.list(), func(k *killing) {
+		if k.r.OnEnd == client.ReleaseLocks {
+			k.order(killOrder{reason: shuttingDown, signal: unix.SIGKILL, program: true})
 		}
-	}
+	})
 	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
 		if d.neededBy() == "" {
 			return nil

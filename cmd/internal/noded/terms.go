@@ -102,21 +102,21 @@ func (p process) binary() string {
 }
 
 // guardMaxTime ends the jobs of a session whose maximum run time is over. now is the time since boot.
-func (p *programs) guardMaxTime(r *record, now time.Duration) {
-	terms := p.termsOf(r)
+func (k *killing) guardMaxTime(now time.Duration) {
+	r, terms := k.r, k.termsOf(k.r)
 	if !terms.isOverdue(now) {
 		return
 	}
 	if now < terms.Until+execPatience && terms.Exec.isPending(r.process()) {
 		return
 	}
-	if terms.Exec.Job == "" && p.isAtWork(r) && !p.jobs.Runs(r.LoginID, false) {
+	if terms.Exec.Job == "" && !k.afterSearch && k.isAtWork(r) && !k.hasKnownJob() {
 		return // the application goes on after its commands, and any child of it has the lock descriptor until its exec
 	}
 	order := killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: terms.Exec.Job != ""}
-	p.kill(r, order)
-	if signalled := max(terms.Until, p.endingOf(r).At); now >= signalled+endGrace { // the daemon may have been away
+	k.order(order)
+	if signalled := max(terms.Until, k.endingOf(r).At); now >= signalled+endGrace { // the daemon may have been away
 		order.signal = unix.SIGKILL
-		p.kill(r, order)
+		k.order(order)
 	}
 }

@@ -20,8 +20,8 @@ import (
 const (
 	// writeTimeout is how long a line waits for room in a pipe or terminal.
 	writeTimeout = time.Minute
-	// maxWriters bounds the threads that blocked writes occupy.
-	maxWriters = 256
+	// maxWriters bounds the descriptors and threads that unfinished writes occupy. All leased jobs of a node may be killed together.
+	maxWriters = 1024
 )
 
 var (
@@ -39,9 +39,21 @@ type Target struct {
 	UID    int
 }
 
+// Sender writes the lines for kills that happen together. It is safe for concurrent use.
+type Sender struct {
+	// mounts returns the types of this process's mounts by their IDs. A host may have thousands, so they are read once. Linux reuses
+	// the IDs, so a Sender must not be kept.
+	mounts func() map[string]string
+}
+
+// NewSender returns a Sender.
+func NewSender() *Sender {
+	return &Sender{mounts: sync.OnceValue(func() map[string]string { return mountTypes(os.Getpid()) })}
+}
+
 // Send begins to write a line, after which the processes may be killed. The channel is closed when the line is written, or the
 // write has blocked or failed. It is nil if nothing is left to do. failed may be called later, from another goroutine.
-func Send(to Target, line string, failed func(error)) (settled <-chan struct{}) {
+func (n *Sender) Send(to Target, line string, failed func(error)) (settled <-chan struct{}) {
 	s, found := to.find()
 	if !found {
 		return nil
@@ -51,7 +63,7 @@ func Send(to Target, line string, failed func(error)) (settled <-chan struct{}) 
 		fail(errors.New("too many writes are blocked"))
 		return nil
 	}
-	fd, err := s.borrow(to.UID)
+	fd, err := s.borrow(to.UID, n.mounts)
 	if err != nil {
 		writers.Release(1)
 		fail(err)

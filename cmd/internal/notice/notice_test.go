@@ -61,7 +61,7 @@ func start(t *testing.T, stderr *os.File) (to Target, finish func()) {
 
 // write is Send for a file, and waits for the result.
 func write(to Target) (err error) {
-	if settled := Send(to, line, func(failure error) { err = failure }); settled != nil {
+	if settled := NewSender().Send(to, line, func(failure error) { err = failure }); settled != nil {
 		<-settled
 	}
 	return err
@@ -87,7 +87,7 @@ func TestSend_DoesNotWaitForAFullPipe(t *testing.T) {
 	defer r.Close()
 	filled := must(w.Write(make([]byte, must(unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)))))
 	to, _ := start(t, w)
-	<-Send(to, line, func(err error) { t.Error(err) })
+	<-NewSender().Send(to, line, func(err error) { t.Error(err) })
 	to.Processes[0].Signal(syscall.SIGKILL)
 	if got := string(must(io.ReadAll(r))[filled:]); got != line+"\n" {
 		t.Errorf("got %q", got)
@@ -99,7 +99,7 @@ func TestSend_ToSocketAsItsUser(t *testing.T) {
 	defer unix.Close(pair[0])
 	must(0, unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1))
 	to, _ := start(t, os.NewFile(uintptr(pair[1]), "journal"))
-	Send(to, line, func(err error) { t.Error(err) })
+	NewSender().Send(to, line, func(err error) { t.Error(err) })
 	text, control := make([]byte, 100), make([]byte, unix.CmsgSpace(unix.SizeofUcred))
 	n, _, _, _, err := unix.Recvmsg(pair[0], text, control, unix.MSG_DONTWAIT)
 	if err != nil {

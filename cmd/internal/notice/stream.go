@@ -106,29 +106,37 @@ func (s stream) credential(uid int) *unix.Ucred {
 	return sender
 }
 
-// fileSystem returns the type of the stream's mount, "" if the process with this PID does not see that.
-func (s stream) fileSystem(pid int) string {
-	id := s.info("mnt_id") + " "
-	mounts := proctext.Mounts(id + lineOf(pid, "mountinfo", id))
-	if len(mounts) == 0 {
-		return ""
+// mountTypes returns the types of the mounts that a process sees, by their IDs.
+func mountTypes(pid int) map[string]string {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	types := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		if mounts := proctext.Mounts(line); len(mounts) > 0 {
+			id, _, _ := strings.Cut(line, " ")
+			types[id] = mounts[0].Type
+		}
 	}
-	return mounts[0].Type
+	return types
 }
 
 func (s stream) isSocket() bool { return strings.HasPrefix(s.link, "socket:") }
 
 // isLocal is false if even closing a descriptor of the stream could block the caller's exit.
-func (s stream) isLocal() bool {
+func (s stream) isLocal(ownMounts func() map[string]string) bool {
 	if s.isSocket() || strings.HasPrefix(s.link, "pipe:") {
 		return true
 	}
-	return slices.Contains(localTypes, s.fileSystem(os.Getpid())) || slices.Contains(localTypes, s.fileSystem(s.PID))
+	id := s.info("mnt_id")
+	fileSystem, seen := ownMounts()[id]
+	if !seen {
+		fileSystem = mountTypes(s.PID)[id]
+	}
+	return slices.Contains(localTypes, fileSystem)
 }
 
 // borrow duplicates the descriptor. The copy shares its offset, so that later output of the process does not overwrite the line.
-func (s stream) borrow(uid int) (int, error) {
-	if !s.isLocal() {
+func (s stream) borrow(uid int, ownMounts func() map[string]string) (int, error) {
+	if !s.isLocal(ownMounts) {
 		return -1, errUnsupported
 	}
 	pidfd, err := unix.PidfdOpen(s.PID, 0)

@@ -1,0 +1,120 @@
+package noded
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"lock_gulmd/cmd/internal/notice"
+)
+
+const (
+	// stragglerPatience is how long the reports and the search of a pass wait for its slowest session.
+	stragglerPatience = 250 * time.Millisecond
+	// exitPatience is how long the daemon's exit waits for passes. It is short, since no heartbeat is sent until the next process runs.
+	exitPatience = time.Second
+)
+
+// pass ends the processes of all sessions that are due at one time. Every kill goes through one, in three steps:
+//
+//  1. Each session signals the processes that it knows. It has a goroutine of its own, since even a read of /proc can block.
+//  2. The kills are recorded and reported.
+//  3. Meanwhile one search looks for what is left of all sessions, and the first two steps are repeated for them.
+//
+// Passes may overlap, so the signals of one never wait for the reports or the search of another.
+type pass struct {
+	// afterSearch: it is the repetition in step 3.
+	afterSearch bool
+	// silence is read after the sessions were listed, so that none is of a later session of the node.
+	silence func() nodeSilence
+	// jobCount is programs.crowd before step 1.
+	jobCount int
+	notices  *notice.Sender
+}
+
+// judge gives the orders for one session.
+type judge func(*killing)
+
+// kill runs a pass. It returns after the search, which takes any time.
+func (p *programs) kill(sessions []*record, decide judge) {
+	p.runPass(sessions, decide, p.crowd(), false)
+}
+
+// crowd returns the number of sessions, or of leased jobs if that is larger. Unlike jobs, sessions remain after their kill in an outage.
+func (p *programs) crowd() int {
+	leased := p.jobs.Leased()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(len(p.byID), leased)
+}
+
+// startKill is kill in the background.
+func (p *programs) startKill(sessions []*record, decide judge) {
+	if len(sessions) > 0 {
+		p.inBackground(func() { p.kill(sessions, decide) })
+	}
+}
+
+// listIdle is list for a caller that repeats its passes. It leaves out the sessions in step 1, which may be blocked.
+func (p *programs) listIdle() []*record {
+	return slices.DeleteFunc(p.list(), func(r *record) bool { return r.judged.Load() > 0 })
+}
+
+func (p *programs) runPass(sessions []*record, decide judge, jobCount int, afterSearch bool) {
+	current := &pass{afterSearch: afterSearch, silence: sync.OnceValue(p.readSilence), jobCount: jobCount, notices: notice.NewSender()}
+	signalled := make(chan *killing, len(sessions))
+	for _, r := range sessions {
+		r.judged.Add(1)
+		go func() { // the loop below waits for it
+			k := &killing{programs: p, pass: current, r: r}
+			k.carryOut(decide)
+			r.judged.Add(-1)
+			signalled <- k
+		}()
+	}
+
+	var searching sync.WaitGroup
+	for left := len(sessions); left > 0; {
+		done := collect(signalled, left)
+		left -= len(done)
+		if wanted := slices.DeleteFunc(slices.Clone(done), func(k *killing) bool { return !k.searches }); len(wanted) > 0 {
+			searching.Go(func() { p.runPass(p.searchRemains(wanted), decide, jobCount, true) })
+		}
+		for _, k := range done {
+			k.record()
+		}
+	}
+	searching.Wait()
+}
+
+// collect returns the next count sessions, or those that come within stragglerPatience after the first.
+func collect(signalled <-chan *killing, count int) []*killing {
+	done := []*killing{<-signalled}
+	patience := time.NewTimer(stragglerPatience)
+	defer patience.Stop()
+	for len(done) < count {
+		select {
+		case k := <-signalled:
+			done = append(done, k)
+		case <-patience.C:
+			return done
+		}
+	}
+	return done
+}
+
+// inBackground starts a part of a kill, for which finishKills waits.
+func (p *programs) inBackground(do func()) {
+	p.background.Add(1)
+	go func() {
+		defer p.background.Add(-1)
+		do()
+	}()
+}
+
+// finishKills is for the exit of the daemon. It cannot use a WaitGroup, since jobs are still killed after close.
+func (p *programs) finishKills() {
+	for began := time.Now(); p.background.Load() > 0 && time.Since(began) < exitPatience; {
+		time.Sleep(time.Millisecond)
+	}
+}

@@ -1,0 +1,244 @@
+package noded
+
+import (
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/boot"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// pass runs a pass to its end, including the SIGTERM that waits for a line.
+func (d *direct) pass(decide judge, sessions ...*record) {
+	d.programs.kill(sessions, decide)
+	d.programs.finishKills()
+}
+
+func (d *direct) guard(r *record, silence time.Duration, over bool) {
+	d.pass(func(k *killing) { k.guard(silence, over) }, r)
+}
+
+func (d *direct) guardMaxTime(r *record, now time.Duration) {
+	d.pass(func(k *killing) { k.guardMaxTime(now) }, r)
+}
+
+func (d *direct) condemn(r *record, reason gulmv1.KillReason) {
+	d.pass(func(k *killing) { k.condemn(killOrder{reason: reason}) }, r)
+}
+
+// leasedJobs starts jobs with a lease of a minute. Each has a second process that only a search can find.
+func (d *direct) leasedJobs(count int) (processes []*sleeper) {
+	for range count {
+		a := d.withJob(time.Minute)
+		processes = append(processes, a.sleeper, d.heir(a))
+	}
+	return processes
+}
+
+func TestPass_SearchesOnceForAllJobs(t *testing.T) {
+	const jobs = 8
+	for name, c := range map[string]struct {
+		end  func(*direct)
+		want syscall.Signal
+	}{
+		"lease warning": {func(d *direct) {
+			d.pass(func(k *killing) { k.guard(k.leaseOf(k.r).Term, false) }, d.programs.list()...)
+		}, syscall.SIGTERM},
+		"lease": {func(d *direct) {
+			d.must(os.Remove(filepath.Join(d.programs.dir, "proof")))
+			d.programs.guardAll()
+		}, syscall.SIGKILL},
+		"maximum run time": {func(d *direct) {
+			for _, r := range d.programs.list() {
+				d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+			}
+			d.pass(func(k *killing) { k.guardMaxTime(boot.Elapsed()) }, d.programs.list()...)
+		}, syscall.SIGTERM},
+		"end of the session": {func(d *direct) { d.programs.killAllJobs() }, syscall.SIGKILL},
+		"cleanup after a stop": {func(d *direct) {
+			d.must(os.Remove(filepath.Join(d.programs.dir, "proof")))
+			p, err := newPrograms(d.programs.dir, nil, nil, d.log)
+			d.must(err)
+			p.close()
+		}, syscall.SIGKILL},
+	} {
+		withDirect(t, func(d *direct) {
+			d.programs.cancel()
+			processes, before := d.leasedJobs(jobs), jobtree.Searches()
+			c.end(d)
+			d.programs.finishKills()
+			if got := jobtree.Searches() - before; got != 1 {
+				d.t.Errorf("%s: %d searches for %d jobs, want 1", name, got, jobs)
+			}
+			for _, s := range processes {
+				d.wantFate(name+": a process", s, c.want)
+			}
+			if got := len(openKillReports(d.programs.dir, d.log).pending); got != jobs {
+				d.t.Errorf("%s: %d reports for %d jobs", name, got, jobs)
+			}
+		})
+	}
+}
+
+// awaitRealExit polls without the clock of the bubble, which stands still while a goroutine waits for a mutex.
+func (d *direct) awaitRealExit(what string, s *sleeper) {
+	d.t.Helper()
+	pause := syscall.NsecToTimespec(time.Millisecond.Nanoseconds())
+	for range proctest.Deadline / time.Millisecond {
+		if !s.id.inJob().Alive() {
+			return
+		}
+		_ = syscall.Nanosleep(&pause, nil) // an interruption only shortens the patience
+	}
+	d.t.Errorf("%s is not killed", what)
+}
+
+// blockSearches keeps a search for descriptors running until the result is called.
+func (d *direct) blockSearches() (unblock func()) {
+	a := d.loggedIn(client.ReleaseLocks, 0)
+	d.heir(a)
+	blocked, release := make(chan struct{}), make(chan struct{})
+	go jobtree.FindHolders([]jobtree.Descriptor{{Suffix: d.programs.find(a.loginID).descriptor(), Found: func(jobtree.Named) {
+		close(blocked)
+		<-release
+	}}})
+	<-blocked
+	return func() { close(release) }
+}
+
+func TestPass_NothingDelaysASignal(t *testing.T) {
+	for name, block := range map[string]func(d *direct, other *record) (unblock func()){
+		"a search": func(d *direct, _ *record) func() { return d.blockSearches() },
+		"a report": func(d *direct, _ *record) func() {
+			d.programs.killed.mu.Lock()
+			return d.programs.killed.mu.Unlock
+		},
+		"another job": func(_ *direct, other *record) func() {
+			other.killing.Lock()
+			return other.killing.Unlock
+		},
+	} {
+		withDirect(t, func(d *direct) {
+			d.programs.cancel()
+			other, first, second, fenced := d.withJob(time.Minute), d.withJob(time.Minute), d.withJob(time.Minute), d.withJob(0)
+			program := d.loggedIn(client.ReleaseLocks, time.Minute)
+			d.must(d.programs.endWaiting(d.programs.find(program.loginID)))
+			heirs := []*sleeper{d.heir(other), d.heir(first), d.heir(second)}
+			unblock := block(d, d.programs.find(other.loginID))
+
+			for _, all := range [][]*applicant{{other, first, fenced, program}, {second}} {
+				var sessions []*record
+				for _, a := range all {
+					sessions = append(sessions, d.programs.find(a.loginID))
+				}
+				d.programs.startKill(sessions, func(k *killing) { k.guard(math.MaxInt64, false) })
+			}
+			d.awaitRealExit("beside "+name+", a job of the same pass", first.sleeper)
+			d.awaitRealExit("beside "+name+", a program", program.sleeper)
+			d.awaitRealExit("beside "+name+", a job of the next pass", second.sleeper)
+
+			unblock()
+			d.programs.finishKills()
+			for _, s := range append(heirs, other.sleeper) {
+				d.wantFate("after "+name+", a process", s, syscall.SIGKILL)
+			}
+			d.wantFate("the job without a lease", fenced.sleeper, spared)
+		})
+	}
+}
+
+func TestPass_KillsWhatAnEarlierSearchHasFound(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		a := d.withJob(time.Minute)
+		heir, r := d.heir(a), d.programs.find(a.loginID)
+		d.programs.searchRemains([]*killing{{r: r, coversHolders: true}})
+		defer d.programs.finishKills()
+		defer d.blockSearches()()
+		d.programs.startKill([]*record{r}, func(k *killing) { k.guard(time.Hour, false) })
+		d.awaitRealExit("the holder of the descriptor", heir)
+	})
+}
+
+// A handler of SIGTERM may start processes, which inherit the descriptor and are found by the search.
+func TestPass_WarnsNoProcessThatStartsAfterTheWarning(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		a := d.withJob(time.Minute)
+		older, r := d.heir(a), d.programs.find(a.loginID)
+		unblock := d.blockSearches()
+		d.programs.startKill([]*record{r}, func(k *killing) { k.guard(k.leaseOf(r).Term, false) })
+		d.awaitRealExit("the job", a.sleeper)
+		younger := d.heir(a)
+		unblock()
+		d.programs.finishKills()
+		d.wantFate("the older process", older, syscall.SIGTERM)
+		d.wantFate("the younger process", younger, spared)
+	})
+}
+
+// The application keeps its descriptor, and outlives the order.
+func TestPass_RestsBetweenSearchesThatFindNothing(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		own, err := os.Open(d.fileOf(a, familyDir))
+		d.must(err)
+		defer own.Close()
+		d.must(syscall.Flock(int(own.Fd()), syscall.LOCK_SH))
+		before := jobtree.Searches()
+		for range 50 {
+			d.pass(func(k *killing) { k.order(killOrder{reason: sessionOver, signal: syscall.SIGKILL}) }, d.programs.list()...)
+			time.Sleep(guardPeriod)
+		}
+		if got := jobtree.Searches() - before; got < 3 || got > 10 {
+			d.t.Errorf("%d searches in 50 passes, want 3 to 10", got)
+		}
+	})
+}
+
+func TestLease_LimitsJobsAndApplications(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		d.programs.leasedLimit = 2
+		leased := &gulmv1.Program{LeaseMs: time.Minute.Milliseconds()}
+		program, job := d.loggedIn(client.ReleaseLocks, time.Minute), d.loggedIn(client.ReleaseLocks, 0)
+		id, err := d.addJob(job, time.Minute)
+		d.must(err)
+
+		waiting := d.loggedIn(client.ReleaseLocks, 0)
+		_, jobErr := d.addJob(waiting, time.Minute)
+		for _, err := range []error{jobErr, d.tryLogin(d.newApplicant(), leased)} {
+			if !errors.Is(err, gulmerr.ErrLimit) || !strings.Contains(err.Error(), "2 jobs and applications with a lease") {
+				d.t.Errorf("beyond the limit: %v", err)
+			}
+		}
+		d.must(d.tryLogin(program, leased)) // a repetition
+		d.withJob(0)
+		_, err = d.local.DropJob(job.ctx, &gulmv1.DropJobRequest{Job: id})
+		d.must(err)
+		_, err = d.addJob(waiting, time.Minute)
+		d.must(err)
+
+		d.programs.leasedLimit = maxLeased
+		for expiry, admitted := range map[time.Duration]bool{12 * time.Millisecond: false, 18 * time.Millisecond: true} {
+			done, err := d.programs.admitLeased(expiry)
+			if err == nil {
+				done()
+			}
+			if (err == nil) != admitted {
+				d.t.Errorf("a third one with an expiry time of %v: %v", expiry, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,128 @@
+package noded
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/proto/boot"
+)
+
+// maxSearchRest bounds the pause between two searches for a session that has processes left, such as one that SIGKILL cannot end.
+const maxSearchRest = 10 * time.Second
+
+// remains is what the searches know of a session that is being ended. programs.mu guards it.
+type remains struct {
+	// holders had its lock descriptor in a search. So those that the search at SIGTERM has found need none at SIGKILL.
+	holders map[jobtree.Process]bool
+	// searching counts the searches that were claimed and have not finished.
+	searching int
+	// searchedToKill: one was claimed for SIGKILL.
+	searchedToKill bool
+	// A search that only repeats the last one waits until restUntil. rest is the pause after the next one.
+	restUntil time.Time
+	rest      time.Duration
+}
+
+// claimSearch reports whether the caller is to search for a session. A new victim and the first SIGKILL always get a search.
+func (p *programs) claimSearch(r *record, newVictim, toKill bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	left := &r.remains
+	firstKill := toKill && !left.searchedToKill
+	if newVictim || firstKill {
+		left.rest = 0
+	} else if left.searching > 0 || time.Now().Before(left.restUntil) {
+		return false
+	}
+	left.searching++
+	left.searchedToKill = left.searchedToKill || toKill
+	return true
+}
+
+// searchRemains makes the processes of some sessions known that neither a cgroup nor a living ancestor shows. It returns the sessions.
+func (p *programs) searchRemains(claims []*killing) (sessions []*record) {
+	var logins []string
+	var descriptors []jobtree.Descriptor
+	for _, k := range claims {
+		r := k.r
+		sessions, logins = append(sessions, r), append(logins, r.LoginID)
+		if k.coversHolders && p.isInherited(r) {
+			found := func(holder jobtree.Named) { p.addHolder(r, holder.Process) }
+			descriptors = append(descriptors, jobtree.Descriptor{Suffix: r.descriptor(), UID: r.UID, Since: r.Started, Found: found})
+		}
+	}
+
+	var marks sync.WaitGroup
+	marks.Go(func() { p.jobs.Search(logins) })
+	jobtree.FindHolders(descriptors)
+	marks.Wait()
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range sessions {
+		left := &r.remains
+		left.searching--
+		left.restUntil, left.rest = time.Now().Add(left.rest), min(2*left.rest+guardPeriod, maxSearchRest)
+	}
+	return sessions
+}
+
+// addHolder is called during the search, so the next pass can signal the process before that has ended.
+func (p *programs) addHolder(r *record, holder jobtree.Process) {
+	if holder == r.process().inJob() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r.remains.holders == nil {
+		r.remains.holders = map[jobtree.Process]bool{}
+	}
+	r.remains.holders[holder] = true
+}
+
+// holders returns the other living processes that were found to have the lock descriptor of a program.
+func (p *programs) holders(r *record) (alive []jobtree.Process) {
+	p.mu.Lock()
+	found := slices.Collect(maps.Keys(r.remains.holders))
+	p.mu.Unlock()
+	for _, holder := range found {
+		if holder.Alive() {
+			alive = append(alive, holder)
+			continue
+		}
+		p.mu.Lock()
+		delete(r.remains.holders, holder)
+		p.mu.Unlock()
+	}
+	slices.SortFunc(alive, func(a, b jobtree.Process) int { return a.PID - b.PID })
+	return alive
+}
+
+// birthMark divides the processes that have started before a moment from the later ones. Start times alone are too coarse for that.
+type birthMark struct {
+	// ticks is the time since boot, in the unit of jobtree.Process.Started.
+	ticks uint64
+	// lastPID is the newest one that the kernel has assigned.
+	lastPID int
+}
+
+func markBirths() birthMark {
+	const tick = 10 * time.Millisecond // USER_HZ
+	load, _ := os.ReadFile("/proc/loadavg")
+	text := strings.TrimSpace(string(load))
+	lastPID, _ := strconv.Atoi(text[strings.LastIndexByte(text, ' ')+1:]) // without it, the processes of this tick count as later
+	return birthMark{uint64(boot.Elapsed() / tick), lastPID}
+}
+
+func (m birthMark) isAfter(p jobtree.Process) bool {
+	if p.Started == m.ticks {
+		return p.PID <= m.lastPID
+	}
+	return p.Started < m.ticks
+}

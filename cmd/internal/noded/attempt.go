@@ -139,5 +139,6 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 	defer unlock()
 	if p, err := newPrograms(left.runDir, nil, nil, log); err == nil {
 		p.close()
+		p.finishKills(killTimeout) // no next process may get this far
 	}
 }

@@ -69,14 +69,15 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		j.Become()
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
-	if lease.Kill != 0 {
+	deadline := cmp.Or(lease.Kill, p.leaseOf(r).Kill) // the lease of an application ends all its jobs
+	if deadline != 0 {
 		done, err := p.admitLeased(s.forwarder.node.Expiry())
 		if err != nil {
 			return nil, err
 		}
 		defer done()
 	}
-	noCgroup, err := p.jobs.Add(j, logins, lease.Kill, cmp.Or(p.noCgroup, text.Clip(req.GetNoCgroup(), maxJobText)))
+	noCgroup, err := p.jobs.Add(j, logins, deadline, cmp.Or(p.noCgroup, text.Clip(req.GetNoCgroup(), maxJobText)))
 	if err == nil {
 		err = p.setTerms(r, j.ID, lease, req)
 	}
@@ -156,8 +157,15 @@ func (s localService) reportLate(ctx context.Context, id string, owner jobtree.P
 
 // announceDoubt is for a job that its owner is about to end because its lock is in doubt.
 func (p *programs) announceDoubt(job string, owner jobtree.Process) {
-	own := slices.DeleteFunc(p.list(), func(r *record) bool { return r.process().inJob() != owner })
-	p.kill(own, func(k *killing) { k.announceJobs(lockInDoubt, func(id string, _ time.Duration) bool { return id == job }) })
+	for _, r := range p.list() {
+		if r.process().inJob() == owner {
+			k := &killing{programs: p, pass: p.newPass(), r: r}
+			k.carryOut(func(k *killing) {
+				k.announceJobs(lockInDoubt, func(id string, _ time.Duration) bool { return id == job })
+			})
+			p.inBackground(k.record)
+		}
+	}
 }
 
 // DropJob implements gulmv1.LocalServiceServer.
@@ -254,7 +262,7 @@ func (f *forwarder) showKeepers(all []*gulmv1.Keepers) { f.node.ShowKeepers(all)
 
 // killLostJobs kills the jobs of a program whose session is over: others may have its locks, and nothing else tells a command.
 func (k *killing) killLostJobs() {
-	if k.jobs.Has(k.r.LoginID) {
+	if k.afterSearch || k.jobs.Has(k.r.LoginID) { // the holders of the descriptor may outlast the jobs
 		k.order(killOrder{reason: sessionOver, signal: unix.SIGKILL})
 	}
 }

@@ -39,7 +39,7 @@ var killReasons = map[gulmv1.KillReason]struct {
 	recordDamaged: {"its record is damaged", false},
 }
 
-// noticePatience is how long SIGTERM and the daemon's exit wait for the line of their own job.
+// noticePatience is how long SIGTERM waits for the line and the record of its own session.
 const noticePatience = 250 * time.Millisecond
 
 // killOrder is a decision to end processes of a session.
@@ -69,30 +69,39 @@ func (p *programs) endingOf(r *record) ending {
 // update changes a record. After an error the change holds only for this process of the daemon.
 func (p *programs) update(r *record, change func()) error {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	change()
 	if p.byID[r.LoginID] != r {
+		p.mu.Unlock()
 		return nil
 	}
-	return p.save(r)
+	write := p.beginSave(r)
+	p.mu.Unlock() // the signals of other sessions need it
+	return write()
 }
 
-// killing is what a pass does to one session. Until record, its methods wait for no other session, search nothing, and write no report.
+// killing is what a pass does to one session.
 type killing struct {
 	*programs
 	*pass
 	r *record
 
 	// lines are being written to the standard error of the victims.
-	lines []<-chan struct{}
-	// reports are those of the victims, and changed are the records that differ from their files.
-	reports []killedJob
-	changed []*record
-	// wanted is the strongest signal for which processes may be left, 0 for none. coversHolders: they include those with the lock descriptor.
-	wanted        unix.Signal
-	coversHolders bool
+	lines      []<-chan struct{}
+	unrecorded killRecords
+	// hasVictims: it has announced a job.
+	hasVictims bool
+	// forJobs and forHolders are the strongest signals for which processes of jobs, and holders of the lock descriptor, may be left
+	// that are not known. Each is 0 for none.
+	forJobs, forHolders unix.Signal
 	// searches: it has claimed a search for them.
 	searches bool
+}
+
+// killRecords is what remains to be written about victims.
+type killRecords struct {
+	reports []killedJob
+	// changed are the records that differ from their files.
+	changed []*record
 }
 
 // carryOut is step 1 of a pass.
@@ -100,8 +109,8 @@ func (k *killing) carryOut(decide judge) {
 	k.r.killing.Lock()
 	defer k.r.killing.Unlock()
 	decide(k)
-	if k.wanted != 0 && !k.afterSearch {
-		k.searches = k.claimSearch(k.r, len(k.reports) > 0, k.wanted == unix.SIGKILL)
+	if k.forJobs != 0 && !k.afterSearch {
+		k.searches = k.claimSearch(k.r, k.hasVictims, k.forJobs == unix.SIGKILL)
 	}
 }
 
@@ -117,22 +126,23 @@ func (k *killing) order(o killOrder) {
 			k.sendKill(o)
 		}
 	case len(victims) > 0:
-		k.after(k.lines, func() { k.warn(k.r, o) }) // so that whoever waits for the job finds the line
+		// Whoever waits for the job is to find the line, and a restart in the grace period the record.
+		k.after(append(slices.Clone(k.lines), k.recordInBackground()), func() { k.warn(k.r, o) })
 	case k.afterSearch:
 		k.warnOlder(k.r, o)
-	case announced:
-		return // SIGTERM has had its search
+	case announced && k.wasSearched(k.r):
+		return
 	}
 	if k.jobs.Has(k.r.LoginID) || k.isInherited(k.r) {
-		k.wantSearch(o.signal)
-		k.coversHolders = true
+		k.forJobs, k.forHolders = stronger(k.forJobs, o.signal), stronger(k.forHolders, o.signal)
 	}
 }
 
-func (k *killing) wantSearch(signal unix.Signal) {
-	if k.wanted != unix.SIGKILL {
-		k.wanted = signal
+func stronger(earlier, later unix.Signal) unix.Signal {
+	if earlier == unix.SIGKILL {
+		return earlier
 	}
+	return later
 }
 
 // hasKnownJob reports whether a job that is to be ended has a known process.
@@ -169,7 +179,7 @@ func (k *killing) condemn(order killOrder) []jobtree.Condemned {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r.Ending, k.changed = e, append(k.changed, r)
+	r.Ending, k.unrecorded.changed = e, append(k.unrecorded.changed, r)
 	return victims
 }
 
@@ -178,11 +188,12 @@ func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned
 	r, why := k.r, killReasons[reason]
 	for _, job := range victims {
 		if leased := job.Deadline != 0 || k.leaseOf(r).Kill != 0; leased && why.endsHold {
-			k.changed = append(k.changed, k.dropHolds(job)...)
+			k.unrecorded.changed = append(k.unrecorded.changed, k.dropHolds(job)...)
 		}
 		terms := k.termsOfJob(r, job)
 		lockspace, lock := string(terms.Lockspace), string(terms.Lock)
-		k.reports = append(k.reports, killedJob{Key: job.ID, Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason})
+		report := killedJob{Key: job.ID, Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason}
+		k.unrecorded.reports, k.hasVictims = append(k.unrecorded.reports, report), true
 
 		what := escape.Line(r.String())
 		if lock != "" {
@@ -200,16 +211,31 @@ func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned
 
 // record is step 2 of a pass.
 func (k *killing) record() {
-	for _, r := range k.changed {
-		if err := k.update(r, func() {}); err != nil {
-			k.log.Warn("kill of a job is not recorded: a restart would report it again, and keep its minimum hold", "process", r, "err", err)
-		}
-	}
-	for _, job := range k.reports {
-		k.report(job)
-	}
+	k.writeRecords(k.unrecorded)
 	if len(k.lines) > 0 {
 		k.after(k.lines, func() {})
+	}
+}
+
+// recordInBackground begins step 2 for the victims so far. The channel is closed at its end.
+func (k *killing) recordInBackground() <-chan struct{} {
+	records, written := k.unrecorded, make(chan struct{})
+	k.unrecorded = killRecords{}
+	k.inBackground(func() {
+		defer close(written)
+		k.writeRecords(records)
+	})
+	return written
+}
+
+func (p *programs) writeRecords(records killRecords) {
+	for _, r := range records.changed {
+		if err := p.update(r, func() {}); err != nil {
+			p.log.Warn("kill of a job is not recorded: after a restart it would keep its minimum hold", "process", r, "err", err)
+		}
+	}
+	for _, job := range records.reports {
+		p.report(job)
 	}
 }
 

@@ -176,8 +176,8 @@ func TestLease_KillFollowsTheWarningDespiteARenewal(t *testing.T) {
 		for ago, want := range map[time.Duration]syscall.Signal{-time.Hour: spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(time.Minute)
 			r := d.programs.find(a.loginID)
-			d.condemn(r, leaseExpiring) // as if it had ignored SIGTERM
-			d.guard(r, d.programs.leaseOf(r).Term, false)  // which is not repeated
+			d.condemn(r, leaseExpiring)                   // as if it had ignored SIGTERM
+			d.guard(r, d.programs.leaseOf(r).Term, false) // which is not repeated
 			d.must(d.programs.update(r, func() { r.Ending.At -= ago }))
 			d.guard(r, 0, false)
 			d.wantFate("the job", a.sleeper, want)

@@ -150,7 +150,7 @@ func (p *programs) runsUnderLease(r *record) bool {
 
 // killLeased is for a process that exits and expects no successor.
 func (p *programs) killLeased() {
-	defer p.finishKills()
+	defer p.finishKills(killTimeout)
 	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
 		p.startKill(p.listIdle(), func(k *killing) { k.enforceLeases(math.MaxInt64, unsupervised) })
 		if !p.hasLeases() {
@@ -184,7 +184,7 @@ func (k *killing) enforceLeases(silence time.Duration, reason gulmv1.KillReason)
 	}
 	k.announceJobs(reason, func(_ string, deadline time.Duration) bool { return deadline != 0 && killSilence >= deadline })
 	if k.jobs.KillOverdue(k.r.LoginID, killSilence) {
-		k.wantSearch(unix.SIGKILL)
+		k.forJobs = unix.SIGKILL
 	}
 }
 

@@ -11,11 +11,11 @@ import (
 const (
 	// stragglerPatience is how long the reports and the search of a pass wait for its slowest session.
 	stragglerPatience = 250 * time.Millisecond
-	// exitPatience is how long the daemon's exit waits for passes. It is short, since no heartbeat is sent until the next process runs.
+	// exitPatience is how long a restart waits for passes. It is short, since no heartbeat is sent until the next process repeats them.
 	exitPatience = time.Second
 )
 
-// pass ends the processes of all sessions that are due at one time. Every kill goes through one, in three steps:
+// pass ends the processes of all sessions that are due at one time, in three steps:
 //
 //  1. Each session signals the processes that it knows. It has a goroutine of its own, since even a read of /proc can block.
 //  2. The kills are recorded and reported.
@@ -60,8 +60,13 @@ func (p *programs) listIdle() []*record {
 	return slices.DeleteFunc(p.list(), func(r *record) bool { return r.judged.Load() > 0 })
 }
 
+func (p *programs) newPass() *pass {
+	return &pass{silence: sync.OnceValue(p.readSilence), notices: notice.NewSender()}
+}
+
 func (p *programs) runPass(sessions []*record, decide judge, jobCount int, afterSearch bool) {
-	current := &pass{afterSearch: afterSearch, silence: sync.OnceValue(p.readSilence), jobCount: jobCount, notices: notice.NewSender()}
+	current := p.newPass()
+	current.afterSearch, current.jobCount = afterSearch, jobCount
 	signalled := make(chan *killing, len(sessions))
 	for _, r := range sessions {
 		r.judged.Add(1)
@@ -113,8 +118,8 @@ func (p *programs) inBackground(do func()) {
 }
 
 // finishKills is for the exit of the daemon. It cannot use a WaitGroup, since jobs are still killed after close.
-func (p *programs) finishKills() {
-	for began := time.Now(); p.background.Load() > 0 && time.Since(began) < exitPatience; {
+func (p *programs) finishKills(patience time.Duration) {
+	for began := time.Now(); p.background.Load() > 0 && time.Since(began) < patience; {
 		time.Sleep(time.Millisecond)
 	}
 }

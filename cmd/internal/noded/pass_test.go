@@ -21,7 +21,7 @@ import (
 // pass runs a pass to its end, including the SIGTERM that waits for a line.
 func (d *direct) pass(decide judge, sessions ...*record) {
 	d.programs.kill(sessions, decide)
-	d.programs.finishKills()
+	d.programs.finishKills(killTimeout)
 }
 
 func (d *direct) guard(r *record, silence time.Duration, over bool) {
@@ -76,7 +76,7 @@ func TestPass_SearchesOnceForAllJobs(t *testing.T) {
 			d.programs.cancel()
 			processes, before := d.leasedJobs(jobs), jobtree.Searches()
 			c.end(d)
-			d.programs.finishKills()
+			d.programs.finishKills(killTimeout)
 			if got := jobtree.Searches() - before; got != 1 {
 				d.t.Errorf("%s: %d searches for %d jobs, want 1", name, got, jobs)
 			}
@@ -148,7 +148,7 @@ func TestPass_NothingDelaysASignal(t *testing.T) {
 			d.awaitRealExit("beside "+name+", a job of the next pass", second.sleeper)
 
 			unblock()
-			d.programs.finishKills()
+			d.programs.finishKills(killTimeout)
 			for _, s := range append(heirs, other.sleeper) {
 				d.wantFate("after "+name+", a process", s, syscall.SIGKILL)
 			}
@@ -162,11 +162,71 @@ func TestPass_KillsWhatAnEarlierSearchHasFound(t *testing.T) {
 		d.programs.cancel()
 		a := d.withJob(time.Minute)
 		heir, r := d.heir(a), d.programs.find(a.loginID)
-		d.programs.searchRemains([]*killing{{r: r, coversHolders: true}})
-		defer d.programs.finishKills()
+		d.programs.searchRemains([]*killing{{r: r, forHolders: syscall.SIGTERM}})
+		defer d.programs.finishKills(killTimeout)
 		defer d.blockSearches()()
 		d.programs.startKill([]*record{r}, func(k *killing) { k.guard(time.Hour, false) })
 		d.awaitRealExit("the holder of the descriptor", heir)
+	})
+}
+
+func TestPass_KillsAHolderAsSoonAsItIsFound(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		for signal, want := range map[syscall.Signal]syscall.Signal{syscall.SIGTERM: spared, syscall.SIGKILL: syscall.SIGKILL} {
+			a := d.withJob(time.Minute)
+			heir, r := d.heir(a), d.programs.find(a.loginID)
+			d.condemn(r, leaseExpiring)
+			d.programs.searchRemains([]*killing{{r: r, forHolders: signal}})
+			d.wantFate("in a search for "+signal.String()+", the holder", heir, want)
+		}
+	})
+}
+
+func TestPass_KillsHoldersThatOutlastTheLostJob(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		a := d.withJob(0)
+		heir, r := d.heir(a), d.programs.find(a.loginID)
+		d.wantFate("the job", a.sleeper, spared)
+		d.pass(func(k *killing) {
+			if k.afterSearch { // a slow search ends after the job's removal
+				k.jobs.Keepers(r.LoginID)
+				k.jobs.Clean(r.LoginID)
+			}
+			k.killLostJobs()
+		}, r)
+		d.wantFate("the holder", heir, syscall.SIGKILL)
+	})
+}
+
+// The daemon may crash in the grace period.
+func TestPass_NextProcessContinuesAfterTheWarning(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		a := d.withJob(time.Minute)
+		r := d.programs.find(a.loginID)
+		d.must(d.programs.setHold(r, minHold{For: math.MaxInt64}))
+		k := &killing{programs: d.programs, pass: d.programs.newPass(), r: r}
+		k.carryOut(func(k *killing) { k.guard(k.leaseOf(r).Term, false) }) // without step 2
+		d.awaitRealExit("the job", a.sleeper)
+
+		next := &programs{dir: d.programs.dir, byID: map[string]*record{}}
+		d.must(next.load())
+		if saved := next.byID[r.LoginID]; saved.Ending.Reason != leaseExpiring || saved.Hold.For != 0 {
+			d.t.Errorf("the record has %+v and %+v", saved.Ending, saved.Hold)
+		}
+		if got := len(openKillReports(d.programs.dir, d.log).pending); got != 1 {
+			d.t.Errorf("%d reports, want 1", got)
+		}
+
+		heir := d.heir(a)
+		r.remains, r.warning = remains{}, warning{} // as in the next process
+		d.guard(r, d.programs.leaseOf(r).Term, false)
+		if got := d.programs.holders(r); len(got) != 1 {
+			d.t.Errorf("known holders before SIGKILL: %v, want one", got)
+		}
+		d.wantFate("the holder", heir, spared)
 	})
 }
 
@@ -181,7 +241,7 @@ func TestPass_WarnsNoProcessThatStartsAfterTheWarning(t *testing.T) {
 		d.awaitRealExit("the job", a.sleeper)
 		younger := d.heir(a)
 		unblock()
-		d.programs.finishKills()
+		d.programs.finishKills(killTimeout)
 		d.wantFate("the older process", older, syscall.SIGTERM)
 		d.wantFate("the younger process", younger, spared)
 	})
@@ -222,6 +282,13 @@ func TestLease_LimitsJobsAndApplications(t *testing.T) {
 			if !errors.Is(err, gulmerr.ErrLimit) || !strings.Contains(err.Error(), "2 jobs and applications with a lease") {
 				d.t.Errorf("beyond the limit: %v", err)
 			}
+		}
+		if _, err := d.addJob(program, 0); err != nil {
+			d.t.Errorf("a job of an application whose lease has not begun: %v", err)
+		}
+		d.must(d.programs.endWaiting(d.programs.find(program.loginID)))
+		if _, err := d.addJob(program, 0); !errors.Is(err, gulmerr.ErrLimit) {
+			d.t.Errorf("a job of an application with a lease: %v", err)
 		}
 		d.must(d.tryLogin(program, leased)) // a repetition
 		d.withJob(0)

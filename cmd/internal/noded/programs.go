@@ -73,6 +73,8 @@ type record struct {
 	// forgotten ends the watcher, and unwatched is closed then.
 	unwatched <-chan struct{}
 	forgotten context.CancelFunc
+	// saving is held while its file is written or removed. It is taken after programs.mu.
+	saving sync.Mutex
 	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before programs.mu.
 	killing sync.Mutex
 	// judged counts the passes that hold killing or wait for it.
@@ -298,12 +300,19 @@ func (p *programs) hasLoggedOut(r *record) bool {
 }
 
 // save writes a record. The caller holds mu.
-func (p *programs) save(r *record) error {
+func (p *programs) save(r *record) error { return p.beginSave(r)() }
+
+// beginSave takes the content of a record. The caller holds mu, and must call write, for which it need not.
+func (p *programs) beginSave(r *record) (write func() error) {
 	data, err := json.Marshal(r)
-	if err != nil {
-		return err
+	r.saving.Lock()
+	return func() error {
+		defer r.saving.Unlock()
+		if err != nil {
+			return err
+		}
+		return smallfile.Replace(filepath.Join(p.dir, recordDir, r.LoginID), data)
 	}
-	return smallfile.Replace(filepath.Join(p.dir, recordDir, r.LoginID), data)
 }
 
 // forget removes a program whose session has ended.
@@ -317,6 +326,8 @@ func (p *programs) forget(r *record) {
 	delete(p.byID, r.LoginID)
 	_ = p.endWaiting(r) // without the record its file means nothing
 	r.forgotten()
+	r.saving.Lock()
+	defer r.saving.Unlock()
 	for _, folder := range []string{familyDir, recordDir} { // in this order; see killUnrecorded
 		if err := os.Remove(filepath.Join(p.dir, folder, r.LoginID)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			p.log.Warn("record of an ended program is not removed", "err", err)
@@ -465,6 +476,6 @@ func (p *programs) close() {
 	p.cancel() // no watcher is started from now on
 	p.mu.Unlock()
 	p.watchers.Wait()
-	p.finishKills()
+	p.finishKills(exitPatience)
 	p.jobs.Close()
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/boot"
 )
@@ -22,8 +24,8 @@ type remains struct {
 	holders map[jobtree.Process]bool
 	// searching counts the searches that were claimed and have not finished.
 	searching int
-	// searchedToKill: one was claimed for SIGKILL.
-	searchedToKill bool
+	// searched: this process has claimed one. searchedToKill: one of them was for SIGKILL.
+	searched, searchedToKill bool
 	// A search that only repeats the last one waits until restUntil. rest is the pause after the next one.
 	restUntil time.Time
 	rest      time.Duration
@@ -41,8 +43,14 @@ func (p *programs) claimSearch(r *record, newVictim, toKill bool) bool {
 		return false
 	}
 	left.searching++
-	left.searchedToKill = left.searchedToKill || toKill
+	left.searched, left.searchedToKill = true, left.searchedToKill || toKill
 	return true
+}
+
+func (p *programs) wasSearched(r *record) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.remains.searched
 }
 
 // searchRemains makes the processes of some sessions known that neither a cgroup nor a living ancestor shows. It returns the sessions.
@@ -52,8 +60,8 @@ func (p *programs) searchRemains(claims []*killing) (sessions []*record) {
 	for _, k := range claims {
 		r := k.r
 		sessions, logins = append(sessions, r), append(logins, r.LoginID)
-		if k.coversHolders && p.isInherited(r) {
-			found := func(holder jobtree.Named) { p.addHolder(r, holder.Process) }
+		if k.forHolders != 0 && p.isInherited(r) {
+			found := func(holder jobtree.Named) { p.addHolder(r, holder.Process, k.forHolders) }
 			descriptors = append(descriptors, jobtree.Descriptor{Suffix: r.descriptor(), UID: r.UID, Since: r.Started, Found: found})
 		}
 	}
@@ -73,10 +81,14 @@ func (p *programs) searchRemains(claims []*killing) (sessions []*record) {
 	return sessions
 }
 
-// addHolder is called during the search, so the next pass can signal the process before that has ended.
-func (p *programs) addHolder(r *record, holder jobtree.Process) {
+// addHolder is called during the search, whose end SIGKILL does not await. Only a session that has not been announced does, so that its
+// kill gets a report.
+func (p *programs) addHolder(r *record, holder jobtree.Process, signal unix.Signal) {
 	if holder == r.process().inJob() {
 		return
+	}
+	if signal == unix.SIGKILL && p.endingOf(r).Reason != 0 {
+		holder.Signal(signal)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

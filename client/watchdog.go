@@ -42,6 +42,7 @@ type Watchdog struct {
 	Path string
 	// Timeout is after how long without a feed the device resets the machine, 1 s to 12 h, rounded up
 	// to seconds; 0 means DefaultWatchdogTimeout. Some devices have a fixed timeout, which is used then.
+	// A pretimeout is turned off. A device that keeps one of half the timeout or more counts as no watchdog.
 	Timeout time.Duration
 }
 

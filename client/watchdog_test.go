@@ -17,6 +17,8 @@ import (
 // fakeDog is a watchdog that records when it is fed and disarmed.
 type fakeDog struct {
 	timeout time.Duration
+	// pretimeout is one that cannot be turned off.
+	pretimeout time.Duration
 
 	mu            sync.Mutex
 	feeds         []time.Time
@@ -34,6 +36,8 @@ func (d *fakeDog) note(add func(now time.Time)) error {
 func (d *fakeDog) Feed() error       { return d.note(func(now time.Time) { d.feeds = append(d.feeds, now) }) }
 func (d *fakeDog) Disarm() error     { return d.note(func(now time.Time) { d.disarmed = now }) }
 func (d *fakeDog) LeaveArmed() error { return d.note(func(now time.Time) { d.let = now }) }
+
+func (d *fakeDog) Pretimeout() time.Duration { return d.pretimeout }
 
 // last returns when it was fed last.
 func (d *fakeDog) last() time.Time {
@@ -115,6 +119,30 @@ func TestWatchdog_FedWhileSafe(t *testing.T) {
 		time.Sleep(time.Hour)
 		if len(d.feeds) > 4*2*int(long/DefaultWatchdogTimeout)+20 {
 			t.Fatalf("%d feeds", len(d.feeds))
+		}
+	})
+}
+
+// A pretimeout that stays shortens the time between feeds, and changes nothing that the servers rely on.
+func TestWatchdog_FedBeforeItsPretimeout(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg, d := guarded(c)
+		d.pretimeout = 4 * time.Second
+		n, err := Dial(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if known := c.watchdogTime(n.Session()); known != 2*DefaultWatchdogTimeout {
+			t.Errorf("the servers know %v", known)
+		}
+		if err := n.Logout(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for i, at := range append(d.feeds[1:], d.disarmed) {
+			if gap := at.Sub(d.feeds[i]); gap > (d.timeout-d.pretimeout)/4 {
+				t.Fatalf("not fed for %v", gap)
+			}
 		}
 	})
 }

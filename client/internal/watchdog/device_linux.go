@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -21,10 +22,11 @@ type watchdogHost struct {
 	// runDir may be empty; see mux.stamp.
 	runDir    string
 	sinceBoot func() time.Duration
+	log       *slog.Logger
 }
 
-func localHost(cfg *Config) *watchdogHost {
-	return &watchdogHost{root: "/", kernelLog: readKernelLog, open: openDevice, runDir: cfg.RunDir, sinceBoot: cfg.SinceBoot}
+func localHost(cfg *Config, log *slog.Logger) *watchdogHost {
+	return &watchdogHost{root: "/", kernelLog: readKernelLog, open: openDevice, runDir: cfg.RunDir, sinceBoot: cfg.SinceBoot, log: log}
 }
 
 // watchdogFile is an open character device.
@@ -33,6 +35,8 @@ type watchdogFile interface {
 	support() (*unix.WatchdogInfo, error)
 	setTimeout(seconds int) error
 	timeout() (seconds int, err error)
+	setPretimeout(seconds int) error
+	pretimeout() (seconds int, err error)
 }
 
 type kernelFile struct{ *os.File }
@@ -56,8 +60,22 @@ func (f kernelFile) timeout() (int, error) {
 	return int(seconds), err
 }
 
+func (f kernelFile) setPretimeout(seconds int) error {
+	return unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETPRETIMEOUT, seconds)
+}
+
+func (f kernelFile) pretimeout() (int, error) {
+	seconds, err := unix.IoctlGetUint32(int(f.Fd()), unix.WDIOC_GETPRETIMEOUT)
+	return int(seconds), err
+}
+
 // device is a watchdog that any byte feeds, and that close disarms only right after a 'V' (magic close).
-type device struct{ file io.WriteCloser }
+type device struct {
+	file       io.WriteCloser
+	pretimeout time.Duration
+}
+
+func (d device) Pretimeout() time.Duration { return d.pretimeout }
 
 func (d device) Feed() error {
 	_, err := d.file.Write([]byte{'.'})
@@ -130,7 +148,7 @@ func (h *watchdogHost) arm(path string, timeout time.Duration) (Device, time.Dur
 		if err != nil {
 			return nil, 0, err
 		}
-		return device{file}.start(timeout)
+		return device{file: file}.start(timeout)
 	case mode&fs.ModeSocket != 0:
 		return h.armMux(path)
 	case mode&fs.ModeCharDevice == 0:
@@ -154,41 +172,63 @@ func (h *watchdogHost) armDevice(path string, listed bool, timeout time.Duration
 	if err != nil && !listed {
 		return nil, 0, errors.Join(noWatchdog(deviceHint), file.Close())
 	}
+	d := device{file: file}
 	if err != nil {
-		err = noWatchdog("cannot read its features: " + err.Error())
-	} else {
-		timeout, err = h.prepare(file, info, timeout)
+		return d, 0, noWatchdog("cannot read its features: " + err.Error())
 	}
-	if err != nil {
-		return device{file}, 0, err
+	if timeout, d.pretimeout, err = h.prepare(file, info, timeout); err != nil {
+		return d, 0, err
 	}
-	return device{file}.start(timeout)
+	return d.start(timeout)
 }
 
-// prepare checks the driver, sets the timeout and returns the one that the device has after that.
-func (h *watchdogHost) prepare(file watchdogFile, info *unix.WatchdogInfo, timeout time.Duration) (time.Duration, error) {
+// prepare sets a device up, and returns the timeout and the pretimeout that it has after that.
+func (h *watchdogHost) prepare(file watchdogFile, info *unix.WatchdogInfo, wanted time.Duration) (timeout, pretimeout time.Duration, err error) {
+	// First, because the timer runs already, and a BMC rejects a timeout that is shorter than its pretimeout.
+	if _, err := h.clearPretimeout(file, info); err != nil {
+		return 0, 0, err
+	}
+	previous, _ := file.timeout() // a failure is reported below
+	if err := h.requestTimeout(file, info, wanted); err != nil {
+		return 0, 0, err
+	}
+	// Again, because some drivers derive a pretimeout from the timeout. That may change the timeout, so it is read last.
+	if pretimeout, err = h.clearPretimeout(file, info); err != nil {
+		return 0, 0, err
+	}
+	seconds, err := file.timeout()
+	if err != nil {
+		return 0, 0, fmt.Errorf("cannot read its timeout: %w", err)
+	}
+	timeout = time.Duration(seconds) * time.Second
+	if timeout < MinTimeout || timeout > MaxTimeout {
+		return 0, 0, fmt.Errorf("its timeout is %v, must be %v to %v", timeout, MinTimeout, MaxTimeout)
+	}
+	if err := checkPretimeout(pretimeout, timeout); err != nil {
+		if previous > seconds {
+			_ = file.setTimeout(previous) // nothing feeds it until the servers have agreed that it is disarmed
+		}
+		return 0, 0, err
+	}
+	return timeout, pretimeout, nil
+}
+
+// requestTimeout checks the driver and asks it for a timeout. The device may keep another one.
+func (h *watchdogHost) requestTimeout(file watchdogFile, info *unix.WatchdogInfo, timeout time.Duration) error {
 	identity := unix.ByteSliceToString(info.Identity[:])
 	if err := h.checkDriver(identity); err != nil {
-		return 0, err
+		return err
 	}
 	seconds := int((timeout + time.Second - 1) / time.Second)
 	if identity == ipmiIdentity { // it has magic close, but reports no features
 		seconds = min(seconds, maxIPMISeconds)
 	} else if info.Options&unix.WDIOF_MAGICCLOSE == 0 {
-		return 0, errNoMagicClose
+		return errNoMagicClose
 	}
 
 	setErr := file.setTimeout(seconds) // fails if the timeout is fixed
 	if setErr != nil && identity == ipmiIdentity {
-		return 0, fmt.Errorf("the BMC does not take the timeout: %w", setErr) // the driver would report it all the same
+		return fmt.Errorf("the BMC does not take the timeout: %w", setErr) // the driver would report it all the same
 	}
-	seconds, err := file.timeout()
-	if err != nil {
-		return 0, fmt.Errorf("cannot read its timeout: %w", errors.Join(err, setErr))
-	}
-	timeout = time.Duration(seconds) * time.Second
-	if timeout < MinTimeout || timeout > MaxTimeout {
-		return 0, fmt.Errorf("its timeout is %v, must be %v to %v", timeout, MinTimeout, MaxTimeout)
-	}
-	return timeout, nil
+	return nil
 }

@@ -1,8 +1,10 @@
 package watchdog
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +23,11 @@ type fakeDriver struct {
 	// setErr and writeErr are returned by these calls.
 	setErr, writeErr error
 
+	// pre is the pretimeout in seconds. With keepsPre a request to change it is ignored, and each timeout sets it to a nonzero derivedPre.
+	pre, derivedPre      int
+	keepsPre             bool
+	getPreErr, setPreErr error
+
 	seconds int
 	written string
 	closed  bool
@@ -33,6 +40,10 @@ func (d *fakeDriver) support() (*unix.WatchdogInfo, error) {
 }
 
 func (d *fakeDriver) setTimeout(seconds int) error {
+	if d.identity == ipmiIdentity && d.pre > seconds {
+		return unix.EINVAL
+	}
+	d.pre = cmp.Or(d.derivedPre, d.pre)
 	if d.setErr == nil || d.identity == ipmiIdentity { // that driver keeps the number before it asks the BMC
 		d.seconds = seconds
 	}
@@ -40,6 +51,20 @@ func (d *fakeDriver) setTimeout(seconds int) error {
 }
 
 func (d *fakeDriver) timeout() (int, error) { return d.seconds, nil }
+
+func (d *fakeDriver) setPretimeout(seconds int) error {
+	if d.setPreErr == nil && !d.keepsPre {
+		d.pre = seconds
+	}
+	return d.setPreErr
+}
+
+func (d *fakeDriver) pretimeout() (int, error) {
+	if d.getPreErr != nil {
+		return 0, d.getPreErr
+	}
+	return d.pre, nil
+}
 
 func (d *fakeDriver) Write(b []byte) (int, error) {
 	d.written += string(b)
@@ -51,10 +76,12 @@ func (d *fakeDriver) Close() error {
 	return nil
 }
 
+var quiet = slog.New(slog.DiscardHandler)
+
 // fakeHost returns a machine with these files and kernel messages, on which os.DevNull is listed as a watchdog.
 func fakeHost(t *testing.T, files map[string]string, log string) *watchdogHost {
 	t.Helper()
-	h := localHost(&Config{})
+	h := localHost(&Config{}, quiet)
 	h.root, h.kernelLog = t.TempDir(), func() string { return log }
 	h.open = func(string) (watchdogFile, error) {
 		t.Error("the device is opened")
@@ -120,6 +147,46 @@ func TestArmWatchdog_Drivers(t *testing.T) {
 	}
 }
 
+// The story softdog of deploy/ci/kernel.sh checks the case "cleared" with a real driver.
+func TestArmWatchdog_Pretimeout(t *testing.T) {
+	const has, lacks = unix.WDIOF_MAGICCLOSE | unix.WDIOF_PRETIMEOUT, unix.WDIOF_MAGICCLOSE
+	for name, c := range map[string]struct {
+		driver fakeDriver
+		// left is the pretimeout of an armed device, and rejected is in the error of any other.
+		left     int
+		rejected string
+	}{
+		"cleared":                {driver: fakeDriver{options: has, pre: 9}},
+		"emulated by the kernel": {driver: fakeDriver{options: lacks, pre: 9}},
+		"IPMI, above timeout":    {driver: fakeDriver{identity: ipmiIdentity, pre: 20}},
+		"restored by timeout":    {driver: fakeDriver{options: has, pre: 15, derivedPre: 9}},
+		"created by timeout":     {driver: fakeDriver{options: has, derivedPre: 9}},
+		"not reported":           {driver: fakeDriver{options: has, pre: 9, getPreErr: unix.ENOTTY}},
+		"old driver without":     {driver: fakeDriver{options: lacks, getPreErr: unix.ENOTTY, setPreErr: unix.ENOTTY}},
+		"stays":                  {driver: fakeDriver{options: has, pre: 4, setPreErr: unix.EINVAL}, left: 4},
+		"stays silently":         {driver: fakeDriver{options: has, pre: 1, keepsPre: true}, left: 1},
+		"stays, half":            {driver: fakeDriver{options: has, pre: 5, keepsPre: true}, rejected: "set watchdog_timeout above 10s"},
+		"stays, above timeout":   {driver: fakeDriver{options: has, pre: 15, setPreErr: unix.EINVAL}, rejected: "set watchdog_timeout above 30s"},
+		"unknown":                {driver: fakeDriver{options: has, pre: 9, getPreErr: unix.ENOTTY, setPreErr: unix.ENOTTY}, rejected: "neither read"},
+	} {
+		d := &c.driver
+		d.seconds = 30
+		h := fakeHost(t, map[string]string{ipmiAction: "reset"}, "")
+		h.open = func(string) (watchdogFile, error) { return d, nil }
+		open, timeout, err := h.arm(os.DevNull, 10*time.Second)
+		switch {
+		case c.rejected != "":
+			if !errors.Is(err, ErrNoWatchdog) || !strings.Contains(err.Error(), c.rejected) || open == nil || d.seconds != 30 {
+				t.Errorf("%s: %v, with a timeout of %d s; want %q and 30 s", name, err, d.seconds, c.rejected)
+			}
+		case err != nil || timeout != 10*time.Second:
+			t.Errorf("%s: %v, %v", name, timeout, err)
+		case d.pre != c.left || open.Pretimeout() != time.Duration(c.left)*time.Second:
+			t.Errorf("%s: the pretimeout is %d s and reported as %v, want %d s", name, d.pre, open.Pretimeout(), c.left)
+		}
+	}
+}
+
 func TestInspectWatchdog_DoesNotOpen(t *testing.T) {
 	const identity = "sys/dev/char/1:3/identity"
 	info, err := fakeHost(t, map[string]string{identity: "iTCO_wdt"}, "").inspect(os.DevNull, time.Minute)
@@ -139,13 +206,13 @@ func TestInspectWatchdog_DoesNotOpen(t *testing.T) {
 func TestArmWatchdog_NoWatchdog(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
-	_, _, err := localHost(&Config{}).arm(file, time.Second)
+	_, _, err := localHost(&Config{}, quiet).arm(file, time.Second)
 	checktest.Err(t, err, os.ErrNotExist)
 	if err := os.WriteFile(file, []byte("data"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range []string{os.DevNull, "/dev/zero", "/dev/urandom", file, dir} {
-		_, _, err := localHost(&Config{}).arm(path, time.Second)
+		_, _, err := localHost(&Config{}, quiet).arm(path, time.Second)
 		_, seen := Inspect(path, time.Second)
 		if !errors.Is(err, ErrNoWatchdog) || !errors.Is(seen, ErrNoWatchdog) {
 			t.Errorf("%s: arm: %v; Inspect: %v", path, err, seen)
@@ -169,7 +236,7 @@ func TestArmWatchdog_Pipe(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, timeout, err := localHost(&Config{}).arm(path, 7*time.Second)
+		d, timeout, err := localHost(&Config{}, quiet).arm(path, 7*time.Second)
 		if err != nil || timeout != 7*time.Second {
 			t.Fatalf("%v, %v", timeout, err)
 		}

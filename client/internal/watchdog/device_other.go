@@ -4,6 +4,7 @@ package watchdog
 
 import (
 	"errors"
+	"log/slog"
 	"time"
 )
 
@@ -12,7 +13,7 @@ var errOnlyLinux = errors.New("watchdogs are supported on Linux only")
 // watchdogHost has no watchdogs: only those of Linux are supported.
 type watchdogHost struct{}
 
-func localHost(*Config) *watchdogHost { return &watchdogHost{} }
+func localHost(*Config, *slog.Logger) *watchdogHost { return &watchdogHost{} }
 
 func (*watchdogHost) inspect(string, time.Duration) (Info, error) {
 	return Info{}, errOnlyLinux

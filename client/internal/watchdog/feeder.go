@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// feedsPerTimeout is how often the watchdog is fed in its timeout.
+	// feedsPerTimeout is how often the watchdog is fed in the time from a feed to its pretimeout or reset.
 	feedsPerTimeout = 4
 	// MinTimeout is the shortest timeout of common devices.
 	MinTimeout = time.Second
@@ -34,12 +34,15 @@ type Device interface {
 	// Disarm stops the watchdog and closes the device; LeaveArmed only closes it.
 	Disarm() error
 	LeaveArmed() error
+	// Pretimeout is how long before the reset the device interrupts the machine, 0 for never. It is below half of the timeout.
+	Pretimeout() time.Duration
 }
 
 // feeder feeds the node's watchdog.
 type feeder struct {
 	log        *slog.Logger
 	timeout    time.Duration
+	period     time.Duration // between two feeds
 	idle       *idleness
 	withdrawal *withdrawal
 
@@ -55,7 +58,7 @@ func (g *Guard) newFeeder(log *slog.Logger) (f *feeder, failed Device, err error
 	log = log.With("device", cfg.Path)
 	arm := cfg.Arm
 	if arm == nil {
-		h := localHost(cfg)
+		h := localHost(cfg, log)
 		if info, _ := h.inspect(cfg.Path, cfg.Timeout); info.Warning != "" {
 			log.Warn("watchdog cannot be verified", "reason", info.Warning)
 		}
@@ -66,12 +69,13 @@ func (g *Guard) newFeeder(log *slog.Logger) (f *feeder, failed Device, err error
 		return nil, device, fmt.Errorf("watchdog %s: %w", cfg.Path, err)
 	}
 	log.Info("watchdog is armed", "dur", timeout)
-	return &feeder{log: log, timeout: timeout, idle: g.idle, withdrawal: g.withdrawal, device: device}, nil, nil
+	period := (timeout - device.Pretimeout()) / feedsPerTimeout
+	return &feeder{log: log, timeout: timeout, period: period, idle: g.idle, withdrawal: g.withdrawal, device: device}, nil, nil
 }
 
 // run feeds the watchdog until ctx ends.
 func (f *feeder) run(ctx context.Context) {
-	ticker := time.NewTicker(f.timeout / feedsPerTimeout)
+	ticker := time.NewTicker(f.period)
 	defer ticker.Stop()
 	for {
 		f.feed()

@@ -35,7 +35,7 @@ type Info struct {
 
 // Inspect looks at a watchdog without opening it.
 func Inspect(path string, timeout time.Duration) (Info, error) {
-	return localHost(&Config{}).inspect(path, timeout)
+	return localHost(&Config{}, slog.New(slog.DiscardHandler)).inspect(path, timeout)
 }
 
 // Session is what a Guard needs of a node that is logged in.

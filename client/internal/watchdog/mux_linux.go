@@ -84,6 +84,8 @@ func (m *mux) Disarm() error {
 
 func (m *mux) LeaveArmed() error { return m.conn.Close() }
 
+func (*mux) Pretimeout() time.Duration { return 0 }
+
 // armMux continues with the connection that systemd has kept, or makes one.
 func (h *watchdogHost) armMux(path string) (Device, time.Duration, error) {
 	if err := h.checkFirstDevice(); err != nil {

@@ -9,7 +9,8 @@ story_rows() {
 			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
 			[[ $master/$story != nodes/sharing ]] || continue # it measures both
 			[[ ! $story =~ ^(crash|restart|withdraw|agree|renaming)$ ]] || echo "kernel/newest/$master/$story 90m $about"
-			[[ $about != *'(needs a new kernel)'* ]] || continue
+			[[ $master/$story != nodes/softdog ]] || echo "kernel/6.12/$master/$story 30m $about"
+			[[ $about != *'(needs a new kernel)'* && $story != softdog ]] || continue
 			limit=60m
 			[[ $story != coherence ]] || limit=90m
 			echo "kernel/6.1/$master/$story $limit $about"

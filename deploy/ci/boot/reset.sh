@@ -72,8 +72,8 @@ sbd() {
 	rehearsal_fails 'does not answer a ping'
 
 	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.
-	on fs3 "modprobe softdog && cp /share/corosync.conf /etc/corosync/ &&
-		printf '%s\n' SBD_DEVICE=/dev/ubdd SBD_PACEMAKER=no SBD_SYNC_RESOURCE_STARTUP=no SBD_WATCHDOG_DEV=$watchdog >/etc/default/sbd &&
+	{ blocks deploy/docs/fencing.md SBD 2 && printf '%s\n' SBD_DEVICE=/dev/ubdd "SBD_WATCHDOG_DEV=$watchdog"; } >"$dir/share/sbd"
+	on fs3 "modprobe softdog && cp /share/corosync.conf /etc/corosync/ && cat /share/sbd >>/etc/default/sbd &&
 		systemctl enable --runtime sbd && systemctl start corosync && systemctl is-active sbd" >>"$dir/reset.log"
 	rehearsal_passes
 	on fs3 'systemctl stop --no-block corosync; until journalctl -b -u sbd | grep -q "sbd keeps running"; do sleep 1; done'

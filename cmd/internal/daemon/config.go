@@ -73,6 +73,7 @@ type commandLine struct {
 	config         string
 	check, lenient bool
 	version, help  bool
+	args           []string
 	flags          *pflag.FlagSet
 	// err is that of parse.
 	err error
@@ -80,7 +81,7 @@ type commandLine struct {
 
 // parse reads the command line. Arguments that are no options are an error. With an error the result has the correct options.
 func parse(args []string) (*commandLine, error) {
-	c := &commandLine{flags: pflag.NewFlagSet("lock_gulmd", pflag.ContinueOnError)}
+	c := &commandLine{args: args, flags: pflag.NewFlagSet("lock_gulmd", pflag.ContinueOnError)}
 	c.flags.SetOutput(io.Discard)
 	c.flags.Usage = func() {}
 	c.flags.StringVar(&c.config, "config", "", "")
@@ -161,6 +162,9 @@ func configure(cmd *commandLine) (*configuration, settings.Problems) {
 			c.loader.Blame(settings.Mistake, "audit_log: %v", err)
 		}
 		c.settings.rehearse(c.loader)
+		if os.Geteuid() == 0 {
+			c.settings.checkOwners(c.loader)
+		}
 	}
 	return c, c.loader.Problems
 }

@@ -3,8 +3,11 @@ package daemon
 import (
 	"cmp"
 	"crypto/x509"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/bridge"
@@ -22,6 +25,8 @@ type predecessor struct {
 	runDir string
 	// record is nil if it has kept none, as releases before 0.4.0 do.
 	record *lastgood.Record[Settings]
+	// relocation is why the server must not fall back on the directories of the record; nil if it may, or has no record.
+	relocation error
 }
 
 func (cmd *commandLine) place() lastgood.Place {
@@ -35,7 +40,7 @@ func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
 	if !filepath.IsAbs(runDir) || lastgood.IsLocked(runDir) && !relieves {
 		return nil
 	}
-	p := &predecessor{runDir, lastgood.Load(filepath.Join(runDir, recordDir), defaults())}
+	p := &predecessor{runDir: runDir, record: lastgood.Load(filepath.Join(runDir, recordDir), defaults())}
 	if p.record != nil {
 		dataDir = p.record.Settings.DataDir
 	} else if marks, _ := filepath.Glob(filepath.Join(runDir, "*.mark")); len(marks) == 0 { // see replica.Config.MarkDir
@@ -43,6 +48,9 @@ func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
 	}
 	if p.record != nil && !cmd.owns(p.record) || !hasCluster(dataDir) {
 		return nil
+	}
+	if p.record != nil {
+		p.relocation = cmd.relocation(&p.record.Settings)
 	}
 	return p
 }
@@ -58,14 +66,15 @@ func (cmd *commandLine) owns(r *lastgood.Record[Settings]) bool {
 	return r.Config == cmd.place().Config
 }
 
-// hasCluster reports whether a data directory is that of a server that has been part of a cluster.
+// hasCluster reports whether a data directory is that of a server that has been part of a cluster. One that cannot be
+// read may be.
 func hasCluster(dataDir string) bool {
 	_, err := os.Stat(filepath.Join(dataDir, server.AcceptedFile))
-	return dataDir != "" && err == nil
+	return dataDir != "" && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
 }
 
-// choose returns the configuration for a start. It is the last good one if the files are faulty and the server has a predecessor.
-// Its loader has a fatal problem if the server cannot start.
+// choose returns the configuration for a start. It is the last good one if the files are faulty and the server has a predecessor
+// with the same directories. Its loader has a fatal problem if the server cannot start.
 func (cmd *commandLine) choose() *configuration {
 	place := cmd.place()
 	p := cmp.Or(cmd.findPredecessor(place.RunDir, ""), cmd.findPredecessor(place.Home().RunDir(), ""))
@@ -92,11 +101,19 @@ func (cmd *commandLine) choose() *configuration {
 	if c.faults = p.faults(&probe); len(c.faults) == 0 {
 		return c
 	}
+	if p.relocation != nil {
+		c.loader = &settings.Loader{}
+		for _, fault := range c.faults {
+			c.loader.Add(settings.Fatal, "%s", fault)
+		}
+		c.loader.Add(settings.Fatal, "the last good settings are not used, because %v: correct the fault, and start the server again", p.relocation)
+		return c
+	}
 	if good := p.resume(c.faults); good != nil {
 		good.files = c.files
 		return good
 	}
-	if rest, usable := cmd.salvage(); unusable && usable && p.record == nil {
+	if rest, usable := cmd.salvage(); unusable && usable && p.record == nil && cmd.relocation(&rest.settings) == nil {
 		rest.inherited, rest.faults = p, c.faults
 		return rest
 	}
@@ -183,7 +200,7 @@ func (p *predecessor) faults(c *configuration) []string {
 
 // resume returns the last good configuration, or nil if there is none that can still be used.
 func (p *predecessor) resume(faults []string) *configuration {
-	if p.record == nil {
+	if p.record == nil || p.relocation != nil {
 		return nil
 	}
 	c := &configuration{dir: p.record.Config, settings: p.record.Settings, loader: &settings.Loader{}, inherited: p, faults: faults, resumed: true}

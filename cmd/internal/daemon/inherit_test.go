@@ -119,7 +119,8 @@ func TestRestart_ServesWithFaultySettings(t *testing.T) {
 		{"syntax", add("log_level = warn"), nil, toml + ":5: "},
 		{"unknown key", add("\nverbosity = 3"), nil, "(line 6)"},
 		{"foreign address", add(`core_listen = "192.0.2.1:40040"`), nil, "192.0.2.1"},
-		{"other data_dir", func() { h.put(toml, strings.Replace(h.good, h.m.DataDir, h.m.DataDir+"x", 1)) }, nil, "(line 1)"},
+		{"other log_store", add("log_store = \"bolt\"\nverbosity = 3"), nil, "(line 6)"},
+		{"other run_dir", func() { h.put(toml, strings.Replace(h.good, h.m.RunDir, h.m.RunDir+"x", 1)+"verbosity = 3") }, nil, "(line 5)"},
 		{"directory", func() { h.Must(errors.Join(os.Remove(toml), os.Mkdir(toml, 0o700))) }, nil, "is a directory"},
 		{"FIFO", func() { h.Must(errors.Join(os.Remove(toml), syscall.Mkfifo(toml, 0o600))) }, nil, toml + " cannot be read"},
 		{"no cluster.ccs", func() { h.Must(os.Remove(h.in(ccs.ClusterFile))) }, nil, ccs.ClusterFile},
@@ -153,6 +154,50 @@ func TestRestart_ServesIfNewSettingsCannotBeOpened(t *testing.T) {
 	h.wantServing("undone", "")
 }
 
+func TestRestart_NotOnTheOldDirectories(t *testing.T) {
+	h := newHeir(t)
+	h.process.End(syscall.SIGTERM)
+	data, membership := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "membership")
+	h.Must(exec.Command("cp", "-a", h.m.DataDir, data).Run())
+	h.Must(exec.Command("cp", "-a", h.m.MembershipDir, membership).Run())
+	identityFile := filepath.Join(h.m.DataDir, "identity.json") // it counts the starts
+	before, err := os.ReadFile(identityFile)
+	h.Must(err)
+	damaged := filepath.Join(t.TempDir(), "damaged")
+	h.Must(exec.Command("cp", "-a", h.m.DataDir, damaged).Run())
+	h.Must(errors.Join(os.Remove(filepath.Join(damaged, "vote")), os.Mkdir(filepath.Join(damaged, "vote"), 0o700)))
+
+	moved := strings.Replace(h.good, h.m.DataDir, data, 1)
+	for _, c := range []struct {
+		text   string
+		args   []string
+		status int
+		shown  string
+	}{
+		{moved + `log_level = "warning"`, nil, ExitConfig, "data_dir is no longer"},
+		{moved + `log_level = warn`, nil, ExitConfig, ":5: log_level"},
+		{moved + `audit_log = "/missing/audit"`, nil, ExitConfig, "audit_log"},
+		{strings.Replace(h.good, h.m.DataDir, data+"x", 1), nil, ExitConfig, "has no data"},
+		{strings.Replace(h.good, h.m.MembershipDir, membership, 1) + "x", nil, ExitConfig, "membership_dir is no longer"},
+		{h.good + fmt.Sprintf("datadir = %q", data), nil, ExitConfig, "did you mean data_dir?"},
+		{h.good, []string{"--datadir", data}, ExitConfig, "--datadir"},
+		{strings.Replace(h.good, h.m.DataDir, damaged, 1), nil, ExitFailed, "cannot start"},
+	} {
+		h.put(h.in(SettingsFile), c.text)
+		h.start(c.args...).Exits(c.status)
+		if log := h.process.Log.String(); !strings.Contains(log, c.shown) {
+			t.Errorf("%s %v: want %q in:\n%s", c.text, c.args, c.shown, log)
+		}
+	}
+	if after, err := os.ReadFile(identityFile); string(after) != string(before) {
+		t.Errorf("the old directory was used (%v)", err)
+	}
+
+	h.put(h.in(SettingsFile), moved)
+	h.start()
+	h.wantServing("moved", "")
+}
+
 // TestRestart_WithoutARecord is also the upgrade from a release that keeps none.
 func TestRestart_WithoutARecord(t *testing.T) {
 	h := newHeir(t)
@@ -163,6 +208,11 @@ func TestRestart_WithoutARecord(t *testing.T) {
 		h.start()
 		h.wantServing(text, shown)
 	}
+
+	h.process.End(syscall.SIGKILL)
+	h.Must(errors.Join(os.RemoveAll(filepath.Join(h.m.RunDir, "last-good")), os.RemoveAll(h.tmp), os.Mkdir(h.tmp, 0o700)))
+	h.put(h.in(SettingsFile), h.good+`datadir = "/fast/gulm"`)
+	h.start().Exits(ExitConfig)
 }
 
 func TestStart_FailsWithNothingToContinue(t *testing.T) {

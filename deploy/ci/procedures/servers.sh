@@ -48,12 +48,18 @@ story_upgrade() { # a cluster and a directory of the last release are upgraded, 
 	restore_on_new_machines
 }
 
-story_maintain() { # a server switches its log store, and is stopped and started
+story_maintain() { # a server switches its log store, moves its data directory, and is stopped and started
 	live_history
 	start_holder
 	follow servers.md 'Choose a log store' 1
 	eventually grep 'log store switched' "$dir/power/lk1-lock_gulmd.log"
 	healthy lk1
+
+	ssh lk1 'mkdir /fast && mount -t tmpfs -o mode=755 none /fast'
+	follow servers.md 'Move the data directory' 1
+	eventually shows '^lk1 .*(master|standby)' gulm_tool status
+	healthy lk1
+	check "files in the old directory" "" "$(ssh lk1 ls -A /var/lib/gulm)"
 
 	follow servers.md 'Stop and start' 1
 	eventually ssh lk1 '! systemctl is-active lock_gulmd'

@@ -1,0 +1,96 @@
+package daemon
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"lock_gulmd/proto/smallfile"
+)
+
+func TestRelocation(t *testing.T) {
+	const own, both = "/srv/gulm", "--data-dir=/srv/gulm --membership-dir " + defaultMembershipDir
+	huge := strings.Repeat("\n", smallfile.Text+1)
+	for name, c := range map[string]struct {
+		// before is data_dir of the previous process, "" for the default. want is in the error, "" for none.
+		before, file, args, env, want string
+	}{
+		"typo elsewhere":         {file: "log_level = warn\nverbosity = 3\n[server"},
+		"other path, no quotes":  {file: "audit_log = /var/log/gulm"},
+		"comments":               {file: "# data_dir = \"/new\"\nlog level # caf\xe9, see /usr/share"},
+		"default spelled out":    {file: "data_dir = '/var/lib/gulm/' # as ever\r\nx"},
+		"same, no quotes":        {before: own, file: "data_dir = /srv/gulm"},
+		"same, key misspelled":   {before: own, file: `data-dir: "/srv/gulm"`},
+		"same, twice":            {before: own, file: "data_dir = \"/srv/gulm\"\nDATA_DIR = \"/srv/gulm\""},
+		"same by variable":       {before: own, env: own, file: `data_dir = "/new"`},
+		"flags, unreadable file": {before: own, args: both, file: huge},
+		"unknown flag":           {before: own, args: both + " --verbose --audit-log /var/log/gulm"},
+
+		"changed":               {file: `data_dir = "/new"`, want: "data_dir is no longer"},
+		"below the old one":     {before: own, file: `data_dir = "/srv/gulm/new"`, want: "data_dir is no longer"},
+		"no quotes":             {file: "data_dir = /new", want: "data_dir is no longer"},
+		"relative":              {file: `data_dir = "new"`, want: "data_dir is no longer"},
+		"appended":              {before: own, file: "data_dir = \"/srv/gulm\"\ndata_dir = \"/new\"", want: "data_dir is no longer"},
+		"removed":               {before: own, file: `# data_dir = "/srv/gulm"`, want: "data_dir is no longer"},
+		"in a table":            {file: "[server]\ndata_dir = \"/new\"", want: "data_dir is no longer"},
+		"UTF-16":                {file: "\xff\xfe" + strings.Join(strings.Split(`data_dir = "/new"`, ""), "\x00"), want: ":1 may name"},
+		"key misspelled":        {file: "\ndta_dir = \"/new\"", want: ":2 may name"},
+		"no newline before":     {file: `log_level = "info"data_dir = "/new"`, want: ":1 may name"},
+		"membership":            {file: `membership_dir = "/new"`, want: "membership_dir is no longer"},
+		"variable":              {env: "/new", want: "data_dir is no longer"},
+		"flag":                  {args: "--membership-dir /new", want: "membership_dir is no longer"},
+		"flag misspelled":       {args: "--data_dir=/new", want: "--data_dir=/new"},
+		"unreadable file":       {file: huge, want: "may have changed"},
+		"no such configuration": {args: "--config /missing/gulm", want: "may have changed"},
+	} {
+		dir, before := t.TempDir(), defaults()
+		if c.before != "" {
+			before.DataDir = c.before
+		}
+		if err := os.WriteFile(filepath.Join(dir, SettingsFile), []byte(c.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("GULM_DATA_DIR", c.env)
+		cmd, _ := parse(append([]string{"--config", dir}, strings.Fields(c.args)...))
+		if err := cmd.relocation(&before); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestHasCluster_UnreadableIsNotEmpty(t *testing.T) {
+	dir := t.TempDir()
+	loop := filepath.Join(dir, "loop") // root cannot read that either
+	if err := os.Symlink(loop, loop); err != nil {
+		t.Fatal(err)
+	}
+	if hasCluster(dir) || !hasCluster(loop) {
+		t.Errorf("empty: %v, unreadable: %v", hasCluster(dir), hasCluster(loop))
+	}
+}
+
+func TestCheckOwner(t *testing.T) {
+	t.Setenv("TMPDIR", "/tmp") // every user may enter it
+	parent := t.TempDir()
+	d, self := storedDir{path: filepath.Join(parent, "data")}, uint32(os.Geteuid())
+	vote := filepath.Join(d.path, "vote")
+	for _, step := range []struct {
+		change func() error
+		want   string
+	}{
+		{func() error { return errors.Join(os.Chmod(filepath.Dir(parent), 0o755), os.Chmod(parent, 0o700)) }, "may not enter " + parent},
+		{func() error { return os.Chmod(parent, 0o755) }, "may not create " + d.path},
+		{func() error { return os.MkdirAll(filepath.Join(d.path, "lost+found"), 0o700) }, d.path + " belongs to"},
+		{func() error { return os.Chmod(d.path, 0o770) }, ""},
+		{func() error { return os.WriteFile(vote, nil, 0o600) }, vote + " belongs to"},
+	} {
+		if err := errors.Join(step.change(), d.checkOwner(self)); err != nil {
+			t.Fatalf("for the owner: %v", err)
+		}
+		if err := d.checkOwner(self + 1); (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
+			t.Errorf("for another user: %v, want %q", err, step.want)
+		}
+	}
+}

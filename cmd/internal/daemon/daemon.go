@@ -303,7 +303,7 @@ func (d *daemon) options() server.Options {
 	}
 	if !s.Development {
 		opt.MembershipDir = s.MembershipDir
-		opt.Marked = func() bool { return isMarked(d.dir) }
+		opt.Marked = func() bool { return isMarked(d.dir) || s.wasMemberElsewhere(opt.Cluster.Name, opt.Name) }
 		opt.Node = func() bool { return !d.simulated && client.HasLogin(filepath.Dir(client.DefaultSocket)) }
 		opt.Seen = d.logPosition(opt.Cluster.Name)
 	}

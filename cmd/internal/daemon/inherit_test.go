@@ -198,6 +198,34 @@ func TestRestart_NotOnTheOldDirectories(t *testing.T) {
 	h.wantServing("moved", "")
 }
 
+func TestStart_NoSecondBootstrapAfterAMistypedMove(t *testing.T) {
+	h := newHeir(t)
+	proctest.Eventually(t, func() string {
+		if records, _ := filepath.Glob(filepath.Join(h.m.MembershipDir, "*.json")); len(records) == 0 {
+			return "there is no membership record"
+		}
+		return ""
+	})
+	h.process.End(syscall.SIGTERM)
+	data := filepath.Join(t.TempDir(), "data")
+	h.Must(os.Rename(h.m.DataDir, data))
+	h.put(h.in(SettingsFile), strings.Replace(h.good, h.m.DataDir, data+"x", 1))
+	h.start()
+	proctest.Eventually(t, func() string {
+		if strings.Contains(h.process.Log.String(), "cluster bootstrapped") {
+			t.Fatal("the server has bootstrapped a second cluster")
+		}
+		if status, err := h.Status("lk1"); !status.GetDataLost() {
+			return fmt.Sprintf("status does not say that the data is missing: %v, %v", status, err)
+		}
+		return ""
+	})
+
+	h.put(h.in(SettingsFile), strings.Replace(h.good, h.m.DataDir, data, 1))
+	h.restart()
+	h.wantServing("corrected", "")
+}
+
 // TestRestart_WithoutARecord is also the upgrade from a release that keeps none.
 func TestRestart_WithoutARecord(t *testing.T) {
 	h := newHeir(t)

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/proto/smallfile"
 )
 
 // A server that fell back on a directory that the operator has just copied would outdate the copy. So it falls back only if its
@@ -72,6 +74,24 @@ func (cmd *commandLine) relocation(before *Settings) error {
 		}
 	}
 	return nil
+}
+
+// wasMemberElsewhere reports whether the membership directory knows this server with another data directory. The replica looks
+// only for the record of the present one, so after a move a mistyped data_dir would pass for that of a new server.
+func (s *Settings) wasMemberElsewhere(cluster, name string) bool {
+	entries, _ := os.ReadDir(s.MembershipDir) // the server does not open without that directory
+	return slices.ContainsFunc(entries, func(entry os.DirEntry) bool {
+		var record struct {
+			Cluster string `json:"cluster"`
+			Server  string `json:"server"`
+			DataDir string `json:"data_dir"`
+		}
+		text, err := smallfile.Read(filepath.Join(s.MembershipDir, entry.Name()), smallfile.Text)
+		if err != nil || json.Unmarshal(text, &record) != nil {
+			return false
+		}
+		return record.Cluster == cluster && record.Server == name && filepath.Clean(record.DataDir) != filepath.Clean(s.DataDir)
+	})
 }
 
 func (d storedDir) changed() error { return fmt.Errorf("%s is no longer %q", d.key, d.path) }

@@ -49,17 +49,21 @@ story_upgrade() { # a cluster and a directory of the last release are upgraded, 
 }
 
 story_maintain() { # a server switches its log store, moves its data directory, and is stopped and started
+	local name
 	live_history
 	start_holder
 	follow servers.md 'Choose a log store' 1
 	eventually grep 'log store switched' "$dir/power/lk1-lock_gulmd.log"
 	healthy lk1
 
-	ssh lk1 'mkdir /fast && mount -t tmpfs -o mode=755 none /fast'
+	for name in lk1 lk2; do ssh $name 'mkdir /fast && mount -t tmpfs -o mode=755 none /fast'; done
 	follow servers.md 'Move the data directory' 1
 	eventually shows '^lk1 .*(master|standby)' gulm_tool status
 	healthy lk1
 	check "files in the old directory" "" "$(ssh lk1 ls -A /var/lib/gulm)"
+	follow servers.md 'Move the data directory' 2 lk2
+	eventually shows '^lk2 .*(master|standby)' gulm_tool status
+	healthy lk2
 
 	follow servers.md 'Stop and start' 1
 	eventually ssh lk1 '! systemctl is-active lock_gulmd'

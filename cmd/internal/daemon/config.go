@@ -139,6 +139,8 @@ type configuration struct {
 	settings       Settings
 	loader         *settings.Loader      // has the source of each setting, and their problems
 	certs          lastgood.Certificates // nil in development mode
+	// stamp is that of the file from which the settings were read; see commandLine.stamp.
+	stamp string
 	// late is what the rest of the configuration waits for, nil for nothing; see late.go.
 	late error
 
@@ -182,6 +184,7 @@ func examine(cmd *commandLine, ignore map[string]bool) *configuration {
 		return c
 	}
 
+	c.stamp = cmd.stamp() // first, so that an edit in between counts as a later one
 	c.settings, c.loader = readSettingsWithout(c.dir, cmd.flags, ignore)
 	l := c.loader
 	if !l.Has(settings.Fatal) {

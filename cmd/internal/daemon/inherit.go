@@ -50,7 +50,7 @@ func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
 		return nil
 	}
 	if p.record != nil {
-		p.relocation = cmd.relocation(&p.record.Settings)
+		p.relocation = cmd.relocation(p.record, p.record.Settings.storedDirs())
 	}
 	return p
 }
@@ -113,7 +113,7 @@ func (cmd *commandLine) choose() *configuration {
 		good.files = c.files
 		return good
 	}
-	if rest, usable := cmd.salvage(); unusable && usable && p.record == nil && cmd.relocation(&rest.settings) == nil {
+	if rest, usable := cmd.salvage(); unusable && usable && p.record == nil {
 		rest.inherited, rest.faults = p, c.faults
 		return rest
 	}
@@ -157,7 +157,11 @@ func (cmd *commandLine) salvage() (*configuration, bool) {
 		}
 		return c
 	})
-	return c, c != nil
+	if c == nil {
+		return nil, false
+	}
+	guess := &lastgood.Record[Settings]{Config: c.dir, Settings: c.settings, Stamp: noStamp}
+	return c, cmd.relocation(guess, c.settings.storedDirs()) == nil
 }
 
 // faults returns what --check rejects, and the changes that are valid but would take the server out of its cluster.
@@ -204,6 +208,7 @@ func (p *predecessor) resume(faults []string) *configuration {
 		return nil
 	}
 	c := &configuration{dir: p.record.Config, settings: p.record.Settings, loader: &settings.Loader{}, inherited: p, faults: faults, resumed: true}
+	c.stamp = p.record.Stamp
 	s := &c.settings
 	for _, port := range s.ports() {
 		if port.addr != "" {

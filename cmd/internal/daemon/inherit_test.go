@@ -13,12 +13,15 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/smallfile"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
 )
@@ -196,6 +199,43 @@ func TestRestart_NotOnTheOldDirectories(t *testing.T) {
 	h.put(h.in(SettingsFile), moved)
 	h.start()
 	h.wantServing("moved", "")
+}
+
+func TestRestart_WithAFileThatCannotBeRead(t *testing.T) {
+	h := newHeir(t)
+	toml := h.in(SettingsFile)
+
+	// A lease keeps even root from opening the file.
+	leased, err := os.Open(toml)
+	h.Must(err)
+	defer leased.Close()
+	_, err = unix.FcntlInt(leased.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+	h.Must(err)
+	for _, what := range []string{"leased", "leased at the second restart"} {
+		h.restart()
+		h.wantServing(what, toml)
+	}
+	h.Must(leased.Close())
+
+	if os.Geteuid() != 0 {
+		h.Must(os.Chmod(toml, 0))
+		h.restart()
+		h.wantServing("chmod", "permission denied")
+	}
+
+	h.put(toml, h.good+strings.Repeat("\n", smallfile.Text))
+	h.restart()
+	h.process.Exits(ExitConfig)
+	if log := h.process.Log.String(); !strings.Contains(log, "data_dir may have changed") {
+		t.Errorf("edited and too large: the reason is not in:\n%s", log)
+	}
+}
+
+func TestRestart_WithAnotherPathMisspelled(t *testing.T) {
+	h := newHeir(t)
+	h.put(h.in(SettingsFile), h.good+fmt.Sprintf("audit_lgo = %q", filepath.Join(h.tmp, "audit")))
+	h.restart()
+	h.wantServing("audit_lgo", "(line 5)")
 }
 
 func TestStart_NoSecondBootstrapAfterAMistypedMove(t *testing.T) {

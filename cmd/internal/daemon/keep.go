@@ -33,7 +33,7 @@ func (d *daemon) keep() (stop func(forget bool)) {
 	config, _ := filepath.Abs(c.dir)
 	k := &lastgood.Keeper[Settings]{
 		Dir: filepath.Join(runDir, recordDir), Home: d.cmd.place().Home(), RunDir: runDir, Log: d.log,
-		Record: lastgood.Record[Settings]{Config: config, Settings: used}, Certificates: c.certs, KeyFile: used.TLSKey,
+		Record: lastgood.Record[Settings]{Config: config, Settings: used, Stamp: c.stamp}, Certificates: c.certs, KeyFile: used.TLSKey,
 		Check: func() []string {
 			now := examine(d.cmd, nil)
 			if faults := c.inherited.faults(now); len(faults) > 0 {

@@ -27,6 +27,8 @@ type Record[S any] struct {
 	// Config is the configuration directory, as an absolute path.
 	Config   string `json:"config"`
 	Settings S      `json:"settings"`
+	// Stamp identifies the file from which a lock server has read Settings. It is "" for a node daemon, and for release 0.4.0.
+	Stamp string `json:"stamp,omitempty"`
 	// PEM is nil in development mode, and if the key came from a pipe.
 	PEM *PEM `json:"pem,omitempty"`
 }

@@ -22,12 +22,9 @@ var assignment = regexp.MustCompile(`^\s*(\w+)\s*=([^=]*)$`)
 // ErrNotRegular is the error of Skim for a directory, a FIFO or a device. Nobody has edited that.
 var ErrNotRegular = errors.New("not a regular file")
 
-// Skim returns what a faulty file may have been meant to say. A missing file has no lines.
+// Skim returns what a faulty file may have been meant to say.
 func Skim(path string, keys []Key) ([]Line, error) {
-	switch info, err := os.Stat(path); {
-	case os.IsNotExist(err):
-		return nil, nil
-	case err == nil && !info.Mode().IsRegular():
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, ErrNotRegular
 	}
 	data, err := smallfile.Read(path, smallfile.Text)

@@ -21,14 +21,16 @@ import (
 // DefaultFcntlTimeout is the usual Config.FcntlTimeout.
 const DefaultFcntlTimeout = plock.DefaultTimeout
 
-// Config says whose DLM is controlled. All fields are required.
+// Config says whose DLM is controlled. All fields but PanicOnOops are required.
 type Config struct {
 	Cluster, Node string
 	// RunDir is a directory that a boot empties. It holds what the next process needs to take over.
 	RunDir string
 	// FcntlTimeout is how long the lock servers may be silent before fcntl locks are rejected.
 	FcntlTimeout time.Duration
-	Log          *slog.Logger
+	// PanicOnOops sets the sysctl kernel.panic_on_oops, for the whole machine, before a kernel lockspace is joined or taken over.
+	PanicOnOops bool
+	Log         *slog.Logger
 }
 
 // DLM is the kernel's DLM on this machine. Its methods are safe for concurrent use.
@@ -47,7 +49,8 @@ func Open(cfg Config) (*DLM, error) {
 	limits, ports := newLimits(cfg), newPorts(cfg)
 	control, err := kerneldlm.New(kerneldlm.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
-		Master: dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
+		Master:      dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
+		PanicOnOops: cfg.PanicOnOops,
 	})
 	if err != nil {
 		return nil, err

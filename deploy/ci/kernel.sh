@@ -57,6 +57,10 @@ nodes) # The kernels then send no locks to the node daemons and the lock servers
 servers) ;;
 *) die "MASTER=$MASTER: want nodes or servers" ;;
 esac
+if [[ $emulator == uml ]]; then
+	all=$(grep -vF '(needs QEMU)' <<<"$all")
+	for word in "${stories[@]}"; do grep -q "^$word " <<<"$all" || die "the story $word needs QEMU: set KERNEL=6.12 or KERNEL=newest"; done
+fi
 # Such a story crashes other kernels, so there it runs only if it is named.
 [[ $KERNEL == newest ]] || ((${#stories[@]})) || all=$(grep -vF '(needs a new kernel)' <<<"$all")
 ((${#stories[@]})) || mapfile -t stories < <(cut -d ' ' -f 1 <<<"$all")

@@ -26,7 +26,9 @@ func openDLM(s *Settings, showWaits func([]client.NodeWait), log *slog.Logger) (
 	if !s.KernelDLM || s.Development {
 		return nil, nil
 	}
-	dlm, err := kerneldlm.Open(kerneldlm.Config{Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, Log: log})
+	dlm, err := kerneldlm.Open(kerneldlm.Config{
+		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, PanicOnOops: s.PanicOnOops, Log: log,
+	})
 	if err != nil {
 		return nil, err
 	}

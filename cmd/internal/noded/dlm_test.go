@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"log/slog"
 	"syscall"
 	"testing"
 )
@@ -15,6 +16,18 @@ type stubDLM struct {
 func (s stubDLM) Lockspaces() []string { return s.lockspaces }
 func (s stubDLM) Holds() bool          { return len(s.lockspaces) > 0 }
 func (s stubDLM) Err() error           { return s.err }
+
+// Only the DLM's controller sets sysctls, so these daemons change none of the machine's.
+func TestOpenDLM_LeavesTheKernelAlone(t *testing.T) {
+	development, without := defaults(), defaults()
+	development.Development, without.KernelDLM = true, false
+	for name, s := range map[string]*Settings{"development": development, "kernel_dlm = false": without} {
+		s.RunDir = t.TempDir()
+		if dlm, err := openDLM(s, nil, slog.New(slog.DiscardHandler)); dlm != nil || err != nil {
+			t.Errorf("%s: got the controller %v and the error %v, want neither", name, dlm, err)
+		}
+	}
+}
 
 // A logout would release the locks of a mounted file system, or of the programs that the next process takes over.
 func TestEnd_LogsOutOnlyIfNothingIsLeft(t *testing.T) {

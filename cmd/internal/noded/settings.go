@@ -56,6 +56,8 @@ type Settings struct {
 	WatchdogFeedIdle bool
 	// KernelDLM says whether the daemon controls the kernel's DLM, for cluster file systems.
 	KernelDLM bool
+	// PanicOnOops says whether the daemon sets kernel.panic_on_oops on a machine that has a kernel lockspace.
+	PanicOnOops bool
 	// FcntlTimeout is how long the lock servers may be silent before fcntl locks of cluster file systems are refused.
 	FcntlTimeout time.Duration
 	LogLevel     string
@@ -84,7 +86,8 @@ const defaultMode = 0o660
 func defaults() *Settings {
 	return &Settings{
 		RunDir: filepath.Dir(client.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: client.DefaultWatchdogTimeout,
-		KernelDLM: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text", StateDir: knownservers.DefaultDir,
+		KernelDLM: true, PanicOnOops: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text",
+		StateDir: knownservers.DefaultDir,
 	}
 }
 
@@ -106,6 +109,7 @@ func (s *Settings) keys() []settings.Key {
 		{Name: "watchdog_timeout", To: &s.WatchdogTimeout, Usage: "`TIME` after which the watchdog resets the machine"},
 		{Name: "watchdog_feed_idle", To: &s.WatchdogFeedIdle, Usage: "do not reset a machine that holds nothing during a lock server outage"},
 		{Name: "kernel_dlm", To: &s.KernelDLM, Usage: "control the kernel's DLM, for GFS2, OCFS2, Cluster MD and Cluster LVM"},
+		{Name: "panic_on_oops", To: &s.PanicOnOops, Usage: "set the sysctl kernel.panic_on_oops before joining a lockspace of the kernel's DLM"},
 		{Name: "fcntl_timeout", To: &s.FcntlTimeout, Usage: "`TIME` without the lock servers after which fcntl locks are refused"},
 		{Name: "log_level", To: &s.LogLevel, Usage: "`LEVEL`: debug, info, warn or error"},
 		{Name: "log_format", To: &s.LogFormat, Usage: "`FORMAT`: text or json"},

@@ -73,7 +73,9 @@ type Config struct {
 	Master *dlmmaster.Master
 	// Waits gets what operators should see in the status; it may be nil.
 	Waits *nodewait.List
-	Log   *slog.Logger
+	// PanicOnOops: kernel.panic_on_oops is set before a lockspace is joined or taken over.
+	PanicOnOops bool
+	Log         *slog.Logger
 }
 
 // Controller controls the DLM of one machine.
@@ -448,6 +450,7 @@ func (c *Controller) leave(name string, withdrawn bool) {
 
 // follow starts what follows a lockspace until it is left. The caller holds mu.
 func (c *Controller) follow(name string) {
+	c.setPanicOnOops()
 	s := &space{Controller: c, name: name, note: c.notes.Lockspaces[name], news: make(chan struct{}, 1), ended: make(chan struct{}), toldJournal: client.NoJournal}
 	c.spaces[name] = s
 	c.tasks.Go(s.run)

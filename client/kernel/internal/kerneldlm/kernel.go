@@ -17,7 +17,7 @@ import (
 
 // Kernel is what the package uses of the operating system.
 type Kernel interface {
-	// These work on files below /sys as those of package os do. A write is one call of the kernel.
+	// These work on files below /sys and /proc as those of package os do. A write is one call of the kernel.
 	ReadFile(path string) (string, error)
 	WriteFile(path, value string) error
 	ReadDir(path string) ([]string, error)

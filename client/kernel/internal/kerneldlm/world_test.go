@@ -101,6 +101,8 @@ type machine struct {
 	minor int
 	// oldDaemon: its daemon acts like one of release 22a83ccc, which checks no path and knows slots by the status only.
 	oldDaemon bool
+	// survivesOops: its next daemon has PanicOnOops off.
+	survivesOops bool
 }
 
 // dlm is a lockspace of a simulated kernel.
@@ -199,7 +201,7 @@ func (m *machine) startFor(writes int64) {
 	p.writes.Store(writes)
 	c, err := New(Config{
 		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: p, Log: slog.New(slog.NewTextHandler(io.MultiWriter(m.w.t.Output(), &m.logged), nil)).With("node", m.number),
-		Waits: &nodewait.List{},
+		Waits: &nodewait.List{}, PanicOnOops: !m.survivesOops,
 	})
 	if err != nil {
 		m.w.t.Fatal(err)

@@ -96,18 +96,15 @@ dead_leg() {
 	done
 	on 1 'mdadm --assemble --run --readonly /dev/md0' >>"$dir/use.log"
 	soon 30 grep -qF 'is running with other legs than its superblock' "$dir/open1.log"
-	on 1 'mdadm --stop /dev/md0' >>"$dir/use.log"
+	on 1 'mdadm --stop /dev/md0; echo 1 >/sys/module/md_mod/parameters/start_ro' >>"$dir/use.log"
 	on 1 "$(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')" >>"$dir/use.log"
-	for n in 1 2; do
-		soon 60 on $n 'test -e /run/opened'
-		soon 30 on $n 'grep -F "[U_]" /proc/mdstat'
-	done
+	for n in 1 2; do has_opened $n '[_U]'; done
 	on 1 'block_write /dev/md0 1 new'
 	step "that leg returns, and is not used"
 	on 2 md_close >>"$dir/use.log"
 	sees 2 /dev/ubdc /dev/ubdd
 	on 2 md_open >>"$dir/use.log"
-	check "legs of node2" '[U_]' "$(legs_of 2)"
+	check "legs of node2" '[_U]' "$(legs_of 2)"
 	check "what node2 reads" new "$(on 2 'block_read /dev/md0 0 1')"
 	forget_array
 }
@@ -124,21 +121,20 @@ stale_leg_for_late_one() {
 }
 
 newleg() { # story: a leg of a mirror, and one of a RAID10, dies while all nodes are down; a blank disk replaces it as the manual says
-	local commands
-	commands=$(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')
-	replace_dead_leg 1 "$commands"
-	replace_dead_leg 10 "${commands%%$'\n'*}"
+	replace_dead_leg 1
+	replace_dead_leg 10
 }
 
-replace_dead_leg() { # LEVEL COMMANDS
+replace_dead_leg() { # LEVEL
 	local n
 	step "RAID$1"
 	on 1 "level=$1 md_make; md_open; block_write /dev/md0 1 old; md_close" >>"$dir/use.log"
 	for n in 1 2; do sees $n /dev/ubdd /dev/ubde; done
 	waits_for 1 'waiting for leg 0 of /dev/md0'
-	on 1 "$2; mdadm /dev/md0 --add /dev/ubde" >>"$dir/use.log"
+	on 1 "$(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')" >>"$dir/use.log"
+	has_opened 1 '[_U]'
+	on 1 'mdadm /dev/md0 --add /dev/ubde' >>"$dir/use.log"
 	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
-	has_opened 1 '[UU]'
 	on 1 "md_close; $(blocks deploy/docs/filesystems.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s/sdb/ubdd/; s/sdc/ubde/')" >>"$dir/use.log"
 	each "1 2" md_open >>"$dir/use.log"
 	check "legs of node2" '[UU]' "$(legs_of 2)"

@@ -114,8 +114,8 @@ md_open() { # [ARRAY]: these nodes have no systemd, so they run the command of t
 	read -ra start < <(sed -n 's/^ExecStart=//p' /lib/systemd/system/cluster-md@.service)
 	"${start[@]//%i/${1:-md0}}"
 }
-md_close() { # A node that has assembled the array during another one's write shows a pending resync until it writes itself.
-	until timeout 5 mdadm --wait /dev/md0 || (($? != 124)) || grep -q PENDING /proc/mdstat; do :; done
+md_close() { # A node that has assembled the array during another one's write resynchronizes it. mdadm can miss the end of that.
+	until timeout 5 mdadm --wait /dev/md0 || (($? != 124)); do :; done
 	mdadm --stop /dev/md0
 }
 md_write() { block_write /dev/md0 $((NODE * 8192 + $1)) "$1"; }

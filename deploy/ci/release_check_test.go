@@ -69,13 +69,16 @@ func TestReleaseCheck_CountsOnlyWhatTestedTheCommit(t *testing.T) {
 
 func TestReleaseCheck_HasTheStories(t *testing.T) {
 	r, _ := newCheck(t, releaseScript)
-	r.borrow("deploy/ci/kernel/stories-coherence.sh", "deploy/ci/kernel/stories-orphans.sh")
+	r.borrow("deploy/ci/kernel/stories-coherence.sh", "deploy/ci/kernel/stories-orphans.sh",
+		"deploy/ci/kernel/stories-oops.sh", "deploy/ci/kernel/stories-rename.sh", "deploy/ci/kernel/stories-torn.sh")
 	list := r.must(releaseScript, "list", "kernel", "boot")
 	for suite, want := range map[string]bool{
 		"kernel/6.1/nodes/crash": true, "kernel/6.12/servers/crash": true, "boot/nodes/guide": true, "boot/nodes/pacemaker": true,
 		"kernel/6.1/servers/resets": true, "kernel/6.1/nodes/resets": false,
 		"kernel/6.1/servers/coherence": true, "kernel/6.1/servers/stale": true, "kernel/6.1/servers/orphans": true,
 		"kernel/newest/nodes/crash": true, "boot/trixie/guide": true,
+		"kernel/newest/nodes/busy": true, "kernel/6.12/nodes/busy": false, "kernel/6.1/nodes/busy": false,
+		"kernel/6.12/servers/oops": true, "kernel/6.1/nodes/oops": false, "kernel/6.1/nodes/torn": true,
 	} {
 		if strings.Contains(list, suite+" ") != want {
 			t.Errorf("want listed = %v for %s:\n%s", want, suite, list)

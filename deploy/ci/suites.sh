@@ -8,14 +8,14 @@ story_rows() {
 		for master in nodes servers; do
 			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
 			[[ $master/$story != nodes/sharing ]] || continue # it measures both
-			[[ ! $story =~ ^(crash|restart|withdraw|agree|renaming)$ ]] || echo "kernel/newest/$master/$story 90m $about"
-			[[ $master/$story != nodes/softdog ]] || echo "kernel/6.12/$master/$story 30m $about"
-			[[ $about != *'(needs a new kernel)'* && $story != softdog ]] || continue
+			[[ ! $master/$story =~ ^servers/(busy|softdog)$ ]] || continue # dlm_master does not matter to them
+			[[ ! $story =~ ^(crash|restart|withdraw|agree|renaming|busy)$ ]] || echo "kernel/newest/$master/$story 90m $about"
+			[[ $about != *'(needs a new kernel)'* ]] || continue
 			limit=60m
 			[[ $story != coherence ]] || limit=90m
-			echo "kernel/6.1/$master/$story $limit $about"
+			[[ $about == *'(needs QEMU)'* ]] || echo "kernel/6.1/$master/$story $limit $about"
 			# 6.12 runs under emulation, so it gets only the stories about the DLM's protocol and its recovery.
-			[[ ! $story =~ ^(replay|crash|restart|agree|locks|resets)$ ]] || echo "kernel/6.12/$master/$story 90m $about"
+			[[ ! $story =~ ^(replay|crash|restart|agree|locks|resets|oops|softdog)$ ]] || echo "kernel/6.12/$master/$story 90m $about"
 		done
 	done < <(sed -n 's/^\([a-z]*\)() { # story: \(.*\)/\1 \2/p' deploy/ci/kernel/stories*.sh) | sort
 	echo 'boot/trixie/guide 90m the GFS2 guide on Debian 13'

@@ -25,7 +25,7 @@ $mkfs "$loop" </dev/null
 dmsetup create "$name" --table "0 $sectors linear $loop 0"
 mkdir "$work/mnt"
 mount -t "$type" "/dev/mapper/$name" "$work/mnt"
-dd if=/dev/zero of="$work/mnt/file" bs=64k count=50 conv=fsync status=none
+dd if=/dev/zero of="$work/mnt/file" bs=64k count=100 conv=fsync status=none
 
 # From here on each read takes 200 ms, during which the reader holds the file's lock. Writes are not delayed.
 dmsetup reload "$name" --table "0 $sectors delay $loop 0 200 $loop 0 0"
@@ -33,11 +33,17 @@ dmsetup resume "$name"
 dd if="$work/mnt/file" of=/dev/null bs=64k iflag=direct status=none &
 reader=$!
 sleep 3
-kill -0 "$reader" # without a reader the rename would show nothing
 
+# A rename that comes just before the end of a read does not wait long enough, so there are several.
 # After a BUG, mv is killed and the file system cannot be unmounted, so the script exits here.
 echo "renaming on $type with Linux $(uname -r)"
-mv "$work/mnt/file" "$work/mnt/renamed"
+file=$work/mnt/file
+for i in 1 2 3 4 5 6; do
+	kill -0 "$reader" # without a reader the rename would show nothing
+	mv "$file" "$work/mnt/file$i"
+	file=$work/mnt/file$i
+	sleep 0.3
+done
 
 wait "$reader"
 umount "$work/mnt"

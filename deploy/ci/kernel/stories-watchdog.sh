@@ -3,14 +3,10 @@
 
 softdog_setup() {
 	nodes=(1)
-	[[ $KERNEL == 6.1 ]] || modules+=(drivers/watchdog/{watchdog,pretimeout_noop}.ko.xz)
+	modules+=(drivers/watchdog/{watchdog,pretimeout_noop}.ko.xz)
 }
 
-softdog() { # story: a healthy node never reaches its watchdog's pretimeout, and the manual's test of a watchdog resets it
-	if [[ $KERNEL == 6.1 ]]; then
-		step "skipped: this kernel does not run under QEMU"
-		return
-	fi
+softdog() { # story: a healthy node never reaches its watchdog's pretimeout, and the manual's test of a watchdog resets it (needs QEMU)
 	# 0xc0045706 is WDIOC_SETTIMEOUT, and 0xc0045708 WDIOC_SETPRETIMEOUT.
 	cat >"$dir/preset.pl" <<-'PERL'
 		my ($timeout, $pretimeout, $unfed) = @ARGV;

@@ -194,10 +194,6 @@ func (s *Server) replicaConfig() replica.Config {
 	cfg.DoubtCommand = func(term uint64, absent []string) []byte {
 		return codec.Encode(time.Now().UnixMilli(), state.OpenDoubt{Term: term, Absent: absent})
 	}
-	cfg.DoubtOpen = func() (open bool) {
-		s.machine.View(func(st *state.State) { open = st.Doubt().Open() && !st.Doubt().Former })
-		return open
-	}
 	cfg.MembershipDir = s.opt.MembershipDir
 	cfg.Marked = s.opt.Marked
 	cfg.Roster = s.roster

@@ -231,19 +231,17 @@ func TestReplicaConfig_PassesSafetyChecks(t *testing.T) {
 		opt.Node, opt.Tune = func() bool { return true }, func(c *replica.Config) { cfg = *c }
 		opt.MembershipDir, opt.RunDir = t.TempDir(), t.TempDir()
 		s := w.open(opt)
-		if cfg.DoubtOpen() || cfg.CheckLevel(1) != nil {
-			t.Error("a new cluster is in doubt, or above level 1")
+		if cfg.CheckLevel(1) != nil {
+			t.Error("a new cluster is above level 1")
 		}
 		for i, c := range []state.Command{
 			state.BeginTerm{Term: 1, Server: "lk1"},
 			state.RaiseLevel{Term: 1, Level: 2, Release: "test"},
 			state.Login{LoginRequest: member.LoginRequest{Node: "lk2", BootID: "boot", LoginID: member.LoginID{1}, Process: "test", Expiry: time.Hour.Milliseconds()}},
-			state.OpenDoubt{Term: 2},
 		} {
 			s.machine.Apply(uint64(i+1), 1, codec.Encode(0, c))
 		}
 		for what, passed := range map[string]bool{
-			"the doubt":          cfg.DoubtOpen(),
 			"the level":          cfg.CheckLevel(1) != nil,
 			"the longest expiry": cfg.Expiry != nil && cfg.Expiry() == time.Hour,
 			"the node daemon":    cfg.Node != nil && cfg.Node(),

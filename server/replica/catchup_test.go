@@ -505,9 +505,7 @@ func TestStandby_CatchesUpFromSnapshotInDoubt(t *testing.T) {
 			c.agree(c.want)
 			c.start(late.name)
 			c.agree(c.want)
-			if !c.lag.r.Status().Doubtful {
-				t.Errorf("%s is trusted while the doubt is open", c.lag.name)
-			}
+			c.awaitTrust()
 
 			c.propose(c.lead, closed)
 			c.want = append(c.want, closed)

@@ -101,10 +101,11 @@ type wire struct {
 	most   time.Duration               // longest delay of a message
 	rnd    *rand.Rand                  // draws the delays; set if most is
 	layers map[string]*wireLayer
+	walls  map[[2]string]error // what a dial from one server to another returns; see wall
 }
 
 func newWire() *wire {
-	return &wire{cut: map[[2]string]chan struct{}{}, layers: map[string]*wireLayer{}}
+	return &wire{cut: map[[2]string]chan struct{}{}, layers: map[string]*wireLayer{}, walls: map[[2]string]error{}}
 }
 
 func (w *wire) block(from, to string) {
@@ -132,6 +133,28 @@ func (w *wire) rejoin(a, b string) {
 		if c := w.cut[k]; c != nil {
 			close(c)
 			delete(w.cut, k)
+		}
+	}
+}
+
+// wall makes every dial from one server to another fail, as a firewall does. With errNoRoute the dial hangs first. Connections
+// in the other direction keep working, and heal does not remove the wall.
+func (w *wire) wall(from, to string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.walls[[2]string{from, to}] = err
+	if l := w.layers[from]; l != nil {
+		l.hangUp(to)
+	}
+}
+
+// hangUp closes the connections that this server has opened to another.
+func (l *wireLayer) hangUp(to string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.conns {
+		if c, ok := c.(*wireConn); ok && c.dialed && c.to == to {
+			_ = c.Close()
 		}
 	}
 }
@@ -231,13 +254,22 @@ func (l *wireLayer) Dial(address string, timeout time.Duration) (net.Conn, error
 		}
 	}
 	l.w.mu.Lock()
-	peer := l.w.layers[address]
+	peer, walled := l.w.layers[address], l.w.walls[[2]string{l.name, address}]
 	l.w.mu.Unlock()
+	if errors.Is(walled, errNoRoute) {
+		select {
+		case <-limit.C:
+		case <-l.closed:
+		}
+	}
+	if walled != nil {
+		return nil, walled
+	}
 	if peer == nil {
 		return nil, syscall.ECONNREFUSED
 	}
 	a, b := net.Pipe()
-	near := &wireConn{Conn: a, w: l.w, from: l.name, to: address, closed: make(chan struct{})}
+	near := &wireConn{Conn: a, w: l.w, from: l.name, to: address, dialed: true, closed: make(chan struct{})}
 	far := &wireConn{Conn: b, w: l.w, from: address, to: l.name, closed: make(chan struct{})}
 	select {
 	case peer.accept <- far:
@@ -255,6 +287,7 @@ type wireConn struct {
 	net.Conn
 	w        *wire
 	from, to string
+	dialed   bool // from has opened it
 	closed   chan struct{}
 	once     sync.Once
 	mu       sync.Mutex

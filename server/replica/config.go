@@ -140,10 +140,9 @@ type Config struct {
 	Node func() bool
 	// Seen returns the newest log position that a process on this machine has seen as a node; nil means none.
 	Seen func() (term, index uint64)
-	// DoubtOpen reports whether the machine, as applied here, has an open doubt about entries of
-	// this log.
-	// While it has, no server becomes trusted. It must be safe for concurrent use.
-	// Without it no doubt is ever open.
+	// DoubtOpen is never called.
+	//
+	// Deprecated: servers become trusted whether or not a doubt is open.
 	DoubtOpen func() bool
 
 	// Fatal is called once when the process must stop: the disk failed or
@@ -256,7 +255,7 @@ func (c Config) forElection() election.Config {
 	return election.Config{
 		Server: c.Server, Log: c.Log,
 		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout, LeaderLease: c.LeaderLease, RPCTimeout: c.RPCTimeout,
-		Expiry: c.Expiry, DoubtCommand: c.DoubtCommand, DoubtOpen: c.DoubtOpen, Digest: c.Digest, Node: c.Node, Seen: c.Seen,
+		Expiry: c.Expiry, DoubtCommand: c.DoubtCommand, Digest: c.Digest, Node: c.Node, Seen: c.Seen,
 		FastPath: c.hooks.fastPath, Send: c.hooks.send,
 	}
 }

@@ -245,28 +245,40 @@ func TestDoubtful_LoneServer(t *testing.T) {
 		if got := m.tape.got(); !slices.Equal(got, []string{"a", "b", opened + "[]"}) {
 			t.Errorf("after a power cut the log holds %q", got)
 		}
-		if s := m.r.Status(); s.Term < term+election.DoubtJump || !s.Doubtful {
-			t.Errorf("it serves in term %d after %d, doubtful: %v", s.Term, term, s.Doubtful)
+		if s := m.r.Status(); s.Term < term+election.DoubtJump {
+			t.Errorf("it serves in term %d after %d", s.Term, term)
 		}
-		c.propose(m, closed)
+
+		// The doubt is in the log now, so it outlives the process of a trusted server.
 		c.awaitTrust()
+		c.kill("lk1")
+		c.start("lk1")
+		if got := c.leader().tape.got(); !slices.Equal(got, []string{"a", "b", opened + "[]"}) {
+			t.Errorf("after a restart the log holds %q", got)
+		}
 	})
 }
 
 func TestDoubtful_FollowerGetsNoLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := doubtCluster(t, 3, func(cfg *Config) {
-			cfg.DoubtOpen = func() bool { return true } // so none is trusted again
-		})
+		c := doubtCluster(t, 3, nil)
 		defer c.close()
 		m := c.leader()
-		back := c.others(m)[0]
+		c.propose(m, "a")
+		c.agree([]string{"a"})
+		back, other := c.others(m)[0], c.others(m)[1]
 		c.powerCut(back.name, 0)
+		c.wire.isolate(other.name, m.name) // no majority confirms the leader, so it declares no server trusted
 		c.start(back.name)
-		time.Sleep(5 * time.Second)
-		must(t, m.r.TransferLeadership(t.Context()))
-		if n := c.leader(); n == back || n == m {
-			t.Errorf("leadership went from %s to %s, %s is doubtful", m.name, n.name, back.name)
+		time.Sleep(300 * time.Millisecond)
+		if !slices.ContainsFunc(m.r.Status().Peers, func(p PeerStatus) bool { return p.Name == back.name && p.Doubtful }) {
+			t.Fatalf("the leader has not heard that %s is doubtful", back.name)
 		}
+		if err := m.r.TransferLeadership(t.Context(), other.name); !errors.Is(err, ErrTransferRefused) {
+			t.Errorf("a handover to a doubtful server: %v", err)
+		}
+		c.wire.heal()
+		c.awaitTrust()
+		must(t, m.r.TransferLeadership(t.Context(), other.name))
 	})
 }

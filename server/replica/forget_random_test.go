@@ -149,6 +149,7 @@ func (f *faults) step() {
 
 func randomFaults(t *testing.T, seed uint64, servers int) {
 	tune := func(cfg *Config) {
+		probing(cfg)
 		if seed%2 == 1 {
 			cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs, cfg.MaxInFlight = 30, time.Second, 100, 8
 		}
@@ -194,20 +195,22 @@ func randomFaults(t *testing.T, seed uint64, servers int) {
 		f.propose(m, "last")
 		f.agree(m.tape.got())
 		f.awaitTrust()
+		f.endure(drawOutage(f.rand, servers))
 	})
 }
 
 // TestForgetfulDisks_NothingIsLostInSilence: as long as one disk at a time forgets entries,
 // an acknowledged command is either kept or covered by a doubt, in any order of kills, power
-// cuts and cut connections. GULM_SEEDS=N tries more of them, GULM_SEED=N begins with another.
+// cuts and cut connections. Each schedule ends with faults that last, beside which a majority must
+// resume. GULM_SEEDS=N tries more of them, GULM_SEED=N begins with another.
 func TestForgetfulDisks_NothingIsLostInSilence(t *testing.T) {
-	// Any four seeds in a row have three and five servers, with and without snapshots. So have 6 and 7.
-	first, seeds := proctest.FirstSeed(t, proctest.Size[uint64](6, 0)), proctest.Size(2, 10)
+	// Any six seeds in a row have three, four and five servers, with and without snapshots.
+	first, seeds := proctest.FirstSeed(t, proctest.Size[uint64](6, 0)), proctest.Size(3, 12)
 	if n, err := strconv.Atoi(os.Getenv("GULM_SEEDS")); err == nil {
 		seeds = n
 	}
 	for i := range uint64(seeds) {
 		seed := first + i
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomFaults(t, seed, int(3+seed%4/3*2)) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomFaults(t, seed, int(3+seed%3)) })
 	}
 }

@@ -63,13 +63,21 @@ func (r *Replica) findSuccessor(l Leadership, why cause, avoid []string) (PeerSt
 		return PeerStatus{}, fmt.Errorf("%w: %w", ErrTransferRefused, cmp.Or(behind, unfit, absent))
 	}
 
-	staying := slices.DeleteFunc(slices.Clone(fit), func(p PeerStatus) bool { return !r.wouldStay(p.Name) })
-	if len(staying) > 0 {
-		fit = staying
-	}
+	// One that cannot ask for votes would only depose this leader.
+	fit = prefer(fit, ports.IsElectable)
+	fit = prefer(fit, r.wouldStay)
 	return slices.MinFunc(fit, func(a, b PeerStatus) int {
 		return cmp.Or(cmp.Compare(len(ports.Failing(a.Name)), len(ports.Failing(b.Name))), cmp.Compare(b.MatchIndex, a.MatchIndex))
 	}), nil
+}
+
+// prefer returns the servers that have a quality, or all of them if none has.
+func prefer(servers []PeerStatus, has func(server string) bool) []PeerStatus {
+	better := slices.DeleteFunc(slices.Clone(servers), func(p PeerStatus) bool { return !has(p.Name) })
+	if len(better) == 0 {
+		return servers
+	}
+	return better
 }
 
 // mayStand reports whether another server could stand for election now.

@@ -165,20 +165,6 @@ func TestHasMajority_OfConfiguredAndOfFormerServers(t *testing.T) {
 	})
 }
 
-func TestLeader_StaysDoubtfulUntilTheDoubtIsClosed(t *testing.T) {
-	var open atomic.Bool
-	withLeader(t, 1, func(cfg *Config) { cfg.DoubtOpen = open.Load }, func(t *testing.T, c *cluster, m *member) {
-		c.powerCut(m.name, 0)
-		open.Store(true)
-		c.start(m.name)
-		for _, want := range []bool{true, false} {
-			if open.Store(want); c.settledLeader().r.Status().Doubtful != want {
-				t.Errorf("the doubt is open: %v, but the server is doubtful: %v", want, !want)
-			}
-		}
-	})
-}
-
 func TestChangeOfServers_ForgetsTheOldDisk(t *testing.T) {
 	for what, change := range map[string]func(*Replica, context.Context, string) error{"remove": (*Replica).Remove, "feed": (*Replica).Feed} {
 		withLeader(t, 3, nil, func(t *testing.T, c *cluster, m *member) {

@@ -36,8 +36,7 @@ const (
 	openDoubt                   // an election with a doubtful server, while one is absent, opens a doubt
 	newTerm                     // a term won in doubt is above all known ones
 	clockTerm                   // ... and is never used twice, even if it is forgotten
-	trustInDoubt                // no server becomes trusted while a doubt is open
-	trustAfterAcks              // ... or before it has again what it had acknowledged
+	trustAfterAcks              // no server becomes trusted before it has again what it had acknowledged
 	trustConfirmed              // ... or unless a majority has confirmed the leader since its start
 	inherit                     // a doubt outlives its master
 	allNodes                    // all configured nodes are asked, not only those that the state knows
@@ -390,8 +389,8 @@ func (m *search) advance(w *world, leader int) {
 			l.commit = n
 		}
 	}
-	if k := m.read(l, l.commit); k.term == l.term {
-		m.caughtUp(l, k.doubt)
+	if m.read(l, l.commit).term == l.term {
+		l.catchUp()
 	}
 }
 
@@ -473,17 +472,14 @@ func (m *search) trust(w *world, leader, follower int, n uint8) {
 		}
 	}
 	if confirmed > bits.OnesCount8(voters)/2 || !m.has(trustConfirmed) {
-		m.caughtUp(f, k.doubt)
+		f.catchUp()
 	}
 }
 
-// caughtUp makes a server trusted that has all that is committed. While a doubt is open, that may not
-// be all that was.
-func (m *search) caughtUp(s *server, doubt bool) {
-	if !doubt || !m.has(trustInDoubt) {
-		s.trusted, s.pledge, s.lineup = true, 0, false
-	}
-	s.complete = s.complete || !doubt
+// catchUp makes a server trusted that has all that is committed, or the entry that opens a doubt about it. From then on
+// another disk may lose something.
+func (s *server) catchUp() {
+	s.trusted, s.complete, s.pledge, s.lineup = true, true, 0, false
 }
 
 // replaceDisk gives a server an empty disk and then the data of the leader.

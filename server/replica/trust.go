@@ -34,7 +34,7 @@ func (r *Replica) watchTrust() {
 }
 
 // settleTerm returns true when an entry of this leader's term is committed and applied
-// here. Then the machine knows of every doubt that is open.
+// here. Then all that earlier leaders have committed is, or else a doubt about it.
 func (r *Replica) settleTerm(term uint64) bool {
 	if r.transport.IsSettled(term) {
 		return true
@@ -51,7 +51,7 @@ func (r *Replica) settleTerm(term uint64) bool {
 
 // trustSelf makes a doubtful leader trusted: a majority holds the log that it has.
 func (r *Replica) trustSelf(term uint64) {
-	if !r.standing.Trusted() && !r.transport.DoubtOpen() && r.standing.Trust(term) {
+	if !r.standing.Trusted() && r.standing.Trust(term) {
 		r.log.Info("server is trusted again", slog.String("server", r.cfg.Server), slog.Uint64("term", term))
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"lock_gulmd/server/replica"
 )
 
-// TestQuorumWithout_doubtfulServer: after an election in doubt the servers that won it must be able to
-// fence the machine of the one that is missing. Otherwise the doubt never ends, and no disk is trusted
-// again.
+// TestQuorumWithout_doubtfulServer: a doubtful server counts only for the master that it has elected.
 func TestQuorumWithout_doubtfulServer(t *testing.T) {
 	for _, counts := range []bool{false, true} {
 		s := replica.Status{Peers: []replica.PeerStatus{

@@ -25,7 +25,6 @@ type lineup struct {
 	committed uint64
 	// incomplete: the cluster was recovered from one server and serves no node yet.
 	incomplete bool
-	inDoubt    bool
 }
 
 // lineupOf returns the lineup at this moment.
@@ -34,7 +33,7 @@ func lineupOf(r tenure.Reader, self string) lineup {
 	l := lineup{self: self, peers: status.Peers, committed: status.CommitIndex}
 	r.View(func(s *state.State) {
 		l.servers, l.disks, l.away = slices.Clone(s.Configuration().Servers), s.Disks().Clone(), tenure.ServersAway(s)
-		l.incomplete, l.inDoubt = len(s.Doubt().FormerServers) > 0, s.Doubt().Open()
+		l.incomplete = len(s.Doubt().FormerServers) > 0
 	})
 	return l
 }
@@ -65,8 +64,7 @@ func (l *lineup) voters() (n int) {
 // isReady reports whether a server answers, counts for a majority, and has about all that is committed.
 func (l *lineup) isReady(p replica.PeerStatus) bool { return l.whyNotReady(p) == "" }
 
-// whyNotReady returns what keeps a server from being ready, as the rest of a sentence; "" for nothing. A doubtful server
-// that elected this master counts: none becomes trusted while a doubt is open, and the doubt may wait for the change.
+// whyNotReady returns what keeps a server from being ready, as the rest of a sentence; "" for nothing.
 func (l *lineup) whyNotReady(p replica.PeerStatus) string {
 	switch {
 	case p.Self:
@@ -77,8 +75,6 @@ func (l *lineup) whyNotReady(p replica.PeerStatus) string {
 		return "is logged out or being fenced"
 	case p.Space.Full():
 		return "has a full disk"
-	case p.Doubtful && !p.Counts && l.inDoubt:
-		return "may have lost entries, and does not count before locks are granted again"
 	case p.Doubtful && !p.Counts, p.MatchIndex+caughtUpLag <= l.committed:
 		return "is catching up"
 	}

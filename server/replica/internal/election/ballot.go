@@ -18,17 +18,17 @@ type ballots struct {
 	cfg      Config
 	standing *Standing
 	pace     *Pace
-	start    time.Time
 	voters   func() int // 0 while raft starts
 
 	mu      sync.Mutex
-	open    map[any]*ballot      // by raft's request, which all calls of one election share
-	heard   map[string]time.Time // when each server last gave a sign of life
-	plan    plan                 // of the newest pre-vote that was won
-	won     plan                 // of the newest election that was won, other than normal ones
+	open    map[any]*ballot // by raft's request, which all calls of one election share
+	plan    plan            // of the newest pre-vote that was won
+	won     plan            // of the newest election that was won, other than normal ones
 	jump    jump
 	awaited []string // the servers that the last election had to wait for
 	until   time.Time
+	// gaveWay is when this server began to give way to one that refuses it. It is void once a master was confirmed since.
+	gaveWay time.Time
 }
 
 // plan is how an election can be won.
@@ -36,7 +36,7 @@ type plan struct {
 	term     uint64
 	kind     electionKind
 	granters map[string]storage.StartID // all of them must vote, unless kind is electNormal
-	absent   []string
+	absent   []string                   // all others: they have not answered, or have refused
 }
 
 // jump is a term above all that may have been won with votes that are forgotten. It
@@ -71,14 +71,7 @@ type vote struct {
 }
 
 func newBallots(cfg Config, s *Standing, voters func() int) *ballots {
-	return &ballots{cfg: cfg, standing: s, voters: voters, start: time.Now(), pace: newPace(cfg), open: map[any]*ballot{}, heard: map[string]time.Time{}}
-}
-
-// heardFrom records a sign of life.
-func (s *ballots) heardFrom(server string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.heard[server] = time.Now()
+	return &ballots{cfg: cfg, standing: s, voters: voters, pace: newPace(cfg), open: map[any]*ballot{}}
 }
 
 // preVote returns the ballot of a pre-vote. others and voters are the servers to be
@@ -250,48 +243,48 @@ func (b *ballot) countPreVote(last bool) (won, done bool) {
 	if !last {
 		return false, false
 	}
+	// A ballot that has waited for a silent server may end after the election. Its jump would depose the winner.
+	if b.ballots.standing.Term() != b.candidate.Term {
+		return false, true
+	}
 
 	refused := false
 	b.plan.granters = map[string]storage.StartID{}
 	for _, name := range b.others {
-		v, ok := b.answers[name]
-		switch {
-		case !ok:
-			b.plan.absent = append(b.plan.absent, name)
-		case v.granted:
+		v, answered := b.answers[name]
+		if v.granted {
 			b.plan.granters[name] = v.note.StartID
-		default:
-			refused = true
+			continue
 		}
+		b.plan.absent = append(b.plan.absent, name)
+		refused = refused || answered
 	}
 
-	switch {
-	case refused:
-		return false, true // that server has a leader, or a better log
-	case len(b.plan.absent) == 0 && (b.voters > 2 || b.knowServers()): // one disk may have forgotten, not two
+	if len(b.plan.absent) == 0 && (b.voters > 2 || b.knowServers()) { // one disk may have forgotten, not two
 		b.plan.kind = electAll
 		b.ballots.setPlan(b.plan, nil, time.Time{})
 		return true, true
 	}
-	return b.countDoubt(), true
+	return b.countDoubt(refused), true
 }
 
-// countDoubt decides a pre-vote in which doubtful servers are needed and others absent.
-func (b *ballot) countDoubt() bool {
+// countDoubt decides a pre-vote in which doubtful servers are needed and others absent. Nothing that an absent
+// server does may prolong the wait, or a half-broken server would be worse than a dead one.
+func (b *ballot) countDoubt(refused bool) bool {
 	s := b.ballots
 	if !b.knowServers() || b.trustedGrants() > b.voters/2 {
 		s.setPlan(plan{}, b.plan.absent, time.Time{})
 		return false
 	}
 
-	// A master that the absent ones keep in office, or have kept until now, must have
-	// lost its nodes' trust before another one may know less than it did.
+	// An earlier master must have lost its nodes' trust before another one may know less than it did. It has needed
+	// one of this majority for each heartbeat that it has acknowledged.
 	wait := s.cfg.Expiry() - b.candidate.Silent
 	for name := range b.plan.granters {
 		wait = max(wait, s.cfg.Expiry()-b.answers[name].note.Silent)
 	}
-	for _, name := range b.plan.absent {
-		wait = max(wait, s.cfg.Expiry()-s.silence(name))
+	if refused {
+		wait = max(wait, s.giveWay())
 	}
 
 	if wait > 0 {
@@ -307,14 +300,19 @@ func (b *ballot) countDoubt() bool {
 	return true
 }
 
-// silence is the time since a server last gave a sign of life, or since the start.
-func (s *ballots) silence(server string) time.Duration {
+// headStart is for how many election timeouts a candidate gives way. Another server stands within two.
+const headStart = 3
+
+// giveWay returns how much longer this server leaves the election to one that has refused it, and may have a longer log.
+// That one may be unable to open connections, so it gets one head start between two masters.
+func (s *ballots) giveWay() time.Duration {
+	confirmed := s.standing.lastConfirmed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if at, ok := s.heard[server]; ok {
-		return time.Since(at)
+	if s.gaveWay.Before(confirmed) {
+		s.gaveWay = time.Now()
 	}
-	return time.Since(s.start)
+	return headStart*max(s.cfg.ElectionTimeout, s.pace.Allowed()) + s.pace.Succession() - time.Since(s.gaveWay)
 }
 
 // setPlan records how the next election can be won, if it can, and which servers it waits

@@ -30,7 +30,7 @@ func TestBallot_PreVote(t *testing.T) {
 		{"trusted majority of five", true, []vote{trusted, trusted, absent, refuses}, true, electNormal, false},
 		{"doubtful candidate and all", false, []vote{trusted, trusted}, true, electAll, false},
 		{"all doubtful", false, []vote{doubtful, doubtful}, true, electAll, false},
-		{"a better log elsewhere", true, []vote{doubtful, refuses}, false, electNormal, false},
+		{"a better log elsewhere", true, []vote{doubtful, refuses}, false, electNormal, true},
 		{"one absent for long", true, []vote{doubtful, absent}, true, electDoubt, true},
 		{"doubtful candidate, one absent", false, []vote{trusted, absent}, true, electDoubt, true},
 		{"one absent, the other kept a master lately", false, []vote{busy, absent}, false, electNormal, true},

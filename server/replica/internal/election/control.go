@@ -18,7 +18,6 @@ type Config struct {
 
 	Expiry       func() time.Duration
 	DoubtCommand func(term uint64, absent []string) []byte
-	DoubtOpen    func() bool
 	Digest       func() (index, digest uint64)
 	Node         func() bool
 	Seen         func() (term, index uint64)

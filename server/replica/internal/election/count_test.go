@@ -1,6 +1,7 @@
 package election
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -78,12 +79,11 @@ func TestBallot_Vote(t *testing.T) {
 func TestBallot_ElectionInDoubt(t *testing.T) {
 	const votersTerm = 1 << 50
 	for what, change := range map[string]func(*ballots, *vote, *raft.RequestPreVoteRequest){
-		"":                                 func(*ballots, *vote, *raft.RequestPreVoteRequest) {},
-		"the candidate is unproven":        func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.standing.unproven = true },
-		"it has just confirmed a master":   func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.standing.confirm() },
-		"the absent server was just heard": func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.heardFrom("c") },
-		"the voter has restarted":          func(_ *ballots, v *vote, _ *raft.RequestPreVoteRequest) { v.note.StartID[0]++ },
-		"the term has not jumped":          func(_ *ballots, _ *vote, r *raft.RequestPreVoteRequest) { r.Term = 8 },
+		"":                               func(*ballots, *vote, *raft.RequestPreVoteRequest) {},
+		"the candidate is unproven":      func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.standing.unproven = true },
+		"it has just confirmed a master": func(s *ballots, _ *vote, _ *raft.RequestPreVoteRequest) { s.standing.confirm() },
+		"the voter has restarted":        func(_ *ballots, v *vote, _ *raft.RequestPreVoteRequest) { v.note.StartID[0]++ },
+		"the term has not jumped":        func(_ *ballots, _ *vote, r *raft.RequestPreVoteRequest) { r.Term = 8 },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, v := candidate(false), vote{true, answerNote{Silent: time.Hour, Term: votersTerm}}
@@ -99,6 +99,42 @@ func TestBallot_ElectionInDoubt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBallot_OutdatedPreVoteDeposesNoLeader(t *testing.T) {
+	for _, outdated := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := candidate(false)
+			b := s.preVote(&raft.RequestPreVoteRequest{Term: 7}, otherTwo, 3)
+			if outdated {
+				s.standing.noteTerm(7)
+			}
+			if cast(b, vote{true, answerNote{Silent: time.Hour}}); (b.takeJump() == 0) != outdated {
+				t.Errorf("outdated: %v, but it decides otherwise about a new term", outdated)
+			}
+		})
+	}
+}
+
+// A server that refuses may have a longer log, but may also be unable to stand for election.
+func TestBallot_GivesWayOnceBetweenTwoMasters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, grant, refusal := candidate(false), vote{true, answerNote{Silent: time.Hour}}, vote{}
+		for range 2 {
+			began := time.Now()
+			for cast(s.preVote(&raft.RequestPreVoteRequest{Term: s.jump.term + 1}, otherTwo, 3), grant, refusal) == "" && time.Since(began) < time.Minute {
+				time.Sleep(100 * time.Millisecond)
+			}
+			if took := time.Since(began); took < 2*s.cfg.ElectionTimeout || took > s.cfg.Expiry() {
+				t.Errorf("the candidate has given way for %v", took)
+			}
+			if s.plan.kind != electDoubt || !slices.Equal(s.plan.absent, []string{"c"}) {
+				t.Errorf("it is elected by %+v", s.plan)
+			}
+			s.standing.confirm()
+			time.Sleep(time.Minute)
+		}
+	})
 }
 
 func TestDoubtTerm_IsNotRepeatedWhenForgotten(t *testing.T) {

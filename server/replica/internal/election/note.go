@@ -25,8 +25,8 @@ const (
 	electNormal electionKind = iota
 	// electAll: every server answered, so the most complete log is known.
 	electAll
-	// electDoubt: a majority answered, doubtful servers among them, and the others were
-	// absent for a whole expiry. Committed entries may be lost.
+	// electDoubt: a majority agrees, doubtful servers among them, and has confirmed no master
+	// for a whole expiry. Committed entries may be lost.
 	electDoubt
 	// electNow: the candidate stands as soon as a majority has promised its votes. Of RequestPreVote only.
 	electNow

@@ -23,7 +23,6 @@ type relay struct {
 	to       chan raft.RPC
 	stop     chan struct{} // closed when the transport is
 	crew     *crew
-	heard    func(server string)
 	voter    func() []byte // any server that has a vote, as far as this one knows
 	// lost returns this follower's leader if it is lost, nil otherwise.
 	lost func() []byte
@@ -85,7 +84,6 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 	if err != nil {
 		return raft.RPCResponse{Error: err}
 	}
-	y.heard(string(h.ID))
 
 	switch cmd := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:

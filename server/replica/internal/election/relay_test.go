@@ -13,7 +13,7 @@ import (
 
 // relayTo returns a relay whose raft grants and accepts everything.
 func relayTo(s *Standing) (*relay, func(raft.RPC) raft.RPCResponse) {
-	y := &relay{pace: &Pace{}, cfg: testConfig(), standing: s, heard: func(string) {}, voter: func() []byte { return nil }, lost: func() []byte { return nil }}
+	y := &relay{pace: &Pace{}, cfg: testConfig(), standing: s, voter: func() []byte { return nil }, lost: func() []byte { return nil }}
 	return y, func(rpc raft.RPC) raft.RPCResponse {
 		switch c := rpc.Command.(type) {
 		case *raft.RequestVoteRequest:
@@ -78,10 +78,9 @@ func TestRelay_DoubtfulServer(t *testing.T) {
 
 func TestRelay_Acknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		id, heard := storage.StartID{7}, ""
+		id := storage.StartID{7}
 		s := NewStanding(NoMark{}, Mark{Term: 6, StartID: id}, "power", false, time.Now())
 		y, _ := relayTo(s)
-		y.heard = func(server string) { heard = server }
 		answer := func(term uint64, accepted bool) answerNote {
 			request := &raft.AppendEntriesRequest{RPCHeader: withNote(raft.RPCHeader{ID: []byte("a")}, requestNote{Trusted: id}.encode()), Term: term}
 			reply := &raft.AppendEntriesResponse{Term: term, Success: accepted}
@@ -91,8 +90,8 @@ func TestRelay_Acknowledgement(t *testing.T) {
 			return n
 		}
 		time.Sleep(time.Minute)
-		if n := answer(6, false); n.Trusted || heard != "a" {
-			t.Errorf("a rejected request from %q: %+v", heard, n)
+		if n := answer(6, false); n.Trusted {
+			t.Errorf("a rejected request: %+v", n)
 		}
 		if n := answer(6, true); !n.Counts || s.answer(6, nil).Silent != 0 {
 			t.Errorf("an accepted request: %+v, then %+v", n, s.answer(6, nil))

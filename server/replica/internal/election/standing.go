@@ -116,6 +116,13 @@ func (s *Standing) confirm() {
 	s.confirmed = time.Now()
 }
 
+// lastConfirmed returns when confirm was last called, or the start.
+func (s *Standing) lastConfirmed() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.confirmed
+}
+
 // Stopped returns the mark for a clean stop.
 func (s *Standing) Stopped() Mark {
 	s.mu.Lock()

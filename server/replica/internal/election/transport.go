@@ -101,7 +101,7 @@ func NewTransport(cfg Config, s raft.StreamLayer, st *Standing, rl hclog.Logger,
 		return voters
 	})
 	t.relay = &relay{
-		cfg: cfg, standing: st, from: t.NetworkTransport.Consumer(), to: make(chan raft.RPC), stop: t.stop, heard: t.ballots.heardFrom,
+		cfg: cfg, standing: st, from: t.NetworkTransport.Consumer(), to: make(chan raft.RPC), stop: t.stop,
 		voter: t.anyVoter, lost: lost, promise: promise, crew: newCrew(t.stop), pace: t.Pace(),
 	}
 	return t
@@ -312,7 +312,6 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	if isHeartbeat(args) {
 		t.noteRoundTrip(string(id), begun)
 	}
-	t.ballots.heardFrom(string(id))
 	if err := t.record(id, args, resp, n, begun); err != nil {
 		return err
 	}
@@ -389,7 +388,7 @@ func (t *Transport) caughtUp(id raft.ServerID, term uint64) storage.StartID {
 	}
 	// No newer master may have committed anything since the follower was started.
 	others, voters := t.Others()
-	if voters-len(others)+t.AskedSince(others, term, c.first) <= voters/2 || t.DoubtOpen() {
+	if voters-len(others)+t.AskedSince(others, term, c.first) <= voters/2 {
 		return storage.StartID{}
 	}
 	if !t.hasReached(id, term, c.start, r.CommitIndex()) {
@@ -397,9 +396,6 @@ func (t *Transport) caughtUp(id raft.ServerID, term uint64) storage.StartID {
 	}
 	return c.startID
 }
-
-// DoubtOpen calls Config.DoubtOpen, if that is set.
-func (t *Transport) DoubtOpen() bool { return t.cfg.DoubtOpen != nil && t.cfg.DoubtOpen() }
 
 // InstallSnapshot implements raft.Transport. All that a snapshot holds is committed.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
@@ -482,7 +478,6 @@ func (t *Transport) collect(b *ballot, id raft.ServerID, h *raft.RPCHeader, gran
 		b.miss(string(id))
 		return false, err
 	}
-	t.ballots.heardFrom(string(id))
 	return b.answer(string(id), n, granted, t.stop), nil
 }
 

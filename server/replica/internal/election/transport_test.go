@@ -136,9 +136,8 @@ func TestTransport_HoldsADoubtfulAcknowledgementBack(t *testing.T) {
 }
 
 func TestTransport_DeclaresAServerTrusted(t *testing.T) {
-	for _, missing := range []string{"", "settled term", "majority", "closed doubt", "entries"} {
+	for _, missing := range []string{"", "settled term", "majority", "entries"} {
 		withScripted(t, func(t *testing.T, s *scripted) {
-			s.cfg.DoubtOpen = func() bool { return missing == "closed doubt" }
 			<-s.send("c", 0, trustedNote) // too early to prove anything
 			<-s.send("b", 1, doubtfulNote)
 			if missing != "entries" {
@@ -167,7 +166,7 @@ func TestTransport_RecordsAnAnswer(t *testing.T) {
 		if s.AskedSince(otherTwo, scriptedTerm, began) != 1 || s.AskedSince(otherTwo, scriptedTerm, began.Add(1)) != 0 {
 			t.Error("the answer must confirm the leader as of the request, and no later")
 		}
-		if max(s.standing.answer(scriptedTerm, nil).Silent, s.ballots.silence("b")) > time.Since(began) {
+		if s.standing.answer(scriptedTerm, nil).Silent > time.Since(began) {
 			t.Error("an election in doubt would not wait for this answer to expire")
 		}
 		if s.Resign(scriptedTerm, "b"); <-s.send("b", 0, trustedNote) {
@@ -194,15 +193,11 @@ func TestTransport_DoubtfulVoteIsHiddenFromRaft(t *testing.T) {
 			s.note.Store(&n)
 			var pre raft.RequestPreVoteResponse
 			var vote raft.RequestVoteResponse
-			began := time.Now()
 			must(t, s.RequestPreVote("b", "", &raft.RequestPreVoteRequest{Term: 3}, &pre))
 			must(t, s.RequestVote("b", "", &raft.RequestVoteRequest{Term: 3}, &vote))
 			promised := s.Promises("b", &raft.RequestPreVoteRequest{Term: 3})
 			if pre.Granted != n.Trusted || vote.Granted != n.Trusted || promised != n.Trusted {
 				t.Errorf("trusted: %v; pre-vote %v, vote %v, promise %v", n.Trusted, pre.Granted, vote.Granted, promised)
-			}
-			if s.ballots.silence("b") > time.Since(began) {
-				t.Error("the voter counts as absent")
 			}
 		})
 	}

@@ -1,0 +1,182 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/cmd/proctest"
+)
+
+// defect is a fault of one server that never ends.
+type defect string
+
+const (
+	dead        defect = "dead"
+	onlySends   defect = "only sends"   // the others cannot connect to it
+	onlyAnswers defect = "only answers" // it cannot connect to the others
+	crashLoop   defect = "crash loop"   // it is killed and started again, sooner than the expiry time
+)
+
+var defects = []defect{dead, onlySends, onlyAnswers}
+
+// outage leaves a minority of the servers defective.
+type outage struct {
+	defects []defect
+	// longest: the first defective server was the leader, and has the longest log. Otherwise it has the shortest.
+	longest bool
+	// resets is how many of the sound servers lose power. With all of them, the defective ones do, too.
+	resets int
+	// rejects: a firewall refuses connections, instead of dropping them.
+	rejects bool
+}
+
+func drawOutage(rnd *rand.Rand, servers int) outage {
+	o := outage{longest: rnd.IntN(2) == 0, rejects: rnd.IntN(2) == 0}
+	for range 1 + rnd.IntN((servers-1)/2) {
+		o.defects = append(o.defects, defects[rnd.IntN(len(defects))])
+	}
+	sound := servers - len(o.defects)
+	o.resets = min(sound, rnd.IntN(2*sound))
+	return o
+}
+
+// resumeLimit is the wait of an election in doubt, and time for the pre-votes before and after it.
+const resumeLimit = DefaultExpiry + 10*DefaultElectionTimeout
+
+// endure causes an outage in a healthy cluster. The sound servers must commit within resumeLimit, become trusted although a
+// doubt may be open, hand over, and then keep their leader.
+func (f *faults) endure(o outage) {
+	f.say("lasting: %+v", o)
+	leader := f.leader()
+	order := append(f.others(leader), leader)
+	if o.longest {
+		slices.Reverse(order)
+	}
+	broken, sound := order[:len(o.defects)], order[len(o.defects):]
+
+	for _, m := range order {
+		f.wire.isolate(m.name, "lk1", "lk2", "lk3", "lk4", "lk5")
+		if m == broken[0] {
+			f.command() // only one side gets it
+		}
+	}
+	for i, m := range broken {
+		f.breakServer(m, o.defects[i], o.rejects)
+	}
+	resets := sound[:o.resets]
+	if o.resets == len(sound) {
+		resets = order
+	}
+	resets = slices.DeleteFunc(slices.Clone(resets), func(m *member) bool { return m.r == nil })
+	for _, m := range resets {
+		f.powerCut(m.name, 0)
+	}
+	f.wire.heal()
+	for _, m := range resets {
+		f.start(m.name)
+	}
+
+	await := func(what string, done func() bool) {
+		for began, round := time.Now(), 1; !done(); round++ {
+			if time.Since(began) > resumeLimit {
+				f.fail("%+v: waited %v for %s", o, resumeLimit, what)
+			}
+			time.Sleep(100 * time.Millisecond)
+			if i := slices.Index(o.defects, crashLoop); i >= 0 && round%25 == 0 {
+				f.kill(broken[i].name)
+				f.start(broken[i].name)
+			}
+		}
+	}
+	commits := func() bool { n := len(f.acked); f.command(); return len(f.acked) > n }
+	await("a commit", commits)
+	await("trust in the sound servers", func() bool {
+		return !slices.ContainsFunc(sound, func(m *member) bool { return m.r.Status().Doubtful })
+	})
+	await("a handover", func() bool { m := f.leader0(); return m != nil && m.r.TransferLeadership(f.t.Context()) == nil })
+	await("a commit after the handover", commits)
+	f.check()
+	if slices.Contains(o.defects, crashLoop) {
+		return // that server may lead
+	}
+	term := f.leader().r.Status().Term
+	time.Sleep(resumeLimit)
+	if now := f.leader().r.Status().Term; now != term {
+		f.fail("%+v: term %d has followed %d without a further fault", o, now, term)
+	}
+}
+
+func (f *faults) breakServer(m *member, d defect, rejects bool) {
+	f.say("%s: %s", m.name, d)
+	err := errNoRoute
+	if rejects {
+		err = syscall.ECONNREFUSED
+	}
+	for _, p := range f.peers {
+		switch d {
+		case onlySends:
+			f.wire.wall(p.Name, m.name, err)
+		case onlyAnswers:
+			f.wire.wall(m.name, p.Name, err)
+		case dead, crashLoop:
+		}
+	}
+	if d == dead {
+		f.powerCut(m.name, 0)
+	}
+}
+
+// allOutages returns the outages that leave a majority of the servers sound.
+func allOutages(servers int) (all []outage) {
+	var sets [][]defect
+	for _, first := range defects {
+		sets = append(sets, []defect{first})
+		for _, second := range defects {
+			if servers == 5 {
+				sets = append(sets, []defect{first, second})
+			}
+		}
+	}
+	for _, set := range sets {
+		for _, resets := range []int{0, 1, servers - len(set)} {
+			for variant := range 4 {
+				all = append(all, outage{defects: set, resets: resets, longest: variant%2 == 0, rejects: variant/2 == 0})
+			}
+		}
+	}
+	return all
+}
+
+// TestLastingDefects_MajorityResumes tries every outage, and in the default tier a sample.
+func TestLastingDefects_MajorityResumes(t *testing.T) {
+	every := proctest.Size(23, 1)
+	for servers := 3; servers <= 5; servers++ {
+		for i, o := range allOutages(servers) {
+			if i%every != 0 {
+				continue
+			}
+			t.Run(fmt.Sprintf("%d servers %+v", servers, o), func(t *testing.T) { testOutage(t, servers, o) })
+		}
+	}
+}
+
+// probing makes the servers probe each other, as they do in production. All client ports answer.
+func probing(cfg *Config) {
+	cfg.ProbeClientPort = func(context.Context, string) error { return nil }
+}
+
+func testOutage(t *testing.T, servers int, o outage) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &faults{cluster: doubtCluster(t, servers, probing), acked: map[string]bool{}}
+		defer f.close()
+		f.propose(f.leader(), "first")
+		f.agree([]string{"first"})
+		f.endure(o)
+	})
+}

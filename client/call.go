@@ -348,6 +348,9 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_GRANTED && l.state.Queued() && l.declines(e) {
 		return
 	}
+	if l.asksAgain(e) {
+		return
+	}
 	switch out := l.state.Event(e); out.Result {
 	case lockstate.Blocks:
 		l.addBlocked(Mode(e.GetMode()))

@@ -1,11 +1,14 @@
 package client
 
 import (
+	"errors"
+
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // grantMessage is a reply or an event that grants a call.
@@ -60,4 +63,28 @@ func (l *claim) requestAgain() *pipeline.Request {
 	old := l.call.req
 	l.call.req = &pipeline.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable, Recalls: old.Recalls}
 	return l.call.req
+}
+
+// The servers withdraw the queued requests of a node that they expire. One with nothing but leases can return. Its callers then
+// go on waiting, at the end of the queue.
+
+// errWithdrawn ends a call for a range that has to be repeated.
+var errWithdrawn = gulmerr.New(ErrUnavailable, "the request was withdrawn while this node was cut off from the lock servers")
+
+// isWithdrawal reports whether an event denies a request only because the node was expired.
+func isWithdrawal(e *gulmv1.Event) bool {
+	return e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && errors.Is(gulmerr.FromReason(e.GetReason()), ErrUnavailable)
+}
+
+// asksAgain repeats the request of the call if the event withdraws it, and reports whether it did.
+func (l *claim) asksAgain(e *gulmv1.Event) bool {
+	if !isWithdrawal(e) || !l.state.Repeat(lockstate.Mode(e.GetMode())) {
+		return false
+	}
+	n := l.space.node
+	if l.call.isLock() {
+		n.acknowledgeEnd(l.number)
+	}
+	n.pipe.Push(l.requestAgain())
+	return true
 }

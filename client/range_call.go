@@ -40,11 +40,15 @@ func (ls *Lockspace) rangeLock(ctx context.Context, name string, r Range, flags 
 	ask := gather(options)
 	ctx, cancel := ask.limit(ctx)
 	defer cancel()
-	token, err := ls.rangeLockOnce(ctx, name, r, flags, ask)
-	if errors.Is(err, ErrLimit) && ls.node.makeRoom(ctx) {
-		return ls.rangeLockOnce(ctx, name, r, flags, ask)
+	for {
+		token, err := ls.rangeLockOnce(ctx, name, r, flags, ask)
+		if errors.Is(err, ErrLimit) && ls.node.makeRoom(ctx) {
+			token, err = ls.rangeLockOnce(ctx, name, r, flags, ask)
+		}
+		if !errors.Is(err, errWithdrawn) {
+			return token, err
+		}
 	}
-	return token, err
 }
 
 func (ls *Lockspace) rangeLockOnce(ctx context.Context, name string, r Range, flags Flag, ask terms) (uint64, error) {
@@ -315,7 +319,11 @@ func (c *rangeCall) handleEvent(e *gulmv1.Event) {
 	case gulmv1.EventKind_EVENT_KIND_GRANTED:
 		c.endAcknowledged(e.GetToken(), nil)
 	case gulmv1.EventKind_EVENT_KIND_DENIED:
-		c.endAcknowledged(0, denialError(e))
+		if isWithdrawal(e) {
+			c.endAcknowledged(0, errWithdrawn)
+		} else {
+			c.endAcknowledged(0, denialError(e))
+		}
 	}
 }
 

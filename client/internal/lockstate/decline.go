@@ -14,3 +14,16 @@ func (l *Lock) Decline(mode Mode, status Status) (Output, bool) {
 	l.call.request = asked
 	return Output{}, true
 }
+
+// Repeat takes a denial in place of Event, if the owner is going to repeat the request. mode is what the denial has left. It returns
+// false and changes nothing if the caller has to learn of the denial: it has canceled the call, or the lock has lost its mode.
+func (l *Lock) Repeat(mode Mode) bool {
+	switch {
+	case !l.Queued(), l.call.recalls, l.call.cancel != idle:
+		return false
+	case l.phase == Held && mode != l.mode:
+		return false
+	}
+	l.call.request = asked
+	return true
+}

@@ -49,7 +49,7 @@ func TestDoubt_LostReturnRestartsTheLease(t *testing.T) {
 	})
 }
 
-// The end of the node's lease may be lost, so it cannot return. It is not fenced either, since it has reported with its logins.
+// The end of the node's lease may be lost, so it returns only after the doubt. It is not fenced either, since its calls report its position.
 func TestDoubt_ExpiredNodeWithLeasesIsNotFenced(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Settings: "fence_start_delay = 10"}, func(t *testing.T, w *world) {
 		a, u := w.boot("n1"), w.bootIdle("n2", withPrograms()).leased()
@@ -64,10 +64,11 @@ func TestDoubt_ExpiredNodeWithLeasesIsNotFenced(t *testing.T) {
 			Cluster: w.Config.Name, Node: "n2", BootId: w.member("n2").BootID, LoginId: []byte("0123456789abcdef"),
 			Machine: &gulmv1.MachineSeen{Positions: []*gulmv1.LogPosition{{Term: term, Index: index}}},
 		})
-		a.startLock("x", client.EX).granted(2 * lease)
 		if !errors.Is(gulmerr.FromStatus(err), client.ErrNotFenced) || held.Valid() == nil {
 			t.Errorf("login: %v; the lock: %v", err, held.Valid())
 		}
+		a.startLock("x", client.EX).granted(2 * expiry)
+		w.Await(expiry, "a valid lock", func() bool { return held.Valid() == nil })
 		w.wantFenced()
 	})
 }

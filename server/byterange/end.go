@@ -1,6 +1,7 @@
 package byterange
 
 import (
+	"cmp"
 	"slices"
 
 	"lock_gulmd/server/slab"
@@ -110,6 +111,25 @@ func (t *Table) CancelAll(at *Step, session uint64, match func(File) bool) {
 		b.shares = append(b.shares, t.waits.Get(slot).share)
 	}
 	t.finish(at, t.withdraw(b.waits), b.shares)
+}
+
+// CancelSessions withdraws what some sessions wait for, all of it before anything is granted, and returns those requests.
+func (t *Table) CancelSessions(at *Step, sessions []uint64) []WaitState {
+	var b belongings
+	for _, session := range sessions {
+		for owner := range t.ownersOf(ofSession(session)) {
+			t.chooseWaits(&b, owner, nil)
+		}
+	}
+	var requests []WaitState
+	for _, slot := range b.waits {
+		requests = append(requests, t.waits.Get(slot).WaitState)
+		b.shares = append(b.shares, t.waits.Get(slot).share)
+	}
+	t.finish(at, t.withdraw(b.waits), b.shares)
+	// The order of owners differs between servers.
+	slices.SortFunc(requests, func(a, b WaitState) int { return cmp.Compare(a.Order, b.Order) })
+	return requests
 }
 
 // EndTurns makes the requests of an owner no longer wait for their turn, and grants what that

@@ -56,6 +56,7 @@ var commands = [...]commandType{
 	65: since(4, typeOf[state.FoundAhead]()),
 	66: since(4, typeOf[state.AheadRebooted]()),
 	70: since(4, typeOf[state.ReportKill]()),
+	75: since(5, typeOf[state.RequireFence]()),
 	99: since(1000, nextCommand()),
 }
 

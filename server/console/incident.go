@@ -77,7 +77,7 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent, le
 	}
 
 	if f.GetSettledMs() == 0 && n.GetNoAgents() && !n.GetAwaitsOperator() {
-		x.Open, x.Title = true, failed+", and its leases expire soon"
+		x.Open, x.Title = true, failed+", and its leases have not ended yet"
 		return x
 	}
 	if f.GetSettledMs() == 0 {

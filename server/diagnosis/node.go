@@ -54,6 +54,9 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	case n.GetAwaitsOperator() && (!expired || n.GetNoAgents()):
 		x.kind = KindOperator
 	case n.GetNoAgents():
+		if retained > 0 && n.GetUnaccounted() && !n.GetNoFenceMethod() {
+			x.details[0] += ", or until it is fenced"
+		}
 		x.kind, x.details = KindLease, append(x.details, leasesLeft(n)...)
 	case n.GetNoFenceMethod():
 		x.kind, x.harmless = KindFenceManual, x.harmless && !n.GetUnaccounted()

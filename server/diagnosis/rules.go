@@ -237,7 +237,7 @@ var rules = map[Kind]rule{
 			{Text: "Or switch {node} off, make sure that it stays off, and acknowledge the fence", Command: ackCommand},
 		},
 	},
-	KindLease: {level: Handled, what: "{node} failed, and its leases expire soon", remedy: "wait", explains: ofFailedNode},
+	KindLease: {level: Handled, what: "{node} failed, and its leases have not ended yet", remedy: "wait", explains: ofFailedNode},
 	KindOperator: {
 		level: Stopped, what: "{node} failed", remedy: "make sure that it is off, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,
 	},

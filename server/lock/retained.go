@@ -202,6 +202,9 @@ func (t *Table) Fail(id member.NodeID, journalOf func(lockspace uint32) int) {
 		}
 	}
 	t.retained.Fail(id.Node, journalOf)
+	if t.level >= expiredLevel {
+		t.cancelRangesOf(id)
+	}
 
 	entryFor := func(sp *SpaceState) retained.Entry {
 		e := retained.Entry{JID: journalOf(sp.Number), Until: sp.Policy.OnFailure()}

@@ -42,6 +42,9 @@ func (m *Master) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bo
 		if t == nil || !n.Awaited || !awaited()[n.Name] {
 			return 0, false
 		}
+		if t.arrivals.HasRebooted(member.NodeID{Node: n.Name, Incarnation: n.Incarnation}) { // it is back, and about to log in
+			return 0, false
+		}
 		return m.left(s, s.ReturnBy()), true
 	}
 }

@@ -69,8 +69,11 @@ type Fence struct {
 	BootID, Hardware string
 	// LeasesOnly: the node fell silent with nothing but leases, so no agent fences it. Never set below level 4.
 	LeasesOnly bool
-	// Revocable: its sessions and locks are untouched so far, and its return ends the expiry. Set only with LeasesOnly and FenceWanted.
+	// Revocable: its sessions still have their locks, and its return ends the expiry. Set only with LeasesOnly and FenceWanted.
 	Revocable bool
+	// Required: agents fence the node whatever it is known to hold, since lost log entries may have granted it more. Never set
+	// with LeasesOnly, or below level 5.
+	Required bool
 }
 
 // Attempt is one run of one agent.

@@ -106,6 +106,8 @@ func (f *Fence) Fields(c *record.Coder) {
 	c.Since(4)
 	record.Bool(c, 20, &f.LeasesOnly)
 	record.Bool(c, 21, &f.Revocable)
+	c.Since(5)
+	record.Bool(c, 22, &f.Required)
 }
 
 // Fields lists a run of a fence agent.

@@ -121,6 +121,8 @@ func (n *Node) check() error {
 		return fmt.Errorf("lost its power by a fence in state %d", f.State)
 	case f.Revocable && (!f.LeasesOnly || f.State != FenceWanted):
 		return fmt.Errorf("may return from a fence in state %d, with leases only: %v", f.State, f.LeasesOnly)
+	case f.Required && (f.LeasesOnly || f.State == FenceNone):
+		return fmt.Errorf("requires a fence in state %d, with leases only: %v", f.State, f.LeasesOnly)
 	case f.Rebooted && (f.State == FenceNone || f.State == FenceWanted):
 		return fmt.Errorf("has booted since a fence in state %d", f.State)
 	case f.State == FenceNone && f.Operator != "", f.AcknowledgedBy != "" && !f.State.settled():

@@ -7,6 +7,13 @@ func (r *Registry) SetRevocable(l NodeID, revocable bool) {
 	}
 }
 
+// RequireFence records that agents have to fence an expired incarnation. It must not be revocable any more.
+func (r *Registry) RequireFence(l NodeID) {
+	if n := r.pending(l); n != nil {
+		n.Fence.LeasesOnly, n.Fence.Required = false, true
+	}
+}
+
 // Revoke ends a revocable expiry: the incarnation continues with its sessions. The ledger has at most one fence
 // of an incarnation, so the previous fence is the latest one again.
 func (r *Registry) Revoke(l NodeID, stamp int64) {

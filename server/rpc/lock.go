@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/session"
 	"lock_gulmd/server/state"
@@ -185,7 +186,7 @@ func (e *Edge) session(ctx context.Context, s *state.State, number uint64, login
 		return found, gulmerr.New(gulmerr.ErrPermission, "session %d belongs to another process", number)
 	case found.Flags.Has(member.Server):
 		return found, gulmerr.New(gulmerr.ErrPermission, "session %d is that of lock server %s itself", number, found.Node)
-	case s.MayReturn(found.Node):
+	case isRevocable(s, found.Node):
 		return found, errMayReturn
 	case found.Expired:
 		return found, gulmerr.New(gulmerr.ErrNodeExpired, "node %s is expired: stop all I/O", found.Node)
@@ -404,6 +405,9 @@ func eventsToWire(in []lock.Event) []*gulmv1.Event {
 		w.Lock, w.Kind, w.Mode, w.Token = uint64(ev.Lock), gulmv1.EventKind(ev.Kind), gulmv1.Mode(ev.Mode), ev.Token
 		w.Status, w.Value, w.Reason = uint32(ev.Status), ev.Value, ev.Reason.String()
 		w.Detail = ev.Detail
+		if ev.Reason == reason.NodeExpired {
+			w.Reason, w.Detail = deniedAtExpiry, deniedAtExpiryDetail
+		}
 		out[i] = w
 	}
 	return out

@@ -68,6 +68,8 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		return s.expire(c, index, stamp)
 	case NodeReturn:
 		return s.nodeReturn(c, index, stamp)
+	case RequireFence:
+		return s.requireFence(c)
 	case FenceBegin:
 		return s.beginFence(c)
 	case FenceAttempted:

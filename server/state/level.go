@@ -76,8 +76,12 @@ func (s *State) applyLevel(c Command) Result {
 		if s.Level() < aheadLevel && c.Level >= aheadLevel {
 			s.doubt.beginAheadLevel()
 		}
+		before := s.Level()
 		s.upgrade = Upgrade{Level: c.Level, Release: c.Release}
 		s.locks.RaiseLevel(c.Level)
+		if before < denyLevel && c.Level >= denyLevel {
+			s.locks.DenyWaiting(s.members.Pending()...)
+		}
 		return Result{}
 	case HoldLevel:
 		switch {

@@ -36,6 +36,9 @@ func (s *State) policiesOf(node string) policies {
 // than the time: its machine is not touched. Such a node is expired also while fencing is
 // paused.
 func (s *State) Unfenced(node string) bool {
+	if s.requiresFence(node) {
+		return false
+	}
 	p := s.policiesOf(node)
 	return s.needsNoFence(node) || p.leaseOnly()
 }
@@ -51,6 +54,9 @@ func (s *State) needsNoFence(node string) bool {
 func (s *State) NeedsAgents(node string) bool {
 	if s.needsNoFence(node) {
 		return false
+	}
+	if s.requiresFence(node) {
+		return true
 	}
 	p := s.policiesOf(node)
 	return p.under[retained.PolicyFence] || p.server || !p.under[retained.PolicyManual] && !p.under[retained.PolicyLease]

@@ -10,11 +10,15 @@ import (
 )
 
 // A silent node is expired whatever it holds. If that is nothing but leases, the expiry is revocable: a job may outlast an
-// outage that is longer than the expiry time, so the node's sessions and locks stay untouched until something is released.
+// outage that is longer than the expiry time, so the node keeps its sessions and what they hold until something is released.
+// Only their queued requests are denied.
 
 // silentLevel is the level from which the state has Expire.Revocable, NodeReturn and LeaseEnded.Heard, and an
 // acknowledgement releases the orphans and withdrawn locks of an absent node.
 const silentLevel = 4
+
+// denyLevel is the level from which a revocable expiry denies the node's queued requests.
+const denyLevel = 5
 
 // NodeReturn ends a revocable expiry, because a session of the node is back. Until it is committed the node has no stream, so
 // none of its heartbeats is acknowledged. Refused with NotPending unless State.MayReturn.
@@ -32,7 +36,7 @@ func (r *NodeReturn) Fields(c *record.Coder) {
 }
 
 // MayReturn reports whether a node is expired, but continues with its sessions if it is back now. It may not while a
-// doubt is open: the end of its lease may be among the lost entries.
+// doubt is open: the end of its lease may be among the lost entries, and the next holder may still be running.
 func (s *State) MayReturn(node string) bool {
 	n, _ := s.members.Node(node)
 	return n.Fence.Revocable && !s.doubt.Open()
@@ -64,6 +68,8 @@ func (s *State) awaitLeases(id member.NodeID, stamp int64) {
 	s.members.SetRevocable(id, leased)
 	if !leased {
 		s.settleFence(s.term, id, member.FenceLeaseEnded, "its expiry, since it held nothing", stamp)
+	} else if s.Level() >= denyLevel {
+		s.locks.DenyWaiting(id)
 	}
 }
 

@@ -227,7 +227,7 @@ func (l *look) readSessions(s *state.State) {
 	for i := range all {
 		x := &all[i]
 		// The timers of a node that may return keep running, or the return of one session would renew the leases of all.
-		over := x.Expired && !s.MayReturn(x.Node)
+		over := x.Expired && !isRevocable(s, x.Node)
 		if over || x.Program.Daemon != 0 { // its node daemon gives the signs of life
 			continue
 		}

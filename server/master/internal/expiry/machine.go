@@ -59,6 +59,12 @@ func (l *look) addSilentMachine(n *member.Node, sessions []heartbeat.Watched, li
 	return true
 }
 
+// isRevocable reports whether a node is expired, but may return: now, or when the open doubt is over.
+func isRevocable(s *state.State, node string) bool {
+	n, _ := s.Members().Node(node)
+	return n.Fence.Revocable
+}
+
 // Return ends the revocable expiry of a session's node. It is no error if it is too late for that.
 func (e *Expiry) Return(ctx context.Context, x *member.Session) error {
 	e.Beats.Received(x.Node, x.Number, 0) // first, or the next look would expire the node again

@@ -61,8 +61,9 @@ func isSettled(s *state.State, node string) bool {
 	return s.Level() >= codec.Level(state.FoundAhead{}) || n.State != member.LoggedIn && n.State != member.Expired
 }
 
-// isAccounted reports whether a node holds nothing that the servers have lost: it is settled, or has reported and all its
-// sessions are cleared. A lock server holds nothing. If it answers it speaks for its machine, unless a node daemon runs there. If it does
+// isAccounted reports whether a node holds nothing that the servers have lost: it is settled, has reported and all its
+// sessions are cleared, or accountExpired has accepted its report.
+// A lock server holds nothing. If it answers it speaks for its machine, unless a node daemon runs there. If it does
 // not, only a node daemon can.
 func (t *Doubt) isAccounted(s *state.State, node string) bool {
 	if t.IsAhead(s, node) {

@@ -28,7 +28,17 @@ func recordsAhead(s *state.State) bool {
 
 // CheckLogin judges the machine of a login. It returns ErrNotFenced while that is ahead.
 func (t *Doubt) CheckLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
-	return t.checkCall(ctx, loginReport(req), req.GetMachine() != nil, gulmerr.ErrNotFenced)
+	r, whole := loginReport(req), req.GetMachine() != nil
+	if err := t.checkCall(ctx, r, whole, gulmerr.ErrNotFenced); err != nil {
+		return err
+	}
+	// Another boot says nothing about the expired one, unless its login proves the reboot.
+	n, _ := t.Node(req.GetNode())
+	sameBoot := n.BootID == req.GetBootId() && !member.OtherMachine(n.Hardware, req.GetHardware())
+	if sameBoot && !r.unknown && whole {
+		t.accountExpired(n.Name)
+	}
+	return nil
 }
 
 // CheckLogout judges the machine of a logout. Errors as for CheckStream.
@@ -60,9 +70,14 @@ func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulm
 	if err := t.check(ctx, r, gulmerr.ErrNodeExpired); err != nil {
 		return err
 	}
+	isDaemon := m.GetPrograms() != nil
+	// An expired session gets no stream for heartbeats.
+	if session.Expired && m.GetMachine() != nil && !r.unknown && t.accountExpired(session.Node) {
+		t.Clear(session.Number, isDaemon)
+	}
 	// Only a heartbeat shows that the process takes no more results from an earlier master.
 	if m.GetBeat() != 0 && !r.unknown {
-		t.Clear(session.Number, m.GetPrograms() != nil)
+		t.Clear(session.Number, isDaemon)
 	}
 	return nil
 }

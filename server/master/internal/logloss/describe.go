@@ -17,7 +17,7 @@ func (t *Doubt) Describe(s *state.State) string {
 		return t.waitingForMajority(s)
 	}
 	text := "committed entries may be lost, so nothing is granted yet"
-	if absent := s.Doubt().Absent; len(absent) > 0 {
+	if absent := t.stillAbsent(s); len(absent) > 0 {
 		text += fmt.Sprintf("; without an answer: lock server %s", strings.Join(absent, ", "))
 	}
 
@@ -36,11 +36,46 @@ func (t *Doubt) Describe(s *state.State) string {
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text
 	}
-	text += fmt.Sprintf("; waits until node %s has reported its log position, or is fenced", strings.Join(nodes, ", "))
-	if left := t.TimeLeft(s, t.returnBy(s)); left > 0 {
-		text += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
+	return text + t.waitingForNodes(s, nodes) + remedies(s, nodes)
+}
+
+// stillAbsent returns the lock servers that the election went on without, and that have not answered since.
+func (t *Doubt) stillAbsent(s *state.State) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.Doubt().Absent), func(server string) bool { return t.answering[server] })
+}
+
+// waitingForNodes says what ends the wait for nodes that are neither accounted for nor ahead.
+func (t *Doubt) waitingForNodes(s *state.State, nodes []string) (text string) {
+	var fenceable []string
+	for _, node := range nodes {
+		if t.canFence(s, node) {
+			fenceable = append(fenceable, node)
+		}
 	}
-	return text + remedies(s, nodes)
+	if len(fenceable) > 0 {
+		text = fmt.Sprintf("; waits until node %s has reported its log position, or is fenced", strings.Join(fenceable, ", "))
+		if left := t.TimeLeft(s, t.returnBy(s)); left > 0 {
+			text += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
+		}
+	}
+	for _, node := range nodes {
+		if slices.Contains(fenceable, node) {
+			continue
+		}
+		_, planned := t.Cluster().FencePlan(node)
+		end := "has reported its log position"
+		switch n, _ := s.Members().Node(node); {
+		case n.State != member.Expired:
+		case s.NeedsAgents(node):
+			end = "has rebooted"
+		case s.Unfenced(node) && !planned:
+			end += ", or its lease has ended"
+		}
+		text += fmt.Sprintf("; node %s cannot be fenced now, so the wait lasts until it %s", node, end)
+	}
+	return text
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that

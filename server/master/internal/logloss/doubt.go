@@ -44,7 +44,7 @@ type Doubt struct {
 	cleared, nodeDaemons map[uint64]bool
 	// reported are the nodes that have shown such a position with a login or logout.
 	reported map[string]bool
-	// accounted are the nodes that had only cleared sessions at some moment. None of them is refused.
+	// accounted are the nodes that had only cleared sessions at some moment, and those of accountExpired. None of them is refused.
 	accounted map[string]bool
 	// unrecorded are the machines that are ahead where the state cannot record that; see recordsAhead.
 	unrecorded map[string]state.Machine

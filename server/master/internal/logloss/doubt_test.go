@@ -100,7 +100,8 @@ func TestDoubt_ForgottenNodeGetsItsTime(t *testing.T) {
 		"incomplete": func(r *rig) { r.MakeIncomplete(); r.majority = time.Time{} },
 		"booting":    func(r *rig) { r.Apply(state.BeginTerm{Term: r.Number, Server: "lk1", Await: 60000}) },
 		"breaker":    func(r *rig) { r.Config.Lock.BreakerNodes = 2; r.Expire("n2"); r.Expire("n3") },
-		"patience":   func(r *rig) { r.Config.Lock.FenceStartDelay = time.Minute },
+		"delay over": func(r *rig) { r.Config.Lock.FenceStartDelay = time.Minute }, // under an earlier master
+		"new master": func(r *rig) { r.Begin(); time.Sleep(rigtest.Expiry + time.Second) },
 	} {
 		for _, loggedIn := range []bool{false, true} {
 			onRig(t, 1, func(r *rig) {
@@ -110,12 +111,13 @@ func TestDoubt_ForgottenNodeGetsItsTime(t *testing.T) {
 					r.Holder("n1")
 				}
 				r.openDoubt()
-				time.Sleep(rigtest.Expiry + time.Second)
+				time.Sleep(2*rigtest.Expiry + time.Second)
 				change(r)
 				r.Must(r.expireForgotten(r.Ctx))
 				_, refused := r.refusalOf("n1")
-				r.Want(name+": refused", refused, loggedIn && name == "due")
-				r.Want(name+": expired", r.StateOf("n1") == member.Expired, !loggedIn && (name == "due" || name == "patience"))
+				due := name == "due" || name == "delay over"
+				r.Want(name+": refused", refused, loggedIn && due)
+				r.Want(name+": expired", r.StateOf("n1") == member.Expired, !loggedIn && (due || name == "new master"))
 			})
 		}
 	}

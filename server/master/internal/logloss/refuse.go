@@ -122,13 +122,14 @@ func (t *Doubt) refuseUnknown(node string) {
 }
 
 // expireRefused expires the refused nodes that know that their locks are lost. One that is ahead is expired even if it is
-// not logged in, so that it is fenced.
+// not logged in, and is fenced whatever its policies are.
 func (t *Doubt) expireRefused(ctx context.Context) error {
 	if err := t.claimForServers(ctx); err != nil {
 		return err
 	}
 	var inherited []string
 	due := map[string]string{} // with the reason
+	var unfenced []string
 	t.View(func(s *state.State) {
 		t.forgetRefusals(s)
 		for _, m := range s.Doubt().Ahead {
@@ -143,8 +144,11 @@ func (t *Doubt) expireRefused(ctx context.Context) error {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		for node, r := range t.refused {
-			if r.isOver(longest) && !r.isRebooting(longest) && t.mayExpire(s, node) {
+			isDue := r.isOver(longest) && !r.isRebooting(longest)
+			if isDue && t.mayExpire(s, node) {
 				due[node] = r.why
+			} else if isDue && t.mayRequireFence(s, node) {
+				unfenced = append(unfenced, node)
 			}
 		}
 	})
@@ -156,7 +160,18 @@ func (t *Doubt) expireRefused(ctx context.Context) error {
 			return err
 		}
 	}
+	slices.Sort(unfenced)
+	for _, node := range unfenced {
+		if err := t.requireFence(ctx, node, sawLoss); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// mayRequireFence reports whether requireFence would lead to the fence of a node.
+func (t *Doubt) mayRequireFence(s *state.State, node string) bool {
+	return s.Doubt().Open() && !s.Breaker().Paused && awaitsNoFence(s, node) && t.canFence(s, node)
 }
 
 // mayExpire reports whether the state would accept the expiry of a refused node.
@@ -171,9 +186,9 @@ func (t *Doubt) mayExpire(s *state.State, node string) bool {
 }
 
 // expireForgotten takes one node at a time that is neither cleared nor ahead, within the limits of the breaker. It expires one
-// that has not come since the cluster started, since its login may be lost, and refuses one that runs.
+// that has not come since the cluster started, since its login may be lost, refuses one that runs, and has one fenced that is expired without a fence.
 func (t *Doubt) expireForgotten(ctx context.Context) error {
-	absent, unknown := "", ""
+	absent, unknown, unfenced := "", "", ""
 	t.View(func(s *state.State) {
 		if !t.mayFenceAnother(s) {
 			return
@@ -182,11 +197,15 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 			n, _ := s.Members().Node(node)
 			_, refused := t.refusalOf(node)
 			switch {
-			case refused || n.State == member.Expired || n.Ledger.Held || t.IsAhead(s, node):
+			case refused || n.Ledger.Held || t.IsAhead(s, node):
+			case t.mayRequireFence(s, node) && t.hasListened(s):
+				unfenced = node
+				return
+			case n.State == member.Expired:
 			case n.State != member.LoggedIn || t.lacksDaemon(s, node):
 				absent = node
 				return
-			case t.patienceLeft(s) == 0:
+			case t.hasListened(s):
 				unknown = node
 				return
 			}
@@ -194,6 +213,9 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 	})
 	if unknown != "" {
 		t.refuseUnknown(unknown)
+	}
+	if unfenced != "" {
+		return t.requireFence(ctx, unfenced, positionUnknown)
 	}
 	if absent == "" {
 		return nil
@@ -209,7 +231,9 @@ func (t *Doubt) mayFenceAnother(s *state.State) bool {
 	}
 	unfenced := 1 // the next one
 	for _, n := range s.Members().Nodes() {
-		if _, refused := t.refusalOf(n.Name); n.State == member.Expired || refused && n.State == member.LoggedIn {
+		_, refused := t.refusalOf(n.Name)
+		awaitsFence := n.State == member.Expired && s.NeedsAgents(n.Name)
+		if awaitsFence || refused && n.State == member.LoggedIn {
 			unfenced++
 		}
 	}
@@ -217,9 +241,10 @@ func (t *Doubt) mayFenceAnother(s *state.State) bool {
 	return waited && !expiry.BreakerTrips(t.Cluster(), len(s.Vanished())+1, unfenced, len(t.fencedNodes()))
 }
 
-// patienceLeft returns how long the position of a running node may still be unknown. It gets the time that machines get to boot.
-func (t *Doubt) patienceLeft(s *state.State) time.Duration {
-	return max(max(t.Cluster().Lock.FenceStartDelay, tenure.LongestExpiry(t.Cluster(), s))-time.Since(t.waitsSince), 0)
+// hasListened reports whether a running node has had time to report to this master: one expiry time to find it, and one more
+// since an expired node reports only after that. The longer wait for machines to boot is in the state, so no failover restarts it.
+func (t *Doubt) hasListened(s *state.State) bool {
+	return min(time.Since(t.waitsSince), t.Beats.SteadyFor()) > 2*tenure.LongestExpiry(t.Cluster(), s)
 }
 
 // lacksDaemon reports whether a node daemon runs on the machine of a lock server, and the state does not
@@ -238,7 +263,13 @@ func (t *Doubt) lacksDaemon(s *state.State, server string) bool {
 func (t *Doubt) returnBy(s *state.State) int64 {
 	mayBeBooting := func(node string) bool {
 		n, _ := s.Members().Node(node)
-		return n.State != member.Expired && (n.State != member.Fenced || n.Fence.State == member.FenceLeaseEnded)
+		switch n.State {
+		case member.Expired:
+			return awaitsNoFence(s, node) // it is expired even while it has time to come back
+		case member.Fenced:
+			return n.Fence.State == member.FenceLeaseEnded
+		}
+		return true
 	}
 	if s.ReturnBy() == 0 || t.arrivals.NodesBack(s) && !slices.ContainsFunc(t.unaccounted(s), mayBeBooting) {
 		return 0

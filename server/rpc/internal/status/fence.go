@@ -70,7 +70,7 @@ func (m *Model) ledgerToWire(s *state.State, n *member.Node, timeLeft func(*memb
 		out.WaitsFor = blockedText(n.Name, retained.Operator)
 	}
 	if left, awaited := timeLeft(n); awaited {
-		out.WaitsFor = awaitedText(n.Name, left)
+		out.WaitsFor = awaitedText(s, n.Name, left)
 	}
 	if text := m.waitsForLease(s, n); text != "" {
 		out.WaitsFor = text

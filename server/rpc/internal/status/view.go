@@ -165,7 +165,7 @@ func (m *Model) waitForReturns() (out []*gulmv1.Wait) {
 		timeLeft := m.cfg.Master.AwaitedIn(s)
 		for _, n := range s.Members().Nodes() {
 			if left, awaited := timeLeft(&n); awaited {
-				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(n.Name, left), 0))
+				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(s, n.Name, left), 0))
 			}
 		}
 	})
@@ -173,9 +173,12 @@ func (m *Model) waitForReturns() (out []*gulmv1.Wait) {
 }
 
 // awaitedText says why a silent node is not fenced after a start of the whole cluster.
-func awaitedText(node string, left time.Duration) string {
-	return fmt.Sprintf("node %s has not come back since the whole cluster started: it is fenced in %v, or as soon as a request waits for its locks",
-		node, left.Round(time.Second))
+func awaitedText(s *state.State, node string, left time.Duration) string {
+	text := fmt.Sprintf("node %s has not come back since the whole cluster started: it is fenced in %v", node, left.Round(time.Second))
+	if s.Doubt().Open() { // no request reaches the state
+		return text
+	}
+	return text + ", or as soon as a request waits for its locks"
 }
 
 // waitForLogins describes the fenced nodes that cannot log in yet.

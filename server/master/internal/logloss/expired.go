@@ -1,0 +1,61 @@
+package logloss
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/server/codec"
+	"lock_gulmd/server/master/internal/tenure"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/state"
+)
+
+// No agent fences an expired node that has only leases or locks under the manual policy. A doubt does not wait for that lease or
+// operator. The node's rejected calls report its position, and without a report it is fenced like a machine that was not logged in.
+
+// awaitsNoFence reports whether a node is expired, and no agent is going to fence it.
+func awaitsNoFence(s *state.State, node string) bool {
+	n, _ := s.Members().Node(node)
+	return n.State == member.Expired && !s.NeedsAgents(node)
+}
+
+// accountExpired accounts for such a node, whose expired boot has reported a position that this log contains. What the log has
+// for the node stays retained.
+func (t *Doubt) accountExpired(node string) (accounted bool) {
+	t.View(func(s *state.State) {
+		// A process may yet read a grant of the former master. One expiry time later it cannot use that without a new
+		// acknowledgement, and its next attach is judged first. The old cluster of a recovery may have served for longer.
+		outdated := time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s) && !s.Doubt().Former
+		if !outdated || !s.Doubt().Open() || !awaitsNoFence(s, node) {
+			return
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if _, refused := t.refused[node]; !refused {
+			t.accounted[node], accounted = true, true
+		}
+	})
+	return accounted
+}
+
+// canFence reports whether the master can get a node fenced while a doubt is open. No watchdog counts then.
+func (t *Doubt) canFence(s *state.State, node string) bool {
+	if awaitsNoFence(s, node) && s.Level() < codec.Level(state.RequireFence{}) {
+		return false
+	}
+	plan, _ := t.Cluster().FencePlan(node)
+	return slices.ContainsFunc(plan.Methods, func(m fence.Method) bool { return !m.UsesWatchdog() })
+}
+
+// requireFence makes agents fence a node for which awaitsNoFence holds. It is no error if the state refuses.
+func (t *Doubt) requireFence(ctx context.Context, node, why string) error {
+	n, _ := t.Node(node)
+	result, err := t.Do(ctx, state.RequireFence{Term: t.Number, NodeID: member.NodeID{Node: node, Incarnation: n.Incarnation}})
+	if err == nil && result.Reason == reason.None {
+		t.Log.Warn("expired node is fenced despite its policies", "node", node, "reason", why)
+	}
+	return err
+}

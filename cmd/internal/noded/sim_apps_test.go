@@ -20,6 +20,7 @@ import (
 const (
 	fencedSpace  = "fenced"
 	leasedSpace  = "leased"
+	longSpace    = "long"
 	mountedSpace = "fs"
 	fsJournals   = 6
 )
@@ -31,6 +32,9 @@ func (l lockName) String() string { return l.space + "/" + l.name }
 func (l lockName) options() client.JoinOptions {
 	if l.space == leasedSpace {
 		return client.JoinOptions{Policy: client.PolicyLease, Lease: deckLease}
+	}
+	if l.space == longSpace {
+		return client.JoinOptions{Policy: client.PolicyLease, Lease: deckLongLease}
 	}
 	return client.JoinOptions{}
 }
@@ -210,6 +214,15 @@ func (w *room) holdLock(u *app) {
 		muteHolders[how](&u.job)
 	}
 	w.write(u)
+}
+
+// longLeaseStep starts a program with a lease that outlasts the schedule. No other machine wants its lock, so nothing may wait for it.
+func (w *room) longLeaseStep(s step) bool {
+	return !w.leasesOnly && w.startApp(s.node, lockName{longSpace, s.node}, s.rnd, func(_ *room, u *app) {
+		if u.login(u.ask, client.ReleaseLocks) && u.acquire(u.ask) != nil {
+			<-u.ask.Done()
+		}
+	}) != nil
 }
 
 // runLocked is a job with a minimum hold, which ends by itself or when it is told to.

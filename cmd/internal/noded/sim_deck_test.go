@@ -25,6 +25,11 @@ const (
 	deckSteps  = 12
 	// deckLimit bounds each wait for the cluster to recover.
 	deckLimit = 2 * time.Minute
+	// deckLongLease is far beyond that.
+	deckLongLease = time.Hour
+	// deckDoubtLimit is how long one master may wait for a machine that it can fence: fence_start_delay, or a leases-only
+	// cluster's lease, and the fences of the other machines.
+	deckDoubtLimit = deckLease + 8*deckExpiry
 )
 
 // TestSimulation_anySteps draws independent steps from one deck, and lets the servers lose the log entries of any run of them.
@@ -125,6 +130,7 @@ type card struct {
 var deck = []card{
 	{"lock", 3, starts((*room).holdLock)},
 	{"job", 3, starts((*room).runLocked)},
+	{"long lease", 3, (*room).longLeaseStep},
 	{"orphan", 2, starts((*room).leaveOrphan)},
 	{"direct login", 2, starts((*room).loginDirectly)},
 	{"mount", 3, (*room).mountStep},
@@ -135,6 +141,7 @@ var deck = []card{
 	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node) }},
 	{"power cycle", 2, func(w *room, s step) bool { return w.cut(s.node, upTo(s.rnd, 1000)) }},
 	{"death", 2, (*room).deathStep},
+	{"cut off", 2, (*room).cutOffStep},
 	{"failover", 1, (*room).failoverStep},
 	{"failover later", 2, later((*room).failoverStep)},
 	{"blackout", 1, (*room).blackoutStep},

@@ -30,6 +30,8 @@ type operator struct {
 	gaveUp atomic.Bool
 	// named has since when the present master asks for help with a node. Only operate uses it.
 	named map[string]time.Time
+	// unaccounted has since when it waits for a node after possible log loss, without asking for help. Only operate uses it.
+	unaccounted map[string]time.Time
 
 	mu sync.Mutex
 	// conns are the connections to the processes that have been master.
@@ -41,7 +43,7 @@ type operator struct {
 }
 
 func newOperator() operator {
-	return operator{named: map[string]time.Time{}, conns: map[*server.Server]*grpc.ClientConn{}}
+	return operator{named: map[string]time.Time{}, unaccounted: map[string]time.Time{}, conns: map[*server.Server]*grpc.ClientConn{}}
 }
 
 // death is a machine that stays off.
@@ -146,7 +148,9 @@ func (w *room) operate() {
 		failover := status.GetTerm() != o.status.GetTerm()
 		if failover {
 			clear(o.named)
+			clear(o.unaccounted)
 		}
+		w.watchDoubt(status)
 		calm := w.watchDead(status, failover) && !status.GetInDoubt() && !slices.ContainsFunc(status.GetNodes(), w.isUnsettled)
 		o.mu.Lock()
 		o.status = status
@@ -169,7 +173,26 @@ func asksForOperator(n *gulmv1.Node) bool {
 	return n.GetNeededForQuorum() || n.GetNoFenceMethod() || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0
 }
 
-// obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while.
+// watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.
+func (w *room) watchDoubt(status *gulmv1.StatusReply) {
+	since := w.operator.unaccounted
+	if status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) {
+		clear(since)
+	}
+	for _, n := range status.GetNodes() {
+		switch name := n.GetName(); {
+		case !n.GetUnaccounted():
+			delete(since, name)
+		case since[name].IsZero():
+			since[name] = time.Now()
+		case time.Since(since[name]) > deckDoubtLimit:
+			w.stuck("one master has waited %v for %s, and does not ask for an operator", deckDoubtLimit, name)
+		}
+	}
+}
+
+// obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while. During possible log loss
+// it leaves a machine with a lease alone.
 func (w *room) obey(status *gulmv1.StatusReply) {
 	if status.GetBreaker().GetPaused() {
 		_, err := callMaster(w, gulmv1.AdminServiceClient.ResumeFencing, &gulmv1.ResumeFencingRequest{Operator: "operator"})
@@ -177,7 +200,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 	}
 	named := w.operator.named
 	for _, n := range status.GetNodes() {
-		name, patience := n.GetName(), deckLease+2*deckExpiry // the servers account for most nodes themselves
+		name, patience := n.GetName(), deckLease+2*deckExpiry // until only a long lease is left
 		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
 			w.checkBlame(m, "expired")
 		}
@@ -185,7 +208,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 			patience = 2 * deckExpiry
 		}
 		switch {
-		case !asksForOperator(n) && !n.GetUnaccounted():
+		case !asksForOperator(n) && (!n.GetNoAgents() || status.GetInDoubt()):
 			delete(named, name)
 		case named[name].IsZero():
 			named[name] = time.Now()
@@ -246,7 +269,7 @@ func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 			n = status.GetNodes()[i]
 		}
 		kept := w.keptFor(status, n)
-		if kept == "" && w.checkFailureEvent(d.machine) {
+		if kept == "" && !status.GetInDoubt() && w.checkFailureEvent(d.machine) {
 			w.hit("locks of a dead machine moved")
 			p.mu.Lock()
 			delete(p.dead, name)
@@ -283,7 +306,7 @@ func explains(status *gulmv1.StatusReply, n *gulmv1.Node) bool {
 }
 
 // keptFor returns something that the servers keep for a node, "" for nothing. Locks that wait for the replay of a journal do not
-// count: the status asks for a mount, which the end of the schedule makes.
+// count: the status asks for a mount, which the end of the schedule makes. Nor do those under a long lease.
 func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN {
 		return "its login"
@@ -294,7 +317,8 @@ func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 	}
 	for _, part := range listing {
 		for _, r := range part.GetResources() {
-			if r.GetLockspace() == mountedSpace && len(status.GetDirtyJournals()) > 0 {
+			awaitsReplay := r.GetLockspace() == mountedSpace && len(status.GetDirtyJournals()) > 0
+			if awaitsReplay || r.GetLockspace() == longSpace {
 				continue
 			}
 			for _, l := range r.GetLocks() {

@@ -20,7 +20,7 @@ type power struct {
 	offUntil map[string]time.Time
 	// held counts the reasons for which a machine must not start now.
 	held map[string]int
-	// dead machines stay off until their locks have moved, unless quorum needs them.
+	// dead machines stay off until their locks have moved and grants have resumed, unless quorum needs them.
 	dead map[string]*death
 	// retired: the spare node stays off.
 	retired bool
@@ -34,7 +34,7 @@ type power struct {
 	unknown string
 	// lostAt is when entries were lost, zero if none were.
 	lostAt time.Time
-	// faulty has the boots on which a direct login has stopped or crashed, which is a reason to fence them.
+	// faulty has the boots that were cut off, or on which a direct login has stopped or crashed, which is a reason to fence them.
 	faulty map[*machine]bool
 }
 
@@ -182,6 +182,28 @@ func (w *room) deathStep(s step) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dead[s.node] = &death{machine: m}
+	return true
+}
+
+// cutOffStep separates a node daemon from the lock servers, mostly for longer than the expiry time.
+func (w *room) cutOffStep(s step) bool {
+	m, p := w.live(s.node), &w.power
+	if m == nil || slices.Contains(w.servers, s.node) || !p.mayCut(s.node) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.faulty[m] = true
+	end := time.Now().Add(upTo(s.rnd, int(2*deckLease.Milliseconds())))
+	w.running.Go(func() {
+		// Again and again, since a loss of entries heals the network.
+		for ; time.Now().Before(end) && m.ctx.Err() == nil; timing.Sleep(m.ctx, 200*time.Millisecond) {
+			w.cluster.Net.Partition([]string{s.node}, w.servers)
+		}
+		for _, server := range w.servers {
+			w.cluster.Net.Heal(s.node, server)
+		}
+	})
 	return true
 }
 

@@ -212,3 +212,32 @@ func TestDoubt_StatusNamesAMachineThatCannotBeFenced(t *testing.T) {
 		w.wantFenced("n3")
 	})
 }
+
+// n2 stays off. After a power failure or a shutdown it may be booting again, but not after a crash of the lock server's process.
+func TestDoubt_CrashOfTheMasterDoesNotRestartTheWait(t *testing.T) {
+	for name, stop := range map[string]func(*world){
+		"crash":         func(w *world) { w.KillServer("lk1") },
+		"power failure": func(w *world) { w.PowerOffServer("lk1") },
+		"shutdown": func(w *world) {
+			if err := w.ShutdownServer(w.t.Context(), "lk1", true); err != nil {
+				w.t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, withShortDelay(2), func(t *testing.T, w *world) {
+				a := w.boot("n1")
+				w.Blackout(time.Second, 0)
+				x := a.startLock("x", client.EX)
+				time.Sleep(shortDelay * 2 / 3)
+				stop(w)
+				w.StartServer("lk1")
+				restarted := time.Now()
+				if took := x.granted(2 * shortDelay).Sub(restarted); took < shortDelay != (name == "crash") {
+					t.Errorf("granted %v after the restart", took)
+				}
+				w.grantedAfterFence(x, "n2")
+			})
+		})
+	}
+}

@@ -44,12 +44,16 @@ func (a *Arrivals) Begin(s *state.State, firstTerm uint64) time.Duration {
 // timeToReturn returns how long nodes have to come back before they are fenced, 0 unless the
 // whole cluster has just started: this server, which is about to be master, has seen none
 // since its own start, or for so long that every node may have lost its locks. While a doubt is
-// open each change of masters takes that long, so only the doubt's first master, or one that has
-// started since, gives them time. A cluster that was recovered from one server gives none.
+// open each change of masters takes that long, so after the doubt's first master only one gives them
+// time that has started after another power failure or a shutdown, and not after a mere crash. A cluster that was recovered from one server gives none.
 func (a *Arrivals) timeToReturn(s *state.State) time.Duration {
 	seen, d := a.masterSeen, s.Doubt()
 	if d.Former {
 		return 0 // every node is expired, and none of them is spared
+	}
+	inherited := d.Opened != 0 && d.Term <= s.Term()
+	if inherited && len(s.ServersLeft()) == 0 {
+		return 0
 	}
 	firstFailed := s.Term() < a.firstTerm && a.firstTerm < a.Number
 	if d.Opened <= s.Term() && !seen.IsZero() && (d.Open() || !firstFailed && a.Began.Sub(seen) <= tenure.LongestExpiry(a.Cluster(), s)) {

@@ -241,3 +241,27 @@ func TestDoubt_CrashOfTheMasterDoesNotRestartTheWait(t *testing.T) {
 		})
 	}
 }
+
+// Without possible log loss no fence awaits a node that holds nothing. With it, no request can bring a fence forward.
+func TestStart_StatusAnnouncesOnlyFencesThatCome(t *testing.T) {
+	for _, inDoubt := range []bool{false, true} {
+		bubble(t, withShortDelay(2), func(t *testing.T, w *world) {
+			w.boot("n1").take("r", client.EX)
+			w.bootIdle("n2", withPrograms())
+			w.disconnect("n1")
+			w.disconnect("n2")
+			if inDoubt {
+				w.PowerOffServer("lk1")
+			} else {
+				w.KillServer("lk1")
+			}
+			w.StartServer("lk1")
+			text := strings.Join(w.status(w.AwaitMaster(time.Minute)).GetWaitingFor(), "; ")
+			for phrase, want := range map[string]bool{"n1 has not come back": true, "n2 has not come back": inDoubt, "as soon as a request": !inDoubt} {
+				if strings.Contains(text, phrase) != want {
+					t.Errorf("in doubt: %v; has %q: %v; %s", inDoubt, phrase, !want, text)
+				}
+			}
+		})
+	}
+}

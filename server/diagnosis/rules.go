@@ -291,7 +291,7 @@ var rules = map[Kind]rule{
 	// Nodes that are logged in.
 	KindNameConflict: {level: Warning, what: "Two machines may use the name {node}", remedy: "rename one, or wait for the fence of the earlier boot"},
 	KindSilent: {
-		level: Handled, what: "The master has no contact with {nodes}", remedy: "wait",
+		level: Handled, what: "The master has no contact with the sessions of {nodes}", remedy: "wait",
 		effect: "If a node's heartbeats do not resume, it is expired.",
 		rise:   &rise{longSilence, Warning, "", "check the node and its network"},
 	},

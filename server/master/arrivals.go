@@ -42,11 +42,19 @@ func (m *Master) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bo
 		if t == nil || !n.Awaited || !awaited()[n.Name] {
 			return 0, false
 		}
-		if t.arrivals.HasRebooted(member.NodeID{Node: n.Name, Incarnation: n.Incarnation}) { // it is back, and about to log in
+		isBack := t.arrivals.HasRebooted(member.NodeID{Node: n.Name, Incarnation: n.Incarnation})
+		if isBack || !s.Doubt().Open() && isIdle(s, n) { // no fence is coming
 			return 0, false
 		}
 		return m.left(s, s.ReturnBy()), true
 	}
+}
+
+// isIdle reports whether a node is logged in, and its silence would end nothing but sessions and leases.
+func isIdle(s *state.State, n *member.Node) bool {
+	_, others := s.LeftBy(n.Name)
+	failsNode := func(x *member.Session) bool { return x.Program.Daemon == 0 && !s.EndsAlone(*x) }
+	return n.State == member.LoggedIn && !others && s.Members().FirstSession(n.Name, failsNode) == nil
 }
 
 // Claim returns the newest attempt to log in as a node that its present incarnation is in the

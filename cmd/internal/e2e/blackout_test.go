@@ -23,7 +23,7 @@ const (
 	// blackoutLimit is far below the lease, which is an hour.
 	blackoutLimit = 3 * time.Minute
 	// blackoutLateness is longer than an election and an expiry time together, and shorter than blackoutDelay.
-	blackoutLateness = 25 * time.Second
+	blackoutLateness = 20 * time.Second
 )
 
 // lastingFault is what stays broken after a power failure. The machine lk1 is a lock server and a node, and w is only a node.
@@ -34,19 +34,18 @@ type lastingFault struct {
 	// holder has the lock "shared" when the power fails. With leased, w has the lock "report" under a lease of an hour.
 	holder string
 	leased bool
-	// apply is called while all machines are down and due to boot.
-	apply func(*rack)
+	// before is called while the cluster still works, and apply while all machines are down and due to boot. Either may be nil.
+	before, apply func(*rack)
 	// fenced may be fenced.
 	fenced []string
 }
 
 var lastingFaults = []lastingFault{
-	{name: "none", holder: "lk1", apply: func(*rack) {}},
+	{name: "none", holder: "lk1"},
 	{name: "dead server", minServers: 3, holder: "lk1", fenced: []string{"lk1"}, apply: func(r *rack) { r.bury("lk1") }},
 	{name: "dead node", holder: "w", fenced: []string{"w"}, apply: func(r *rack) { r.bury("w") }},
-	{name: "raft port closed inbound", holder: "lk1", apply: func(r *rack) {
-		r.drop(fmt.Sprintf("ip daddr %s tcp dport %s", r.Machine("lk1").IP, r.raftPort()))
-	}},
+	{name: "raft port closed inbound", holder: "lk1", apply: func(r *rack) { r.closeRaftPort("lk1") }},
+	{name: "raft port closed inbound and log behind", minServers: 3, holder: "n", before: (*rack).closeStandbysRaftPort},
 	{name: "raft port closed outbound", holder: "lk1", apply: func(r *rack) {
 		r.drop(fmt.Sprintf("meta skgid %d tcp dport %s", r.group("lk1"), r.raftPort()))
 	}},
@@ -63,6 +62,19 @@ var lastingFaults = []lastingFault{
 func (r *rack) bury(name string) {
 	r.dead[name] = true
 	delete(r.due, name)
+}
+
+func (r *rack) closeRaftPort(server string) {
+	r.drop(fmt.Sprintf("ip daddr %s tcp dport %s", r.Machine(server).IP, r.raftPort()))
+}
+
+// closeStandbysRaftPort leaves a server that keeps asking for votes, and cannot win.
+func (r *rack) closeStandbysRaftPort() {
+	if status, _ := r.tool("status"); strings.Contains(status, "master lk1,") {
+		r.closeRaftPort("lk2")
+	} else {
+		r.closeRaftPort("lk1")
+	}
 }
 
 // loseRoute cuts the first lock server that calls the PDU off from it. That is the master.
@@ -95,6 +107,9 @@ func blackout(t *testing.T, servers int, fault lastingFault) {
 	if out, ok := r.tool("fence", "rehearse"); !ok {
 		t.Fatal(out)
 	}
+	if fault.before != nil {
+		fault.before(r)
+	}
 	r.startWriter(fault.holder, "shared")
 	r.await(blackoutLimit, "the first writer", func() bool { return len(r.tokens("shared")) > 0 })
 	if fault.leased {
@@ -108,7 +123,9 @@ func blackout(t *testing.T, servers int, fault lastingFault) {
 	for _, name := range r.machines() {
 		r.due[name] = began
 	}
-	fault.apply(r)
+	if fault.apply != nil {
+		fault.apply(r)
+	}
 	stop := r.logStatus(began)
 	defer stop()
 	r.await(blackoutLimit, "a new holder", func() bool { return slices.Max(r.tokens("shared")) > old })

@@ -153,7 +153,8 @@ func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Dura
 	}
 	records, recorded, inDoubt := false, false, false
 	t.View(func(s *state.State) {
-		records, inDoubt = recordsAhead(s), s.Doubt().Open()
+		// A state that has lost its first configuration does not know yet that no fence will ever end the record.
+		records, inDoubt = recordsAhead(s) && !t.Cluster().LeasesOnly(), s.Doubt().Open()
 		_, recorded = s.Doubt().AheadOf(m.Node)
 	})
 	if records && !recorded {

@@ -414,3 +414,17 @@ func TestAhead_RebootedMachineIsNotExpiredAgain(t *testing.T) {
 		})
 	}
 }
+
+// The first configuration is among the lost entries, so the state does not know the cluster's lease yet.
+func TestAhead_DoesNotOutlastTheLeaseOfANewLeasesOnlyCluster(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Config.Lock.ClusterLease = time.Minute
+		term := r.loseAndElect()
+		r.Want("rejected", r.checkLogin(r.seen("boot", term, lostIndex)) != nil, true)
+		for began := time.Now(); time.Since(began) < 2*time.Minute && r.current().Open(); time.Sleep(time.Second) {
+			r.Must(r.look(r.Ctx, r.current()))
+			r.Want("ends early", !r.current().Open() && time.Since(began) < time.Minute, false)
+		}
+		r.Want("open", r.current().Open(), false)
+	})
+}

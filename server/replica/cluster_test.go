@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -341,6 +342,8 @@ type member struct {
 	r     *Replica
 	fatal chan error
 	slow  time.Duration // that the next tape takes for each command
+	// syncTime is how long each write of a started server takes.
+	syncTime atomic.Int64
 
 	mu      sync.Mutex
 	refused map[string]string // by peer: the newest refusal between the two

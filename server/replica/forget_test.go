@@ -33,6 +33,8 @@ func doubtCluster(t *testing.T, n int, tune func(*Config)) *cluster {
 	c := &cluster{t: t, wire: newWire(), members: map[string]*member{}}
 	c.tune = func(cfg *Config) {
 		cfg.DoubtCommand = func(_ uint64, absent []string) []byte { return fmt.Append(nil, opened, absent) }
+		m := c.members[cfg.Server]
+		cfg.DelayWrites(func() time.Duration { return time.Duration(m.syncTime.Load()) })
 		if tune != nil {
 			tune(cfg)
 		}

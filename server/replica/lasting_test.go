@@ -21,9 +21,10 @@ const (
 	onlySends   defect = "only sends"   // the others cannot connect to it
 	onlyAnswers defect = "only answers" // it cannot connect to the others
 	crashLoop   defect = "crash loop"   // it is killed and started again, sooner than the expiry time
+	slowWrites  defect = "slow disk"    // it answers pre-votes at once, since they need no write
 )
 
-var defects = []defect{dead, onlySends, onlyAnswers}
+var defects = []defect{dead, onlySends, onlyAnswers, crashLoop, slowWrites}
 
 // outage leaves a minority of the servers defective.
 type outage struct {
@@ -34,10 +35,14 @@ type outage struct {
 	resets int
 	// rejects: a firewall refuses connections, instead of dropping them.
 	rejects bool
+	// sync is how long a write takes on a slow disk.
+	sync time.Duration
 }
 
+var syncTimes = []time.Duration{300 * time.Millisecond, time.Second, 3 * time.Second, 7 * time.Second}
+
 func drawOutage(rnd *rand.Rand, servers int) outage {
-	o := outage{longest: rnd.IntN(2) == 0, rejects: rnd.IntN(2) == 0}
+	o := outage{longest: rnd.IntN(2) == 0, rejects: rnd.IntN(2) == 0, sync: syncTimes[rnd.IntN(len(syncTimes))]}
 	for range 1 + rnd.IntN((servers-1)/2) {
 		o.defects = append(o.defects, defects[rnd.IntN(len(defects))])
 	}
@@ -53,6 +58,7 @@ const resumeLimit = DefaultExpiry + 10*DefaultElectionTimeout
 // doubt may be open, hand over, and then keep their leader.
 func (f *faults) endure(o outage) {
 	f.say("lasting: %+v", o)
+	defer f.repairDisks()
 	leader := f.leader()
 	order := append(f.others(leader), leader)
 	if o.longest {
@@ -67,7 +73,7 @@ func (f *faults) endure(o outage) {
 		}
 	}
 	for i, m := range broken {
-		f.breakServer(m, o.defects[i], o.rejects)
+		f.breakServer(m, o.defects[i], o)
 	}
 	resets := sound[:o.resets]
 	if o.resets == len(sound) {
@@ -82,10 +88,14 @@ func (f *faults) endure(o outage) {
 		f.start(m.name)
 	}
 
+	limit := resumeLimit
+	if slices.Contains(o.defects, slowWrites) {
+		limit = time.Minute // its vote is worth waiting for where that avoids a doubt
+	}
 	await := func(what string, done func() bool) {
 		for began, round := time.Now(), 1; !done(); round++ {
-			if time.Since(began) > resumeLimit {
-				f.fail("%+v: waited %v for %s", o, resumeLimit, what)
+			if time.Since(began) > limit {
+				f.fail("%+v: waited %v for %s", o, limit, what)
 			}
 			time.Sleep(100 * time.Millisecond)
 			if i := slices.Index(o.defects, crashLoop); i >= 0 && round%25 == 0 {
@@ -96,6 +106,9 @@ func (f *faults) endure(o outage) {
 	}
 	commits := func() bool { n := len(f.acked); f.command(); return len(f.acked) > n }
 	await("a commit", commits)
+	if len(order) > 3 && len(broken) == 1 && f.leader().tape.inDoubt() {
+		f.fail("%+v: a doubt is open, although only one of %d servers is missing", o, len(order))
+	}
 	await("trust in the sound servers", func() bool {
 		return !slices.ContainsFunc(sound, func(m *member) bool { return m.r.Status().Doubtful })
 	})
@@ -112,10 +125,19 @@ func (f *faults) endure(o outage) {
 	}
 }
 
-func (f *faults) breakServer(m *member, d defect, rejects bool) {
+// repairDisks lets the pending writes end, which would outlast the test.
+func (f *faults) repairDisks() {
+	var slowest int64
+	for _, m := range f.members {
+		slowest = max(slowest, m.syncTime.Swap(0))
+	}
+	time.Sleep(2 * time.Duration(slowest))
+}
+
+func (f *faults) breakServer(m *member, d defect, o outage) {
 	f.say("%s: %s", m.name, d)
 	err := errNoRoute
-	if rejects {
+	if o.rejects {
 		err = syscall.ECONNREFUSED
 	}
 	for _, p := range f.peers {
@@ -124,11 +146,14 @@ func (f *faults) breakServer(m *member, d defect, rejects bool) {
 			f.wire.wall(p.Name, m.name, err)
 		case onlyAnswers:
 			f.wire.wall(m.name, p.Name, err)
-		case dead, crashLoop:
+		case dead, crashLoop, slowWrites:
 		}
 	}
 	if d == dead {
 		f.powerCut(m.name, 0)
+	}
+	if d == slowWrites {
+		m.syncTime.Store(int64(o.sync))
 	}
 }
 
@@ -146,7 +171,8 @@ func allOutages(servers int) (all []outage) {
 	for _, set := range sets {
 		for _, resets := range []int{0, 1, servers - len(set)} {
 			for variant := range 4 {
-				all = append(all, outage{defects: set, resets: resets, longest: variant%2 == 0, rejects: variant/2 == 0})
+				sync := syncTimes[(variant+resets)%len(syncTimes)]
+				all = append(all, outage{defects: set, resets: resets, longest: variant%2 == 0, rejects: variant/2 == 0, sync: sync})
 			}
 		}
 	}
@@ -155,7 +181,7 @@ func allOutages(servers int) (all []outage) {
 
 // TestLastingDefects_MajorityResumes tries every outage, and in the default tier a sample.
 func TestLastingDefects_MajorityResumes(t *testing.T) {
-	every := proctest.Size(23, 1)
+	every := proctest.Size(41, 1)
 	for servers := 3; servers <= 5; servers++ {
 		for i, o := range allOutages(servers) {
 			if i%every != 0 {

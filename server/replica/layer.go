@@ -34,6 +34,8 @@ type layer struct {
 	ended func()
 	// met is called with the number of its start when a server has passed the hello.
 	met func(server string, start uint64)
+	// commitIndex is raft's. It is set before start.
+	commitIndex func() uint64
 	// redial is tryDial, except in tests without a hello.
 	redial func(server string) error
 	// replacing has the connections for which redial runs.

@@ -17,7 +17,7 @@ import (
 // This is a model of the rules for disks that forget (DESIGN.md), small enough that all orders of
 // events can be tried: servers with terms, votes and logs, two nodes and one exclusive lock. Change
 // it before you change a rule. A message may always be lost, so a server that is down, slow or cut
-// off is one that takes no part in a step.
+// off is one that takes no part in a step. So is one that refuses its vote.
 //
 // Servers may join and leave. A replaced disk is one that leaves and another that joins. A disk that
 // has left goes on as it is, as if no other server refused it.
@@ -34,8 +34,11 @@ const (
 	doubtfulAck                 // ... and its acknowledgement does not count
 	ackForOneLeader             // ... except for the leader that it voted for, until its next loss of power
 	openDoubt                   // an election with a doubtful server, while one is absent, opens a doubt
+	twoWitnesses                // ... unless two of the voters are in each majority
+	committedList               // ... also in each one of the list of servers before, unless the newest is committed
 	newTerm                     // a term won in doubt is above all known ones
 	clockTerm                   // ... and is never used twice, even if it is forgotten
+	evenTerm                    // so is one that an even number of servers wins without one of them
 	trustAfterAcks              // no server becomes trusted before it has again what it had acknowledged
 	trustConfirmed              // ... or unless a majority has confirmed the leader since its start
 	inherit                     // a doubt outlives its master
@@ -107,7 +110,14 @@ type world struct {
 	nodes   [nodes]node
 	cuts    uint8 // how many disks have lost something
 	first   uint8 // the servers that had a vote at the start, one bit each
+
+	// What has been committed, whether or not any disk still has it:
+	newest position          // the newest entry
+	lists  [maxEntries]uint8 // by index, 1 + the term of each entry by which a server joined or left
 }
+
+// position is the term of an entry, and the length of the log that it ends.
+type position struct{ term, n uint8 }
 
 // event describes a step.
 type event struct {
@@ -139,6 +149,7 @@ type search struct {
 	losses  uint8    // how many disks may lose something, one after the other
 	replace bool     // disks may be replaced
 	spares  int      // how many of the servers have no vote at the start; with any, servers may join and leave
+	shrinks bool     // servers may leave also without spares
 	limit   int      // of states
 	every   int      // look for progress from each n-th state
 	seed    maphash.Seed
@@ -288,46 +299,79 @@ func (m *search) cutPower(w *world, s int) {
 	}
 }
 
+// newestList returns the index of the newest entry in a server's log by which a server joined or left, or none.
+func (s *server) newestList() int {
+	for i, e := range slices.Backward(s.log[:s.n]) {
+		if e.op >= opJoin {
+			return i
+		}
+	}
+	return none
+}
+
 // elect makes c master with the votes of each set of servers that suffices.
 func (m *search) elect(w *world, c int) {
 	voters := w.voters(c)
-	half := bits.OnesCount8(voters) / 2
 	for set := range uint8(1 << m.servers) {
-		if set&(1<<c) == 0 || set&^(m.up&voters) != 0 || bits.OnesCount8(set) <= half {
-			continue
-		}
-		trusted, best, others, informed := 0, true, 0, 0
-		for s := range m.servers {
-			if set&(1<<s) == 0 {
-				continue
-			}
-			best = best && w.servers[c].atLeast(&w.servers[s])
-			if !w.servers[s].lineup || !m.has(lineup) {
-				informed++
-			}
-			if w.servers[s].trusted {
-				trusted++
-				if s != c {
-					others++
-				}
-			}
-		}
-		switch {
-		case !best:
-		case trusted > half && w.servers[c].trusted:
-			if trusted == bits.OnesCount8(set) && trusted == half+1 {
-				m.win(w, c, set, opBegin, "s%d is elected")
-			}
-		case set == voters && (bits.OnesCount8(set) > 2 || half == 1 && informed > half):
-			m.win(w, c, set, opBegin, "s%d is elected by all")
-		case others <= half && informed > half:
-			m.win(w, c, set, opDoubt, "s%d is elected in doubt")
+		if set&(1<<c) != 0 && set&^(m.up&voters) == 0 && bits.OnesCount8(set) > bits.OnesCount8(voters)/2 {
+			m.count(w, c, set)
 		}
 	}
 }
 
-// win makes c master with the given votes. The entry first begins its term.
-func (m *search) win(w *world, c int, voters uint8, first op, format string) {
+// count makes c master if the votes of a majority suffice.
+func (m *search) count(w *world, c int, set uint8) {
+	trusted, informed := 0, 0
+	for s := range m.servers {
+		if set&(1<<s) == 0 {
+			continue
+		}
+		if !w.servers[c].atLeast(&w.servers[s]) {
+			return
+		}
+		if !w.servers[s].lineup || !m.has(lineup) {
+			informed++
+		}
+		if w.servers[s].trusted {
+			trusted++
+		}
+	}
+	voters, present := bits.OnesCount8(w.voters(c)), bits.OnesCount8(set)
+	if trusted > voters/2 && w.servers[c].trusted {
+		if trusted == present && trusted == voters/2+1 {
+			m.win(w, c, set, opBegin, false, "s%d is elected")
+		}
+		return
+	}
+
+	// A candidate may not have heard yet that its list is committed.
+	list := w.servers[c].newestList()
+	mayKnow := list == none || w.lists[list] == w.servers[c].log[list].term+1 || !m.has(committedList)
+	mustKnow := list == none
+	proven := informed > voters/2
+	if m.keepsAll(voters, present, proven, mayKnow) {
+		jumps := present < voters && voters%2 == 0 && m.has(evenTerm)
+		m.win(w, c, set, opBegin, jumps, "s%d is elected by enough")
+	}
+	if proven && !m.keepsAll(voters, present, proven, mustKnow) {
+		m.win(w, c, set, opDoubt, m.has(newTerm), "s%d is elected in doubt")
+	}
+}
+
+// keepsAll reports whether an election with doubtful servers needs no doubt.
+func (m *search) keepsAll(voters, present int, proven, listCommitted bool) bool {
+	absent := voters - present
+	if !proven && (absent > 0 || voters <= 2) {
+		return false
+	}
+	if !listCommitted {
+		voters--
+	}
+	return absent < voters/2 || !m.has(twoWitnesses)
+}
+
+// win makes c master with the given votes. The entry first begins its term, which jumps above all forgotten ones or not.
+func (m *search) win(w *world, c int, voters uint8, first op, jumps bool, format string) {
 	x := *w
 	term := uint8(0)
 	for s := range m.servers {
@@ -336,7 +380,7 @@ func (m *search) win(w *world, c int, voters uint8, first op, format string) {
 		}
 	}
 	switch {
-	case first != opDoubt || !m.has(newTerm):
+	case !jumps:
 	case !m.has(clockTerm):
 		term += 2
 	default:
@@ -391,7 +435,28 @@ func (m *search) advance(w *world, leader int) {
 	}
 	if m.read(l, l.commit).term == l.term {
 		l.catchUp()
+		w.noteCommitted(l)
 	}
+}
+
+// noteCommitted records what a leader has committed in its term.
+func (w *world) noteCommitted(l *server) {
+	if l.term >= w.newest.term {
+		w.newest = position{l.term, l.commit}
+	}
+	for i, e := range l.log[:l.commit] {
+		if e.op >= opJoin {
+			w.lists[i] = e.term + 1
+		}
+	}
+}
+
+// losesInSilence reports whether a newer leader lacks a committed entry, and has no doubt about that.
+func (w *world) losesInSilence(l *server) bool {
+	if !l.leads || l.term < w.newest.term || l.n >= w.newest.n && l.log[w.newest.n-1].term == w.newest.term {
+		return false
+	}
+	return !slices.ContainsFunc(l.log[:l.n], func(e entry) bool { return e.op == opDoubt && e.term > w.newest.term })
 }
 
 // replicate emits what follows if a leader sends its log, all of it or what is committed.
@@ -511,7 +576,7 @@ func (m *search) canDoWithout(w *world, leader, without int) bool {
 // entry of the leader's term and the change before are committed.
 func (m *search) changeVoters(w *world, leader, s int) {
 	l := &w.servers[leader]
-	if m.spares == 0 || l.commit != l.n || m.read(l, l.n).term != l.term {
+	if m.spares == 0 && !m.shrinks || l.commit != l.n || m.read(l, l.n).term != l.term {
 		return
 	}
 	x := *w
@@ -733,6 +798,7 @@ func (m *search) start() (w world) {
 		}
 	}
 	w.servers[0].leads, w.servers[0].commit, w.servers[0].absent = true, w.servers[0].n, unknown
+	w.newest = position{1, w.servers[0].n}
 	w.nodes[0] = node{m.held, 1, w.servers[0].n}
 	return w
 }
@@ -805,41 +871,93 @@ func (m *search) fault(w *world, number int) string {
 	if w.nodes[0].holds && w.nodes[1].holds {
 		return "two holders:"
 	}
+	for s := range m.servers {
+		if m.without == nothing && w.losesInSilence(&w.servers[s]) { // without a rule, the story must show the harm
+			return "a committed entry is lost without a doubt:"
+		}
+	}
+	if m.every == 0 || number%m.every != 0 {
+		return ""
+	}
 	for up := range uint8(1 << m.servers) {
-		if m.every > 0 && number%m.every == 0 && bits.OnesCount8(up) > m.servers/2 && !m.goesOn(*w, up) {
-			return fmt.Sprintf("stuck with servers %b:", up)
+		if bits.OnesCount8(up) <= m.servers/2 {
+			continue
+		}
+		if lack := m.goesOn(*w, up); lack != "" {
+			return fmt.Sprintf("%s with servers %b:", lack, up)
 		}
 	}
 	return ""
 }
 
-// goesOn reports whether some servers alone, and working fences, lead to a master that can grant.
-func (m *search) goesOn(w world, up uint8) bool {
+// goesOn returns what keeps some servers from granting locks with working fences, while the others stay away for ever;
+// "" for nothing. The first master cannot fence, and must hand over.
+func (m *search) goesOn(w world, up uint8) string {
 	was := *m
 	m.entries, m.up = maxEntries, up
 	defer func() { *m = was }()
 
-	leader := none
-	won := w
 	for s := range m.servers {
 		w.servers[s].leads = false
 	}
-	for c := range m.servers {
-		m.emit = func(x world, _ event) { won, leader = x, c }
-		if up&(1<<c) != 0 && leader == none {
-			m.elect(&w, c)
-		}
+	first := m.electAny(&w, none)
+	if first == none {
+		return "no master"
 	}
-	if leader == none {
-		return false
+	const enough = 4 // servers, to do without one
+	spared := m.servers - bits.OnesCount8(up)
+	mustResume := spared == 0 && m.servers > 1 || spared == 1 && m.servers >= enough
+	if mustResume && w.servers[first].last().op == opDoubt {
+		return "a needless doubt"
 	}
 
-	for range 4 * nodes {
+	leader := first
+	if m.servers > 1 {
+		m.feed(&w, first)
+		if leader = m.electAny(&w, first); leader == none || !w.servers[leader].trusted || w.servers[leader].last().op != opBegin {
+			return "no handover"
+		}
+	}
+	if !m.grantsAgain(w, leader) {
+		return "no grant"
+	}
+	return ""
+}
+
+// electAny elects the server with the most complete log among those that are up, except the given one. It avoids a doubt if it
+// can. The result is that server, or none.
+func (m *search) electAny(w *world, except int) int {
+	best := none
+	for c := range m.servers {
+		if c != except && m.up&(1<<c) != 0 && (best == none || w.servers[c].atLeast(&w.servers[best])) {
+			best = c
+		}
+	}
+	before, leader := *w, none
+	m.emit = func(x world, _ event) {
+		if leader == none || x.servers[best].last().op == opBegin {
+			*w, leader = x, best
+		}
+	}
+	m.elect(&before, best)
+	return leader
+}
+
+// feed gives the leader's log to all servers that are up. The second round tells them what is committed.
+func (m *search) feed(w *world, leader int) {
+	for range 2 {
 		for f := range m.servers {
-			if x := won; f != leader && up&(1<<f) != 0 && m.send(&x, leader, f, x.servers[leader].n) {
-				won = x
+			if f != leader && m.up&(1<<f) != 0 {
+				m.send(w, leader, f, w.servers[leader].n)
 			}
 		}
+	}
+}
+
+// grantsAgain reports whether a leader's fences end any doubt.
+func (m *search) grantsAgain(won world, leader int) bool {
+	for range 4 * nodes {
+		m.feed(&won, leader)
 		l := &won.servers[leader]
 		k := m.read(l, l.commit)
 		if k.term == l.term && !k.doubt {
@@ -887,16 +1005,9 @@ func number(name string, usual int) int {
 	return usual
 }
 
-// TestModel_OneHolder tries all orders of events in a small cluster, in the default tier only the shortest. GULM_SERVERS, GULM_TERMS,
-// GULM_ENTRIES, GULM_LOSSES and GULM_STATES make it larger: with 3 terms it takes a minute.
-func TestModel_OneHolder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("searches for seconds")
-	}
-	m := search{
-		servers: number("GULM_SERVERS", 3), terms: uint8(number("GULM_TERMS", 2)), entries: uint8(number("GULM_ENTRIES", 6)),
-		losses: uint8(number("GULM_LOSSES", 1)), limit: number("GULM_STATES", proctest.Size(30_000, 10_000_000)), held: true, replace: true, every: 100,
-	}
+// check runs a search that must find no fault.
+func (m *search) check(t *testing.T) {
+	t.Helper()
 	states, depth, fault := m.run()
 	t.Logf("%d states, up to %d steps, complete: %v", states, depth, len(m.from) < m.limit)
 	if fault != "" {
@@ -904,18 +1015,36 @@ func TestModel_OneHolder(t *testing.T) {
 	}
 }
 
-// TestModel_ServersJoinAndLeave tries all orders of events in a cluster of three, to which another
-// server may come, and which each may leave.
+// TestModel_OneHolder tries all orders of events with three, four and five servers, the shortest first, and looks for progress
+// from a sample of the states. GULM_TERMS, GULM_ENTRIES, GULM_LOSSES and GULM_STATES make it larger.
+func TestModel_OneHolder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches for seconds")
+	}
+	for servers := 3; servers <= maxServers; servers++ {
+		t.Run(fmt.Sprint(servers), func(t *testing.T) {
+			m := search{
+				servers: servers, terms: uint8(number("GULM_TERMS", 2)), entries: uint8(number("GULM_ENTRIES", 6)), losses: uint8(number("GULM_LOSSES", 1)),
+				limit: number("GULM_STATES", proctest.Size(10_000, 700_000)), held: true, replace: true, every: 100,
+			}
+			m.check(t)
+		})
+	}
+}
+
+// TestModel_ServersJoinAndLeave tries all orders of events in clusters of three, four and five, which each server
+// may leave. Another one may come to the first two.
 func TestModel_ServersJoinAndLeave(t *testing.T) {
 	proctest.Long(t)
-	m := search{
-		servers: 4, spares: 1, terms: uint8(number("GULM_TERMS", 2)), entries: uint8(number("GULM_ENTRIES", 5)),
-		losses: uint8(number("GULM_LOSSES", 1)), limit: number("GULM_STATES", 300_000), held: true,
-	}
-	states, depth, fault := m.run()
-	t.Logf("%d states, up to %d steps, complete: %v", states, depth, len(m.from) < m.limit)
-	if fault != "" {
-		t.Error(fault)
+	for voters := 3; voters <= maxServers; voters++ {
+		t.Run(fmt.Sprint(voters), func(t *testing.T) {
+			servers := min(voters+1, maxServers)
+			m := search{
+				servers: servers, spares: servers - voters, shrinks: true, terms: uint8(number("GULM_TERMS", 3)), entries: uint8(number("GULM_ENTRIES", 5)),
+				losses: uint8(number("GULM_LOSSES", 1)), limit: number("GULM_STATES", 300_000), held: true,
+			}
+			m.check(t)
+		})
 	}
 }
 
@@ -931,10 +1060,29 @@ func TestModel_OldDisk(t *testing.T) {
 		t.Skip("searches for seconds")
 	}
 	m := search{servers: 4, spares: 1, terms: 2, entries: 5, losses: 1, limit: 1_000_000, after: afterChange}
-	states, depth, fault := m.run()
-	t.Logf("%d states, up to %d steps, complete: %v", states, depth, len(m.from) < m.limit)
-	if fault != "" {
-		t.Error(fault)
+	m.check(t)
+}
+
+// grantedBeside returns the steps to a state in which two of three servers have granted the lock, while the former
+// master alone knows of a change of the servers.
+func grantedBeside(change string) []string {
+	return []string{
+		change, "s1 is elected", "s1 sends its log to s2, up to entry 3", "s1 grants n0 the lock", "s1 sends its log to s2, up to entry 4", "n0 attaches to s1",
+	}
+}
+
+// forgottenVote are the steps to a state in which one of four servers is master of three, by a vote that is forgotten.
+var forgottenVote = []string{"s0 lets s1 leave", "s2 loses power", "s0 is elected", "s3 loses power, and what its disk learned after entry 1"}
+
+// TestModel_UncommittedChange tries all orders of events after a change of the servers that was never committed.
+func TestModel_UncommittedChange(t *testing.T) {
+	for _, m := range []search{
+		{servers: 4, after: grantedBeside("s0 lets s3 join")},
+		{servers: 4, after: grantedBeside("s0 lets s2 leave")},
+		{servers: 5, after: forgottenVote},
+	} {
+		m.spares, m.terms, m.entries, m.losses, m.limit = 1, 3, 6, 1, number("GULM_STATES", proctest.Size(10_000, 300_000))
+		m.check(t)
 	}
 }
 
@@ -950,6 +1098,9 @@ func TestModel_EachRuleIsNeeded(t *testing.T) {
 	replaced := three
 	replaced.replace = true
 	four := search{servers: 4, spares: 1, terms: 2, entries: 5, losses: 1, limit: 1_000_000}
+	shrinking := search{servers: 5, spares: 1, terms: 2, entries: 6, losses: 1, limit: 1_000_000}
+	changing := four
+	changing.entries = 6
 
 	tests := []struct {
 		name    string
@@ -961,6 +1112,12 @@ func TestModel_EachRuleIsNeeded(t *testing.T) {
 		{"doubtfulAck", doubtfulAck, three, nil},
 		{"ackForOneLeader", ackForOneLeader, three, []string{"s0 sends its log to s2, up to entry 3", "s1 loses power", "s2 is elected in doubt"}},
 		{"openDoubt", openDoubt, three, nil},
+		{"twoWitnesses", twoWitnesses, five, []string{
+			"s0 grants n0 the lock", "s0 sends its log to s1, up to entry 3", "s0 sends its log to s2, up to entry 3", "n0 attaches to s0",
+		}},
+		{"committedList of four", committedList, changing, grantedBeside("s0 lets s3 join")},
+		{"committedList of two", committedList, changing, grantedBeside("s0 lets s2 leave")},
+		{"evenTerm", evenTerm, shrinking, forgottenVote},
 		{"newTerm", newTerm, three, []string{"s0 loses power, and what its disk learned after entry 1"}},
 		{"clockTerm", clockTerm, lone, nil},
 		{"trustAfterAcks", trustAfterAcks, five, []string{

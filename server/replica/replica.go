@@ -215,7 +215,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.observe))
 	r.transport.Attach(r.raft)
-	r.registry.bootstrap = r.bootstrap
+	r.registry.bootstrap, r.layer.commitIndex = r.bootstrap, r.raft.CommitIndex
 	r.transport.Serve(r.catchUp.ask, r.catchUp.probeDisk)
 	r.layer.start()
 	r.wg.Go(r.submitQueued)

@@ -56,6 +56,8 @@ type registry struct {
 	sights map[string]sight
 	// changed has the newest term in which this server, as leader, removed or added each server.
 	changed map[string]uint64
+	// listed is the newest list of servers that the disk has got, and committed the newest that is known to be committed.
+	listed, committed storage.Position
 }
 
 func newRegistry(cfg Config, d *disk, id *identity, st *election.Standing) (*registry, error) {
@@ -68,6 +70,7 @@ func newRegistry(cfg Config, d *disk, id *identity, st *election.Standing) (*reg
 	}
 	r := &registry{cfg: cfg, disk: d, standing: st, id: id, record: record, joined: make(chan struct{}), sights: map[string]sight{}, changed: map[string]uint64{}}
 	st.NoteServers = r.noteServers
+	r.recallServers()
 	if !id.isEmpty() {
 		close(r.joined)
 	}
@@ -193,12 +196,16 @@ func (r *registry) join() error {
 func (r *registry) remember() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	known := r.record != nil && r.record.ClusterID == r.id.Roster.Cluster && r.record.Generation == r.id.Generation
-	if known || !r.mayRecord() {
+	if r.isRecorded() || !r.mayRecord() {
 		return nil
 	}
 	servers, _ := r.disk.newestServers()
 	return r.saveRecord(servers)
+}
+
+// isRecorded reports whether the record is about this disk and its cluster. The caller holds mu.
+func (r *registry) isRecorded() bool {
+	return r.record != nil && r.record.ClusterID == r.id.Roster.Cluster && r.record.Generation == r.id.Generation
 }
 
 // mayRecord reports whether the machine may know this disk as the server's. One that may have forgotten who
@@ -212,6 +219,8 @@ func (r *registry) mayRecord() bool {
 func (r *registry) noteServers(at storage.Position) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.listed = at
+	r.standing.ServersCommitted.Store(at.Index <= firstList)
 	if !r.mayRecord() || r.saveRecord(at) == nil {
 		return
 	}
@@ -221,12 +230,44 @@ func (r *registry) noteServers(at storage.Position) {
 	r.record = nil // it is written when there is room again
 }
 
+// firstList is the index of the list of servers with which a cluster is bootstrapped. No other one precedes it.
+const firstList = 1
+
+// recallServers finds out at a start whether the newest list of servers is committed. raft does not store that.
+func (r *registry) recallServers() {
+	if r.isRecorded() {
+		r.committed = r.record.Committed
+	}
+	r.listed, _ = r.disk.newestServers()
+	_, snapshot, _ := r.disk.newestSnapshot() // openStanding has read it already
+	r.standing.ServersCommitted.Store(r.listed == r.committed || r.listed.Index <= max(firstList, snapshot.Index))
+}
+
+// noteCommitted records that the newest list of servers is committed, if the given commit index covers it.
+func (r *registry) noteCommitted(index uint64) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.standing.ServersCommitted.Load() || index < r.listed.Index {
+		return nil
+	}
+	newest, _ := r.disk.newestServers() // a leader may have replaced the listed entry
+	if newest.Index == 0 || newest.Index > index {
+		return nil
+	}
+	r.committed = newest
+	r.standing.ServersCommitted.Store(true)
+	if !r.isRecorded() || !r.mayRecord() {
+		return nil // remember writes it
+	}
+	return r.saveRecord(r.record.Servers)
+}
+
 // saveRecord writes the record of this disk, whose newest list of servers is at the given place. The
 // caller holds mu.
 func (r *registry) saveRecord(servers storage.Position) error {
 	record := storage.MemberRecord{
 		Cluster: r.cfg.Cluster, ClusterID: r.id.Roster.Cluster, Server: r.cfg.Server, DataDir: r.disk.name, Generation: r.id.Generation,
-		Servers: servers,
+		Servers: servers, Committed: r.committed,
 	}
 	if err := r.disk.member.Save(record); err != nil {
 		return err

@@ -202,6 +202,40 @@ func TestMembershipRecord_IsRemovedIfItCannotBeUpdated(t *testing.T) {
 	}
 }
 
+func TestRegistry_KnowsWhetherTheServersAreCommitted(t *testing.T) {
+	u := newUsedDisk(t)
+	u.id.Roster.Version = 1
+	must(t, u.id.save(u.files))
+	r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	must(t, err)
+	list := func(index, term uint64) {
+		must(t, u.log.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}))
+	}
+	expect := func(when string, want bool) {
+		t.Helper()
+		now := u.standing.ServersCommitted.Load()
+		r, err = newRegistry(u.cfg, u.disk, u.id, u.standing)
+		must(t, err)
+		if restarted := u.standing.ServersCommitted.Load(); now != want || restarted != want {
+			t.Errorf("%s: committed is %v, and %v after a restart", when, now, restarted)
+		}
+	}
+
+	list(11, 2)
+	r.noteServers(storage.Position{Term: 2, Index: 11})
+	expect("stored", false)
+	must(t, r.noteCommitted(10))
+	expect("the entry before it is committed", false)
+	must(t, r.noteCommitted(11))
+	expect("committed", true)
+
+	list(12, 2)
+	r.noteServers(storage.Position{Term: 2, Index: 12})
+	list(13, 2) // stored, and not yet noted
+	must(t, r.noteCommitted(12))
+	expect("another list follows", false)
+}
+
 func TestLostEntries_SnapshotIsKeptIfTheRestIsDamaged(t *testing.T) {
 	for what, prepare := range map[string]func(u *usedDisk){
 		"":         func(u *usedDisk) { u.snapshot(u.sealed(), 2, 3) },

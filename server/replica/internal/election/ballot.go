@@ -27,6 +27,7 @@ type ballots struct {
 	jump    jump
 	awaited []string // the servers that the last election had to wait for
 	until   time.Time
+	planned time.Time // when plan, awaited and until were set
 	// gaveWay is when this server began to give way to one that refuses it. It is void once a master was confirmed since.
 	gaveWay time.Time
 }
@@ -35,7 +36,7 @@ type ballots struct {
 type plan struct {
 	term     uint64
 	kind     electionKind
-	granters map[string]storage.StartID // all of them must vote, unless kind is electNormal
+	granters map[string]storage.StartID // those that have granted the pre-vote, unless kind is electNormal
 	absent   []string                   // all others: they have not answered, or have refused
 }
 
@@ -215,20 +216,21 @@ func (b *ballot) knowServers() bool {
 	return n > b.voters/2
 }
 
-// countVote decides an election. Without a plan it needs trusted voters only; otherwise
-// all that have granted the pre-vote must vote, and none may have been started again.
+// countVote decides an election. Without a plan it needs trusted voters only. Otherwise only servers count that have granted
+// the pre-vote and have not been started again since. A doubt names the absent servers, so it needs all of those.
 func (b *ballot) countVote(last bool) (won, done bool) {
 	if b.plan.kind == electNormal {
 		return b.majority(), last
 	}
+	voted := 0
 	for name, start := range b.plan.granters {
-		v, ok := b.answers[name]
-		if !ok && !last && !b.gone[name] {
-			return false, false
+		if v := b.answers[name]; v.granted && v.note.StartID == start {
+			voted++
 		}
-		if !ok || !v.granted || v.note.StartID != start {
-			return false, true
-		}
+	}
+	enough := b.plan.kind == electComplete && b.keepsAll(len(b.others)-voted) && b.knowServers()
+	if !enough && voted < len(b.plan.granters) {
+		return false, last
 	}
 	b.ballots.setWon(b.plan)
 	return true, true
@@ -260,44 +262,59 @@ func (b *ballot) countPreVote(last bool) (won, done bool) {
 		refused = refused || answered
 	}
 
-	if len(b.plan.absent) == 0 && (b.voters > 2 || b.knowServers()) { // one disk may have forgotten, not two
-		b.plan.kind = electAll
-		b.ballots.setPlan(b.plan, nil, time.Time{})
-		return true, true
-	}
-	return b.countDoubt(refused), true
-}
-
-// countDoubt decides a pre-vote in which doubtful servers are needed and others absent. Nothing that an absent
-// server does may prolong the wait, or a half-broken server would be worse than a dead one.
-func (b *ballot) countDoubt(refused bool) bool {
 	s := b.ballots
-	if !b.knowServers() || b.trustedGrants() > b.voters/2 {
+	if !b.knowServers() && (len(b.plan.absent) > 0 || b.voters <= 2) { // one disk may have forgotten, not two
 		s.setPlan(plan{}, b.plan.absent, time.Time{})
-		return false
+		return false, true
 	}
 
-	// An earlier master must have lost its nodes' trust before another one may know less than it did. It has needed
-	// one of this majority for each heartbeat that it has acknowledged.
-	wait := s.cfg.Expiry() - b.candidate.Silent
-	for name := range b.plan.granters {
-		wait = max(wait, s.cfg.Expiry()-b.answers[name].note.Silent)
-	}
+	// Nothing that an absent server does may restart this wait, or a half-broken one would be worse than a dead one.
+	var wait time.Duration
 	if refused {
-		wait = max(wait, s.giveWay())
+		wait = s.giveWay()
 	}
-
+	b.plan.kind = electComplete
+	if !b.keepsAll(len(b.plan.absent)) {
+		b.plan.kind, wait = electDoubt, max(wait, b.untilExpired())
+	}
 	if wait > 0 {
 		s.setPlan(plan{}, b.plan.absent, time.Now().Add(wait))
-		return false
+		return false, true
 	}
 
-	if b.jump = s.needsJump(b); b.jump > 0 {
-		return false
+	if b.mayMissTerm() {
+		if b.jump = s.needsJump(b); b.jump > 0 {
+			return false, true
+		}
 	}
-	b.plan.kind = electDoubt
-	s.setPlan(b.plan, b.plan.absent, time.Now())
-	return true
+	s.setPlan(b.plan, nil, time.Time{})
+	return true, true
+}
+
+// keepsAll reports whether two of the servers that agree are in every majority that can have committed an entry. At most
+// one of them has forgotten it, and the candidate's log is as complete as that of the other.
+func (b *ballot) keepsAll(absent int) bool {
+	smallest := b.voters
+	if !b.ballots.standing.ServersCommitted.Load() {
+		smallest-- // another master may have continued with the list before, which differs by one server
+	}
+	return absent < smallest/2
+}
+
+// mayMissTerm reports whether a term may have been won that none of the servers which vote remembers. Three of four
+// keep all entries, but the fourth may have begun to remove one of them, and then needed a single vote.
+func (b *ballot) mayMissTerm() bool {
+	return b.plan.kind == electDoubt || b.voters > 2 && b.voters%2 == 0
+}
+
+// untilExpired returns how much longer nodes may trust an earlier master. Only then may another one know less than it
+// did. For each heartbeat that it has acknowledged, it has needed one of the majority that agrees now.
+func (b *ballot) untilExpired() time.Duration {
+	silent := b.candidate.Silent
+	for name := range b.plan.granters {
+		silent = min(silent, b.answers[name].note.Silent)
+	}
+	return b.ballots.cfg.Expiry() - silent
 }
 
 // headStart is for how many election timeouts a candidate gives way. Another server stands within two.
@@ -320,7 +337,7 @@ func (s *ballots) giveWay() time.Duration {
 func (s *ballots) setPlan(p plan, awaited []string, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.plan, s.awaited, s.until = p, awaited, until
+	s.plan, s.awaited, s.until, s.planned = p, awaited, until, time.Now()
 }
 
 func (s *ballots) setWon(p plan) {
@@ -329,14 +346,18 @@ func (s *ballots) setWon(p plan) {
 	s.won = p
 }
 
-// waiting returns the servers that the last election had to wait for, and until when.
+// waiting returns the servers that the last election had to wait for, and until when. That ends with the next master.
 func (s *ballots) waiting() ([]string, time.Time) {
+	confirmed := s.standing.lastConfirmed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.planned.Before(confirmed) {
+		return nil, time.Time{}
+	}
 	return slices.Clone(s.awaited), s.until
 }
 
-// needsJump returns the term in which raft must go on before an election in doubt, or 0 if
+// needsJump returns the term in which raft must go on before an election that may miss a term, or 0 if
 // the ballot's term is high enough.
 func (s *ballots) needsJump(b *ballot) uint64 {
 	s.mu.Lock()

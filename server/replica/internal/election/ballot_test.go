@@ -3,6 +3,7 @@ package election
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 )
 
 func TestBallot_PreVote(t *testing.T) {
+	const uncommitted = "list not committed, "
 	long, short := time.Hour, time.Second
 	trusted := vote{true, answerNote{Trusted: true, Silent: long}}
 	doubtful := vote{true, answerNote{Silent: long}}
@@ -28,25 +30,35 @@ func TestBallot_PreVote(t *testing.T) {
 	}{
 		{"trusted majority", true, []vote{trusted, absent}, true, electNormal, false},
 		{"trusted majority of five", true, []vote{trusted, trusted, absent, refuses}, true, electNormal, false},
-		{"doubtful candidate and all", false, []vote{trusted, trusted}, true, electAll, false},
-		{"all doubtful", false, []vote{doubtful, doubtful}, true, electAll, false},
+		{"doubtful candidate and all", false, []vote{trusted, trusted}, true, electComplete, false},
+		{"all doubtful", false, []vote{doubtful, doubtful}, true, electComplete, false},
 		{"a better log elsewhere", true, []vote{doubtful, refuses}, false, electNormal, true},
-		{"one absent for long", true, []vote{doubtful, absent}, true, electDoubt, true},
-		{"doubtful candidate, one absent", false, []vote{trusted, absent}, true, electDoubt, true},
+		{"one absent for long", true, []vote{doubtful, absent}, true, electDoubt, false},
+		{"doubtful candidate, one absent", false, []vote{trusted, absent}, true, electDoubt, false},
 		{"one absent, the other kept a master lately", false, []vote{busy, absent}, false, electNormal, true},
 		{"no majority", true, []vote{absent, absent}, false, electNormal, true},
-		{"the others have a trusted majority", false, []vote{trusted, trusted, trusted, absent}, false, electNormal, true},
-		{"two of five absent", true, []vote{trusted, doubtful, absent, absent}, true, electDoubt, true},
+		{"four of five", false, []vote{doubtful, doubtful, doubtful, absent}, true, electComplete, false},
+		{"four of five, one has kept a master lately", false, []vote{busy, doubtful, doubtful, absent}, true, electComplete, false},
+		{"four of five, a better log on the fifth", false, []vote{doubtful, doubtful, doubtful, refuses}, false, electNormal, true},
+		{"three of four", false, []vote{doubtful, doubtful, absent}, true, electComplete, false},
+		{"three of four, a disk from another machine", false, []vote{doubtful, moved, absent}, false, electNormal, true},
+		{"both", false, []vote{doubtful}, true, electComplete, false},
+		{uncommitted + "three of four", false, []vote{doubtful, doubtful, absent}, true, electDoubt, false},
+		{uncommitted + "all four", false, []vote{doubtful, doubtful, doubtful}, true, electComplete, false},
+		{uncommitted + "four of five", false, []vote{doubtful, doubtful, doubtful, absent}, true, electComplete, false},
+		{uncommitted + "both", false, []vote{doubtful}, true, electDoubt, false},
+		{"two of five absent", true, []vote{trusted, doubtful, absent, absent}, true, electDoubt, false},
 		{"one absent, a disk from another machine", true, []vote{moved, absent}, false, electNormal, true},
-		{"all, one disk from another machine", true, []vote{moved, doubtful}, true, electAll, false},
+		{"all, one disk from another machine", true, []vote{moved, doubtful}, true, electComplete, false},
 		{"both, one disk from another machine", true, []vote{moved}, false, electNormal, false},
-		{"a majority beside a disk from another machine", true, []vote{doubtful, doubtful, moved, absent}, true, electDoubt, true},
+		{"a majority beside a disk from another machine", true, []vote{doubtful, doubtful, moved, absent}, true, electComplete, false},
 		{"three of five absent", true, []vote{trusted, absent, absent, absent}, false, electNormal, true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &Standing{keeper: NoMark{}, confirmed: time.Now(), mark: Mark{Trusted: tt.self, Term: 6}}
+				s.ServersCommitted.Store(!strings.HasPrefix(tt.name, uncommitted))
 				all := newBallots(testConfig(), s, func() int { return 3 })
 				time.Sleep(time.Minute) // the candidate has heard of no master either
 				var b *ballot
@@ -73,8 +85,8 @@ func TestBallot_PreVote(t *testing.T) {
 				if awaited, _ := all.waiting(); len(awaited) > 0 != tt.waits {
 					t.Errorf("the election waits for %v", awaited)
 				}
-				if b.won && tt.kind == electDoubt && b.plan.term <= 6+DoubtJump {
-					t.Errorf("term %d is won in doubt", b.plan.term)
+				if jumps := tt.kind == electDoubt || len(tt.votes) == 3; b.won && jumps != (b.plan.term > 6+DoubtJump) {
+					t.Errorf("term %d is won", b.plan.term)
 				}
 				time.Sleep(time.Minute) // the ballots' timers
 			})

@@ -76,6 +76,33 @@ func TestBallot_Vote(t *testing.T) {
 	}
 }
 
+// A server with a slow disk grants the pre-vote, and then lets its vote wait.
+func TestBallot_CompleteElectionNeedsOnlyEnoughVotes(t *testing.T) {
+	grant, unproven := vote{granted: true}, vote{true, answerNote{Unproven: true}}
+	for what, test := range map[string]struct {
+		kind  electionKind
+		votes []vote
+		won   bool
+	}{
+		"four of five":          {electComplete, []vote{grant, grant, grant}, true},
+		"three of five":         {electComplete, []vote{grant, grant}, false},
+		"two of four unproven":  {electComplete, []vote{grant, unproven, unproven}, false},
+		"four of five in doubt": {electDoubt, []vote{grant, grant, grant}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, others := candidate(false), []Peer{{"b"}, {"c"}, {"d"}, {"e"}}
+			s.plan = plan{term: 7, kind: test.kind, granters: map[string]storage.StartID{"b": {}, "c": {}, "d": {}, "e": {}}}
+			b := s.vote(&raft.RequestVoteRequest{Term: 7}, others, 5)
+			for i, v := range test.votes {
+				go b.answer(others[i].Name, v.note, v.granted, nil)
+			}
+			if <-b.decided; b.won != test.won {
+				t.Errorf("%s: won is %v", what, b.won)
+			}
+		})
+	}
+}
+
 func TestBallot_ElectionInDoubt(t *testing.T) {
 	const votersTerm = 1 << 50
 	for what, change := range map[string]func(*ballots, *vote, *raft.RequestPreVoteRequest){
@@ -133,6 +160,21 @@ func TestBallot_GivesWayOnceBetweenTwoMasters(t *testing.T) {
 			}
 			s.standing.confirm()
 			time.Sleep(time.Minute)
+		}
+	})
+}
+
+func TestBallot_WaitEndsWithTheNextMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := candidate(false)
+		cast(s.preVote(&raft.RequestPreVoteRequest{Term: 7}, otherTwo, 3), vote{granted: true})
+		if awaited, until := s.waiting(); !slices.Equal(awaited, []string{"c"}) || time.Until(until) != s.cfg.Expiry() {
+			t.Errorf("the election waits for %v until %v", awaited, until)
+		}
+		time.Sleep(time.Second)
+		s.standing.confirm()
+		if awaited, _ := s.waiting(); len(awaited) > 0 {
+			t.Errorf("under a master the election waits for %v", awaited)
 		}
 	})
 }

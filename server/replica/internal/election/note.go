@@ -23,8 +23,8 @@ type electionKind uint8
 const (
 	// electNormal: trusted servers are a majority.
 	electNormal electionKind = iota
-	// electAll: every server answered, so the most complete log is known.
-	electAll
+	// electComplete: so many servers agree that the candidate has every committed entry, although one disk may have forgotten it.
+	electComplete
 	// electDoubt: a majority agrees, doubtful servers among them, and has confirmed no master
 	// for a whole expiry. Committed entries may be lost.
 	electDoubt

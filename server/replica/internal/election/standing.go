@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"hash/fnv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lock_gulmd/server/replica/internal/guard"
@@ -12,8 +13,8 @@ import (
 
 // Standing says how far this server's disk can be trusted. A trusted server votes and
 // acknowledges as in any raft. A doubtful one may have forgotten entries and votes; its
-// acknowledgement counts only in a term that it has helped to win in the presence of
-// all servers, or in doubt.
+// acknowledgement counts only in a term that it has helped to win in an election that
+// allows for doubtful servers.
 //
 // It also follows the end of the log, the term and the vote as they are on disk, and
 // keeps the mark that proves them after a restart.
@@ -22,6 +23,8 @@ type Standing struct {
 	Fail   func(error) // called when a mark can neither be written nor removed
 	// NoteServers is called when the disk has got a list of servers, before that is acknowledged.
 	NoteServers func(at storage.Position)
+	// ServersCommitted is set while the newest list of servers on the disk is known to be committed. NoteServers clears it.
+	ServersCommitted atomic.Bool
 
 	// Room goes with each answer. A server whose disk is full counts for no majority.
 	Room guard.Room

@@ -32,6 +32,8 @@ type MemberRecord struct {
 	Generation string `json:"generation"` // of the disk in DataDir
 	// Servers is the newest entry of that disk's log that has a list of servers.
 	Servers Position `json:"servers"`
+	// Committed is the newest such entry that was known to be committed. Releases up to 0.4.0 ignore and drop it.
+	Committed Position `json:"committed,omitzero"`
 }
 
 // OpenMembership returns the membership that belongs to a cluster, a server and its data

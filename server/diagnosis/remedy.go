@@ -63,6 +63,10 @@ func (c *Cluster) chooseRemedies(all []finding) {
 			f.values = []string{"{remedy}", c.logLossRemedy(all)}
 		}
 		f.yields = f.kind == KindEmptyDirectory && c.isAdmitting(f.server)
+		if f.kind == KindElectionDelayed { // a server that runs needs no start, and the wait ends by itself
+			silent := c.silentServers()
+			f.values, f.yields = []string{"{start}", list(silent, "and")}, len(silent) == 0
+		}
 		own := f.precedence()
 		if own == independent || f.yields {
 			continue
@@ -93,8 +97,22 @@ func (c *Cluster) logLossRemedy(all []finding) string {
 		return "start the missing lock servers"
 	case c.leasesOnly():
 		return "wait until grants resume"
+	case len(c.silentServers()) > 0:
+		return "start the missing servers and nodes"
+	case len(c.Missing()) > 0:
+		return "check the network between the lock servers, and start any missing nodes"
 	}
-	return "start the missing servers and nodes"
+	return "start the missing nodes"
+}
+
+// silentServers returns the lock servers that gave no status.
+func (c *Cluster) silentServers() (names []string) {
+	for _, a := range c.Answers {
+		if a.Status == nil {
+			names = append(names, a.Name)
+		}
+	}
+	return names
 }
 
 // lacksMajority reports whether a master waits for most of the configured servers. After a recovery it has the only vote at first.

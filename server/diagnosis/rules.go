@@ -120,8 +120,8 @@ var rules = map[Kind]rule{
 		rise: &rise{longElection, Warning, "", "read its log"},
 	},
 	KindElectionDelayed: {
-		level: Handled, what: "The election waits for an absent lock server", remedy: "start it, or wait",
-		steps: []Step{{Text: "On that server", Command: startCommand}},
+		level: Handled, what: "The election waits for a lock server that takes no part in it", remedy: "start {start}, or wait",
+		steps: []Step{{Text: "On {start}", Command: startCommand}},
 	},
 	KindStatesDiffer: {
 		level: Stopped, service: NotServing, what: "No locks are granted, since the states of the lock servers differ",

@@ -20,6 +20,8 @@ const (
 	partialTime = 30 * time.Second
 	// jobLimit is how long a job may take while the status names no problem, and grantLimit how long at any other time.
 	jobLimit, grantLimit = 10 * time.Second, time.Minute
+	// startDelay is the fence_start_delay of a trial.
+	startDelay = 40 * time.Second
 )
 
 // TestSimulation_partialFaults mixes slow and half-broken parts with all other faults. Machines may be fenced.
@@ -53,7 +55,7 @@ func TestSimulation_singleFault(t *testing.T) {
 	for seed := range Seeds(t, singleFaults(len(incidents))) {
 		synctest.Test(t, func(t *testing.T) {
 			in := incidents[seed.N%uint64(len(incidents))]
-			x := newTrial(t, seed, in.what)
+			x := newTrial(t, seed, in.what, fewestServers)
 			in.run(x)
 			x.removeFaults()
 			x.awaitWell()
@@ -78,30 +80,42 @@ type trial struct {
 	nodes []string
 	// running has the sessions of the nodes that the test has not ended.
 	running map[string]session
-	// dead is the one machine that may be fenced, "" for none.
-	dead string
+	// faulty are the machines that may be fenced.
+	faulty []string
 }
 
+// layout says where lock servers and nodes run.
+type layout struct {
+	name string
+	opt  ClusterOptions
+	// witnesses is how many lock servers of a combined layout are not nodes.
+	witnesses int
+}
+
+const noFurtherNodes = -1
+
+var (
+	combined  = layout{name: "combined", opt: ClusterOptions{Combined: true, Nodes: noFurtherNodes, FenceServers: true}}
+	witnessed = layout{name: "witness", opt: ClusterOptions{Combined: true, Nodes: noFurtherNodes}, witnesses: 1}
+	dedicated = layout{name: "dedicated", opt: ClusterOptions{Nodes: 2}}
+)
+
 // newTrial starts a cluster in the layout of the quick start, with a witness, or with dedicated servers.
-func newTrial(t *testing.T, seed *Seed, what string) *trial {
-	const noFurtherNodes = -1
-	layouts := []struct {
-		name  string
-		opt   ClusterOptions
-		nodes []string
-	}{
-		{"combined", ClusterOptions{Combined: true, Nodes: noFurtherNodes, FenceServers: true}, []string{"lk1", "lk2", "lk3"}},
-		{"witness", ClusterOptions{Combined: true, Nodes: noFurtherNodes}, []string{"lk1", "lk2"}},
-		{"dedicated", ClusterOptions{Nodes: 2}, []string{"n1", "n2"}},
-	}
-	layout := layouts[seed.Rand("layout").IntN(len(layouts))]
+func newTrial(t *testing.T, seed *Seed, what string, servers int) *trial {
+	layouts := []layout{combined, witnessed, dedicated}
+	return newTrialIn(t, seed, what, servers, layouts[seed.Rand("layout").IntN(len(layouts))])
+}
+
+func newTrialIn(t *testing.T, seed *Seed, what string, servers int, layout layout) *trial {
 	layout.opt.Settings = "fence_rehearsal_interval = 20" // only a rehearsal notices that a route has gone or returned
-	layout.opt.Log = simulationLog(seed)
+	layout.opt.Settings += fmt.Sprintf(" fence_start_delay = %.0f", startDelay.Seconds())
+	layout.opt.Servers, layout.opt.Log = servers, simulationLog(seed)
 	c := NewCluster(t, seed.N, layout.opt)
 	t.Cleanup(c.Close)
+	nodes := c.NodeNames()
 	x := &trial{
 		Chaos: &Chaos{Cluster: c, Seed: seed}, t: t, what: fmt.Sprintf("%s (%s)", what, layout.name),
-		nodes: layout.nodes, running: map[string]session{},
+		nodes: nodes[:len(nodes)-layout.witnesses], running: map[string]session{},
 	}
 	x.operator.installed = c.Config.Lock.Servers
 	c.StartAll()
@@ -127,6 +141,13 @@ func (x *trial) must(err error, what string) {
 func (x *trial) nodeHost(name string) *Host { return x.Cluster.Net.Host(name + "-node") }
 
 func (x *trial) boot(name string) {
+	s, err := x.logIn(name)
+	x.must(err, "boot of "+name)
+	x.running[name] = s
+}
+
+// logIn boots a node, and returns when it holds its lock.
+func (x *trial) logIn(name string) (s session, err error) {
 	boots := make(chan *Boot)
 	x.Cluster.Node(name).Boot(func(ctx context.Context, boot *Boot) {
 		boots <- boot
@@ -135,13 +156,14 @@ func (x *trial) boot(name string) {
 	x.nodeHost(name).Start()
 	ctx, cancel := context.WithTimeout(x.t.Context(), mendLimit)
 	defer cancel()
-	n, err := (<-boots).Dial(ctx, func(cfg *client.Config) { cfg.Dialer = x.Cluster.Dialer(x.nodeHost(name).Name()) })
-	x.must(err, "login of "+name)
-	space, err := n.Join(ctx, "held", client.JoinOptions{})
-	x.must(err, "join of "+name)
-	l, err := space.Lock(ctx, name, client.EX)
-	x.must(err, "lock of "+name)
-	x.running[name] = session{n, space, l}
+	if s.Node, err = (<-boots).Dial(ctx, func(cfg *client.Config) { cfg.Dialer = x.Cluster.Dialer(x.nodeHost(name).Name()) }); err != nil {
+		return s, fmt.Errorf("login: %w", err)
+	}
+	if s.held, err = s.Join(ctx, "held", client.JoinOptions{}); err != nil {
+		return s, fmt.Errorf("join: %w", err)
+	}
+	s.lock, err = s.held.Lock(ctx, name, client.EX)
+	return s, err
 }
 
 // session is that of a node, with the lockspace in which it holds its lock.
@@ -153,9 +175,11 @@ type session struct {
 
 func (x *trial) powerOff(name string) {
 	delete(x.running, name)
-	x.nodeHost(name).PowerOff()
-	x.Cluster.Node(name).Kill()
-	if x.Cluster.opt.Combined {
+	if n := x.Cluster.Node(name); n != nil {
+		x.nodeHost(name).PowerOff()
+		n.Kill()
+	}
+	if x.Cluster.Config.IsServer(name) {
 		x.Cluster.PowerOffServer(name)
 	}
 }
@@ -165,7 +189,7 @@ func (x *trial) watch(d time.Duration) {
 	x.t.Helper()
 	time.Sleep(d)
 	for _, call := range x.Cluster.Power.Calls() {
-		if call.Plan.Node != x.dead {
+		if !slices.Contains(x.faulty, call.Plan.Node) {
 			x.t.Fatalf("%s: %s was fenced%s", x.what, call.Plan.Node, x.Cluster.describe())
 		}
 	}
@@ -193,7 +217,7 @@ func (x *trial) isWell() bool { return len(x.Cluster.Diagnose().All(time.Now()))
 
 func (x *trial) promisesSpare() bool {
 	return slices.ContainsFunc(x.Cluster.Diagnose().Problems(time.Now()), func(p diagnosis.Problem) bool {
-		return strings.Contains(p.Effect, "Quorum survives 1 ")
+		return strings.Contains(p.Effect, fmt.Sprintf("Quorum survives %d ", (len(x.servers())-1)/2))
 	})
 }
 
@@ -279,18 +303,19 @@ func (x *trial) hasHiddenFault(node string) bool {
 // dieWithoutFenceRoute requires that the dead node's lock moves although the master cannot fence it.
 func (x *trial) dieWithoutFenceRoute() {
 	x.cutFenceRoute()
-	x.dead = x.shuffled("victim", without(x.nodes, x.Cluster.Master()))[0]
-	x.powerOff(x.dead)
+	dead := x.shuffled("victim", without(x.nodes, x.Cluster.Master()))[0]
+	x.faulty = []string{dead}
+	x.powerOff(dead)
 	ctx, cancel := context.WithTimeout(x.t.Context(), grantLimit)
 	defer cancel()
-	l, err := x.running[without(x.nodes, x.dead)[0]].held.Lock(ctx, x.dead, client.EX)
+	l, err := x.running[without(x.nodes, dead)[0]].held.Lock(ctx, dead, client.EX)
 	x.must(err, "the lock of the dead node has not moved")
-	if !x.Cluster.Power.Off(x.dead) {
-		x.t.Fatalf("%s: the lock of %s has moved without a fence", x.what, x.dead)
+	if !x.Cluster.Power.Off(dead) {
+		x.t.Fatalf("%s: the lock of %s has moved without a fence", x.what, dead)
 	}
 	x.must(l.UnlockWait(ctx), "unlock")
 	x.restartServer()
-	x.boot(x.dead)
+	x.boot(dead)
 }
 
 // shutDownBesideDeadServer is an ordinary shutdown of a node if the servers are dedicated.

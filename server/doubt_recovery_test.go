@@ -38,14 +38,20 @@ func (w *world) checkFencedOnly(machine string) {
 	}
 }
 
-// blackoutWithLostDisk cuts the power of all servers. The last one comes back with an empty disk.
+// blackoutWithLostDisk cuts the power of all servers. The last one comes back with an empty disk. Only a bare majority
+// is there for the election, since four of five would open no doubt.
 func (w *world) blackoutWithLostDisk() (lost string) {
 	w.t.Helper()
 	lost = w.servers()[len(w.servers())-1]
-	w.PowerOffServer(lost)
+	early, late := w.servers()[:len(w.servers())/2+1], w.servers()[len(w.servers())/2+1:]
+	for _, s := range late {
+		w.PowerOffServer(s)
+	}
 	w.WipeServer(lost)
-	w.cutServers(w.others(lost)...)
-	w.StartServer(lost)
+	w.cutServers(early...)
+	for _, s := range late {
+		w.StartServer(s)
+	}
 	if !w.inDoubt() {
 		w.t.Fatal("no doubt is open")
 	}
@@ -107,8 +113,8 @@ func TestReplace_NewDiskIsNoEvidence(t *testing.T) {
 	})
 }
 
-// TestReplace_AfterLateServerInDoubt: a server that returned during the doubt does not count. When another one loses its disk,
-// it is needed for the replacement.
+// TestReplace_AfterLateServerInDoubt: a server returns during the doubt. When another one loses its disk, the first is needed for
+// the replacement.
 func TestReplace_AfterLateServerInDoubt(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Nodes: 2}, func(t *testing.T, w *world) {
 		w.boot("n1")

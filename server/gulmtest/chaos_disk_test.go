@@ -24,7 +24,7 @@ func TestSimulation_badDisks(t *testing.T) {
 
 func simulateBadDisks(t *testing.T, seed *Seed) {
 	rnd := seed.Rand("shape")
-	opt := ClusterOptions{Servers: []int{1, 3, 3, 3, 3, 5}[rnd.IntN(6)], Nodes: 2 + rnd.IntN(2)}
+	opt := ClusterOptions{Servers: []int{1, 3, 3, 3, 4, 5}[rnd.IntN(6)], Nodes: 2 + rnd.IntN(2)}
 	opt.FenceServers = rnd.IntN(3) == 0
 	opt.Settings = "fence_start_delay = 20" // a server that is gone for good is waited for so long
 	if rnd.IntN(2) == 0 {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -169,6 +170,7 @@ func (x *trial) checkSentences(since map[diagnosis.Kind]time.Time) {
 // TestDoubt_MasterHandsOver: three of five servers open a doubt, a fourth returns, and the fifth stays dead. The master
 // hands over for each of its reasons while the doubt is open.
 func TestDoubt_MasterHandsOver(t *testing.T) {
+	proctest.Long(t)
 	expired := lastingFault{"own machine expired", func(x *trial, server string) {
 		x.faulty = append(x.faulty, server)
 		x.must(x.Cluster.ForceExpire(server), "expiry of "+server)

@@ -13,7 +13,7 @@ import (
 
 // badDisks damages the disks of lock servers when their machines lose power: they lose the
 // end of the log, keep an older log, term and vote, or snapshots, or lie. At most one disk
-// is bad at a time, until its server has caught up.
+// is bad at a time, until its server has caught up and no doubt is open.
 type badDisks struct {
 	// copies are older states of the disks.
 	copies map[string][]*replica.Memory
@@ -344,6 +344,14 @@ func (x *Chaos) start(name string) bool {
 	return false
 }
 
+// grantsLocks reports whether there is a master without an open doubt.
+func (x *Chaos) grantsLocks() (grants bool) {
+	if master := x.Cluster.Server(x.Cluster.Master()); master != nil {
+		master.View(func(s *state.State) { grants = !s.Doubt().Open() })
+	}
+	return grants
+}
+
 // maxStops is how often a server with a good disk may stop by itself. It does so when the others
 // have lost what it knows, and goes on with what they have when it is started again.
 const maxStops = 5
@@ -358,7 +366,7 @@ func (x *Chaos) superviseServers() {
 		case x.Reconfigure && x.wasRemoved(name):
 			x.uninstall(name)
 		case !isClosed(s.Done()):
-			if !s.Status().Doubtful {
+			if !s.Status().Doubtful && x.grantsLocks() {
 				x.disks.release(name)
 			}
 

@@ -107,11 +107,17 @@ func (f *faults) restartFailed() {
 			}
 		default:
 		}
-		if m.r != nil && m.name == f.lossy && !m.r.Status().Doubtful {
+		if m.r != nil && m.name == f.lossy && !m.r.Status().Doubtful && f.isSettled() {
 			f.say("%s has caught up", m.name)
 			f.lossy = ""
 		}
 	}
+}
+
+// isSettled reports whether there is a leader without an open doubt. Until then a disk that has forgotten something stays the bad one.
+func (f *faults) isSettled() bool {
+	m := f.leader0()
+	return m != nil && !m.tape.inDoubt()
 }
 
 func (f *faults) step() {

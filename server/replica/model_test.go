@@ -433,8 +433,8 @@ func (m *search) advance(w *world, leader int) {
 			l.commit = n
 		}
 	}
-	if m.read(l, l.commit).term == l.term {
-		l.catchUp()
+	if k := m.read(l, l.commit); k.term == l.term {
+		l.catchUp(k.doubt)
 		w.noteCommitted(l)
 	}
 }
@@ -537,14 +537,15 @@ func (m *search) trust(w *world, leader, follower int, n uint8) {
 		}
 	}
 	if confirmed > bits.OnesCount8(voters)/2 || !m.has(trustConfirmed) {
-		f.catchUp()
+		f.catchUp(k.doubt)
 	}
 }
 
-// catchUp makes a server trusted that has all that is committed, or the entry that opens a doubt about it. From then on
-// another disk may lose something.
-func (s *server) catchUp() {
-	s.trusted, s.complete, s.pledge, s.lineup = true, true, 0, false
+// catchUp makes a server trusted that has all that is committed. While a doubt is open, that may not be all that was, so its
+// disk still counts as the bad one: if an absent server lost the same entries, its log would end the doubt.
+func (s *server) catchUp(doubt bool) {
+	s.trusted, s.pledge, s.lineup = true, 0, false
+	s.complete = s.complete || !doubt
 }
 
 // replaceDisk gives a server an empty disk and then the data of the leader.
@@ -556,6 +557,9 @@ func (m *search) replaceDisk(w *world, leader, old int) {
 	x := *w
 	x.servers[old] = server{term: l.term, n: l.n, log: l.log, trusted: true, complete: true}
 	x.servers[leader].match[old] = l.n
+	if l.absent&(1<<old) != 0 {
+		x.servers[leader].absent = unknown // a new disk does not show what the old one had
+	}
 	m.emit(x, ev("the disk of s%d is replaced by s%d", old, leader))
 }
 
@@ -1100,7 +1104,7 @@ func TestModel_EachRuleIsNeeded(t *testing.T) {
 	four := search{servers: 4, spares: 1, terms: 2, entries: 5, losses: 1, limit: 1_000_000}
 	shrinking := search{servers: 5, spares: 1, terms: 2, entries: 6, losses: 1, limit: 1_000_000}
 	changing := four
-	changing.entries = 6
+	changing.terms, changing.entries = 3, 6
 
 	tests := []struct {
 		name    string

@@ -14,7 +14,7 @@ import (
 // to catch up before they count, one sentence each.
 func waitForServers(s replica.Status, now time.Time) (out []*gulmv1.Wait) {
 	if len(s.Awaited) > 0 && !s.AwaitedUntil.IsZero() {
-		text := fmt.Sprintf("an answer of lock server %s with a vote, for another %v: the disks of the others may have forgotten locks; after that a master is elected without it",
+		text := fmt.Sprintf("an answer of lock server %s, for another %v: its vote is missing, and the disks of the others may have forgotten locks; after that a master is elected without it",
 			strings.Join(s.Awaited, ", "), max(s.AwaitedUntil.Sub(now), 0).Round(time.Second))
 		out = append(out, diagnosis.KindElectionDelayed.Wait(text, 0))
 	}

@@ -63,7 +63,8 @@ func (c *Cluster) chooseRemedies(all []finding) {
 			f.values = []string{"{remedy}", c.logLossRemedy(all)}
 		}
 		f.yields = f.kind == KindEmptyDirectory && c.isAdmitting(f.server)
-		if f.kind == KindElectionDelayed { // a server that runs needs no start, and the wait ends by itself
+		// A server that answers needs no start, and the wait ends by itself. A silent one may run, too.
+		if f.kind == KindElectionDelayed {
 			silent := c.silentServers()
 			f.values, f.yields = []string{"{start}", list(silent, "and")}, len(silent) == 0
 		}

@@ -120,7 +120,7 @@ var rules = map[Kind]rule{
 		rise: &rise{longElection, Warning, "", "read its log"},
 	},
 	KindElectionDelayed: {
-		level: Handled, what: "The election waits for a lock server that takes no part in it", remedy: "start {start}, or wait",
+		level: Handled, what: "The election waits for a lock server that takes no part in it", remedy: "make sure that lock_gulmd runs on {start}, or wait",
 		steps: []Step{{Text: "On {start}", Command: startCommand}},
 	},
 	KindStatesDiffer: {

@@ -2,11 +2,15 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // blackout cuts the power of all servers that run, and starts the given ones.
@@ -78,7 +82,7 @@ func TestPowerCut_UncommittedChangeOfServersOpensDoubt(t *testing.T) {
 				back := []*member{old, forgetful}
 				change := func(ctx context.Context) error { return old.r.Remove(ctx, off.name) }
 				if grows {
-					back = append(back, c.feedFourth(old))
+					back = append(back, c.feedNew(old, "lk4"))
 					change = func(ctx context.Context) error { return old.r.Add(ctx, "lk4") }
 				}
 				time.Sleep(2 * rosterPoll)
@@ -105,10 +109,143 @@ func TestPowerCut_UncommittedChangeOfServersOpensDoubt(t *testing.T) {
 	}
 }
 
-// feedFourth adds lk4 without a vote.
-func (c *cluster) feedFourth(leader *member) *member {
-	c.configure(append(c.peers, Peer{"lk4", "lk4"})...)
-	m := &member{name: "lk4", disk: NewMemory()}
+// A grant has reached one follower of three when the leader begins a change of the servers, which reaches none of them. By the
+// new list the grant would be committed. That follower then forgets it, and the leader stays off.
+func TestPowerCut_ChangeOfServersCommitsNoEarlierEntry(t *testing.T) {
+	for _, grows := range []bool{true, false} {
+		t.Run(fmt.Sprint("grows ", grows), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var witness atomic.Pointer[string]
+				c := doubtCluster(t, 4, func(cfg *Config) { cfg.hooks.send = commandsOnlyTo(&witness) })
+				defer c.close()
+				c.establish()
+				off := c.leader()
+				rest, r := c.others(off), off.r
+				change := func() error { return r.Remove(t.Context(), rest[2].name) }
+				if grows {
+					c.feedNew(off, "lk5")
+					change = func() error { return r.Add(t.Context(), "lk5") }
+				}
+				time.Sleep(3*time.Second + 2*rosterPoll)
+
+				witness.Store(&rest[0].name)
+				grant, err := r.Propose([]byte("grant"))
+				must(t, err)
+				time.Sleep(50 * time.Millisecond)
+				changed := make(chan error, 1)
+				go func() { changed <- change() }()
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				defer cancel()
+				_, _, err = grant.Wait(ctx)
+				c.blackout()
+				witness.Store(nil)
+				rest[0].disk.ForgetEnd(1)
+				for _, m := range rest {
+					c.start(m.name)
+				}
+
+				m := c.leader()
+				c.propose(m, "second grant")
+				if got := m.tape.got(); err == nil && !slices.Contains(got, "grant") && !m.tape.inDoubt() {
+					t.Errorf("the grant was acknowledged, but %s leads with %q and no doubt", m.name, got)
+				}
+				if <-changed == nil {
+					t.Error("the change is committed")
+				}
+			})
+		})
+	}
+}
+
+// commandsOnlyTo loses entries once a witness is set: that one gets only commands, and lk5 gets everything.
+func commandsOnlyTo(witness *atomic.Pointer[string]) func(to string, rpc any) error {
+	return func(to string, rpc any) error {
+		request, ok := rpc.(*raft.AppendEntriesRequest)
+		w := witness.Load()
+		if !ok || w == nil || to == "lk5" {
+			return nil
+		}
+		if slices.ContainsFunc(request.Entries, func(e *raft.Log) bool { return to != *w || e.Type == raft.LogConfiguration }) {
+			return errors.New("lost")
+		}
+		return nil
+	}
+}
+
+// A change waits for an earlier command, and a later command for the change. Both follow when the network heals, and both fail
+// when the leader loses its lease.
+func TestChangeOfServers_WaitEnds(t *testing.T) {
+	for _, heals := range []bool{true, false} {
+		t.Run(fmt.Sprint("heals ", heals), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := doubtCluster(t, 4, nil)
+				defer c.close()
+				c.establish()
+				leader := c.leader()
+				r, rest := leader.r, c.others(leader)
+				c.wire.isolate(leader.name, rest[1].name, rest[2].name)
+				_, err := r.Propose([]byte("earlier"))
+				must(t, err)
+				synctest.Wait()
+				end := r.raft.LastIndex()
+				changed := make(chan error, 1)
+				go func() { changed <- r.Remove(t.Context(), rest[2].name) }()
+				synctest.Wait()
+				later, err := r.Propose([]byte("later"))
+				must(t, err)
+				if time.Sleep(50 * time.Millisecond); r.raft.LastIndex() != end {
+					t.Errorf("the log has grown from %d to %d entries", end, r.raft.LastIndex())
+				}
+				if heals {
+					c.wire.heal()
+				}
+				_, _, err = later.Wait(t.Context())
+				if changeErr := <-changed; heals != (err == nil) || heals != (changeErr == nil) {
+					t.Errorf("the change: %v; the later command: %v", changeErr, err)
+				}
+			})
+		})
+	}
+}
+
+// A master of level 4 does not wait, so three of four open a doubt while the cluster admits one. The machine does not know its
+// level at the election, since it has not applied the log yet.
+func TestPowerCut_ThreeOfFourNeedLevel5(t *testing.T) {
+	for _, level := range []uint32{4, 5} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var applied atomic.Uint32
+				c := doubtCluster(t, 4, func(cfg *Config) {
+					cfg.Level = 5
+					cfg.CheckLevel = func(known uint32) error {
+						if known < applied.Load() {
+							return errors.New("too old")
+						}
+						return nil
+					}
+				})
+				defer c.close()
+				c.establish()
+				time.Sleep(2 * rosterPoll)
+				applied.Store(level)
+				time.Sleep(2 * rosterPoll)
+				applied.Store(0)
+				c.blackout(c.others(c.leader())...)
+
+				m := c.leader()
+				c.propose(m, "grant")
+				if m.tape.inDoubt() != (level == 4) {
+					t.Errorf("%s leads with %q", m.name, m.tape.got())
+				}
+			})
+		})
+	}
+}
+
+// feedNew adds a server without a vote.
+func (c *cluster) feedNew(leader *member, name string) *member {
+	c.configure(append(c.peers, Peer{name, name})...)
+	m := &member{name: name, disk: NewMemory()}
 	c.members[m.name] = m
 	c.start(m.name)
 	disk, err := leader.r.ShowDisk(m.name)

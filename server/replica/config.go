@@ -104,7 +104,7 @@ type Config struct {
 	Level   uint32
 	Release string
 	// CheckLevel, when set, returns an error if a server of that level cannot take part. It must
-	// be safe for concurrent use.
+	// be safe for concurrent use. Without it, all servers must run the same release.
 	CheckLevel func(level uint32) error
 	// VerifyPeer, when set, compares the name that the other end of conn claims
 	// with what its certificate proves. conn is the one that Stream has made. An

@@ -197,7 +197,7 @@ func (s *layer) followRoster() {
 		if err := s.registry.remember(); err != nil {
 			s.warnLimited("membership record not stored", "", err)
 		}
-		if err := s.registry.noteCommitted(s.commitIndex()); err != nil {
+		if err := errors.Join(s.registry.noteLevel(), s.registry.noteCommitted(s.commitIndex())); err != nil {
 			s.warnLimited("membership record not stored", "", err)
 		}
 		if s.registry.isMember() || time.Since(logged) < waitLogPeriod {

@@ -66,6 +66,7 @@ func (f *faults) endure(o outage) {
 	}
 	broken, sound := order[:len(o.defects)], order[len(o.defects):]
 
+	before := len(f.acked)
 	for _, m := range order {
 		f.wire.isolate(m.name, "lk1", "lk2", "lk3", "lk4", "lk5")
 		if m == broken[0] {
@@ -82,6 +83,13 @@ func (f *faults) endure(o outage) {
 	resets = slices.DeleteFunc(slices.Clone(resets), func(m *member) bool { return m.r == nil })
 	for _, m := range resets {
 		f.powerCut(m.name, 0)
+	}
+	// One disk loses the newest command. The former leader is sound and still has it, so not even a doubt may discard it.
+	var kept string
+	if !o.longest && o.resets > 0 && len(f.acked) > before {
+		kept = fmt.Sprint("c", f.n)
+		f.say("%s forgets %q", sound[0].name, kept)
+		sound[0].disk.ForgetEnd(1)
 	}
 	f.wire.heal()
 	for _, m := range resets {
@@ -106,6 +114,9 @@ func (f *faults) endure(o outage) {
 	}
 	commits := func() bool { n := len(f.acked); f.command(); return len(f.acked) > n }
 	await("a commit", commits)
+	if m := f.leader(); kept != "" && !slices.Contains(m.tape.got(), kept) {
+		f.fail("%+v: %s has discarded %q, which %s has", o, m.name, kept, leader.name)
+	}
 	if len(order) > 3 && len(broken) == 1 && f.leader().tape.inDoubt() {
 		f.fail("%+v: a doubt is open, although only one of %d servers is missing", o, len(order))
 	}
@@ -189,6 +200,13 @@ func TestLastingDefects_MajorityResumes(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("%d servers %+v", servers, o), func(t *testing.T) { testOutage(t, servers, o) })
 		}
+	}
+}
+
+// A server that only sends is behind, and so is the disk that has forgotten the entry. Which server stands first is random.
+func TestLastingDefects_SenderDiscardsNoEntry(t *testing.T) {
+	for range proctest.Size(3, 200) {
+		testOutage(t, 3, outage{defects: []defect{onlySends}, resets: 2, rejects: true})
 	}
 }
 

@@ -133,12 +133,31 @@ func (r *Replica) promote(id raft.ServerID) raft.Future {
 	return change
 }
 
+// changeServers makes every change of the list of servers. raft would count the entries that are not yet committed by the new
+// list, whose majority may be smaller, although no follower knows of it. So commands are held back until the earlier ones have
+// their answers and raft has taken the change. A leader without a majority loses its lease, which ends both waits.
 func (r *Replica) changeServers(ctx context.Context, call func() raft.Future) error {
 	if err := r.mayPropose(); err != nil {
 		return err
 	}
-	return r.callRaft(ctx, call)
+	return r.callRaft(ctx, func() raft.Future {
+		answered := <-r.intake
+		defer func() { r.intake <- answered }()
+		select {
+		case <-answered:
+			return call()
+		case <-r.gone:
+			return failedCall{raft.ErrRaftShutdown}
+		case <-ctx.Done():
+			return failedCall{ctx.Err()}
+		}
+	})
 }
+
+// failedCall is the future of a call that has not reached raft.
+type failedCall struct{ err error }
+
+func (f failedCall) Error() error { return f.err }
 
 // awaitCaughtUp waits until the server holds everything that is committed now, and lacks
 // fewer than caughtUpLag of the entries that came since, also in its machine: with more it could not

@@ -36,6 +36,7 @@ const (
 	openDoubt                   // an election with a doubtful server, while one is absent, opens a doubt
 	twoWitnesses                // ... unless two of the voters are in each majority
 	committedList               // ... also in each one of the list of servers before, unless the newest is committed
+	changeWaits                 // a leader commits its entries before it changes the list of servers
 	newTerm                     // a term won in doubt is above all known ones
 	clockTerm                   // ... and is never used twice, even if it is forgotten
 	evenTerm                    // so is one that an even number of servers wins without one of them
@@ -150,6 +151,7 @@ type search struct {
 	replace bool     // disks may be replaced
 	spares  int      // how many of the servers have no vote at the start; with any, servers may join and leave
 	shrinks bool     // servers may leave also without spares
+	hasty   bool     // the cluster is below level 5: leaders lack the rule changeWaits, and candidates allow for that
 	limit   int      // of states
 	every   int      // look for progress from each n-th state
 	seed    maphash.Seed
@@ -364,7 +366,7 @@ func (m *search) keepsAll(voters, present int, proven, listCommitted bool) bool 
 	if !proven && (absent > 0 || voters <= 2) {
 		return false
 	}
-	if !listCommitted {
+	if !listCommitted || m.hasty && voters > 2 {
 		voters--
 	}
 	return absent < voters/2 || !m.has(twoWitnesses)
@@ -580,7 +582,10 @@ func (m *search) canDoWithout(w *world, leader, without int) bool {
 // entry of the leader's term and the change before are committed.
 func (m *search) changeVoters(w *world, leader, s int) {
 	l := &w.servers[leader]
-	if m.spares == 0 && !m.shrinks || l.commit != l.n || m.read(l, l.n).term != l.term {
+	if m.spares == 0 && !m.shrinks || l.newestList() >= int(l.commit) || m.read(l, l.commit).term != l.term {
+		return
+	}
+	if l.commit < l.n && m.has(changeWaits) && !m.hasty {
 		return
 	}
 	x := *w
@@ -599,7 +604,15 @@ func (m *search) changeVoters(w *world, leader, s int) {
 func (m *search) serve(w *world, leader int) {
 	l := &w.servers[leader]
 	done, all := m.read(l, l.commit), m.read(l, l.n)
-	if done.term != l.term || l.commit < l.n {
+	if done.term != l.term {
+		return
+	}
+	if l.commit == l.n || l.newestList() == int(l.commit) {
+		for n := range nodes {
+			m.attach(w, leader, n, done)
+		}
+	}
+	if l.commit < l.n {
 		return // one command at a time is enough
 	}
 	unaccounted := uint8(1<<nodes-1) &^ l.accounted &^ all.fenced
@@ -608,7 +621,6 @@ func (m *search) serve(w *world, leader int) {
 	}
 
 	for n := range nodes {
-		m.attach(w, leader, n, done)
 		if all.holder == n || all.doubt && unaccounted&(1<<n) != 0 {
 			x := *w
 			x.fence(n)
@@ -1090,6 +1102,27 @@ func TestModel_UncommittedChange(t *testing.T) {
 	}
 }
 
+// recounted returns the steps to a state in which a grant on two of four disks is committed by a list that only the leader has.
+func recounted(change string) []string {
+	return []string{"s0 grants n0 the lock", "s0 sends its log to s1, up to entry 3", change, "n0 attaches to s0"}
+}
+
+// TestModel_HastyChange tries all orders of events with leaders that change the servers while a grant is not committed.
+func TestModel_HastyChange(t *testing.T) {
+	granted := []string{"s0 grants n0 the lock"}
+	for _, m := range []search{
+		{servers: 3, spares: 1, after: granted},
+		{servers: 4, spares: 1, after: granted},
+		{servers: 5, spares: 1, after: recounted("s0 lets s2 leave")},
+		{servers: 5, spares: 1, after: recounted("s0 lets s4 join")},
+		{servers: 5, after: granted},
+	} {
+		m.hasty, m.shrinks = true, true
+		m.terms, m.entries, m.losses, m.limit = 2, 5, 1, number("GULM_STATES", proctest.Size(3_000, 300_000))
+		m.check(t)
+	}
+}
+
 // TestModel_EachRuleIsNeeded: if one rule is left out, two nodes hold the lock.
 func TestModel_EachRuleIsNeeded(t *testing.T) {
 	proctest.Long(t)
@@ -1103,6 +1136,7 @@ func TestModel_EachRuleIsNeeded(t *testing.T) {
 	replaced.replace = true
 	four := search{servers: 4, spares: 1, terms: 2, entries: 5, losses: 1, limit: 1_000_000}
 	shrinking := search{servers: 5, spares: 1, terms: 2, entries: 6, losses: 1, limit: 1_000_000}
+	othersResume := []string{"s1 loses power, and what its disk learned after entry 2", "s1 is elected by enough", "s1 sends its log to s3, up to entry 3"}
 	changing := four
 	changing.terms, changing.entries = 3, 6
 
@@ -1121,6 +1155,8 @@ func TestModel_EachRuleIsNeeded(t *testing.T) {
 		}},
 		{"committedList of four", committedList, changing, grantedBeside("s0 lets s3 join")},
 		{"committedList of two", committedList, changing, grantedBeside("s0 lets s2 leave")},
+		{"changeWaits to three", changeWaits, shrinking, slices.Concat(recounted("s0 lets s2 leave"), othersResume)},
+		{"changeWaits to five", changeWaits, shrinking, slices.Concat(recounted("s0 lets s4 join"), othersResume)},
 		{"evenTerm", evenTerm, shrinking, forgottenVote},
 		{"newTerm", newTerm, three, []string{"s0 loses power, and what its disk learned after entry 1"}},
 		{"clockTerm", clockTerm, lone, nil},

@@ -293,13 +293,18 @@ func (a *admission) beginOperation(ops *opCount) bool {
 // submitQueued passes queued commands and barriers to raft, in order.
 func (r *Replica) submitQueued() {
 	defer close(r.issued)
+	nothing := make(chan struct{})
+	close(nothing)
+	r.intake <- nothing
 	for f := range r.queue {
 		r.transfer.await(r.stop)
+		<-r.intake
 		if f.data == nil {
 			f.raft = r.raft.Barrier(0)
 		} else {
 			f.raft = r.raft.Apply(f.data, 0)
 		}
+		r.intake <- f.done
 		r.issued <- f
 	}
 }

@@ -46,8 +46,10 @@ type Replica struct {
 	failure   atomic.Pointer[error]
 	fatalOnce sync.Once
 
-	queue    chan *Future
-	issued   chan *Future
+	queue  chan *Future
+	issued chan *Future
+	// intake has one token, which is taken to give raft a command or a change of the servers. It is closed when the newest command has its answer.
+	intake   chan chan struct{}
 	ops      opCount // what raft still owes an answer
 	inflight admission
 
@@ -146,6 +148,7 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftlog.Logger) (*Replica, e
 		leadership: make(chan Leadership, 1),
 		notify:     make(chan bool, 8),
 		stop:       make(chan struct{}),
+		intake:     make(chan chan struct{}, 1),
 		gone:       make(chan struct{}),
 		succession: newSuccession(cfg.Server),
 	}

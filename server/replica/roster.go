@@ -237,6 +237,7 @@ const firstList = 1
 func (r *registry) recallServers() {
 	if r.isRecorded() {
 		r.committed = r.record.Committed
+		r.standing.ChangesWait.Store(r.record.ChangesWait)
 	}
 	r.listed, _ = r.disk.newestServers()
 	_, snapshot, _ := r.disk.newestSnapshot() // openStanding has read it already
@@ -256,8 +257,28 @@ func (r *registry) noteCommitted(index uint64) error {
 	}
 	r.committed = newest
 	r.standing.ServersCommitted.Store(true)
+	return r.updateRecord()
+}
+
+// lastHastyLevel is the newest level whose masters change the list of servers while earlier entries are not committed.
+const lastHastyLevel = 4
+
+// noteLevel records that no master of lastHastyLevel can lead any more, once the machine refuses such servers. All that they have
+// committed precedes the entry that has raised the level. An election needs to know that before the machine has applied the log.
+func (r *registry) noteLevel() error {
+	if r.standing.ChangesWait.Load() || r.cfg.CheckLevel != nil && r.cfg.CheckLevel(lastHastyLevel) == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.standing.ChangesWait.Store(true)
+	return r.updateRecord()
+}
+
+// updateRecord writes the record again, unless that is left to remember. The caller holds mu.
+func (r *registry) updateRecord() error {
 	if !r.isRecorded() || !r.mayRecord() {
-		return nil // remember writes it
+		return nil
 	}
 	return r.saveRecord(r.record.Servers)
 }
@@ -267,7 +288,7 @@ func (r *registry) noteCommitted(index uint64) error {
 func (r *registry) saveRecord(servers storage.Position) error {
 	record := storage.MemberRecord{
 		Cluster: r.cfg.Cluster, ClusterID: r.id.Roster.Cluster, Server: r.cfg.Server, DataDir: r.disk.name, Generation: r.id.Generation,
-		Servers: servers, Committed: r.committed,
+		Servers: servers, Committed: r.committed, ChangesWait: r.standing.ChangesWait.Load(),
 	}
 	if err := r.disk.member.Save(record); err != nil {
 		return err

@@ -270,12 +270,12 @@ func (b *ballot) countPreVote(last bool) (won, done bool) {
 
 	// Nothing that an absent server does may restart this wait, or a half-broken one would be worse than a dead one.
 	var wait time.Duration
-	if refused {
-		wait = s.giveWay()
-	}
 	b.plan.kind = electComplete
 	if !b.keepsAll(len(b.plan.absent)) {
-		b.plan.kind, wait = electDoubt, max(wait, b.untilExpired())
+		b.plan.kind, wait = electDoubt, b.untilExpired()
+	}
+	if refused && wait <= 0 { // until then the other one cannot use its head start either
+		wait = s.giveWay()
 	}
 	if wait > 0 {
 		s.setPlan(plan{}, b.plan.absent, time.Now().Add(wait))
@@ -295,8 +295,11 @@ func (b *ballot) countPreVote(last bool) (won, done bool) {
 // one of them has forgotten it, and the candidate's log is as complete as that of the other.
 func (b *ballot) keepsAll(absent int) bool {
 	smallest := b.voters
-	if !b.ballots.standing.ServersCommitted.Load() {
+	switch standing := b.ballots.standing; {
+	case !standing.ServersCommitted.Load():
 		smallest-- // another master may have continued with the list before, which differs by one server
+	case !standing.ChangesWait.Load() && b.voters > 2: // of two, a server that forgets its own change is unproven
+		smallest-- // a master may have committed entries by the next list, which only it knows
 	}
 	return absent < smallest/2
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestBallot_PreVote(t *testing.T) {
-	const uncommitted = "list not committed, "
+	const uncommitted, hasty = "list not committed, ", "level 4, "
 	long, short := time.Hour, time.Second
 	trusted := vote{true, answerNote{Trusted: true, Silent: long}}
 	doubtful := vote{true, answerNote{Silent: long}}
@@ -47,6 +47,10 @@ func TestBallot_PreVote(t *testing.T) {
 		{uncommitted + "all four", false, []vote{doubtful, doubtful, doubtful}, true, electComplete, false},
 		{uncommitted + "four of five", false, []vote{doubtful, doubtful, doubtful, absent}, true, electComplete, false},
 		{uncommitted + "both", false, []vote{doubtful}, true, electDoubt, false},
+		{hasty + "three of four", false, []vote{doubtful, doubtful, absent}, true, electDoubt, false},
+		{hasty + "all four", false, []vote{doubtful, doubtful, doubtful}, true, electComplete, false},
+		{hasty + "four of five", false, []vote{doubtful, doubtful, doubtful, absent}, true, electComplete, false},
+		{hasty + "both", false, []vote{doubtful}, true, electComplete, false},
 		{"two of five absent", true, []vote{trusted, doubtful, absent, absent}, true, electDoubt, false},
 		{"one absent, a disk from another machine", true, []vote{moved, absent}, false, electNormal, true},
 		{"all, one disk from another machine", true, []vote{moved, doubtful}, true, electComplete, false},
@@ -59,6 +63,7 @@ func TestBallot_PreVote(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &Standing{keeper: NoMark{}, confirmed: time.Now(), mark: Mark{Trusted: tt.self, Term: 6}}
 				s.ServersCommitted.Store(!strings.HasPrefix(tt.name, uncommitted))
+				s.ChangesWait.Store(!strings.HasPrefix(tt.name, hasty))
 				all := newBallots(testConfig(), s, func() int { return 3 })
 				time.Sleep(time.Minute) // the candidate has heard of no master either
 				var b *ballot

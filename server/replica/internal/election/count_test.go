@@ -164,6 +164,21 @@ func TestBallot_GivesWayOnceBetweenTwoMasters(t *testing.T) {
 	})
 }
 
+func TestBallot_HeadStartFollowsTheExpiryTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, grant, refusal := candidate(false), vote{true, answerNote{Silent: time.Hour}}, vote{}
+		s.standing.confirm()
+		began := time.Now()
+		for cast(s.preVote(&raft.RequestPreVoteRequest{Term: s.jump.term + 1}, otherTwo, 3), grant, refusal) == "" && time.Since(began) < time.Minute {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if after := time.Since(began) - s.cfg.Expiry(); after < 2*s.cfg.ElectionTimeout || after > s.cfg.Expiry() {
+			t.Errorf("the candidate has given way for %v after the expiry time", after)
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
 func TestBallot_WaitEndsWithTheNextMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := candidate(false)

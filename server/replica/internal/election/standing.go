@@ -25,6 +25,8 @@ type Standing struct {
 	NoteServers func(at storage.Position)
 	// ServersCommitted is set while the newest list of servers on the disk is known to be committed. NoteServers clears it.
 	ServersCommitted atomic.Bool
+	// ChangesWait is set once it is known that every master commits its entries before it changes the list of servers.
+	ChangesWait atomic.Bool
 
 	// Room goes with each answer. A server whose disk is full counts for no majority.
 	Room guard.Room

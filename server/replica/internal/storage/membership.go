@@ -34,6 +34,8 @@ type MemberRecord struct {
 	Servers Position `json:"servers"`
 	// Committed is the newest such entry that was known to be committed. Releases up to 0.4.0 ignore and drop it.
 	Committed Position `json:"committed,omitzero"`
+	// ChangesWait says that the cluster has reached level 5, whose masters commit their entries before they change that list.
+	ChangesWait bool `json:"changes_wait,omitzero"`
 }
 
 // OpenMembership returns the membership that belongs to a cluster, a server and its data

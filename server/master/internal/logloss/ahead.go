@@ -36,7 +36,7 @@ func (t *Doubt) CheckLogin(ctx context.Context, req *gulmv1.LoginRequest) error 
 	n, _ := t.Node(req.GetNode())
 	sameBoot := n.BootID == req.GetBootId() && !member.OtherMachine(n.Hardware, req.GetHardware())
 	if sameBoot && !r.unknown && whole {
-		t.accountExpired(n.Name)
+		t.accountExpired(n.Name, req.GetLoginId(), false)
 	}
 	return nil
 }
@@ -72,8 +72,8 @@ func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulm
 	}
 	isDaemon := m.GetPrograms() != nil
 	// An expired session gets no stream for heartbeats.
-	if session.Expired && m.GetMachine() != nil && !r.unknown && t.accountExpired(session.Node) {
-		t.Clear(session.Number, isDaemon)
+	if session.Expired && m.GetMachine() != nil && !r.unknown {
+		t.accountExpired(session.Node, session.LoginID[:], isDaemon)
 	}
 	// Only a heartbeat shows that the process takes no more results from an earlier master.
 	if m.GetBeat() != 0 && !r.unknown {

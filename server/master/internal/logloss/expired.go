@@ -2,6 +2,7 @@ package logloss
 
 import (
 	"context"
+	"crypto/subtle"
 	"slices"
 	"time"
 
@@ -22,9 +23,10 @@ func awaitsNoFence(s *state.State, node string) bool {
 	return n.State == member.Expired && !s.NeedsAgents(node)
 }
 
-// accountExpired accounts for such a node, whose expired boot has reported a position that this log contains. What the log has
-// for the node stays retained.
-func (t *Doubt) accountExpired(node string) (accounted bool) {
+// accountExpired takes the report of a process on the expired boot of such a node, whose position this log contains. It clears the
+// session with that login ID, and accounts for the node once all are cleared: a direct login may keep a position of its own.
+// What the log has for the node stays retained.
+func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) {
 	t.View(func(s *state.State) {
 		// A process may yet read a grant of the former master. One expiry time later it cannot use that without a new
 		// acknowledgement, and its next attach is judged first. The old cluster of a recovery may have served for longer.
@@ -34,11 +36,23 @@ func (t *Doubt) accountExpired(node string) (accounted bool) {
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if _, refused := t.refused[node]; !refused {
-			t.accounted[node], accounted = true, true
+		if _, refused := t.refused[node]; refused {
+			return
+		}
+		silent := false
+		for x := range s.Members().SessionsOf(node) {
+			switch {
+			case subtle.ConstantTimeCompare(x.LoginID[:], loginID) == 1:
+				t.cleared[x.Number] = true
+				t.nodeDaemons[x.Number] = t.nodeDaemons[x.Number] || isDaemon
+			case x.Program.Daemon == 0 && !x.Flags.Has(member.Server) && !t.cleared[x.Number]:
+				silent = true
+			}
+		}
+		if !silent || s.LoginPresumed(node) { // no process has a presumed session
+			t.accounted[node] = true
 		}
 	})
-	return accounted
 }
 
 // canFence reports whether the master can get a node fenced while a doubt is open. No watchdog counts then.

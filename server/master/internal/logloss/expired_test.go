@@ -17,6 +17,12 @@ func (r *rig) expiredUnder(node string, policy retained.Policy) (session uint64)
 	return session
 }
 
+// loginOf returns the login that the process of a session repeats.
+func (r *rig) loginOf(session uint64, seen *gulmv1.MachineSeen) *gulmv1.LoginRequest {
+	x, _ := r.State().Members().Session(session)
+	return &gulmv1.LoginRequest{Node: x.Node, BootId: r.Record(x.Node).BootID, LoginId: x.LoginID[:], Machine: seen}
+}
+
 func TestExpired_ReportsWithItsRejectedCalls(t *testing.T) {
 	type call struct {
 		policy retained.Policy
@@ -39,7 +45,7 @@ func TestExpired_ReportsWithItsRejectedCalls(t *testing.T) {
 				session := r.expiredUnder("n1", c.policy)
 				term := r.loseAndElect()
 				time.Sleep(c.after)
-				login := &gulmv1.LoginRequest{Node: "n1", BootId: r.Record("n1").BootID, Machine: c.seen}
+				login := r.loginOf(session, c.seen)
 				var err error
 				switch by {
 				case "attach":
@@ -54,6 +60,36 @@ func TestExpired_ReportsWithItsRejectedCalls(t *testing.T) {
 				r.Want(name+", "+by+": accounted", !r.WaitsFor(r.State(), "n1"), by != "another boot" && (name == "lease" || name == "manual"))
 			})
 		}
+	}
+}
+
+// A silent session may be a direct login that keeps a position of its own.
+func TestExpired_EverySessionHasToReport(t *testing.T) {
+	for _, by := range []string{"attach", "login"} {
+		onRig(t, 1, func(r *rig) {
+			first, second := r.Login("n1"), r.Login("n1")
+			r.Login("n1", rigtest.ProgramOf(first))
+			r.Join(first, retained.PolicyLease, time.Hour)
+			r.Join(second, retained.PolicyLease, time.Hour)
+			seen := r.seen("boot", r.Number, 1)
+			r.Expire("n1")
+			term := r.loseAndElect()
+			time.Sleep(rigtest.Expiry + time.Second)
+			waitsAfter := func(session uint64) bool {
+				if by == "login" {
+					r.Must(r.CheckLogin(r.Ctx, r.loginOf(session, seen)))
+				} else {
+					r.Must(r.checkStream(session, Position{term, 1}, &gulmv1.SessionRequest{Machine: seen}))
+				}
+				return r.WaitsFor(r.State(), "n1")
+			}
+			r.Want(by+": waits after one session", waitsAfter(first), true)
+			another := r.loginOf(first, seen)
+			another.LoginId = []byte("a third process.")
+			r.Must(r.CheckLogin(r.Ctx, another))
+			r.Want(by+": waits after a new process", r.WaitsFor(r.State(), "n1"), true)
+			r.Want(by+": waits after both sessions", waitsAfter(second), false)
+		})
 	}
 }
 

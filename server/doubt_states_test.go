@@ -225,7 +225,9 @@ func TestDoubt_CrashOfTheMasterDoesNotRestartTheWait(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, withShortDelay(2), func(t *testing.T, w *world) {
+			opt := withShortDelay(2)
+			opt.FenceServers = true // only then does the log have the server's boot ID
+			bubble(t, opt, func(t *testing.T, w *world) {
 				a := w.boot("n1")
 				w.Blackout(time.Second, 0)
 				x := a.startLock("x", client.EX)
@@ -240,6 +242,54 @@ func TestDoubt_CrashOfTheMasterDoesNotRestartTheWait(t *testing.T) {
 			})
 		})
 	}
+}
+
+// All three servers return from the second power failure, so no new doubt is opened. n2 is booting all the same.
+func TestDoubt_SecondPowerFailureRestartsTheWait(t *testing.T) {
+	for _, fenceServers := range []bool{true, false} {
+		bubble(t, gulmtest.ClusterOptions{Servers: 3, Nodes: 3, FenceServers: fenceServers, Settings: "fence_start_delay = 40"}, func(t *testing.T, w *world) {
+			w.boot("n1").take("a", client.EX)
+			w.boot("n2").take("b", client.EX)
+			w.PowerOffServer("lk3")
+			w.cutServers("lk1", "lk2")
+			time.Sleep(shortDelay * 2 / 3)
+			if !w.inDoubt() {
+				t.Fatal("no doubt is open")
+			}
+			w.disconnect("n2")
+			w.Blackout(time.Minute, 0)
+			w.AwaitMaster(time.Minute)
+			time.Sleep(shortDelay - 2*time.Second)
+			w.wantFenced()
+			w.Await(shortDelay, "the fence of n2", func() bool { return len(w.Power.CallsFor("n2")) > 0 })
+		})
+	}
+}
+
+// lk3 was shut down before the doubt, which says nothing about a boot of n2.
+func TestDoubt_CrashLoopDoesNotRestartTheWaitWhileAServerIsShutDown(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 3, Nodes: 2, FenceServers: true, Settings: "fence_start_delay = 40"}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		if err := w.ShutdownServer(t.Context(), "lk3", true); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		w.cutServers("lk1", "lk2")
+		if !w.inDoubt() {
+			t.Fatal("no doubt is open")
+		}
+		for range 4 {
+			time.Sleep(shortDelay * 2 / 3)
+			w.KillServer("lk1")
+			w.KillServer("lk2")
+			w.StartServer("lk1")
+			w.StartServer("lk2")
+			w.AwaitMaster(time.Minute)
+		}
+		if len(w.Power.CallsFor("n2")) == 0 {
+			t.Error("n2 is still not fenced")
+		}
+	})
 }
 
 // Without possible log loss no fence awaits a node that holds nothing. With it, no request can bring a fence forward.

@@ -16,7 +16,7 @@ type rig struct {
 func newRig(base *rigtest.Rig) *rig {
 	r := &rig{Rig: base}
 	base.Subject.NewTerm = func() { r.Arrivals = New(r.Term, r.MasterSeen()) }
-	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
+	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm(), false) }
 	return r
 }
 

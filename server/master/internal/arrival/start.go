@@ -19,6 +19,9 @@ type Arrivals struct {
 	masterSeen time.Time
 	// firstTerm is that of the first leader after the last outage. It may have failed before it gave the nodes their time.
 	firstTerm uint64
+	// stayedUp: the state has the login of this server from the present boot of its machine, and no shutdown since. It is
+	// false if that is unknown, as with fence_servers = "no".
+	stayedUp bool
 	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
 	predecessor string
 	// firstBack is when NodesBack first found a session, nil before.
@@ -32,8 +35,8 @@ func New(t *tenure.Tenure, masterSeen time.Time) *Arrivals {
 }
 
 // Begin returns how long nodes have to come back. The takeover calls it with the state before the term.
-func (a *Arrivals) Begin(s *state.State, firstTerm uint64) time.Duration {
-	a.firstTerm = firstTerm
+func (a *Arrivals) Begin(s *state.State, firstTerm uint64, stayedUp bool) time.Duration {
+	a.firstTerm, a.stayedUp = firstTerm, stayedUp
 	await := a.timeToReturn(s)
 	if await == 0 {
 		a.predecessor = s.Master()
@@ -44,15 +47,16 @@ func (a *Arrivals) Begin(s *state.State, firstTerm uint64) time.Duration {
 // timeToReturn returns how long nodes have to come back before they are fenced, 0 unless the
 // whole cluster has just started: this server, which is about to be master, has seen none
 // since its own start, or for so long that every node may have lost its locks. While a doubt is
-// open each change of masters takes that long, so after the doubt's first master only one gives them
-// time that has started after another power failure or a shutdown, and not after a mere crash. A cluster that was recovered from one server gives none.
+// open each change of masters takes that long, so only the doubt's first master gives them time, or one that has
+// started since, unless it is known that only its process has crashed.
+// A cluster that was recovered from one server gives none.
 func (a *Arrivals) timeToReturn(s *state.State) time.Duration {
 	seen, d := a.masterSeen, s.Doubt()
 	if d.Former {
 		return 0 // every node is expired, and none of them is spared
 	}
 	inherited := d.Opened != 0 && d.Term <= s.Term()
-	if inherited && len(s.ServersLeft()) == 0 {
+	if inherited && a.stayedUp {
 		return 0
 	}
 	firstFailed := s.Term() < a.firstTerm && a.firstTerm < a.Number

@@ -25,7 +25,7 @@ func newRig(base *rigtest.Rig) *rig {
 		r.Tenure, r.Arrivals = r.Term, arrival.New(r.Term, r.MasterSeen())
 		r.Expiry = New(r.Term, r.Arrivals, session.NewHub(0), func() bool { return false })
 	}
-	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
+	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm(), false) }
 	base.Subject.Pulse = func(ctx context.Context) { _ = r.WatchStalls(ctx) }
 	return r
 }

@@ -23,7 +23,7 @@ func newRig(base *rigtest.Rig) *rig {
 		r.Tenure, r.Arrivals = r.Term, arrival.New(r.Term, r.MasterSeen())
 		r.Fencing = New(r.Term, r.Arrivals, stateLosses{}, NewDevices(r.Reader, r.Power, r.Power), &Reports{})
 	}
-	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm()) }
+	base.Subject.Await = func(s *state.State) time.Duration { return r.Begin(s, r.FirstTerm(), false) }
 	return r
 }
 

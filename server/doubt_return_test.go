@@ -49,7 +49,7 @@ func TestDoubt_LostReturnRestartsTheLease(t *testing.T) {
 	})
 }
 
-// The end of the node's lease may be lost, so it returns only after the doubt. It is not fenced either, since its calls report its position.
+// The end of the node's lease may be lost, so it cannot return. It is not fenced either, since its calls report its position.
 func TestDoubt_ExpiredNodeWithLeasesIsNotFenced(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Settings: "fence_start_delay = 10"}, func(t *testing.T, w *world) {
 		a, u := w.boot("n1"), w.bootIdle("n2", withPrograms()).leased()
@@ -68,7 +68,7 @@ func TestDoubt_ExpiredNodeWithLeasesIsNotFenced(t *testing.T) {
 			t.Errorf("login: %v; the lock: %v", err, held.Valid())
 		}
 		a.startLock("x", client.EX).granted(2 * expiry)
-		w.Await(expiry, "a valid lock", func() bool { return held.Valid() == nil })
+		w.Await(expiry, "a final expiry", func() bool { return errors.Is(held.Valid(), client.ErrNodeExpired) })
 		w.wantFenced()
 	})
 }

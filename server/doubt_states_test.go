@@ -189,6 +189,40 @@ func TestDoubt_NoReturnWhileTheNextHolderMayRun(t *testing.T) {
 	})
 }
 
+// The same, but n1 is reachable, so the doubt ends before n2's lease does. n1 may have written under that lock.
+func TestDoubt_NoReturnAfterTheEndOfALeaseMayBeLost(t *testing.T) {
+	level4 := withShortDelay(2)
+	level4.Level = 4
+	for name, opt := range map[string]gulmtest.ClusterOptions{
+		"fenced":      withShortDelay(2),
+		"level 4":     level4,
+		"leases only": {Servers: 1, Nodes: 2, ClusterLease: lease},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, opt, func(t *testing.T, w *world) {
+				held := w.bootIdle("n2", withPrograms()).leased().take("r", client.EX)
+				other := w.bootIdle("n1", withPrograms())
+				if opt.ClusterLease == 0 {
+					other.holdIn("fs", client.JoinOptions{}) // so its fence waits for no lease
+				}
+				next := other.leased().enqueue("r", client.EX)
+				w.cutOffUntilExpired("n2")
+				w.LoseEntries(func() { next.granted(2 * lease) })
+				w.reconnect("n2")
+				w.AwaitMaster(time.Minute)
+				for end := time.Now().Add(3*shortDelay + lease); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+					if held.Valid() == nil {
+						t.Fatal("n2 may use a lock that n1 has had since")
+					}
+				}
+				if w.inDoubt() {
+					t.Error("the doubt has not ended")
+				}
+			})
+		})
+	}
+}
+
 func TestDoubt_StatusNamesAMachineThatCannotBeFenced(t *testing.T) {
 	bubble(t, withShortDelay(3), func(t *testing.T, w *world) {
 		w.unfence()

@@ -87,6 +87,7 @@ func (s *State) foundAhead(c FoundAhead, stamp int64) Result {
 	if !d.Open() {
 		d.Late, d.Since = true, stamp
 		s.retained.Frozen, s.views.Frozen = true, true
+		s.noteRevocable()
 		s.note(Event{Kind: DoubtOpened})
 	}
 	return Result{Node: c.Node}

@@ -30,7 +30,8 @@ type CloseDoubt struct {
 	Term uint64
 	// Reason is for display.
 	Reason string
-	// MountsLost: a machine that has failed since may have mounted a journal in the lost entries. It needs level 4.
+	// MountsLost: entries may really be lost, so a machine that has failed since may have mounted a journal in them. It needs
+	// level 4. From level 5 on it also makes the expiries of Doubt.Revocable final.
 	MountsLost bool
 }
 
@@ -77,6 +78,9 @@ type Doubt struct {
 	Late bool
 	// Gaps are those of the newest doubts, oldest first. Never set below level 4.
 	Gaps []Gap
+	// Revocable are the expiries that were revocable when the open doubt began, or lost entries again. The lost entries may
+	// have ended their leases, and granted their locks to others. Never set below level 5.
+	Revocable []member.NodeID
 }
 
 // Fields lists the fields for snapshots.
@@ -97,6 +101,8 @@ func (d *Doubt) Fields(c *record.Coder) {
 	record.List(c, 12, &d.Ahead)
 	record.Bool(c, 13, &d.Late)
 	record.List(c, 14, &d.Gaps)
+	c.Since(finalLevel)
+	record.List(c, 15, &d.Revocable)
 }
 
 // Open reports whether nothing may be granted because entries may be missing.
@@ -166,7 +172,24 @@ func (s *State) openDoubt(c OpenDoubt, index uint64, stamp int64) Result {
 			s.members.NoteSilence(id, s.clock)
 		}
 	}
+	s.noteRevocable()
 	return Result{}
+}
+
+// finalLevel is the level from which the state has Doubt.Revocable.
+const finalLevel = 5
+
+// noteRevocable sets Doubt.Revocable, if a doubt is open.
+func (s *State) noteRevocable() {
+	s.doubt.Revocable = nil
+	if s.Level() < finalLevel || !s.doubt.Open() {
+		return
+	}
+	for _, id := range s.members.Pending() {
+		if node, _ := s.members.Node(id.Node); node.Fence.Revocable {
+			s.doubt.Revocable = append(s.doubt.Revocable, id)
+		}
+	}
 }
 
 // closeDoubt thaws the state and grants what has become possible meanwhile.
@@ -182,7 +205,11 @@ func (s *State) closeDoubt(c CloseDoubt) Result {
 	if c.MountsLost {
 		hasFailed := s.doubt.Late || len(s.doubt.Settled) > 0
 		s.journals.SuspectFree(hasFailed, func(lockspace uint32) retained.Policy { return s.locks.Space(lockspace).Policy })
+		for _, id := range s.doubt.Revocable {
+			s.finalizeExpiry(id)
+		}
 	}
+	s.doubt.Revocable = nil
 	s.doubt.Opened, s.doubt.Late = 0, false
 	s.doubt.Absent = nil
 	if s.Level() < aheadLevel {
@@ -249,7 +276,7 @@ func (s *State) openSession(x *member.Session, index uint64) {
 func (s *State) checkDoubt() error {
 	d := &s.doubt
 	ordered := d.Opened <= d.Term && d.Index <= s.index && d.BeforeIndex <= d.Index
-	waits := len(d.Absent)+len(d.FormerServers)+len(d.Originals)+len(d.Ahead) > 0 || d.Former
+	waits := len(d.Absent)+len(d.FormerServers)+len(d.Originals)+len(d.Ahead)+len(d.Revocable) > 0 || d.Former
 	waits = waits || len(d.Settled) > 0 && s.Level() < aheadLevel
 	if !ordered || d.Open() != s.retained.Frozen || waits && !d.Open() || d.Late && d.Opened != 0 {
 		return fmt.Errorf("doubt %+v cannot be at log index %d", *d, s.index)

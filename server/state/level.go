@@ -82,6 +82,9 @@ func (s *State) applyLevel(c Command) Result {
 		if before < denyLevel && c.Level >= denyLevel {
 			s.locks.DenyWaiting(s.members.Pending()...)
 		}
+		if before < finalLevel && c.Level >= finalLevel {
+			s.noteRevocable() // it is not known which of them are older than the doubt
+		}
 		return Result{}
 	case HoldLevel:
 		switch {

@@ -33,6 +33,8 @@ type Doubt struct {
 	staleValues sync.Once
 	// waitsSince is the end of the takeover, from which the waits of a doubt count. It is never before Began.
 	waitsSince time.Time
+	// wasRevocable says whose expiry was revocable at that time. It does not change afterwards.
+	wasRevocable map[string]bool
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
 
@@ -65,12 +67,19 @@ func New(t *tenure.Tenure, a attendance, l Logs) *Doubt {
 	return &Doubt{
 		Tenure: t, arrivals: a, logs: l, waitsSince: time.Now(), attached: map[string]time.Time{}, over: make(chan struct{}),
 		cleared: map[uint64]bool{}, nodeDaemons: map[uint64]bool{}, reported: map[string]bool{}, accounted: map[string]bool{},
-		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{},
+		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{}, wasRevocable: map[string]bool{},
 	}
 }
 
 // Begin lets the waits of a doubt count from now, the end of the takeover.
-func (t *Doubt) Begin() { t.waitsSince = time.Now() }
+func (t *Doubt) Begin() {
+	t.waitsSince = time.Now()
+	t.View(func(s *state.State) {
+		for _, n := range s.Members().Nodes() {
+			t.wasRevocable[n.Name] = n.Fence.Revocable
+		}
+	})
+}
 
 // Ended returns a channel that is closed when the open doubt has ended, or at once if there is none.
 func (t *Doubt) Ended() <-chan struct{} {
@@ -183,7 +192,7 @@ func (t *Doubt) closeDoubt(ctx context.Context, d *state.Doubt, why string) (sta
 		if err := t.invalidateValues(ctx); err != nil {
 			return state.Result{}, err
 		}
-		t.View(func(s *state.State) { end.MountsLost = recordsAhead(s) })
+		t.View(func(s *state.State) { end.MountsLost = recordsAhead(s) || endsReturns(s) })
 	}
 	return t.Do(ctx, end)
 }

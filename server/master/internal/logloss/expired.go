@@ -23,15 +23,26 @@ func awaitsNoFence(s *state.State, node string) bool {
 	return n.State == member.Expired && !s.NeedsAgents(node)
 }
 
+// endsReturns reports whether the end of a doubt makes those expiries final whose leases may have ended in the lost entries.
+func endsReturns(s *state.State) bool { return s.Level() >= codec.Level(state.RequireFence{}) }
+
+// takesReport reports whether an open doubt accepts the report of an expired node. The old cluster of a recovery may have served
+// it for any length of time. Unless endsReturns, an expiry that may be older than the doubt has to become final first.
+func (t *Doubt) takesReport(s *state.State, node string) bool {
+	n, _ := s.Members().Node(node)
+	wouldReturn := n.Fence.Revocable && t.wasRevocable[node] && !endsReturns(s)
+	return s.Doubt().Open() && !s.Doubt().Former && awaitsNoFence(s, node) && !wouldReturn
+}
+
 // accountExpired takes the report of a process on the expired boot of such a node, whose position this log contains. It clears the
 // session with that login ID, and accounts for the node once all are cleared: a direct login may keep a position of its own.
 // What the log has for the node stays retained.
 func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) {
 	t.View(func(s *state.State) {
 		// A process may yet read a grant of the former master. One expiry time later it cannot use that without a new
-		// acknowledgement, and its next attach is judged first. The old cluster of a recovery may have served for longer.
-		outdated := time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s) && !s.Doubt().Former
-		if !outdated || !s.Doubt().Open() || !awaitsNoFence(s, node) {
+		// acknowledgement, and its next attach is judged first.
+		outdated := time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s)
+		if !outdated || !t.takesReport(s, node) {
 			return
 		}
 		t.mu.Lock()

@@ -147,6 +147,24 @@ func TestDoubt_LateMachineWithALongLeaseReports(t *testing.T) {
 	}
 }
 
+// A direct login makes no further call after NODE_EXPIRED, and its first attach comes too early to count.
+func TestDoubt_ExpiredDirectLoginThatCallsIsNotFenced(t *testing.T) {
+	for _, name := range []string{"awaits an operator", "lease, direct"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, withShortDelay(2), func(t *testing.T, w *world) {
+				a := w.boot("n1")
+				machineStates[name](w)
+				w.cutOffUntilExpired("n2")
+				w.Blackout(time.Second, 0)
+				w.reconnect("n2")
+				w.AwaitMaster(time.Minute)
+				a.startLock("x", client.EX).granted(2 * shortDelay)
+				w.wantFenced()
+			})
+		})
+	}
+}
+
 // The log says that n2 has only a lease, but the lost entries have given it a lock that needs a fence.
 func TestDoubt_LeaseDoesNotSpareAMachineThatIsAhead(t *testing.T) {
 	for name, late := range map[string]time.Duration{"at once": 0, "late": 2 * expiry, "never": time.Hour} {

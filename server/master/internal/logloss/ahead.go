@@ -60,7 +60,8 @@ func (t *Doubt) checkCall(ctx context.Context, r report, whole bool, kind error)
 }
 
 // CheckStream judges the machine of a session by the first message of its stream, or by a heartbeat. session is zero if
-// the state lacks it. It returns ErrNodeExpired, or at first ErrUnavailable, while the machine is ahead.
+// the state lacks it. It returns ErrNodeExpired, or at first ErrUnavailable, while the machine is ahead, and
+// ErrUnavailable for a report that comes too early.
 func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulmv1.Attach, m *gulmv1.SessionRequest) error {
 	if session.Program.Daemon != 0 {
 		return t.checkProgram(session.Number, a)
@@ -73,7 +74,9 @@ func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulm
 	isDaemon := m.GetPrograms() != nil
 	// An expired session gets no stream for heartbeats.
 	if session.Expired && m.GetMachine() != nil && !r.unknown {
-		t.accountExpired(session.Node, session.LoginID[:], isDaemon)
+		if early := t.accountExpired(session.Node, session.LoginID[:], isDaemon); early { // it would not call again after ErrNodeExpired
+			return gulmerr.New(gulmerr.ErrUnavailable, "the lock servers may have lost entries, and need the log position of node %s: attach again", session.Node)
+		}
 	}
 	// Only a heartbeat shows that the process takes no more results from an earlier master.
 	if m.GetBeat() != 0 && !r.unknown {

@@ -36,13 +36,14 @@ func (t *Doubt) takesReport(s *state.State, node string) bool {
 
 // accountExpired takes the report of a process on the expired boot of such a node, whose position this log contains. It clears the
 // session with that login ID, and accounts for the node once all are cleared: a direct login may keep a position of its own.
-// What the log has for the node stays retained.
-func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) {
+// What the log has for the node stays retained. It reports whether the call is too early, and a later one would count.
+func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) (early bool) {
 	t.View(func(s *state.State) {
 		// A process may yet read a grant of the former master. One expiry time later it cannot use that without a new
 		// acknowledgement, and its next attach is judged first.
 		outdated := time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s)
-		if !outdated || !t.takesReport(s, node) {
+		if takes := t.takesReport(s, node); !takes || !outdated {
+			early = takes && t.WaitsFor(s, node)
 			return
 		}
 		t.mu.Lock()
@@ -64,6 +65,7 @@ func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) {
 			t.accounted[node] = true
 		}
 	})
+	return early
 }
 
 // canFence reports whether the master can get a node fenced while a doubt is open. No watchdog counts then.

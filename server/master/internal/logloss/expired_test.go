@@ -1,10 +1,12 @@
 package logloss
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/retained"
 )
@@ -56,7 +58,9 @@ func TestExpired_ReportsWithItsRejectedCalls(t *testing.T) {
 					login.BootId = "other"
 					err = r.CheckLogin(r.Ctx, login)
 				}
-				r.Want(name+", "+by+": condemned", err != nil, name == "ahead")
+				again := name == "early" && by == "attach"
+				r.Want(name+", "+by+": has to call again", errors.Is(err, gulmerr.ErrUnavailable), again)
+				r.Want(name+", "+by+": condemned", err != nil && !again, name == "ahead")
 				r.Want(name+", "+by+": accounted", !r.WaitsFor(r.State(), "n1"), by != "another boot" && (name == "lease" || name == "manual"))
 			})
 		}

@@ -128,7 +128,7 @@ const (
 	// PolicyManual: an operator must acknowledge that the node is down (gulm_tool ack), or that it has
 	// booted again, even if fence agents have succeeded. Until then its locks block all nodes, also its own
 	// next incarnation, and its journal is not replayed. A node that is in such lockspaces only is not
-	// fenced by agents.
+	// fenced by agents, unless the lock servers may have lost log entries and the node does not report to them.
 	PolicyManual = Policy(gulmv1.Policy_POLICY_MANUAL)
 	// PolicyLease: JoinOptions.Lease must have passed since the last sign of life.
 	//
@@ -136,6 +136,9 @@ const (
 	// its locks. The node learns before that time that its locks are lost, but a stopped process learns
 	// nothing, and a write that is already on its way still arrives. So the storage must check Lock.Token
 	// with every write, and refuse one with a smaller token than it has seen. Tokens only grow.
+	//
+	// The exception is possible log loss: a node that does not report to the lock servers then is fenced if it
+	// has a fence method.
 	//
 	// A node that is in such lockspaces only may log in again, without a reboot, when its leases have
 	// ended. Such lockspaces cannot be mounted (gulmerr.ErrNoProof).

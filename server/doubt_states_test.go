@@ -265,6 +265,17 @@ func TestDoubt_StatusNamesAMachineThatCannotBeFenced(t *testing.T) {
 	})
 }
 
+func TestDoubt_StatusOffersNoReportThatLevel4Ignores(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: 4}, func(t *testing.T, w *world) {
+		machineStates["may return"](w)
+		w.Blackout(time.Second, 0)
+		text := strings.Join(w.status(w.AwaitMaster(time.Minute)).GetWaitingFor(), "; ")
+		if want := "node n2 cannot be fenced now, so the wait lasts until it has rebooted, or its lease has ended"; !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q", text, want)
+		}
+	})
+}
+
 // n2 stays off. After a power failure or a shutdown it may be booting again, but not after a crash of the lock server's process.
 func TestDoubt_CrashOfTheMasterDoesNotRestartTheWait(t *testing.T) {
 	for name, stop := range map[string]func(*world){

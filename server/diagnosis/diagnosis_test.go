@@ -2,6 +2,7 @@ package diagnosis_test
 
 import (
 	"errors"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -151,6 +152,19 @@ func TestProblems(t *testing.T) {
 		got := diagnosis.New(answers).Problems(time.Now())[0]
 		if got.Title != c.want || got.Level != c.level {
 			t.Errorf("%s: level %d %q, want %d %q", name, got.Level, got.Title, c.level, c.want)
+		}
+	}
+}
+
+// No watchdog counts during possible log loss.
+func TestProblems_leaseOfAnUnaccountedNode(t *testing.T) {
+	for _, onlyWatchdog := range []bool{false, true} {
+		answers := healthy()
+		n := answers[0].Status.GetNodes()[0]
+		n.State, n.NoAgents, n.Unaccounted, n.OnlyWatchdog = gulmv1.NodeState_NODE_STATE_EXPIRED, true, true, onlyWatchdog
+		got := diagnosis.New(answers).Problems(time.Now())[0]
+		if strings.Contains(got.Effect, "unless it is fenced first") == onlyWatchdog {
+			t.Errorf("only a watchdog: %v: %s", onlyWatchdog, got.Effect)
 		}
 	}
 }

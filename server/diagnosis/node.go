@@ -54,8 +54,9 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	case n.GetAwaitsOperator() && (!expired || n.GetNoAgents()):
 		x.kind = KindOperator
 	case n.GetNoAgents():
-		if retained > 0 && n.GetUnaccounted() && !n.GetNoFenceMethod() {
-			x.details[0] += ", or until it is fenced"
+		// Whether a fence comes also depends on the level of the cluster, which the status does not tell.
+		if retained > 0 && n.GetUnaccounted() && !n.GetNoFenceMethod() && !n.GetOnlyWatchdog() {
+			x.details[0] += ", unless it is fenced first"
 		}
 		x.kind, x.details = KindLease, append(x.details, leasesLeft(n)...)
 	case n.GetNoFenceMethod():

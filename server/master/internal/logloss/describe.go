@@ -2,6 +2,7 @@ package logloss
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,34 +49,52 @@ func (t *Doubt) stillAbsent(s *state.State) []string {
 
 // waitingForNodes says what ends the wait for nodes that are neither accounted for nor ahead.
 func (t *Doubt) waitingForNodes(s *state.State, nodes []string) (text string) {
-	var fenceable []string
+	byEnd, unfenceable := map[string][]string{}, ""
 	for _, node := range nodes {
 		if t.canFence(s, node) {
-			fenceable = append(fenceable, node)
+			end := t.endWithFence(s, node)
+			byEnd[end] = append(byEnd[end], node)
+		} else {
+			unfenceable += fmt.Sprintf("; node %s cannot be fenced now, so the wait lasts until it %s", node, t.endWithoutFence(s, node))
 		}
 	}
-	if len(fenceable) > 0 {
-		text = fmt.Sprintf("; waits until node %s has reported its log position, or is fenced", strings.Join(fenceable, ", "))
-		if left := t.TimeLeft(s, t.returnBy(s)); left > 0 {
-			text += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
-		}
+	for _, end := range slices.Sorted(maps.Keys(byEnd)) {
+		text += fmt.Sprintf("; waits until node %s %s", strings.Join(byEnd[end], ", "), end)
 	}
-	for _, node := range nodes {
-		if slices.Contains(fenceable, node) {
-			continue
-		}
-		_, planned := t.Cluster().FencePlan(node)
-		end := "has reported its log position"
-		switch n, _ := s.Members().Node(node); {
-		case n.State != member.Expired:
-		case s.NeedsAgents(node):
-			end = "has rebooted"
-		case s.Unfenced(node) && !planned:
-			end += ", or its lease has ended"
-		}
-		text += fmt.Sprintf("; node %s cannot be fenced now, so the wait lasts until it %s", node, end)
+	return text + unfenceable
+}
+
+// endWithFence says what ends the wait for a node that can be fenced.
+func (t *Doubt) endWithFence(s *state.State, node string) string {
+	n, _ := s.Members().Node(node)
+	expired := n.State == member.Expired
+	end := "has reported its log position, or is fenced"
+	if expired && s.Doubt().Former {
+		end = "is fenced"
 	}
-	return text
+	if s.Breaker().Paused && (!expired || n.Fence.Operator == "") {
+		return end + " after fencing has been resumed"
+	}
+	if left := t.TimeLeft(s, t.returnBy(s)); left > 0 {
+		end += fmt.Sprintf(" (begins in %v)", left.Round(time.Second))
+	}
+	return end
+}
+
+// endWithoutFence says what ends the wait for any other node.
+func (t *Doubt) endWithoutFence(s *state.State, node string) string {
+	n, _ := s.Members().Node(node)
+	expired := n.State == member.Expired
+	ignored := expired && !t.takesReport(s, node)
+	end := "has reported its log position"
+	if ignored {
+		end = "has rebooted"
+	}
+	// After its lease a node with a fence method is still waited for, but it can log in or be fenced.
+	if _, planned := t.Cluster().FencePlan(node); expired && s.Unfenced(node) && (!planned || ignored) {
+		end += ", or its lease has ended"
+	}
+	return end
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that

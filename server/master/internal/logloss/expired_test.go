@@ -2,6 +2,7 @@ package logloss
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/retained"
+	"lock_gulmd/server/state"
 )
 
 // expiredUnder logs a node in under a policy, and expires it.
@@ -110,4 +112,28 @@ func TestExpired_MachinesWithoutFenceMethodsDelayNoOtherFence(t *testing.T) {
 		r.Want("n1 is to be fenced", r.State().NeedsAgents("n1"), true)
 		r.Want("cloud1 is to be fenced", r.State().NeedsAgents("cloud1"), false)
 	})
+}
+
+func TestDescribe_OffersOnlyWhatEndsTheWait(t *testing.T) {
+	for name, x := range map[string]struct {
+		paused, recovered bool
+		want              string
+	}{
+		"plain":     {false, false, "; waits until node n1 has reported its log position, or is fenced;"},
+		"paused":    {true, false, "; waits until node n1 has reported its log position, or is fenced after fencing has been resumed;"},
+		"recovered": {false, true, "; waits until node n1 is fenced;"},
+	} {
+		onRig(t, 1, func(r *rig) {
+			r.expiredUnder("n1", retained.PolicyLease)
+			r.openDoubt("n2", "n3", "n4")
+			if x.paused {
+				r.Apply(state.PauseFencing{Term: r.Number, Operator: "alice"})
+			}
+			s := r.State()
+			s.Doubt().Former = x.recovered
+			if text := r.Describe(s); !strings.Contains(text, x.want) {
+				t.Errorf("%s: %s", name, text)
+			}
+		})
+	}
 }

@@ -74,7 +74,8 @@ sbd() {
 	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.
 	{ blocks deploy/docs/fencing.md SBD 2 && printf '%s\n' SBD_DEVICE=/dev/ubdd "SBD_WATCHDOG_DEV=$watchdog"; } >"$dir/share/sbd"
 	on fs3 "modprobe softdog && cp /share/corosync.conf /etc/corosync/ && cat /share/sbd >>/etc/default/sbd &&
-		systemctl enable --runtime sbd && systemctl start corosync && systemctl is-active sbd" >>"$dir/reset.log"
+		systemctl enable --runtime sbd && systemctl start corosync" >>"$dir/reset.log"
+	soon 60 on fs3 'systemctl is-active sbd' # it starts beside corosync, not before it
 	rehearsal_passes
 	on fs3 'systemctl stop --no-block corosync; until journalctl -b -u sbd | grep -q "sbd keeps running"; do sleep 1; done'
 	resets_before_replay "$msgwait"

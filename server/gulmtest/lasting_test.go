@@ -65,28 +65,30 @@ func TestSimulation_lastingFaults(t *testing.T) {
 	for seed := range Seeds(t, singleFaults(len(masterDefects))) {
 		synctest.Test(t, func(t *testing.T) {
 			x := newTrial(t, seed, "power failure", fewestServers+int(seed.N%3))
-			x.breakMinority()
-			x.resume(masterDefects[seed.N%uint64(len(masterDefects))])
+			slowDisk := x.breakMinority()
+			x.resume(masterDefects[seed.N%uint64(len(masterDefects))], slowDisk)
 			x.watch(partialTime)
 			x.runJobs(grantLimit, "after grants have resumed")
 		})
 	}
 }
 
-// breakMinority makes as many servers defective as the quorum allows, or fewer.
-func (x *trial) breakMinority() {
+// breakMinority makes as many servers defective as the quorum allows, or fewer. It reports whether one has a slow disk.
+func (x *trial) breakMinority() (slowDisk bool) {
 	count := 1 + x.roll("defective", (len(x.servers())-1)/2)
 	x.faulty = x.shuffled("defective", x.byRole())[:count]
 	for i, name := range x.faulty {
 		defect := serverDefects[x.roll(fmt.Sprint("defect ", i), len(serverDefects))]
 		x.what += fmt.Sprintf(", %s of %d: %s", name, len(x.servers()), defect.what)
 		defect.do(x, name)
+		slowDisk = slowDisk || defect.what == "slow disk"
 	}
 	time.Sleep(x.rollTime("before the power fails", 3000)) // the logs may come to differ
+	return slowDisk
 }
 
 // resume switches all machines off, and those on again that are not dead. It returns when each of their nodes holds its lock again.
-func (x *trial) resume(ofMaster lastingFault) {
+func (x *trial) resume(ofMaster lastingFault, slowDisk bool) {
 	c := x.Cluster
 	dead := slices.DeleteFunc(slices.Clone(x.servers()), func(name string) bool { return !x.down(name) })
 	for _, name := range x.nodes {
@@ -132,6 +134,9 @@ func (x *trial) resume(ofMaster lastingFault) {
 			master = c.Master()
 			x.what += fmt.Sprintf(", master %s: %s", master, ofMaster.what)
 			ofMaster.do(x, master)
+		}
+		if slowDisk { // an election that awaits slow votes is really under way, and need only beat the doubt that it avoids
+			delete(since, diagnosis.KindElection)
 		}
 		x.checkSentences(since)
 		if time.Since(began) > limit {

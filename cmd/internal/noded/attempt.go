@@ -139,6 +139,8 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 	defer unlock()
 	if p, err := newPrograms(left.runDir, nil, nil, log); err == nil {
 		p.close()
-		p.finishKills(killTimeout) // no next process may get this far
+		if p.hasLostLocks() { // else a delay of the next process could get the node fenced
+			p.finishKills(killTimeout)
+		}
 	}
 }

@@ -126,6 +126,16 @@ func (p *programs) readSilence() nodeSilence {
 	return nodeSilence{session, silence, known}
 }
 
+// hasLostLocks reports whether the node's silence has outlasted a lease, or a program is of an earlier session.
+func (p *programs) hasLostLocks() bool {
+	all, silence := p.list(), p.readSilence()
+	return slices.ContainsFunc(all, func(r *record) bool {
+		kill := p.leaseOf(r).Kill
+		leaseIsOver := kill != 0 && silence.lasts >= kill
+		return leaseIsOver || r.Daemon != silence.session
+	})
+}
+
 // hasLeases reports whether a process runs that only this daemon would end before its lease does.
 func (p *programs) hasLeases() bool {
 	var some atomic.Bool

@@ -309,3 +309,26 @@ func TestLease_LimitsJobsAndApplications(t *testing.T) {
 		}
 	})
 }
+
+// The cleanup after a stop waits for a slow search only then.
+func TestPass_HasLostLocks(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.programs.cancel()
+		r := d.programs.find(d.withJob(0).loginID)
+		for _, c := range []struct {
+			what   string
+			change func()
+			want   bool
+		}{
+			{"a maximum run time", func() { r.Terms.Until = 1 }, false},
+			{"a lease that lasts", func() { r.Terms.Exec.Lease.Kill = math.MaxInt64 }, false},
+			{"a lease that is over", func() { r.Terms.Exec.Lease.Kill = math.MinInt64 }, true},
+			{"an earlier session", func() { r.Terms, r.Daemon = jobTerms{}, r.Daemon-1 }, true},
+		} {
+			d.must(d.programs.update(r, c.change))
+			if got := d.programs.hasLostLocks(); got != c.want {
+				d.t.Errorf("with %s: %v", c.what, got)
+			}
+		}
+	})
+}

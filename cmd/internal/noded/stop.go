@@ -115,6 +115,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			}
 		case <-tick.C:
 			if err := d.forwarder.node.Err(); err != nil {
+				notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
 				d.programs.killAllJobs()
 				d.programs.finishKills(killTimeout)
 				return fmt.Errorf("session of the node is over: %w", err)

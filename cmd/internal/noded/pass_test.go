@@ -220,6 +220,7 @@ func TestPass_NextProcessContinuesAfterTheWarning(t *testing.T) {
 			d.t.Errorf("%d reports, want 1", got)
 		}
 
+		d.programs.finishKills(killTimeout)
 		heir := d.heir(a)
 		r.remains, r.warning = remains{}, warning{} // as in the next process
 		d.guard(r, d.programs.leaseOf(r).Term, false)

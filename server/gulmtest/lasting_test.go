@@ -135,8 +135,9 @@ func (x *trial) resume(ofMaster lastingFault, slowDisk bool) {
 			x.what += fmt.Sprintf(", master %s: %s", master, ofMaster.what)
 			ofMaster.do(x, master)
 		}
-		if slowDisk { // an election that awaits slow votes is really under way, and need only beat the doubt that it avoids
+		if slowDisk { // its votes and its catching up really take that long, and need only beat the doubt that they avoid
 			delete(since, diagnosis.KindElection)
+			delete(since, diagnosis.KindCatchingUp)
 		}
 		x.checkSentences(since)
 		if time.Since(began) > limit {

@@ -44,12 +44,11 @@ func (m *Master) ForwardedBy(session uint64) string {
 	return t.Beats.Forwarder(session)
 }
 
-// LoggedIn records the first sign of life of a new session. If its node is refused, the session is expired
-// soon, and must not believe before that it is safe: its heartbeats are not acknowledged.
+// LoggedIn records the first sign of life of a new session.
 func (m *Master) LoggedIn(node string, session uint64) {
 	if t := m.serving.Load(); t != nil {
 		t.Beats.Received(node, session, 0)
-		t.doubt.NoteLogin(node, session)
+		t.doubt.NoteLogin()
 	}
 }
 

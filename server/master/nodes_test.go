@@ -12,9 +12,8 @@ import (
 func TestS5_NewSessionOfARefusedNodeIsNotAcknowledged(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
-		inFlight := r.Apply(state.Login{LoginRequest: r.Request("n1", "boot")}).Login.Number
 		r.Must(r.doubt.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, 0))
-		r.Beats.SetRefused([]uint64{inFlight}, false) // as if the refusal had not found it yet
+		inFlight := r.Apply(state.Login{LoginRequest: r.Request("n1", "boot")}).Login.Number
 		r.m.LoggedIn("n1", inFlight)
 		r.Want("the refused node", r.GetsAcks(inFlight), false)
 		r.Want("another node", r.GetsAcks(r.Login("n2")), true)

@@ -187,9 +187,6 @@ func (e *Expiry) expireSuspect(ctx context.Context, s *suspect) error {
 	if err == nil && (!expired || s.revocable) {
 		e.Beats.ResumeAcks(s.all)
 	}
-	if expired && s.revocable {
-		e.Beats.SetRefused(s.all, false) // the expiry has ended the refusal, and the state decides whether the node returns
-	}
 	return err
 }
 

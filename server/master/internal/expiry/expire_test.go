@@ -198,19 +198,3 @@ func (r *rig) beatFor(d time.Duration, node string, sessions ...uint64) bool {
 	}
 	return unanswered == 0
 }
-
-// Nothing else would acknowledge a refused node again that returns from a revocable expiry after the doubt.
-func TestExpiry_EndsARefusalOnlyIfTheNodeMayReturn(t *testing.T) {
-	for flags, mayReturn := range map[member.SessionFlags]bool{0: false, member.Unimportant: true} {
-		onRig(t, 1, func(r *rig) {
-			number := r.Join(r.Login("n1", func(req *member.LoginRequest) { req.Flags = flags }), retained.PolicyLease, 2*rigtest.Expiry)
-			r.look()
-			r.Beats.SetRefused([]uint64{number}, true)
-			time.Sleep(rigtest.Expiry + time.Second)
-			r.Must(r.expireSuspects(r.Ctx))
-			r.Want("state", r.StateOf("n1"), member.Expired)
-			r.Want("may return", r.Record("n1").Fence.Revocable, mayReturn)
-			r.Want("gets acknowledgements", r.GetsAcks(number), mayReturn)
-		})
-	}
-}

@@ -30,6 +30,8 @@ type Beats struct {
 	machines map[string]*siblings
 	servers  []member.Session
 	pending  map[uint64]Beat // newest heartbeat to be acknowledged, by session
+	// refused has the nodes that are refused after possible log loss. None of their sessions is acknowledged, whenever it has logged in.
+	refused map[string]bool
 	// gathering: gathered will fire.
 	gathering bool
 	// confirming are closed after the next confirmation that this server is the master.
@@ -71,9 +73,6 @@ type contact struct {
 	acksStopped bool
 	// expiring: that is for the silence of this session. Never set without acksStopped.
 	expiring bool
-	// refused: the session's node is refused after possible log loss. It stops acknowledgements too, and has a flag of its own
-	// so that neither an expiry that fails nor a refusal that ends resumes them for the other.
-	refused bool
 	// failsNode: the session's silence fails its node, and does not only end the session.
 	failsNode bool
 	// forwardedBy is the lock server that forwards the session's stream, "" for none.
@@ -114,7 +113,7 @@ func (b *Beats) AwaitWork(ctx context.Context) bool {
 func newBeats(stallLimit time.Duration) *Beats {
 	b := &Beats{
 		wake: make(chan struct{}, 1), gathered: time.NewTimer(time.Hour), stallLimit: stallLimit, ackPause: timing.AckPause(time.Hour), began: time.Now(),
-		contacts: map[uint64]*contact{}, machines: map[string]*siblings{}, pending: map[uint64]Beat{},
+		contacts: map[uint64]*contact{}, machines: map[string]*siblings{}, pending: map[uint64]Beat{}, refused: map[string]bool{},
 		pulse: time.Now(), steadySince: time.Now(),
 	}
 	b.gathered.Stop()
@@ -290,13 +289,18 @@ func (b *Beats) ResumeAcks(all []uint64) {
 	b.setAcksStopped(all, false)
 }
 
-// SetRefused stops the acknowledgement of heartbeats for a refusal, or undoes that.
-func (b *Beats) SetRefused(all []uint64, refused bool) {
+// Refuse stops the acknowledgement of a node's heartbeats until EndRefusal. ResumeAcks does not end that.
+func (b *Beats) Refuse(node string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, session := range all {
-		b.contact(session).refused = refused
-	}
+	b.refused[node] = true
+}
+
+// EndRefusal undoes Refuse, but not StopAcks.
+func (b *Beats) EndRefusal(node string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.refused, node)
 }
 
 // setAcksStopped changes the given sessions. The caller holds mu.
@@ -388,7 +392,7 @@ func (b *Beats) AcknowledgeSafe(pending map[uint64]Beat, slack time.Duration, ac
 	now := time.Now()
 	for session, p := range pending {
 		c := b.contact(session)
-		if c.acksStopped || c.refused {
+		if c.acksStopped || b.refused[p.Node] {
 			continue
 		}
 		if b.machine(p.Node).mayFail(p.At.Add(-slack), now) {

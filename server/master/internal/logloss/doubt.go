@@ -38,7 +38,7 @@ type Doubt struct {
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
 
-	// mu is taken after the state's lock, never before.
+	// mu is taken after the state's lock, and before that of Beats.
 	mu sync.Mutex
 	// over is closed and replaced whenever a doubt has ended.
 	over chan struct{}
@@ -50,7 +50,8 @@ type Doubt struct {
 	accounted map[string]bool
 	// unrecorded are the machines that are ahead where the state cannot record that; see recordsAhead.
 	unrecorded map[string]state.Machine
-	refused    map[string]refusal
+	// refused has the same nodes as Beats refuses: both change only under mu.
+	refused map[string]refusal
 	// answering are the lock servers that answer, as of the last look. daemons are those that cannot speak for their
 	// machines, because a node daemon runs there, or a process there has seen lost entries.
 	answering, daemons map[string]bool

@@ -192,7 +192,7 @@ func TestDoubt_ExpiryVoidsAWatchdogThatIsFedWhileIdle(t *testing.T) {
 			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), 1000, use
 			r.Apply(state.Login{LoginRequest: req})
 			r.openDoubt()
-			r.Want("expired", rigtest.Succeeds(r.expireUnheard(r.Ctx, "n1", "test")), true)
+			r.Want("expired", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
 			r.Apply(state.CloseDoubt{Term: r.Number})
 			r.Want("the watchdog counts", r.State().Guard(rigtest.N1).Timeout > 0, use == member.WatchdogAlways)
 		})

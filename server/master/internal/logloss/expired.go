@@ -78,11 +78,10 @@ func (t *Doubt) canFence(s *state.State, node string) bool {
 }
 
 // requireFence makes agents fence a node for which awaitsNoFence holds. It is no error if the state refuses.
-func (t *Doubt) requireFence(ctx context.Context, node, why string) error {
-	n, _ := t.Node(node)
-	result, err := t.Do(ctx, state.RequireFence{Term: t.Number, NodeID: member.NodeID{Node: node, Incarnation: n.Incarnation}})
+func (t *Doubt) requireFence(ctx context.Context, v verdict) error {
+	result, err := t.Do(ctx, state.RequireFence{Term: t.Number, NodeID: v.NodeID})
 	if err == nil && result.Reason == reason.None {
-		t.Log.Warn("expired node is fenced despite its policies", "node", node, "reason", why)
+		t.Log.Warn("expired node is fenced despite its policies", "node", v.Node, "reason", v.why)
 	}
 	return err
 }

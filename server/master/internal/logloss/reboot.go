@@ -35,13 +35,15 @@ func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool
 			return false, err
 		}
 	}
-	t.mu.Lock()
-	delete(t.unrecorded, m.Node)
-	delete(t.refused, m.Node)
-	t.mu.Unlock()
-	if n, _ := t.Node(m.Node); n.State == member.LoggedIn && n.BootID == m.BootID {
-		t.Beats.SetRefused(t.Sessions(m.Node), false)
-	}
+	t.View(func(s *state.State) {
+		if n, _ := s.Members().Node(m.Node); n.BootID != m.BootID {
+			t.stopAcks(s, m.Node) // the login of the new boot is going to end them
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.unrecorded, m.Node)
+		t.endRefusal(s, m.Node)
+	})
 	t.Log.Warn("node that had seen lost log entries has rebooted", "node", m.Node)
 	return true, nil
 }

@@ -54,29 +54,37 @@ func (t *Doubt) refusalOf(node string) (refusal, bool) {
 func (t *Doubt) refuse(node, why string, expiry time.Duration) (first bool) {
 	n, _ := t.Node(node)
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	r, known := t.refused[node]
 	if !known {
+		t.Beats.Refuse(node) // first, so that no acknowledgement is newer than r.at
 		r = refusal{at: time.Now(), incarnation: n.Incarnation}
 	}
 	r.heard, r.why, r.expiry = time.Now(), why, max(r.expiry, min(expiry, maxToldExpiry))
 	t.refused[node] = r
 	delete(t.accounted, node)
 	delete(t.reported, node)
-	t.mu.Unlock()
-
-	if !known {
-		t.Beats.SetRefused(t.Sessions(node), true)
-	}
 	return !known
 }
 
-// NoteLogin keeps a new session of a refused node from being acknowledged.
-func (t *Doubt) NoteLogin(node string, session uint64) {
-	t.View(t.forgetRefusals)
-	if _, refused := t.refusalOf(node); refused {
-		t.Beats.SetRefused([]uint64{session}, true)
+// endRefusal undoes refuse, except for sessions whose expiry is final. The caller holds mu.
+func (t *Doubt) endRefusal(s *state.State, node string) {
+	if n, _ := s.Members().Node(node); n.State != member.LoggedIn && !n.Fence.Revocable {
+		t.stopAcks(s, node)
+	}
+	delete(t.refused, node)
+	t.Beats.EndRefusal(node)
+}
+
+// stopAcks stops acknowledging the present sessions of a node, but not later ones.
+func (t *Doubt) stopAcks(s *state.State, node string) {
+	for x := range s.Members().SessionsOf(node) {
+		t.Beats.ForceStopAcks([]uint64{x.Number})
 	}
 }
+
+// NoteLogin ends the refusal of an incarnation that a login has replaced.
+func (t *Doubt) NoteLogin() { t.View(t.forgetRefusals) }
 
 // forgetRefusals drops what this term knows about incarnations and boots that are over.
 func (t *Doubt) forgetRefusals(s *state.State) {
@@ -90,27 +98,22 @@ func (t *Doubt) forgetRefusals(s *state.State) {
 		}
 		_, recorded := s.Doubt().AheadOf(node)
 		if _, marked := t.unrecorded[node]; !marked && !recorded && !lives {
-			delete(t.refused, node)
+			t.endRefusal(s, node)
 		}
 	}
 }
 
 // spareUnknown acknowledges heartbeats again if the missing servers have ended the doubt before the expiry.
 func (t *Doubt) spareUnknown() {
-	var spared []string
-	t.mu.Lock()
-	for node, r := range t.refused {
-		if r.why == positionUnknown {
-			delete(t.refused, node)
-			spared = append(spared, node)
+	t.View(func(s *state.State) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		for node, r := range t.refused {
+			if r.why == positionUnknown {
+				t.endRefusal(s, node)
+			}
 		}
-	}
-	t.mu.Unlock()
-	for _, node := range spared {
-		if n, _ := t.Node(node); n.State == member.LoggedIn {
-			t.Beats.SetRefused(t.Sessions(node), false)
-		}
-	}
+	})
 }
 
 // refuseUnknown refuses a running node that has had its time to be cleared.
@@ -128,8 +131,7 @@ func (t *Doubt) expireRefused(ctx context.Context) error {
 		return err
 	}
 	var inherited []string
-	due := map[string]string{} // with the reason
-	var unfenced []string
+	var due, unfenced []verdict
 	t.View(func(s *state.State) {
 		t.forgetRefusals(s)
 		for _, m := range s.Doubt().Ahead {
@@ -143,26 +145,26 @@ func (t *Doubt) expireRefused(ctx context.Context) error {
 		longest := tenure.LongestExpiry(t.Cluster(), s)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		for node, r := range t.refused {
+		for _, node := range slices.Sorted(maps.Keys(t.refused)) {
+			r := t.refused[node]
 			isDue := r.isOver(longest) && !r.isRebooting(longest)
 			if isDue && t.mayExpire(s, node) {
-				due[node] = r.why
+				due = append(due, verdictOn(s, node, r.why))
 			} else if isDue && t.mayRequireFence(s, node) {
-				unfenced = append(unfenced, node)
+				unfenced = append(unfenced, verdictOn(s, node, sawLoss))
 			}
 		}
 	})
 	for _, node := range inherited {
 		t.refuse(node, sawLoss, 0)
 	}
-	for _, node := range slices.Sorted(maps.Keys(due)) {
-		if _, err := t.expireUnheard(ctx, node, due[node]); err != nil {
+	for _, v := range due {
+		if _, err := t.expireUnheard(ctx, v); err != nil {
 			return err
 		}
 	}
-	slices.Sort(unfenced)
-	for _, node := range unfenced {
-		if err := t.requireFence(ctx, node, sawLoss); err != nil {
+	for _, v := range unfenced {
+		if err := t.requireFence(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -188,7 +190,8 @@ func (t *Doubt) mayExpire(s *state.State, node string) bool {
 // expireForgotten takes one node at a time that is neither cleared nor ahead, within the limits of the breaker. It expires one
 // that has not come since the cluster started, since its login may be lost, refuses one that runs, and has one fenced that is expired without a fence.
 func (t *Doubt) expireForgotten(ctx context.Context) error {
-	absent, unknown, unfenced := "", "", ""
+	var absent, unfenced verdict
+	unknown := ""
 	t.View(func(s *state.State) {
 		if !t.mayFenceAnother(s) {
 			return
@@ -199,11 +202,11 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 			switch {
 			case refused || n.Ledger.Held || t.IsAhead(s, node):
 			case t.mayRequireFence(s, node) && t.hasListened(s):
-				unfenced = node
+				unfenced = verdictOn(s, node, positionUnknown)
 				return
 			case n.State == member.Expired:
 			case n.State != member.LoggedIn || t.lacksDaemon(s, node):
-				absent = node
+				absent = verdictOn(s, node, "it has not come since entries were lost, and its login may be among them")
 				return
 			case t.hasListened(s):
 				unknown = node
@@ -214,13 +217,13 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 	if unknown != "" {
 		t.refuseUnknown(unknown)
 	}
-	if unfenced != "" {
-		return t.requireFence(ctx, unfenced, positionUnknown)
+	if unfenced.Node != "" {
+		return t.requireFence(ctx, unfenced)
 	}
-	if absent == "" {
+	if absent.Node == "" {
 		return nil
 	}
-	_, err := t.expireUnheard(ctx, absent, "it has not come since entries were lost, and its login may be among them")
+	_, err := t.expireUnheard(ctx, absent)
 	return err
 }
 
@@ -277,17 +280,28 @@ func (t *Doubt) returnBy(s *state.State) int64 {
 	return s.ReturnBy()
 }
 
-// expireUnheard expires a node: its present incarnation, or one whose login may be lost. It is no
-// error if the state refuses, as it does while fencing is paused or if the node is expired already.
-func (t *Doubt) expireUnheard(ctx context.Context, node, why string) (reason.Reason, error) {
-	id := member.NodeID{Node: node}
-	if n, _ := t.Node(node); n.State == member.LoggedIn {
-		id.Incarnation = n.Incarnation
+// verdict is a decision against one incarnation. The state rejects its command if the node has logged in again meanwhile.
+type verdict struct {
+	// NodeID has the incarnation 0 for a node without sessions, whose login may be lost.
+	member.NodeID
+	why string
+}
+
+// verdictOn takes the incarnation from the same state as the decision.
+func verdictOn(s *state.State, node, why string) verdict {
+	v := verdict{member.NodeID{Node: node}, why}
+	if n, _ := s.Members().Node(node); n.State == member.LoggedIn || n.State == member.Expired {
+		v.Incarnation = n.Incarnation
 	}
-	result, err := t.Do(ctx, state.Expire{Term: t.Number, NodeID: id, Seen: ^uint64(0), Reason: why, Unknown: t.feedsIdle(id), Heard: t.Clock()})
+	return v
+}
+
+// expireUnheard expires a node. It is no error if the state refuses, as it does while fencing is paused or if the node is expired already.
+func (t *Doubt) expireUnheard(ctx context.Context, v verdict) (reason.Reason, error) {
+	result, err := t.Do(ctx, state.Expire{Term: t.Number, NodeID: v.NodeID, Seen: ^uint64(0), Reason: v.why, Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock()})
 	if err == nil && result.Reason == reason.None {
 		t.Counters.Expired.Add(1)
-		t.Log.Warn("node expired", "node", node, "reason", why)
+		t.Log.Warn("node expired", "node", v.Node, "reason", v.why)
 	}
 	return result.Reason, err
 }

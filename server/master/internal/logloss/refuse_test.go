@@ -196,7 +196,7 @@ func TestExpiry_Level1AcceptsItForANodeThatAsksToFeedWhileIdle(t *testing.T) {
 	atLevel(t, 1, func(r *rig) {
 		r.Login("n1", func(req *member.LoginRequest) { req.Expiry, req.Watchdog = 6000, watchdogms.Encode(1000, true) })
 		r.openDoubt()
-		r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, "n1", "test")), true)
+		r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
 		r.Want("state", r.StateOf("n1"), member.Expired)
 	})
 }

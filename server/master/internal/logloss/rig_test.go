@@ -17,7 +17,7 @@ func newRig(base *rigtest.Rig) *rig {
 	base.Subject.NewTerm = func() { r.Doubt = New(r.Term, arrival.New(r.Term, r.MasterSeen()), r.Replica) }
 	base.Subject.LoggedIn = func(node string, session uint64) {
 		r.Beats.Received(node, session, 0)
-		r.NoteLogin(node, session)
+		r.NoteLogin()
 	}
 	return r
 }

@@ -72,3 +72,71 @@ func TestRefusal_LeavesAnExpiryInPlaceWhenItEnds(t *testing.T) {
 		})
 	}
 }
+
+// A look at the state forgets the sessions that have logged in since it began.
+func TestRefusal_CoversASessionThatALookHasMissed(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.refuseUnknown("n1")
+		refused, other := r.Login("n1"), r.Login("n2")
+		r.Beats.Measure(nil, 0)
+		r.Want("the refused node", r.GetsAcks(refused), false)
+		r.Want("another node", r.GetsAcks(other), true)
+	})
+}
+
+func TestRefusal_OutlastsARevocableExpiryOnlyIfTheMachineIsAhead(t *testing.T) {
+	for name, x := range map[string]struct{ ahead, rebooted, want bool }{
+		"unknown":                   {false, false, true},
+		"ahead":                     {true, false, false},
+		"an earlier boot was ahead": {true, true, true},
+	} {
+		onRig(t, 1, func(r *rig) {
+			number := r.Login("n1", func(req *member.LoginRequest) { req.Flags = member.Unimportant })
+			r.Join(number, retained.PolicyLease, 2*rigtest.Expiry)
+			r.refuseUnknown("n1")
+			if x.ahead {
+				r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
+			}
+			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Revocable: true})
+			r.Must(r.expireRefused(r.Ctx))
+			if x.rebooted {
+				time.Sleep(rigtest.Expiry + time.Second)
+				r.Must(r.checkLogin(r.seen("boot", 0, 0)))
+			}
+			r.Want(name+": gets acknowledgements", r.GetsAcks(number), x.want)
+		})
+	}
+}
+
+// beforeCommit is a leader that calls a function before it commits a command.
+type beforeCommit struct {
+	tenure.Leader
+	call func()
+}
+
+func (l beforeCommit) Do(ctx context.Context, c state.Command) (state.Result, error) {
+	l.call()
+	return l.Leader.Do(ctx, c)
+}
+
+func TestRefusal_DoesNotExpireTheNextIncarnation(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.Holder("n2")
+		r.openDoubt()
+		r.refuseUnknown("n1")
+		r.refuseUnknown("n2")
+		time.Sleep(rigtest.Expiry + time.Second)
+		leader := r.Term.Leader
+		r.Term.Leader = beforeCommit{leader, func() { // while n1 is being expired
+			r.Term.Leader = leader
+			r.Expire("n2")
+			r.Acknowledge("n2")
+			r.Login("n2", func(req *member.LoginRequest) { req.BootID = "next boot" })
+		}}
+		r.Must(r.expireRefused(r.Ctx))
+		r.Want("the refused node", r.StateOf("n1"), member.Expired)
+		r.Want("the node that has rebooted", r.StateOf("n2"), member.LoggedIn)
+	})
+}

@@ -116,7 +116,9 @@ func (r *Rig) Fail(node string) member.NodeID {
 
 // GetsAcks reports whether a heartbeat would be acknowledged after a confirmation. It is no sign of life.
 func (r *Rig) GetsAcks(session uint64) (acknowledged bool) {
-	r.Term.Beats.AcknowledgeSafe(map[uint64]heartbeat.Beat{session: {Number: 1}}, 0, func(uint64, uint64) { acknowledged = true })
+	var x member.Session
+	r.Term.View(func(s *state.State) { x, _ = s.Members().Session(session) })
+	r.Term.Beats.AcknowledgeSafe(map[uint64]heartbeat.Beat{session: {Number: 1, Node: x.Node}}, 0, func(uint64, uint64) { acknowledged = true })
 	return acknowledged
 }
 

@@ -296,7 +296,8 @@ func (c *Cluster) addPort(host string) (string, error) {
 	}
 
 	bare := strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	if _, err := netip.ParseAddr(bare); err == nil || !strings.Contains(host, ":") && host != "" {
+	isHost := bare != "" && !strings.ContainsAny(bare, "[]")
+	if _, err := netip.ParseAddr(bare); isHost && (err == nil || !strings.Contains(host, ":")) {
 		return net.JoinHostPort(bare, strconv.Itoa(port)), nil
 	}
 

@@ -36,9 +36,12 @@ func (s Step) plugSeparator() string { return cmp.Or(s.value("plug_separator", M
 
 // PerPlug returns one step for each plug of a list if the agent would switch only the first, and otherwise the step itself.
 func (s Step) PerPlug() []Step {
+	if !s.skipsPlugs() {
+		return []Step{s}
+	}
 	var steps []Step
 	for plug := range strings.SplitSeq(s.Outlet().Plug, s.plugSeparator()) {
-		if plug = strings.TrimSpace(plug); plug == "" || !s.skipsPlugs() {
+		if plug = strings.TrimSpace(plug); plug == "" {
 			continue
 		}
 		one := s

@@ -5,6 +5,7 @@ package fence
 import (
 	"encoding/xml"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,7 @@ import (
 )
 
 // FuzzAgentTexts takes its input as each text that is read around the run of an agent.
+// It also stands for the address of a proxy, a list of plugs and a number of seconds.
 func FuzzAgentTexts(f *testing.F) {
 	f.Add(`<?xml version="1.0" ?><resource-agent name="fence_x"><parameters><parameter name="plug" required="1" deprecated="1">
 <getopt mixed="-n, --plug=[id]"/><content type="select" default="a"><option value="a"/></content></parameter></parameters>
@@ -29,10 +31,16 @@ func FuzzAgentTexts(f *testing.F) {
 	f.Add("Sent: virsh domstate n1\x00Received: \nshut off\n\x00")
 	f.Add("# comment\naction=off\n power-timeout=1.5\n")
 	f.Add("42 (a) b) S 1 40 40 0 -1 0 1 0 0 0 0 0 0 0 20 0 1 0 777 8192\n")
+	f.Add("Usage: fence_x\n  -o action\nERROR: no plug\n")
+	f.Add("http://user:p%40ss@proxy.example:3128/")
+	f.Add("1, 2,,B3")
+	f.Add("1.5e3")
 	dir := proctest.MemoryDir(f)
 	virsh, _ := rawstate.For("fence_virsh", "n1")
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
+		checkConfiguredText(t, text)
+		checkFailureText(t, text)
 		checkMetadataText(t, text)
 		checkSBDText(t, text)
 		checkAgentInput(t, text)
@@ -99,5 +107,37 @@ func checkStatText(t *testing.T, dir, text string) {
 	want := procstat.Stat{State: 'S', Parent: 1, Group: 40, Start: 777}
 	if s, err := read("42 (" + text + ") S 1 40 40 0 -1 0 1 0 0 0 0 0 0 0 20 0 1 0 777 8192\n"); err != nil || s != want {
 		t.Errorf("as the name of a process it gives %+v, %v", s, err)
+	}
+}
+
+func checkConfiguredText(t *testing.T, text string) {
+	r := &Runner{Env: []string{"http_proxy=" + text, "https_proxy=http://" + url.UserPassword("user", "p"+text).String() + "@proxy.example"}}
+	if !slices.ContainsFunc(r.envSecrets(), func(p Param) bool { return p.Secret && p.Value == "p"+text }) {
+		t.Error("as the password of a proxy it is no secret")
+	}
+	if d := (Step{Params: []Param{{Key: "delay", Value: text}}}).seconds("delay", Metadata{}); d < 0 || d > maxTimeout {
+		t.Errorf("the delay is %v", d)
+	}
+	steps := Step{Agent: "fence_apc_snmp", Params: []Param{{Key: "plug", Value: text + ",7"}}}.PerPlug()
+	for i, s := range steps {
+		if plug := s.Params[0].Value; plug == "" || strings.Contains(plug, ",") || i == len(steps)-1 && plug != "7" {
+			t.Errorf("step %d has the plug %q", i, plug)
+		}
+	}
+}
+
+func checkFailureText(t *testing.T, text string) {
+	const last = "ERROR: no plug"
+	if why := (Attempt{Outcome: OutcomeFailed, Tail: text + "\n" + last}).why(); !strings.HasSuffix(why, last) || strings.Contains(why, "\n") {
+		t.Errorf("the failure is explained as %q", why)
+	}
+}
+
+func TestPerPlug_longListTakesLinearTime(t *testing.T) {
+	const plugs = 10000
+	list := strings.Repeat("1,", plugs)
+	proctest.Bound(t, len(list))
+	if steps := (Step{Agent: "fence_apc_snmp", Params: []Param{{Key: "plug", Value: list}}}).PerPlug(); len(steps) != plugs {
+		t.Errorf("%d steps for %d plugs", len(steps), plugs)
 	}
 }

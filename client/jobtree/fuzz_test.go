@@ -5,6 +5,7 @@ package jobtree
 import (
 	"bytes"
 	"encoding/json"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,8 +27,11 @@ func FuzzRecordAndProc(f *testing.F) {
 	f.Add("30 1 0:26 /a\\040b /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n31 1 8:1 / /\n")
 	f.Add("white\u00a0space\rthat is not escaped")
 	f.Add("1:cpu:/\n0::/system.slice/a.service\n")
+	f.Add("Name:\tUid: 0\nUid:\t1 2 3 4\nflags:\t0100002\n")
+	status := filepath.Join(proctest.MemoryDir(f), "status")
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
+		checkStatusFile(t, status, text)
 		checkRecordFile(t, []byte(text))
 		checkStatFile(t, text)
 		checkMountTable(t, text)
@@ -74,5 +78,17 @@ func checkMountTable(t *testing.T, text string) {
 	want := proctext.Mount{Device: "8:1", Root: "/" + text, Point: "/" + text, Type: "gfs2", Source: "/" + text}
 	if got := proctext.Mounts("31 1 8:1 " + path + " " + path + " rw shared:1 - gfs2 " + path + " rw\n"); len(got) != 1 || got[0] != want {
 		t.Errorf("as a path it gives %q", got)
+	}
+}
+
+// checkStatusFile requires that the lines of other keys change nothing.
+func checkStatusFile(t *testing.T, path, others string) {
+	text := others + "\nUid:\t7\t8\n"
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ids, value := numbers(field(path, "Uid")), proctext.Value(text, "Uid")
+	if !strings.Contains("\n"+others, "\nUid:") && (!slices.Equal(ids, []int{7, 8}) || value != "7\t8") {
+		t.Errorf("the IDs are %v and %q", ids, value)
 	}
 }

@@ -43,6 +43,16 @@ var escapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134
 // Unescape decodes a path of mountinfo or /etc/fstab, which have octal codes for the characters that separate fields.
 func Unescape(path string) string { return escapes.Replace(path) }
 
+// Value returns the value of the first line "key: value" in a file such as status or fdinfo, "" if there is none.
+func Value(text, key string) string {
+	for line := range strings.Lines(text) {
+		if rest, ok := strings.CutPrefix(line, key+":"); ok {
+			return strings.TrimSpace(rest)
+		}
+	}
+	return ""
+}
+
 // StatFields splits a stat file of a process or thread. The indexes are the field numbers of proc(5), so 0 is unused and 2 is
 // the name, without its brackets. It returns nil if the text has no name.
 func StatFields(stat string) []string {

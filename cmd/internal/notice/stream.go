@@ -69,22 +69,17 @@ func writable(p jobtree.Process, fd int) (stream, bool) {
 
 func (s stream) path() string { return fmt.Sprintf("/proc/%d/fd/%d", s.PID, s.fd) }
 
-// lineOf returns the rest of the line with a prefix in a file of a process, "" if there is none.
-func lineOf(pid int, file, prefix string) string {
+// lineOf returns the value of a key in a file of a process, "" if there is none.
+func lineOf(pid int, file, key string) string {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, prefix); ok {
-			return strings.TrimSpace(rest)
-		}
-	}
-	return ""
+	return proctext.Value(string(text), key)
 }
 
-func (s stream) info(key string) string { return lineOf(s.PID, "fdinfo/"+strconv.Itoa(s.fd), key+":") }
+func (s stream) info(key string) string { return lineOf(s.PID, "fdinfo/"+strconv.Itoa(s.fd), key) }
 
 // ids returns a line of the process's status.
 func (s stream) ids(key string) (ids []uint32) {
-	for word := range strings.FieldsSeq(lineOf(s.PID, "status", key+":")) {
+	for word := range strings.FieldsSeq(lineOf(s.PID, "status", key)) {
 		if id, err := strconv.ParseUint(word, 10, 32); err == nil {
 			ids = append(ids, uint32(id))
 		}

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"net"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -44,12 +45,16 @@ func seedStreams() [][]byte {
 }
 
 // FuzzDecode: what the decoders accept is within the limits that the handlers rely on.
+// The input also stands for /proc/net/tcp, and for a reply of nftables.
 func FuzzDecode(f *testing.F) {
 	for _, stream := range seedStreams() {
 		f.Add(stream)
 	}
+	f.Add([]byte("   1: 0100007F:C1F4 0200007F:5248 01 00000000:00000000 00:00000000 00000000 0 0 1234\n"))
+	f.Add([]byte("\x1c\x00\x00\x00\x0f\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x08\x00\x01\x00\x00\x00\x00\x07"))
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		proctest.Bound(t, len(stream))
+		checkKernelReplies(t, stream)
 		for in, buffer := bytes.NewReader(stream), make([]byte, maxPacket); ; {
 			h, body, err := readPacket(in, buffer)
 			if err != nil {
@@ -117,3 +122,18 @@ func FuzzMaster(f *testing.F) {
 type discardConn struct{ net.Conn }
 
 func (discardConn) Write(b []byte) (int, error) { return len(b), nil }
+
+// checkKernelReplies requires that neither a socket of root nor a generation is invented.
+func checkKernelReplies(t *testing.T, data []byte) {
+	local, remote := netip.MustParseAddrPort("127.0.0.1:49652"), netip.MustParseAddrPort("127.0.0.2:21064")
+	if checkOwner(bytes.NewReader(data), local, remote) == nil {
+		for _, want := range []string{tableAddress(local), tableAddress(remote), "01", "0"} {
+			if !slices.ContainsFunc(bytes.Fields(data), func(field []byte) bool { return string(field) == want }) {
+				t.Errorf("the socket is accepted without the field %s", want)
+			}
+		}
+	}
+	if n, err := parseGeneration(data); err == nil && !bytes.Contains(data, binary.BigEndian.AppendUint32(nil, n)) {
+		t.Errorf("the generation is %d", n)
+	}
+}

@@ -32,8 +32,12 @@ func rulesetGeneration() (uint32, error) {
 	if err != nil {
 		return 0, os.NewSyscallError("recvfrom", err)
 	}
+	return parseGeneration(reply[:n])
+}
 
-	body := reply[min(unix.SizeofNlMsghdr, n):n]
+// parseGeneration reads the reply to NFT_MSG_GETGEN.
+func parseGeneration(reply []byte) (uint32, error) {
+	body := reply[min(unix.SizeofNlMsghdr, len(reply)):]
 	switch {
 	case len(body) < sizeofNfgenmsg+unix.SizeofNlAttr+4:
 	case binary.NativeEndian.Uint16(reply[4:]) == unix.NLMSG_ERROR:

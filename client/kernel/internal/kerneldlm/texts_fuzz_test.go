@@ -4,13 +4,16 @@ package kerneldlm
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
+	"io"
 	"io/fs"
 	"os"
 	"path"
 	"strings"
 	"testing"
 
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/inoderange"
 	"lock_gulmd/proto/kernelname"
@@ -29,8 +32,14 @@ func (k someFiles) ReadFile(name string) (string, error) {
 	return "", fs.ErrNotExist
 }
 
+func (k someFiles) Open(name string) (io.ReadCloser, error) {
+	text, err := k.ReadFile(name)
+	return io.NopCloser(strings.NewReader(text)), err
+}
+
 // FuzzNotesAndNames takes its input as the notes of the process before, as the name of a volume group or a resource, as a line
 // about a recovery, and as the offer in the grant of a delegation.
+// It also stands for the files of GFS2 in sysfs, and for the super block of OCFS2.
 func FuzzNotesAndNames(f *testing.F) {
 	f.Add([]byte(`{"incarnation":2,"own":{"number":1,"addresses":["192.0.2.1"]},"peers":{"2":{"incarnation":1,"failed":true}},` +
 		`"lockspaces":{"data":{"run":"running","started":3,"members":[{"number":2,"incarnation":1,"joined":3}],"unreported":[3]}}}`))
@@ -43,9 +52,15 @@ func FuzzNotesAndNames(f *testing.F) {
 	f.Add([]byte("my-group"))
 	f.Add([]byte("dlm: data: dlm_recover 5 error -110"))
 	f.Add(inoderange.Offered{Lock: 1, Inode: 2, Value: []byte("value"), Invalid: true}.Append(nil))
+	f.Add([]byte("c:data.3"))
+	f.Add([]byte("c:data.s"))
+	f.Add([]byte("Journal ID: 0\nSpectator:   1\n"))
+	f.Add([]byte("OCFSV2" + strings.Repeat("\xab", 0x160)))
 	dir := proctest.MemoryDir(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
+		checkGFS2Files(t, string(data))
+		checkSuperBlock(t, data)
 		checkNotesFile(t, dir, data)
 		checkGroupName(t, string(data))
 		checkResourceName(t, data)
@@ -109,5 +124,30 @@ func checkResourceName(t *testing.T, name []byte) {
 	}
 	if number, ok := inoderange.Delegated(name); ok && inoderange.Delegation(number) != string(name) {
 		t.Errorf("it is a second name of delegation %d", number)
+	}
+}
+
+func checkGFS2Files(t *testing.T, text string) {
+	const table = "c:data"
+	files := map[string]string{path.Join(gfs2, table, "fsname"): text, path.Join(gfs2, table, "status"): text}
+	s := &space{Controller: &Controller{Config: Config{Cluster: "c", Kernel: someFiles{content: files}}}, name: "data"}
+	if number, known := s.journal(); known != strings.HasPrefix(text, table+".") || s.isSpectator(table) && number != client.NoJournal {
+		t.Errorf("the journal is %d, %v", number, known)
+	}
+	files[path.Join(gfs2, table, "fsname")] = table
+	if s.isSpectator(table) && !strings.Contains(text, "Spectator:") {
+		t.Error("a spectator is invented")
+	}
+}
+
+func checkSuperBlock(t *testing.T, block []byte) {
+	disk := make([]byte, 3*4096)
+	copy(disk[2*512:], block)
+	name := readOCFS2(someFiles{content: map[string]string{"disk": string(disk)}}, "disk")
+	if name == "" && !bytes.HasPrefix(block, []byte("OCFSV2")) {
+		return
+	}
+	if uuid, _ := hex.DecodeString(name); !volumeName.MatchString(name) || !bytes.Contains(disk, uuid) || !bytes.Contains(block, []byte("OCFSV2")) {
+		t.Errorf("the disk has the lockspace %q", name)
 	}
 }

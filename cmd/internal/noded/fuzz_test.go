@@ -5,10 +5,14 @@ package noded
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"lock_gulmd/cmd/internal/lastgood"
 	"lock_gulmd/cmd/internal/systemd"
@@ -26,6 +30,7 @@ func FuzzRestart(f *testing.F) {
 	f.Add([]byte("https://[fe80::1]:40040/"))
 	f.Add([]byte("lk1.example.com"))
 	f.Add([]byte("12 other.service restart running\n\nId=other.service\nActiveState=failed\nJob=\n"))
+	f.Add([]byte(`remote-fs.target "srv-a\\x2db.mount"`))
 	dir := proctest.MemoryDir(f)
 	for _, sub := range []string{recordDir, killedDir, "good"} {
 		if err := os.Mkdir(filepath.Join(dir, sub), 0o700); err != nil {
@@ -34,6 +39,7 @@ func FuzzRestart(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
+		synctest.Test(t, func(t *testing.T) { checkUnitList(t, string(data)) })
 		checkStored(t, filepath.Join(dir, recordDir, "1"), data, func() any { return loadedProgram(t, dir) })
 		checkStored(t, filepath.Join(dir, killedDir, "1"), data, func() any { return loadedKill(t, dir) })
 		checkStored(t, filepath.Join(dir, "good", "record"), data, func() any { return lastgood.Load(filepath.Join(dir, "good"), Settings{}) })
@@ -103,5 +109,27 @@ func checkSystemctl(t *testing.T, others string) {
 	}
 	if answer("Id=own.service\nActiveState=active\nJob=\n").StaysStopped("own.service") {
 		t.Error("an active unit stays stopped")
+	}
+}
+
+// checkUnitList requires that no other entry of After hides a local mount that logins must wait for.
+func checkUnitList(t *testing.T, others string) {
+	const login = "systemd-user-sessions.service"
+	shown := false
+	m := systemd.Manager(func(args ...string) (string, error) {
+		switch {
+		case args[0] == "start":
+			t.Error("logins do not wait for the mount")
+		case args[0] == "show":
+			shown = true
+			return "Id=" + login + "\nAfter=" + strings.ReplaceAll(others, "\n", " ") + ` "a\\x2db.mount"`, nil
+		case !shown:
+			time.Sleep(time.Hour)
+			return "1 " + login + " start waiting\n" + `2 a\x2db.mount start running`, nil
+		}
+		return "", nil
+	})
+	if err := m.PermitLogins(io.Discard); err != nil || !shown {
+		t.Errorf("the order of the units is not read: %v", err)
 	}
 }

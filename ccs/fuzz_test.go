@@ -13,6 +13,7 @@ import (
 )
 
 // FuzzUnpack reads what a server has stored of a configuration: the packed texts, their last lines and their sealed secrets.
+// The input also stands for a file that is searched for secrets.
 func FuzzUnpack(f *testing.F) {
 	box, err := newSealer(make([]byte, KeySize))
 	if err != nil {
@@ -23,11 +24,13 @@ func FuzzUnpack(f *testing.F) {
 	f.Add([]byte("\xff\xff\xff\xffa"))
 	f.Add(WithVersion([]byte("nodes { }"), 12))
 	f.Add([]byte(box.seal("secret", "place")))
+	f.Add([]byte("fence_devices { a { passwd = \"x\" # passwd = 'old'\n passwd_script = \"get a\" passwd_file = \"a.pw\" ssh_options = \"-i /k\" } }"))
 	// A compressor costs more than all the rest, so one serves all inputs.
 	var packed bytes.Buffer
 	w, _ := flate.NewWriter(&packed, flate.NoCompression)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
+		checkSecretSearch(t, data)
 		if src, err := Unpack(data); err == nil {
 			again, err := Unpack(src.Pack())
 			if err != nil || !bytes.Equal(again.Cluster, src.Cluster) || !bytes.Equal(again.Nodes, src.Nodes) || !bytes.Equal(again.Fence, src.Fence) {
@@ -102,4 +105,23 @@ func FuzzConvert(f *testing.F) {
 			}
 		}
 	})
+}
+
+func checkSecretSearch(t *testing.T, data []byte) {
+	if !HasSecrets(fmt.Appendf(nil, "%s\npasswd = \"x\"\n", data)) {
+		t.Error("earlier lines hide a password")
+	}
+	files, commands := SecretSources(data)
+	for _, source := range append(files, commands...) {
+		if source == "" {
+			t.Error("a source of secrets has no name")
+		}
+	}
+	done := 0
+	for _, p := range secretsInComments(data) {
+		if p.from < done || p.to <= p.from || p.to > len(data) {
+			t.Errorf("after byte %d a secret is at %d to %d", done, p.from, p.to)
+		}
+		done = p.to
+	}
 }

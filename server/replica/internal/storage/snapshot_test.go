@@ -4,12 +4,15 @@ package storage
 
 import (
 	"bytes"
+	"fmt"
 	"io"
+	"regexp"
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
 )
 
+// FuzzFrame takes its input as the content of a snapshot, and as its name.
 func FuzzFrame(f *testing.F) {
 	var good bytes.Buffer
 	w, _ := NewFrameWriter(&good)
@@ -17,8 +20,15 @@ func FuzzFrame(f *testing.F) {
 	_ = w.Finish()
 	f.Add(good.Bytes(), 3)
 	f.Add([]byte(FrameMagic), 1)
+	f.Add([]byte("2-0100-1700000000000"), 1)
+	zeros := regexp.MustCompile(`\b0+(\d)`)
 	f.Fuzz(func(t *testing.T, b []byte, step int) {
 		proctest.Bound(t, len(b))
+		if term, index, msec, err := ParseSnapshotName(string(b)); err == nil {
+			if name := fmt.Sprintf("%d-%d-%d", term, index, msec); name != zeros.ReplaceAllString(string(b), "$1") {
+				t.Errorf("as a name it is read as %s", name)
+			}
+		}
 		check := newFrameChecker()
 		for rest := b; len(rest) > 0; {
 			n := min(len(rest), max(step, 1))

@@ -37,12 +37,26 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	}
 
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
-	c.req = &pipeline.Request{Msg: msg, Recalls: true, Done: l.handleReply}
+	c.req = &pipeline.Request{Msg: msg, Recalls: true, Done: l.handleRecallReply}
 	if cancelFirst {
 		n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	}
 	n.pipe.Push(c.req)
 	return l
+}
+
+// handleRecallReply is handleReply for the conversion of Recall. A grant makes the servers repeat the blocking callbacks that still
+// matter. Otherwise the lock gets those that came before Recall.
+func (l *claim) handleRecallReply(reply *gulmv1.Reply, err error) {
+	l.handleReply(reply, err)
+	if !l.isHeld() {
+		return // another Recall or Release has the number
+	}
+	for _, wanted := range l.space.node.pipe.Unclaimed.Take(l.number) {
+		if reply.GetOutcome() != gulmv1.Outcome_OUTCOME_GRANTED {
+			l.addBlocked(Mode(wanted))
+		}
+	}
 }
 
 // forget ends the Lock that this process has with a number, if any, and leaves the servers' lock as it is. So Recall and Release also work

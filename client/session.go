@@ -200,6 +200,7 @@ func (n *Node) handleEvent(e *gulmv1.Event) {
 		c.handleEvent(e)
 		return
 	}
+	n.pipe.Unclaimed.Note(e)
 	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && e.GetToken() == 0 {
 		n.acknowledgeEnd(e.GetLock())
 	}

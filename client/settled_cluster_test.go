@@ -318,3 +318,82 @@ func (c *cutConn) Read(b []byte) (int, error) {
 	}
 	return n, err
 }
+
+// The servers send a blocking callback once for each grant, and the earlier process has taken it.
+func TestRecall_KeepsBlockingCallbackIfItsConversionFails(t *testing.T) {
+	for name, x := range map[string]struct {
+		rivalConverts bool
+		want          error
+	}{
+		"deadlock": {true, client.ErrDeadlock},
+		"canceled": {false, client.ErrCanceled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRestartable(t, func(t *testing.T, d *restartable) {
+				d.take("r", client.CW, client.CW, 0, client.WithNumber(firstOwn))
+				rival := boot(t, d.c, "n2").take("r", client.CW, client.CW, 0)
+				var waiter <-chan error
+				if x.rivalConverts {
+					converted := make(chan error, 1)
+					go func() { converted <- rival.Convert(t.Context(), client.EX) }()
+					waiter = converted
+				} else {
+					waiter = boot(t, d.c, "n3").asks("r", client.EX)
+				}
+				receive(t, d.blocked)
+
+				d.restart()
+				l := d.ls.Recall(firstOwn, "r", client.CW, client.EX, 0)
+				if !x.rivalConverts {
+					wait(t, time.Second)
+					l.Cancel()
+					wait(t, time.Second)
+					d.must(rival.Unlock())
+				}
+				d.wantResult(x.want, true)
+				if l.Mode() != client.CW || l.Valid() != nil {
+					t.Errorf("mode %v, want CW; %v", l.Mode(), l.Valid())
+				}
+				d.givesWay(l, waiter)
+			})
+		})
+	}
+}
+
+// With NoVictim, only the callback tells the holder that its conversion is in a deadlock.
+func TestRecall_KeepsBlockingCallbackWhileItsConversionWaits(t *testing.T) {
+	withRestartable(t, func(t *testing.T, d *restartable) {
+		own := d.take("r", client.PR, client.PR, 0, client.WithNumber(firstOwn))
+		rival := boot(t, d.c, "n2").take("r", client.PR, client.PR, 0)
+		waiter := make(chan error, 1)
+		go func() { waiter <- rival.Convert(t.Context(), client.EX, client.NoVictim) }()
+		receive(t, d.blocked)
+		go func() { _ = own.Convert(t.Context(), client.EX, client.NoVictim) }() // the restart ends it
+		wait(t, time.Second)
+
+		d.restart()
+		d.ls.Recall(firstOwn, "r", client.PR, client.EX, client.NoVictim)
+		l := d.ls.Recall(firstOwn, "r", client.PR, client.EX, client.NoVictim) // the first one must leave the callback to it
+		wantIs(t, receive(t, d.results), client.ErrCanceled)
+		if wanted := receive(t, d.blocked); wanted != client.EX || len(d.results) > 0 {
+			t.Fatalf("blocking callback for %v, after %d results", wanted, len(d.results))
+		}
+		d.must(l.Cancel())
+		wantIs(t, receive(t, d.results), client.ErrCanceled)
+		d.must(l.Unlock())
+		d.must(receive(t, waiter))
+	})
+}
+
+func TestRecall_GrantEndsAnEarlierBlockingCallback(t *testing.T) {
+	withRestartable(t, func(t *testing.T, d *restartable) {
+		d.holdAndRestart()
+		waiter := boot(t, d.c, "n2").asks("r", client.EX)
+		d.ls.Recall(firstOwn, "r", client.PR, client.NL, 0)
+		d.wantResult(nil, true)
+		d.must(receive(t, waiter))
+		if len(d.blocked) > 0 {
+			t.Error("a lock in NL has got a blocking callback")
+		}
+	})
+}

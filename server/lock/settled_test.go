@@ -115,3 +115,19 @@ func TestUnacknowledged(t *testing.T) {
 		t.Errorf("events after the acknowledgement: %+v", got)
 	}
 }
+
+func TestCallbacks_AreThoseOfTheSessionsPresentGrants(t *testing.T) {
+	table := opened(t, 3)
+	lockIn(table, 1, EX)
+	lockIn(table, 2, PR)
+	lockIn(table, 3, PW) // it covers the callback for PR
+	for session, want := range map[Session][]Event{1: {{Session: 1, Lock: 1, Kind: EventBlocking, Mode: PW}}, 2: nil, 99: nil} {
+		if got := table.Callbacks(session, nil); !reflect.DeepEqual(got, want) {
+			t.Errorf("session %d: got %v, want %v", session, got, want)
+		}
+	}
+	convert(table, 1, NL, 0)
+	if got := table.Callbacks(1, nil); got != nil {
+		t.Errorf("after the next grant: %v", got)
+	}
+}

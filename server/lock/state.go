@@ -225,17 +225,35 @@ func (t *Table) Changed(s Session, seen uint64, events []Event) []Event {
 		if l.queue == QueueGranted {
 			events = append(events, t.repeatAnswer(l))
 		}
-		sent := modeSet(0)
-		for m := EX; m > NL; m-- {
-			if l.blocking.has(m) && !covers(sent, m) {
-				sent |= 1 << m
-				events = append(events, Event{Session: s, Lock: l.id, Kind: EventBlocking, Mode: m})
-			}
-		}
+		events = l.repeatCallbacks(events)
 	}
 	for e := range o.unacknowledged.All {
 		if e.changed > seen {
 			events = append(events, e.event(s))
+		}
+	}
+	return events
+}
+
+// Callbacks appends to events the outstanding blocking callbacks of a session.
+func (t *Table) Callbacks(s Session, events []Event) []Event {
+	o := t.session(s)
+	if o == nil {
+		return events
+	}
+	for slot := o.locks.head; slot != 0; slot = t.locks.Get(slot).after {
+		events = t.locks.Get(slot).repeatCallbacks(events)
+	}
+	return events
+}
+
+// repeatCallbacks appends to events the blocking callbacks of the lock's grant, without those that a stronger one covers.
+func (l *lockRecord) repeatCallbacks(events []Event) []Event {
+	sent := modeSet(0)
+	for m := EX; m > NL; m-- {
+		if l.blocking.has(m) && !covers(sent, m) {
+			sent |= 1 << m
+			events = append(events, Event{Session: l.session, Lock: l.id, Kind: EventBlocking, Mode: m})
 		}
 	}
 	return events

@@ -135,6 +135,7 @@ func Missed(s *state.State, a *gulmv1.Attach, attached *gulmv1.Attached) session
 	m := session.Message{Index: s.Index(), Journals: s.Journals().Changed(number, seen, nil), Views: s.Views().Changed(number, seen)}
 	if listsSettled(a, attached) {
 		m.Events = s.Locks().Unacknowledged(lock.Session(number))
+		m.Events = s.Locks().Callbacks(lock.Session(number), m.Events) // the earlier process may have taken them
 	} else {
 		m.Events = s.Locks().Changed(lock.Session(number), seen, nil)
 	}

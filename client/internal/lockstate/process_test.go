@@ -39,6 +39,8 @@ type scalars struct {
 	token uint64
 	// inexact: after Recall or the cache's Lower, the servers may have a stronger mode or a newer token.
 	inexact bool
+	// calledBack: this process has had a blocking callback for the lock.
+	calledBack bool
 	// wrong describes a result that must not be.
 	wrong string
 }
@@ -203,6 +205,8 @@ func (p *process) follow(out Output) {
 		p.push(state.OpUnlock, NL, Write{}, toNothing)
 	}
 	switch out.Result {
+	case Blocks:
+		p.calledBack = true
 	case OldToken:
 		p.wrong = "an old grant reaches a queued call"
 	case Granted:

@@ -101,9 +101,10 @@ type replica struct {
 	own, rival       holder
 	value            byte
 	invalid, settled bool
-	// changed are the events for a stream that has seen less than changedAt, unacknowledged those for a new process.
-	changed, unacknowledged []lock.Event
-	changedAt               uint64
+	// changed are the events for a stream that has seen less than changedAt, inherited those for a new process, and
+	// unacknowledged the denials among them.
+	changed, inherited, unacknowledged []lock.Event
+	changedAt                          uint64
 }
 
 // holder is a lock as the servers have it.
@@ -111,6 +112,8 @@ type holder struct {
 	exists, waits bool
 	mode          Mode
 	token         uint64
+	// calledBack: the servers have sent a blocking callback for this grant, and will not repeat it.
+	calledBack bool
 }
 
 func (r *replica) replay() *state.State {
@@ -222,7 +225,7 @@ func describe(s *state.State, r *replica) *replica {
 	missed := func(seen uint64, takesOver bool) []lock.Event {
 		return rpc.Missed(s, &gulmv1.Attach{Session: ownSession, ListSettled: takesOver}, &gulmv1.Attached{SeenIndex: seen}).Events
 	}
-	r.changed, r.unacknowledged = missed(0, false), missed(0, true)
+	r.changed, r.inherited, r.unacknowledged = missed(0, false), missed(0, true), t.Unacknowledged(ownSession)
 	// There is one lock number, so a stream gets all of these events or none.
 	for r.changedAt = r.index; len(missed(r.changedAt-1, false)) < len(r.changed); {
 		r.changedAt--
@@ -231,7 +234,7 @@ func describe(s *state.State, r *replica) *replica {
 	t.Walk(func(resource *lock.ResourceState) bool {
 		r.value, r.invalid = firstByte(resource.Value), resource.ValueInvalid
 		for _, l := range resource.Locks {
-			h := holder{exists: true, waits: l.Queue != lock.QueueGranted, mode: Mode(l.Granted), token: l.Token}
+			h := holder{exists: true, waits: l.Queue != lock.QueueGranted, mode: Mode(l.Granted), token: l.Token, calledBack: l.Blocking != 0}
 			if l.Session == ownSession {
 				r.own = h
 			} else {

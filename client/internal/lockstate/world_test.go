@@ -166,7 +166,7 @@ func (w *world) doInProcess(v *servers, m move) {
 	case restarts, recalls:
 		w.replace(v, takeover)
 		p.restart(w.replica, m.kind == recalls)
-		w.attach(v, w.replica.unacknowledged)
+		w.attach(v, w.replica.inherited)
 	default:
 		w.left.calls--
 		p.call(m)
@@ -252,6 +252,8 @@ func (w *world) violationAtRest() string {
 		return "a request is never answered"
 	case l.Calling() && (!own.waits || l.call.cancel != idle):
 		return "a call never ends"
+	case own.calledBack && !p.calledBack:
+		return "a blocking callback is lost"
 	case l.Calling():
 	case own.waits:
 		return "a call has ended, but its request waits"

@@ -46,9 +46,10 @@ type Pipeline struct {
 	// next is the number to send next on the present stream.
 	next uint64
 	// paused: the servers take no requests at the moment, only heartbeats. resumed is when that ended.
-	paused  bool
-	resumed time.Time
-	Settled SettledLocks
+	paused    bool
+	resumed   time.Time
+	Settled   SettledLocks
+	Unclaimed UnclaimedCallbacks
 	// valuesLost is Attached.values_lost of the newest stream.
 	valuesLost uint64
 	// LostTokens is Attached.lost_tokens of the newest stream.
@@ -186,6 +187,7 @@ func (p *Pipeline) HandleReply(reply *gulmv1.Reply) {
 
 	r.answered = true
 	p.releaseSlot(r)
+	p.Unclaimed.noteReply(r.Msg)
 	if r.Done != nil {
 		r.Done(reply, nil)
 	}

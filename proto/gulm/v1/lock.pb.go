@@ -1218,7 +1218,7 @@ type Attach struct {
 	// Replies or events came after seen_index, in a message without an index.
 	SeenMore bool `protobuf:"varint,8,opt,name=seen_more,json=seenMore,proto3" json:"seen_more,omitempty"`
 	// The process has taken the session over and knows none of its locks yet. It gets SessionReply.settled in place of
-	// their repeated events, except with Attached.doubt or Attached.lost and from older servers.
+	// their repeated grants, except with Attached.doubt or Attached.lost and from older servers.
 	ListSettled   bool `protobuf:"varint,9,opt,name=list_settled,json=listSettled,proto3" json:"list_settled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -73,6 +73,8 @@ type contact struct {
 	acksStopped bool
 	// expiring: that is for the silence of this session. Never set without acksStopped.
 	expiring bool
+	// ended: the session can never continue, so nothing resumes its acknowledgements.
+	ended bool
 	// failsNode: the session's silence fails its node, and does not only end the session.
 	failsNode bool
 	// forwardedBy is the lock server that forwards the session's stream, "" for none.
@@ -303,6 +305,13 @@ func (b *Beats) EndRefusal(node string) {
 	delete(b.refused, node)
 }
 
+// EndAcks stops the acknowledgement of a session's heartbeats for the rest of the term.
+func (b *Beats) EndAcks(session uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.contact(session).ended = true
+}
+
 // setAcksStopped changes the given sessions. The caller holds mu.
 func (b *Beats) setAcksStopped(all []uint64, stopped bool) {
 	for _, s := range all {
@@ -392,7 +401,7 @@ func (b *Beats) AcknowledgeSafe(pending map[uint64]Beat, slack time.Duration, ac
 	now := time.Now()
 	for session, p := range pending {
 		c := b.contact(session)
-		if c.acksStopped || b.refused[p.Node] {
+		if c.acksStopped || c.ended || b.refused[p.Node] {
 			continue
 		}
 		if b.machine(p.Node).mayFail(p.At.Add(-slack), now) {

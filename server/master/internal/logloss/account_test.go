@@ -113,7 +113,7 @@ func TestExpired_WhichReportCounts(t *testing.T) {
 			r.openDoubt()
 		},
 		"refused meanwhile": func(r *rig, login *gulmv1.LoginRequest) {
-			r.refuseUnknown("n1")
+			r.refuseUnknown(r.State(), "n1")
 			r.accountExpired("n1", login.GetLoginId(), false)
 			r.View(r.forgetRefusals)
 		},

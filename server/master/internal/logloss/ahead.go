@@ -104,12 +104,16 @@ func (t *Doubt) checkProgram(session uint64, a *gulmv1.Attach) error {
 // check judges a report. If the machine is ahead, it returns an error of the given kind.
 func (t *Doubt) check(ctx context.Context, r report, kind error) error {
 	node := r.machine.Node
-	var known state.Machine
-	lost, ahead := false, false
+	lost, ahead, otherBoot := false, false, false
 	t.View(func(s *state.State) {
 		t.forgetRefusals(s)
 		lost = t.showsLoss(s, &r)
+		var known state.Machine
 		known, ahead = t.aheadOf(s, node)
+		otherBoot = known.IsOtherBoot(r.machine)
+		if ahead && !otherBoot {
+			t.refuse(s, node, sawLoss, r.expiry)
+		}
 	})
 	switch {
 	case lost:
@@ -118,9 +122,7 @@ func (t *Doubt) check(ctx context.Context, r report, kind error) error {
 		}
 	case !ahead:
 		return nil
-	case !known.IsOtherBoot(r.machine):
-		t.refuse(node, sawLoss, r.expiry)
-	case !r.unknown:
+	case otherBoot && !r.unknown:
 		if rebooted, err := t.claimReboot(ctx, r.machine); rebooted || err != nil {
 			return err
 		}
@@ -176,9 +178,11 @@ func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Dura
 		t.unrecorded[m.Node] = m
 	}
 	t.mu.Unlock()
-	if t.refuse(m.Node, sawLoss, expiry) {
-		t.Log.Error("node has seen log entries that the servers have lost, its calls are rejected", "node", m.Node)
-	}
+	t.View(func(s *state.State) {
+		if t.refuse(s, m.Node, sawLoss, expiry) {
+			t.Log.Error("node has seen log entries that the servers have lost, its calls are rejected", "node", m.Node)
+		}
+	})
 	if !records && !marked && !inDoubt {
 		return t.invalidateValues(ctx) // no end of a doubt will do that
 	}

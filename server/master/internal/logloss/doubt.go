@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/reason"
@@ -38,6 +40,10 @@ type Doubt struct {
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
 
+	// judging is held from a decision on a refused node until its command has a result, so that a reboot and an expiry are never both
+	// accepted. It is taken before the state's lock.
+	judging *semaphore.Weighted
+
 	// mu is taken after the state's lock, and before that of Beats.
 	mu sync.Mutex
 	// over is closed and replaced whenever a doubt has ended.
@@ -68,7 +74,7 @@ func New(t *tenure.Tenure, a attendance, l Logs) *Doubt {
 	return &Doubt{
 		Tenure: t, arrivals: a, logs: l, waitsSince: time.Now(), attached: map[string]time.Time{}, over: make(chan struct{}),
 		cleared: map[uint64]bool{}, nodeDaemons: map[uint64]bool{}, reported: map[string]bool{}, accounted: map[string]bool{},
-		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{}, wasRevocable: map[string]bool{},
+		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{}, wasRevocable: map[string]bool{}, judging: semaphore.NewWeighted(1),
 	}
 }
 

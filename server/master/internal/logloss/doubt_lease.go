@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -31,6 +32,7 @@ func (t *Doubt) outwaitLeases() {
 				old = append(old, x)
 			}
 		}
+		t.refuseRenewals(s, old)
 	})
 
 	heard, now := t.Beats.LastMessage(old), t.Beats.RunningTime()
@@ -39,12 +41,11 @@ func (t *Doubt) outwaitLeases() {
 		t.leasesFrom, t.renewed = now, heard
 	}
 	t.mu.Unlock()
-
-	t.refuseRenewals(old)
 }
 
 // refuseRenewals stops acknowledging the nodes of these sessions once they have had an expiry time to report.
-func (t *Doubt) refuseRenewals(sessions []member.Session) {
+func (t *Doubt) refuseRenewals(s *state.State, sessions []member.Session) {
+	longest := tenure.LongestExpiry(t.Cluster(), s)
 	for _, x := range sessions {
 		if x.Expired || !t.Beats.IsHeard(x.Number) {
 			continue
@@ -52,8 +53,8 @@ func (t *Doubt) refuseRenewals(sessions []member.Session) {
 		if t.attached[x.Node].IsZero() {
 			t.attached[x.Node] = time.Now()
 		}
-		if time.Since(t.attached[x.Node]) > t.LongestExpiry() {
-			t.refuseUnknown(x.Node)
+		if time.Since(t.attached[x.Node]) > longest {
+			t.refuseUnknown(s, x.Node)
 		}
 	}
 }

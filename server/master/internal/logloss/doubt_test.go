@@ -133,7 +133,7 @@ func TestDoubt_WhichNodesAreAccounted(t *testing.T) {
 		for _, number := range judged {
 			r.Clear(number, false)
 		}
-		r.refuse("n3", "test", 0)
+		r.refuse(r.State(), "n3", "test", 0)
 		r.Want("unaccounted", r.unaccounted(r.State()), []string{"lk1", "n2", "n3", "n4", "unconfigured"})
 	})
 }
@@ -208,7 +208,7 @@ func TestDoubt_UnknownNodeIsExpiredUnlessSpared(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			unknown, ahead := r.Holder("n1"), r.Holder("n2")
 			r.openDoubt()
-			r.refuseUnknown("n1")
+			r.refuseUnknown(r.State(), "n1")
 			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n2"}, 0))
 			time.Sleep(rigtest.Expiry + time.Second)
 			change(r)

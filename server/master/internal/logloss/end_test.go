@@ -36,8 +36,8 @@ func TestEnd_ByTheMissingLogsSparesOnlyRunningNodes(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		running, expired := r.Holder("n1"), r.Holder("n2")
 		r.Apply(state.OpenDoubt{Term: r.Number, Absent: []string{"lk2"}})
-		r.refuseUnknown("n1")
-		r.refuseUnknown("n2")
+		r.refuseUnknown(r.State(), "n1")
+		r.refuseUnknown(r.State(), "n2")
 		r.Expire("n2")
 		r.logs = shortLogs{r.logs}
 		r.Must(r.look(r.Ctx, r.current()))
@@ -45,7 +45,7 @@ func TestEnd_ByTheMissingLogsSparesOnlyRunningNodes(t *testing.T) {
 		r.Want("acknowledged", []bool{r.GetsAcks(running), r.GetsAcks(expired)}, []bool{true, false})
 
 		r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
-		r.refuseUnknown("n1")
+		r.refuseUnknown(r.State(), "n1")
 		r.spareUnknown()
 		r.Want("acknowledged while it is ahead", r.GetsAcks(running), false)
 	})

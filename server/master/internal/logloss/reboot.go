@@ -17,6 +17,10 @@ func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool
 	if !t.Settings.TrustReboot {
 		return false, nil
 	}
+	if err := t.judging.Acquire(ctx, 1); err != nil {
+		return false, err
+	}
+	defer t.judging.Release(1)
 	t.mu.Lock()
 	r, refused := t.refused[m.Node]
 	if refused && r.claimed.IsZero() {
@@ -29,16 +33,18 @@ func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool
 	}
 
 	recorded := false
-	t.View(func(s *state.State) { _, recorded = s.Doubt().AheadOf(m.Node) })
+	t.View(func(s *state.State) {
+		_, recorded = s.Doubt().AheadOf(m.Node)
+		if n, _ := s.Members().Node(m.Node); n.BootID != m.BootID {
+			t.endAcks(s, m.Node) // the login of the new boot is going to end them
+		}
+	})
 	if recorded {
 		if _, err := t.Do(ctx, state.AheadRebooted{Term: t.Number, Machine: m}); err != nil {
 			return false, err
 		}
 	}
 	t.View(func(s *state.State) {
-		if n, _ := s.Members().Node(m.Node); n.BootID != m.BootID {
-			t.stopAcks(s, m.Node) // the login of the new boot is going to end them
-		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		delete(t.unrecorded, m.Node)

@@ -43,6 +43,7 @@ func TestReboot_ResumesAcknowledgementsOnlyForTheNewBoot(t *testing.T) {
 			}
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Must(r.checkLogin(r.seen("next boot", 0, 0)))
+			r.Beats.ResumeAcks([]uint64{session}) // as after an expiry that the state rejects
 			r.Want(name+": acknowledged", r.GetsAcks(session), x.want)
 			time.Sleep(3 * rigtest.Expiry)
 			r.Must(r.expireRefused(r.Ctx))

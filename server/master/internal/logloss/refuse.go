@@ -3,6 +3,7 @@ package logloss
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -50,9 +51,10 @@ func (t *Doubt) refusalOf(node string) (refusal, bool) {
 	return r, refused
 }
 
-// refuse stops acknowledging the heartbeats of a node, and reports whether that is new.
-func (t *Doubt) refuse(node, why string, expiry time.Duration) (first bool) {
-	n, _ := t.Node(node)
+// refuse stops acknowledging the heartbeats of a node, and reports whether that is new. s is the state that has led to this: a later one
+// may have the node's next incarnation.
+func (t *Doubt) refuse(s *state.State, node, why string, expiry time.Duration) (first bool) {
+	n, _ := s.Members().Node(node)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r, known := t.refused[node]
@@ -70,16 +72,16 @@ func (t *Doubt) refuse(node, why string, expiry time.Duration) (first bool) {
 // endRefusal undoes refuse, except for sessions whose expiry is final. The caller holds mu.
 func (t *Doubt) endRefusal(s *state.State, node string) {
 	if n, _ := s.Members().Node(node); n.State != member.LoggedIn && !n.Fence.Revocable {
-		t.stopAcks(s, node)
+		t.endAcks(s, node)
 	}
 	delete(t.refused, node)
 	t.Beats.EndRefusal(node)
 }
 
-// stopAcks stops acknowledging the present sessions of a node, but not later ones.
-func (t *Doubt) stopAcks(s *state.State, node string) {
+// endAcks stops acknowledging the present sessions of a node, but not later ones.
+func (t *Doubt) endAcks(s *state.State, node string) {
 	for x := range s.Members().SessionsOf(node) {
-		t.Beats.ForceStopAcks([]uint64{x.Number})
+		t.Beats.EndAcks(x.Number)
 	}
 }
 
@@ -117,9 +119,9 @@ func (t *Doubt) spareUnknown() {
 }
 
 // refuseUnknown refuses a running node that has had its time to be cleared.
-func (t *Doubt) refuseUnknown(node string) {
+func (t *Doubt) refuseUnknown(s *state.State, node string) {
 	if _, refused := t.refusalOf(node); !refused {
-		t.refuse(node, positionUnknown, 0)
+		t.refuse(s, node, positionUnknown, 0)
 		t.Log.Error("locks of a node are still unknown, it is expired soon", "node", node, "reason", positionUnknown)
 	}
 }
@@ -130,13 +132,16 @@ func (t *Doubt) expireRefused(ctx context.Context) error {
 	if err := t.claimForServers(ctx); err != nil {
 		return err
 	}
-	var inherited []string
+	if err := t.judging.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer t.judging.Release(1)
 	var due, unfenced []verdict
 	t.View(func(s *state.State) {
 		t.forgetRefusals(s)
 		for _, m := range s.Doubt().Ahead {
 			if _, refused := t.refusalOf(m.Node); !refused {
-				inherited = append(inherited, m.Node)
+				t.refuse(s, m.Node, sawLoss, 0)
 			}
 		}
 		if t.IsIncomplete(s) {
@@ -155,9 +160,6 @@ func (t *Doubt) expireRefused(ctx context.Context) error {
 			}
 		}
 	})
-	for _, node := range inherited {
-		t.refuse(node, sawLoss, 0)
-	}
 	for _, v := range due {
 		if _, err := t.expireUnheard(ctx, v); err != nil {
 			return err
@@ -191,7 +193,6 @@ func (t *Doubt) mayExpire(s *state.State, node string) bool {
 // that has not come since the cluster started, since its login may be lost, refuses one that runs, and has one fenced that is expired without a fence.
 func (t *Doubt) expireForgotten(ctx context.Context) error {
 	var absent, unfenced verdict
-	unknown := ""
 	t.View(func(s *state.State) {
 		if !t.mayFenceAnother(s) {
 			return
@@ -207,16 +208,14 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 			case n.State == member.Expired:
 			case n.State != member.LoggedIn || t.lacksDaemon(s, node):
 				absent = verdictOn(s, node, "it has not come since entries were lost, and its login may be among them")
+				absent.seen = s.Index() // it has had no warning, so any login since spares it
 				return
 			case t.hasListened(s):
-				unknown = node
+				t.refuseUnknown(s, node)
 				return
 			}
 		}
 	})
-	if unknown != "" {
-		t.refuseUnknown(unknown)
-	}
 	if unfenced.Node != "" {
 		return t.requireFence(ctx, unfenced)
 	}
@@ -280,16 +279,18 @@ func (t *Doubt) returnBy(s *state.State) int64 {
 	return s.ReturnBy()
 }
 
-// verdict is a decision against one incarnation. The state rejects its command if the node has logged in again meanwhile.
+// verdict is a decision against one incarnation. The state rejects its command if the node has another one by then.
 type verdict struct {
 	// NodeID has the incarnation 0 for a node without sessions, whose login may be lost.
 	member.NodeID
 	why string
+	// seen is as in state.Expire.
+	seen uint64
 }
 
 // verdictOn takes the incarnation from the same state as the decision.
 func verdictOn(s *state.State, node, why string) verdict {
-	v := verdict{member.NodeID{Node: node}, why}
+	v := verdict{NodeID: member.NodeID{Node: node}, why: why, seen: math.MaxUint64}
 	if n, _ := s.Members().Node(node); n.State == member.LoggedIn || n.State == member.Expired {
 		v.Incarnation = n.Incarnation
 	}
@@ -298,7 +299,7 @@ func verdictOn(s *state.State, node, why string) verdict {
 
 // expireUnheard expires a node. It is no error if the state refuses, as it does while fencing is paused or if the node is expired already.
 func (t *Doubt) expireUnheard(ctx context.Context, v verdict) (reason.Reason, error) {
-	result, err := t.Do(ctx, state.Expire{Term: t.Number, NodeID: v.NodeID, Seen: ^uint64(0), Reason: v.why, Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock()})
+	result, err := t.Do(ctx, state.Expire{Term: t.Number, NodeID: v.NodeID, Seen: v.seen, Reason: v.why, Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock()})
 	if err == nil && result.Reason == reason.None {
 		t.Counters.Expired.Add(1)
 		t.Log.Warn("node expired", "node", v.Node, "reason", v.why)

@@ -96,7 +96,7 @@ func TestForgotten_WhichNodeIsTakenNext(t *testing.T) {
 		"running":              {late, func(r *rig) { r.Holder("n1") }, "refuse n1"},
 		"running with a lease": {late, func(r *rig) { r.Join(r.Login("n1"), retained.PolicyLease, time.Hour) }, "refuse n1"},
 		"running, stalled":     {late, func(r *rig) { r.Holder("n1") }, "expire n2"},
-		"refused":              {late, func(r *rig) { r.Holder("n1"); r.refuseUnknown("n1") }, "expire n2"},
+		"refused":              {late, func(r *rig) { r.Holder("n1"); r.refuseUnknown(r.State(), "n1") }, "expire n2"},
 		"ahead":                {late, func(r *rig) { r.Apply(state.FoundAhead{Term: r.Number, Machine: bootOfN1("boot")}) }, "expire n2"},
 		"login blocked":        {late, (*rig).blockLogin, "expire n2"},
 		"leased":               {late, leased, "fence n1"},
@@ -134,8 +134,8 @@ func TestForgotten_BreakerCountsFencesThatAreStillToCome(t *testing.T) {
 			x.change(r, "n4")
 			r.openDoubt()
 			if x.refused {
-				r.refuseUnknown("n3")
-				r.refuseUnknown("n4")
+				r.refuseUnknown(r.State(), "n3")
+				r.refuseUnknown(r.State(), "n4")
 			}
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Want(name, r.mayFenceAnother(r.State()), x.allows)
@@ -167,12 +167,12 @@ func TestRefusal_EndsWithTheIncarnation(t *testing.T) {
 		r.Holder("n1")
 		r.Holder("n2")
 		r.openDoubt()
-		r.refuseUnknown("n1")
+		r.refuseUnknown(r.State(), "n1")
 		r.Expire("n1")
 		r.Acknowledge("n1")
 		r.Want("the next incarnation is acknowledged", r.GetsAcks(r.Login("n1")), true)
 
-		r.refuseUnknown("n2")
+		r.refuseUnknown(r.State(), "n2")
 		r.Expire("n2")
 		r.Must(r.expireRefused(r.Ctx))
 		_, refused := r.refusalOf("n2")

@@ -47,7 +47,7 @@ func TestRefusal_OutlastsAnExpiryThatTheStateRejects(t *testing.T) {
 
 		time.Sleep(rigtest.Expiry / 2)
 		r.Want("acknowledged before the refusal", r.GetsAcks(number), true)
-		r.refuseUnknown("n1")
+		r.refuseUnknown(r.State(), "n1")
 		r.Want("acknowledged after the refusal", r.GetsAcks(number), false)
 
 		time.Sleep(rigtest.Expiry + time.Millisecond)
@@ -63,7 +63,7 @@ func TestRefusal_LeavesAnExpiryInPlaceWhenItEnds(t *testing.T) {
 	for _, isBeingExpired := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
 			number := r.Holder("n1")
-			r.refuseUnknown("n1")
+			r.refuseUnknown(r.State(), "n1")
 			if isBeingExpired {
 				r.Beats.ForceStopAcks([]uint64{number})
 			}
@@ -77,7 +77,7 @@ func TestRefusal_LeavesAnExpiryInPlaceWhenItEnds(t *testing.T) {
 func TestRefusal_CoversASessionThatALookHasMissed(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
-		r.refuseUnknown("n1")
+		r.refuseUnknown(r.State(), "n1")
 		refused, other := r.Login("n1"), r.Login("n2")
 		r.Beats.Measure(nil, 0)
 		r.Want("the refused node", r.GetsAcks(refused), false)
@@ -94,7 +94,7 @@ func TestRefusal_OutlastsARevocableExpiryOnlyIfTheMachineIsAhead(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			number := r.Login("n1", func(req *member.LoginRequest) { req.Flags = member.Unimportant })
 			r.Join(number, retained.PolicyLease, 2*rigtest.Expiry)
-			r.refuseUnknown("n1")
+			r.refuseUnknown(r.State(), "n1")
 			if x.ahead {
 				r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
 			}
@@ -120,23 +120,85 @@ func (l beforeCommit) Do(ctx context.Context, c state.Command) (state.Result, er
 	return l.Leader.Do(ctx, c)
 }
 
+func (r *rig) beforeNextCommit(call func()) {
+	leader := r.Term.Leader
+	r.Term.Leader = beforeCommit{leader, func() {
+		r.Term.Leader = leader
+		call()
+	}}
+}
+
 func TestRefusal_DoesNotExpireTheNextIncarnation(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
 		r.Holder("n2")
 		r.openDoubt()
-		r.refuseUnknown("n1")
-		r.refuseUnknown("n2")
+		r.refuseUnknown(r.State(), "n1")
+		r.refuseUnknown(r.State(), "n2")
 		time.Sleep(rigtest.Expiry + time.Second)
-		leader := r.Term.Leader
-		r.Term.Leader = beforeCommit{leader, func() { // while n1 is being expired
-			r.Term.Leader = leader
+		r.beforeNextCommit(func() { // while n1 is being expired
 			r.Expire("n2")
 			r.Acknowledge("n2")
 			r.Login("n2", func(req *member.LoginRequest) { req.BootID = "next boot" })
-		}}
+		})
 		r.Must(r.expireRefused(r.Ctx))
 		r.Want("the refused node", r.StateOf("n1"), member.Expired)
 		r.Want("the node that has rebooted", r.StateOf("n2"), member.LoggedIn)
+	})
+}
+
+func TestRefusal_DoesNotEndBetweenItsVerdictAndTheExpiry(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		number := r.Holder("n1")
+		r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
+		time.Sleep(rigtest.Expiry + time.Second)
+		r.beforeNextCommit(func() {
+			ctx, cancel := context.WithTimeout(r.Ctx, time.Second)
+			defer cancel()
+			_, err := r.claimReboot(ctx, bootOfN1("boot"))
+			r.Want("the claim", err, context.DeadlineExceeded)
+			r.Want("the second look", r.expireRefused(ctx), context.DeadlineExceeded)
+			r.Want("acknowledged just before its expiry", r.GetsAcks(number), false)
+		})
+		r.Must(r.expireRefused(r.Ctx))
+		r.Want("state", r.StateOf("n1"), member.Expired)
+		r.Want("the next claim", rigtest.First(r.claimReboot(r.Ctx, bootOfN1("boot"))), true)
+	})
+}
+
+func TestDoubt_AbsentNodeIsSparedIfItComesBeforeTheExpiry(t *testing.T) {
+	for _, isServer := range []bool{false, true} {
+		for comes, want := range map[bool]member.State{false: member.Expired, true: member.LoggedIn} {
+			onRig(t, 1, func(r *rig) {
+				r.noteServers()
+				if isServer {
+					r.Enter("n1")
+					r.daemons["n1"] = true
+				}
+				r.Apply(state.OpenDoubt{Term: r.Number + 1})
+				time.Sleep(rigtest.Expiry + time.Second)
+				r.beforeNextCommit(func() {
+					if comes {
+						r.Login("n1")
+					}
+				})
+				r.Must(r.expireForgotten(r.Ctx))
+				r.Want("state", r.StateOf("n1"), want)
+			})
+		}
+	}
+}
+
+// Its requests are no report of its position.
+func TestRefusal_ExpiresANodeThatKeepsCalling(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.refuseUnknown(r.State(), "n1")
+		time.Sleep(rigtest.Expiry + time.Second)
+		r.beforeNextCommit(func() {
+			r.Login("n1")
+		})
+		r.Must(r.expireRefused(r.Ctx))
+		r.Want("state", r.StateOf("n1"), member.Expired)
 	})
 }

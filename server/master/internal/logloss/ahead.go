@@ -178,11 +178,7 @@ func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Dura
 		t.unrecorded[m.Node] = m
 	}
 	t.mu.Unlock()
-	t.View(func(s *state.State) {
-		if t.refuse(s, m.Node, sawLoss, expiry) {
-			t.Log.Error("node has seen log entries that the servers have lost, its calls are rejected", "node", m.Node)
-		}
-	})
+	t.View(func(s *state.State) { t.refuse(s, m.Node, sawLoss, expiry) })
 	if !records && !marked && !inDoubt {
 		return t.invalidateValues(ctx) // no end of a doubt will do that
 	}

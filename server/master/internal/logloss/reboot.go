@@ -28,7 +28,11 @@ func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool
 		t.refused[m.Node] = r
 	}
 	t.mu.Unlock()
-	if !refused || time.Since(r.heard) <= max(t.LongestExpiry(), r.expiry) {
+	if !refused { // another claim was faster, or this master has not looked yet
+		t.View(func(s *state.State) { rebooted = !t.IsAhead(s, m.Node) })
+		return rebooted, nil
+	}
+	if time.Since(r.heard) <= max(t.LongestExpiry(), r.expiry) {
 		return false, nil
 	}
 
@@ -40,7 +44,8 @@ func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool
 		}
 	})
 	if recorded {
-		if _, err := t.Do(ctx, state.AheadRebooted{Term: t.Number, Machine: m}); err != nil {
+		// The entry may be committed after the caller has given up, and then the refusal has to end as well.
+		if _, err := t.Do(t.Ctx, state.AheadRebooted{Term: t.Number, Machine: m}); err != nil {
 			return false, err
 		}
 	}

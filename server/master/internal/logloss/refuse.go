@@ -51,22 +51,28 @@ func (t *Doubt) refusalOf(node string) (refusal, bool) {
 	return r, refused
 }
 
-// refuse stops acknowledging the heartbeats of a node, and reports whether that is new. s is the state that has led to this: a later one
+// refuse stops acknowledging the heartbeats of a node. s is the state that has led to this: a later one
 // may have the node's next incarnation.
-func (t *Doubt) refuse(s *state.State, node, why string, expiry time.Duration) (first bool) {
+func (t *Doubt) refuse(s *state.State, node, why string, expiry time.Duration) {
 	n, _ := s.Members().Node(node)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	_, recorded := s.Doubt().AheadOf(node)
+	if _, marked := t.unrecorded[node]; why == sawLoss && !recorded && !marked {
+		return // its reboot or fence has overtaken this call
+	}
 	r, known := t.refused[node]
 	if !known {
 		t.Beats.Refuse(node) // first, so that no acknowledgement is newer than r.at
 		r = refusal{at: time.Now(), incarnation: n.Incarnation}
+		if why == sawLoss {
+			t.Log.Error("node has seen log entries that the servers have lost, its calls are rejected", "node", node)
+		}
 	}
 	r.heard, r.why, r.expiry = time.Now(), why, max(r.expiry, min(expiry, maxToldExpiry))
 	t.refused[node] = r
 	delete(t.accounted, node)
 	delete(t.reported, node)
-	return !known
 }
 
 // endRefusal undoes refuse, except for sessions whose expiry is final. The caller holds mu.

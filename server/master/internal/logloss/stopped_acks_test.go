@@ -202,3 +202,17 @@ func TestRefusal_ExpiresANodeThatKeepsCalling(t *testing.T) {
 		r.Want("state", r.StateOf("n1"), member.Expired)
 	})
 }
+
+func TestReboot_IsNotUndoneByCallsThatOverlapIt(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		number := r.Holder("n1")
+		r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
+		time.Sleep(rigtest.Expiry + time.Second)
+		ctx, cancel := context.WithCancel(r.Ctx)
+		r.beforeNextCommit(cancel)
+		r.Want("a claim whose caller gives up", rigtest.First(r.claimReboot(ctx, bootOfN1("boot"))), true)
+		r.Want("a claim that has waited for it", rigtest.First(r.claimReboot(r.Ctx, bootOfN1("boot"))), true)
+		r.refuse(r.State(), "n1", sawLoss, 0) // a late call of the earlier boot
+		r.Want("acknowledged", r.GetsAcks(number), true)
+	})
+}

@@ -44,7 +44,8 @@ func NewHub(maxQueued int) *Hub {
 // ErrSessionTaken. Call it inside machine.View, so that nothing is missed or
 // told twice.
 func (h *Hub) Attach(session uint64, missed Message) *Outbox {
-	o := &Outbox{session: session, max: h.maxQueued, waiting: missed, wake: make(signal, 1)}
+	// What it has missed is no sign of a slow reader, and the next stream would begin with as much.
+	o := &Outbox{session: session, max: h.maxQueued + len(missed.Events), waiting: missed, wake: make(signal, 1)}
 	o.wake.send()
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -211,6 +211,17 @@ func TestHub_slowReceiver_events(t *testing.T) {
 	}
 }
 
+func TestHub_missedEventsDoNotCountForTheLimit(t *testing.T) {
+	for later, want := range map[uint64]error{3: nil, 4: gulmerr.ErrLimit} {
+		h := NewHub(3)
+		o := h.Attach(1, Message{Events: slices.Repeat([]lock.Event{granted(1, 1)}, 10)})
+		batchOf(h, 1, replies(1, 1, later))
+		if _, err := woken(t, o); !errors.Is(err, want) {
+			t.Errorf("after %d replies: got %v, want %v", later, err, want)
+		}
+	}
+}
+
 // TestHub_ended: a session that has ended gets its remaining results and then the
 // reason.
 func TestHub_ended(t *testing.T) {

@@ -28,11 +28,12 @@ type hunt struct {
 	quick   bool
 	targets []*target
 
-	mu sync.Mutex // for out and successes
+	mu sync.Mutex // for out, successes and hints
 	// out gets the progress and the results.
 	out io.Writer
 	// successes counts how many mutants of a source file each test has noticed.
 	successes map[success]int
+	hints     hints
 }
 
 type success struct {
@@ -51,7 +52,7 @@ type target struct {
 }
 
 func newHunt(out io.Writer, mutants []*mutant, o options) *hunt {
-	h := &hunt{out: out, quick: o.quick, successes: map[success]int{}}
+	h := &hunt{out: out, quick: o.quick, successes: map[success]int{}, hints: readHints(o.hints)}
 	for i, m := range mutants {
 		h.targets = append(h.targets, &target{mutant: m, number: i + 1, passed: map[*test]bool{}})
 	}
@@ -59,6 +60,11 @@ func newHunt(out io.Writer, mutants []*mutant, o options) *hunt {
 }
 
 func (h *hunt) run(ctx context.Context, suites []*suite) error {
+	for _, s := range suites {
+		if err := h.followHints(ctx, s); err != nil {
+			return err
+		}
+	}
 	own := func(s *suite, t *target) time.Duration {
 		switch {
 		case t.simulation != "":
@@ -82,6 +88,28 @@ func (h *hunt) run(ctx context.Context, suites []*suite) error {
 	return nil
 }
 
+// followHints tries those tests of a suite that have noticed a mutant in an earlier run, each on that mutant.
+func (h *hunt) followHints(ctx context.Context, s *suite) error {
+	var due []*target
+	testOf, hinted := map[*target]string{}, map[string]bool{}
+	for _, t := range h.targets {
+		if last := h.hints[hintKey(t.mutant)]; last.Dir == s.dir {
+			due = append(due, t)
+			testOf[t], hinted[last.Test] = last.Test, true
+		}
+	}
+	if len(due) == 0 {
+		return nil
+	}
+	if err := h.survey(ctx, s, func(name string) bool { return hinted[name] }); err != nil {
+		return err
+	}
+	return inParallel(ctx, due, func(ctx context.Context, t *target) error {
+		candidates := slices.DeleteFunc(h.candidates(s, t), func(c *test) bool { return c.name != testOf[t] })
+		return h.search(ctx, s, t, candidates, math.MaxInt64)
+	})
+}
+
 // searchSuite tries the tests of a suite on the mutants that have survived so far.
 func (h *hunt) searchSuite(ctx context.Context, s *suite, budget func(*suite, *target) time.Duration) error {
 	due := slices.DeleteFunc(slices.Clone(h.targets), func(t *target) bool {
@@ -91,20 +119,25 @@ func (h *hunt) searchSuite(ctx context.Context, s *suite, budget func(*suite, *t
 	if len(due) == 0 {
 		return nil
 	}
-	if s.tests == nil {
-		if err := h.survey(ctx, s); err != nil {
-			return err
-		}
-	}
-	return inParallel(ctx, due, func(ctx context.Context, t *target) error { return h.search(ctx, s, t, budget(s, t)) })
-}
-
-func (h *hunt) survey(ctx context.Context, s *suite) error {
-	names, err := s.build(ctx)
-	if err != nil {
+	if err := h.survey(ctx, s, func(string) bool { return true }); err != nil {
 		return err
 	}
-	s.tests = []*test{}
+	return inParallel(ctx, due, func(ctx context.Context, t *target) error {
+		return h.search(ctx, s, t, h.candidates(s, t), budget(s, t))
+	})
+}
+
+// survey runs the wanted tests of a suite without a mutant, unless it has done so before.
+func (h *hunt) survey(ctx context.Context, s *suite, wanted func(name string) bool) error {
+	if !s.built {
+		names, err := s.build(ctx)
+		if err != nil {
+			return err
+		}
+		s.built, s.unsurveyed = true, names
+	}
+	names := slices.DeleteFunc(slices.Clone(s.unsurveyed), func(name string) bool { return !wanted(name) })
+	s.unsurveyed = slices.DeleteFunc(s.unsurveyed, wanted)
 	return inParallel(ctx, names, func(ctx context.Context, name string) error {
 		t, err := s.survey(ctx, name)
 		h.mu.Lock()
@@ -118,9 +151,9 @@ func (h *hunt) survey(ctx context.Context, s *suite) error {
 	})
 }
 
-func (h *hunt) search(ctx context.Context, s *suite, t *target, budget time.Duration) error {
+func (h *hunt) search(ctx context.Context, s *suite, t *target, candidates []*test, budget time.Duration) error {
 	var spent time.Duration
-	for _, candidate := range h.candidates(s, t) {
+	for _, candidate := range candidates {
 		if spent > 0 && spent+candidate.took > budget {
 			continue
 		}
@@ -134,6 +167,7 @@ func (h *hunt) search(ctx context.Context, s *suite, t *target, budget time.Dura
 			defer h.mu.Unlock()
 			t.noticed = true
 			h.successes[success{candidate, t.file}]++
+			h.hints[hintKey(t.mutant)] = hint{s.dir, candidate.name}
 			fmt.Fprintf(h.out, "ok       %s: %s %s %s\n", t, s.dir, candidate.name, result)
 			return nil
 		}

@@ -30,6 +30,8 @@ type options struct {
 	places []string
 	// confine is the command line that precedes that of each test.
 	confine []string
+	// hints is the path of their file.
+	hints string
 }
 
 func main() {
@@ -44,15 +46,22 @@ func main() {
 	o.places = flag.Args()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := errors.New("run this as root: a mutant may signal any process or remove any file, so it runs in namespaces as the user nobody")
-	if o.check || o.list || os.Geteuid() == 0 {
-		err = run(ctx, os.Stdout, o)
-	}
+	err := runIfAllowed(ctx, o)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+}
+
+func runIfAllowed(ctx context.Context, o options) (err error) {
+	if !o.check && !o.list && os.Geteuid() != 0 {
+		return errors.New("run this as root: a mutant may signal any process or remove any file, so it runs in namespaces as the user nobody")
+	}
+	if o.hints, err = hintsInCache(ctx); err != nil {
+		return err
+	}
+	return run(ctx, os.Stdout, o)
 }
 
 func run(ctx context.Context, out io.Writer, o options) error {
@@ -129,7 +138,7 @@ func tryAll(ctx context.Context, out io.Writer, mutants []*mutant, packages []go
 	if err != nil {
 		return err
 	}
-	if err := h.run(ctx, suites); err != nil {
+	if err := errors.Join(h.run(ctx, suites), h.hints.write(o.hints)); err != nil {
 		return err
 	}
 	if survivors := h.report(); survivors > 0 {

@@ -101,6 +101,7 @@ func enterSample(t *testing.T, released map[string]string) {
 func result(t *testing.T, o options) string {
 	t.Helper()
 	var out strings.Builder
+	o.hints = "hints.json" // in the sample
 	err := run(t.Context(), &out, o)
 	return fmt.Sprint(&out, "error: ", err)
 }
@@ -139,6 +140,23 @@ func TestRun_CountsOnlyFailuresThatTheMutantCauses(t *testing.T) {
 	write(t, map[string]string{listDirectory + "/accepted.toml": `["rule/rule.go"]
 "Save: without *dirty = true" = "Nothing reads it."`})
 	wantAll(t, result(t, options{places: []string{"rule/rule.go:13", "rule/rule.go:14"}}), "all 1 mutants were noticed\nerror: <nil>")
+}
+
+func TestRun_HintSavesTheSurveyButIsNoResult(t *testing.T) {
+	enterSample(t, nil)
+	const surveyed, noticed = "TestBroken is left out", "all 1 mutants were noticed"
+	o := options{places: []string{"rule/rule.go:13"}}
+	write(t, map[string]string{"hints.json": "null"})
+	wantAll(t, result(t, o), surveyed, noticed)
+	if got := result(t, o); strings.Contains(got, surveyed) || !strings.Contains(got, noticed) {
+		t.Errorf("the second run:\n%s", got)
+	}
+
+	write(t, map[string]string{"hints.json": `{
+		"rule/rule.go: Save: false for err != nil": {"Dir": "rule", "Test": "TestGone"},
+		"rule/rule.go: Save: without *dirty = true": {"Dir": "rule", "Test": "TestBroken"}}`})
+	o.places = append(o.places, "rule/rule.go:14")
+	wantAll(t, result(t, o), "rule TestSave fails", "SURVIVED rule/rule.go:14", "1 of 2 mutants were not noticed")
 }
 
 func TestList_HasOnlyChangedLines(t *testing.T) {

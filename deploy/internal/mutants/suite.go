@@ -32,7 +32,10 @@ type suite struct {
 	confine       []string
 	// pattern selects its tests.
 	pattern string
-	// tests has those that pass without a mutant. It is nil until the survey.
+	// built: the binary exists, and unsurveyed has the names of its tests that have not run yet.
+	built      bool
+	unsurveyed []string
+	// tests has those that have passed without a mutant.
 	tests []*test
 }
 

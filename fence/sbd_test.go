@@ -79,6 +79,7 @@ func TestRehearseSBD_Alarms(t *testing.T) {
 	t.Parallel()
 	for says, change := range map[string]func(*bench, *Step){
 		"not longer than msgwait, 2m0s": func(_ *bench, s *Step) { s.Timeout, s.FixedTimeout = 2*time.Minute, true },
+		"shows no msgwait":              func(b *bench, _ *Step) { b.agent("sbd", strings.Replace(sbdTools, "msgwait", "loop", 1)) },
 		"has no slot N1":                func(_ *bench, s *Step) { s.Params[2].Value = "N1" },
 		"set plug":                      func(_ *bench, s *Step) { s.Params = s.Params[:2] },
 		"unreadable":                    func(b *bench, _ *Step) { _ = os.Remove(b.dir + "/a") },

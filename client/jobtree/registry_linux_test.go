@@ -182,3 +182,34 @@ func TestSignal_KillsTheWholeCgroupOnlyIfAllMustDie(t *testing.T) {
 		}
 	}
 }
+
+func TestLeased_CountsTheJobsWithADeadline(t *testing.T) {
+	r := newFallbackRig(t)
+	for _, deadline := range []time.Duration{time.Minute, 0, time.Hour} {
+		r.add(r.self, deadline)
+	}
+	if got := r.Leased(); got != 2 {
+		t.Errorf("got %d, want 2", got)
+	}
+}
+
+// The cgroup is an ordinary directory.
+func TestRegistry_EndsAJobInACgroupWithoutASearch(t *testing.T) {
+	r := newFallbackRig(t)
+	j, command, cgroup := r.add(r.self, 0), startSleep(t, nil), t.TempDir()
+	must(t, r.Started(j.ID, r.self, command.PID))
+	for name, text := range map[string]string{"cgroup.events": "populated 1", "cgroup.procs": fmt.Sprintln(command.PID)} {
+		must(t, os.WriteFile(filepath.Join(cgroup, name), []byte(text), 0o600))
+	}
+	r.of("s")[0].Cgroup = cgroup
+	if r.Search([]string{"s"}) || !r.Ties("s", command) {
+		t.Error("the cgroup does not show the command")
+	}
+	for _, want := range []int{1, 0} {
+		if got := r.Condemn("s", func(string, time.Duration) bool { return true }); len(got) != want {
+			t.Errorf("condemned: %v, want %d", got, want)
+		}
+	}
+	must(t, r.Kill(j.ID, r.self))
+	awaitExit(t, []Process{command})
+}

@@ -151,7 +151,7 @@ UUID=2 /var xfs defaults 0 0
 /dev/sdb1	/var/lib/gulm	xfs	nofail 0 0
 UUID=3 none swap sw 0 0
 /dev/sdc1 /srv/my\040disk ext4 defaults
-`
+` + "/dev/sdd1 /home \n" // an entry needs a type
 	const mounted = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw
 29 22 8:2 / /var rw,relatime shared:2 - xfs /dev/sda2 rw
 `

@@ -19,3 +19,15 @@ func TestS5_NewSessionOfARefusedNodeIsNotAcknowledged(t *testing.T) {
 		r.Want("another node", r.GetsAcks(r.Login("n2")), true)
 	})
 }
+
+func TestLogin_EndsTheRefusalOfAFencedIncarnation(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.Must(r.doubt.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, 0))
+		r.Expire("n1")
+		r.Acknowledge("n1")
+		next := r.Apply(state.Login{LoginRequest: r.Request("n1", "next boot")}).Login.Number
+		r.m.LoggedIn("n1", next)
+		r.Want("acknowledged", r.GetsAcks(next), true)
+	})
+}

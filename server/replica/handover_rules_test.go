@@ -244,3 +244,28 @@ func TestAwaitSuccessor_EndsWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+// Either standby gets the defect, since the order of their names decides between equals.
+func TestSuccessor_CanBeElectedAndWouldStay(t *testing.T) {
+	for name, spoil := range map[string]func(*probedCluster, *member){
+		"slow disk": func(p *probedCluster, m *member) { p.slow.Store(m.name, true) },
+		"no outgoing connections": func(p *probedCluster, m *member) {
+			for _, other := range p.others(m) {
+				p.wire.wall(m.name, other.name, syscall.EHOSTUNREACH)
+			}
+		},
+	} {
+		for i := range 2 {
+			withProbedCluster(t, func(t *testing.T, p *probedCluster) {
+				worse, better := p.others(p.a)[i], p.others(p.a)[1-i]
+				spoil(p, worse)
+				time.Sleep(time.Minute)
+				for want, avoid := range map[string][]string{better.name: nil, worse.name: {better.name}} {
+					if got, err := p.a.r.findSuccessor(p.a.r.leadershipNow(), leaving, avoid); got.Name != want {
+						t.Errorf("%s, without %v: got %q, want %s: %v", name, avoid, got.Name, want, err)
+					}
+				}
+			})
+		}
+	}
+}

@@ -260,8 +260,11 @@ func TestPass_RestsBetweenSearchesThatFindNothing(t *testing.T) {
 		defer own.Close()
 		d.must(syscall.Flock(int(own.Fd()), syscall.LOCK_SH))
 		before := jobtree.Searches()
-		for range 50 {
+		for i := range 50 {
 			d.pass(func(k *killing) { k.order(killOrder{reason: sessionOver, signal: syscall.SIGKILL}) }, d.programs.list()...)
+			if got := jobtree.Searches() - before; i == 0 && got != 1 {
+				d.t.Errorf("%d searches in the first pass, want 1", got)
+			}
 			time.Sleep(guardPeriod)
 		}
 		if got := jobtree.Searches() - before; got < 3 || got > 10 {

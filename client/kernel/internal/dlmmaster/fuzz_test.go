@@ -51,7 +51,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(stream)
 	}
 	f.Add([]byte("   1: 0100007F:C1F4 0200007F:5248 01 00000000:00000000 00:00000000 00000000 0 0 1234\n"))
-	f.Add([]byte("\x1c\x00\x00\x00\x0f\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x08\x00\x01\x00\x00\x00\x00\x07"))
+	f.Add([]byte(generationReply))
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		proctest.Bound(t, len(stream))
 		checkKernelReplies(t, stream)
@@ -135,5 +135,18 @@ func checkKernelReplies(t *testing.T, data []byte) {
 	}
 	if n, err := parseGeneration(data); err == nil && !bytes.Contains(data, binary.BigEndian.AppendUint32(nil, n)) {
 		t.Errorf("the generation is %d", n)
+	}
+}
+
+// generationReply is a reply of nftables with the generation 7, on a little-endian machine.
+const generationReply = "\x1c\x00\x00\x00\x0f\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x08\x00\x01\x00\x00\x00\x00\x07"
+
+func TestParseGeneration_NeedsTheWholeReply(t *testing.T) {
+	reply := []byte(generationReply)
+	binary.NativeEndian.PutUint16(reply[22:], 1) // the type of the attribute
+	for length := range len(reply) + 1 {
+		if n, err := parseGeneration(reply[:length]); (n == 7 && err == nil) != (length == len(reply)) {
+			t.Errorf("%d bytes: %d, %v", length, n, err)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master/internal/rigtest"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
@@ -135,5 +136,21 @@ func TestDescribe_OffersOnlyWhatEndsTheWait(t *testing.T) {
 				t.Errorf("%s: %s", name, text)
 			}
 		})
+	}
+}
+
+func TestExpired_Level4TakesNoReportIfItsReturnMayBeLost(t *testing.T) {
+	for _, level := range []uint32{4, 5} {
+		for _, inherited := range []bool{false, true} {
+			atLevel(t, level, func(r *rig) {
+				r.Join(r.Login("n1", func(req *member.LoginRequest) { req.Flags = member.Unimportant }), retained.PolicyLease, time.Hour)
+				r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Revocable: true})
+				if inherited {
+					r.Begin()
+				}
+				r.Apply(state.OpenDoubt{Term: r.Number + 1})
+				r.Want("takes the report", r.takesReport(r.State(), "n1"), level == 5 || !inherited)
+			})
+		}
 	}
 }

@@ -99,3 +99,16 @@ func TestAhead_IsRecordedDespiteAnOversizedDescription(t *testing.T) {
 		})
 	}
 }
+
+func TestReboot_OnlyAnotherBootDelaysTheExpiry(t *testing.T) {
+	for caller, want := range map[string]member.State{"boot": member.Expired, "next boot": member.LoggedIn} {
+		onRig(t, 1, func(r *rig) {
+			r.Holder("n1")
+			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+			r.Want("admitted", r.checkLogin(r.seen(caller, 0, 0)) == nil, false)
+			time.Sleep(rigtest.Expiry + time.Second)
+			r.Must(r.expireRefused(r.Ctx))
+			r.Want("after a call of "+caller, r.StateOf("n1"), want)
+		})
+	}
+}

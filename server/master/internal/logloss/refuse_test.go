@@ -200,3 +200,15 @@ func TestExpiry_Level1AcceptsItForANodeThatAsksToFeedWhileIdle(t *testing.T) {
 		r.Want("state", r.StateOf("n1"), member.Expired)
 	})
 }
+
+// It may have logged in again, in an entry that is lost.
+func TestForgotten_NodeThatWasFencedBeforeIsExpiredAgain(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Fail("n1")
+		r.Acknowledge("n1")
+		r.openDoubt()
+		time.Sleep(rigtest.Expiry + time.Second)
+		r.Must(r.expireForgotten(r.Ctx))
+		r.Want("state", r.StateOf("n1"), member.Expired)
+	})
+}

@@ -138,6 +138,9 @@ func (s *State) withdraw(session lock.Session, req *Request) lock.Reply {
 	if !s.abandonMount(session, req.Lockspace) {
 		return lock.Reply{Reason: reason.NotMounted}
 	}
+	if s.Level() >= withdrawnViewLevel { // outside the lockspace it could neither confirm a phase nor leave
+		s.views.Leave(req.Lockspace, uint64(session), true)
+	}
 	s.locks.Leave(session, req.Lockspace, true)
 	return lock.Reply{Outcome: lock.Noted}
 }

@@ -17,6 +17,9 @@ const (
 	ViewRenews    lock.Flags = 4
 )
 
+// withdrawnViewLevel is the level from which a session that withdraws its mount also withdraws from the view.
+const withdrawnViewLevel = 5
+
 // Views returns the views of lockspaces, for reading only.
 func (s *State) Views() *view.Table { return &s.views }
 
@@ -94,10 +97,12 @@ func (s *State) checkViews() error {
 	for _, v := range s.views.All() {
 		for _, m := range v.Members {
 			x, known := s.members.Session(m.Session)
+			n, _ := s.members.Node(m.Node)
+			failed := x.Expired && !n.Fence.Revocable // a revocable expiry changes no view
 			switch {
 			case m.Standing == view.Withdrawing || m.Standing == view.Fenced || m.Standing == view.Leaving && !known:
 				// The session may have ended.
-			case !known || x.Node != m.Node || x.Incarnation != m.Incarnation || x.Expired != (m.Standing == view.Expired):
+			case !known || x.Node != m.Node || x.Incarnation != m.Incarnation || failed != (m.Standing == view.Expired):
 				return fmt.Errorf("member %d of lockspace %d is session %d, which is not one of incarnation %d of node %s, or has failed",
 					m.Number, v.Lockspace, m.Session, m.Incarnation, m.Node)
 			}

@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"lock_gulmd/server/lock"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
+	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
 )
@@ -105,5 +107,53 @@ func TestView_SnapshotWithAnEndedLeaver(t *testing.T) {
 		c.expect(b, state.Request{Op: state.OpLeaveView}, reason.None)
 		c.must(state.Logout{Session: b, Ended: true})
 		c.restart()
+	}
+}
+
+// Outside the lockspace it could neither confirm a phase nor leave. Level 4 keeps such a member, and its snapshots have to load.
+func TestView_MemberLeavesWithItsWithdrawnMount(t *testing.T) {
+	for level, want := range map[uint32]view.Standing{4: view.Present, 5: view.Withdrawing} {
+		c := raisedTo(t, level)
+		other, l := c.enter("n2"), login("n1", "boot1", 1)
+		l.Flags = member.Unimportant
+		own := c.must(l).Login.Number
+		c.expect(own, state.Request{Op: state.OpJoin, Name: []byte(c.Locks().Space(1).Name)}, reason.None)
+		c.ask(own, state.Request{Op: state.OpJoin, Name: []byte("jobs"), Policy: retained.PolicyLease, Lease: longLease})
+		c.expect(other, state.Request{Op: state.OpEnterView}, reason.None)
+		c.expect(own, state.Request{Op: state.OpEnterView}, reason.None)
+		c.confirmPhase(other)
+		c.expect(other, state.Request{Op: state.OpMount, Journals: 2}, reason.None)
+		c.expect(other, state.Request{Op: state.OpMounted}, reason.None)
+		c.expect(own, state.Request{Op: state.OpMount, Flags: state.MountSpectator}, reason.None)
+
+		c.expect(own, state.Request{Op: state.OpWithdraw}, reason.None)
+		if got := c.Views().View(1).Member(own); got == nil || got.Standing != want {
+			t.Errorf("level %d: the member is %+v, want the standing %v", level, got, want)
+		}
+		c.must(c.silence(0))
+		c.survives()
+		c.must(state.NodeReturn{Term: c.Term(), NodeID: c.id("n1")})
+		c.survives()
+		c.expire("n1")
+		c.survives()
+	}
+}
+
+func TestView_SnapshotMustMatchTheSessions(t *testing.T) {
+	for name, damage := range map[string]func(*view.Member){
+		"":            func(*view.Member) {},
+		"session":     func(m *view.Member) { m.Session++ },
+		"node":        func(m *view.Member) { m.Node = "b" },
+		"incarnation": func(m *view.Member) { m.Incarnation++ },
+		"standing":    func(m *view.Member) { m.Standing = view.Expired },
+	} {
+		c := newCluster(t, state.Limits{})
+		c.expect(c.enter("b"), state.Request{Op: state.OpEnterView}, reason.None)
+		joiner := c.enter("a")
+		c.expect(joiner, state.Request{Op: state.OpEnterView}, reason.None)
+		damage(c.Views().View(1).Member(joiner))
+		if _, err := reread(c.State); (err == nil) != (name == "") {
+			t.Errorf("with another %q: %v", name, err)
+		}
 	}
 }

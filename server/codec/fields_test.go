@@ -358,3 +358,15 @@ func TestLevel_unknown(t *testing.T) {
 		}
 	}
 }
+
+// A reader that found a higher level than the writer would reject a sound snapshot.
+func TestFields_ReadAtTheLevelThatWasWritten(t *testing.T) {
+	for level := uint32(1); level <= newest; level++ {
+		for k, r := range partsFor(level) {
+			var out, in record.Coder
+			if err := in.Read(out.Append(nil, r[0]), r[1]); err != nil || in.Level != out.Level {
+				t.Errorf("%v of level %d is read as level %d: %v", k, out.Level, in.Level, err)
+			}
+		}
+	}
+}

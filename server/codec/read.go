@@ -46,6 +46,9 @@ func ReadSnapshot(r io.Reader) (*state.State, error) {
 	if impossible != nil {
 		return nil, fmt.Errorf("snapshot holds an impossible state: %w", impossible)
 	}
+	if in.level > s.Level() { // no release writes that, and this server could never write another snapshot
+		return nil, fmt.Errorf("snapshot is damaged: it has level %d, and a field of level %d", s.Level(), in.level)
+	}
 	return s, nil
 }
 
@@ -55,6 +58,14 @@ type reader struct {
 	coder   record.Coder
 	kind    kind   // of the newest record
 	records uint64 // read so far
+	level   uint32 // the highest one of their fields
+}
+
+// decode reads the bytes of a record.
+func (in *reader) decode(data []byte, r record.Record) error {
+	err := in.coder.Read(data, r)
+	in.level = max(in.level, in.coder.Level)
+	return err
 }
 
 // failed names the newest record in an error.
@@ -134,27 +145,27 @@ func (in *reader) image() (state.Image, error) {
 func (in *reader) addTo(img *state.Image, data []byte) error {
 	switch in.kind {
 	case kindHeader:
-		err := record.Read(data, img)
+		err := in.decode(data, img)
 		if err != nil {
 			err = cmp.Or(checkHeader(data), err) // a newer version is no damage
 		}
 		return err
 	case kindNode:
-		return readOne(data, &img.Nodes)
+		return readOne(in, data, &img.Nodes)
 	case kindSession:
-		return readOne(data, &img.Sessions)
+		return readOne(in, data, &img.Sessions)
 	case kindLockspace:
-		return readOne(data, &img.Spaces)
+		return readOne(in, data, &img.Spaces)
 	case kindRetained:
-		return readOne(data, &img.Retained)
+		return readOne(in, data, &img.Retained)
 	case kindJournals:
-		return readOne(data, &img.Journals)
+		return readOne(in, data, &img.Journals)
 	case kindView:
-		return readOne(data, &img.Views)
+		return readOne(in, data, &img.Views)
 	case kindEnded:
-		return readOne(data, &img.Ended)
+		return readOne(in, data, &img.Ended)
 	default: // kindRangeFile
-		return readOne(data, &img.RangeFiles)
+		return readOne(in, data, &img.RangeFiles)
 	}
 }
 
@@ -162,9 +173,9 @@ func (in *reader) addTo(img *state.Image, data []byte) error {
 func readOne[T any, P interface {
 	*T
 	record.Record
-}](data []byte, list *[]T) error {
+}](in *reader, data []byte, list *[]T) error {
 	var one T
-	err := record.Read(data, P(&one))
+	err := in.decode(data, P(&one))
 	*list = append(*list, one)
 	return err
 }
@@ -238,7 +249,7 @@ func (in *reader) fill(p *portion) error {
 		p.resources = slices.Grow(p.resources, 1)[:len(p.resources)+1]
 		r := &p.resources[len(p.resources)-1]
 		*r = lock.ResourceState{Locks: r.Locks[:0]}
-		if err := in.coder.Read(p.data[at:], r); err != nil {
+		if err := in.decode(p.data[at:], r); err != nil {
 			return in.failed(err)
 		}
 	}

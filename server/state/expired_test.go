@@ -140,3 +140,54 @@ func TestExpiry_GrantsToTheNextLivingNode(t *testing.T) {
 		}
 	}
 }
+
+// crashCommand is silentCommand, but processes also end without a logout, and most requests are about a view.
+func crashCommand(c *chooser, s *state.State) state.Command {
+	if c.pick(20) == 0 {
+		return c.fence(s) // with few sessions the chooser draws only logins, which a failed node cannot make
+	}
+	switch command := silentCommand(c, s).(type) {
+	case state.Deny:
+		return state.Logout{Session: c.session(s), Ended: true, Shutdown: c.pick(4) == 0}
+	case state.Expire:
+		command.Revocable = c.pick(3) == 0
+		return command
+	case *state.Batch:
+		if g := &command.Groups[0]; g.Requests[0].Op == state.OpLock && c.pick(4) > 0 {
+			g.Requests[0] = state.Request{Seq: g.Requests[0].Seq, Lockspace: g.Requests[0].Lockspace}
+			c.view(s, g.Session, &g.Requests[0])
+		}
+		return command
+	case state.Login:
+		if n, _ := s.Members().Node(command.Node); n.State == member.Fenced {
+			command.BootID = fmt.Sprint("boot", s.Index())
+		} else if n.BootID != "" {
+			command.BootID = n.BootID
+		}
+		return command
+	default:
+		return command
+	}
+}
+
+// A server cannot start from a snapshot that fails the check.
+func TestLaw_crashesLeaveAPossibleState(t *testing.T) {
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 8**logs; seed++ {
+		s, choose := state.New(), newChooser(seeded(seed))
+		// Sessions then often share a node and a view.
+		choose.nodes, choose.joins = choose.nodes[:2], append(choose.joins[:3], choose.joins[5])
+		realApply(s, state.BeginTerm{Term: 1, Server: "s1"})
+		realApply(s, state.RaiseLevel{Term: 1, Level: 4 + uint32(seed%2)})
+		for i := range 800 {
+			c := crashCommand(choose, s)
+			realApply(s, c)
+			if _, isRequest := c.(*state.Batch); isRequest {
+				continue // for speed
+			}
+			if err := s.Check(); err != nil {
+				t.Fatalf("seed %d, command %d, %T%+v: %v", seed, i, c, c, err)
+			}
+		}
+	}
+}

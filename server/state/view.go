@@ -99,9 +99,12 @@ func (s *State) checkViews() error {
 			x, known := s.members.Session(m.Session)
 			n, _ := s.members.Node(m.Node)
 			failed := x.Expired && !n.Fence.Revocable // a revocable expiry changes no view
+			awaitsFence := n.State == member.Expired && n.Incarnation == m.Incarnation
 			switch {
 			case m.Standing == view.Withdrawing || m.Standing == view.Fenced || m.Standing == view.Leaving && !known:
 				// The session may have ended.
+			case m.Standing == view.Expired && !known && awaitsFence:
+				// Its node has failed after that, and before the others had stopped.
 			case !known || x.Node != m.Node || x.Incarnation != m.Incarnation || failed != (m.Standing == view.Expired):
 				return fmt.Errorf("member %d of lockspace %d is session %d, which is not one of incarnation %d of node %s, or has failed",
 					m.Number, v.Lockspace, m.Session, m.Incarnation, m.Node)

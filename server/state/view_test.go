@@ -157,3 +157,28 @@ func TestView_SnapshotMustMatchTheSessions(t *testing.T) {
 		}
 	}
 }
+
+// The member stays in the view until the others have stopped, and fails with its node meanwhile.
+func TestView_SnapshotLoadsIfTheNodeOfAnEndedMemberFails(t *testing.T) {
+	for name, damage := range map[string]func(*view.Member){
+		"":            func(*view.Member) {},
+		"node":        func(m *view.Member) { m.Node = "b" },
+		"incarnation": func(m *view.Member) { m.Incarnation++ },
+		"standing":    func(m *view.Member) { m.Standing = view.Present },
+		"session":     func(m *view.Member) { m.Session += 2 }, // that of c
+	} {
+		c := newCluster(t, state.Limits{})
+		other, own := c.enter("b"), c.enter("a")
+		c.must(login("a", "boot1", 2))
+		c.enter("c")
+		c.expect(other, state.Request{Op: state.OpEnterView}, reason.None)
+		c.expect(own, state.Request{Op: state.OpEnterView}, reason.None)
+		c.confirmPhase(other)
+		c.must(state.Logout{Session: own, Ended: true})
+		c.expire("a")
+		damage(c.Views().View(1).Member(own))
+		if _, err := reread(c.State); (err == nil) != (name == "") {
+			t.Errorf("with another %q: %v", name, err)
+		}
+	}
+}

@@ -185,6 +185,16 @@ func TestPass_KillsAHolderAsSoonAsItIsFound(t *testing.T) {
 	})
 }
 
+// The pass after the search has to find the holder alive, or its kill would get no report.
+func TestPass_KillsNoHolderBeforeItIsAnnounced(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a := d.withJob(time.Minute)
+		heir := d.heir(a)
+		d.programs.searchRemains([]*killing{{r: d.recordOf(a), forHolders: syscall.SIGKILL}})
+		d.wantFate("the holder", heir, spared)
+	})
+}
+
 func TestPass_KillsHoldersThatOutlastTheLostJob(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		d.programs.cancel()

@@ -14,11 +14,14 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -122,6 +125,8 @@ func compile(ctx context.Context, dir string, targets []*target, exact bool) (er
 			return err
 		}
 	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(runtime.GOMAXPROCS(0)) // one build alone leaves CPUs idle while it links
 	built := map[[3]string]string{}
 	for _, t := range targets {
 		mode := "-overlay=" + overlay
@@ -130,14 +135,16 @@ func compile(ctx context.Context, dir string, targets []*target, exact bool) (er
 		}
 		key := [3]string{t.dir, t.tags(), mode}
 		if built[key] == "" {
-			built[key] = filepath.Join(dir, fmt.Sprint(len(built), ".test"))
-			if _, err := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", t.tags(), mode, "-o", built[key], t.dir); err != nil {
+			binary := filepath.Join(dir, fmt.Sprint(len(built), ".test"))
+			built[key] = binary
+			group.Go(func() error {
+				_, err := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", t.tags(), mode, "-o", binary, t.dir)
 				return err
-			}
+			})
 		}
 		t.binary = built[key]
 	}
-	return nil
+	return group.Wait()
 }
 
 func goCommand(ctx context.Context, args ...string) (string, error) {

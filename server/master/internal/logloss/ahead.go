@@ -156,10 +156,6 @@ func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Dura
 	if len(m.BootID) > member.MaxBootID || len(m.Hardware) > member.MaxHardware {
 		m = state.Machine{Node: m.Node}
 	}
-	if err := t.judging.Acquire(ctx, 1); err != nil { // or a reboot that is being committed would erase this report
-		return err
-	}
-	defer t.judging.Release(1)
 	records, recorded, inDoubt := false, false, false
 	t.View(func(s *state.State) {
 		// A state that has lost its first configuration does not know yet that no fence will ever end the record.

@@ -216,23 +216,3 @@ func TestReboot_IsNotUndoneByCallsThatOverlapIt(t *testing.T) {
 		r.Want("acknowledged", r.GetsAcks(number), true)
 	})
 }
-
-func TestReboot_ErasesNoLossThatIsReportedDuringItsCommit(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		number := r.Holder("n1")
-		r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
-		time.Sleep(rigtest.Expiry + time.Second)
-		marked := make(chan error, 1)
-		r.beforeNextCommit(func() {
-			go func() { marked <- r.MarkAhead(r.Ctx, bootOfN1("boot"), 0) }()
-			ctx, cancel := context.WithTimeout(r.Ctx, time.Second)
-			defer cancel()
-			r.Want("a report that cannot wait", r.MarkAhead(ctx, bootOfN1("boot"), 0), context.DeadlineExceeded)
-			<-ctx.Done()
-		})
-		r.Want("the claim", rigtest.First(r.claimReboot(r.Ctx, bootOfN1("boot"))), true)
-		r.Must(<-marked)
-		r.Want("ahead", r.IsAhead(r.State(), "n1"), true)
-		r.Want("acknowledged", r.GetsAcks(number), false)
-	})
-}

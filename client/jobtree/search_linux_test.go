@@ -104,7 +104,7 @@ func TestFindHolders_OfSeveralDescriptorsInOneSearch(t *testing.T) {
 	found := map[string][]Process{}
 	var descriptors []Descriptor
 	want := map[string][]Process{firstPath: {first}, filepath.Base(secondPath): {second}, "/other" + firstPath: nil}
-	for suffix := range want {
+	for _, suffix := range []string{firstPath, filepath.Base(secondPath), "/other" + firstPath} { // the shortest is neither first nor last
 		descriptors = append(descriptors, Descriptor{Suffix: suffix, Found: func(n Named) { found[suffix] = append(found[suffix], n.Process) }})
 	}
 	before := Searches()

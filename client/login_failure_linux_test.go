@@ -107,6 +107,32 @@ func TestDial_LogsOutAnUnansweredLoginAfterARejection(t *testing.T) {
 	})
 }
 
+// lateTimer is a context that ends some time after its deadline.
+type lateTimer struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateTimer) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func TestDial_LogsOutALoginWhoseDeadlineTheServerReportsFirst(t *testing.T) {
+	for logouts, onLogin := range []func(context.Context, int32) error{failsFirst(ErrLimit), hangsUntilTheEnd} {
+		withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {
+			const limit = 100 * time.Millisecond
+			d.onLogin = func(ctx context.Context, call int32) error {
+				if call > 1 {
+					return nil // the logout repeats the login to learn its session
+				}
+				return onLogin(ctx, call)
+			}
+			if _, err := Dial(lateTimer{shortly(t, limit+time.Microsecond), time.Now().Add(limit)}, d.direct); err == nil {
+				t.Fatal("logged in")
+			}
+			wantEqual(t, "logouts", d.cluster.answeredLogouts(), logouts)
+		})
+	}
+}
+
 func TestLoginFile_IsReplacedIfDamagedButNotIfUnreadable(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg := c.config("n1")

@@ -233,6 +233,10 @@ func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.Logi
 			unsure = unsure || reached.Addr != nil
 		} else {
 			unsure = unsure || ctx.Err() != nil
+			// Each attempt has a deadline, which the server can report before the timer of ctx has fired.
+			if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
+				unsure = true
+			}
 		}
 		n.noteRejection(err)
 		return err

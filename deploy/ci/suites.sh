@@ -3,16 +3,16 @@
 
 # Every release needs these suites and groups, in this order. They run what users run most, or have found faults in the product, and
 # none repeats the gate. Those that fail most often come first, because a repair voids the results before it.
-# The minutes are estimates for two CPUs without KVM; keep their sum below 80.
+# The minutes are estimates for two CPUs without KVM; keep their sum below 105.
 required=(
-	search                   # 10  new seeds and fuzzing
+	search                   # 11  new seeds and fuzzing
 	mutants                  # 10  the safety code that is new in this release
-	boot/nodes/core          #  8  the units at a boot and a shutdown; includes the Debian of both boot suites
-	e2e/nodes e2e/cluster    # 14  have found a leaked lock and a logout that overran its limit
+	boot/nodes/core          # 18  the units at a boot and a shutdown; includes the Debian of both boot suites
+	e2e/nodes e2e/cluster    # 21  have found a leaked lock and a logout that overran its limit
 	boot/nodes/guide         #  9  from the packages to a mounted GFS2
 	readme manual            #  3  the first commands and programs of a new user
 	kernel/6.1/servers/core  #  6  all four users of the DLM through lost connections, restarts of the daemons and crashes
-	procedures               #  9  what an operator types, and jobs under systemd and cron
+	procedures               # 12  what an operator types, and jobs under systemd and cron
 	racesim/client           #  4  has found a data race that the gate missed
 	kernel/6.1/servers/agree #  3  has found a lock that stayed after a recovery
 	kernel/6.1/nodes/core    #  3  restarts and crashes with the default dlm_master

@@ -346,7 +346,7 @@ func TestRecall_KeepsBlockingCallbackIfItsConversionFails(t *testing.T) {
 				l := d.ls.Recall(firstOwn, "r", client.CW, client.EX, 0)
 				if !x.rivalConverts {
 					wait(t, time.Second)
-					l.Cancel()
+					d.must(l.Cancel())
 					wait(t, time.Second)
 					d.must(rival.Unlock())
 				}

@@ -46,7 +46,8 @@ func newDevHost(t *testing.T, tmpName string) *devHost {
 	t.Helper()
 	proctest.SharePriority(t)
 	t.Parallel()
-	h := &devHost{t: t, tmp: filepath.Join(t.TempDir(), tmpName), work: t.TempDir()}
+	// On a disk that other tests keep busy, the status rightly warns of slow syncs.
+	h := &devHost{t: t, tmp: filepath.Join(proctest.MemoryDir(t), tmpName), work: proctest.MemoryDir(t)}
 	if err := os.Mkdir(h.tmp, 0o700); err != nil {
 		t.Fatal(err)
 	}

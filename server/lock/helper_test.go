@@ -211,6 +211,9 @@ func deepCheck(t *Table) error {
 		if r.contention == 0 {
 			continue
 		}
+		if err := t.checkGranted(slot); err != nil { // Check leaves out some covered resources
+			return err
+		}
 		notified := t.contentions.Get(r.contention).notified
 		for at := r.head; at != 0; at = t.locks.Get(at).next {
 			l := t.locks.Get(at)

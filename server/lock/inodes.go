@@ -29,6 +29,9 @@ const (
 // inodeLevel is the level from which inodes are delegated.
 const inodeLevel = 2
 
+// reportGrantsLevel is the level from which a report can grant new locks, besides conversions.
+const reportGrantsLevel = 5
+
 // inodeRange is a range of inodes in a lockspace.
 type inodeRange struct{ lockspace, number uint32 }
 
@@ -234,7 +237,8 @@ func (t *Table) report(o *session, req *LockRequest) Reply {
 		t.contentions.Mut(at).notified = 0
 	}
 	reply := t.hold(slot, true, 0, nil)
-	t.grantQueued(resource, true) // a conversion that this lock blocks may have an alternative
+	// A conversion that this lock blocks may have an alternative, and then no longer holds up the requests behind it.
+	t.grantQueued(resource, t.level < reportGrantsLevel)
 	return reply
 }
 

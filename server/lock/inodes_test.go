@@ -207,7 +207,7 @@ func TestInodes_Random(t *testing.T) {
 		w := &inodeWorld{inodeTable: newInodeTable(t), rnd: rand.New(rand.NewPCG(seed, 0)), holders: map[Session]*inodeHolder{}}
 		for i := range uint64(200) {
 			if w.Begin(i+2, 0); i == seed%4*60 {
-				w.RaiseLevel(sharingLevel)
+				w.RaiseLevel(reportGrantsLevel)
 				w.TakeEvents()
 			}
 			w.step(Session(1 + w.rnd.IntN(3)))
@@ -336,4 +336,26 @@ func TestInodes_AlternativeAfterReport(t *testing.T) {
 	x.TakeEvents()
 	x.want(x.inode(2, 1, PR, Report), Granted, reason.None)
 	x.wantEvents("1/1 granted 4")
+}
+
+// Below level 5 the request waits for the end of the recall, and a snapshot of that state must load.
+func TestInodes_RequestBehindAnAlternativeAfterReport(t *testing.T) {
+	for level, events := range map[uint32][]string{4: {"1/1 granted 4"}, 5: {"1/1 granted 4", "3/1 granted 0"}} {
+		x := newInodeTable(t)
+		x.SetLevel(level)
+		x.delegate(1, PR)
+		x.delegate(2, PR)
+		x.inode(1, 1, NL, Report)
+		x.want(convert(x.Table, 1, PW, AltPR), Queued, reason.None)
+		x.want(x.inode(3, 1, CR, 0), Queued, reason.None)
+		x.TakeEvents()
+		x.inode(2, 1, PR, Report)
+		x.wantEvents(events...)
+		x.RaiseLevel(reportGrantsLevel)
+		if _, err := restored(x.Table); err != nil || x.Check() != nil {
+			t.Errorf("level %d: %v, %v", level, err, x.Check())
+		}
+		x.Unlock(1, UnlockRequest{ID: delegationID})
+		x.giveBack(2)
+	}
 }

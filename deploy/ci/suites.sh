@@ -3,19 +3,19 @@
 
 # Every release needs these suites and groups, in this order. They run what users run most, or have found faults in the product, and
 # none repeats the gate. Those that fail most often come first, because a repair voids the results before it.
-# The minutes are estimates for two CPUs without KVM; keep their sum below 105.
+# The minutes are for two CPUs without KVM and a warm build cache. Their sum leaves little of the two hours.
 required=(
 	search                   # 11  new seeds and fuzzing
-	mutants                  # 10  the safety code that is new in this release
-	boot/nodes/core          # 18  the units at a boot and a shutdown; includes the Debian of both boot suites
+	mutants                  #  8  the safety code that is new in this release
+	boot/nodes/core          # 17  the units at a boot and a shutdown; includes the Debian of both boot suites
 	e2e/nodes e2e/cluster    # 21  have found a leaked lock and a logout that overran its limit
-	boot/nodes/guide         #  9  from the packages to a mounted GFS2
-	readme manual            #  3  the first commands and programs of a new user
-	kernel/6.1/servers/core  #  6  all four users of the DLM through lost connections, restarts of the daemons and crashes
-	procedures               # 12  what an operator types, and jobs under systemd and cron
-	racesim/client           #  4  has found a data race that the gate missed
+	boot/nodes/guide         # 13  from the packages to a mounted GFS2
+	readme manual            #  2  the first commands and programs of a new user
+	kernel/6.1/servers/core  #  9  all four users of the DLM through lost connections, restarts of the daemons and crashes
+	procedures               # 11  what an operator types, and jobs under systemd and cron
+	racesim/client           # 10  has found a data race that the gate missed
 	kernel/6.1/servers/agree #  3  has found a lock that stayed after a recovery
-	kernel/6.1/nodes/core    #  3  restarts and crashes with the default dlm_master
+	kernel/6.1/nodes/core    #  4  restarts and crashes with the default dlm_master
 )
 
 # The other suites take turns at the end of a long run. In seconds: what counts as long, for how long suites are started, and when

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/state"
 )
@@ -122,6 +123,7 @@ func (t *tail) Write(p []byte) (int, error) {
 // alertEnvironment returns the environment in which the alert program finds the event. Each value is one printable line.
 func alertEnvironment(cluster, server string, e *state.Event) []string {
 	env := []string{"PATH=" + alertPath, "LANG=C"}
+	job, _ := jobname.Split(e.Lock)
 	for _, v := range [][2]string{
 		{"KIND", e.Kind.String()},
 		{"DESCRIPTION", e.Describe()},
@@ -131,7 +133,7 @@ func alertEnvironment(cluster, server string, e *state.Event) []string {
 		{"SERVER", server},
 		{"NODE", e.Node},
 		{"LOCKSPACE", e.Lockspace},
-		{"LOCK", e.Lock},
+		{"LOCK", job},
 		{"BY", e.By},
 		{"TEXT", e.Text},
 	} {

@@ -13,6 +13,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -159,5 +160,16 @@ func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
 		if got := w.jobMetrics(w.Master()); len(got) != 1 || got[`gulm_job_killed_timestamp_seconds{node="n1",reason="node_failed"}`] == 0 {
 			t.Error(got)
 		}
+	})
+}
+
+// A watcher on a dead machine is granted the lock of an announcement when that leader ends.
+func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(_ *testing.T, w *world) {
+		daemon := w.login("n1", w.Master())
+		w.requestJob(daemon, 1, 0, "jobs", jobname.Announced("boss", 7))
+		w.requestJob(daemon, 2, 0, "jobs", jobname.Slots("backup", 2)[1])
+		w.awaitState("n1", member.Fenced, time.Minute)
+		w.wantJobEvents(`job "backup" (slot 2) in lockspace jobs lost its lock on node n1: the node failed, and the job may not have finished; process raw[2]`)
 	})
 }

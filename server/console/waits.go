@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/server/waits"
 )
 
@@ -286,7 +286,7 @@ func readable(name []byte) string {
 	if escape.IsPrintable(text) && strings.TrimSpace(text) == text {
 		return text
 	}
-	return strconv.Quote(text)
+	return jobname.Quote(text)
 }
 
 // held says in which mode a place is held by what blocks its queue.

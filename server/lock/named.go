@@ -1,6 +1,9 @@
 package lock
 
-import "lock_gulmd/server/byterange"
+import (
+	"lock_gulmd/proto/jobname"
+	"lock_gulmd/server/byterange"
+)
 
 // Named are the resources and files of one name in all lockspaces. They are valid until the table changes, and in a clone made before.
 type Named struct {
@@ -8,11 +11,14 @@ type Named struct {
 	files     []byterange.Handle
 }
 
-// Named looks a name up. Not for clones.
+// Named looks a name up, together with the slots of a job of that name. Not for clones.
 func (t *Table) Named(name []byte) (found Named) {
+	names := jobname.Slots(string(name), jobname.MaxSlots)
 	for sp := range t.Spaces(0) {
-		if slot := t.findResource(sp.Number, name); slot != 0 {
-			found.resources = append(found.resources, slot)
+		for _, each := range names {
+			if resource := t.findResource(sp.Number, []byte(each)); resource != 0 {
+				found.resources = append(found.resources, resource)
+			}
 		}
 		for _, flock := range [...]bool{false, true} {
 			if h := t.ranges.Lookup(byterange.File{Lockspace: sp.Number, Name: name, Flock: flock}); h != 0 {

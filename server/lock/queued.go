@@ -1,6 +1,10 @@
 package lock
 
-import "cmp"
+import (
+	"cmp"
+
+	"lock_gulmd/proto/jobname"
+)
 
 // QueuedRequests are those that wait on one resource, or one that waits for a byte range.
 type QueuedRequests struct {
@@ -11,6 +15,8 @@ type QueuedRequests struct {
 	Oldest int64
 	// Entry is the number of a retained entry that blocks that one, 0 if only sessions do.
 	Entry uint32
+	// Standby: they wait for the end of a leader. Other requests for the same resource are yielded apart from them.
+	Standby bool
 }
 
 // WalkQueued calls yield for all requests that wait. It looks at resources with queued requests only, and
@@ -23,10 +29,7 @@ func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 			continue
 		}
 		l := t.locks.Get(first)
-		q := QueuedRequests{Lockspace: t.resources.Get(l.resource).lockspace, Oldest: l.stamp}
-		for _, n := range c.wanted {
-			q.Count += int(n)
-		}
+		q := QueuedRequests{Lockspace: t.resources.Get(l.resource).lockspace}
 		if len(t.kept) > 0 {
 			t.eachHolder(t.resources.Get(l.resource), func(by uint32, holder *lockRecord) bool {
 				if holder.entry != 0 && by != first && t.blocksRequest(holder, l, l.requested) {
@@ -39,7 +42,9 @@ func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 				return q.Entry == 0
 			})
 		}
-		yield(q)
+		t.yieldQueued(c, q, yield)
+		q.Standby = true
+		t.yieldQueued(c, q, yield)
 	}
 
 	for w := range t.ranges.Waits() {
@@ -49,6 +54,25 @@ func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 				break
 			}
 		}
+		yield(q)
+	}
+}
+
+// yieldQueued completes q with those requests of a resource that match q.Standby, and yields it if there are any.
+func (t *Table) yieldQueued(c *contentionRecord, q QueuedRequests, yield func(QueuedRequests)) {
+	for _, head := range [...]uint32{c.convertHead, c.waitHead} {
+		for slot := head; slot != 0; slot = t.locks.Get(slot).next {
+			l := t.locks.Get(slot)
+			if standby := t.waitOf(l).owner == jobname.StandbyOwner; standby != q.Standby {
+				continue
+			}
+			if q.Count == 0 {
+				q.Oldest = l.stamp
+			}
+			q.Count++
+		}
+	}
+	if q.Count > 0 {
 		yield(q)
 	}
 }

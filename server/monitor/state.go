@@ -241,6 +241,9 @@ func (r *reader) readWaits() {
 	total := map[uint32]int{}
 	r.state.Locks().WalkQueued(func(q lock.QueuedRequests) {
 		at := key{q.Lockspace, r.causeOf(q.Entry)}
+		if q.Standby && q.Entry == 0 {
+			at.cause = "leader"
+		}
 		queues[at] = queues[at].with(queue{q.Count, q.Oldest})
 		total[q.Lockspace] += q.Count
 	})

@@ -10,6 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/metrics"
@@ -123,6 +124,23 @@ func TestWaits_lockspaces(t *testing.T) {
 	}
 	if first := got[`lock_wait_oldest_timestamp_seconds holder other`]; first != 7 { // after BeginTerm, logins, joins and a lock
 		t.Errorf("the oldest wait is from second %v", first)
+	}
+}
+
+// GulmLockWaitsLong reads only the waits for a holder.
+func TestWaits_standbysAreCountedApart(t *testing.T) {
+	c := newCluster(t, 4)
+	for i, owner := range []uint64{0, jobname.StandbyOwner, jobname.StandbyOwner, 0} {
+		if got := c.read(); got["lock_wait_oldest_timestamp_seconds holder jobs"] != 0 {
+			t.Errorf("a standby waits for a holder: %v", got)
+		}
+		c.ask(uint64(i+1), state.Request{Op: state.OpJoin, Name: []byte("jobs")})
+		c.ask(uint64(i+1), state.Request{Op: state.OpLock, Lock: 1, Lockspace: 1, Name: []byte("r"), Mode: lock.EX, WaitOptions: lock.WaitOptions{Owner: owner}})
+	}
+	got := c.read()
+	later := got["lock_wait_oldest_timestamp_seconds holder jobs"] - got["lock_wait_oldest_timestamp_seconds leader jobs"]
+	if got["lock_waits leader jobs"] != 2 || got["lock_waits holder jobs"] != 1 || later != 4 {
+		t.Error(got)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/proto/kernelname"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/lock"
@@ -177,7 +178,10 @@ func (w *lockLister) checkFilters() error {
 
 // hasName reports whether a resource or file has a name that the request asks for.
 func (w *lockLister) hasName(name []byte) bool {
-	return bytes.HasPrefix(name, w.req.GetPrefix()) && (!w.whole || len(name) == len(w.req.GetPrefix()))
+	if w.whole {
+		return jobname.IsSlot(string(name), string(w.req.GetPrefix()))
+	}
+	return bytes.HasPrefix(name, w.req.GetPrefix())
 }
 
 func (w *lockLister) add(r *lock.View) bool {

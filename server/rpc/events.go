@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/server/state"
 )
 
@@ -22,9 +23,10 @@ func (e *Edge) RecentEvents() (all []*gulmv1.ClusterEvent) {
 }
 
 func eventToWire(x *state.Event) *gulmv1.ClusterEvent {
+	job, _ := jobname.Split(x.Lock)
 	return &gulmv1.ClusterEvent{
 		Index: x.Index, StampMs: x.Stamp, Kind: x.Kind.String(), Description: x.Describe(), Node: x.Node, Incarnation: x.Incarnation,
-		Lockspace: x.Lockspace, Jid: x.JID, By: x.By, Text: x.Text, Lock: x.Lock,
+		Lockspace: x.Lockspace, Jid: x.JID, By: x.By, Text: x.Text, Lock: job,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -69,7 +70,7 @@ func (e *Edge) EndHold(ctx context.Context, req *gulmv1.EndHoldRequest) (*gulmv1
 	return reply, nil
 }
 
-// findHolds returns the minimum holds on a lock, and why each other holder keeps it.
+// findHolds returns the minimum holds on a lock and its slots, and why each other holder keeps it.
 func (e *Edge) findHolds(req *gulmv1.EndHoldRequest) (holds []hold, kept []string) {
 	e.cfg.Machine.View(func(s *state.State) {
 		add := func(session lock.Session, entry *retained.Entry) {
@@ -81,7 +82,9 @@ func (e *Edge) findHolds(req *gulmv1.EndHoldRequest) (holds []hold, kept []strin
 		}
 		for sp := range s.Locks().Spaces(0) {
 			if sp.Name == string(req.GetLockspace()) {
-				s.Locks().Holders(sp.Number, req.GetName(), add)
+				for _, name := range jobname.Slots(string(req.GetName()), jobname.MaxSlots) {
+					s.Locks().Holders(sp.Number, []byte(name), add)
+				}
 			}
 		}
 	})

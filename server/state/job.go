@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -15,6 +16,8 @@ import (
 const (
 	// jobLevel is the level from which the state has events of jobs.
 	jobLevel = 4
+	// watcherLevel is the level from which the watcher of a leader is not taken for a job.
+	watcherLevel = 5
 	// maxJobEvents is their share of MaxEvents: a job that is killed every minute must not displace the fences.
 	maxJobEvents = MaxEvents / 2
 	// maxLostJobs bounds the events of one failure, which the alert program gets before that of the fence.
@@ -55,6 +58,9 @@ func (s *State) jobOf(x *member.Session) (Job, bool) {
 	}
 	lockspace := s.locks.Space(number).Name
 	if x.Job == member.JobWaitUnknown && lockspace != jobsLockspace {
+		return Job{}, false
+	}
+	if s.Level() >= watcherLevel && jobname.IsAnnouncement(string(name)) {
 		return Job{}, false
 	}
 	process := x.Process
@@ -160,5 +166,5 @@ func (e *Event) job() string {
 	if e.Lock == "" {
 		return "job"
 	}
-	return fmt.Sprintf("job %q in lockspace %s", e.Lock, e.Lockspace)
+	return fmt.Sprintf("job %s in lockspace %s", jobname.Quote(e.Lock), e.Lockspace)
 }

@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/jobname"
 )
 
 // EndHoldCommand builds "gulm_tool end-hold".
@@ -81,6 +82,7 @@ func (l *List) printEndHold(w io.Writer, r *gulmv1.Resource) {
 		return x.GetHold() || !x.GetRetained() && l.sessions[x.GetSession()].GetKeepers().GetHoldUntilMs() != 0
 	}
 	if slices.ContainsFunc(r.GetLocks(), finished) {
-		fmt.Fprintf(tool.Verbatim(w), "  to end the hold: gulm_tool end-hold --lockspace %s %s\n", escape.ShellWord(r.GetLockspace()), escape.Operands(string(r.GetName())))
+		job, _ := jobname.Split(string(r.GetName()))
+		fmt.Fprintf(tool.Verbatim(w), "  to end the hold: gulm_tool end-hold --lockspace %s %s\n", escape.ShellWord(r.GetLockspace()), escape.Operands(job))
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/proto/text"
 )
 
@@ -32,9 +33,9 @@ func Command(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool locks --blocked --lockspace farm7:data",
 		Short:   "List locks, waiting requests and what blocks them",
 		Long: `Lists each resource with its locks and waiting requests, as seen by the master, sorted by lockspace
-and name. With NAME, lists only the resources with exactly that name. Resource names are
-arbitrary bytes and are therefore quoted. A lock is identified as NODE/SESSION/LOCK. A waiting
-request with no conflicting holder is queued behind earlier requests.
+and name. With NAME, lists only the resources with exactly that name, and the slots of such a job.
+Resource names are arbitrary bytes and are therefore quoted. A lock is identified as
+NODE/SESSION/LOCK. A waiting request with no conflicting holder is queued behind earlier requests.
 
 Byte-range locks follow, by file; their owners are identified as NODE/SESSION/NUMBER. Next come the
 wait chains, which follow each waiting request through locks and ranges to its root cause. Deadlocks
@@ -186,7 +187,7 @@ func printLocks(w io.Writer, list *List) error {
 // ResourceName returns the lockspace and the name of a resource. Names of the kernel's DLM are for programs, so what they
 // stand for takes their place.
 func ResourceName(r *gulmv1.Resource) string {
-	name := tool.Bytes(r.GetName())
+	name := jobname.Quote(string(r.GetName()))
 	if r.GetStandsFor() != "" {
 		name = tool.Line(r.GetStandsFor())
 	}

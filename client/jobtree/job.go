@@ -28,13 +28,15 @@ const rounds = 4
 type Job struct {
 	// ID is random, so that other users cannot put it in their environment.
 	ID string `json:"id"`
-	// Owner is the application that starts the command, and UID its user. It is a member only if it is also Root.
+	// Owner is the application that starts the command, and UID its user. It is a member only if it is also Root, or with OfParent.
 	Owner Process `json:"owner"`
 	UID   int     `json:"uid"`
 	// Root is the command itself, zero until it has started.
 	Root Process `json:"root,omitzero"`
 	// Only makes Root the only member, once it is known.
 	Only bool `json:"only,omitempty"`
+	// OfParent: Root is the parent of Owner. It ran before the job, so the members have neither a cgroup nor a mark.
+	OfParent bool `json:"of_parent,omitempty"`
 	// Cgroup is a directory, "" for none.
 	Cgroup string `json:"cgroup,omitempty"`
 	// Session is the one in which Root has started, Streams are its standard streams as StreamID names them, and Descriptor
@@ -42,7 +44,7 @@ type Job struct {
 	Session    int      `json:"session"`
 	Streams    []string `json:"streams,omitempty"`
 	Descriptor string   `json:"descriptor,omitempty"`
-	// Strangers are the children that Owner had before it became the command.
+	// Strangers are the children that Root had before it became the command.
 	Strangers []Process `json:"strangers,omitempty"`
 	// Known are the members outside Cgroup that were alive at the last look, by PID.
 	Known []Process `json:"known,omitempty"`
@@ -76,13 +78,17 @@ func (j *Job) Mark(env []string) []string {
 
 // Become records that the owner is about to become the command.
 func (j *Job) Become() {
-	for _, pid := range children(j.Owner.PID) {
+	j.noteStrangers(j.Owner.PID)
+	if s, ok := j.Owner.stat(); ok {
+		j.setRoot(s)
+	}
+}
+
+func (j *Job) noteStrangers(parent int) {
+	for _, pid := range children(parent) {
 		if s, ok := readStat(pid); ok {
 			j.Strangers = append(j.Strangers, s.Process)
 		}
-	}
-	if s, ok := j.Owner.stat(); ok {
-		j.setRoot(s)
 	}
 }
 
@@ -118,7 +124,7 @@ type members map[int]stat
 
 // query returns what a search must look for, nil if the job needs none.
 func (j *Job) query() *marked {
-	if j.Cgroup != "" || j.isAlone() {
+	if j.Cgroup != "" || j.isAlone() || j.OfParent {
 		return nil
 	}
 	return &marked{id: j.ID, uid: j.UID, since: max(j.Owner.Started, j.Root.Started)}

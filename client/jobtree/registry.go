@@ -59,7 +59,7 @@ func decodeRecord(name string, data []byte) (r record, ok bool) {
 	return r, err == nil && r.ID == name
 }
 
-// entry is a job in a registry. ID, Owner, Logins and Deadline never change; mu guards the rest.
+// entry is a job in a registry. ID, Owner, OfParent, Logins and Deadline never change; mu guards the rest.
 type entry struct {
 	// tended: a goroutine of tendAll is at work on it.
 	tended atomic.Bool
@@ -230,7 +230,9 @@ func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup
 		return "", ErrTooMany
 	}
 	e := &entry{record: record{Job: *j, Logins: logins, Deadline: deadline}, added: time.Now()}
-	if noCgroup == "" && !j.isAlone() {
+	if j.OfParent {
+		noCgroup = ""
+	} else if noCgroup == "" && !j.isAlone() {
 		if err := r.place(e); err != nil {
 			noCgroup = err.Error()
 		}

@@ -4,6 +4,9 @@ package jobtree
 // not: it may yet become a daemon.
 func (r *Registry) Ties(login string, p Process) (tied bool) {
 	for _, e := range r.of(login) {
+		if e.OfParent { // the parent can release the lock while its children run
+			continue
+		}
 		var q *marked
 		if r.with(e, func() { q = e.query() }); q != nil {
 			q.searchLineage(p)

@@ -272,6 +272,7 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 	if err != nil {
 		return nil, err
 	}
+	f.programs.jobs.ReleaseParent(r.LoginID)
 	if req.GetAfterJobs() && f.programs.deferLogout(r) {
 		return &gulmv1.LogoutReply{}, nil
 	}

@@ -63,10 +63,9 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 			logins = append(logins, outer.LoginID)
 		}
 	}
-	j := jobtree.New(r.process().inJob(), r.UID)
-	j.Only, j.Streams, j.Descriptor = req.GetCommandOnly(), req.GetStreams(), r.descriptor()
-	if req.GetExec() {
-		j.Become()
+	j, err := newJob(r, req)
+	if err != nil {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, s.forwarder.node.Expiry())
 	deadline := cmp.Or(lease.Kill, p.leaseOf(r).Kill) // the lease of an application ends all its jobs
@@ -85,7 +84,21 @@ func (s localService) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*g
 		_ = p.dropJob(j.ID, j.Owner) // it may not have been added
 		return nil, p.recordError("the job", err)
 	}
-	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup, EnforcesTerms: true}, nil
+	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup, EnforcesTerms: true, TracksParent: j.OfParent}, nil
+}
+
+// newJob returns the job that a program asks for.
+func newJob(r *record, req *gulmv1.AddJobRequest) (*jobtree.Job, error) {
+	j := jobtree.New(r.process().inJob(), r.UID)
+	j.Streams, j.Descriptor = req.GetStreams(), r.descriptor()
+	if req.GetParent() {
+		return j, j.AdoptParent()
+	}
+	j.Only = req.GetCommandOnly()
+	if req.GetExec() {
+		j.Become()
+	}
+	return j, nil
 }
 
 // mayName reports whether the caller's socket permits the lockspace that a report would name. Older libraries name none.

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/jobname"
 )
 
 // Why a job is killed.
@@ -108,9 +109,17 @@ type killRecords struct {
 func (k *killing) carryOut(decide judge) {
 	k.r.killing.Lock()
 	defer k.r.killing.Unlock()
+	k.spareReleasedParent()
 	decide(k)
 	if k.forJobs != 0 && !k.afterSearch {
 		k.searches = k.claimSearch(k.r, k.hasVictims, k.forJobs == unix.SIGKILL)
+	}
+}
+
+// spareReleasedParent is for a process that has released its lock while the daemon was away, and must not be killed for it.
+func (k *killing) spareReleasedParent() {
+	if k.jobs.HasParent(k.r.LoginID) && k.noteOf(k.r) != "" {
+		k.jobs.ReleaseParent(k.r.LoginID)
 	}
 }
 
@@ -197,7 +206,7 @@ func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned
 
 		what := escape.Line(r.String())
 		if lock != "" {
-			what = fmt.Sprintf("the job under lock %q in lockspace %q", lock, lockspace)
+			what = fmt.Sprintf("the job under lock %s in lockspace %q", jobname.Quote(lock), lockspace)
 		}
 		to := notice.Target{Processes: job.Keepers, Stream: terms.Exec.Stderr, UID: job.UID}
 		failed := func(err error) {

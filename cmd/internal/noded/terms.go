@@ -23,11 +23,11 @@ type jobTerms struct {
 	Lock      []byte `json:"lock,omitempty"`
 	// Until is the time since boot at which the maximum run time ends, 0 for none. It never grows once it is set.
 	Until time.Duration `json:"until,omitempty"`
-	// Exec is zero unless the program has become a command.
+	// Exec is zero unless the program has become a command, or holds its lock for its parent.
 	Exec execTerms `json:"exec,omitzero"`
 }
 
-// execTerms describe the job that a program has become.
+// execTerms describe the job to which a program itself belongs.
 type execTerms struct {
 	Job   string         `json:"job"`
 	Lease leaseDeadlines `json:"lease"`
@@ -40,7 +40,9 @@ type execTerms struct {
 // setTerms records the terms of a job that has been added. After an error the job must be dropped.
 func (p *programs) setTerms(r *record, job string, lease leaseDeadlines, req *gulmv1.AddJobRequest) error {
 	var exec execTerms
-	if req.GetExec() {
+	if req.GetParent() {
+		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob())}
+	} else if req.GetExec() {
 		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob()), Launcher: r.process().binary()}
 	}
 	return p.update(r, func() {

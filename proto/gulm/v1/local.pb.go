@@ -9,11 +9,12 @@
 package gulmv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -320,7 +321,11 @@ type AddJobRequest struct {
 	Lock      []byte `protobuf:"bytes,9,opt,name=lock,proto3" json:"lock,omitempty"`
 	// Milliseconds from now after which all jobs of the session get SIGTERM, and SIGKILL 10 s later; 0 for no limit. A later
 	// call can only shorten it.
-	MaxTimeMs     int64 `protobuf:"varint,10,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
+	MaxTimeMs int64 `protobuf:"varint,10,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
+	// The command is the caller's parent process, which runs already. Its later children and the caller belong to the job. The job gets
+	// no cgroup, and is forgotten at the caller's logout unless its kill has begun. exec and command_only are ignored. INVALID if the
+	// caller could not signal its parent, or if that is init or in another cgroup or PID namespace.
+	Parent        bool `protobuf:"varint,11,opt,name=parent,proto3" json:"parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,6 +430,13 @@ func (x *AddJobRequest) GetMaxTimeMs() int64 {
 	return 0
 }
 
+func (x *AddJobRequest) GetParent() bool {
+	if x != nil {
+		return x.Parent
+	}
+	return false
+}
+
 type AddJobReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -432,6 +444,8 @@ type AddJobReply struct {
 	NoCgroup string `protobuf:"bytes,2,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
 	// The daemon enforces max_time_ms, and with exec treats lease_ms like Program.lease_ms. Not set up to release 0.3.0.
 	EnforcesTerms bool `protobuf:"varint,3,opt,name=enforces_terms,json=enforcesTerms,proto3" json:"enforces_terms,omitempty"`
+	// The daemon has obeyed `parent`. Not set up to release 0.4.0.
+	TracksParent  bool `protobuf:"varint,4,opt,name=tracks_parent,json=tracksParent,proto3" json:"tracks_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -483,6 +497,13 @@ func (x *AddJobReply) GetNoCgroup() string {
 func (x *AddJobReply) GetEnforcesTerms() bool {
 	if x != nil {
 		return x.EnforcesTerms
+	}
+	return false
+}
+
+func (x *AddJobReply) GetTracksParent() bool {
+	if x != nil {
+		return x.TracksParent
 	}
 	return false
 }
@@ -861,7 +882,7 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x10EnclosingRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\",\n" +
 	"\x0eEnclosingReply\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xad\x02\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xc5\x02\n" +
 	"\rAddJobRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x12\n" +
 	"\x04exec\x18\x02 \x01(\bR\x04exec\x12!\n" +
@@ -873,11 +894,13 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\tlockspace\x18\b \x01(\fR\tlockspace\x12\x12\n" +
 	"\x04lock\x18\t \x01(\fR\x04lock\x12\x1e\n" +
 	"\vmax_time_ms\x18\n" +
-	" \x01(\x03R\tmaxTimeMs\"c\n" +
+	" \x01(\x03R\tmaxTimeMs\x12\x16\n" +
+	"\x06parent\x18\v \x01(\bR\x06parent\"\x88\x01\n" +
 	"\vAddJobReply\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1b\n" +
 	"\tno_cgroup\x18\x02 \x01(\tR\bnoCgroup\x12%\n" +
-	"\x0eenforces_terms\x18\x03 \x01(\bR\renforcesTerms\"7\n" +
+	"\x0eenforces_terms\x18\x03 \x01(\bR\renforcesTerms\x12#\n" +
+	"\rtracks_parent\x18\x04 \x01(\bR\ftracksParent\"7\n" +
 	"\x11JobStartedRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\"\x11\n" +
@@ -919,25 +942,28 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
-var file_gulm_v1_local_proto_goTypes = []any{
-	(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
-	(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
-	(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
-	(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
-	(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
-	(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
-	(*AddJobRequest)(nil),     // 6: gulm.v1.AddJobRequest
-	(*AddJobReply)(nil),       // 7: gulm.v1.AddJobReply
-	(*JobStartedRequest)(nil), // 8: gulm.v1.JobStartedRequest
-	(*JobStartedReply)(nil),   // 9: gulm.v1.JobStartedReply
-	(*DoomJobRequest)(nil),    // 10: gulm.v1.DoomJobRequest
-	(*DoomJobReply)(nil),      // 11: gulm.v1.DoomJobReply
-	(*KillJobRequest)(nil),    // 12: gulm.v1.KillJobRequest
-	(*KillJobReply)(nil),      // 13: gulm.v1.KillJobReply
-	(*DropJobRequest)(nil),    // 14: gulm.v1.DropJobRequest
-	(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
-}
+var (
+	file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+	file_gulm_v1_local_proto_goTypes  = []any{
+		(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
+		(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
+		(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
+		(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
+		(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
+		(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
+		(*AddJobRequest)(nil),     // 6: gulm.v1.AddJobRequest
+		(*AddJobReply)(nil),       // 7: gulm.v1.AddJobReply
+		(*JobStartedRequest)(nil), // 8: gulm.v1.JobStartedRequest
+		(*JobStartedReply)(nil),   // 9: gulm.v1.JobStartedReply
+		(*DoomJobRequest)(nil),    // 10: gulm.v1.DoomJobRequest
+		(*DoomJobReply)(nil),      // 11: gulm.v1.DoomJobReply
+		(*KillJobRequest)(nil),    // 12: gulm.v1.KillJobRequest
+		(*KillJobReply)(nil),      // 13: gulm.v1.KillJobReply
+		(*DropJobRequest)(nil),    // 14: gulm.v1.DropJobRequest
+		(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
+	}
+)
+
 var file_gulm_v1_local_proto_depIdxs = []int32{
 	6,  // 0: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
 	2,  // 1: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest

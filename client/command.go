@@ -31,7 +31,7 @@ func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 		return exec.CommandContext(ctx, name, args...)
 	}
 	cmd := j.Command(ctx, name, args...)
-	cmd.Env = withToken(cmd.Environ(), LockFrom(ctx).Token())
+	cmd.Env = jobEnviron(ctx, cmd.Environ())
 	return cmd
 }
 
@@ -48,7 +48,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		l := LockFrom(ctx)
 		l.space.node.drainForExec(ctx)
 		var undo func()
-		if env, undo, err = j.Become(ctx, withToken(env, l.Token())); err != nil {
+		if env, undo, err = j.Become(ctx, jobEnviron(ctx, env)); err != nil {
 			return err
 		}
 		defer undo()
@@ -58,6 +58,42 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		}
 	}
 	return &fs.PathError{Op: "execute", Path: path, Err: jobctl.ExecFile(path, append([]string{name}, args...), env)}
+}
+
+// HoldForParent lets the parent process work under the lock of a job of RunLocked, as "gulm_tool run --coprocess" does. Until the
+// job returns, the node daemon treats the parent and its later children like a command of Exec: it kills them at the end of a lease,
+// of WithMaxTime or of the session, and they keep the lock if this process is killed.
+//
+// Errors: ErrInvalid outside a job, without a node daemon, or if the parent belongs to another user, cgroup or PID namespace;
+// gulmerr.ErrVersion if the node daemon is too old; those of Lock.Valid.
+func HoldForParent(ctx context.Context) error {
+	j := jobctl.From(ctx)
+	if j == nil {
+		return fmt.Errorf("client: HoldForParent needs the context of a job: %w", ErrInvalid)
+	}
+	if err := j.AddParent(ctx); err != nil {
+		return LockFrom(ctx).wrap("hold lock", err)
+	}
+	return nil
+}
+
+// Inherit prepares a command that is not started yet: if this program ends without Logout, its locks
+// stay held until the process of the command has ended, and all processes that it leaves behind. Logout
+// releases them at once: wait for the command first.
+//
+// The process has one more open file, after those in cmd.ExtraFiles. A process that closes files
+// which it does not know does not keep the locks.
+func (n *Node) Inherit(cmd *exec.Cmd) {
+	n.family.Inherit(cmd)
+}
+
+// KeepOverExec prepares for syscall.Exec: the program that replaces this one keeps the locks, and so do
+// its children, until all have ended. Processes that this program starts from now on keep them, too.
+//
+// Without the node daemon the error wraps ErrInvalid: the new program would send no heartbeats, and the
+// machine would be fenced.
+func (n *Node) KeepOverExec() error {
+	return n.family.KeepOverExec()
 }
 
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
@@ -87,7 +123,7 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, jobctl.Terms{
 		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime, LoginHasLease: r.config.Lease != 0,
 	})
-	running, cancel := context.WithCancelCause(withLock(within, l))
+	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer func() { // also after a panic
 		stop()
@@ -172,10 +208,18 @@ func (n *Node) briefIfLocal(ctx context.Context) (context.Context, context.Cance
 // the lock nor are killed with it.
 func WithCommandOnly() RunOption { return func(r *run) { r.commandOnly = true } }
 
-// withToken returns env with this token and no other: of two values, some programs read the first and some the last.
-func withToken(env []string, token uint64) []string {
-	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, TokenVariable+"=") })
-	return append(env, TokenVariable+"="+strconv.FormatUint(token, 10))
+// jobEnviron returns env with the token and the slot of the job of ctx.
+func jobEnviron(ctx context.Context, env []string) []string {
+	if slot := SlotFrom(ctx); slot != 0 {
+		env = withVariable(env, SlotVariable, strconv.Itoa(slot))
+	}
+	return withVariable(env, TokenVariable, strconv.FormatUint(LockFrom(ctx).Token(), 10))
+}
+
+// withVariable returns env with this value and no other: of two values, some programs read the first and some the last.
+func withVariable(env []string, name, value string) []string {
+	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+	return append(env, name+"="+value)
 }
 
 // WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec. The node

@@ -2,12 +2,11 @@
 //
 // Most programs need only these names:
 //
-//   - [RunLocked] runs a function under a lock, [Command] starts a process within it, and [Lead] holds an election.
+//   - [RunLocked] runs a function under a lock, and [Command] starts a process within it. [WithSlots] lets several run at a time.
+//   - [Lead] holds an election. The leader tells its address with [WithAnnounce], and others follow it with [WatchLeader].
 //   - [Dial] logs in with a [Config], [Node.Join] joins a lockspace, and [Node.Logout] releases everything.
 //   - [Lockspace.Lock] waits for a lock, in [EX] to write or [PR] to read. [Lockspace.TryLock] fails with [ErrTryFailed] instead.
 //   - [Lock.Valid] and [Lock.Context] say whether it is still held, [Lock.Token] is its fencing token, and [Lock.Unlock] releases it.
-//
-// The last section lists the names that only the node daemon uses.
 //
 // On a machine where the node daemon gulm_noded runs, a program needs no settings. A job under a lock is one
 // call:
@@ -67,21 +66,7 @@
 // # Names
 //
 // Names of resources are strings of 1 to 255 arbitrary bytes, names of lockspaces of 1 to 64 bytes.
+// Names that contain "\x00gulm " are reserved for slots and announcements.
 //
-// # Only for the node daemon
-//
-// gulm_noded is built on this package. Applications can ignore these names, with their constants, fields and methods:
-//
-//   - Settings: [Config.RunDir], [Config.Programs], [Config.Holds], [Config.OnKernelLocks], [Config.OnShed],
-//     [Config.OnExpired].
-//   - Its run directory and connections: [HasLogin], [Silence], [Node.Connect], [Node.ConnectDirect].
-//   - Local programs: [Node.ProgramLogin], [Node.WitnessProgram], [Node.WitnessLogout].
-//   - Reports to the servers: [Node.ShowStopped], [Node.ShowKeepers], [Node.ShowKernelUses], [Node.ShowSilentPeers], [SilentPeer],
-//     [Node.ShowWaits], [NodeWait], [WaitKind], [Node.SendKernelLocks], [Lockspace.ServedRanges].
-//   - Locks across its restarts: [WithNumber], [FirstOwnNumber], [Lockspace.Recall], [Lockspace.Recalled], [Lockspace.Release],
-//     [Lockspace.ReleaseEarlier], [Lockspace.WriteBack], [Lockspace.Term].
-//   - Locks of the kernel: [KernelDLM], [Node.KernelDLM], [Unused], [Lock.InUse], [Lockspace.RangeLockLocal], [Lockspace.RangeUnlockLocal].
-//   - Delegated inodes: [DelegateInodes], [AwaitReports], [InodeTerms], [Lock.InodeTerms], [InodeLock], [Lockspace.Report].
-//   - Members of the kernel's lockspaces: [Lockspace.EnterViews], [Lockspace.ConfirmView], [Lockspace.RenewViews], [Lockspace.LeaveViews],
-//     [View], [ViewMember], [ViewPhase], [NoJournal].
+// The node daemon is built on this package. Applications can ignore the names that it alone uses, which DESIGN.md lists.
 package client

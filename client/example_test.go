@@ -34,6 +34,18 @@ func ExampleWithWait() {
 	// Output: runs elsewhere: true
 }
 
+// At most three backups of the whole cluster use a link at a time.
+func ExampleWithSlots() {
+	err := client.RunLocked(context.Background(), "uplink", func(ctx context.Context) error {
+		fmt.Println("backup in slot", client.SlotFrom(ctx))
+		return nil
+	}, client.WithSlots(3))
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: backup in slot 1
+}
+
 // A writer leaves a short text with the lock, such as the version of what it protects. Readers see from it
 // whether what they have cached is still right.
 func ExampleLock_Value() {

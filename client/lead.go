@@ -6,24 +6,26 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/election"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/jobname"
 	"lock_gulmd/proto/timing"
 )
 
 // Lead takes part in the election of this name, and calls lead when this process becomes the leader. Its
 // token is greater than those of all earlier leaders: who gets orders from leaders can refuse one with a
-// smaller token than it has seen.
+// smaller token than it has seen. With WithAnnounce, others can find the leader by WatchLeader. A standby raises no alert by waiting.
 //
 // The context of lead ends when the leadership is in doubt. If it has been in doubt at any time, Lead takes part in the election again
 // as soon as lead has returned, whatever lead returns. Otherwise lead has resigned, and Lead returns its error.
 //
 // Until ctx ends, Lead waits through outages, for a node daemon that has not started yet, and while a limit is reached (ErrLimit).
 // Config.Log gets what it waits for. WithWait limits each wait. Other errors are those of RunLocked.
-func Lead(ctx context.Context, election string, lead func(ctx context.Context, token uint64) error, options ...RunOption) error {
+func Lead(ctx context.Context, name string, lead func(ctx context.Context, token uint64) error, options ...RunOption) error {
 	r := newRun(options)
 	r.config.stands, r.config.job = true, gulmv1.JobWait_JOB_WAIT_UNLIMITED
 	for {
-		a, err := r.stand(ctx, election)
+		a, err := r.stand(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -43,9 +45,9 @@ func Lead(ctx context.Context, election string, lead func(ctx context.Context, t
 const limitPause = time.Second
 
 // stand is lock for a candidate.
-func (r *run) stand(ctx context.Context, election string) (*admission, error) {
+func (r *run) stand(ctx context.Context, name string) (*admission, error) {
 	for first := true; ; first = false {
-		a, err := r.lock(ctx, election)
+		a, err := r.lock(ctx, name)
 		if !errors.Is(err, ErrLimit) || r.wait >= 0 {
 			return a, err
 		}
@@ -64,4 +66,36 @@ func (a *admission) wasInDoubt() bool {
 	_ = a.lock.Valid() // ends a.held if this process has stood still
 	cause := context.Cause(a.held)
 	return cause != nil && !errors.Is(cause, ErrUnlocked) && !errors.Is(cause, ErrClosed)
+}
+
+// WithAnnounce tells a value of 1 to 512 bytes, such as an address, to the callers of WatchLeader. Lead and RunLocked announce it
+// just before they call their function, and it stays for as long as the lock.
+//
+// They return ErrInvalid for a name of more than 190 bytes, another mode than EX, several slots, WithMinHold or KeepLocks.
+func WithAnnounce(value string) RunOption { return func(r *run) { r.announced = &value } }
+
+// announce writes the announcement into as many value blocks as it needs. The names are new, and no watcher asks for one before the
+// last is held, so no request here waits. The locks end with the session.
+func (r *run) announce(ctx context.Context, leader *Lock) error {
+	if r.announced == nil {
+		return nil
+	}
+	ctx, cancel := r.answerContext(ctx)
+	defer cancel()
+	space, session := leader.space, leader.space.node.Session()
+	rest := election.Encode(leader.Token(), *r.announced)
+	for part := 1; len(rest) > 0; part++ {
+		l, err := space.Lock(ctx, jobname.Part(leader.name, session, part), EX, Value)
+		if err != nil {
+			return err
+		}
+		size := min(len(l.Value()), len(rest))
+		l.SetValue(rest[:size])
+		if err := l.Convert(ctx, EX, Value); err != nil {
+			return err
+		}
+		rest = rest[size:]
+	}
+	_, err := space.Lock(ctx, jobname.Announced(leader.name, session), EX)
+	return err
 }

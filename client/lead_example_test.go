@@ -29,3 +29,30 @@ func ExampleLead() {
 	}
 	// Output: start the nightly jobs
 }
+
+// The leader announces its address, and a program on any node follows it.
+func ExampleWatchLeader() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	go func() {
+		serve := func(leading context.Context, _ uint64) error {
+			<-leading.Done()
+			return nil
+		}
+		if err := client.Lead(ctx, "database", serve, client.WithAnnounce("db1.example.com:5432")); ctx.Err() == nil {
+			log.Fatal(err)
+		}
+	}()
+
+	for leader, err := range client.WatchLeader(ctx, "database") {
+		if err != nil {
+			log.Print(err)
+			return
+		}
+		if leader.Token != 0 {
+			fmt.Println("connect to", leader.Value)
+			break // a real follower stays in the loop, and disconnects at the next change
+		}
+	}
+	// Output: connect to db1.example.com:5432
+}

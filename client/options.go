@@ -271,6 +271,11 @@ func (c Config) withDefaults() (Config, error) {
 	return c, c.check()
 }
 
+// logFlushLimit bounds the wait for Config.Log in calls after which the process may exit.
+const logFlushLimit = 250 * time.Millisecond
+
+func (c *Config) flushLog() { c.ownLogQueue.Flush(logFlushLimit) }
+
 // route returns the settings for finding the master.
 func (c *Config) route() *route.Config {
 	return &route.Config{

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/election"
 	"lock_gulmd/client/internal/jobctl"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/jobname"
 )
 
 // DefaultLockspace is where RunLocked and Lead take their locks.
@@ -37,6 +39,11 @@ type run struct {
 	maxTime time.Duration
 	// onWait is nil for none.
 	onWait func(why string)
+	// slots is 1 unless hasSlots.
+	slots    int
+	hasSlots bool
+	// announced is the value of WithAnnounce, nil without that.
+	announced *string
 }
 
 // RunOption changes how RunLocked and Lead take their lock.
@@ -93,7 +100,7 @@ func RunLocked(ctx context.Context, name string, job func(ctx context.Context) e
 }
 
 func newRun(options []RunOption) *run {
-	r := &run{lockspace: DefaultLockspace, mode: EX, wait: -1}
+	r := &run{lockspace: DefaultLockspace, mode: EX, wait: -1, slots: 1}
 	for _, option := range options {
 		option(r)
 	}
@@ -102,6 +109,51 @@ func newRun(options []RunOption) *run {
 		r.config.job = gulmv1.JobWait_JOB_WAIT_UNLIMITED
 	}
 	return r
+}
+
+// isCandidate reports whether the job takes part in an election.
+func (r *run) isCandidate() bool { return r.config.stands || r.announced != nil }
+
+// check returns what is wrong with the name of a job or with its options.
+func (r *run) check(name string) error {
+	switch {
+	case r.slots < 1 || r.slots > jobname.MaxSlots:
+		return gulmerr.New(ErrInvalid, "%d slots: want 1 to %d", r.slots, jobname.MaxSlots)
+	case r.slots > 1 && r.isCandidate():
+		return gulmerr.New(ErrInvalid, "an election has one leader, so it cannot have %d slots", r.slots)
+	case r.slots == 1 && r.announced == nil:
+		return checkUnreserved(name)
+	case r.mode != EX:
+		return gulmerr.New(ErrInvalid, "slots and announcements need mode EX, not %v", r.mode)
+	case r.config.OnEnd == KeepLocks: // the next process would not ask for the same names
+		return gulmerr.New(ErrInvalid, "slots and announcements cannot be combined with KeepLocks")
+	case r.announced == nil:
+	case *r.announced == "" || len(*r.announced) > election.MaxValue:
+		return gulmerr.New(ErrInvalid, "the value to announce has %d bytes: want 1 to %d", len(*r.announced), election.MaxValue)
+	case r.minHold != 0:
+		return gulmerr.New(ErrInvalid, "a leader that announces a value cannot have a minimum hold: watchers would see it after its end")
+	}
+	return checkDerivable(name)
+}
+
+// checkDerivable returns an error unless the names of slots and announcements can be derived from a name.
+func checkDerivable(name string) error {
+	if name == "" || len(name) > jobname.MaxName {
+		return gulmerr.New(ErrInvalid, "the name has %d bytes: want 1 to %d", len(name), jobname.MaxName)
+	}
+	return checkUnreserved(name)
+}
+
+func checkUnreserved(name string) error {
+	if jobname.IsReserved(name) {
+		return gulmerr.New(ErrInvalid, "the name is reserved for slots and announcements")
+	}
+	return nil
+}
+
+// lockError adds the lock of a job to an error.
+func lockError(lockspace, name string, err error) error {
+	return fmt.Errorf("lock %q in lockspace %q: %w", name, lockspace, err)
 }
 
 // locksKey is the key in the context of a job for its lock, followed by those of the enclosing jobs.
@@ -134,7 +186,10 @@ func runsUnder(ctx context.Context, lockspace, name string, mode Mode) bool {
 
 // lock logs in and takes the lock. It begins again if the session ends meanwhile.
 func (r *run) lock(ctx context.Context, name string) (*admission, error) {
-	wrap := func(err error) error { return fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, err) }
+	wrap := func(err error) error { return lockError(r.lockspace, name, err) }
+	if err := r.check(name); err != nil {
+		return nil, wrap(err)
+	}
 	if runsUnder(ctx, r.lockspace, name, r.mode) {
 		return nil, wrap(gulmerr.New(ErrDeadlock, "the requesting job already holds it"))
 	}
@@ -176,7 +231,7 @@ func (r *run) lockOn(ctx, login context.Context, n *Node, name string) (a *admis
 	if err != nil {
 		return nil, err
 	}
-	l, err := tryLock(asking, space, name, r.mode, r.wait == 0 || r.onWait != nil)
+	l, err := r.try(asking, space, name, r.wait == 0 || r.onWait != nil)
 	if r.wait != 0 && errors.Is(err, ErrTryFailed) {
 		if r.onWait != nil {
 			r.onWait(err.Error())
@@ -202,7 +257,7 @@ type admission struct {
 // given up.
 func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
 	lease := r.leaseOf(ctx, l.space)
-	held, err := r.awaitValid(ctx, l)
+	held, err := r.prepare(ctx, l)
 	if err == nil {
 		return &admission{lock: l, held: held, lease: lease}, nil
 	}
@@ -211,6 +266,17 @@ func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
 		l.dropUnusedHold() // the daemon may have recorded it without an answer
 	}
 	return nil, err
+}
+
+// prepare makes the requests that follow the grant, and returns the lock's context.
+func (r *run) prepare(ctx context.Context, l *Lock) (context.Context, error) {
+	if err := r.awaitWithdrawal(ctx, l); err != nil {
+		return nil, err
+	}
+	if err := r.announce(ctx, l); err != nil {
+		return nil, err
+	}
+	return r.awaitValid(ctx, l)
 }
 
 // awaitValid begins the minimum hold time and returns the lock's context. It begins again if the lock was in doubt meanwhile.
@@ -298,23 +364,42 @@ func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
 // await waits for a lock that was not free.
 func (r *run) await(ctx context.Context, space *Lockspace, name string) (*Lock, error) {
 	if r.wait < 0 {
-		return space.Lock(ctx, name, r.mode)
+		return r.queue(ctx, space, name)
 	}
 	waiting, cancel := context.WithDeadline(ctx, r.deadline)
 	defer cancel()
-	l, err := space.Lock(waiting, name, r.mode)
+	l, err := r.queue(waiting, space, name)
 	if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 		return l, err
 	}
 	// A request that is not granted looks the same whether the lock is still held or the servers have gone.
 	asking, cancel := r.answerContext(ctx)
 	defer cancel()
-	l, err = tryLock(asking, space, name, r.mode, true)
+	l, err = r.try(asking, space, name, true)
 	if taken := (*jobctl.TakenError)(nil); errors.As(err, &taken) {
 		late := &jobctl.TakenError{Kind: ErrTimedOut, What: fmt.Sprintf("not obtained within %v", r.wait), Holders: taken.Holders, Processes: taken.Processes}
-		return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, r.lockspace, late)
+		return nil, lockError(r.lockspace, name, late)
 	}
 	return l, err
+}
+
+// try is tryLock for the lock of a job, or for one of its slots.
+func (r *run) try(ctx context.Context, space *Lockspace, name string, shown bool) (*Lock, error) {
+	if r.slots > 1 {
+		return trySlots(ctx, space, jobname.Slots(name, r.slots), shown)
+	}
+	return tryLock(ctx, space, name, r.mode, shown)
+}
+
+// queue is Lock for the same.
+func (r *run) queue(ctx context.Context, space *Lockspace, name string) (*Lock, error) {
+	switch {
+	case r.slots > 1:
+		return awaitSlot(ctx, space, jobname.Slots(name, r.slots))
+	case r.isCandidate():
+		return space.Lock(ctx, name, r.mode, WithOwner(jobname.StandbyOwner))
+	}
+	return space.Lock(ctx, name, r.mode)
 }
 
 // tryLock is TryLock for a job. If the lock is not free the error is a *jobctl.TakenError, or wraps ErrDeadlock if waiting cannot help.
@@ -334,24 +419,35 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	if runsUnder(ctx, space.name, name, mode) || space.node.jobs.IsEnclosedBy(ctx, holders) {
 		err = gulmerr.New(ErrDeadlock, "this process belongs to the job that holds it")
 	} else {
-		taken := &jobctl.TakenError{Kind: ErrTryFailed, What: "not free", Holders: holders}
-		if shown && len(taken.Holders) > 0 {
-			var sessions []uint64
-			for _, h := range taken.Holders {
-				sessions = append(sessions, h.GetSession())
-			}
-			taken.Processes = jobctl.Processes(space.askMembers(ctx, "list processes", sessions...))
-		}
-		err = taken
+		err = takenError(ctx, space, "not free", holders, shown)
 	}
-	return nil, fmt.Errorf("lock %q in lockspace %q: %w", name, space.name, err)
+	return nil, lockError(space.name, name, err)
 }
 
-// holdersAgainst returns the holders whose mode conflicts with the given one, none without an answer.
+// takenError says who has the lock of a job. shown is as for tryLock.
+func takenError(ctx context.Context, space *Lockspace, what string, holders []*gulmv1.Holder, shown bool) error {
+	taken := &jobctl.TakenError{Kind: ErrTryFailed, What: what, Holders: holders}
+	if shown && len(taken.Holders) > 0 {
+		var sessions []uint64
+		for _, h := range taken.Holders {
+			sessions = append(sessions, h.GetSession())
+		}
+		taken.Processes = jobctl.Processes(space.askMembers(ctx, "list processes", sessions...))
+	}
+	return taken
+}
+
+// holdersAgainst is queryHolders for a caller that can do without the answer.
 func holdersAgainst(ctx context.Context, space *Lockspace, name string, mode Mode) []*gulmv1.Holder {
+	holders, _ := queryHolders(ctx, space, name, mode)
+	return holders
+}
+
+// queryHolders returns the holders whose mode conflicts with the given one. If there are any, the error is ErrTryFailed.
+func queryHolders(ctx context.Context, space *Lockspace, name string, mode Mode) ([]*gulmv1.Holder, error) {
 	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
-	reply, _ := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil) // it is an error that there are holders
-	return reply.GetHolders()
+	reply, err := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	return reply.GetHolders(), err
 }
 
 // leaseOf returns the lease of the lockspace that was joined, 0 for none.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"go/ast"
 	"go/token"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 const (
 	// maxClientFiles bounds the source files of package client, for all systems together.
 	maxClientFiles = 50
-	// daemonHeading begins the list of daemon-only names in its package comment, which has at most maxDaemonNames links. Only lower that.
+	// daemonHeading begins the list of daemon-only names in its DESIGN.md, which has at most maxDaemonNames of them. Only lower that.
 	daemonHeading  = "# Only for the node daemon"
 	maxDaemonNames = 51
 )
@@ -31,7 +32,7 @@ var generalNames = strings.Fields(`
 `)
 
 var (
-	docLink        = regexp.MustCompile(`\[([\w.]+)\]`)
+	listedName     = regexp.MustCompile("`([\\w.]+)`")
 	saysDaemonOnly = regexp.MustCompile(`is\s+(only\s+)?for\s+the\s+node\s+daemon|by\s+the\s+node\s+daemon\s+only`)
 )
 
@@ -53,17 +54,22 @@ func TestClient_daemonNames(t *testing.T) {
 	var listed []string
 	for _, file := range clientFiles(m) {
 		names = append(names, exportedNames(file.syntax)...)
-		_, section, _ := strings.Cut(file.syntax.Doc.Text(), daemonHeading)
-		for _, link := range docLink.FindAllStringSubmatch(section, -1) {
-			listed = append(listed, link[1])
-		}
+	}
+	design, err := os.ReadFile("../../client/DESIGN.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(design), daemonHeading)
+	section, _, _ = strings.Cut(section, "\n#")
+	for _, name := range listedName.FindAllStringSubmatch(section, -1) {
+		listed = append(listed, name[1])
 	}
 	if len(listed) > maxDaemonNames {
 		t.Errorf("client lists %d names for the node daemon, want at most %d: put new ones in client/kernel or client/internal", len(listed), maxDaemonNames)
 	}
 	for _, link := range listed {
 		if !slices.ContainsFunc(names, func(n exportedName) bool { return n.link == link }) {
-			t.Errorf("the package comment of client lists %s, which does not exist", link)
+			t.Errorf("client/DESIGN.md lists %s, which does not exist", link)
 		}
 	}
 

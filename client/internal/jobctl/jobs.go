@@ -209,6 +209,23 @@ func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(
 	return env, undo, nil
 }
 
+// AddParent implements client.HoldForParent. The logout undoes it.
+func (j *Jobs) AddParent(ctx context.Context) error {
+	if !j.session.Local {
+		return gulmerr.New(gulmerr.ErrInvalid, "only a node daemon can track the parent process")
+	}
+	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Parent: true})
+	if err != nil {
+		return err
+	}
+	if !reply.GetTracksParent() {
+		j.drop(ctx, reply.GetJob())
+		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old to hold a lock for the calling process")
+	}
+	j.registered.Store(true)
+	return j.lock.Valid() // the node daemon may have taken long
+}
+
 // remember adds a command that has started. reap is called when its context ends.
 func (j *Jobs) remember(c *command, reap func()) {
 	j.mu.Lock()

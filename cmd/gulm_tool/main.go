@@ -72,7 +72,7 @@ func sections() []section {
 		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},
 		{"Configuration", builders{config.Command, nodeCommand, cert.Command, config.ConvertCommand}},
 		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
-		{"Locking", builders{runcmd.Command, locks.EndHoldCommand, runcmd.CTDBCommand}},
+		{"Locking", builders{runcmd.Command, runcmd.LeaderCommand, locks.EndHoldCommand, runcmd.CTDBCommand}},
 		{"Other", builders{dev.Command, demoCommand, getstatsCommand, versionCommand}},
 	}
 }
@@ -109,7 +109,7 @@ Exit status:
   5  rejected by the lock servers
   6  status only: a lock server is missing or disagrees with the others
 
-The help of status, run and dev describes their own exit statuses.`,
+The help of status, run, leader and dev describes their own exit statuses.`,
 		Example: "  gulm_tool status",
 	}
 	addReplaced(root)

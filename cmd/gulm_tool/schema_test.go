@@ -95,8 +95,8 @@ var outputs = []struct {
 	{"shutdown", shutdownJSON{}, "shutdown lk3"},
 }
 
-// withoutJSON are the commands that print nothing of their own, or the lines of old scripts.
-var withoutJSON = []string{"completion", "ctdb-lock", "demo", "dev", "getstats", "help", "run"}
+// withoutJSON are the commands that print nothing of their own, or lines for scripts.
+var withoutJSON = []string{"completion", "ctdb-lock", "demo", "dev", "getstats", "help", "leader", "run"}
 
 // schemaOf returns the schema of an object. It allows no other keys than those of today.
 func schemaOf(t testing.TB, object any) *jsonschema.Schema {

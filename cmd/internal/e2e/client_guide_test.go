@@ -58,6 +58,15 @@ func TestGuide(t *testing.T) {
 		return writeAll(lock, []string{"a", "b"}, func(_ context.Context, record string) error { written += record; return nil })
 	}))
 	must(errors.Join(lock.Unlock(), node.Logout(ctx)))
+	must(client.Lead(ctx, "database", func(ctx context.Context, _ uint64) error {
+		following, found := context.WithCancelCause(ctx)
+		defer found(nil)
+		_ = followDatabase(following, func(address string, _ uint64) { found(errors.New(address)) }, func() {})
+		if got := context.Cause(following); got == nil || got.Error() != "db1:5432" {
+			t.Errorf("the follower has found %v", got)
+		}
+		return nil
+	}, client.WithAnnounce("db1:5432")))
 	if version != 2 || written != "ab" || flushed != "page" {
 		t.Errorf("version %d, written %q, flushed %q", version, written, flushed)
 	}

@@ -55,7 +55,7 @@ func (m tuned) Run() int {
 // toolCommand is gulm_tool as far as it needs a node daemon.
 func toolCommand(env *tool.Env) *cobra.Command {
 	root := &cobra.Command{Use: "gulm_tool"}
-	root.AddCommand(runcmd.Command(env), runcmd.CTDBCommand(env))
+	root.AddCommand(runcmd.Command(env), runcmd.LeaderCommand(env), runcmd.CTDBCommand(env))
 	return root
 }
 

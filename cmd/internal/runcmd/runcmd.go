@@ -1,4 +1,5 @@
-// Package runcmd is "gulm_tool run": it takes a lock and then becomes the command that needs it.
+// Package runcmd has the commands of gulm_tool that need only the node daemon. The main one is "run": it takes a lock and then
+// becomes the command that needs it.
 package runcmd
 
 import (
@@ -62,6 +63,18 @@ later. The exit status is still the command's own: one that handles SIGTERM shou
 Whenever gulm_noded kills a job, it writes the reason to the job's standard error, and
 "gulm_tool events" lists it.
 
+With --slots N up to N commands run under the lock at a time, and waiting ones start in order. Each
+finds its slot, 1 to N, in $GULM_SLOT. A run without the flag uses slot 1.
+
+With --announce VALUE, "gulm_tool leader" prints that value on any node while the command has the
+lock. Such a run raises no alert by waiting.
+
+With --coprocess there is no command: the lock belongs to the calling program, which gulm_noded
+treats as the job. Once it has the lock, gulm_tool prints "locked TOKEN SLOT". It answers each input
+line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", at the
+end of its input, or when the caller exits. It then exits with 0 if the lock was still valid, and
+otherwise with 125. Examples are in /usr/share/doc/gulm-tools/examples.
+
 Equivalents of the options of flock(1):
   flock -n          --wait 0
   flock -w 10       --wait 10
@@ -76,6 +89,12 @@ Exit status:
   126  the command cannot be executed
   127  there is no such command
   other: that of the command`
+
+// Remedies for the commands that talk only to the node daemon. The general ones are about lock servers and their certificates.
+const (
+	daemonAdvice = "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"
+	socketAdvice = "check in gulm_noded.toml which users may use this socket and lockspace"
+)
 
 // job is a command with the lock that it needs.
 type job struct {
@@ -92,6 +111,11 @@ type job struct {
 	quiet       bool
 	hasLock     bool
 	commandOnly bool
+	coprocess   bool
+	// slots and announce count only if their flags are given.
+	slots                 int
+	announce              string
+	hasSlots, hasAnnounce bool
 	// log is nil for none.
 	log *slog.Logger
 	// onWait is nil unless a wait for the lock is announced.
@@ -113,6 +137,7 @@ func Command(env *tool.Env) *cobra.Command {
 		PersistentPreRunE:     checkGlobalFlags,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
+			j.hasSlots, j.hasAnnounce = cmd.Flags().Changed("slots"), cmd.Flags().Changed("announce")
 			if cmd.Flags().Changed("timeout") {
 				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, --max-time the command")
 			}
@@ -126,7 +151,7 @@ func Command(env *tool.Env) *cobra.Command {
 			if verbose || !j.quiet && tool.IsTerminal(env.Stderr) {
 				j.onWait = func(why string) { fmt.Fprintln(env.Stderr, "gulm_tool: waiting:", escape.Line(why)) }
 			}
-			return j.run(cmd.Context(), args)
+			return j.run(cmd.Context(), env, args)
 		},
 	}
 	flags := cmd.Flags()
@@ -142,6 +167,9 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
+	flags.IntVar(&j.slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
+	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to \"gulm_tool leader\"")
+	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling program instead of running a command")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd
 }
@@ -162,11 +190,11 @@ func failed(err error) error { return &tool.StatusError{Status: ExitFailed, Err:
 
 func usage(format string, args ...any) error { return failed(tool.Usage(format, args...)) }
 
-// run takes the lock and becomes the command. It returns only if that fails.
-func (j *job) run(ctx context.Context, args []string) error {
+// run takes the lock, and becomes the command or serves as a coprocess.
+func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
 	mode, err := client.ParseMode(j.mode)
 	switch {
-	case len(args) == 0:
+	case len(args) == 0 && !j.coprocess:
 		return usage("missing command, as in gulm_tool run --lock backup -- COMMAND")
 	case err != nil:
 		return usage("--mode %s: want EX, PW, PR, CW or CR", j.mode)
@@ -184,6 +212,9 @@ func (j *job) run(ctx context.Context, args []string) error {
 		return usage("--lease %v is negative", j.lease)
 	case j.lease > 0 && j.lockspace == client.DefaultLockspace:
 		return usage("--lease needs a --lockspace of its own: the nodes of %s are fenced, or have the lease of a leases-only cluster", client.DefaultLockspace)
+	}
+	if j.coprocess {
+		return j.runCoprocess(ctx, env, mode, args)
 	}
 	if _, err := exec.LookPath(args[0]); err != nil { // before it waits for the lock
 		return cannotRun(err)
@@ -208,11 +239,10 @@ func (j *job) exec(ctx context.Context, mode client.Mode, args []string) error {
 func (j *job) explain(err error) error {
 	var own *tool.StatusError
 	switch {
-	case errors.As(err, &own):
+	case err == nil, errors.As(err, &own):
 		return err
 	case errors.Is(err, gulmerr.ErrUnavailable):
-		// The general advice is about lock servers and their certificates; this command talks only to the node daemon.
-		return failed(&tool.Advised{Err: err, Advice: "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"})
+		return failed(&tool.Advised{Err: err, Advice: daemonAdvice})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
 		advice := "gulm_tool locks --lockspace " + escape.ShellWord(j.lockspace) + " shows the holder"
 		return &tool.StatusError{Status: j.conflictStatus, Err: &tool.Advised{Err: err, Advice: advice}, Silent: j.quiet}
@@ -223,23 +253,33 @@ func (j *job) explain(err error) error {
 	case errors.Is(err, gulmerr.ErrDeadlock):
 		return failed(&tool.Advised{Err: err, Advice: "call the inner command directly, or give it another --lock"})
 	case errors.Is(err, gulmerr.ErrPermission):
-		return failed(&tool.Advised{Err: err, Advice: "check in gulm_noded.toml which users may use this socket and lockspace"})
+		return failed(&tool.Advised{Err: err, Advice: socketAdvice})
 	}
 	return failed(err)
 }
 
+// joinOptions returns the policy for --lease.
+func joinOptions(lease time.Duration) client.JoinOptions {
+	if lease == 0 {
+		return client.JoinOptions{}
+	}
+	return client.JoinOptions{Policy: client.PolicyLease, Lease: lease}
+}
+
 // options returns how to take the lock.
 func (j *job) options(mode client.Mode, process string) []client.RunOption {
-	join := client.JoinOptions{}
-	if j.lease > 0 {
-		join = client.JoinOptions{Policy: client.PolicyLease, Lease: j.lease}
-	}
 	options := []client.RunOption{
 		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode),
-		client.WithLockspace(j.lockspace, join), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),
+		client.WithLockspace(j.lockspace, joinOptions(j.lease)), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),
 	}
 	if j.commandOnly {
 		options = append(options, client.WithCommandOnly())
+	}
+	if j.hasSlots {
+		options = append(options, client.WithSlots(j.slots))
+	}
+	if j.hasAnnounce {
+		options = append(options, client.WithAnnounce(j.announce))
 	}
 	if j.hasWait {
 		options = append(options, client.WithWait(j.wait))

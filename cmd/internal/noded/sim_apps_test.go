@@ -227,16 +227,21 @@ func (w *room) longLeaseStep(s step) bool {
 	}) != nil
 }
 
-// runLocked is a job with a minimum hold, which ends by itself or when it is told to.
-func (w *room) runLocked(u *app) {
+// runOptions returns the options with which RunLocked takes the lock of an application, followed by more.
+func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
 	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, 0)(&cfg)
+	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options())}, more...)
+}
+
+// runLocked is a job with a minimum hold, which ends by itself or when it is told to.
+func (w *room) runLocked(u *app) {
 	hold, length := oneOf(u.rnd, 0, time.Second, 4*time.Second), oneOf(u.rnd, 0, time.Second, time.Hour, time.Hour)
 	_ = client.RunLocked(u.ask, u.lock.name, func(context.Context) error { // it fails if its machine does
 		defer time.AfterFunc(length, u.cancel).Stop()
 		w.write(u)
 		return nil
-	}, client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options()), client.WithMinHold(hold))
+	}, u.runOptions(client.WithMinHold(hold))...)
 }
 
 // leaveOrphan is a program that leaves its lock to the machine, where the work goes on. Another one releases it later.

@@ -40,7 +40,7 @@ func TestSimulation_anySteps(t *testing.T) {
 	dir := proctest.MemoryDir(t)
 	campaign := gulmtest.NewCampaign(t)
 	if *schedules >= 100 { // a few schedules do not deal every card
-		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved")
+		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved", "slot taken", "leader seen")
 		for _, c := range deck {
 			campaign.Expect(c.what)
 		}
@@ -192,6 +192,9 @@ func (w *room) play() {
 	defer w.end(cancel)
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)
+	restarting, endRecipes := context.WithCancel(ctx)
+	defer endRecipes()
+	w.running.Go(func() { w.runRecipes(restarting) })
 
 	if rnd := w.seed.Rand("fstab"); rnd.IntN(2) == 0 { // else a second mounter would be rare
 		w.take([]step{{card: card{"mount", 0, (*room).mountStep}, node: oneOf(rnd, w.nodes...), rnd: rnd, patient: true, pause: time.Second / 2}})
@@ -209,6 +212,8 @@ func (w *room) play() {
 	// A lock that the servers have forgotten shows only when another machine asks for it.
 	since := time.Now()
 	w.contend("the cluster to recover", func() bool { return w.isCalmSince(since) })
+	endRecipes()
+	time.Sleep(time.Millisecond) // for those that it is starting
 	w.stopApps()
 	since = time.Now()
 	w.contend("every lock to be granted again", func() bool { return w.allGrantedSince(since) })

@@ -51,6 +51,7 @@ pages_of() {
 		echo disaster-recovery
 		;;
 	procedures/leases | procedures/fencing | procedures/hung | procedures/service) echo services cron leases-only ;;
+	procedures/fencedscripts | procedures/leasedscripts) echo services cron leases-only ;;
 	procedures/node | procedures/switch | procedures/poweroff) echo maintenance ;;
 	procedures/nat) echo networking ;;
 	procedures/replace | procedures/maintain | procedures/move | procedures/typo | procedures/bootstrap) echo servers ;;

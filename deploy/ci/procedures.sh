@@ -29,6 +29,8 @@ source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 . deploy/ci/procedures/systemd.sh
 # shellcheck source=procedures/jobs.sh
 . deploy/ci/procedures/jobs.sh
+# shellcheck source=procedures/scripts.sh
+. deploy/ci/procedures/scripts.sh
 # shellcheck source=procedures/rented.sh
 . deploy/ci/procedures/rented.sh
 

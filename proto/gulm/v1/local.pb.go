@@ -9,12 +9,11 @@
 package gulmv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -942,28 +941,25 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var (
-	file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
-	file_gulm_v1_local_proto_goTypes  = []any{
-		(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
-		(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
-		(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
-		(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
-		(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
-		(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
-		(*AddJobRequest)(nil),     // 6: gulm.v1.AddJobRequest
-		(*AddJobReply)(nil),       // 7: gulm.v1.AddJobReply
-		(*JobStartedRequest)(nil), // 8: gulm.v1.JobStartedRequest
-		(*JobStartedReply)(nil),   // 9: gulm.v1.JobStartedReply
-		(*DoomJobRequest)(nil),    // 10: gulm.v1.DoomJobRequest
-		(*DoomJobReply)(nil),      // 11: gulm.v1.DoomJobReply
-		(*KillJobRequest)(nil),    // 12: gulm.v1.KillJobRequest
-		(*KillJobReply)(nil),      // 13: gulm.v1.KillJobReply
-		(*DropJobRequest)(nil),    // 14: gulm.v1.DropJobRequest
-		(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
-	}
-)
-
+var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_gulm_v1_local_proto_goTypes = []any{
+	(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
+	(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
+	(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
+	(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
+	(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
+	(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
+	(*AddJobRequest)(nil),     // 6: gulm.v1.AddJobRequest
+	(*AddJobReply)(nil),       // 7: gulm.v1.AddJobReply
+	(*JobStartedRequest)(nil), // 8: gulm.v1.JobStartedRequest
+	(*JobStartedReply)(nil),   // 9: gulm.v1.JobStartedReply
+	(*DoomJobRequest)(nil),    // 10: gulm.v1.DoomJobRequest
+	(*DoomJobReply)(nil),      // 11: gulm.v1.DoomJobReply
+	(*KillJobRequest)(nil),    // 12: gulm.v1.KillJobRequest
+	(*KillJobReply)(nil),      // 13: gulm.v1.KillJobReply
+	(*DropJobRequest)(nil),    // 14: gulm.v1.DropJobRequest
+	(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
+}
 var file_gulm_v1_local_proto_depIdxs = []int32{
 	6,  // 0: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
 	2,  // 1: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest

@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
-const leaderLong = `Prints the value that the holder of a lock has announced with "gulm_tool run --announce", or with
+const leaderLong = `Prints the value that the holder of a lock has announced with the flag --announce of run, or with
 client.WithAnnounce in Go. Give the same --lockspace and --lease as the candidates. Needs gulm_noded
 on this machine, and neither settings nor a certificate: the global flags have no effect.
 

@@ -66,11 +66,11 @@ Whenever gulm_noded kills a job, it writes the reason to the job's standard erro
 With --slots N up to N commands run under the lock at a time, and waiting ones start in order. Each
 finds its slot, 1 to N, in $GULM_SLOT. A run without the flag uses slot 1.
 
-With --announce VALUE, "gulm_tool leader" prints that value on any node while the command has the
+With --announce VALUE, "gulm_tool leader LOCK" prints that value on any node while the job has the
 lock. Such a run raises no alert by waiting.
 
 With --coprocess there is no command: the lock belongs to the calling program, which gulm_noded
-treats as the job. Once it has the lock, gulm_tool prints "locked TOKEN SLOT". It answers each input
+treats as the job. Once it has the lock, this tool prints "locked TOKEN SLOT". It answers each input
 line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", at the
 end of its input, or when the caller exits. It then exits with 0 if the lock was still valid, and
 otherwise with 125. Examples are in /usr/share/doc/gulm-tools/examples.
@@ -168,7 +168,7 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
 	flags.IntVar(&j.slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
-	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to \"gulm_tool leader\"")
+	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to the watchers of the lock")
 	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling program instead of running a command")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd

@@ -122,3 +122,11 @@ func TestBecome_FailsWithoutTheLoginWithTheLease(t *testing.T) {
 		checktest.Equal(t, "calls", x.daemon.called(), x.calls)
 	}
 }
+
+// A daemon of release 0.4.0 ignores the request for the parent, and waits for a command.
+func TestAddParent_NeedsADaemonThatTracksIt(t *testing.T) {
+	d := &fakeDaemon{}
+	ctx, j := Begin(t.Context(), d.session(t), &fakeLock{}, Terms{})
+	checktest.Err(t, j.AddParent(ctx), gulmerr.ErrVersion)
+	checktest.Equal(t, "calls", d.called(), "AddJob1 DropJob1")
+}

@@ -236,3 +236,15 @@ func TestLeader_IsUnsureDuringTheLeaseOfAFailedNode(t *testing.T) {
 	f.startNode("n1")
 	watcher.reads(t, "leader 1 n1 one")
 }
+
+func TestLeader_WatcherOutlastsTheSessionOfItsNode(t *testing.T) {
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
+	f.run("n1", "read line", "--announce", "one")
+	watcher := f.start("watcher", []string{f.socket("n1")}, "gulm_tool", "leader", "--watch", "job")
+	watcher.reads(t, "leader 1 n1 one")
+	f.procs["n1"].End(syscall.SIGKILL)
+	watcher.reads(t, "unsure")
+	token, _ := f.run("n2", "echo $GULM_TOKEN; read line", "--announce", "two").reads(t, "")
+	f.startNode("n1")
+	watcher.reads(t, "leader "+token+" n2 two")
+}

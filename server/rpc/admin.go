@@ -110,7 +110,11 @@ func (e *Edge) Locks(req *gulmv1.LocksRequest, stream grpc.ServerStreamingServer
 // newLister returns a lister of the present state.
 func (e *Edge) newLister(req *gulmv1.LocksRequest, send func(*gulmv1.LocksReply) error) *lockLister {
 	var named lock.Named
-	s := e.cfg.Machine.ViewAndClone(func(s *state.State) { named = s.Locks().Named(req.GetPrefix()) })
+	s := e.cfg.Machine.ViewAndClone(func(s *state.State) {
+		if req.GetWholeName() {
+			named = s.Locks().Named(req.GetPrefix())
+		}
+	})
 	w := &lockLister{edge: e, req: req, send: send, names: map[uint32]string{}, now: time.Now().UnixMilli(), state: s, nodes: nodeNames(s)}
 	w.left, w.whole = maxResources, req.GetWholeName()
 	if limit := int(req.GetLimit()); limit > 0 {

@@ -21,25 +21,24 @@ func (e *Edge) Contended(limit int) ([]*gulmv1.Resource, []*gulmv1.RangeFile) {
 	if !waits {
 		return nil, nil
 	}
-	return e.collect(&gulmv1.LocksRequest{Contended: true, Limit: uint32(limit)}, false)
+	return e.collect(&gulmv1.LocksRequest{Contended: true, Limit: uint32(limit)})
 }
 
 // Resource returns the resource with this name or, if there is none, the files.
 func (e *Edge) Resource(lockspace string, name []byte) (*gulmv1.Resource, []*gulmv1.RangeFile) {
-	resources, files := e.collect(&gulmv1.LocksRequest{Lockspace: lockspace, Prefix: name}, true)
-	if len(resources) > 0 {
+	resources, files := e.collect(&gulmv1.LocksRequest{Lockspace: lockspace, Prefix: name, WholeName: true})
+	if len(resources) > 0 && bytes.Equal(resources[0].GetName(), name) { // and not a further slot of that job
 		return resources[0], nil
 	}
 	return nil, files
 }
 
-// collect returns what the Locks call would list. whole: the prefix is the whole name.
-func (e *Edge) collect(req *gulmv1.LocksRequest, whole bool) (resources []*gulmv1.Resource, files []*gulmv1.RangeFile) {
+// collect returns what the Locks call would list.
+func (e *Edge) collect(req *gulmv1.LocksRequest) (resources []*gulmv1.Resource, files []*gulmv1.RangeFile) {
 	w := e.newLister(req, func(part *gulmv1.LocksReply) error {
 		resources, files = append(resources, part.GetResources()...), append(files, part.GetRangeFiles()...)
 		return nil
 	})
-	w.whole = whole
 	w.list()
 	w.flush(true)
 	return resources, files

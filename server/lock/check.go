@@ -159,8 +159,8 @@ func (t *Table) checkResource(slot uint32) (int, error) {
 		return 0, fmt.Errorf("resource %q counts its modes wrongly", t.nameOf(r))
 	case (heads[QueueConverting]|heads[QueueWaiting] != 0) != (r.contention != 0):
 		return 0, fmt.Errorf("resource %q: contention record out of step", t.nameOf(r))
-	case r.role == RoleCovered && heads[QueueConverting] == 0:
-		return n, nil // a report below reportGrantsLevel may have left a request waiting until the recall ends
+	case r.role == RoleCovered:
+		return n, nil // a new holder can free the alternative mode of a request, which is granted when the recall ends
 	}
 	return n, t.checkGranted(slot)
 }

@@ -211,7 +211,7 @@ func deepCheck(t *Table) error {
 		if r.contention == 0 {
 			continue
 		}
-		if err := t.checkGranted(slot); err != nil { // Check leaves out some covered resources
+		if err := t.checkGranted(slot); err != nil { // Check leaves out covered resources
 			return err
 		}
 		notified := t.contentions.Get(r.contention).notified

@@ -359,3 +359,23 @@ func TestInodes_RequestBehindAnAlternativeAfterReport(t *testing.T) {
 		x.giveBack(2)
 	}
 }
+
+// Any new holder can free the alternative mode of a queued conversion, which then waits for the end of the recall.
+func TestInodes_AlternativeAfterABypass(t *testing.T) {
+	x := newInodeTable(t)
+	x.SetLevel(reportGrantsLevel)
+	x.delegate(1, PR)
+	x.delegate(2, PR)
+	x.inode(1, 1, NL, Report)
+	x.want(convert(x.Table, 1, PW, AltPR), Queued, reason.None)
+	if r := x.inode(3, 1, PR, NoOrder); r.Outcome != Granted {
+		t.Fatalf("%+v", r)
+	}
+	if _, err := restored(x.Table); err != nil || x.Check() != nil {
+		t.Errorf("%v, %v", err, x.Check())
+	}
+	x.TakeEvents()
+	x.Unlock(1, UnlockRequest{ID: delegationID})
+	x.giveBack(2)
+	x.wantEvents("1/1 granted 4")
+}

@@ -5,6 +5,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -228,6 +229,47 @@ func TestRunLocked_ChecksSlotsAndAnnouncements(t *testing.T) {
 			if !errors.Is(err, client.ErrInvalid) {
 				t.Errorf("HoldForParent without a job or a node daemon: %v", err)
 			}
+		}
+	})
+}
+
+func TestRunLocked_StartsNoJobBeforeItsOtherRequestsAreAnswered(t *testing.T) {
+	for op, option := range map[state.Op]client.RunOption{state.OpCancel: client.WithSlots(2), state.OpConvert: client.WithAnnounce("db1")} {
+		var cluster atomic.Pointer[gulmtest.Cluster]
+		cutOff := func(_ string, _ bool, command state.Command) {
+			batch, ok := command.(*state.Batch)
+			if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r state.Request) bool { return r.Op == op }) {
+				cluster.Load().Net.Partition([]string{"n2"}, cluster.Load().Config.Lock.Servers)
+			}
+		}
+		inClusterWith(t, gulmtest.ClusterOptions{AllowedMisses: 100, OnStore: cutOff}, func(t *testing.T, c *gulmtest.Cluster) {
+			cluster.Store(c)
+			n1, n2 := jobHost(t, c, "n1"), jobHost(t, c, "n2")
+			time.AfterFunc(time.Second, startJob(t, "backup", n1).stop)
+			defer startJob(t, "backup", n1, client.WithSlots(2)).stop()
+			err := client.RunLocked(t.Context(), "backup", func(context.Context) error {
+				t.Errorf("the job runs without an answer to request %v", op)
+				return nil
+			}, n2, option, client.WithWait(5*time.Second))
+			if !errors.Is(err, client.ErrUnavailable) {
+				t.Errorf("request %v: %v", op, err)
+			}
+		})
+	}
+}
+
+func TestSlots_ReachTheEnvironmentOfACommand(t *testing.T) {
+	t.Setenv(client.SlotVariable, "of another job")
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		err := client.RunLocked(t.Context(), "backup", func(ctx context.Context) error {
+			got := slices.DeleteFunc(client.Command(ctx, "true").Env, func(v string) bool { return !strings.HasPrefix(v, client.SlotVariable+"=") })
+			if !slices.Equal(got, []string{client.SlotVariable + "=1"}) {
+				t.Errorf("%q", got)
+			}
+			return nil
+		}, jobHost(t, c, "n1"), client.WithSlots(2))
+		if err != nil {
+			t.Error(err)
 		}
 	})
 }

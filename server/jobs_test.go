@@ -163,6 +163,18 @@ func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
 	})
 }
 
+func TestJobs_ConsoleShowsNoOtherSlotUnderTheName(t *testing.T) {
+	bubble(t, patientCluster, func(t *testing.T, w *world) {
+		names := jobname.Slots("backup", 2)
+		w.requestJob(w.login("n1", w.Master()), 1, 0, "jobs", names[1])
+		for name, want := range map[string]int{names[0]: 404, names[1]: 200, "none": 404} {
+			if status, text := w.get(w.Master(), fmt.Sprintf("/console/lock?space=jobs&id=%x", name)); status != want {
+				t.Errorf("%q: %d %s", name, status, text)
+			}
+		}
+	})
+}
+
 // A watcher on a dead machine is granted the lock of an announcement when that leader ends.
 func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(_ *testing.T, w *world) {

@@ -3,8 +3,11 @@
 package jobtree
 
 import (
+	"log/slog"
+	"math"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,7 +27,7 @@ func TestAdoptParent_OnlyOneThatTheOwnerCouldKill(t *testing.T) {
 	owner := startSleep(t, nil)
 	j := New(owner, os.Getuid())
 	must(t, j.AdoptParent())
-	if j.Root.PID != os.Getpid() || len(j.Strangers) == 0 {
+	if j.Root.PID != os.Getpid() || len(j.Strangers) == 0 || slices.Contains(j.Strangers, owner) || j.query() != nil {
 		t.Errorf("%+v", j)
 	}
 	wantNoAdoption(t, owner, os.Getuid()+1, "another user")
@@ -40,4 +43,73 @@ func TestAdoptParent_NotFromInsideAContainer(t *testing.T) {
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	owner, _ := readStat(cmd.Process.Pid)
 	wantNoAdoption(t, owner.Process, 0, "PID namespace")
+}
+
+// The parent goes on without the lock, so it must stay in its own cgroup.
+func TestRegistry_ParentHasNoCgroupAndIsReleasedAlone(t *testing.T) {
+	r, err := Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	must(t, err)
+	defer r.Close()
+	owner := startSleep(t, nil)
+	add := func(prepare func(*Job), noCgroup, want string) {
+		t.Helper()
+		j := New(owner, os.Getuid())
+		prepare(j)
+		if why, err := r.Add(j, []string{"s"}, 0, noCgroup); why != want || err != nil {
+			t.Fatalf("%q, %v, want %q", why, err, want)
+		}
+	}
+	adopt := func(j *Job) { must(t, j.AdoptParent()) }
+	add(adopt, "", "")
+	add(adopt, "no cgroups", "")
+	add(func(*Job) {}, "no cgroups", "no cgroups")
+	add(func(j *Job) { j.Only = true; j.Become() }, "", "")
+	if slices.ContainsFunc(r.of("s"), func(e *entry) bool { return e.Cgroup != "" }) {
+		t.Error("a job has a cgroup")
+	}
+	r.ReleaseParent("s")
+	if r.HasParent("s") || len(r.of("s")) != 2 {
+		t.Errorf("%d jobs are left", len(r.of("s")))
+	}
+
+	// No cgroup can be made for an owner that does not exist, which shows that it was tried.
+	gone := New(Process{PID: math.MaxInt32}, os.Getuid())
+	if why, err := r.Add(gone, []string{"other"}, 0, ""); why == "" || err != nil {
+		t.Errorf("%q, %v", why, err)
+	}
+}
+
+func TestAdoptParent_NotInit(t *testing.T) {
+	if os.Getpid() == 1 {
+		must(t, syscall.Mount("proc", "/proc", "proc", 0, ""))
+		wantNoAdoption(t, startSleep(t, nil), 0, "is init")
+		return
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS,
+		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
+	}
+	out, err := cmd.CombinedOutput()
+	if cmd.Process == nil || strings.Contains(string(out), syscall.EPERM.Error()) {
+		proctest.Missing(t, "user namespaces: %v", err)
+	}
+	if err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestAdoptParent_NotFromAnotherCgroup(t *testing.T) {
+	proctest.Long(t)
+	r, err := Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	must(t, err)
+	defer r.Close()
+	owner := startSleep(t, nil)
+	j := New(owner, os.Getuid())
+	j.Become()
+	if why, err := r.Add(j, []string{"s"}, 0, ""); why != "" || err != nil {
+		proctest.Missing(t, "a writable cgroup2: %s, %v", why, err)
+	}
+	wantNoAdoption(t, owner, os.Getuid(), "another cgroup")
+	must(t, r.Drop(j.ID, owner))
 }

@@ -48,7 +48,9 @@ func (f *farm) startCaller(flags ...string) *shellCaller {
 func (f *farm) lockedCaller(flags ...string) *shellCaller {
 	f.t.Helper()
 	c := f.startCaller(flags...)
-	c.reads(f.t, "locked ")
+	if line, _ := c.reads(f.t, "locked "); !strings.HasSuffix(line, " 1") {
+		f.t.Errorf("%q, want slot 1", line)
+	}
 	return c
 }
 

@@ -107,7 +107,7 @@ func TestCoprocess_HoldsUntilItsCallerReleases(t *testing.T) {
 func TestCoprocess_KilledCallerReleasesAlthoughAChildHasThePipe(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
 	c := f.lockedCaller()
-	c.do("exec 7>&${C[1]}; echo copied", "copied")
+	c.do("exec 7>/proc/$$/fd/${C[1]}; echo copied", "copied") // bash would close a duplicate in its children
 	c.startChild()
 	f.wantTaken(t, "n2")
 	c.Signal(syscall.SIGKILL)

@@ -27,6 +27,9 @@ type Change struct {
 const (
 	effectNow     = "at once"
 	effectTerm    = "at once: the servers begin a new term, which takes about 0.1 s"
+	effectLonger  = "at once, up to each node's shortest lease; new leases must be at least as long. Restart gulm_noded if it or a lock server is older than 0.5.0"
+	effectShorter = "at the next login of each node; a restart of gulm_noded is not a login"
+	effectSession = "at the next login of each session; a lower limit also slows those that exceed it"
 	effectLogin   = "at the next login of the node"
 	effectStart   = "at the next start of the whole cluster"
 	refusedName   = "the name is in all certificates and on the disks of the servers; bootstrap a new cluster under the new name"
@@ -180,6 +183,10 @@ func (d *differ) clusterEffect(key string) (effect, refusal string) {
 		return "", refusedLease
 	case "servers":
 		return d.serversEffect()
+	case "heartbeat_rate", "allowed_misses":
+		if d.after.Expiry() <= d.before.Expiry() {
+			return effectShorter, ""
+		}
 	case corePortKey, raftPortKey:
 		if slices.ContainsFunc(d.moved, func(name string) bool { return d.followsDefault(name, key) }) {
 			return d.moveEffect()

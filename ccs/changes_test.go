@@ -17,10 +17,11 @@ func TestChanges(t *testing.T) {
 	}{
 		{"comments, order and defaults", []string{`ipaddr = "10.9.1.1" login = "gulm"`, `login = 'gulm' ipaddr = "10.9.1.1"`, "heartbeat_rate = 2.0", "max_lockspaces = 256 # default"}, nil},
 		{"two at once", []string{"heartbeat_rate = 2.0", "heartbeat_rate = 3 max_locks = 5000000", "geheim-pdu", "geheim-new"}, []string{
-			`cluster/lock_gulm/heartbeat_rate: 2.0 -> 3.0` + term,
+			`cluster/lock_gulm/heartbeat_rate: 2.0 -> 3.0 | ` + effectLonger,
 			`cluster/lock_gulm/max_locks: 4194304 -> 5000000` + now,
 			`fence_devices/pdu/passwd: a secret -> another secret` + now,
 		}},
+		{"shorter", []string{"heartbeat_rate = 2.0", "heartbeat_rate = 1.5"}, []string{`cluster/lock_gulm/heartbeat_rate: 2.0 -> 1.5 | ` + effectShorter}},
 		{"switch", []string{"heartbeat_rate = 2.0", `fence_servers = "no"`}, []string{`cluster/lock_gulm/fence_servers: "yes" -> "no"` + term}},
 		{"who manages the kernels' locks", []string{"heartbeat_rate = 2.0", `dlm_master = "servers"`}, []string{
 			`cluster/lock_gulm/dlm_master: "nodes" -> "servers" | ` + effectMount, ProtocolKey + `: TCP -> lock servers | ` + effectMount,

@@ -52,12 +52,12 @@ type lockSetting struct {
 var lockSettings = append([]lockSetting{
 	{
 		key: "heartbeat_rate", doc: "nominal seconds between two heartbeats of a node, which sends them more often",
-		def: 2, low: 0.1, high: 60, effect: effectTerm,
+		def: 2, low: 0.1, high: 60, effect: effectLonger,
 		seconds: func(g *LockGulm) *time.Duration { return &g.HeartbeatRate },
 	},
 	{
 		key: "allowed_misses", doc: "heartbeats that may be lost; a node is expired after heartbeat_rate x (allowed_misses + 1)",
-		def: 2, low: 1, high: 1000, effect: effectTerm,
+		def: 2, low: 1, high: 1000, effect: effectLonger,
 		count: func(g *LockGulm) *int { return &g.AllowedMisses },
 	},
 	{
@@ -87,7 +87,7 @@ var lockSettings = append([]lockSetting{
 	},
 	{
 		key: "max_requests_in_flight", doc: "unanswered requests of one session",
-		def: 1024, low: 1, high: 1 << 20,
+		def: 1024, low: 1, high: 1 << 20, effect: effectSession,
 		count: func(g *LockGulm) *int { return &g.MaxRequestsInFlight },
 	},
 	{

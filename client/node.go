@@ -41,15 +41,15 @@ const abandonTimeout = 2 * time.Second
 
 // Node is one logged-in process of a node. It ends with Logout or Close.
 type Node struct {
-	cfg         Config
-	log         *slog.Logger
-	servers     *route.Locator
-	loginID     []byte
-	session     uint64
-	replaces    uint64 // during login: see blockingIncarnation
-	incarnation uint64
-	expiry      time.Duration
-	lease       time.Duration // see ClusterLease
+	cfg           Config
+	log           *slog.Logger
+	servers       *route.Locator
+	loginID       []byte
+	session       uint64
+	replaces      uint64 // during login: see blockingIncarnation
+	incarnation   uint64
+	heartbeatRate time.Duration // as at the login
+	lease         time.Duration // see ClusterLease
 
 	live    *live.Liveness
 	health  *probe.Health
@@ -90,6 +90,8 @@ type Node struct {
 	seen        logpos.Position // the greatest log index that a server has sent
 	seenTerm    uint64          // that of seen, but an attach during a doubt does not change it
 	seenMore    bool            // see gulmv1.Attach
+	// toldExpiry is gulmv1.Attached.ExpiryMs of the newest stream, 0 during a doubt.
+	toldExpiry time.Duration
 	// checked is what record had when the newest stream was requested, and requested is that stream. recorded is the newest
 	// one that was attached, and covered says that it has had an index.
 	checked   logpos.Position
@@ -310,9 +312,9 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 		return err
 	}
 	n.session, n.incarnation = reply.GetSession(), reply.GetIncarnation()
-	n.expiry = time.Duration(reply.GetExpiryMs()) * time.Millisecond
+	n.heartbeatRate = time.Duration(reply.GetHeartbeatRateMs()) * time.Millisecond
 	n.lease = time.Duration(reply.GetClusterLeaseMs()) * time.Millisecond
-	n.servers.SetExpiry(n.expiry)
+	n.servers.SetExpiry(time.Duration(reply.GetExpiryMs()) * time.Millisecond)
 	n.servers.Learn(reply.GetServers()...)
 	n.servers.Remember()
 
@@ -339,7 +341,7 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	n.running.Go(func() { n.stream.Run(n.ctx, master) })
 	n.running.Go(func() { n.servers.ShowRenewed(n.ctx) })
 	n.running.Go(func() { n.servers.WatchPaths(n.ctx) })
-	n.running.Go(func() { n.family.WatchFormer(n.ctx, n.expiry/4, n.logOutLogin) })
+	n.running.Go(func() { n.family.WatchFormer(n.ctx, n.Expiry()/4, n.logOutLogin) })
 	go n.runCallbacks(n.ctx, &n.callbacks) // a callback may wait for all others in Logout
 	awaitProbes := n.startProbes()
 
@@ -391,8 +393,9 @@ func (n *Node) Session() uint64 { return n.session }
 // Incarnation returns the number of the node's incarnation.
 func (n *Node) Incarnation() uint64 { return n.incarnation }
 
-// Expiry returns the time after which the servers expire a silent node.
-func (n *Node) Expiry() time.Duration { return n.expiry }
+// Expiry returns the time after which the servers expire a silent node. It grows if an operator raises the cluster's expiry time,
+// and never shrinks.
+func (n *Node) Expiry() time.Duration { return n.servers.Expiry() }
 
 // ClusterLease returns the longest JoinOptions.Lease that a leases-only cluster permits, and 0 in a cluster that fences. A
 // leases-only cluster rejects every policy but PolicyLease with gulmerr.ErrNoFence.

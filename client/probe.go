@@ -102,11 +102,8 @@ func (n *Node) Trouble() error {
 func (n *Node) startProbes() (await func(context.Context) error) {
 	var all []probe.Probe
 	for _, p := range n.cfg.Probes {
-		if p.Doubt != 0 {
-			p.Doubt = max(p.Doubt, 2*n.expiry)
-		}
 		run := func(ctx context.Context) error { return p.Run(ctx, n) }
-		all = append(all, probe.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt})
+		all = append(all, probe.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt, Expiry: n.Expiry})
 	}
 	return n.health.Start(n.ctx, &n.running, all)
 }

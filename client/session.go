@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // streamSession is the node as a stream.Session.
@@ -29,9 +30,18 @@ func (n streamSession) Attach() *gulmv1.SessionRequest {
 	attach.Confirmed = n.pipe.Confirmed()
 	attach.Attach = &gulmv1.Attach{
 		Session: n.session, LoginId: n.loginID, Node: n.cfg.Node, SeenTerm: n.seenTerm, SeenIndex: n.seen.Index, SeenMore: n.seenMore,
-		Confirmed: attach.GetConfirmed(), ExpiryMs: n.expiry.Milliseconds(), ListSettled: listSettled,
+		Confirmed: attach.GetConfirmed(), ExpiryMs: n.Expiry().Milliseconds(), ListSettled: listSettled,
 	}
 	return attach
+}
+
+// raiseExpiry takes a longer expiry time that the servers have committed for this session.
+func (n *Node) raiseExpiry(expiry time.Duration) {
+	d, _ := timing.ForNode(n.heartbeatRate, expiry) // the login has checked a shorter one
+	n.live.Extend(d)
+	n.servers.SetExpiry(expiry)
+	n.servers.Remember()
+	n.log.Info("expiry time is raised", "dur", expiry)
 }
 
 func (n streamSession) Resume(a *gulmv1.Attached) error {
@@ -52,8 +62,10 @@ func (n streamSession) Resume(a *gulmv1.Attached) error {
 	n.pipe.LostTokens = a.GetLostTokens()
 	n.seenMore = n.seenMore && n.seen.Term == a.GetTerm()
 	n.seen = told
+	n.toldExpiry = 0
 	if !a.GetDoubt() {
 		n.seenTerm = told.Term
+		n.toldExpiry = time.Duration(a.GetExpiryMs()) * time.Millisecond
 	}
 	n.kernelLocks = nil // another stream has the question
 	n.takesOver.Store(false)
@@ -107,9 +119,14 @@ func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
 	n.mu.Lock()
 	err := n.handleReplies(message, addr)
 	n.noteProgress()
+	expiry, seen := n.toldExpiry, n.seen.Index
 	n.mu.Unlock()
 	if err != nil {
 		return err
+	}
+	// Only with an index of this stream would the node's position show a loss of the entry that has raised the expiry time.
+	if index := message.GetIndex(); index != 0 && seen >= index && expiry > n.Expiry() {
+		n.raiseExpiry(expiry)
 	}
 
 	n.guard.Note(message)

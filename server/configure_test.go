@@ -205,14 +205,21 @@ func TestConfigure_RepeatedLogin(t *testing.T) {
 
 // TestConfigure_TimesOfAProgram: the servers judge a program by the silence of its node daemon, so it is told
 // the expiry time of that one, also if the configuration has another one by now.
+// Below level 5 the daemon keeps a shorter one, and at any level a longer one.
 func TestConfigure_TimesOfAProgram(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+	checkTimesOfAProgram(t, 4, "7.0", 6000)
+	checkTimesOfAProgram(t, 5, "1.5", 6000)
+	checkTimesOfAProgram(t, 5, "7.0", 21000)
+}
+
+func checkTimesOfAProgram(t *testing.T, level uint32, rate string, want int64) {
+	bubble(t, gulmtest.ClusterOptions{Level: level}, func(t *testing.T, w *world) {
 		request := &gulmv1.LoginRequest{Cluster: "sim", Node: "n1", BootId: "b1", LoginId: []byte("0123456789abcdef"), Process: "gulm_noded"}
 		daemon, err := w.core(w.Master()).Login(t.Context(), request)
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.configure("heartbeat_rate = ", "heartbeat_rate = 7.0 # ")
+		w.configure("heartbeat_rate = ", "heartbeat_rate = "+rate+" # ")
 		time.Sleep(time.Second) // the term begins again
 		program, err := w.core(w.Master()).Login(t.Context(), &gulmv1.LoginRequest{
 			Cluster: "sim", Node: "n1", BootId: "b1", LoginId: []byte("0123456789abcdeg"), Process: "test",
@@ -221,8 +228,10 @@ func TestConfigure_TimesOfAProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if told := program.GetExpiryMs(); told != daemon.GetExpiryMs() || program.GetHeartbeatRateMs() > told {
-			t.Errorf("the program is told %d ms with heartbeats every %d ms, its daemon %d ms", told, program.GetHeartbeatRateMs(), daemon.GetExpiryMs())
+		var session member.Session
+		w.view(w.Master(), func(s *state.State) { session, _ = s.Members().Session(daemon.GetSession()) })
+		if told := program.GetExpiryMs(); told != want || told != session.Expiry || program.GetHeartbeatRateMs() > told {
+			t.Errorf("the program is told %d ms with heartbeats every %d ms, its daemon %d ms", told, program.GetHeartbeatRateMs(), session.Expiry)
 		}
 	})
 }

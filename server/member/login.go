@@ -122,6 +122,15 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 	return r.addSession(n, &req, stamp), reason.None
 }
 
+// RaiseExpiry gives the live sessions of a node the longer of their own expiry time and this one, as a repeated login would.
+func (r *Registry) RaiseExpiry(node string, expiry int64) {
+	for s := range r.SessionsOf(node) {
+		if !s.Expired && !s.Flags.Has(Server) {
+			s.Expiry = max(s.Expiry, expiry)
+		}
+	}
+}
+
 // addSession adds the session of a login that is accepted.
 func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
 	n.learnHardware(req.Hardware)

@@ -113,6 +113,7 @@ func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*sess
 		attached.NewestDoubt = &gulmv1.Doubt{Term: s.Doubt().Term, Index: s.Doubt().BeforeIndex}
 		attached.ValuesLost = s.Locks().Counters().ValuesLost
 		attached.LostTokens = s.LostTokens()
+		attached.ExpiryMs = found.Expiry
 		if attached.Doubt {
 			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: a.GetSeenIndex()})
 			return

@@ -131,6 +131,7 @@ func (s *State) beginTerm(c BeginTerm) Result {
 	}
 	s.term, s.master = c.Term, c.Server
 	s.setLimits(c.Limits)
+	s.raiseExpiry(c.Expiry)
 	s.enter(c.Server)
 	if c.Await > 0 {
 		s.awaitReturn(c.Await)

@@ -203,6 +203,9 @@ func (c *chooser) service(s *state.State) state.Command {
 				Locks: uint64(pick(12)), Resources: uint64(pick(4)), Lockspaces: uint64(pick(3)), Sessions: uint64(pick(8)), InFlight: uint64(pick(6)),
 			}
 		}
+		if s.Level() >= 5 {
+			begin.Expiry = int64(pick(2) * pick(15))
+		}
 		return begin
 	case 2:
 		return state.ServerLeft{Server: oneOf(pick, server, c.node())}

@@ -19,6 +19,8 @@ type BeginTerm struct {
 	// Await is how long, milliseconds, nodes have to come back if this master found that the
 	// whole cluster has started; 0 if it has not.
 	Await int64
+	// Expiry is the expiry time of the term in milliseconds, to which it raises that of live sessions. It is 0 below level 5.
+	Expiry int64
 }
 
 // Fields lists the command.
@@ -27,6 +29,8 @@ func (b *BeginTerm) Fields(c *record.Coder) {
 	record.String(c, 2, &b.Server)
 	record.Nested(c, 3, &b.Limits)
 	record.Int(c, 4, &b.Await)
+	c.Since(5)
+	record.Int(c, 5, &b.Expiry)
 }
 
 // ContinueRelease releases the next of the locks that wait for nothing any more; see Result.Releasing.

@@ -145,3 +145,15 @@ func (s *State) leastLease(session lock.Session) uint32 {
 	x, _ := s.members.Session(uint64(session))
 	return uint32(min(max(x.Expiry, 0), lock.MaxLease+1))
 }
+
+// raiseExpiry gives each node a longer expiry time, but no longer than its shortest lease. If this entry is lost, a master still
+// ends that lease on time, and the node must have given up its locks by then.
+func (s *State) raiseExpiry(expiry int64) {
+	for _, n := range s.members.Nodes() {
+		longest := expiry
+		for _, l := range s.LeasesJoined(n.Name) {
+			longest = min(longest, int64(l.Time))
+		}
+		s.members.RaiseExpiry(n.Name, longest)
+	}
+}

@@ -39,7 +39,7 @@ func TestLease_CountsFromTheAcknowledgedBeat(t *testing.T) {
 		l.NextBeat()
 		l.Acknowledge(beat)
 		checktest.Equal(t, "age for local applications", recorded, time.Second)
-		time.Sleep(l.Lost - time.Second - 1)
+		time.Sleep(l.Deadlines().Lost - time.Second - 1)
 		checktest.Err(t, l.Check(), nil)
 		time.Sleep(time.Nanosecond)
 		checktest.Err(t, l.Check(), ErrLost)
@@ -49,7 +49,7 @@ func TestLease_CountsFromTheAcknowledgedBeat(t *testing.T) {
 func TestLease_AcknowledgementDoesNotHideALoss(t *testing.T) {
 	withLease(t, func(t *testing.T, l *Liveness, _ chan Change) {
 		_, alive := l.Current()
-		time.Sleep(l.Lost)
+		time.Sleep(l.Deadlines().Lost)
 		l.Acknowledge(l.NextBeat())
 		checktest.Err(t, context.Cause(alive), ErrLost)
 		checktest.Err(t, l.Check(), nil)
@@ -75,7 +75,7 @@ func TestLease_JeopardyIsOnTimeAfterALoss(t *testing.T) {
 		checktest.Equal(t, "event", (<-events).To, StateLost)
 		l.Acknowledge(l.NextBeat())
 		safe, jeopardy := <-events, <-events
-		checktest.Equal(t, "time until jeopardy", jeopardy.At.Sub(safe.At), l.Jeopardy)
+		checktest.Equal(t, "time until jeopardy", jeopardy.At.Sub(safe.At), l.Deadlines().Jeopardy)
 	})
 }
 
@@ -133,7 +133,7 @@ func TestProof_CountsOnlyIfSound(t *testing.T) {
 				checktest.Err(t, l.Check(), ErrLost)
 				checktest.Err(t, w.Write(time.Second), nil)
 				checktest.Err(t, l.Check(), nil)
-				time.Sleep(l.Lost - time.Second)
+				time.Sleep(l.Deadlines().Lost - time.Second)
 				checktest.Err(t, l.Check(), ErrLost)
 			})
 		})

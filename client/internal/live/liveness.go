@@ -39,7 +39,10 @@ const maxBeats = 64
 
 // Liveness knows the node's state. It takes no other mutex while it holds its own.
 type Liveness struct {
-	timing.NodeDeadlines
+	// Beat and BeatShift never change: the node daemon's programs of an older release keep the deadlines of their login.
+	Beat, BeatShift time.Duration
+	// deadlines is replaced only under mu, and only by longer ones.
+	deadlines atomic.Pointer[timing.NodeDeadlines]
 	*clock
 	emit func(Change)
 	// proof is set for a program of the node daemon: the daemon sends the heartbeats. record is set
@@ -82,12 +85,26 @@ func New(d timing.NodeDeadlines, emit func(Change)) *Liveness {
 
 func newWithClock(d timing.NodeDeadlines, c *clock, emit func(Change)) *Liveness {
 	l := &Liveness{
-		NodeDeadlines: d, clock: c, emit: emit, wake: make(chan struct{}, 1), provenAt: c.base.Add(-never),
+		Beat: d.Beat, BeatShift: d.BeatShift, clock: c, emit: emit, wake: make(chan struct{}, 1), provenAt: c.base.Add(-never),
 		state: StateLost, notLost: make(chan struct{}),
 	}
 	l.alive, l.endAlive = context.WithCancelCause(context.Background())
 	l.endAlive(ErrLost)
+	l.deadlines.Store(&d)
 	return l
+}
+
+// Deadlines returns the deadlines that are in force.
+func (l *Liveness) Deadlines() timing.NodeDeadlines { return *l.deadlines.Load() }
+
+// Extend takes the deadlines of a longer expiry time, which the servers have committed for this session. Locks that are
+// already lost stay so until the next acknowledgement.
+func (l *Liveness) Extend(d timing.NodeDeadlines) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.update(l.now())
+	d.Beat, d.BeatShift = l.Beat, l.BeatShift
+	l.deadlines.Store(&d)
 }
 
 // RelyOn is for a program of the node daemon, which sends no heartbeats. It is called before Run.
@@ -121,11 +138,11 @@ func (l *Liveness) Run(ctx context.Context) {
 func (l *Liveness) update(now time.Time) time.Duration {
 	proved := l.readProof(now)
 	age := now.Sub(l.provenAt)
-	if l.state == StateSafe && (age >= l.Jeopardy || l.probeErr != nil) {
+	if l.state == StateSafe && (age >= l.Deadlines().Jeopardy || l.probeErr != nil) {
 		l.state = StateJeopardy
 		l.emit(Change{To: StateJeopardy, At: time.Now(), Err: l.silenceCause(age)})
 	}
-	if l.state == StateJeopardy && age >= l.Lost {
+	if l.state == StateJeopardy && age >= l.Deadlines().Lost {
 		l.state = StateLost
 		l.validUntil.Store(0)
 		l.notLost = make(chan struct{})
@@ -141,14 +158,14 @@ func (l *Liveness) update(now time.Time) time.Duration {
 	// Timers stand still while the machine is suspended, so none is longer than a heartbeat.
 	switch l.state {
 	case StateSafe:
-		return min(l.Jeopardy-age, l.Beat)
+		return min(l.Deadlines().Jeopardy-age, l.Beat)
 	case StateJeopardy:
-		return min(l.Lost-age, l.Beat)
+		return min(l.Deadlines().Lost-age, l.Beat)
 	default:
 		if l.proof != nil {
 			return l.Beat / proofParts
 		}
-		return l.Lost // improve wakes Run
+		return l.Deadlines().Lost // improve wakes Run
 	}
 }
 
@@ -224,7 +241,7 @@ func (l *Liveness) UntilJeopardy() time.Duration {
 	if l.state != StateSafe {
 		return 0
 	}
-	return l.Jeopardy - now.Sub(l.provenAt)
+	return l.Deadlines().Jeopardy - now.Sub(l.provenAt)
 }
 
 // Age returns how long ago the newest acknowledged heartbeat was sent.
@@ -282,7 +299,7 @@ func (l *Liveness) Acknowledge(number uint64) bool {
 // improve sets a better state if the newest acknowledgement allows it. The state lost ends only with one
 // that is new enough for the state safe.
 func (l *Liveness) improve(now time.Time) {
-	safe := now.Sub(l.provenAt) < l.Jeopardy && l.probeErr == nil
+	safe := now.Sub(l.provenAt) < l.Deadlines().Jeopardy && l.probeErr == nil
 	before := l.state
 	if before == StateLost && !safe {
 		return
@@ -292,7 +309,7 @@ func (l *Liveness) improve(now time.Time) {
 		l.alive, l.endAlive = context.WithCancelCause(context.Background())
 		close(l.notLost)
 	}
-	l.validUntil.Store(int64(l.provenAt.Add(l.Lost).Sub(l.base)))
+	l.validUntil.Store(int64(l.provenAt.Add(l.Deadlines().Lost).Sub(l.base)))
 	if safe && before != StateSafe {
 		l.state, l.safeSince = StateSafe, now
 		l.emit(Change{To: StateSafe, At: time.Now()})

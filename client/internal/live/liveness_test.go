@@ -151,3 +151,30 @@ func TestTiming_JeopardyAndLost(t *testing.T) {
 		}
 	})
 }
+
+func TestLiveness_ExtensionUndoesNoLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := lifeless(t)
+		l.Acknowledge(l.NextBeat())
+		time.Sleep(5 * time.Second)
+		longer, err := DeadlinesOf(&gulmv1.LoginReply{HeartbeatRateMs: 10_000, ExpiryMs: 30_000})
+		checktest.Err(t, err, nil)
+		l.Extend(longer)
+		checktest.Err(t, l.Check(), ErrLost)
+
+		l.Acknowledge(l.NextBeat())
+		for _, silence := range []time.Duration{0, longer.Jeopardy} {
+			time.Sleep(silence)
+			if next := l.update(l.now()); !l.MayFeed() || next != l.Deadlines().Beat || next == longer.Beat {
+				t.Errorf("after %v: the next look is in %v", silence, next)
+			}
+		}
+		l.SetProbeError(ErrClosed)
+		time.Sleep(longer.Lost)
+		l.SetProbeError(nil)
+		beat := l.NextBeat()
+		l.SetProbeError(ErrClosed)
+		l.Acknowledge(beat)
+		checktest.Err(t, l.Check(), ErrLost)
+	})
+}

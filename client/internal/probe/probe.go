@@ -22,6 +22,8 @@ type Probe struct {
 	Name                       string
 	Run                        func(context.Context) error
 	Every, Limit, Bound, Doubt time.Duration
+	// Expiry returns the node's expiry time, which may grow. A Doubt lasts at least twice as long, so that the servers can act.
+	Expiry func() time.Duration
 }
 
 // probeRunner runs one probe again and again.
@@ -152,7 +154,7 @@ func (r *probeRunner) fail(cause error) {
 
 	stopped := !r.stoppedAt.IsZero()
 	switch {
-	case stopped && r.Doubt != 0 && now.Sub(r.stoppedAt) >= r.Doubt:
+	case stopped && r.Doubt != 0 && now.Sub(r.stoppedAt) >= max(r.Doubt, 2*r.Expiry()):
 		r.health.log.Warn("probe fails, but the servers have not expired the node: heartbeats continue", "probe", r.Name, "err", err)
 		r.failingSince, r.stoppedAt = now, time.Time{}
 	case !stopped && now.Sub(r.failingSince) >= r.Bound:

@@ -71,6 +71,7 @@ func TestTiming_ProbeDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHealth(t)
 		x := probeRunner{Probe: Probe{Name: "work", Bound: 30 * time.Second, Doubt: 12 * time.Second}, health: h, ctx: t.Context(), cancel: func() {}}
+		x.Expiry = func() time.Duration { return time.Second }
 		x.startedAt = time.Now()
 		x.fail(errBroken)
 		time.Sleep(30 * time.Second)

@@ -94,3 +94,14 @@ func TestHold_EndOfDoubtNeedsANewAttach(t *testing.T) {
 		session.want(t)
 	})
 }
+
+func TestPatience_GrowsWithTheLatencyUpToJeopardy(t *testing.T) {
+	const s = time.Second
+	for _, x := range []struct{ limit, latency, want time.Duration }{{s, s, 2 * s}, {s, 9 * s, 3 * s}, {5 * s, 9 * s, 5 * s}} {
+		k := &Keeper{Config: Config{Live: live.New(timing.NodeDeadlines{Jeopardy: 3 * s}, nil), Servers: route.New(&route.Config{Log: slog.New(slog.DiscardHandler)})}}
+		k.Servers.NoteLatency(x.latency)
+		if got := k.patience(x.limit); got != x.want {
+			t.Errorf("%+v: %v", x, got)
+		}
+	}
+}

@@ -77,7 +77,7 @@ type stream struct {
 func (k *Keeper) open(ctx context.Context, link route.Link, r *route.Route) *stream {
 	s := &stream{
 		keeper: k, Link: link, retry: k.Servers.Retry(), overdue: make(chan struct{}, 1),
-		firstBeat: k.patience(r.Stretch(k.Live.Unanswered)), began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat),
+		firstBeat: k.patience(r.Stretch(k.Live.Deadlines().Unanswered)), began: time.Now(), nextBeat: time.NewTimer(k.Live.Beat),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	connecting := time.Duration(0)
@@ -85,7 +85,7 @@ func (k *Keeper) open(ctx context.Context, link route.Link, r *route.Route) *str
 		connecting = min(connectRoundTrips*k.Servers.Latency(), s.retry.Connect)
 	}
 	s.answers = newSilenceTimer(connecting+k.patience(r.Stretch(s.retry.Answer)), func() { signal(s.overdue) })
-	s.silence = newSilenceTimer(connecting+k.patience(r.Stretch(k.Live.Attach)), func() {
+	s.silence = newSilenceTimer(connecting+k.patience(r.Stretch(k.Live.Deadlines().Attach)), func() {
 		k.Servers.AvoidNetwork()
 		signal(s.overdue)
 	})
@@ -102,7 +102,7 @@ func (k *Keeper) open(ctx context.Context, link route.Link, r *route.Route) *str
 
 // patience extends a timeout by the measured latency, but not beyond the beginning of jeopardy.
 func (k *Keeper) patience(limit time.Duration) time.Duration {
-	return max(limit, min(k.Servers.Allow(limit, 1), k.Live.Jeopardy))
+	return max(limit, min(k.Servers.Allow(limit, 1), k.Live.Deadlines().Jeopardy))
 }
 
 // attach asks the server to bind the stream to the session.
@@ -302,7 +302,7 @@ func (s *stream) acknowledge(beat uint64) {
 	}
 	s.useful = true
 	k.Servers.NoteLatency(k.Live.Age())
-	patience := k.patience(k.Live.Unanswered)
+	patience := k.patience(k.Live.Deadlines().Unanswered)
 	s.silence.reset(patience)
 	// While this stream works, its successor is not overdue. Giving that up could lose a session that it has just taken.
 	if next := s.successor.Load(); next != nil {

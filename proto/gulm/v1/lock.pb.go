@@ -2504,7 +2504,10 @@ type Attached struct {
 	// never have been committed before the loss, so that others have held the lock since. The session undoes it and asks again.
 	LostTokens uint64 `protobuf:"varint,11,opt,name=lost_tokens,json=lostTokens,proto3" json:"lost_tokens,omitempty"`
 	// LogPosition.log of all indexes on this stream.
-	Log           uint64 `protobuf:"fixed64,12,opt,name=log,proto3" json:"log,omitempty"`
+	Log uint64 `protobuf:"fixed64,12,opt,name=log,proto3" json:"log,omitempty"`
+	// The session's expiry time in the replicated state. If it is longer than LoginReply.expiry_ms, the session may use it in
+	// place of that, once its position has an index of this stream, and not with `doubt`. Servers up to release 0.4.0 send 0.
+	ExpiryMs      int64 `protobuf:"varint,13,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2619,6 +2622,13 @@ func (x *Attached) GetLostTokens() uint64 {
 func (x *Attached) GetLog() uint64 {
 	if x != nil {
 		return x.Log
+	}
+	return 0
+}
+
+func (x *Attached) GetExpiryMs() int64 {
+	if x != nil {
+		return x.ExpiryMs
 	}
 	return 0
 }
@@ -2805,7 +2815,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x03 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12-\n" +
 	"\amembers\x18\x04 \x03(\v2\x13.gulm.v1.ViewMemberR\amembers\x12'\n" +
-	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xf6\x02\n" +
+	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\x93\x03\n" +
 	"\bAttached\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2822,7 +2832,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	" \x01(\bR\aordered\x12\x1f\n" +
 	"\vlost_tokens\x18\v \x01(\x04R\n" +
 	"lostTokens\x12\x10\n" +
-	"\x03log\x18\f \x01(\x06R\x03log*h\n" +
+	"\x03log\x18\f \x01(\x06R\x03log\x12\x1b\n" +
+	"\texpiry_ms\x18\r \x01(\x03R\bexpiryMs*h\n" +
 	"\tKernelDLM\x12\x1a\n" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +

@@ -46,6 +46,8 @@ type total struct{ best, usual, worst time.Duration }
 type explanation struct {
 	// nodes are the names of the nodes that it applies to.
 	nodes []string
+	// inForce is the expiry time by which they keep their own deadlines.
+	inForce time.Duration
 	// grant has the terms if nothing else fails, in the order of time.
 	grant []term
 	sum   total
@@ -95,6 +97,20 @@ func measuredRuns(nodes []*gulmv1.Node) map[string]runTimes {
 	return seen
 }
 
+// expiryInForce returns the shortest expiry time of a node's sessions, or the configured one if it has none.
+func expiryInForce(s *gulmv1.TimeoutsReply, now *gulmv1.Node) time.Duration {
+	var told []int64
+	for _, x := range now.GetSessions() {
+		if !x.GetServer() && x.GetExpiryMs() > 0 {
+			told = append(told, x.GetExpiryMs())
+		}
+	}
+	if len(told) == 0 {
+		return tool.Millis(s.GetExpiryMs())
+	}
+	return tool.Millis(slices.Min(told))
+}
+
 // explain computes the times for one node. now is the node as the master knows it, or
 // nil.
 func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, seen map[string]runTimes) (*explanation, error) {
@@ -104,7 +120,8 @@ func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, 
 		expiry = timing.AllowedSilence(expiry, tool.Millis(x.GetExpiryMs()))
 		watchdog = max(watchdog, tool.Millis(x.GetWatchdogMs()))
 	}
-	own, err := timing.ForNode(tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
+	inForce := expiryInForce(s, now)
+	own, err := timing.ForNode(min(tool.Millis(s.GetHeartbeatRateMs()), inForce), inForce)
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrBadConfig, "%v", err)
 	}
@@ -116,7 +133,7 @@ func explain(s *gulmv1.TimeoutsReply, n *gulmv1.NodeTimeouts, now *gulmv1.Node, 
 	if lease := tool.Millis(s.GetClusterLeaseMs()); lease > 0 {
 		x.expiry, settings = lease, "cluster_lease" // the silence that a node with a job is allowed
 	}
-	e := &explanation{nodes: []string{n.GetNode()}}
+	e := &explanation{nodes: []string{n.GetNode()}, inForce: inForce}
 	silence := term{
 		"silence", "the expiry time, counted from the last heartbeat; at the failure the next one may be due, " +
 			"or the last one in transit", settings, x.expiry - own.Beat, x.expiry + x.slow/2, x.expiry + x.limit/2,

@@ -71,7 +71,7 @@ func timeoutsToJSON(s *gulmv1.TimeoutsReply, list []*explanation) JSON {
 		s.GetServers(), s.GetHeartbeatRateMs(), s.GetExpiryMs(), s.GetLookMs(), s.GetLatenessMs(), s.GetMasterSilenceMs(), s.GetElectionMs(),
 		s.GetFencePauseMs(), s.GetFencePauseMaxMs(), s.GetRoundMs(),
 	}, Nodes: []explainJSON{}}
-	survived := toleranceOf(s)
+	survived := toleranceOf(s, list)
 	out.SurvivedStallMs, out.SurvivedOutageMs = toMs(survived.Stall), toMs(survived.Outage)
 	for _, e := range list {
 		out.Nodes = append(out.Nodes, explainJSON{

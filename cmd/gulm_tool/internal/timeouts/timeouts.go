@@ -146,8 +146,13 @@ func explainAll(s *gulmv1.TimeoutsReply, known []*gulmv1.Node, names []string) (
 	return list, nil
 }
 
-func toleranceOf(s *gulmv1.TimeoutsReply) timing.Tolerance {
-	return timing.ToleranceOf(tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
+// toleranceOf returns what all these nodes survive, now and after their next login.
+func toleranceOf(s *gulmv1.TimeoutsReply, list []*explanation) timing.Tolerance {
+	expiry := tool.Millis(s.GetExpiryMs())
+	for _, e := range list {
+		expiry = min(expiry, e.inForce)
+	}
+	return timing.ToleranceOf(min(tool.Millis(s.GetHeartbeatRateMs()), expiry), expiry)
 }
 
 func printTimeouts(w io.Writer, s *gulmv1.TimeoutsReply, list []*explanation) error {
@@ -157,8 +162,13 @@ func printTimeouts(w io.Writer, s *gulmv1.TimeoutsReply, list []*explanation) er
 	}
 	fmt.Fprintf(w, "cluster %s, %s: a heartbeat every %v, and a node is expired after %v without one\n",
 		tool.Line(s.GetCluster()), source, tool.Millis(s.GetHeartbeatRateMs()), tool.Millis(s.GetExpiryMs()))
-	survived := toleranceOf(s)
+	survived := toleranceOf(s, list)
 	fmt.Fprintf(w, "longest stall that a node always survives: %v, or %v if its network is down\n", survived.Stall, survived.Outage)
+	for _, e := range list {
+		if e.inForce != tool.Millis(s.GetExpiryMs()) {
+			fmt.Fprintf(w, "an expiry time of %v stays in force until the next login of %s\n", e.inForce, tool.Line(strings.Join(e.nodes, ", ")))
+		}
+	}
 	for _, e := range list {
 		if err := printExplanation(w, e); err != nil {
 			return err

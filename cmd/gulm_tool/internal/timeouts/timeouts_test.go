@@ -182,3 +182,19 @@ func TestLease_explain(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_PromisesOnlyTheExpiryInForce(t *testing.T) {
+	s := tooltest.DefaultTimeouts(tooltest.TwoMethods())
+	s.ExpiryMs = 30_000
+	for session, stall := range map[int64]string{6_000: "survives: 2.8s", 30_000: "survives: 22.8s", 60_000: "survives: 22.8s"} {
+		known := &gulmv1.Node{Name: "fs01", Sessions: []*gulmv1.Session{{Server: true}, {ExpiryMs: session}}}
+		list, err := explainAll(s, []*gulmv1.Node{known}, nil)
+		var out strings.Builder
+		if err := errors.Join(err, printTimeouts(&out, s, list)); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(out.String(), stall) || strings.Contains(out.String(), "stays in force") != (session != s.GetExpiryMs()) {
+			t.Errorf("with a session of %d ms:\n%s", session, &out)
+		}
+	}
+}

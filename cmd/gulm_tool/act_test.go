@@ -21,6 +21,17 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
+func TestDropValues(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	golden(t, c, "drop-values/done.txt", 0, on(c, "drop-values", "orders"))
+	for code, refusal := range map[int]error{4: gulmerr.ErrNoLockspace, 5: gulmerr.ErrInUse} {
+		c.Servers[0].Set(func(s *tooltest.Script) { s.Refuse = map[string]error{"DropValues": refusal} })
+		if r := on(c, "drop-values", "orders"); r.Code != code || !strings.Contains(r.Stderr, "gulm_tool lockspaces") {
+			t.Errorf("%v: %+v", refusal, r)
+		}
+	}
+}
+
 func TestEndHold(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	golden(t, c, "end-hold/done.txt", 0, on(c, "end-hold", "report"))

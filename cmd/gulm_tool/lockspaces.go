@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/server/diagnosis"
 )
 
 func lockspacesCommand(env *tool.Env) *cobra.Command {
@@ -26,8 +27,8 @@ list, the phase of the membership change, and which members have not stopped yet
 lists its members.
 
 With --json, prints one object with the key lockspaces. Each entry has lockspace, policy, nodes,
-used_for and view. A view has number, phase, age_ms, members, gone (node, number, incarnation,
-joined, jid, state, confirmed) and waits_for.`,
+used_for, kept_values and view. A view has number, phase, age_ms, members, gone (node, number,
+incarnation, joined, jid, state, confirmed) and waits_for.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return lockspaces(cmd.Context(), env, strings.Join(args, ""))
@@ -56,6 +57,9 @@ func printLockspaces(w io.Writer, reply *gulmv1.LockspacesReply, members bool) e
 	rows := [][]string{{"LOCKSPACE", "USED FOR", "POLICY", "NODES", "VIEW", "STATE", "SINCE", "WAITS FOR"}}
 	for _, sp := range reply.GetLockspaces() {
 		row := []string{tool.Line(sp.GetLockspace()), usedFor(sp), tool.Policy(sp.GetPolicy()), strconv.Itoa(len(sp.GetNodes())), "-", "-", "-", ""}
+		if sp.KeptValues != nil {
+			row[1] = diagnosis.Count(int(sp.GetKeptValues()), "kept value", "kept values")
+		}
 		if v := sp.GetView(); v != nil {
 			row[4] = strconv.FormatUint(v.GetNumber(), 10)
 			row[5], row[6] = viewPhase(v.GetPhase()), tool.Ago(v.GetAgeMs())

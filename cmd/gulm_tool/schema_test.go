@@ -55,6 +55,7 @@ var outputs = []struct {
 	{"config rollback", config.ChangesJSON{}, "config rollback 1 --yes"},
 	{"config show", config.JSON{}, "config show"},
 	{"convert", config.ConvertedJSON{}, "convert cluster.conf CONVERTED"},
+	{"drop-values", locks.DropValuesJSON{}, "drop-values orders"},
 	{"end-hold", locks.EndHoldJSON{}, "end-hold report"},
 	{"events", eventsJSON{}, "events"},
 	{"expire", expiredJSON{}, "expire fs02 --yes --reason test"},

@@ -187,3 +187,14 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of max_locks are used; at 100 % requests are refused"
           action: "gulm_tool node list shows which node has most; raise max_locks"
+      - alert: GulmStateNearLimit
+        expr: >
+          max by (cluster, limit) (
+            label_replace(gulm_resources / gulm_resources_limit, "limit", "max_resources", "", "")
+            or label_replace(gulm_lockspaces / gulm_lockspaces_limit, "limit", "max_lockspaces", "", "")
+            or label_replace((gulm_sessions > gulm_minimum_holds or gulm_minimum_holds) / gulm_sessions_limit, "limit", "max_sessions", "", "")) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of {{ $labels.limit }} are used; at 100 % requests are rejected"
+          action: "gulm_tool lockspaces shows kept values, and gulm_tool node list the sessions; or raise the limit"

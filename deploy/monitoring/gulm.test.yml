@@ -181,6 +181,26 @@ tests:
           - exp_labels: {severity: warning, cluster: a, role: ca, name: farm7}
             exp_annotations: {summary: "The certificate of ca farm7 ends in 10d 0h 58m 0s", action: "gulm_tool cert renew; a node without a valid certificate is expired when its connection ends"}
 
+  - name: kept values and minimum holds near their limits
+    interval: 1m
+    input_series:
+      - {series: 'gulm_lockspaces{cluster="a",instance="lk1"}', values: '90x60'}
+      - {series: 'gulm_lockspaces_limit{cluster="a",instance="lk1"}', values: '100x60'}
+      - {series: 'gulm_resources{cluster="a",instance="lk1"}', values: '80x60'}
+      - {series: 'gulm_resources_limit{cluster="a",instance="lk1"}', values: '100x60'}
+      - {series: 'gulm_sessions{cluster="a",instance="lk1"}', values: '5x60'}
+      - {series: 'gulm_minimum_holds{cluster="a",instance="lk1"}', values: '85x60'}
+      - {series: 'gulm_sessions_limit{cluster="a",instance="lk1"}', values: '100x60'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: GulmStateNearLimit}
+      - eval_time: 11m
+        alertname: GulmStateNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, limit: max_lockspaces}
+            exp_annotations: {summary: "90% of max_lockspaces are used; at 100 % requests are rejected", action: "gulm_tool lockspaces shows kept values, and gulm_tool node list the sessions; or raise the limit"}
+          - exp_labels: {severity: warning, cluster: a, limit: max_sessions}
+            exp_annotations: {summary: "85% of max_sessions are used; at 100 % requests are rejected", action: "gulm_tool lockspaces shows kept values, and gulm_tool node list the sessions; or raise the limit"}
+
   - name: little space and many locks
     interval: 1m
     input_series:

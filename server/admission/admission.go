@@ -57,7 +57,7 @@ type Limiter struct {
 	strangers int            // connections without a certificate
 	byAddress map[string]int // the same, by host
 	byNode    map[string]int
-	calls     map[string]*rate.Limiter // by node; there are no more than certificates
+	calls     map[string]*rate.Limiter // by node; a missing one counts as unused
 	refusals  map[string]*refusal      // by cause
 	// handshakes says when the latest refused handshake of an address was logged.
 	handshakes map[string]time.Time
@@ -352,6 +352,7 @@ func (l *Limiter) allowCall(node string) bool {
 	defer l.mu.Unlock()
 	calls := l.calls[node]
 	if calls == nil {
+		maps.DeleteFunc(l.calls, func(_ string, other *rate.Limiter) bool { return other.Tokens() >= callBurst })
 		calls = rate.NewLimiter(callRate, callBurst)
 		l.calls[node] = calls
 	}

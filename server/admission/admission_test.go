@@ -160,3 +160,16 @@ func TestLimiter_CallFloodIsCutOff(t *testing.T) {
 		}
 	})
 }
+
+func TestLimiter_ForgetsNodesThatHaveStoppedCalling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := testLimiter(1024)
+		l.allowCall("gone")
+		time.Sleep(time.Second)
+		l.allowCall("busy")
+		l.allowCall("new")
+		if len(l.calls) != 2 || l.calls["gone"] != nil {
+			t.Errorf("%v", l.calls)
+		}
+	})
+}

@@ -57,6 +57,8 @@ var commands = [...]commandType{
 	66: since(4, typeOf[state.AheadRebooted]()),
 	70: since(4, typeOf[state.ReportKill]()),
 	75: since(5, typeOf[state.RequireFence]()),
+	76: since(5, typeOf[state.DropValues]()),
+	77: since(5, typeOf[state.ForgetHosts]()),
 	99: since(1000, nextCommand()),
 }
 

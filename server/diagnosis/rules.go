@@ -49,6 +49,9 @@ const (
 // noSpare is the effect of a slow lock server.
 const noSpare = "A failover may take so long that nodes lose their locks, so this server is not counted as a spare."
 
+// keptValuesCount is the effect of the limits that can be reached while nothing is locked.
+const keptValuesCount = `Kept values count until you run "gulm_tool drop-values LOCKSPACE" in the operator's directory.`
+
 // Steps that several rules share.
 var (
 	whyItExits   = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
@@ -62,6 +65,7 @@ var (
 	showJournals = []Step{{Text: "List the journals and mounts", Command: "gulm_tool journals"}}
 	showMembers  = []Step{{Text: "List the members of each lockspace", Command: "gulm_tool lockspaces"}}
 	showUsage    = []Step{{Text: "List the locks and sessions of each node", Command: "gulm_tool node list"}}
+	showKept     = Step{Text: "List the members and kept values of each lockspace", Command: "gulm_tool lockspaces"}
 	nodeLogs     = []Step{
 		{Text: "On {node}, check the node daemon's log", Command: "journalctl -u gulm_noded -n 50"},
 		{Text: "Check the kernel log", Command: "journalctl -k -n 50"},
@@ -368,12 +372,12 @@ var rules = map[Kind]rule{
 		level: Stopped, what: "New locks are rejected, since max_locks is reached", remedy: "release locks, or raise it in cluster.ccs", steps: showUsage,
 	},
 	KindMaxResources: {
-		level: Stopped, what: "Locks on new resources are rejected, since max_resources is reached", remedy: "release locks, or raise it in cluster.ccs",
-		steps: showUsage,
+		level: Stopped, what: "Locks on new resources are rejected, since max_resources is reached",
+		remedy: "release locks, drop kept values, or raise it in cluster.ccs", steps: []Step{showUsage[0], showKept}, effect: keptValuesCount,
 	},
 	KindMaxLockspaces: {
-		level: Stopped, what: "New lockspaces are rejected, since max_lockspaces is reached", remedy: "leave some, or raise it in cluster.ccs",
-		steps: showMembers,
+		level: Stopped, what: "New lockspaces are rejected, since max_lockspaces is reached",
+		remedy: "leave some, drop kept values, or raise it in cluster.ccs", steps: []Step{showKept}, effect: keptValuesCount,
 	},
 	KindMaxSessions: {
 		level: Stopped, what: "Logins are rejected, since max_sessions is reached", remedy: "stop applications, or raise it in cluster.ccs", steps: showUsage,

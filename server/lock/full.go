@@ -8,6 +8,6 @@ func (t *Table) Full() Full {
 	return Full{
 		Locks:      overLimit(t.records(), t.limits.Locks),
 		Resources:  overLimit(t.liveResources(), t.limits.Resources),
-		Lockspaces: overLimit(len(t.spaces), t.limits.Lockspaces),
+		Lockspaces: overLimit(len(t.spaces), t.limits.Lockspaces) && t.spareSpace() == nil,
 	}
 }

@@ -20,22 +20,28 @@ func lostBits(hash uint32) [4]uint16 {
 }
 
 // addLost records that the first write to a resource may be lost.
-func (s *SpaceState) addLost(hash uint32) {
-	if len(s.LostNames) == 0 {
-		s.LostNames = make([]byte, lostNamesLen)
-	}
-	for _, bit := range lostBits(hash) {
-		s.LostNames[bit/8] |= 1 << (bit % 8)
-	}
-}
+func (s *SpaceState) addLost(hash uint32) { s.LostNames = addToFilter(s.LostNames, hash) }
 
 // hasLost is true after addLost, and by chance for other resources.
-func (s *SpaceState) hasLost(hash uint32) bool {
-	if len(s.LostNames) == 0 {
+func (s *SpaceState) hasLost(hash uint32) bool { return filterHas(s.LostNames, hash) }
+
+// addToFilter adds a hash to a Bloom filter, which is empty or has lostNamesLen bytes.
+func addToFilter(filter []byte, hash uint32) []byte {
+	if len(filter) == 0 {
+		filter = make([]byte, lostNamesLen)
+	}
+	for _, bit := range lostBits(hash) {
+		filter[bit/8] |= 1 << (bit % 8)
+	}
+	return filter
+}
+
+func filterHas[F []byte | string](filter F, hash uint32) bool {
+	if len(filter) == 0 {
 		return false
 	}
 	for _, bit := range lostBits(hash) {
-		if s.LostNames[bit/8]&(1<<(bit%8)) == 0 {
+		if filter[bit/8]&(1<<(bit%8)) == 0 {
 			return false
 		}
 	}
@@ -46,7 +52,7 @@ func (s *SpaceState) hasLost(hash uint32) bool {
 func (t *Table) firstWriteLost(r *resourceRecord) bool {
 	sp := t.space(r.lockspace)
 	// Where blocks outlive their locks, a lost log entry may have written one of any name.
-	return r.value == lostValue || sp.KeepValues && (t.valuesLost != 0 || sp.hasLost(r.hash))
+	return r.value == lostValue || sp.KeepValues && (t.valuesLost != 0 || sp.AfterDrop || sp.hasLost(r.hash))
 }
 
 // rememberLost keeps firstWriteLost true for a resource that is about to be forgotten, if the write would have outlived it.
@@ -54,7 +60,7 @@ func (t *Table) rememberLost(r *resourceRecord) {
 	if r.value != lostValue || t.valuesLost != 0 {
 		return
 	}
-	if sp := t.space(r.lockspace); sp.KeepValues {
+	if sp := t.space(r.lockspace); sp.KeepValues && !sp.AfterDrop {
 		sp.addLost(r.hash)
 	}
 }

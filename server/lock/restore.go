@@ -26,6 +26,7 @@ func NewRestore(limits Limits, entries *retained.Table, counters Counters) *Rest
 	t.lastOrder = counters.Order
 	t.lastSpace = counters.Lockspace
 	t.valuesLost = counters.ValuesLost
+	t.dropped = counters.Dropped
 	return &Restore{table: t, ranges: byterange.Restore{Frozen: entries.Frozen}}
 }
 
@@ -233,6 +234,9 @@ func (r *Restore) Finish() (*Table, error) {
 		return nil, fmt.Errorf("a lock exists twice")
 	}
 	if err := r.listLocks(keys); err != nil {
+		return nil, err
+	}
+	if err := t.checkDropped(); err != nil {
 		return nil, err
 	}
 	t.listWatched()

@@ -34,6 +34,9 @@ type SpaceState struct {
 	// LostNames is a Bloom filter of the forgotten resources whose first write may be lost. It is empty until there is one, which
 	// needs KeepValues, and then has a fixed length. No bit is ever cleared: a written block takes precedence, and stays.
 	LostNames []byte
+	// AfterDrop: the values of an earlier lockspace of this name may have been dropped, so no block is valid before its first write.
+	// It is never set without KeepValues.
+	AfterDrop bool
 }
 
 // Fields lists the fields for snapshots.
@@ -51,6 +54,8 @@ func (s *SpaceState) Fields(c *record.Coder) {
 	record.Uints(c, 9, &s.Members)
 	c.Since(lostWriteLevel)
 	record.Bytes(c, 10, &s.LostNames)
+	c.Since(dropLevel)
+	record.Bool(c, 11, &s.AfterDrop)
 }
 
 // Joined reports whether a session is a member.
@@ -131,7 +136,7 @@ func (t *Table) Join(s Session, req JoinRequest) Reply {
 		return refuse(reason.Exists)
 	case i < 0 && req.Existing:
 		return refuse(reason.NoLockspace)
-	case i < 0 && overLimit(len(t.spaces), t.limits.Lockspaces):
+	case i < 0 && overLimit(len(t.spaces), t.limits.Lockspaces) && t.spareSpace() == nil:
 		return refuse(reason.MaxLockspaces)
 	case i < 0 && req.Share > 0 && t.ownSpaces(s) >= req.Share:
 		return refuse(reason.NodeShare)
@@ -141,11 +146,14 @@ func (t *Table) Join(s Session, req JoinRequest) Reply {
 	}
 
 	if i < 0 {
+		if name := t.spareSpace(); name != nil {
+			t.DropValues(name)
+		}
 		t.lastSpace++
 		i = len(t.spaces)
 		t.spaces = append(t.spaces, space{SpaceState: SpaceState{
 			Number: t.lastSpace, Name: string(req.Name), Policy: req.Policy, Lease: req.Lease, ValueLen: req.ValueLen,
-			KeepValues: req.KeepValues, FairRanges: req.FairRanges,
+			KeepValues: req.KeepValues, FairRanges: req.FairRanges, AfterDrop: req.KeepValues && t.mayHaveDropped(req.Name),
 		}})
 	}
 	sp := &t.spaces[i]

@@ -125,6 +125,8 @@ type Counters struct {
 	Lockspace    uint32
 	// ValuesLost is the term of the newest InvalidateValues, 0 for none.
 	ValuesLost uint64
+	// Dropped is a Bloom filter of the names of the lockspaces that DropValues has removed. It is empty or has a fixed length.
+	Dropped string
 }
 
 // Fields lists the fields for snapshots.
@@ -134,11 +136,15 @@ func (n *Counters) Fields(c *record.Coder) {
 	record.Uint(c, 3, &n.Lockspace)
 	c.Since(2)
 	record.Uint(c, 4, &n.ValuesLost)
+	c.Since(dropLevel)
+	dropped := []byte(n.Dropped) // it is no text
+	record.Bytes(c, 5, &dropped)
+	n.Dropped = string(dropped)
 }
 
 // Counters returns the counters.
 func (t *Table) Counters() Counters {
-	return Counters{t.lastToken, t.lastOrder, t.lastSpace, t.valuesLost}
+	return Counters{t.lastToken, t.lastOrder, t.lastSpace, t.valuesLost, t.dropped}
 }
 
 // Ended returns the requests that ended and are not acknowledged, by session and in their

@@ -44,6 +44,7 @@ type Table struct {
 	lastOrder uint64
 
 	valuesLost uint64 // as in Counters
+	dropped    string // as in Counters
 	level      uint32 // see SetLevel
 
 	releasing       int // locks of retained entries that wait for nothing; see ReleaseRetained
@@ -165,6 +166,7 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 		lastOrder: t.lastOrder,
 
 		valuesLost: t.valuesLost,
+		dropped:    t.dropped,
 		level:      t.level,
 
 		releasing:       t.releasing,

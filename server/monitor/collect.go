@@ -108,6 +108,13 @@ func (m *Monitor) collectCertificates(out chan<- prometheus.Metric) {
 func (m *Monitor) readState() *[]prometheus.Metric {
 	r := &reader{state: m.cfg.Machine.Clone(), cluster: m.cfg.Cluster(), metrics: m.cfg.Metrics}
 	r.readAll()
+	for name := range m.nodes {
+		if _, known := r.nodes[name]; !known {
+			r.metrics.FenceLies.DeleteLabelValues(name)
+			r.metrics.HeartbeatsLate.DeleteLabelValues(name)
+		}
+	}
+	m.nodes = r.nodes
 	if m.cfg.Master.Serving() {
 		r.readProbes(m.cfg.Master.FailingProbes())
 		r.readJobs(m.hasFinished)

@@ -23,6 +23,7 @@ import (
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/metrics"
 	"lock_gulmd/server/replica"
 )
@@ -56,6 +57,8 @@ type Monitor struct {
 	cfg      Config
 	registry *prometheus.Registry
 	reading  sync.WaitGroup
+	// nodes are those that have counters. Only readState uses it, which never runs twice at once.
+	nodes map[string]member.State
 
 	mu sync.Mutex
 	// readAt is when the state was read last, and done is closed when the newest attempt has ended.

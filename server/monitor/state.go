@@ -29,15 +29,20 @@ const (
 
 // What is read from the state.
 var (
-	locks         = gauge("locks", "Locks and byte ranges, waiting requests included.")
-	locksLimit    = gauge("locks_limit", "max_locks of cluster.ccs.")
-	sessions      = gauge("sessions", "Logged-in processes.")
-	sessionsLimit = gauge("sessions_limit", "max_sessions of cluster.ccs.")
-	nodeState     = gauge("node_state", "1 for the state that a node is in, 0 for the others.", "node", "state")
-	nodeLocks     = gauge("node_locks", "Locks of a node, waiting requests and retained locks included.", "node")
-	nodeProbes    = gauge("node_probes_failing", "Probes that a node reports as failing. Master only.", "node")
-	fencePending  = gauge("fence_pending_since_timestamp_seconds", "When a node failed whose fence is pending. Absent for others.", "node")
-	methodReady   = gauge("fence_method_ready",
+	locks           = gauge("locks", "Locks and byte ranges, waiting requests included.")
+	locksLimit      = gauge("locks_limit", "max_locks of cluster.ccs.")
+	resources       = gauge("resources", "Resources in all lockspaces, those with only a kept value included.")
+	resourcesLimit  = gauge("resources_limit", "max_resources of cluster.ccs.")
+	lockspaces      = gauge("lockspaces", "Lockspaces, those with only kept values included.")
+	lockspacesLimit = gauge("lockspaces_limit", "max_lockspaces of cluster.ccs.")
+	holds           = gauge("minimum_holds", "Minimum holds that the servers of a leases-only cluster keep. Their limit is max_sessions.")
+	sessions        = gauge("sessions", "Logged-in processes.")
+	sessionsLimit   = gauge("sessions_limit", "max_sessions of cluster.ccs.")
+	nodeState       = gauge("node_state", "1 for the state that a node is in, 0 for the others.", "node", "state")
+	nodeLocks       = gauge("node_locks", "Locks of a node, waiting requests and retained locks included.", "node")
+	nodeProbes      = gauge("node_probes_failing", "Probes that a node reports as failing. Master only.", "node")
+	fencePending    = gauge("fence_pending_since_timestamp_seconds", "When a node failed whose fence is pending. Absent for others.", "node")
+	methodReady     = gauge("fence_method_ready",
 		"1 if all devices of a fence method answered the last rehearsal, and none said off. Only of nodes that are logged in.", "node", "method")
 	fencingPaused = gauge("fencing_paused_since_timestamp_seconds", "When automatic fencing was paused. Absent while it is not.", "by")
 	journals      = gauge("journals", "Journals by state.", "lockspace", "state")
@@ -47,7 +52,7 @@ var (
 	lockOldest  = gauge("lock_wait_oldest_timestamp_seconds", "When the oldest of these requests was made.", "lockspace", "blocked_by")
 	stateGauges = []*prometheus.Desc{
 		locks, locksLimit, sessions, sessionsLimit, nodeState, nodeLocks, nodeProbes, fencePending, methodReady, fencingPaused, journals,
-		journalDirty, lockWaits, lockOldest, jobsRunning, jobOldest, jobKilled,
+		journalDirty, lockWaits, lockOldest, jobsRunning, jobOldest, jobKilled, resources, resourcesLimit, lockspaces, lockspacesLimit, holds,
 	}
 )
 
@@ -57,6 +62,8 @@ type reader struct {
 	cluster *ccs.Config
 	metrics *metrics.Metrics
 	out     []prometheus.Metric
+	// nodes has the state of each node that readNodes has found.
+	nodes map[string]member.State
 }
 
 func (r *reader) add(d *prometheus.Desc, v float64, labels ...string) {
@@ -77,6 +84,12 @@ func (r *reader) readTotals() {
 	n, limits := r.state.Locks().Counts(), r.state.Limits()
 	r.add(locks, float64(n.Locks+n.Ranges.Ranges+n.Ranges.Waiting))
 	r.add(locksLimit, float64(limits.Locks))
+	r.add(resources, float64(n.Resources))
+	r.add(resourcesLimit, float64(limits.Resources))
+	r.add(lockspaces, float64(n.Lockspaces))
+	r.add(lockspacesLimit, float64(limits.Lockspaces))
+	held, _ := r.state.Holds()
+	r.add(holds, float64(held))
 	r.add(sessions, float64(len(r.state.Members().Sessions())))
 	r.add(sessionsLimit, float64(limits.Sessions))
 	if b := r.state.Breaker(); b.Paused {
@@ -91,6 +104,7 @@ func (r *reader) readTotals() {
 // readNodes reads all nodes, also those of the configuration that have never logged in.
 func (r *reader) readNodes() {
 	states := map[string]member.State{}
+	r.nodes = states
 	for _, n := range r.cluster.Nodes {
 		states[n.Name] = member.LoggedOut
 	}

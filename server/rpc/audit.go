@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 	"path"
 	"time"
 
@@ -69,6 +70,9 @@ func detailsOf(req any) (d details) {
 	}
 	if r, ok := req.(*gulmv1.EndHoldRequest); ok {
 		d.reason = heldLock(r)
+	}
+	if r, ok := req.(*gulmv1.DropValuesRequest); ok {
+		d.reason = fmt.Sprintf("lockspace %.64q", r.GetLockspace())
 	}
 	if r, ok := req.(interface{ GetForce() bool }); ok {
 		d.force = r.GetForce()

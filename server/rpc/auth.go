@@ -36,6 +36,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.AdminService_Shutdown_FullMethodName:         identity.Admin,
 	gulmv1.AdminService_ForceExpire_FullMethodName:      identity.Admin,
 	gulmv1.AdminService_AcknowledgeFence_FullMethodName: identity.Admin,
+	gulmv1.AdminService_DropValues_FullMethodName:       identity.Admin,
 	gulmv1.AdminService_EndHold_FullMethodName:          identity.Admin,
 	gulmv1.AdminService_Fences_FullMethodName:           identity.Any,
 	gulmv1.AdminService_RehearseFence_FullMethodName:    identity.Admin,

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"crypto/x509"
+	"maps"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/admission"
+	"lock_gulmd/server/state"
 )
 
 // certificateLogPeriod is how often the log warns of a certificate that ends soon.
@@ -23,7 +25,7 @@ const refusalLogPeriod = time.Minute
 // certificates knows the certificates of callers, and their open streams.
 type certificates struct {
 	mu sync.Mutex
-	// newest has the latest certificate of each caller; there are no more than the CA has named.
+	// newest has the latest certificate of each caller, except of hosts that the cluster has forgotten.
 	newest  map[identity.ID]callerCertificate
 	streams map[*openStream]struct{}
 	// refused says when the log has named a refusal: of a certificate, or of a caller's login.
@@ -65,6 +67,7 @@ func (c *certificates) logsRefusal(refusal string) bool {
 	if at, ok := c.refused[refusal]; ok && now.Sub(at) < refusalLogPeriod {
 		return false
 	}
+	maps.DeleteFunc(c.refused, func(_ string, at time.Time) bool { return now.Sub(at) >= refusalLogPeriod })
 	c.refused[refusal] = now
 	return true
 }
@@ -114,6 +117,7 @@ func (c *certificates) follow(ctx context.Context) (followed context.Context, le
 // CheckCertificates ends the streams of callers whose certificates are revoked, with that reason. If a
 // stream does not end, the next call closes its connection. It also warns of certificates that end soon.
 func (e *Edge) CheckCertificates() {
+	defer e.forgetDeparted()   // last, since it waits for the state
 	own := e.cfg.Credentials() // may read files
 	c := e.certificates
 	c.mu.Lock()
@@ -144,6 +148,22 @@ func (e *Edge) CheckCertificates() {
 			known.logged = now
 			c.newest[id] = known
 			e.log.Warn("certificate ends soon", "caller", id.String(), "expires", known.ends)
+		}
+	}
+}
+
+// forgetDeparted drops the certificates of nodes that neither the configuration nor the state has.
+func (e *Edge) forgetDeparted() {
+	for id := range e.CertificateEnds() {
+		_, known := e.cfg.Cluster().Node(id.Name)
+		if known || id.Role != identity.Node {
+			continue
+		}
+		e.cfg.Machine.View(func(s *state.State) { _, known = s.Members().Node(id.Name) })
+		if !known {
+			e.certificates.mu.Lock()
+			delete(e.certificates.newest, id)
+			e.certificates.mu.Unlock()
 		}
 	}
 }

@@ -48,6 +48,10 @@ func (c *chooser) command(s *state.State) state.Command {
 	if live := len(s.Members().Sessions()); live < 4 || pick(40) == 0 && live < 9 {
 		return login(c.node(), fmt.Sprint("boot", pick(8)/7), byte(pick(3)))
 	}
+	if s.Level() >= 5 && pick(30) == 0 {
+		forget := state.ForgetHosts{Configuration: s.Configuration().Version, Hosts: c.nodes}
+		return oneOf[state.Command](pick, forget, state.DropValues{Lockspace: oneOf(pick, c.joins...).Name})
+	}
 	switch n := pick(100); {
 	case n < 76:
 		return c.batch(s, c.session(s))

@@ -99,6 +99,10 @@ func (s *State) applyLevel(c Command) Result {
 		return s.endHolds(c)
 	case InvalidateValues:
 		return s.invalidateValues(c)
+	case DropValues:
+		return s.dropValues(c)
+	case ForgetHosts:
+		return s.forgetHosts(c)
 	case PowerOnStarted, PowerOnEnded, PowerOnSettled:
 		return s.applyPowerOn(c)
 	}

@@ -27,3 +27,19 @@ func (s *State) invalidateValues(c InvalidateValues) Result {
 	}
 	return Result{}
 }
+
+// DropValues removes a lockspace without members, with its kept values; see lock.Table.DropValues. It is also rejected with InUse
+// while a doubt is open, since a lost entry may have added a member.
+type DropValues struct{ Lockspace []byte }
+
+// Fields lists the command.
+func (d *DropValues) Fields(c *record.Coder) { record.Bytes(c, 1, &d.Lockspace) }
+
+func (DropValues) command() {}
+
+func (s *State) dropValues(c DropValues) Result {
+	if s.doubt.Open() {
+		return Result{Reason: reason.InUse}
+	}
+	return Result{Reason: s.locks.DropValues(c.Lockspace)}
+}

@@ -105,7 +105,7 @@ func TestFaults(t *testing.T) {
 	noDisk := startOnOwnDisk(disk)
 	trio := newFarm(t, 3, 2, localcluster.Config{Name: "trio"})
 	solo := newFarm(t, 1, 8, localcluster.Config{
-		Name: "solo", Settings: "heartbeat_rate = 1.0 allowed_misses = 7 max_locks = 20 lt_high_locks = 20 fence_rehearsal_interval = 1.0",
+		Name: "solo", Settings: "heartbeat_rate = 1.0 allowed_misses = 7 max_locks = 20 max_resources = 22 lt_high_locks = 20 fence_rehearsal_interval = 1.0",
 	})
 	cron := newFarm(t, 1, 1, localcluster.Config{Name: "cron"})
 	cron.StartServers()
@@ -230,7 +230,7 @@ func nodeFaults(f *faults, farm *farm) {
 	}
 	f.await(f.T, fmt.Sprintf(`sum(gulm_node_locks{cluster=%q}) == %d`, f.cluster, nodes), true)
 	f.before("GulmLocksNearLimit", "GulmLockWaitsLong", "GulmNodeUnsteady", "GulmFencePending", "GulmJournalNotReplayed", "GulmFenceLied",
-		"GulmNodeCannotBeFenced", "GulmFencingPaused", "GulmStopped")
+		"GulmNodeCannotBeFenced", "GulmFencingPaused", "GulmStopped", "GulmStateNearLimit")
 
 	farm.breakOutlet("fs02")
 	farm.nodes["fs02"].End(syscall.SIGKILL)
@@ -242,6 +242,7 @@ func nodeFaults(f *faults, farm *farm) {
 	_ = farm.nodes["fs01"].Process.Signal(syscall.SIGCONT)
 	f.after("GulmNodeUnsteady")
 	f.after("GulmLocksNearLimit")
+	f.after("GulmStateNearLimit")
 	f.after("GulmStopped")
 	f.after("GulmLockWaitsLong")
 	f.after("GulmFencePending")

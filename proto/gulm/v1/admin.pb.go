@@ -853,6 +853,94 @@ func (x *DeviceAccess) GetReason() string {
 	return ""
 }
 
+type DropValuesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lockspace     []byte                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Operator      string                 `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropValuesRequest) Reset() {
+	*x = DropValuesRequest{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropValuesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropValuesRequest) ProtoMessage() {}
+
+func (x *DropValuesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropValuesRequest.ProtoReflect.Descriptor instead.
+func (*DropValuesRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DropValuesRequest) GetLockspace() []byte {
+	if x != nil {
+		return x.Lockspace
+	}
+	return nil
+}
+
+func (x *DropValuesRequest) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+type DropValuesReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropValuesReply) Reset() {
+	*x = DropValuesReply{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropValuesReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropValuesReply) ProtoMessage() {}
+
+func (x *DropValuesReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropValuesReply.ProtoReflect.Descriptor instead.
+func (*DropValuesReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
 type EndHoldRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lockspace     []byte                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
@@ -864,7 +952,7 @@ type EndHoldRequest struct {
 
 func (x *EndHoldRequest) Reset() {
 	*x = EndHoldRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	mi := &file_gulm_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +964,7 @@ func (x *EndHoldRequest) String() string {
 func (*EndHoldRequest) ProtoMessage() {}
 
 func (x *EndHoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[5]
+	mi := &file_gulm_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +977,7 @@ func (x *EndHoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHoldRequest.ProtoReflect.Descriptor instead.
 func (*EndHoldRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EndHoldRequest) GetLockspace() []byte {
@@ -925,7 +1013,7 @@ type EndHoldReply struct {
 
 func (x *EndHoldReply) Reset() {
 	*x = EndHoldReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	mi := &file_gulm_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1025,7 @@ func (x *EndHoldReply) String() string {
 func (*EndHoldReply) ProtoMessage() {}
 
 func (x *EndHoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[6]
+	mi := &file_gulm_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1038,7 @@ func (x *EndHoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHoldReply.ProtoReflect.Descriptor instead.
 func (*EndHoldReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EndHoldReply) GetNodes() []string {
@@ -976,7 +1064,7 @@ type ShutdownRequest struct {
 
 func (x *ShutdownRequest) Reset() {
 	*x = ShutdownRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[7]
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1076,7 @@ func (x *ShutdownRequest) String() string {
 func (*ShutdownRequest) ProtoMessage() {}
 
 func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[7]
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1089,7 @@ func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownRequest.ProtoReflect.Descriptor instead.
 func (*ShutdownRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ShutdownRequest) GetForce() bool {
@@ -1019,7 +1107,7 @@ type ShutdownReply struct {
 
 func (x *ShutdownReply) Reset() {
 	*x = ShutdownReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[8]
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1119,7 @@ func (x *ShutdownReply) String() string {
 func (*ShutdownReply) ProtoMessage() {}
 
 func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[8]
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1132,7 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 type LocksReply struct {
@@ -1068,7 +1156,7 @@ type LocksReply struct {
 
 func (x *LocksReply) Reset() {
 	*x = LocksReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1168,7 @@ func (x *LocksReply) String() string {
 func (*LocksReply) ProtoMessage() {}
 
 func (x *LocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1181,7 @@ func (x *LocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksReply.ProtoReflect.Descriptor instead.
 func (*LocksReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LocksReply) GetResources() []*Resource {
@@ -1161,7 +1249,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1261,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1274,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Deadlock) GetText() string {
@@ -1227,7 +1315,7 @@ type JournalsRequest struct {
 
 func (x *JournalsRequest) Reset() {
 	*x = JournalsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1327,7 @@ func (x *JournalsRequest) String() string {
 func (*JournalsRequest) ProtoMessage() {}
 
 func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1340,7 @@ func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsRequest.ProtoReflect.Descriptor instead.
 func (*JournalsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JournalsRequest) GetLockspace() string {
@@ -1271,7 +1359,7 @@ type JournalsReply struct {
 
 func (x *JournalsReply) Reset() {
 	*x = JournalsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1371,7 @@ func (x *JournalsReply) String() string {
 func (*JournalsReply) ProtoMessage() {}
 
 func (x *JournalsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1384,7 @@ func (x *JournalsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsReply.ProtoReflect.Descriptor instead.
 func (*JournalsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JournalsReply) GetLockspaces() []*JournalSpace {
@@ -1322,7 +1410,7 @@ type JournalSpace struct {
 
 func (x *JournalSpace) Reset() {
 	*x = JournalSpace{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1422,7 @@ func (x *JournalSpace) String() string {
 func (*JournalSpace) ProtoMessage() {}
 
 func (x *JournalSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1435,7 @@ func (x *JournalSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalSpace.ProtoReflect.Descriptor instead.
 func (*JournalSpace) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JournalSpace) GetLockspace() string {
@@ -1400,7 +1488,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1500,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1513,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JournalInfo) GetJid() uint32 {
@@ -1509,7 +1597,7 @@ type MountInfo struct {
 
 func (x *MountInfo) Reset() {
 	*x = MountInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1609,7 @@ func (x *MountInfo) String() string {
 func (*MountInfo) ProtoMessage() {}
 
 func (x *MountInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1622,7 @@ func (x *MountInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountInfo.ProtoReflect.Descriptor instead.
 func (*MountInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MountInfo) GetNode() string {
@@ -1606,7 +1694,7 @@ type ForceExpireRequest struct {
 
 func (x *ForceExpireRequest) Reset() {
 	*x = ForceExpireRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1706,7 @@ func (x *ForceExpireRequest) String() string {
 func (*ForceExpireRequest) ProtoMessage() {}
 
 func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1719,7 @@ func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireRequest.ProtoReflect.Descriptor instead.
 func (*ForceExpireRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ForceExpireRequest) GetNode() string {
@@ -1663,7 +1751,7 @@ type ForceExpireReply struct {
 
 func (x *ForceExpireReply) Reset() {
 	*x = ForceExpireReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1763,7 @@ func (x *ForceExpireReply) String() string {
 func (*ForceExpireReply) ProtoMessage() {}
 
 func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1776,7 @@ func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireReply.ProtoReflect.Descriptor instead.
 func (*ForceExpireReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 type AcknowledgeFenceRequest struct {
@@ -1705,7 +1793,7 @@ type AcknowledgeFenceRequest struct {
 
 func (x *AcknowledgeFenceRequest) Reset() {
 	*x = AcknowledgeFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1805,7 @@ func (x *AcknowledgeFenceRequest) String() string {
 func (*AcknowledgeFenceRequest) ProtoMessage() {}
 
 func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1818,7 @@ func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AcknowledgeFenceRequest) GetNode() string {
@@ -1762,7 +1850,7 @@ type AcknowledgeFenceReply struct {
 
 func (x *AcknowledgeFenceReply) Reset() {
 	*x = AcknowledgeFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +1862,7 @@ func (x *AcknowledgeFenceReply) String() string {
 func (*AcknowledgeFenceReply) ProtoMessage() {}
 
 func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +1875,7 @@ func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceReply.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 // Breaker says whether automatic fencing is paused, and why.
@@ -1817,7 +1905,7 @@ type Breaker struct {
 
 func (x *Breaker) Reset() {
 	*x = Breaker{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1917,7 @@ func (x *Breaker) String() string {
 func (*Breaker) ProtoMessage() {}
 
 func (x *Breaker) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1930,7 @@ func (x *Breaker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Breaker.ProtoReflect.Descriptor instead.
 func (*Breaker) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Breaker) GetPaused() bool {
@@ -1926,7 +2014,7 @@ type PauseFencingRequest struct {
 
 func (x *PauseFencingRequest) Reset() {
 	*x = PauseFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2026,7 @@ func (x *PauseFencingRequest) String() string {
 func (*PauseFencingRequest) ProtoMessage() {}
 
 func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2039,7 @@ func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingRequest.ProtoReflect.Descriptor instead.
 func (*PauseFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PauseFencingRequest) GetReason() string {
@@ -1976,7 +2064,7 @@ type PauseFencingReply struct {
 
 func (x *PauseFencingReply) Reset() {
 	*x = PauseFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2076,7 @@ func (x *PauseFencingReply) String() string {
 func (*PauseFencingReply) ProtoMessage() {}
 
 func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2089,7 @@ func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingReply.ProtoReflect.Descriptor instead.
 func (*PauseFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 type ResumeFencingRequest struct {
@@ -2013,7 +2101,7 @@ type ResumeFencingRequest struct {
 
 func (x *ResumeFencingRequest) Reset() {
 	*x = ResumeFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2113,7 @@ func (x *ResumeFencingRequest) String() string {
 func (*ResumeFencingRequest) ProtoMessage() {}
 
 func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2126,7 @@ func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResumeFencingRequest) GetOperator() string {
@@ -2056,7 +2144,7 @@ type ResumeFencingReply struct {
 
 func (x *ResumeFencingReply) Reset() {
 	*x = ResumeFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2156,7 @@ func (x *ResumeFencingReply) String() string {
 func (*ResumeFencingReply) ProtoMessage() {}
 
 func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2169,7 @@ func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingReply.ProtoReflect.Descriptor instead.
 func (*ResumeFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 type TimeoutsRequest struct {
@@ -2092,7 +2180,7 @@ type TimeoutsRequest struct {
 
 func (x *TimeoutsRequest) Reset() {
 	*x = TimeoutsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2192,7 @@ func (x *TimeoutsRequest) String() string {
 func (*TimeoutsRequest) ProtoMessage() {}
 
 func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2205,7 @@ func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 // TimeoutsReply has the settings of the answering server.
@@ -2154,7 +2242,7 @@ type TimeoutsReply struct {
 
 func (x *TimeoutsReply) Reset() {
 	*x = TimeoutsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2254,7 @@ func (x *TimeoutsReply) String() string {
 func (*TimeoutsReply) ProtoMessage() {}
 
 func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2267,7 @@ func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsReply.ProtoReflect.Descriptor instead.
 func (*TimeoutsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TimeoutsReply) GetCluster() string {
@@ -2291,7 +2379,7 @@ type NodeTimeouts struct {
 
 func (x *NodeTimeouts) Reset() {
 	*x = NodeTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2391,7 @@ func (x *NodeTimeouts) String() string {
 func (*NodeTimeouts) ProtoMessage() {}
 
 func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2404,7 @@ func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTimeouts.ProtoReflect.Descriptor instead.
 func (*NodeTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeTimeouts) GetNode() string {
@@ -2343,7 +2431,7 @@ type MethodTimeouts struct {
 
 func (x *MethodTimeouts) Reset() {
 	*x = MethodTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2443,7 @@ func (x *MethodTimeouts) String() string {
 func (*MethodTimeouts) ProtoMessage() {}
 
 func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2456,7 @@ func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodTimeouts.ProtoReflect.Descriptor instead.
 func (*MethodTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MethodTimeouts) GetMethod() string {
@@ -2402,7 +2490,7 @@ type StepTimeouts struct {
 
 func (x *StepTimeouts) Reset() {
 	*x = StepTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2502,7 @@ func (x *StepTimeouts) String() string {
 func (*StepTimeouts) ProtoMessage() {}
 
 func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2515,7 @@ func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTimeouts.ProtoReflect.Descriptor instead.
 func (*StepTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StepTimeouts) GetDevice() string {
@@ -2482,7 +2570,7 @@ type FencesRequest struct {
 
 func (x *FencesRequest) Reset() {
 	*x = FencesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2582,7 @@ func (x *FencesRequest) String() string {
 func (*FencesRequest) ProtoMessage() {}
 
 func (x *FencesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2595,7 @@ func (x *FencesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
 func (*FencesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FencesRequest) GetNode() string {
@@ -2526,7 +2614,7 @@ type FencesReply struct {
 
 func (x *FencesReply) Reset() {
 	*x = FencesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2626,7 @@ func (x *FencesReply) String() string {
 func (*FencesReply) ProtoMessage() {}
 
 func (x *FencesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2639,7 @@ func (x *FencesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
 func (*FencesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FencesReply) GetNodes() []*FenceLedger {
@@ -2587,7 +2675,7 @@ type FenceLedger struct {
 
 func (x *FenceLedger) Reset() {
 	*x = FenceLedger{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2687,7 @@ func (x *FenceLedger) String() string {
 func (*FenceLedger) ProtoMessage() {}
 
 func (x *FenceLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2700,7 @@ func (x *FenceLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLedger.ProtoReflect.Descriptor instead.
 func (*FenceLedger) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FenceLedger) GetNode() string {
@@ -2703,7 +2791,7 @@ type FenceOutlet struct {
 
 func (x *FenceOutlet) Reset() {
 	*x = FenceOutlet{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2803,7 @@ func (x *FenceOutlet) String() string {
 func (*FenceOutlet) ProtoMessage() {}
 
 func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2816,7 @@ func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceOutlet.ProtoReflect.Descriptor instead.
 func (*FenceOutlet) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FenceOutlet) GetDevice() string {
@@ -2794,7 +2882,7 @@ type ManualFence struct {
 
 func (x *ManualFence) Reset() {
 	*x = ManualFence{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2894,7 @@ func (x *ManualFence) String() string {
 func (*ManualFence) ProtoMessage() {}
 
 func (x *ManualFence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2907,7 @@ func (x *ManualFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualFence.ProtoReflect.Descriptor instead.
 func (*ManualFence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ManualFence) GetOperator() string {
@@ -2874,7 +2962,7 @@ type RehearseFenceRequest struct {
 
 func (x *RehearseFenceRequest) Reset() {
 	*x = RehearseFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +2974,7 @@ func (x *RehearseFenceRequest) String() string {
 func (*RehearseFenceRequest) ProtoMessage() {}
 
 func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +2987,7 @@ func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceRequest.ProtoReflect.Descriptor instead.
 func (*RehearseFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RehearseFenceRequest) GetNode() string {
@@ -2918,7 +3006,7 @@ type RehearseFenceReply struct {
 
 func (x *RehearseFenceReply) Reset() {
 	*x = RehearseFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +3018,7 @@ func (x *RehearseFenceReply) String() string {
 func (*RehearseFenceReply) ProtoMessage() {}
 
 func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2943,7 +3031,7 @@ func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceReply.ProtoReflect.Descriptor instead.
 func (*RehearseFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RehearseFenceReply) GetOutlets() []*FenceRehearsal {
@@ -2974,7 +3062,7 @@ type FenceRehearsal struct {
 
 func (x *FenceRehearsal) Reset() {
 	*x = FenceRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3074,7 @@ func (x *FenceRehearsal) String() string {
 func (*FenceRehearsal) ProtoMessage() {}
 
 func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3087,7 @@ func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRehearsal.ProtoReflect.Descriptor instead.
 func (*FenceRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FenceRehearsal) GetNode() string {
@@ -3070,7 +3158,7 @@ type ServerRehearsal struct {
 
 func (x *ServerRehearsal) Reset() {
 	*x = ServerRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3170,7 @@ func (x *ServerRehearsal) String() string {
 func (*ServerRehearsal) ProtoMessage() {}
 
 func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3183,7 @@ func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerRehearsal.ProtoReflect.Descriptor instead.
 func (*ServerRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ServerRehearsal) GetServer() string {
@@ -3131,7 +3219,7 @@ type RecordFenceRequest struct {
 
 func (x *RecordFenceRequest) Reset() {
 	*x = RecordFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3231,7 @@ func (x *RecordFenceRequest) String() string {
 func (*RecordFenceRequest) ProtoMessage() {}
 
 func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3244,7 @@ func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceRequest.ProtoReflect.Descriptor instead.
 func (*RecordFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecordFenceRequest) GetNode() string {
@@ -3188,7 +3276,7 @@ type RecordFenceReply struct {
 
 func (x *RecordFenceReply) Reset() {
 	*x = RecordFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3288,7 @@ func (x *RecordFenceReply) String() string {
 func (*RecordFenceReply) ProtoMessage() {}
 
 func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3301,7 @@ func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceReply.ProtoReflect.Descriptor instead.
 func (*RecordFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 type ReplaceServerRequest struct {
@@ -3229,7 +3317,7 @@ type ReplaceServerRequest struct {
 
 func (x *ReplaceServerRequest) Reset() {
 	*x = ReplaceServerRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3329,7 @@ func (x *ReplaceServerRequest) String() string {
 func (*ReplaceServerRequest) ProtoMessage() {}
 
 func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3342,7 @@ func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceServerRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReplaceServerRequest) GetServer() string {
@@ -3292,7 +3380,7 @@ type ReplaceServerReply struct {
 
 func (x *ReplaceServerReply) Reset() {
 	*x = ReplaceServerReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3392,7 @@ func (x *ReplaceServerReply) String() string {
 func (*ReplaceServerReply) ProtoMessage() {}
 
 func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3405,7 @@ func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerReply.ProtoReflect.Descriptor instead.
 func (*ReplaceServerReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReplaceServerReply) GetGeneration() string {
@@ -3355,7 +3443,7 @@ type FoundClusterRequest struct {
 
 func (x *FoundClusterRequest) Reset() {
 	*x = FoundClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3455,7 @@ func (x *FoundClusterRequest) String() string {
 func (*FoundClusterRequest) ProtoMessage() {}
 
 func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3468,7 @@ func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterRequest.ProtoReflect.Descriptor instead.
 func (*FoundClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FoundClusterRequest) GetWithout() []string {
@@ -3416,7 +3504,7 @@ type FoundClusterReply struct {
 
 func (x *FoundClusterReply) Reset() {
 	*x = FoundClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3516,7 @@ func (x *FoundClusterReply) String() string {
 func (*FoundClusterReply) ProtoMessage() {}
 
 func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3529,7 @@ func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterReply.ProtoReflect.Descriptor instead.
 func (*FoundClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FoundClusterReply) GetFormer() string {
@@ -3468,7 +3556,7 @@ type SaveStateRequest struct {
 
 func (x *SaveStateRequest) Reset() {
 	*x = SaveStateRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3480,7 +3568,7 @@ func (x *SaveStateRequest) String() string {
 func (*SaveStateRequest) ProtoMessage() {}
 
 func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3493,7 +3581,7 @@ func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateRequest.ProtoReflect.Descriptor instead.
 func (*SaveStateRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SaveStateRequest) GetKeyId() string {
@@ -3518,7 +3606,7 @@ type SaveStateReply struct {
 
 func (x *SaveStateReply) Reset() {
 	*x = SaveStateReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3530,7 +3618,7 @@ func (x *SaveStateReply) String() string {
 func (*SaveStateReply) ProtoMessage() {}
 
 func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3543,7 +3631,7 @@ func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateReply.ProtoReflect.Descriptor instead.
 func (*SaveStateReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SaveStateReply) GetData() []byte {
@@ -3604,7 +3692,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3704,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3717,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RecoverClusterRequest) GetOff() []string {
@@ -3731,7 +3819,7 @@ type RecoverClusterReply struct {
 
 func (x *RecoverClusterReply) Reset() {
 	*x = RecoverClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3831,7 @@ func (x *RecoverClusterReply) String() string {
 func (*RecoverClusterReply) ProtoMessage() {}
 
 func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3844,7 @@ func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterReply.ProtoReflect.Descriptor instead.
 func (*RecoverClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RecoverClusterReply) GetUnconfirmed() []string {
@@ -3825,7 +3913,7 @@ type ConfigurationFiles struct {
 
 func (x *ConfigurationFiles) Reset() {
 	*x = ConfigurationFiles{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3837,7 +3925,7 @@ func (x *ConfigurationFiles) String() string {
 func (*ConfigurationFiles) ProtoMessage() {}
 
 func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3850,7 +3938,7 @@ func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationFiles.ProtoReflect.Descriptor instead.
 func (*ConfigurationFiles) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConfigurationFiles) GetCluster() string {
@@ -3895,7 +3983,7 @@ type ConfigurationVersion struct {
 
 func (x *ConfigurationVersion) Reset() {
 	*x = ConfigurationVersion{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3907,7 +3995,7 @@ func (x *ConfigurationVersion) String() string {
 func (*ConfigurationVersion) ProtoMessage() {}
 
 func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3920,7 +4008,7 @@ func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationVersion.ProtoReflect.Descriptor instead.
 func (*ConfigurationVersion) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConfigurationVersion) GetVersion() uint64 {
@@ -3961,7 +4049,7 @@ type ConfigurationRequest struct {
 
 func (x *ConfigurationRequest) Reset() {
 	*x = ConfigurationRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4061,7 @@ func (x *ConfigurationRequest) String() string {
 func (*ConfigurationRequest) ProtoMessage() {}
 
 func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4074,7 @@ func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurationRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConfigurationRequest) GetVersion() uint64 {
@@ -4008,7 +4096,7 @@ type ConfigurationReply struct {
 
 func (x *ConfigurationReply) Reset() {
 	*x = ConfigurationReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4108,7 @@ func (x *ConfigurationReply) String() string {
 func (*ConfigurationReply) ProtoMessage() {}
 
 func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4121,7 @@ func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationReply.ProtoReflect.Descriptor instead.
 func (*ConfigurationReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfigurationReply) GetVersion() *ConfigurationVersion {
@@ -4076,7 +4164,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4176,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4189,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigureRequest) GetBase() uint64 {
@@ -4159,7 +4247,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4171,7 +4259,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4184,7 +4272,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConfigureReply) GetVersion() uint64 {
@@ -4226,7 +4314,7 @@ type ConfigurationChange struct {
 
 func (x *ConfigurationChange) Reset() {
 	*x = ConfigurationChange{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4326,7 @@ func (x *ConfigurationChange) String() string {
 func (*ConfigurationChange) ProtoMessage() {}
 
 func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4251,7 +4339,7 @@ func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationChange.ProtoReflect.Descriptor instead.
 func (*ConfigurationChange) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfigurationChange) GetKey() string {
@@ -4297,7 +4385,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4309,7 +4397,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4322,7 +4410,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 type UpgradeReply struct {
@@ -4348,7 +4436,7 @@ type UpgradeReply struct {
 
 func (x *UpgradeReply) Reset() {
 	*x = UpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4448,7 @@ func (x *UpgradeReply) String() string {
 func (*UpgradeReply) ProtoMessage() {}
 
 func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4461,7 @@ func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeReply.ProtoReflect.Descriptor instead.
 func (*UpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *UpgradeReply) GetLevel() uint32 {
@@ -4444,7 +4532,7 @@ type ServerProgram struct {
 
 func (x *ServerProgram) Reset() {
 	*x = ServerProgram{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4544,7 @@ func (x *ServerProgram) String() string {
 func (*ServerProgram) ProtoMessage() {}
 
 func (x *ServerProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4557,7 @@ func (x *ServerProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerProgram.ProtoReflect.Descriptor instead.
 func (*ServerProgram) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ServerProgram) GetName() string {
@@ -4503,7 +4591,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4603,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4616,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *HoldUpgradeRequest) GetOperator() string {
@@ -4546,7 +4634,7 @@ type HoldUpgradeReply struct {
 
 func (x *HoldUpgradeReply) Reset() {
 	*x = HoldUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4558,7 +4646,7 @@ func (x *HoldUpgradeReply) String() string {
 func (*HoldUpgradeReply) ProtoMessage() {}
 
 func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4571,7 +4659,7 @@ func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeReply.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 type FinishUpgradeRequest struct {
@@ -4586,7 +4674,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4686,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4699,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FinishUpgradeRequest) GetOperator() string {
@@ -4636,7 +4724,7 @@ type FinishUpgradeReply struct {
 
 func (x *FinishUpgradeReply) Reset() {
 	*x = FinishUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4736,7 @@ func (x *FinishUpgradeReply) String() string {
 func (*FinishUpgradeReply) ProtoMessage() {}
 
 func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4749,7 @@ func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeReply.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 type LockspacesRequest struct {
@@ -4674,7 +4762,7 @@ type LockspacesRequest struct {
 
 func (x *LockspacesRequest) Reset() {
 	*x = LockspacesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4774,7 @@ func (x *LockspacesRequest) String() string {
 func (*LockspacesRequest) ProtoMessage() {}
 
 func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4787,7 @@ func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesRequest.ProtoReflect.Descriptor instead.
 func (*LockspacesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LockspacesRequest) GetLockspace() string {
@@ -4718,7 +4806,7 @@ type LockspacesReply struct {
 
 func (x *LockspacesReply) Reset() {
 	*x = LockspacesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4818,7 @@ func (x *LockspacesReply) String() string {
 func (*LockspacesReply) ProtoMessage() {}
 
 func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4831,7 @@ func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesReply.ProtoReflect.Descriptor instead.
 func (*LockspacesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LockspacesReply) GetLockspaces() []*LockspaceInfo {
@@ -4763,14 +4851,16 @@ type LockspaceInfo struct {
 	View *ViewInfo `protobuf:"bytes,4,opt,name=view,proto3" json:"view,omitempty"`
 	// For what the members use a lockspace of the kernel's DLM, such as "GFS2 /data"; empty if none has said it to the
 	// answering server.
-	UsedFor       string `protobuf:"bytes,5,opt,name=used_for,json=usedFor,proto3" json:"used_for,omitempty"`
+	UsedFor string `protobuf:"bytes,5,opt,name=used_for,json=usedFor,proto3" json:"used_for,omitempty"`
+	// Of a lockspace with keep_values: its resources, which stay after their last lock. Only in LockspacesReply.
+	KeptValues    *uint64 `protobuf:"varint,6,opt,name=kept_values,json=keptValues,proto3,oneof" json:"kept_values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LockspaceInfo) Reset() {
 	*x = LockspaceInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4782,7 +4872,7 @@ func (x *LockspaceInfo) String() string {
 func (*LockspaceInfo) ProtoMessage() {}
 
 func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4795,7 +4885,7 @@ func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspaceInfo.ProtoReflect.Descriptor instead.
 func (*LockspaceInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LockspaceInfo) GetLockspace() string {
@@ -4833,6 +4923,13 @@ func (x *LockspaceInfo) GetUsedFor() string {
 	return ""
 }
 
+func (x *LockspaceInfo) GetKeptValues() uint64 {
+	if x != nil && x.KeptValues != nil {
+		return *x.KeptValues
+	}
+	return 0
+}
+
 // ViewInfo is the newest view of a lockspace; see ViewEvent.
 type ViewInfo struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -4850,7 +4947,7 @@ type ViewInfo struct {
 
 func (x *ViewInfo) Reset() {
 	*x = ViewInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4862,7 +4959,7 @@ func (x *ViewInfo) String() string {
 func (*ViewInfo) ProtoMessage() {}
 
 func (x *ViewInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4875,7 +4972,7 @@ func (x *ViewInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewInfo.ProtoReflect.Descriptor instead.
 func (*ViewInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ViewInfo) GetNumber() uint64 {
@@ -4932,7 +5029,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4944,7 +5041,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4957,7 +5054,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *EventsRequest) GetAfterIndex() uint64 {
@@ -4983,7 +5080,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4995,7 +5092,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5008,7 +5105,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *EventsReply) GetEvents() []*ClusterEvent {
@@ -5047,7 +5144,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5059,7 +5156,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5072,7 +5169,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ClusterEvent) GetIndex() uint64 {
@@ -5166,7 +5263,7 @@ type TunnelFrame struct {
 
 func (x *TunnelFrame) Reset() {
 	*x = TunnelFrame{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5275,7 @@ func (x *TunnelFrame) String() string {
 func (*TunnelFrame) ProtoMessage() {}
 
 func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5288,7 @@ func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
 func (*TunnelFrame) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TunnelFrame) GetServer() string {
@@ -5299,7 +5396,11 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
 	"\x05nodes\x18\x03 \x03(\tR\x05nodes\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"^\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"M\n" +
+	"\x11DropValuesRequest\x12\x1c\n" +
+	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x1a\n" +
+	"\boperator\x18\x02 \x01(\tR\boperator\"\x11\n" +
+	"\x0fDropValuesReply\"^\n" +
 	"\x0eEndHoldRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x1a\n" +
@@ -5582,13 +5683,16 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x0fLockspacesReply\x126\n" +
 	"\n" +
 	"lockspaces\x18\x01 \x03(\v2\x16.gulm.v1.LockspaceInfoR\n" +
-	"lockspaces\"\xae\x01\n" +
+	"lockspaces\"\xe4\x01\n" +
 	"\rLockspaceInfo\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12'\n" +
 	"\x06policy\x18\x02 \x01(\x0e2\x0f.gulm.v1.PolicyR\x06policy\x12\x14\n" +
 	"\x05nodes\x18\x03 \x03(\tR\x05nodes\x12%\n" +
 	"\x04view\x18\x04 \x01(\v2\x11.gulm.v1.ViewInfoR\x04view\x12\x19\n" +
-	"\bused_for\x18\x05 \x01(\tR\ausedFor\"\xd8\x01\n" +
+	"\bused_for\x18\x05 \x01(\tR\ausedFor\x12$\n" +
+	"\vkept_values\x18\x06 \x01(\x04H\x00R\n" +
+	"keptValues\x88\x01\x01B\x0e\n" +
+	"\f_kept_values\"\xd8\x01\n" +
 	"\bViewInfo\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12\x15\n" +
@@ -5628,7 +5732,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"MountState\x12\x17\n" +
 	"\x13MOUNT_STATE_WAITING\x10\x00\x12\x15\n" +
 	"\x11MOUNT_STATE_FIRST\x10\x01\x12\x17\n" +
-	"\x13MOUNT_STATE_MOUNTED\x10\x022\xf9\f\n" +
+	"\x13MOUNT_STATE_MOUNTED\x10\x022\xbd\r\n" +
 	"\fAdminService\x126\n" +
 	"\x06Status\x12\x16.gulm.v1.StatusRequest\x1a\x14.gulm.v1.StatusReply\x12<\n" +
 	"\bShutdown\x12\x18.gulm.v1.ShutdownRequest\x1a\x16.gulm.v1.ShutdownReply\x125\n" +
@@ -5636,7 +5740,9 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\bJournals\x12\x18.gulm.v1.JournalsRequest\x1a\x16.gulm.v1.JournalsReply\x12E\n" +
 	"\vForceExpire\x12\x1b.gulm.v1.ForceExpireRequest\x1a\x19.gulm.v1.ForceExpireReply\x12T\n" +
 	"\x10AcknowledgeFence\x12 .gulm.v1.AcknowledgeFenceRequest\x1a\x1e.gulm.v1.AcknowledgeFenceReply\x129\n" +
-	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x12H\n" +
+	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x12B\n" +
+	"\n" +
+	"DropValues\x12\x1a.gulm.v1.DropValuesRequest\x1a\x18.gulm.v1.DropValuesReply\x12H\n" +
 	"\fPauseFencing\x12\x1c.gulm.v1.PauseFencingRequest\x1a\x1a.gulm.v1.PauseFencingReply\x12K\n" +
 	"\rResumeFencing\x12\x1d.gulm.v1.ResumeFencingRequest\x1a\x1b.gulm.v1.ResumeFencingReply\x12<\n" +
 	"\bTimeouts\x12\x18.gulm.v1.TimeoutsRequest\x1a\x16.gulm.v1.TimeoutsReply\x126\n" +
@@ -5671,7 +5777,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -5680,188 +5786,192 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*RevocationStatus)(nil),        // 4: gulm.v1.RevocationStatus
 	(*ServerStatus)(nil),            // 5: gulm.v1.ServerStatus
 	(*DeviceAccess)(nil),            // 6: gulm.v1.DeviceAccess
-	(*EndHoldRequest)(nil),          // 7: gulm.v1.EndHoldRequest
-	(*EndHoldReply)(nil),            // 8: gulm.v1.EndHoldReply
-	(*ShutdownRequest)(nil),         // 9: gulm.v1.ShutdownRequest
-	(*ShutdownReply)(nil),           // 10: gulm.v1.ShutdownReply
-	(*LocksReply)(nil),              // 11: gulm.v1.LocksReply
-	(*Deadlock)(nil),                // 12: gulm.v1.Deadlock
-	(*JournalsRequest)(nil),         // 13: gulm.v1.JournalsRequest
-	(*JournalsReply)(nil),           // 14: gulm.v1.JournalsReply
-	(*JournalSpace)(nil),            // 15: gulm.v1.JournalSpace
-	(*JournalInfo)(nil),             // 16: gulm.v1.JournalInfo
-	(*MountInfo)(nil),               // 17: gulm.v1.MountInfo
-	(*ForceExpireRequest)(nil),      // 18: gulm.v1.ForceExpireRequest
-	(*ForceExpireReply)(nil),        // 19: gulm.v1.ForceExpireReply
-	(*AcknowledgeFenceRequest)(nil), // 20: gulm.v1.AcknowledgeFenceRequest
-	(*AcknowledgeFenceReply)(nil),   // 21: gulm.v1.AcknowledgeFenceReply
-	(*Breaker)(nil),                 // 22: gulm.v1.Breaker
-	(*PauseFencingRequest)(nil),     // 23: gulm.v1.PauseFencingRequest
-	(*PauseFencingReply)(nil),       // 24: gulm.v1.PauseFencingReply
-	(*ResumeFencingRequest)(nil),    // 25: gulm.v1.ResumeFencingRequest
-	(*ResumeFencingReply)(nil),      // 26: gulm.v1.ResumeFencingReply
-	(*TimeoutsRequest)(nil),         // 27: gulm.v1.TimeoutsRequest
-	(*TimeoutsReply)(nil),           // 28: gulm.v1.TimeoutsReply
-	(*NodeTimeouts)(nil),            // 29: gulm.v1.NodeTimeouts
-	(*MethodTimeouts)(nil),          // 30: gulm.v1.MethodTimeouts
-	(*StepTimeouts)(nil),            // 31: gulm.v1.StepTimeouts
-	(*FencesRequest)(nil),           // 32: gulm.v1.FencesRequest
-	(*FencesReply)(nil),             // 33: gulm.v1.FencesReply
-	(*FenceLedger)(nil),             // 34: gulm.v1.FenceLedger
-	(*FenceOutlet)(nil),             // 35: gulm.v1.FenceOutlet
-	(*ManualFence)(nil),             // 36: gulm.v1.ManualFence
-	(*RehearseFenceRequest)(nil),    // 37: gulm.v1.RehearseFenceRequest
-	(*RehearseFenceReply)(nil),      // 38: gulm.v1.RehearseFenceReply
-	(*FenceRehearsal)(nil),          // 39: gulm.v1.FenceRehearsal
-	(*ServerRehearsal)(nil),         // 40: gulm.v1.ServerRehearsal
-	(*RecordFenceRequest)(nil),      // 41: gulm.v1.RecordFenceRequest
-	(*RecordFenceReply)(nil),        // 42: gulm.v1.RecordFenceReply
-	(*ReplaceServerRequest)(nil),    // 43: gulm.v1.ReplaceServerRequest
-	(*ReplaceServerReply)(nil),      // 44: gulm.v1.ReplaceServerReply
-	(*FoundClusterRequest)(nil),     // 45: gulm.v1.FoundClusterRequest
-	(*FoundClusterReply)(nil),       // 46: gulm.v1.FoundClusterReply
-	(*SaveStateRequest)(nil),        // 47: gulm.v1.SaveStateRequest
-	(*SaveStateReply)(nil),          // 48: gulm.v1.SaveStateReply
-	(*RecoverClusterRequest)(nil),   // 49: gulm.v1.RecoverClusterRequest
-	(*RecoverClusterReply)(nil),     // 50: gulm.v1.RecoverClusterReply
-	(*ConfigurationFiles)(nil),      // 51: gulm.v1.ConfigurationFiles
-	(*ConfigurationVersion)(nil),    // 52: gulm.v1.ConfigurationVersion
-	(*ConfigurationRequest)(nil),    // 53: gulm.v1.ConfigurationRequest
-	(*ConfigurationReply)(nil),      // 54: gulm.v1.ConfigurationReply
-	(*ConfigureRequest)(nil),        // 55: gulm.v1.ConfigureRequest
-	(*ConfigureReply)(nil),          // 56: gulm.v1.ConfigureReply
-	(*ConfigurationChange)(nil),     // 57: gulm.v1.ConfigurationChange
-	(*UpgradeRequest)(nil),          // 58: gulm.v1.UpgradeRequest
-	(*UpgradeReply)(nil),            // 59: gulm.v1.UpgradeReply
-	(*ServerProgram)(nil),           // 60: gulm.v1.ServerProgram
-	(*HoldUpgradeRequest)(nil),      // 61: gulm.v1.HoldUpgradeRequest
-	(*HoldUpgradeReply)(nil),        // 62: gulm.v1.HoldUpgradeReply
-	(*FinishUpgradeRequest)(nil),    // 63: gulm.v1.FinishUpgradeRequest
-	(*FinishUpgradeReply)(nil),      // 64: gulm.v1.FinishUpgradeReply
-	(*LockspacesRequest)(nil),       // 65: gulm.v1.LockspacesRequest
-	(*LockspacesReply)(nil),         // 66: gulm.v1.LockspacesReply
-	(*LockspaceInfo)(nil),           // 67: gulm.v1.LockspaceInfo
-	(*ViewInfo)(nil),                // 68: gulm.v1.ViewInfo
-	(*EventsRequest)(nil),           // 69: gulm.v1.EventsRequest
-	(*EventsReply)(nil),             // 70: gulm.v1.EventsReply
-	(*ClusterEvent)(nil),            // 71: gulm.v1.ClusterEvent
-	(*TunnelFrame)(nil),             // 72: gulm.v1.TunnelFrame
-	nil,                             // 73: gulm.v1.StatusReply.CountersEntry
-	(ServerRole)(0),                 // 74: gulm.v1.ServerRole
-	(*Node)(nil),                    // 75: gulm.v1.Node
-	(*Fence)(nil),                   // 76: gulm.v1.Fence
-	(*Wait)(nil),                    // 77: gulm.v1.Wait
-	(*Resource)(nil),                // 78: gulm.v1.Resource
-	(*RangeFile)(nil),               // 79: gulm.v1.RangeFile
-	(Policy)(0),                     // 80: gulm.v1.Policy
-	(NodeState)(0),                  // 81: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 82: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 83: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 84: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 85: gulm.v1.LocksRequest
+	(*DropValuesRequest)(nil),       // 7: gulm.v1.DropValuesRequest
+	(*DropValuesReply)(nil),         // 8: gulm.v1.DropValuesReply
+	(*EndHoldRequest)(nil),          // 9: gulm.v1.EndHoldRequest
+	(*EndHoldReply)(nil),            // 10: gulm.v1.EndHoldReply
+	(*ShutdownRequest)(nil),         // 11: gulm.v1.ShutdownRequest
+	(*ShutdownReply)(nil),           // 12: gulm.v1.ShutdownReply
+	(*LocksReply)(nil),              // 13: gulm.v1.LocksReply
+	(*Deadlock)(nil),                // 14: gulm.v1.Deadlock
+	(*JournalsRequest)(nil),         // 15: gulm.v1.JournalsRequest
+	(*JournalsReply)(nil),           // 16: gulm.v1.JournalsReply
+	(*JournalSpace)(nil),            // 17: gulm.v1.JournalSpace
+	(*JournalInfo)(nil),             // 18: gulm.v1.JournalInfo
+	(*MountInfo)(nil),               // 19: gulm.v1.MountInfo
+	(*ForceExpireRequest)(nil),      // 20: gulm.v1.ForceExpireRequest
+	(*ForceExpireReply)(nil),        // 21: gulm.v1.ForceExpireReply
+	(*AcknowledgeFenceRequest)(nil), // 22: gulm.v1.AcknowledgeFenceRequest
+	(*AcknowledgeFenceReply)(nil),   // 23: gulm.v1.AcknowledgeFenceReply
+	(*Breaker)(nil),                 // 24: gulm.v1.Breaker
+	(*PauseFencingRequest)(nil),     // 25: gulm.v1.PauseFencingRequest
+	(*PauseFencingReply)(nil),       // 26: gulm.v1.PauseFencingReply
+	(*ResumeFencingRequest)(nil),    // 27: gulm.v1.ResumeFencingRequest
+	(*ResumeFencingReply)(nil),      // 28: gulm.v1.ResumeFencingReply
+	(*TimeoutsRequest)(nil),         // 29: gulm.v1.TimeoutsRequest
+	(*TimeoutsReply)(nil),           // 30: gulm.v1.TimeoutsReply
+	(*NodeTimeouts)(nil),            // 31: gulm.v1.NodeTimeouts
+	(*MethodTimeouts)(nil),          // 32: gulm.v1.MethodTimeouts
+	(*StepTimeouts)(nil),            // 33: gulm.v1.StepTimeouts
+	(*FencesRequest)(nil),           // 34: gulm.v1.FencesRequest
+	(*FencesReply)(nil),             // 35: gulm.v1.FencesReply
+	(*FenceLedger)(nil),             // 36: gulm.v1.FenceLedger
+	(*FenceOutlet)(nil),             // 37: gulm.v1.FenceOutlet
+	(*ManualFence)(nil),             // 38: gulm.v1.ManualFence
+	(*RehearseFenceRequest)(nil),    // 39: gulm.v1.RehearseFenceRequest
+	(*RehearseFenceReply)(nil),      // 40: gulm.v1.RehearseFenceReply
+	(*FenceRehearsal)(nil),          // 41: gulm.v1.FenceRehearsal
+	(*ServerRehearsal)(nil),         // 42: gulm.v1.ServerRehearsal
+	(*RecordFenceRequest)(nil),      // 43: gulm.v1.RecordFenceRequest
+	(*RecordFenceReply)(nil),        // 44: gulm.v1.RecordFenceReply
+	(*ReplaceServerRequest)(nil),    // 45: gulm.v1.ReplaceServerRequest
+	(*ReplaceServerReply)(nil),      // 46: gulm.v1.ReplaceServerReply
+	(*FoundClusterRequest)(nil),     // 47: gulm.v1.FoundClusterRequest
+	(*FoundClusterReply)(nil),       // 48: gulm.v1.FoundClusterReply
+	(*SaveStateRequest)(nil),        // 49: gulm.v1.SaveStateRequest
+	(*SaveStateReply)(nil),          // 50: gulm.v1.SaveStateReply
+	(*RecoverClusterRequest)(nil),   // 51: gulm.v1.RecoverClusterRequest
+	(*RecoverClusterReply)(nil),     // 52: gulm.v1.RecoverClusterReply
+	(*ConfigurationFiles)(nil),      // 53: gulm.v1.ConfigurationFiles
+	(*ConfigurationVersion)(nil),    // 54: gulm.v1.ConfigurationVersion
+	(*ConfigurationRequest)(nil),    // 55: gulm.v1.ConfigurationRequest
+	(*ConfigurationReply)(nil),      // 56: gulm.v1.ConfigurationReply
+	(*ConfigureRequest)(nil),        // 57: gulm.v1.ConfigureRequest
+	(*ConfigureReply)(nil),          // 58: gulm.v1.ConfigureReply
+	(*ConfigurationChange)(nil),     // 59: gulm.v1.ConfigurationChange
+	(*UpgradeRequest)(nil),          // 60: gulm.v1.UpgradeRequest
+	(*UpgradeReply)(nil),            // 61: gulm.v1.UpgradeReply
+	(*ServerProgram)(nil),           // 62: gulm.v1.ServerProgram
+	(*HoldUpgradeRequest)(nil),      // 63: gulm.v1.HoldUpgradeRequest
+	(*HoldUpgradeReply)(nil),        // 64: gulm.v1.HoldUpgradeReply
+	(*FinishUpgradeRequest)(nil),    // 65: gulm.v1.FinishUpgradeRequest
+	(*FinishUpgradeReply)(nil),      // 66: gulm.v1.FinishUpgradeReply
+	(*LockspacesRequest)(nil),       // 67: gulm.v1.LockspacesRequest
+	(*LockspacesReply)(nil),         // 68: gulm.v1.LockspacesReply
+	(*LockspaceInfo)(nil),           // 69: gulm.v1.LockspaceInfo
+	(*ViewInfo)(nil),                // 70: gulm.v1.ViewInfo
+	(*EventsRequest)(nil),           // 71: gulm.v1.EventsRequest
+	(*EventsReply)(nil),             // 72: gulm.v1.EventsReply
+	(*ClusterEvent)(nil),            // 73: gulm.v1.ClusterEvent
+	(*TunnelFrame)(nil),             // 74: gulm.v1.TunnelFrame
+	nil,                             // 75: gulm.v1.StatusReply.CountersEntry
+	(ServerRole)(0),                 // 76: gulm.v1.ServerRole
+	(*Node)(nil),                    // 77: gulm.v1.Node
+	(*Fence)(nil),                   // 78: gulm.v1.Fence
+	(*Wait)(nil),                    // 79: gulm.v1.Wait
+	(*Resource)(nil),                // 80: gulm.v1.Resource
+	(*RangeFile)(nil),               // 81: gulm.v1.RangeFile
+	(Policy)(0),                     // 82: gulm.v1.Policy
+	(NodeState)(0),                  // 83: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 84: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 85: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 86: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 87: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	74, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	76, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	75, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	76, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	77, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
-	22, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	73, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	15, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	67, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	77, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	78, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	79, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	24, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	75, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	17, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	69, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 9: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
 	6,  // 10: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	78, // 11: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	79, // 12: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	12, // 13: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	15, // 14: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	16, // 15: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	17, // 16: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	80, // 17: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	80, // 11: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	81, // 12: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	14, // 13: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	17, // 14: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	18, // 15: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	19, // 16: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	82, // 17: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 18: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 19: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	29, // 20: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	30, // 21: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	31, // 22: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	34, // 23: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	81, // 24: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	76, // 25: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	76, // 26: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	35, // 27: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	36, // 28: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	82, // 29: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	39, // 30: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	35, // 31: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	40, // 32: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
-	36, // 33: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	51, // 34: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	54, // 35: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	52, // 36: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	51, // 37: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	52, // 38: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	51, // 39: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	57, // 40: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	60, // 41: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	67, // 42: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	80, // 43: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	68, // 44: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	83, // 45: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	84, // 46: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	84, // 47: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	71, // 48: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	31, // 20: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	32, // 21: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	33, // 22: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	36, // 23: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	83, // 24: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	78, // 25: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	78, // 26: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	37, // 27: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	38, // 28: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	84, // 29: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	41, // 30: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	37, // 31: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	42, // 32: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	38, // 33: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	53, // 34: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	56, // 35: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	54, // 36: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	53, // 37: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	54, // 38: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	53, // 39: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	59, // 40: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	62, // 41: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	69, // 42: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	82, // 43: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	70, // 44: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	85, // 45: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	86, // 46: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	86, // 47: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	73, // 48: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
 	2,  // 49: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	9,  // 50: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	85, // 51: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	13, // 52: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	18, // 53: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	20, // 54: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	7,  // 55: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
-	23, // 56: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	25, // 57: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	27, // 58: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	32, // 59: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	37, // 60: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	41, // 61: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	43, // 62: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	45, // 63: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	53, // 64: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	55, // 65: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	47, // 66: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	49, // 67: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	58, // 68: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	61, // 69: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	63, // 70: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	65, // 71: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	69, // 72: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	72, // 73: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 74: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	10, // 75: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	11, // 76: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	14, // 77: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	19, // 78: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	21, // 79: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	8,  // 80: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	24, // 81: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	26, // 82: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	28, // 83: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	33, // 84: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	38, // 85: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	42, // 86: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	44, // 87: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	46, // 88: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	54, // 89: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	56, // 90: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	48, // 91: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	50, // 92: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	59, // 93: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	62, // 94: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	64, // 95: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	66, // 96: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	70, // 97: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	72, // 98: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	74, // [74:99] is the sub-list for method output_type
-	49, // [49:74] is the sub-list for method input_type
+	11, // 50: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	87, // 51: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	15, // 52: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	20, // 53: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	22, // 54: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	9,  // 55: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
+	7,  // 56: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	25, // 57: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	27, // 58: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	29, // 59: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	34, // 60: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	39, // 61: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	43, // 62: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	45, // 63: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	47, // 64: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	55, // 65: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	57, // 66: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	49, // 67: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	51, // 68: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	60, // 69: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	63, // 70: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	65, // 71: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	67, // 72: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	71, // 73: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	74, // 74: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 75: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	12, // 76: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	13, // 77: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	16, // 78: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	21, // 79: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	23, // 80: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 81: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	8,  // 82: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	26, // 83: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	28, // 84: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	30, // 85: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	35, // 86: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	40, // 87: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	44, // 88: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	46, // 89: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	48, // 90: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	56, // 91: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	58, // 92: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	50, // 93: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	52, // 94: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	61, // 95: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	64, // 96: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	66, // 97: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	68, // 98: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	72, // 99: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	74, // 100: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	75, // [75:101] is the sub-list for method output_type
+	49, // [49:75] is the sub-list for method input_type
 	49, // [49:49] is the sub-list for extension type_name
 	49, // [49:49] is the sub-list for extension extendee
 	0,  // [0:49] is the sub-list for field type_name
@@ -5875,13 +5985,14 @@ func file_gulm_v1_admin_proto_init() {
 	file_gulm_v1_core_proto_init()
 	file_gulm_v1_lock_proto_init()
 	file_gulm_v1_types_proto_init()
+	file_gulm_v1_admin_proto_msgTypes[67].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   72,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -28,6 +28,7 @@ const (
 	AdminService_ForceExpire_FullMethodName      = "/gulm.v1.AdminService/ForceExpire"
 	AdminService_AcknowledgeFence_FullMethodName = "/gulm.v1.AdminService/AcknowledgeFence"
 	AdminService_EndHold_FullMethodName          = "/gulm.v1.AdminService/EndHold"
+	AdminService_DropValues_FullMethodName       = "/gulm.v1.AdminService/DropValues"
 	AdminService_PauseFencing_FullMethodName     = "/gulm.v1.AdminService/PauseFencing"
 	AdminService_ResumeFencing_FullMethodName    = "/gulm.v1.AdminService/ResumeFencing"
 	AdminService_Timeouts_FullMethodName         = "/gulm.v1.AdminService/Timeouts"
@@ -73,6 +74,8 @@ type AdminServiceClient interface {
 	// EndHold ends the minimum hold time of the finished jobs that have a lock. Errors: NOT_MASTER, NOT_PENDING if
 	// the lock is free, IN_USE if all its holders run or may run.
 	EndHold(ctx context.Context, in *EndHoldRequest, opts ...grpc.CallOption) (*EndHoldReply, error)
+	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
+	DropValues(ctx context.Context, in *DropValuesRequest, opts ...grpc.CallOption) (*DropValuesReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
 	// of failed nodes stay held. Errors: NOT_MASTER.
 	PauseFencing(ctx context.Context, in *PauseFencingRequest, opts ...grpc.CallOption) (*PauseFencingReply, error)
@@ -210,6 +213,16 @@ func (c *adminServiceClient) EndHold(ctx context.Context, in *EndHoldRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndHoldReply)
 	err := c.cc.Invoke(ctx, AdminService_EndHold_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) DropValues(ctx context.Context, in *DropValuesRequest, opts ...grpc.CallOption) (*DropValuesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DropValuesReply)
+	err := c.cc.Invoke(ctx, AdminService_DropValues_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -433,6 +446,8 @@ type AdminServiceServer interface {
 	// EndHold ends the minimum hold time of the finished jobs that have a lock. Errors: NOT_MASTER, NOT_PENDING if
 	// the lock is free, IN_USE if all its holders run or may run.
 	EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error)
+	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
+	DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
 	// of failed nodes stay held. Errors: NOT_MASTER.
 	PauseFencing(context.Context, *PauseFencingRequest) (*PauseFencingReply, error)
@@ -517,6 +532,9 @@ func (UnimplementedAdminServiceServer) AcknowledgeFence(context.Context, *Acknow
 }
 func (UnimplementedAdminServiceServer) EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndHold not implemented")
+}
+func (UnimplementedAdminServiceServer) DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropValues not implemented")
 }
 func (UnimplementedAdminServiceServer) PauseFencing(context.Context, *PauseFencingRequest) (*PauseFencingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseFencing not implemented")
@@ -705,6 +723,24 @@ func _AdminService_EndHold_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).EndHold(ctx, req.(*EndHoldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_DropValues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DropValuesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).DropValues(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_DropValues_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).DropValues(ctx, req.(*DropValuesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1020,6 +1056,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EndHold",
 			Handler:    _AdminService_EndHold_Handler,
+		},
+		{
+			MethodName: "DropValues",
+			Handler:    _AdminService_DropValues_Handler,
 		},
 		{
 			MethodName: "PauseFencing",

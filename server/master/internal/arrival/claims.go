@@ -2,6 +2,7 @@ package arrival
 
 import (
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -62,6 +63,7 @@ type claims struct {
 func (x *claims) recordSameBoot(node string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	maps.DeleteFunc(x.sameBoot, func(_ string, at time.Time) bool { return time.Since(at) > claimPeriod })
 	x.sameBoot[node] = time.Now()
 }
 
@@ -109,6 +111,7 @@ func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginReque
 		c.logged = now
 		c.log(log.With("node", n.Name, "incarnation", n.Incarnation, "boot_id", req.BootID, "address", address))
 	}
+	maps.DeleteFunc(x.byNode, func(_ string, old Claim) bool { return now.Sub(old.last) > claimLogPeriod })
 	x.byNode[n.Name] = c
 	return c
 }

@@ -27,6 +27,10 @@ func (m *Model) Lockspaces() []*gulmv1.LockspaceInfo {
 				x, _ := s.Members().Session(uint64(session))
 				info.Nodes = append(info.Nodes, x.Node)
 			}
+			if sp.KeepValues {
+				kept := uint64(s.Locks().ResourcesIn(sp.Number))
+				info.KeptValues = &kept
+			}
 			slices.Sort(info.Nodes)
 			info.Nodes = slices.Compact(info.Nodes)
 			if v := s.Views().View(sp.Number); v != nil {

@@ -203,7 +203,7 @@ var rules = map[Kind]rule{
 	},
 	KindServerSettings: {
 		level: Warning, what: "Lock server {server} cannot use its settings or certificates", remedy: "correct them before its next boot",
-		effect: "It runs with the last good ones, which do not survive a reboot.",
+		effect: "It keeps running, but after a reboot it may not start.",
 		steps:  []Step{{Text: "On {server}, list the faults", Command: "lock_gulmd --check"}, {Text: "To apply changed settings", Command: "systemctl restart lock_gulmd"}},
 	},
 	KindClientPort: {

@@ -59,7 +59,7 @@ environment, the environment overrides the file:
   --heartbeat-timeout, --election-timeout, --leader-lease DURATION   of raft
 
 SIGTERM or SIGINT stops the server cleanly; a second signal stops it immediately.
-SIGHUP reloads the certificates.
+SIGHUP reloads the certificates, and checks the settings without applying them.
 
 Exit status:
   0  stopped on request

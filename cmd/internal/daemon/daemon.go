@@ -176,6 +176,8 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 // daemon is one run of a server.
 type daemon struct {
 	*configuration
+	// reloads asks for a check of the files. It is nil until keep has been called.
+	reloads chan struct{}
 	cmd     *commandLine
 	signals <-chan os.Signal
 	log     *slog.Logger
@@ -414,8 +416,12 @@ func (d *daemon) serve() (status int, again bool) {
 	}
 }
 
-// reload reads the certificates again, on SIGHUP.
+// reload reads the certificates again and has the other files checked, on SIGHUP.
 func (d *daemon) reload() {
+	select {
+	case d.reloads <- struct{}{}:
+	default:
+	}
 	if d.certs == nil {
 		d.log.Info("nothing to reload: development mode has no certificates", "server", d.self.Name)
 		return

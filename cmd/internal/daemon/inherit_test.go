@@ -21,6 +21,7 @@ import (
 	"lock_gulmd/cmd/internal/certtest"
 	"lock_gulmd/cmd/internal/localcluster"
 	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/smallfile"
@@ -335,5 +336,43 @@ func TestRestart_ExaminesOnlyANewAuditLog(t *testing.T) {
 	h.WaitLog(h.start(), "starting")
 	if log := h.process.Log.String(); !strings.Contains(log, `"msg":"starting"`) {
 		t.Errorf("a valid change is ignored:\n%s", log)
+	}
+}
+
+func TestReload_ShowsWhatTheNextBootWouldFind(t *testing.T) {
+	proctest.Gate(t)
+	h := newHeir(t)
+	for shown, damage := range map[string]func(){
+		"log_levl":    func() { h.put(h.in(SettingsFile), h.good+"log_levl = \"debug\"\n") },
+		"server.pem":  func() { h.put(h.files.Cert, "damaged") },
+		"has no data": func() { h.put(h.in(SettingsFile), strings.Replace(h.good, h.m.DataDir, h.tmp, 1)) },
+	} {
+		damage()
+		h.process.Signal(syscall.SIGHUP)
+		h.wantServing("after the reload", shown)
+		h.repair()
+		h.process.Signal(syscall.SIGHUP)
+		h.wantServing("after the repair", "")
+	}
+}
+
+func TestCheck_JudgesFilesAsTheServersUser(t *testing.T) {
+	proctest.Long(t)
+	if os.Geteuid() != 0 {
+		proctest.Missing(t, "root")
+	}
+	t.Setenv("TMPDIR", "/tmp") // every user may enter it
+	dir := t.TempDir()
+	const uid = 4711
+	s := &Settings{RunDir: dir, DataDir: filepath.Join(dir, "data"), MembershipDir: defaultMembershipDir, TLSKey: filepath.Join(t.TempDir(), "key")}
+	for group, want := range map[int]int{0: 1, uid: 0} {
+		if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chown(dir, uid, uid), os.WriteFile(s.TLSKey, nil, 0o640), os.Chown(s.TLSKey, 0, group)); err != nil {
+			t.Fatal(err)
+		}
+		l := &settings.Loader{}
+		s.checkOwners(l)
+		if got := l.Texts(settings.Mistake); len(got) != want || want > 0 && !strings.Contains(got[0], "may not read "+s.TLSKey) {
+			t.Errorf("with group %d: %q", group, got)
+		}
 	}
 }

@@ -31,6 +31,8 @@ func (d *daemon) keep() (stop func(forget bool)) {
 	}
 	c, used, runDir := d.configuration, d.toRecord(), d.settings.runDir(os.Getenv("XDG_RUNTIME_DIR"))
 	config, _ := filepath.Abs(c.dir)
+	self := &predecessor{runDir: runDir} // it gets its record once the server is part of a cluster
+	d.reloads = make(chan struct{}, 1)
 	k := &lastgood.Keeper[Settings]{
 		Dir: filepath.Join(runDir, recordDir), Home: d.cmd.place().Home(), RunDir: runDir, Log: d.log,
 		Record: lastgood.Record[Settings]{Config: config, Settings: used, Stamp: c.stamp}, Certificates: c.certs, KeyFile: used.TLSKey,
@@ -41,7 +43,14 @@ func (d *daemon) keep() (stop func(forget bool)) {
 			}
 			return lastgood.Unapplied(c.unapplied, used, now.toRecord())
 		},
-		Show: func(faults []string) { d.shownFaults.Store(&faults) },
+		CheckBoot: func() []string {
+			if hasCluster(used.DataDir) {
+				self.record = &lastgood.Record[Settings]{Settings: used}
+			}
+			return self.faults(examine(d.cmd, nil))
+		},
+		Reloads: d.reloads,
+		Show:    func(faults []string) { d.shownFaults.Store(&faults) },
 	}
 	if c.resumed {
 		k.Record.PEM = c.inherited.record.PEM

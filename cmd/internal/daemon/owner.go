@@ -1,16 +1,22 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"lock_gulmd/cmd/internal/settings"
 )
 
-// checkOwners is for --check as root, whom no permission stops. It notes the directories that the server's user cannot use.
+// checkOwners is for --check as root, whom no permission stops. It notes the directories and files that the server's user cannot use.
 func (s *Settings) checkOwners(l *settings.Loader) {
 	// The run directory shows who has run the server. The key is weaker evidence: the init script runs the server as root.
 	severity := settings.Mistake
@@ -27,6 +33,56 @@ func (s *Settings) checkOwners(l *settings.Loader) {
 			l.Blame(severity, "%s: %v", d.key, err)
 		}
 	}
+	for _, fault := range asOwnerOf(info, func() []string { return s.deniedFiles(l.Path, ownerOf(info)) }) {
+		l.Blame(severity, "%s", fault)
+	}
+}
+
+// deniedFiles names the files that the calling thread, which runs as uid, may not use as the server would.
+func (s *Settings) deniedFiles(settingsFile string, uid uint32) (faults []string) {
+	for _, f := range []struct {
+		key, path, verb string
+		access          uint32
+	}{
+		{"settings", settingsFile, "read", unix.R_OK},
+		{"tls_cert", s.TLSCert, "read", unix.R_OK},
+		{"tls_key", s.TLSKey, "read", unix.R_OK},
+		{"tls_ca", s.TLSCA, "read", unix.R_OK},
+		{"alert_program", s.AlertProgram, "execute", unix.X_OK},
+		{"audit_log", s.AuditLog, "write", unix.W_OK},
+	} {
+		err := unix.Faccessat2(unix.AT_FDCWD, f.path, f.access, unix.AT_EACCESS)
+		if errors.Is(err, unix.ENOENT) && f.access == unix.W_OK && f.path != "" {
+			err = unix.Faccessat2(unix.AT_FDCWD, filepath.Dir(f.path), f.access, unix.AT_EACCESS)
+		}
+		if errors.Is(err, unix.EACCES) {
+			faults = append(faults, fmt.Sprintf("%s: the server's user (UID %d) may not %s %s: correct its owner or mode", f.key, uid, f.verb, f.path))
+		}
+	}
+	return faults
+}
+
+// asOwnerOf runs a check on a thread that has the file permissions of a file's owner. Without the right to do that, it finds nothing.
+func asOwnerOf(info fs.FileInfo, check func() []string) []string {
+	stat, _ := info.Sys().(*syscall.Stat_t)
+	groups := []int{int(stat.Gid)}
+	if account, err := user.LookupId(strconv.Itoa(int(stat.Uid))); err == nil {
+		ids, _ := account.GroupIds() // the file's group is the usual one
+		for _, id := range ids {
+			if gid, err := strconv.Atoi(id); err == nil {
+				groups = append(groups, gid)
+			}
+		}
+	}
+	result := make(chan []string, 1)
+	go func() {
+		defer close(result)
+		runtime.LockOSThread() // never unlocked, so no other goroutine gets the thread
+		if errors.Join(unix.Setgroups(groups), unix.Setfsgid(int(stat.Gid)), unix.Setfsuid(int(stat.Uid))) == nil {
+			result <- check()
+		}
+	}()
+	return <-result
 }
 
 // checkOwner returns an error if the user certainly cannot use the directory. Permissions for a group or for others count as

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -19,12 +20,17 @@ import (
 const (
 	// keepPeriod is how often a keeper looks for renewed certificates and corrected files.
 	keepPeriod = time.Second
+	// checkPeriod is how often it checks files that had no fault, and checkLimit after how long a check that hangs is a fault.
+	checkPeriod = time.Minute
+	checkLimit  = 30 * time.Second
+	// faultyPeriod replaces checkPeriod while there is a fault, which may stay for months.
+	faultyPeriod = 5 * time.Second
 	// maxFaults and maxFaultText bound what status shows. A heartbeat has 256 bytes for a text.
 	maxFaults    = 4
 	maxFaultText = 256
 )
 
-// Keeper keeps the record of a running daemon up to date, and follows the faults with which it has started.
+// Keeper keeps the record of a running daemon up to date, and reports the faults of its files.
 type Keeper[S any] struct {
 	// Dir gets the record. It is created, but its parent is not.
 	Dir string
@@ -35,8 +41,11 @@ type Keeper[S any] struct {
 	Record       Record[S]
 	Certificates Certificates
 	KeyFile      string
-	// Check returns the present faults of the files, and may block. It is called only while there are some.
-	Check func() []string
+	// Check returns what still keeps the daemon from using its files. It is called until the faults of the start are gone.
+	// CheckBoot is called after that, and returns the faults that the next boot would find. Both may block.
+	Check, CheckBoot func() []string
+	// Reloads asks for a check at once. It may be nil.
+	Reloads <-chan struct{}
 	// Show is called with the faults when they have changed, shortened for status.
 	Show func([]string)
 	Log  *slog.Logger
@@ -56,11 +65,62 @@ func (k *Keeper[S]) Start(ctx context.Context, faults []string) {
 	go func() {
 		for timing.Sleep(ctx, keepPeriod) {
 			k.save()
-			if len(faults) > 0 {
-				faults = k.recheck(faults)
-			}
 		}
 	}()
+	go func() {
+		for len(faults) > 0 && timing.Sleep(ctx, keepPeriod) {
+			faults = k.recheck(faults)
+		}
+		k.watchFiles(ctx)
+	}()
+}
+
+// watchFiles shows the faults that the next boot would find, until ctx ends. It changes nothing that the daemon uses.
+func (k *Keeper[S]) watchFiles(ctx context.Context) {
+	if info, err := os.Stat(k.KeyFile); err == nil && !info.Mode().IsRegular() {
+		return // a pipe gives its key only once
+	}
+	var shown []string
+	show := func(faults []string) {
+		if slices.Equal(faults, shown) {
+			return
+		}
+		if len(faults) > 0 {
+			k.Log.Warn("configuration is faulty, correct it before the next boot", "err", strings.Join(faults, "; "))
+		}
+		shown = faults
+		k.Show(Shorten(faults))
+	}
+	for k.awaitCheck(ctx, len(shown) > 0) {
+		result := make(chan []string, 1)
+		go func() { result <- k.CheckBoot() }()
+		// No second check begins beside one that hangs, since each would keep a thread.
+		for done := false; !done; {
+			select {
+			case faults := <-result:
+				show(faults)
+				done = true
+			case <-time.After(checkLimit):
+				show([]string{fmt.Sprintf("a file in %s, or one that the settings name, cannot be read within %v", k.Record.Config, checkLimit)})
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// awaitCheck returns when the next check is due, and false if ctx ends first.
+func (k *Keeper[S]) awaitCheck(ctx context.Context, faulty bool) bool {
+	period := checkPeriod
+	if faulty {
+		period = faultyPeriod
+	}
+	select {
+	case <-time.After(period):
+	case <-k.Reloads:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 func (k *Keeper[S]) recheck(before []string) []string {

@@ -3,10 +3,12 @@ package lastgood
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -166,4 +168,40 @@ func TestShorten_KeepsTheLine(t *testing.T) {
 	if len(got) != maxFaults || len(got[0]) > maxFaultText || !strings.HasSuffix(got[0], "é... (line 12)") || got[1] != "a; b" {
 		t.Errorf("%q", got)
 	}
+}
+
+func TestKeeper_ChecksHealthyFilesAndOutlastsAHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parent := filepath.Join(t.TempDir(), "late")
+		var shown atomic.Value
+		var checks atomic.Int32
+		results := make(chan []string)
+		defer close(results)
+		k := &Keeper[string]{
+			Dir: filepath.Join(parent, "kept"), Record: Record[string]{Config: "/etc"}, Log: slog.New(slog.DiscardHandler),
+			CheckBoot: func() []string { checks.Add(1); return <-results }, Show: func(faults []string) { shown.Store(fmt.Sprint(faults)) },
+		}
+		want := func(text string, count int32) {
+			t.Helper()
+			synctest.Wait()
+			if got := fmt.Sprint(shown.Load()); !strings.Contains(got, text) || checks.Load() != count {
+				t.Errorf("%s after %d checks, want %s after %d", got, checks.Load(), text, count)
+			}
+		}
+		k.Start(t.Context(), nil)
+		time.Sleep(checkPeriod)
+		want("[]", 1)
+		results <- []string{"typo"}
+		want("[typo]", 1)
+
+		time.Sleep(5 * checkPeriod)
+		want("cannot be read", 2)
+		must(t, os.Mkdir(parent, 0o700))
+		time.Sleep(2 * keepPeriod)
+		if Load(k.Dir, "") == nil {
+			t.Error("the check keeps the record from being written")
+		}
+		results <- nil
+		want("[]", 2)
+	})
 }

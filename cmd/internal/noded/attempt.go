@@ -120,7 +120,8 @@ func (o origin) keep(ctx context.Context, c choice, certificates lastgood.Certif
 			now.inherits = c.inherits
 			return lastgood.Unapplied(c.slow, c.Settings, now.Settings)
 		},
-		Show: func(faults []string) { d.showFaults("files", faults...) },
+		CheckBoot: o.bootFaults,
+		Show:      func(faults []string) { d.showFaults("files", faults...) },
 	}
 	k.Start(ctx, c.faults)
 	return k.Forget

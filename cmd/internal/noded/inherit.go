@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -81,6 +82,17 @@ func (o origin) read() reading {
 		l.Add(settings.Fatal, "%v; see gulm_noded --help", o.badFlags)
 	}
 	return reading{Settings: s, loader: l}
+}
+
+// bootFaults returns the faults that a first start would find in the files.
+func (o origin) bootFaults() []string {
+	r := o.read()
+	if r.Watchdog != "" {
+		if _, err := r.watchdog().Inspect(); errors.Is(err, fs.ErrNotExist) {
+			r.loader.Blame(settings.Fatal, "watchdog = %q: %v", r.Watchdog, err)
+		}
+	}
+	return r.loader.Texts(settings.Mistake)
 }
 
 // readInTime is read for a process that must not wait for files.

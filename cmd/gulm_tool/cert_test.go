@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/diagnosis"
 )
 
 // serials are different in each run.
@@ -152,8 +153,8 @@ func TestCert_realServer(t *testing.T) {
 
 	n := c.Login("fs01")
 	r := run(asAdmin...)
-	for _, want := range []string{"CERT EXPIRY", "Certificates expire soon: renew them.", "server/lk1 on ", "node/fs01 on "} {
-		if !strings.Contains(r.Stdout, want) {
+	for _, want := range []string{"CERT EXPIRY", "Certificates expire soon: renew them.", "server/lk1 on ", "node/fs01 on ", "admin/admin on "} {
+		if !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), want) {
 			t.Errorf("status does not say %q:\n%s", want, r.Stdout)
 		}
 	}
@@ -181,5 +182,45 @@ func TestCert_revokedStaysRevoked(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+	})
+}
+
+func TestCert_RenewalFailsUntilTheCAIsRotated(t *testing.T) {
+	withCA(t, func(t *testing.T, ca *testCA) {
+		want := func(code int, warning, args string) {
+			t.Helper()
+			r := run(append([]string{"cert", "--dir", ca.dir}, strings.Fields(args)...)...)
+			if r.Code != code || !strings.Contains(r.Stderr, warning) || warning == "" && r.Stderr != "" {
+				t.Fatalf("cert %s: %+v", args, r)
+			}
+		}
+		wantRemedy := func(command string) {
+			t.Helper()
+			own, err := ca.files("admin-anna").Read()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			for _, p := range newView(nil, nil, ownCertificates(own)...).problems {
+				if p.Kind == diagnosis.KindCertificate && strings.Contains(p.Effect, "admin/anna") {
+					got = p.Steps[0].Command
+				}
+			}
+			if got != command {
+				t.Errorf("status advises %q, want %q", got, command)
+			}
+		}
+		want(0, "", "init farm7 --days 100")
+		want(0, "", "issue admin/anna --days 3")
+		wantRemedy("gulm_tool cert renew")
+		want(0, "outlast the CA", "renew")
+		wantRemedy("")
+		want(gulmerr.ExitUsage, "gulm_tool cert renew ca", "renew --all")
+		time.Sleep(80 * 24 * time.Hour)
+		wantRemedy("gulm_tool cert renew ca")
+		want(gulmerr.ExitUsage, "gulm_tool cert renew ca", "renew")
+		want(0, "", "renew ca")
+		want(0, "", "renew")
+		wantRemedy("")
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/diagnosis"
 )
 
 const certificateColumn = "CERT EXPIRY"
@@ -22,4 +24,19 @@ func withCertificates(rows [][]string, ends []int64) [][]string {
 		rows[i] = slices.Insert(rows[i], len(rows[i])-1, cell)
 	}
 	return rows
+}
+
+// ownCertificates returns the ends that no lock server reports: that of the newest CA, and that of an operator's certificate.
+func ownCertificates(own *identity.Credentials) []diagnosis.CertificateEnd {
+	if own == nil {
+		return nil
+	}
+	ca := diagnosis.CertificateEnd{ID: diagnosis.CAName}
+	for _, cert := range own.CAs {
+		ca.EndsMs = max(ca.EndsMs, cert.NotAfter.UnixMilli())
+	}
+	if own.ID.Role == identity.Server || own.ID.Role == identity.Node {
+		return []diagnosis.CertificateEnd{ca}
+	}
+	return []diagnosis.CertificateEnd{ca, {ID: own.ID.String(), EndsMs: own.Pair.Leaf.NotAfter.UnixMilli()}}
 }

@@ -58,7 +58,7 @@ type statusJSON struct {
 	Breaker       breakerJSON  `json:"breaker"`
 	// FaultyFences are nodes of which a fence device would fail now.
 	FaultyFences []string `json:"faulty_fences"`
-	// EndingCertificates are lock servers and nodes whose certificates end within 30 days, or have
+	// EndingCertificates are lock servers, nodes, the caller and "ca", if their certificates end within 30 days, or have
 	// ended, as "node/fs01".
 	EndingCertificates []string `json:"ending_certificates"`
 	// KernelLockspaces are those of the kernel's DLM, as in "gulm_tool lockspaces --json".

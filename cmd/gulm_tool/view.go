@@ -31,8 +31,9 @@ type view struct {
 	problems []diagnosis.Problem
 }
 
-func newView(answers []answer, contradictions []string) *view {
+func newView(answers []answer, contradictions []string, own ...diagnosis.CertificateEnd) *view {
 	v := &view{Cluster: diagnosis.New(plain(answers), contradictions...)}
+	v.Own = own
 	v.problems = v.Problems(time.Now())
 	return v
 }
@@ -71,7 +72,7 @@ func askServers(ctx context.Context, env *tool.Env, hosts []string) (*view, erro
 	}
 
 	refreshStandbys(ctx, c, answers)
-	v := newView(answers, append(wrongServers(c, answers), differ...))
+	v := newView(answers, append(wrongServers(c, answers), differ...), ownCertificates(c.Credentials())...)
 	v.correctRoles()
 	return v, nil
 }

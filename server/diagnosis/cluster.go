@@ -33,6 +33,8 @@ type Cluster struct {
 	Serving *gulmv1.StatusReply
 	// Contradictions are those between the answers.
 	Contradictions []string
+	// Own are the certificates that only the caller knows: an operator's, and the CA under the ID CAName. The caller may set them.
+	Own []CertificateEnd
 }
 
 // New judges the answers. contradictions are those that the caller has found itself.

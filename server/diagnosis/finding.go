@@ -23,6 +23,8 @@ type finding struct {
 	details []string
 	// values are pairs of further placeholders and their values.
 	values []string
+	// steps replace those of the rule, unless they are nil.
+	steps []Step
 	// reports belong to the first step.
 	reports []Report
 	// harmless: no lock waits for it, so it is a warning at most.
@@ -46,6 +48,9 @@ func (f *finding) rule() rule {
 	}
 	if f.harmless {
 		r.level = min(r.level, Warning)
+	}
+	if f.steps != nil {
+		r.steps = f.steps
 	}
 	if f.yields {
 		r.remedy, r.effect, r.steps = "", "", nil

@@ -213,12 +213,19 @@ func (c *Cluster) warnings(now time.Time) (all []finding) {
 		for _, e := range ends {
 			names = append(names, e.ID+" on "+time.UnixMilli(e.EndsMs).UTC().Format(time.DateOnly))
 		}
-		all = append(all, finding{kind: KindCertificate, details: []string{"Expiring: " + list(names, "and")}})
+		f := finding{kind: KindCertificate, details: []string{"Expiring: " + list(names, "and")}}
+		if slices.ContainsFunc(ends, func(e CertificateEnd) bool { return e.ID == CAName }) {
+			f.details, f.steps = append(f.details, "No certificate can outlast the CA"), renewCA
+		}
+		all = append(all, f)
 	}
 	return all
 }
 
-// CertificateEnd is when the certificate of a lock server or node ends.
+// CAName is the CertificateEnd.ID of the CA.
+const CAName = "ca"
+
+// CertificateEnd is when a certificate ends.
 type CertificateEnd struct {
 	ID     string // as in certificates
 	EndsMs int64  // unix milliseconds
@@ -226,12 +233,14 @@ type CertificateEnd struct {
 
 // EndingCertificates returns the certificates that end soon or have ended, the first one first.
 func (c *Cluster) EndingCertificates(now time.Time) []CertificateEnd {
-	var all []CertificateEnd
+	all := slices.Clone(c.Own)
 	for _, a := range c.Answers {
 		all = append(all, CertificateEnd{identity.Server.String() + "/" + a.Name, a.Status.GetCertificateEndsMs()})
 	}
 	for _, n := range c.Best.GetNodes() {
-		all = append(all, CertificateEnd{identity.Node.String() + "/" + n.GetName(), n.GetCertificateEndsMs()})
+		if presenceOf(n) != visitor {
+			all = append(all, CertificateEnd{identity.Node.String() + "/" + n.GetName(), n.GetCertificateEndsMs()})
+		}
 	}
 
 	soon := now.Add(identity.WarnBefore).UnixMilli()

@@ -54,19 +54,21 @@ const keptValuesCount = `Kept values count until you run "gulm_tool drop-values 
 
 // Steps that several rules share.
 var (
-	whyItExits   = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
-	acknowledge  = Step{Text: "Make sure that {node} is off and stays off, then acknowledge the fence", Command: ackCommand}
-	serverLogs   = []Step{{Text: "On each lock server", Command: logCommand}}
-	serverLog    = []Step{{Text: "On {server}", Command: logCommand}}
-	electionLogs = []Step{{Text: "If this persists, check the log on each lock server", Command: logCommand}}
-	startServers = []Step{{Text: "On {start}", Command: startCommand}}
-	resume       = []Step{{Text: "Then", Command: "gulm_tool fence resume"}}
-	showFence    = []Step{{Text: "Show the responses of the fence devices", Command: "gulm_tool fence show {node}"}}
-	showJournals = []Step{{Text: "List the journals and mounts", Command: "gulm_tool journals"}}
-	showMembers  = []Step{{Text: "List the members of each lockspace", Command: "gulm_tool lockspaces"}}
-	showUsage    = []Step{{Text: "List the locks and sessions of each node", Command: "gulm_tool node list"}}
-	showKept     = Step{Text: "List the members and kept values of each lockspace", Command: "gulm_tool lockspaces"}
-	nodeLogs     = []Step{
+	whyItExits     = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
+	acknowledge    = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
+	serverLogs     = []Step{{Text: "On each lock server", Command: logCommand}}
+	serverLog      = []Step{{Text: "On {server}", Command: logCommand}}
+	electionLogs   = []Step{{Text: "If this persists, check the log on each lock server", Command: logCommand}}
+	startServers   = []Step{{Text: "On {start}", Command: startCommand}}
+	resume         = []Step{asAdmin("Then run this", "gulm_tool fence resume")}
+	showFence      = []Step{{Text: "Show the responses of the fence devices", Command: "gulm_tool fence show {node}"}}
+	showJournals   = []Step{{Text: "List the journals and mounts", Command: "gulm_tool journals"}}
+	showMembers    = []Step{{Text: "List the members of each lockspace", Command: "gulm_tool lockspaces"}}
+	showUsage      = []Step{{Text: "List the locks and sessions of each node", Command: "gulm_tool node list"}}
+	showKept       = Step{Text: "List the members and kept values of each lockspace", Command: "gulm_tool lockspaces"}
+	renewCA        = []Step{{Text: "In the operator's directory, rotate the CA, and follow the steps that this prints", Command: "gulm_tool cert renew ca"}, installRenewed}
+	installRenewed = Step{Text: "If that is done already, list the bundles there, and join each machine", Command: "gulm_tool cert bundle"}
+	nodeLogs       = []Step{
 		{Text: "On {node}, check the node daemon's log", Command: "journalctl -u gulm_noded -n 50"},
 		{Text: "Check the kernel log", Command: "journalctl -k -n 50"},
 	}
@@ -331,7 +333,11 @@ var rules = map[Kind]rule{
 		steps:  []Step{{Text: "To locate them, on a lock server", Command: "lock_gulmd --check"}},
 	},
 	KindCertificate: {
-		level: Warning, what: "Certificates expire soon", remedy: "renew them", steps: []Step{{Text: "In the operator's directory", Command: "gulm_tool cert renew"}},
+		level: Warning, what: "Certificates expire soon", remedy: "renew them",
+		steps: []Step{
+			{Text: "In the operator's directory", Command: "gulm_tool cert renew"},
+			installRenewed,
+		},
 	},
 	KindRevocations: {
 		level: Warning, what: "A lock server may accept revoked certificates", remedy: "resolve the cause below",

@@ -62,6 +62,9 @@ type Cluster struct {
 	socket, lockspace string
 }
 
+// Credentials returns the certificates with which the tool calls, nil if it has none.
+func (c *Cluster) Credentials() *identity.Credentials { return c.credential }
+
 // errNoCertificate marks the error for a lock server on another machine.
 var errNoCertificate = errors.New("no certificate")
 

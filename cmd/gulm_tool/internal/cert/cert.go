@@ -2,6 +2,7 @@
 package cert
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -110,7 +111,8 @@ func (o *certOptions) renewCommand(env *tool.Env) *cobra.Command {
 copy each certificate, for example node-fs01.pem, over the old file on its host. New connections use
 it without a restart. Without arguments, renews every certificate that expires within 30 days or was
 signed by a previous CA, and server certificates without a DNS name; with --all, every one that is
-not revoked. Both skip machines and roles that the .ccs files in the directory no longer have.
+not revoked. Both skip machines and roles that the .ccs files in the directory no longer have. The
+command fails if the expiry of the CA keeps a certificate from being extended.
 
 "cert renew ca" rotates the CA; ca.pem then contains both CAs. First copy it to every host, then
 renew and distribute the certificates, and finally remove the previous CA with "cert revoke ca".`,
@@ -226,7 +228,7 @@ func (o *certOptions) change(env *tool.Env, run func(*caFolder) (*certResult, er
 	if err != nil {
 		return certFault(err)
 	}
-	return result.print(env)
+	return cmp.Or(result.print(env), result.failure)
 }
 
 // certFault returns an error for the operator that no lock server has to do with.

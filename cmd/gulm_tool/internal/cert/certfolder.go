@@ -305,8 +305,28 @@ func (f *caFolder) renew(args []string, valid time.Duration, all bool) (*certRes
 	}
 	if len(r.certs) > 0 {
 		r.byHand = "copy each to its machine, over the old one: no restart is needed"
+		f.noteLimitOfCA(r, old, valid)
 	}
 	return r, nil
+}
+
+// noteLimitOfCA warns if the CA has cut the renewed certificates short. That is a failure if one of them has gained no time or still
+// expires soon, unless it was renewed to move it to the newest CA.
+func (f *caFolder) noteLimitOfCA(r *certResult, old []*x509.Certificate, valid time.Duration) {
+	ca := f.ca.Newest()
+	left := time.Until(ca.NotAfter)
+	if left >= valid {
+		return
+	}
+	text := "no certificate can outlast the CA, which expires on " + tool.Date(ca.NotAfter.UnixMilli())
+	inVain := func(cert *x509.Certificate) bool {
+		return cert.CheckSignatureFrom(ca) == nil && (left < identity.WarnBefore || !cert.NotAfter.Before(ca.NotAfter))
+	}
+	if slices.ContainsFunc(old, inVain) {
+		r.failure = certFault(&tool.Advised{Err: errors.New(text), Advice: "rotate the CA first: gulm_tool cert renew ca"})
+		return
+	}
+	r.warnings = append(r.warnings, text)
 }
 
 // isDue reports whether a certificate is renewed without being named.

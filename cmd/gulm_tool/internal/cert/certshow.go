@@ -55,6 +55,8 @@ type certResult struct {
 	byHand string
 	// bundles are to be installed.
 	bundles Bundles
+	// failure says that the command has not achieved its purpose, although it has written files.
+	failure error
 }
 
 func (r *certResult) warn(w io.Writer) {

@@ -15,7 +15,7 @@ import (
 )
 
 func pauseCommand(env *tool.Env) *cobra.Command {
-	reason := ""
+	reason, strict := "", false
 	cmd := &cobra.Command{
 		Use:     "pause --reason TEXT",
 		Example: "  gulm_tool fence pause --reason \"new firmware for switch 2\"",
@@ -27,7 +27,7 @@ manually, but fence_watchdog cannot fence a node that has withdrawn its watchdog
 Nodes withdraw their watchdogs and keep feeding them, so that an outage does not reset them. The
 command waits for that until --timeout, and then names the nodes that will still reset: those that
 are cut off or run release 0.3.0 or older, and all of them until the lock servers are upgraded.
-Fencing is paused and the exit status is 0 in that case too; scripts read will_reset from --json.
+Fencing is paused in that case too. The exit status is then 0, or 5 with --fail-if-reset.
 
 Applications on a node that is cut off still lose their locks, leases still end, and sbd still
 resets a machine that loses its disks. A node still resets if a probe fails there, or if an
@@ -50,10 +50,11 @@ application with FenceNode exits without a logout.`,
 			if err != nil {
 				return fmt.Errorf("pause fencing: %w", err)
 			}
-			return reportPause(ctx, env)
+			return reportPause(ctx, env, strict)
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` to record as the reason (required)")
+	cmd.Flags().BoolVar(&strict, "fail-if-reset", false, "fail if a node has not withdrawn its watchdog")
 	return cmd
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
@@ -94,19 +96,26 @@ func keepVanished(earlier, nodes []*gulmv1.Node) {
 	}
 }
 
-// reportPause waits until the nodes have withdrawn their watchdogs, and names those that have not.
-func reportPause(ctx context.Context, env *tool.Env) error {
+// reportPause waits until the nodes have withdrawn their watchdogs, and names those that have not. With strict, those are an error.
+func reportPause(ctx context.Context, env *tool.Env, strict bool) error {
 	first, nodes, err := awaitWatchdogs(ctx, env, willReset)
 	if err != nil {
 		return fmt.Errorf("fencing is paused, but watchdogs may still reset their nodes; repeat the command: %w", err)
 	}
 	keepVanished(first, nodes)
 	result := summarizePause(true, nodes)
+	if err := printPause(env, result); err != nil || !strict || len(result.WillReset) == 0 {
+		return err
+	}
+	return &tool.StatusError{Status: gulmerr.ExitCode(gulmerr.ErrWrongState), Err: errors.New("nodes will still reset"), Silent: true}
+}
+
+func printPause(env *tool.Env, result pausedJSON) error {
 	if env.JSON {
 		return env.PrintJSON(result)
 	}
 	spared := slices.DeleteFunc(result.Withdrawn, func(node string) bool { return slices.Contains(result.WillReset, node) })
-	_, err = fmt.Fprint(env.Stdout, "automatic fencing is paused until gulm_tool fence resume\n",
+	_, err := fmt.Fprint(env.Stdout, "automatic fencing is paused until gulm_tool fence resume\n",
 		aboutNodes("these nodes have withdrawn their watchdogs and keep feeding them: %s\n", spared),
 		aboutNodes("WARNING: these nodes will still reset if they are cut off: %s\n"+
 			"To withdraw its watchdog, a node must reach the master, and it and all lock servers must be newer "+

@@ -45,7 +45,14 @@ func RemoveNode(src Source, name string) (Source, error) {
 	if e.cfg.IsServer(name) {
 		return src, fmt.Errorf("node %s is a lock server: remove the server first", name)
 	}
-	found := false
+	if !e.cutNode(name) {
+		return src, e.unknownNode(name)
+	}
+	return e.result(), nil
+}
+
+// cutNode removes a node's section and its entry in the list unfenced, and reports whether it had either.
+func (e *editor) cutNode(name string) (found bool) {
 	for _, it := range e.tops[NodesFile].items {
 		switch {
 		case it.sec != nil && it.key == name:
@@ -55,10 +62,13 @@ func RemoveNode(src Source, name string) (Source, error) {
 			found = e.cutFromArray(NodesFile, it.val, func(text string) bool { return text == name }) || found
 		}
 	}
-	if !found {
-		return src, e.unknownNode(name)
-	}
-	return e.result(), nil
+	return found
+}
+
+// isWitness reports whether a machine may be in nodes.ccs only because it is a lock server.
+func (e *editor) isWitness(name string) bool {
+	n, _ := e.cfg.Node(name)
+	return len(n.Methods) == 0 && e.cfg.Lock.FenceCommand == "" && !e.cfg.IsUnfenced(name)
 }
 
 // RenameNode gives a node another name. Lock servers cannot be renamed: their disks and certificates
@@ -117,15 +127,20 @@ func AddServers(src Source, names ...string) (Source, error) {
 	return e.result(), nil
 }
 
-// RemoveServers removes lock servers from cluster.ccs. They stay nodes, without ports of their own.
+// RemoveServers removes lock servers from cluster.ccs. They stay nodes, without ports of their own. A witness, which has no fence
+// method and so cannot be a node, is removed from nodes.ccs too.
 func RemoveServers(src Source, names ...string) (Source, error) {
 	e, list, err := editServers(src)
 	if err != nil {
 		return src, err
 	}
-	for _, name := range names {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if !e.cfg.IsServer(name) {
 			return src, e.unknownServer(name)
+		}
+		if e.isWitness(name) {
+			e.cutNode(name)
+			continue
 		}
 		for _, it := range e.node(name).items {
 			if it.key == corePortKey || it.key == raftPortKey {

@@ -79,6 +79,7 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 
 	arrived := func(x ccs.Server) bool { return s.hasArrived(ctx, x) }
 	changes, removed := ccs.ChangesAfterMove(present.Config, wanted, arrived), removedNodes(present.Config, wanted)
+	removed = s.withoutWitnesses(present.Config, removed)
 	for _, node := range p.Forget {
 		change, err := s.forgetNode(wanted, node)
 		if err != nil {
@@ -171,6 +172,19 @@ func removedNodes(before, after *ccs.Config) (names []string) {
 		}
 	}
 	return names
+}
+
+// withoutWitnesses takes those machines off a list of removed nodes for which an open doubt does not wait, and of which nothing is
+// recorded. The state removes no node during a doubt, and a recovery can end only once a dead witness is gone.
+func (s *Server) withoutWitnesses(present *ccs.Config, removed []string) []string {
+	s.machine.View(func(st *state.State) {
+		removed = slices.DeleteFunc(removed, func(name string) bool {
+			n, _ := present.Node(name)
+			_, recorded := st.Members().Node(name)
+			return st.Doubt().Open() && !recorded && len(n.Methods) == 0 && !present.IsUnfenced(name)
+		})
+	})
+	return removed
 }
 
 // forgetNode returns the change by which the records of a node go that the configuration does not have.

@@ -384,3 +384,41 @@ func TestReplace_Automatically(t *testing.T) {
 		w.checkNoneExpired()
 	})
 }
+
+// During possible log loss only a machine can be removed that cannot hold a lock.
+func TestServers_DeadWitnessIsRemovedDuringADoubt(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		for i, name := range []string{"witness", "former"} {
+			w.change(func(src ccs.Source) (ccs.Source, error) {
+				src, err := ccs.AddNode(src, ccs.Node{Name: name, Interfaces: []ccs.Interface{{Addr: netip.AddrFrom4([4]byte{10, 9, 9, byte(i + 1)})}}})
+				if err != nil {
+					return src, err
+				}
+				return ccs.AddServers(src, name)
+			})
+		}
+		w.configure("nodes {", `nodes { unfenced = ["former", "web"] web { ip_interfaces { eth0 = "10.9.9.9" } }`)
+		w.visit(w.core(w.Master()), "former")
+		w.configure(`"former", "web"`, `"web"`)
+		w.Node("n1").Kill()
+		w.Power.Set("n1", behaviourHang)
+		w.PowerOffServer("lk3")
+		w.cutServers("lk1", "lk2")
+		if !w.inDoubt() {
+			t.Fatal("no doubt is open")
+		}
+		for _, name := range []string{"n2", "web", "former", "witness"} {
+			req := w.edited("nodes", "nodes")
+			src := ccs.Source{Cluster: []byte(req.GetFiles().GetCluster()), Nodes: []byte(req.GetFiles().GetNodes()), Fence: []byte(req.GetFiles().GetFence())}
+			next, err := ccs.RemoveNode(src, name)
+			if err != nil {
+				next, _ = ccs.RemoveServers(src, name)
+			}
+			req.Files.Cluster, req.Files.Nodes = string(next.Cluster), string(next.Nodes)
+			if _, err = w.apply(req); (err == nil) != (name == "witness") || err != nil && !strings.Contains(err.Error(), "may have lost") {
+				t.Errorf("removal of %s: %v", name, err)
+			}
+		}
+	})
+}

@@ -88,13 +88,14 @@ func addServers(src ccs.Source, machines []ccs.Node, serverOnly bool) (_ ccs.Sou
 
 // ServerRemoveCommand builds "gulm_tool server remove".
 func ServerRemoveCommand(env *tool.Env) *cobra.Command {
-	c := &configurer{env: env, cure: "leave 1, 3, 4 or 5 lock servers: from three to one, remove two at once"}
+	c := &configurer{env: env, cure: "leave 1, 3, 4 or 5 lock servers: to replace one, add the new one first; from three to one, remove two at once"}
 	return c.addFlags(&cobra.Command{
 		Use:     "remove NAME...",
 		Example: "  gulm_tool server remove lk4 lk5",
 		Short:   "Remove lock servers from the running cluster",
 		Long: `Removes lock servers. Each hands over its work, leaves the cluster and exits. Its host is not fenced
-and remains a node; see "gulm_tool node remove".
+and remains a node; see "gulm_tool node remove". A witness without a fence method is removed entirely.
+The certificate stays valid; see "gulm_tool cert revoke".
 
 A cluster has 1, 3, 4 or 5 lock servers, so to shrink from three to one, name two servers in one
 command.`,

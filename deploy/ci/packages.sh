@@ -34,6 +34,9 @@ inside() {
 	kill $!
 	check "fence_pacemaker" /usr/libexec/gulm/fence_pacemaker "$(readlink -e /usr/sbin/fence_pacemaker)"
 
+	step "an upgrade under systemd obeys policy-rc.d"
+	check "restarts with the statuses 101, 0 and 104" "0 1 1" "$(restarts_with 101) $(restarts_with 0) $(restarts_with 104)"
+
 	step "remove them"
 	dpkg --purge lock-gulmd gulm-noded gulm-tools 2>&1 | grep -v "not empty so not removed" | grep -i "warning\|error" && die "the removal complains"
 	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* /etc/init.d/*gulm* /usr/share/doc/*gulm* 2>/dev/null || true)"
@@ -61,6 +64,15 @@ inside() {
 	check "copies that are left" "" "$(find /etc/init.d -name '*.saved')"
 	rpm --nodeps -e lock-gulmd gulm-noded gulm-tools
 	check "init scripts that still run" "" "$(find /etc/init.d/{lock_gulmd,gulm_noded} -executable)"
+}
+
+# restarts_with STATUS counts the restarts that the node package asks systemd for, if policy-rc.d exits with that status.
+restarts_with() {
+	mkdir -p /run/systemd/system /tmp/echoing
+	ln -sf /bin/echo /tmp/echoing/systemctl
+	printf '#!/bin/sh\nexit %d\n' "$1" | install /dev/stdin /usr/sbin/policy-rc.d
+	PATH=/tmp/echoing:$PATH sh /var/lib/dpkg/info/gulm-noded.postinst configure | grep -c try-restart || true
+	rm -d /usr/sbin/policy-rc.d /run/systemd/system
 }
 
 # install_former_rpm PACKAGE installs one that has its init script and unit as in release 0.3.0.

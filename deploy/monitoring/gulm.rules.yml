@@ -60,9 +60,9 @@ groups:
         annotations:
           summary: "The loss of one more lock server stops all locks"
           action: "gulm_tool status; start or repair the missing server"
-      # A good fence takes 1 to 10 s. An agent may take 60 s, and there are often two methods.
+      # A good fence takes 1 to 10 s. An agent may take 60 s, and a watchdog as the second method ends after 141 s.
       - alert: GulmFencePending
-        expr: time() - max by (cluster, node) (gulm_fence_pending_since_timestamp_seconds) > 120
+        expr: time() - max by (cluster, node) (gulm_fence_pending_since_timestamp_seconds) > 180
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} has failed and is not fenced for {{ $value | humanizeDuration }}: its locks stay retained"
@@ -135,9 +135,9 @@ groups:
         annotations:
           summary: "{{ $labels.node }} was silent for more than half of its expiry time {{ $value | humanize }} times in an hour"
           action: "look at its load and network before it is expired"
-      # Restarting three servers one after the other makes three.
+      # Restarting three servers one after the other makes three. After possible log loss the term jumps, so its changes are counted.
       - alert: GulmElectionsOften
-        expr: max by (cluster) (gulm_term) - max by (cluster) (gulm_term offset 15m) >= 4
+        expr: max by (cluster) (changes(gulm_term[15m])) >= 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} elections in 15 minutes"

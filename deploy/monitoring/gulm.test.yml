@@ -7,12 +7,12 @@ tests:
       - {series: 'gulm_fence_pending_since_timestamp_seconds{cluster="farm7",node="fs03",instance="lk1"}', values: '60x12 stale _x100'}
       - {series: 'gulm_fence_pending_since_timestamp_seconds{cluster="farm7",node="fs03",instance="lk2"}', values: '60x80'}
     alert_rule_test:
-      - {eval_time: 2m45s, alertname: GulmFencePending}
-      - eval_time: 3m15s
+      - {eval_time: 3m45s, alertname: GulmFencePending}
+      - eval_time: 4m15s
         alertname: GulmFencePending
         exp_alerts:
           - exp_labels: {severity: critical, cluster: farm7, node: fs03}
-            exp_annotations: {summary: "fs03 has failed and is not fenced for 2m 15s: its locks stay retained", action: "gulm_tool fence show fs03"}
+            exp_annotations: {summary: "fs03 has failed and is not fenced for 3m 15s: its locks stay retained", action: "gulm_tool fence show fs03"}
       - eval_time: 5m
         alertname: GulmFencePending
         exp_alerts:
@@ -38,6 +38,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'gulm_term{cluster="farm7",instance="lk1"}', values: '7x20 8 9 10x20 11 12 13 14 15x20'}
+      - {series: 'gulm_term{cluster="lossy",instance="lk1"}', values: '7x20 850000000000x40'}
     alert_rule_test:
       - {eval_time: 25m, alertname: GulmElectionsOften}
       - eval_time: 50m

@@ -26,7 +26,7 @@ var scaled = []struct{ alert, rule, test string }{
 	{"GulmDegraded", "offset 5m", "offset 1s"},
 	{"GulmNoMaster", "85s", "3s"},
 	{"GulmNoSpareServer", "[5m]", "[3s]"},
-	{"GulmFencePending", "> 120", "> 1"},
+	{"GulmFencePending", "> 180", "> 1"},
 	{"GulmStorageFailing", "> 60", "> 1"},
 	{"GulmLockWaitsLong", "> 300", "> 1"},
 	{"GulmJobRunsLong", "[2m])) > 6 * 3600", "[3s])) > 1"},
@@ -38,7 +38,7 @@ var scaled = []struct{ alert, rule, test string }{
 }
 
 // testRules returns the rules without "for": their expressions alone decide. Each is there twice, as it is and
-// scaled, which then has the label scaled. Elections count from the first scrape.
+// scaled, which then has the label scaled.
 func testRules(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "deploy/monitoring/gulm.rules.yml"))
@@ -47,7 +47,6 @@ func testRules(t *testing.T) string {
 	}
 	_, rules, _ := strings.Cut(string(text), "    rules:\n")
 	rules = regexp.MustCompile(`(?m)^        for: .*\n`).ReplaceAllString(rules, "")
-	rules = replaceIn(t, rules, "GulmElectionsOften", "gulm_term offset 15m", "min_over_time(gulm_term[15m])")
 
 	short := strings.ReplaceAll(rules, "cluster:masters", "cluster:masters_scaled")
 	short = strings.ReplaceAll(short, "problems:max", "problems_scaled:max")

@@ -18,8 +18,8 @@ import (
 
 const (
 	period = 3 * time.Second
-	// limit is how long a read may take. It is about as long as multipath takes to give up a silent iSCSI path.
-	limit = 15 * time.Second
+	// limit is how long a read may take. Multipath gives up a silent path well before: Fibre Channel takes the SCSI timeout of 30 s.
+	limit = time.Minute
 	// settleTime is how long Config.Calm must hold before the process starts, and retryTime the pause after its failure.
 	settleTime = 5 * time.Second
 	retryTime  = time.Minute

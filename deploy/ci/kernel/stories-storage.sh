@@ -28,7 +28,7 @@ stuck_file_system() {
 	step "the disk of node2 hangs while it holds a lock"
 	on 2 'echo two >>/gfs2/file; dmsetup suspend --nolockfs --noflush disk'
 	on 1 '(cat /gfs2/file >/run/read) &'
-	soon 60 storage_is node_storage:node2
+	soon 105 storage_is node_storage:node2
 	soon 30 storage_says 'node2 reports for lockspace "dlm:data": /dev/mapper/disk does not answer'
 	on 1 'test ! -s /run/read' || die "node1 is not blocked"
 
@@ -44,7 +44,7 @@ stuck_file_system() {
 
 	step "the disk hangs on all nodes, and returns"
 	on 1 'dmsetup suspend --nolockfs --noflush disk'
-	soon 60 storage_is storage_outage:
+	soon 105 storage_is storage_outage:
 	soon 30 storage_says 'on all nodes that use it'
 	gulm status >>"$dir/use.log" 2>&1 || true
 	each "1 2" 'dmsetup resume disk'
@@ -64,7 +64,7 @@ stuck_other_users() {
 	on 1 "lvm_lockd; vgcreate $lvm --shared my-vg /dev/mapper/lune; lvcreate $lvm -Zn -Wn -L 32M -n lv my-vg" >>"$dir/use.log"
 	soon 30 storage_is ''
 	on 1 'dmsetup suspend --nolockfs --noflush lunb lunc lune'
-	soon 60 storage_says '"dlm:[0-9A-F]{32}": /dev/mapper/lunb does not answer'
+	soon 105 storage_says '"dlm:[0-9A-F]{32}": /dev/mapper/lunb does not answer'
 	soon 30 storage_says '"dlm:[-0-9a-f]{36}": /dev/mapper/lunc does not answer'
 	soon 30 storage_says '"dlm:lvm_my-vg": /dev/mapper/lune does not answer'
 	check "opens of the volume" 0 "$(on 1 'dmsetup info -c --noheadings -o open my--vg-lv')"

@@ -69,7 +69,7 @@ evicting() { # story: systemd upgrades and restarts the daemons of a node while 
 	index=$(commit_index)
 	use 1 2
 	each "1 2" stop
-	on 1 'install /share/bin/gulm_noded /usr/sbin/; cp /share/gulm_noded.service /run/units/'
+	on 1 'install /share/bin/gulm_noded /usr/sbin/; cp /share/gulm_noded.service /run/units/; rm -f /usr/sbin/policy-rc.d'
 	while_evicting gulm_noded 'sh /share/node-installed.sh'
 	while_evicting gulm_noded 'systemctl restart gulm_noded'
 	while_evicting gulm_noded 'if systemctl stop gulm_noded; then exit 1; fi'

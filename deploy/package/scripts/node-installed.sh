@@ -5,7 +5,14 @@ set -e
 gulm_noded --post-install || echo "the permissions of secrets were not corrected: run gulm_noded --check" >&2
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	systemctl try-restart --no-block gulm_noded
+	# As in Debian's deb-systemd-invoke, status 101 forbids the action.
+	policy=0
+	[ ! -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d gulm_noded.service restart || policy=$?
+	if [ "$policy" = 101 ]; then
+		echo "policy-rc.d forbids the restart of gulm_noded: if it runs, restart it later to use the new version" >&2
+	else
+		systemctl try-restart --no-block gulm_noded
+	fi
 elif [ -x /etc/init.d/gulm_noded ] && command -v update-rc.d >/dev/null; then
 	update-rc.d gulm_noded defaults-disabled
 fi

@@ -3,6 +3,7 @@
 package server_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/jobname"
+	"lock_gulmd/server/console"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -156,7 +159,7 @@ func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
 		w.requestJob(daemon, 1, gulmv1.JobWait_JOB_WAIT_LIMITED, "cron", "backup")
 		w.requestJob(daemon, 2, gulmv1.JobWait_JOB_WAIT_LIMITED, "cron", "backup")
 		w.awaitState("n1", member.Fenced, time.Minute)
-		w.wantJobEvents(`job "backup" in lockspace cron lost its lock on node n1: the node failed, and the job may not have finished; process raw[1]`)
+		w.wantJobEvents(`job "backup" in lockspace cron loses its lock when node n1 is fenced or its lease ends: the node failed, and the job may not have finished; process raw[1]`)
 		if got := w.jobMetrics(w.Master()); len(got) != 1 || got[`gulm_job_killed_timestamp_seconds{node="n1",reason="node_failed"}`] == 0 {
 			t.Error(got)
 		}
@@ -182,6 +185,36 @@ func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
 		w.requestJob(daemon, 1, 0, "jobs", jobname.Announced("boss", 7))
 		w.requestJob(daemon, 2, 0, "jobs", jobname.Slots("backup", 2)[1])
 		w.awaitState("n1", member.Fenced, time.Minute)
-		w.wantJobEvents(`job "backup" (slot 2) in lockspace jobs lost its lock on node n1: the node failed, and the job may not have finished; process raw[2]`)
+		w.wantJobEvents(`job "backup" (slot 2) in lockspace jobs loses its lock when node n1 is fenced or its lease ends: the node failed, and the job may not have finished; process raw[2]`)
+	})
+}
+
+// Beside the advice to acknowledge a fence, nothing may suggest that the machine is idle.
+func TestJobs_MayRunUntilTheFence(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.requestJob(w.login("n1", w.Master()), 1, 0, "jobs", "backup")
+		want := func(running, ended int) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			var page struct{ Jobs console.Jobs }
+			_, text := w.get(w.Master(), "/console/state")
+			if err := json.Unmarshal([]byte(text), &page); err != nil {
+				t.Fatal(err)
+			}
+			if j := page.Jobs; len(j.Running) != running || len(j.Unknown) != running || len(j.Killed) != ended {
+				t.Errorf("console: %+v", j)
+			}
+			if nodes, series := w.status(w.Master()).GetKilledJobNodes(), w.jobMetrics(w.Master()); len(nodes) != ended || len(series) != ended {
+				t.Errorf("killed jobs on %v; metrics %v", nodes, series)
+			}
+		}
+		want(1, 0)
+		if p := w.headline(); !strings.Contains(p.Effect, "may still be running") {
+			t.Errorf("%+v", p)
+		}
+		w.Power.Set("n1", sim.Behaviour{})
+		w.awaitState("n1", member.Fenced, 5*time.Minute)
+		want(0, 1)
 	})
 }

@@ -398,6 +398,9 @@ func TestServers_DeadWitnessIsRemovedDuringADoubt(t *testing.T) {
 				return ccs.AddServers(src, name)
 			})
 		}
+		if !slices.ContainsFunc(w.status(w.Master()).GetWaits(), func(x *gulmv1.Wait) bool { return x.GetStep() == "add" && x.GetStepServer() == "witness" }) {
+			t.Error("no record has the step that adds the witness")
+		}
 		w.configure("nodes {", `nodes { unfenced = ["former", "web"] web { ip_interfaces { eth0 = "10.9.9.9" } }`)
 		w.visit(w.core(w.Master()), "former")
 		w.configure(`"former", "web"`, `"web"`)

@@ -107,7 +107,7 @@ func printLedgers(w io.Writer, nodes []*gulmv1.FenceLedger) error {
 	}
 
 	if len(rows) == 1 {
-		if _, err := fmt.Fprintln(w, "no node was ever fenced"); err != nil {
+		if _, err := fmt.Fprintln(w, "no fence is on record"); err != nil {
 			return err
 		}
 	} else if err := tool.Table(w, "", rows, "INCARNATION", "ROUND"); err != nil {
@@ -124,9 +124,9 @@ func printLedgers(w io.Writer, nodes []*gulmv1.FenceLedger) error {
 	return nil
 }
 
-// awaitsLease reports whether a lease takes the place of a pending fence. The servers of every release use these words for that.
+// awaitsLease reports whether a lease takes the place of a pending fence. Servers up to release 0.4.0 say that only in words.
 func awaitsLease(n *gulmv1.FenceLedger) bool {
-	return strings.HasPrefix(n.GetWaitsFor(), "lease of node ")
+	return n.GetAwaitsLease() || strings.HasPrefix(n.GetWaitsFor(), "lease of node ")
 }
 
 // outletAlarm returns what is wrong with an outlet, empty if nothing is.

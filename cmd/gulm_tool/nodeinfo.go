@@ -75,7 +75,7 @@ func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
 		{"incarnation:", strconv.FormatUint(n.GetIncarnation(), 10)},
 		{"boot id:", tool.Line(n.GetBootId())},
 		{"last beat:", tool.Ago(n.GetLastBeatMs())},
-		{"locks:", strconv.FormatUint(n.GetLocks(), 10)},
+		{"locks:", tool.LockCount(n)},
 		{"fence:", fence},
 	}
 	if hasWithdrawn(n) {

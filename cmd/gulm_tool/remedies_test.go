@@ -322,8 +322,10 @@ func TestRemedies_ofDiagnosis(t *testing.T) {
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Fences = &gulmv1.FencesReply{Nodes: []*gulmv1.FenceLedger{{Node: "fs01"}}} })
 	t.Setenv("GULM_CONFIG", c.Dir)
 	t.Chdir(t.TempDir())
-	if r := run("cert", "init", "farm7"); r.Code != 0 {
-		t.Fatalf("%+v", r)
+	for _, args := range [][]string{{"config", "pull", "./"}, {"cert", "init", "farm7"}} { // they make an operator's directory
+		if r := run(args...); r.Code != 0 {
+			t.Fatalf("%+v", r)
+		}
 	}
 	for _, command := range commands {
 		words := strings.Fields(command)

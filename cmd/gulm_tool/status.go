@@ -323,7 +323,7 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 
 		rows = append(rows, []string{
 			tool.Line(n.GetName()), tool.StateOfNode(n), strconv.FormatUint(n.GetIncarnation(), 10),
-			strconv.Itoa(len(n.GetSessions())), strconv.FormatUint(n.GetLocks(), 10), tool.Ago(n.GetLastBeatMs()),
+			strconv.Itoa(len(n.GetSessions())), tool.LockCount(n), tool.Ago(n.GetLastBeatMs()),
 			tool.Stamp(n.GetSinceMs()), strings.Join(notes, "; "),
 		})
 	}

@@ -57,7 +57,7 @@ func TestPage_jobs(t *testing.T) {
 		t.Errorf("running jobs are %q, want %q", links, want)
 	}
 	var lost string
-	if b.eval(`document.querySelector("#jobs ul").textContent`, &lost); !strings.Contains(lost, `job "report" in lockspace jobs lost its lock on node n5`) {
+	if b.eval(`document.querySelector("#jobs ul").textContent`, &lost); !strings.Contains(lost, `job "report" in lockspace jobs loses its lock when node n5 is fenced or its lease ends`) {
 		t.Errorf("lost jobs are %q", lost)
 	}
 }

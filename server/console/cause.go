@@ -63,7 +63,7 @@ type failure struct {
 func (s *scene) retainedBy(node string) failure {
 	n := s.nodes[node]
 	if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && !n.GetNoAgents() {
-		f := failure{kind: "failed", title: node + " failed, not fenced", note: "is being fenced", since: n.GetFence().GetWantedMs(), urgency: 4}
+		f := failure{kind: "failed", title: node + " failed, not fenced", note: "awaits its fence", since: n.GetFence().GetWantedMs(), urgency: 4}
 		if rounds := n.GetFence().GetRounds(); rounds > 1 {
 			f.note = fmt.Sprintf("%d tries", rounds)
 		}
@@ -106,7 +106,7 @@ func addWaiting(effect string, requests int) string {
 	case 0:
 		return effect
 	case 1:
-		return strings.TrimSpace(effect + " 1 request waits for them.")
+		return strings.TrimSpace(effect + " 1 request waits for its locks.")
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %d requests wait for them, directly or behind others.", effect, requests))
+	return strings.TrimSpace(fmt.Sprintf("%s %d requests wait for its locks, directly or behind others.", effect, requests))
 }

@@ -82,7 +82,7 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent, le
 	}
 	if f.GetSettledMs() == 0 {
 		x.Open, x.Bad = true, f.GetRounds() > 1
-		x.Title = failed + " and is being fenced"
+		x.Title = failed + " and is not fenced yet"
 		if x.Bad {
 			x.Title, x.Story = failed+" and cannot be fenced", diagnosis.Count(int(f.GetRounds())-1, "try", "tries")+" failed. "
 		}

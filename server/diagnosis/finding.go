@@ -52,6 +52,9 @@ func (f *finding) rule() rule {
 	if f.steps != nil {
 		r.steps = f.steps
 	}
+	if r.editsConfig {
+		r.steps = append(slices.Clip(r.steps), applyConfig)
+	}
 	if f.yields {
 		r.remedy, r.effect, r.steps = "", "", nil
 	}

@@ -44,7 +44,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	if !expired {
 		retained = n.GetAwaiting()
 	}
-	x := finding{node: n.GetName(), sinceMs: n.GetFence().GetWantedMs(), details: []string{"It holds no locks"}, harmless: retained == 0}
+	x := finding{node: n.GetName(), sinceMs: n.GetFence().GetWantedMs(), harmless: retained == 0 && !c.mayHoldMore(n)}
 	if retained > 0 {
 		x.details = []string{"Its " + Count(int(retained), "lock is", "locks are") + " retained until then"}
 	}
@@ -53,6 +53,9 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.kind, x.details, x.harmless = KindBoot, nil, false
 	case n.GetAwaitsOperator() && (!expired || n.GetNoAgents()):
 		x.kind = KindOperator
+		if expired {
+			x.details = append(x.details, mayStillWrite)
+		}
 	case n.GetNoAgents():
 		// Whether a fence comes also depends on the level of the cluster, which the status does not tell.
 		if retained > 0 && n.GetUnaccounted() && !n.GetNoFenceMethod() && !n.GetOnlyWatchdog() {
@@ -60,15 +63,19 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		}
 		x.kind, x.details = KindLease, append(x.details, leasesLeft(n)...)
 	case n.GetNoFenceMethod():
-		x.kind, x.harmless = KindFenceManual, x.harmless && !n.GetUnaccounted()
+		x.kind = KindFenceManual
 		x.details = []string{"The configuration has no fence method for it, and it may hold locks"}
 	case c.Best.GetBreaker().GetPaused() && f.GetOperator() == "":
 		x.kind = KindFencePaused
 	case n.GetNeededForQuorum():
 		x.kind = KindFenceNeedsServer
+		if len(c.Answers) == 1 {
+			x.values, x.steps = []string{"{remedy}", "reboot it"}, []Step{asAdmin("If this remains after its reboot, acknowledge that", ackCommand)}
+		}
+		x.values = append(x.values, "{remedy}", "start another lock server, unless one is booting")
 	case asksOperator(f):
 		x.kind = KindFenceManual
-	case f.GetRounds() < 2:
+	case f.GetRounds() < 2, n.GetServer() && n.GetUnaccounted() && f.GetRounds() < roundsInTurn && noAgentHasFailed(f):
 		x.kind = KindFence
 	default:
 		x.kind, x.reports = KindFenceFailed, failedDevices(f)
@@ -76,6 +83,24 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	}
 	x.endsAtStart = expired && wasOnlyServer(n) && !c.Best.GetInDoubt()
 	return []finding{x}
+}
+
+// mayHoldMore reports whether a node may have locks that the servers do not count: lost ones, or those that the kernels manage.
+func (c *Cluster) mayHoldMore(n *gulmv1.Node) bool {
+	return n.GetUnaccounted() || slices.ContainsFunc(c.Best.GetKernelLockspaces(), func(space *gulmv1.LockspaceInfo) bool {
+		return slices.ContainsFunc(space.GetView().GetMembers(), func(m *gulmv1.ViewMember) bool { return m.GetNode() == n.GetName() })
+	})
+}
+
+// roundsInTurn is the round from which an agent that was never started is more likely missing than waiting for its turn.
+const roundsInTurn = 4
+
+// noAgentHasFailed is true of the fence of a lock server that has had to wait for its turn, as in a recovery.
+func noAgentHasFailed(f *gulmv1.Fence) bool {
+	return !slices.ContainsFunc(f.GetAttempts(), func(a *gulmv1.FenceAttempt) bool {
+		outcome := fence.Outcome(a.GetOutcome())
+		return !a.GetRunning() && outcome != fence.OutcomeNotStarted && outcome != fence.OutcomeOK
+	})
 }
 
 // wasOnlyServer reports whether an expired machine fell silent with nothing but the login of its lock server; see state.ReturnEndsFence.
@@ -138,6 +163,9 @@ func failedDevices(f *gulmv1.Fence) []Report {
 			continue
 		}
 		said := Report{Name: a.GetDevice(), Text: Said(a)}
+		if o := fence.Outcome(a.GetOutcome()); o == fence.OutcomeNotStarted || o == fence.OutcomeRefused {
+			said.Text = "nothing, since the lock server has not run its agent: " + said.Text
+		}
 		if i := slices.IndexFunc(out, func(r Report) bool { return r.Name == said.Name }); i >= 0 {
 			out[i] = said
 			continue
@@ -198,7 +226,11 @@ func (c *Cluster) journals(now time.Time) (all []finding) {
 
 // isFailed reports whether a node is expired and not fenced.
 func (c *Cluster) isFailed(name string) bool {
+	return c.isIn(name, gulmv1.NodeState_NODE_STATE_EXPIRED)
+}
+
+func (c *Cluster) isIn(name string, state gulmv1.NodeState) bool {
 	return slices.ContainsFunc(c.Best.GetNodes(), func(n *gulmv1.Node) bool {
-		return n.GetName() == name && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED
+		return n.GetName() == name && n.GetState() == state
 	})
 }

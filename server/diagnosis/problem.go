@@ -122,7 +122,7 @@ func (c *Cluster) All(now time.Time) []Problem {
 		p := f.problem(c.ruleOf(&f))
 		if c.Serving == nil && c.UnreachedMaster() == "" && p.Node != "" {
 			p.Level, p.Remedy, p.Steps = Handled, "", nil
-			p.Effect = "This continues when locks are granted again."
+			p.Effect = "This is the last known state, and continues when locks are granted again."
 		}
 		all = append(all, p)
 	}

@@ -98,12 +98,25 @@ func (c *Cluster) logLossRemedy(all []finding) string {
 		return "start the missing lock servers"
 	case c.leasesOnly():
 		return "wait until grants resume"
+	case c.awaitsOnlyFences():
+		return "wait for the fences"
 	case len(c.silentServers()) > 0:
 		return "start the missing servers and nodes"
 	case len(c.Missing()) > 0:
 		return "check the network between the lock servers, and start any missing nodes"
 	}
 	return "start the missing nodes"
+}
+
+// awaitsOnlyFences reports whether nodes are unaccounted for, and agents are about to fence all of them.
+func (c *Cluster) awaitsOnlyFences() (only bool) {
+	for _, n := range c.Serving.GetNodes() {
+		if n.GetUnaccounted() && (!c.isFailed(n.GetName()) || n.GetNoAgents()) {
+			return false
+		}
+		only = only || n.GetUnaccounted()
+	}
+	return only && !c.Serving.GetBreaker().GetPaused() && len(ofKind(c.Waits(), KindNotReturned)) == 0
 }
 
 // silentServers returns the lock servers that gave no status.

@@ -52,6 +52,15 @@ func TestRemedies_agree(t *testing.T) {
 	leases := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.ClusterLeaseMs = 30_000 }
 	server, daemon := &gulmv1.Session{Server: true}, &gulmv1.Session{}
 	silent := node(&gulmv1.Node{Name: "lk3", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Sessions: []*gulmv1.Session{daemon}})
+	addingByField := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+		s.Waits = append(s.Waits, &gulmv1.Wait{Kind: string(diagnosis.KindServerChange), Text: "other words", Step: "add", StepServer: "lk3"})
+	}
+	restored := func(outcome string) change {
+		return node(&gulmv1.Node{
+			Name: "lk3", Server: true, Unaccounted: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED,
+			Fence: &gulmv1.Fence{Rounds: 2, Attempts: []*gulmv1.FenceAttempt{{Device: "pdu", Outcome: outcome}}},
+		})
+	}
 
 	for name, c := range map[string]struct {
 		changes     []change
@@ -74,6 +83,9 @@ func TestRemedies_agree(t *testing.T) {
 		"quorum was just lost":    {[]change{down(1), down(2)}, "Quorum needs 2", "One more failure|empty"},
 		"refusal is over":         {[]change{down(2), refuses("lk2")}, "start it", "refuse"},
 		"restored, with majority": {[]change{leases, doubt, absent("fs4")}, "lost: wait", "start"},
+		"step in a field":         {[]change{noVote(2), down(2), addingByField}, "gulm_tool join - <lk3.bundle", "wait"},
+		"fenced in turn":          {[]change{doubt, restored("not started")}, "wait for the fences.*is being fenced", "gulm_tool ack|start|no locks"},
+		"restored, bad device":    {[]change{doubt, restored("failed")}, "may still be running.*operator's directory gulm_tool ack", "no locks"},
 		"restored, alone": {
 			[]change{leases, doubt, down(1), down(2), noVote(1), noVote(2), adding, absent("lk1"), absent("fs4")},
 			"start the missing lock servers.*1 of 3", "One more failure|daemon|wait",

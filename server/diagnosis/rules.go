@@ -16,6 +16,8 @@ type rule struct {
 	// explains are the kinds of records about the same node to which a derived finding of this kind adds detail.
 	// They are not listed again.
 	explains []Kind
+	// editsConfig: the remedy names a .ccs file, so the step applyConfig follows the others.
+	editsConfig bool
 	// fromNode: nodes may report it.
 	fromNode bool
 }
@@ -49,6 +51,15 @@ const (
 // noSpare is the effect of a slow lock server.
 const noSpare = "A failover may take so long that nodes lose their locks, so this server is not counted as a spare."
 
+// mayStillWrite is the effect of a fence that does not succeed. The servers do not know all locks of a node, such as those that the
+// kernels manage, so they never say that it has none.
+const mayStillWrite = "The machine may still be running and writing."
+
+// asAdmin returns a step whose command needs an admin certificate, which the machines of the cluster do not have.
+func asAdmin(text, command string) Step {
+	return Step{Text: text + " in the operator's directory", Command: command}
+}
+
 // keptValuesCount is the effect of the limits that can be reached while nothing is locked.
 const keptValuesCount = `Kept values count until you run "gulm_tool drop-values LOCKSPACE" in the operator's directory.`
 
@@ -68,6 +79,7 @@ var (
 	showKept       = Step{Text: "List the members and kept values of each lockspace", Command: "gulm_tool lockspaces"}
 	renewCA        = []Step{{Text: "In the operator's directory, rotate the CA, and follow the steps that this prints", Command: "gulm_tool cert renew ca"}, installRenewed}
 	installRenewed = Step{Text: "If that is done already, list the bundles there, and join each machine", Command: "gulm_tool cert bundle"}
+	applyConfig    = asAdmin("To change a .ccs file, edit and apply the copy", "gulm_tool config apply ./")
 	nodeLogs       = []Step{
 		{Text: "On {node}, check the node daemon's log", Command: "journalctl -u gulm_noded -n 50"},
 		{Text: "Check the kernel log", Command: "journalctl -k -n 50"},
@@ -94,7 +106,7 @@ var rules = map[Kind]rule{
 	},
 	KindNoQuorum: {
 		level: Stopped, service: NotServing, what: "No locks are granted", remedy: "start {start}", explains: ofNoMaster,
-		effect: "Nodes keep their locks during the outage.",
+		effect: "If this lasts, applications must stop using their locks, jobs with a lease are killed, and any armed watchdog resets its node.",
 		steps:  []Step{{Text: "On each lock server that is down", Command: startCommand}, whyItExits},
 	},
 	KindNoCluster: {
@@ -111,7 +123,7 @@ var rules = map[Kind]rule{
 	},
 	KindElection: {
 		level: Handled, service: NotServing, what: "No locks are granted while the lock servers elect a master", remedy: "wait a few seconds",
-		effect: "Nodes keep their locks during a failover.", steps: electionLogs, explains: ofNoMaster,
+		steps: electionLogs, explains: ofNoMaster,
 		rise: &rise{longElection, Stopped, "No locks are granted, since no master has been elected for {age}", "check the network and the disks of the lock servers"},
 	},
 	KindMasterUnreached: { // NotServing, since unknown is never good
@@ -224,23 +236,26 @@ var rules = map[Kind]rule{
 		level: Handled, what: "{node} failed and is being fenced", remedy: "wait", explains: ofFailedNode,
 		rise: &rise{longFence, Stopped, "{node} failed and is not fenced after {age}", "check its fence devices"},
 	},
-	KindFencePaused: {level: Handled, what: "{node} failed and is not fenced while fencing is paused", explains: ofFailedNode},
+	KindFencePaused: {level: Handled, what: "{node} failed and is not fenced while fencing is paused", explains: ofFailedNode, effect: mayStillWrite},
 	KindAheadOfLog: {
 		level: Stopped, service: NotServing, what: "{node} has seen lost log entries, and cannot be fenced automatically", remedy: "reset it",
-		steps: []Step{{Text: "Reset {node}. If it does not boot, switch it off and acknowledge that", Command: ackCommand}}, explains: ofFailedNode,
+		effect: mayStillWrite,
+		steps:  []Step{asAdmin("Reset {node}. If it does not boot, switch it off and acknowledge that", ackCommand)}, explains: ofFailedNode,
 	},
 	KindFenceNeedsServer: {
-		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "start another lock server",
-		steps: []Step{{Text: "On another lock server", Command: startCommand}, whyItExits, acknowledge}, explains: ofFailedNode,
+		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "{remedy}",
+		steps: []Step{{Text: "On another lock server", Command: startCommand}, whyItExits}, explains: ofFailedNode, effect: mayStillWrite,
 	},
 	KindFenceManual: {
 		level: Stopped, what: "{node} failed", remedy: "switch it off manually, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,
+		effect: mayStillWrite,
 	},
 	KindFenceFailed: {
 		level: Stopped, what: "{node} failed and cannot be fenced", remedy: "repair a fence device, or switch {node} off manually", explains: ofFailedNode,
+		effect: mayStillWrite,
 		steps: []Step{
 			{Text: "Either repair {devices}; the lock servers retry automatically", Command: "gulm_tool fence show {node}"},
-			{Text: "Or switch {node} off, make sure that it stays off, and acknowledge the fence", Command: ackCommand},
+			asAdmin("Or switch {node} off, make sure that it stays off, and acknowledge the fence", ackCommand),
 		},
 	},
 	KindLease: {level: Handled, what: "{node} failed, and its leases have not ended yet", remedy: "wait", explains: ofFailedNode},
@@ -250,11 +265,11 @@ var rules = map[Kind]rule{
 	KindBoot: {
 		level: Stopped, what: "Locks are retained until {node} boots", remedy: "switch it on", explains: ofFailedNode,
 		effect: "Applications that relied on their locks were running when it shut down.",
-		steps:  []Step{{Text: "If it is permanently off, acknowledge that", Command: ackCommand}},
+		steps:  []Step{asAdmin("If it is permanently off, acknowledge that", ackCommand)},
 	},
 	KindLeftLocks: {
 		level: Warning, what: "{node} is absent and has left locks, which are retained", remedy: "start it, or acknowledge that it is off",
-		steps: []Step{{Text: "List its locks", Command: "gulm_tool locks --node {node}"}, {Text: "If it is permanently off, acknowledge that", Command: ackCommand}},
+		steps: []Step{{Text: "List its locks", Command: "gulm_tool locks --node {node}"}, asAdmin("If it is permanently off, acknowledge that", ackCommand)},
 	},
 	KindNotReturned: {level: Handled, what: "{node} has not come back since the cluster started", remedy: "start it, or wait for its fence"},
 	KindLoginDelayed: {
@@ -267,7 +282,7 @@ var rules = map[Kind]rule{
 	},
 	KindPowerOnFailed: {
 		level: Warning, what: "{node} is off after its fence", remedy: "repair its fence device, or switch it on manually",
-		steps: []Step{showFence[0], {Text: "If it is to stay off, acknowledge that", Command: ackCommand}},
+		steps: []Step{showFence[0], asAdmin("If it is to stay off, acknowledge that", ackCommand)},
 	},
 	KindPowerOnLate: {
 		level: Handled, what: "The fence of {node} waits for the end of an earlier power-on", remedy: "wait", steps: showFence,
@@ -275,15 +290,15 @@ var rules = map[Kind]rule{
 	},
 	KindFeedOff: {
 		level: Warning, what: "{node} runs, but one of its outlets may still be off after a fence", remedy: "repair that fence device",
-		steps: []Step{showFence[0], {Text: "To stop the retries", Command: ackCommand}},
+		steps: []Step{showFence[0], asAdmin("To stop the retries, run this", ackCommand)},
 	},
 	KindMachineOff: {
 		level: Warning, what: "{node} is off after its fence", remedy: "switch it on",
-		steps: []Step{{Text: "If it is on again, query its outlets", Command: "gulm_tool fence rehearse {node}"}},
+		steps: []Step{asAdmin("If it is on again, query its outlets with this command", "gulm_tool fence rehearse {node}")},
 	},
 	KindAbsent: {
 		level: Warning, what: "Node {node} failed and has not logged in again", remedy: "start {start}",
-		effect: "To keep it offline, start its node daemon and stop it cleanly, or remove the node.",
+		effect: "To keep it offline, start its node daemon and stop it cleanly, or remove it from the cluster.",
 		steps: []Step{
 			{Text: "On {node}", Command: "systemctl start gulm_noded"},
 			{Text: "If the daemon runs already, check its log", Command: "journalctl -u gulm_noded -n 50"},
@@ -291,7 +306,8 @@ var rules = map[Kind]rule{
 	},
 	KindFenceIneffective: {
 		level: Stopped, what: "{node} kept running although its power was reported as cut", remedy: "reboot it, and correct its outlets in nodes.ccs",
-		effect: "Two machines may have written at once: check the data.", steps: showFence,
+		editsConfig: true,
+		effect:      "Two machines may have written at once: check the data.", steps: showFence,
 	},
 
 	// Nodes that are logged in.
@@ -307,12 +323,13 @@ var rules = map[Kind]rule{
 	},
 	KindFenceDevice: {
 		level: Warning, what: "Fence devices of {nodes} do not work", remedy: "repair them before a node fails",
-		effect: "Until then the locks of a failed node would stay retained.", steps: []Step{{Text: "Show the device errors", Command: "gulm_tool fence list"}},
+		effect: "If one of these nodes fails and no other method fences it, its locks stay retained.",
+		steps:  []Step{{Text: "Show the errors of their last test", Command: "gulm_tool fence list"}, asAdmin("To test them again, run this", "gulm_tool fence rehearse")},
 	},
 	KindFenceNotRedundant: {
 		level: Warning, what: "Too few lock servers reach the fence devices", remedy: "give every lock server the agents and a route to the devices",
 		effect: "Without a lock server that can fence it, the locks of a failed node stay retained.",
-		steps:  []Step{{Text: "Test the devices from every lock server", Command: "gulm_tool fence rehearse"}},
+		steps:  []Step{asAdmin("To test the devices from every lock server, run this", "gulm_tool fence rehearse")},
 	},
 	KindWatchdogArmed: {
 		level: Warning, what: "{node} will still reset if it is cut off", remedy: "stop its node daemon before the work",
@@ -324,13 +341,15 @@ var rules = map[Kind]rule{
 	},
 	KindSharedOutlet: {
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",
-		effect: "If the outlet does not feed a failed node, its locks are released while it can still write.",
-		steps:  []Step{{Text: "Show the current configuration", Command: "gulm_tool config show"}},
+		editsConfig: true,
+		effect:      "If the outlet does not feed a failed node, its locks are released while it can still write.",
+		steps:       []Step{asAdmin("Show the current configuration", "gulm_tool config show")},
 	},
 	KindFenceNoReboot: {
 		level: Warning, what: "Fence methods do not reboot their nodes", remedy: "change them in nodes.ccs and fence.ccs",
-		effect: "A cluster with several lock servers needs methods that do: a fenced machine does not restart automatically.",
-		steps:  []Step{{Text: "To locate them, on a lock server", Command: "lock_gulmd --check"}},
+		editsConfig: true,
+		effect:      "A cluster with several lock servers needs methods that do: a fenced machine does not restart automatically.",
+		steps:       []Step{{Text: "To locate them, on a lock server", Command: "lock_gulmd --check"}},
 	},
 	KindCertificate: {
 		level: Warning, what: "Certificates expire soon", remedy: "renew them",
@@ -375,25 +394,31 @@ var rules = map[Kind]rule{
 
 	// Limits.
 	KindMaxLocks: {
-		level: Stopped, what: "New locks are rejected, since max_locks is reached", remedy: "release locks, or raise it in cluster.ccs", steps: showUsage,
+		level: Stopped, what: "New locks are rejected, since max_locks is reached", remedy: "release locks, or raise it in cluster.ccs",
+		editsConfig: true, steps: showUsage,
 	},
 	KindMaxResources: {
 		level: Stopped, what: "Locks on new resources are rejected, since max_resources is reached",
-		remedy: "release locks, drop kept values, or raise it in cluster.ccs", steps: []Step{showUsage[0], showKept}, effect: keptValuesCount,
+		remedy:      "release locks, drop kept values, or raise it in cluster.ccs",
+		editsConfig: true, steps: []Step{showUsage[0], showKept}, effect: keptValuesCount,
 	},
 	KindMaxLockspaces: {
 		level: Stopped, what: "New lockspaces are rejected, since max_lockspaces is reached",
-		remedy: "leave some, drop kept values, or raise it in cluster.ccs", steps: []Step{showKept}, effect: keptValuesCount,
+		remedy:      "leave some, drop kept values, or raise it in cluster.ccs",
+		editsConfig: true, steps: []Step{showKept}, effect: keptValuesCount,
 	},
 	KindMaxSessions: {
-		level: Stopped, what: "Logins are rejected, since max_sessions is reached", remedy: "stop applications, or raise it in cluster.ccs", steps: showUsage,
+		level: Stopped, what: "Logins are rejected, since max_sessions is reached", remedy: "stop applications, or raise it in cluster.ccs",
+		editsConfig: true, steps: showUsage,
 	},
 	KindNodeShare: {
-		level: Warning, what: "{node} has used its share of a limit", remedy: "stop applications there, or raise the limit in cluster.ccs", steps: showUsage,
+		level: Warning, what: "{node} has used its share of a limit", remedy: "stop applications there, or raise the limit in cluster.ccs",
+		editsConfig: true, steps: showUsage,
 	},
 	KindLockReserve: {
 		level: Warning, what: "New locks of {node} are rejected, since the rest is reserved for other nodes",
-		remedy: "release locks there, or raise the limit in cluster.ccs", steps: showUsage,
+		remedy:      "release locks there, or raise the limit in cluster.ccs",
+		editsConfig: true, steps: showUsage,
 	},
 	KindQueueLimit: {
 		level: Warning, what: "A session of {node} has exceeded the limit of a queue", remedy: "check its application",
@@ -427,7 +452,8 @@ var rules = map[Kind]rule{
 	KindNodeFcntl:     {level: Stopped, fromNode: true, what: "fcntl locks are not granted on {node}", remedy: "remove the cause", steps: nodeLogs},
 	KindNodeLimit: {
 		level: Stopped, fromNode: true, what: "A file system on {node} is blocked by a lock limit", remedy: "close files, or raise the limit in cluster.ccs",
-		effect: "Dropping the caches has not released enough locks.", steps: showUsage,
+		editsConfig: true,
+		effect:      "Dropping the caches has not released enough locks.", steps: showUsage,
 	},
 	KindNodeWatchdog: {
 		level: Warning, fromNode: true, what: "{node} cannot be fenced by its watchdog", remedy: "correct gulm_noded.toml there",
@@ -453,12 +479,12 @@ var rules = map[Kind]rule{
 		effect: "The node keeps its locks, so other nodes may be blocked. It is not expired automatically.",
 		steps: []Step{
 			{Text: "On {node}, check the kernel log", Command: "journalctl -k -n 50"},
-			{Text: "If other nodes reach the storage and cannot wait, expire {node}", Command: "gulm_tool expire --reason storage {node}"},
+			asAdmin("If other nodes reach the storage and cannot wait, expire {node} with this command", "gulm_tool expire --reason storage {node}"),
 		},
 	},
 	KindStorageOutage: {
 		level: Stopped, what: "Shared storage does not answer on {nodes}", remedy: "check the storage array and its network",
-		effect: "The nodes keep their sessions, and queued I/O continues when the storage returns.",
+		effect: "The nodes keep their sessions, and are not expired automatically.",
 		steps:  []Step{{Text: "On one of the nodes, check the kernel log", Command: "journalctl -k -n 50"}},
 	},
 	KindNodeStorageUnknown: {

@@ -128,8 +128,12 @@ func (c *Cluster) missingServers() []finding {
 
 	f.details = c.redundancy()
 	for _, name := range slices.Concat(down, stopped) {
-		if c.hasStep("server " + name + " to be added") { // old servers that a recovery has left out could form a second cluster
-			f.details = append(f.details, "Start "+name+" only with an empty data directory")
+		if c.hasStep(stepAdd, name) { // old servers that a recovery has left out could form a second cluster
+			f.details = append(f.details, "Start "+name+" only with an empty data directory",
+				fmt.Sprintf(`If it is new, run "ssh root@%s gulm_tool join - <%[1]s.bundle" in the operator's directory instead`, name))
+		}
+		if c.isIn(name, gulmv1.NodeState_NODE_STATE_FENCED) {
+			f.details = append(f.details, "After its fence, "+name+" may still be booting")
 		}
 	}
 	verb := "start"
@@ -208,12 +212,25 @@ func (c *Cluster) unknownServers() (all []finding) {
 // awaitsAnswer reports whether the text of a KindEmptyDirectory is about a server that does not answer; see Wait.text.
 func awaitsAnswer(text string) bool { return strings.Contains(text, " to answer") }
 
-// hasStep reports whether a step of the master's change of the lock servers begins with these words. Its records name no server.
-func (c *Cluster) hasStep(words string) bool {
-	return slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindServerChange), func(w *gulmv1.Wait) bool { return strings.HasPrefix(w.GetText(), words) })
+// Values of gulmv1.Wait.Step.
+const (
+	stepAdd         = "add"
+	stepReplaceDisk = "replace_disk"
+	stepCatchUp     = "catch_up"
+)
+
+// hasStep reports whether the master's change of the lock servers has this step.
+func (c *Cluster) hasStep(step, server string) bool {
+	return slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindServerChange), func(w *gulmv1.Wait) bool {
+		if w.GetStep() == "" {
+			return isReleasedStep(w.GetText(), step, server)
+		}
+		return w.GetStep() == step && w.GetStepServer() == server
+	})
 }
 
 // isAdmitting reports whether the master is taking in a server with an empty data directory.
 func (c *Cluster) isAdmitting(name string) bool {
-	return c.hasStep("server "+name+" to be added") || c.hasStep("new disk of server "+name+",")
+	// The server still reports its empty directory until the first entries have arrived.
+	return c.hasStep(stepAdd, name) || c.hasStep(stepReplaceDisk, name) || c.hasStep(stepCatchUp, name) && len(c.Refusals()) == 0
 }

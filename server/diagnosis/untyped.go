@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -95,6 +96,14 @@ func recognize(s *gulmv1.StatusReply, sentence string) *gulmv1.Wait {
 		return w
 	}
 	return KindUnknown.Wait(sentence, 0)
+}
+
+// isReleasedStep reports whether the sentence of a master up to release 0.4.0 describes a step.
+func isReleasedStep(text, step, server string) bool {
+	if step == stepAdd {
+		return strings.HasPrefix(text, "server "+server+" to be added")
+	}
+	return step == stepReplaceDisk && strings.HasPrefix(text, "new disk of server "+server+",")
 }
 
 // lazily compiles an expression at its first use, and not at every start of gulm_tool.

@@ -14,7 +14,7 @@ var (
 func (r *reader) readKills() {
 	newest := map[[2]string]int64{}
 	for _, e := range r.state.Events() {
-		if e.Kind == state.JobKilled || e.Kind == state.JobLost {
+		if e.Kind == state.JobKilled || e.Kind == state.JobLost && !r.state.MayStillRun(&e) {
 			newest[[2]string{e.Node, e.By}] = e.Stamp
 		}
 	}

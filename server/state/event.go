@@ -66,7 +66,7 @@ const (
 	NodeReturned
 	// JobKilled: a node daemon has reported it. By names the reason, Text explains it and names the process.
 	JobKilled
-	// JobLost: the servers have taken the lock of a job away. By and Text are as for JobKilled.
+	// JobLost: the servers have taken the lock of a job away, or will after the fence. By and Text are as for JobKilled.
 	JobLost
 )
 
@@ -135,7 +135,7 @@ func (e *Event) Describe() string {
 	// The console describes all events again and again. A strings.Replacer would take longer to be made than to work.
 	var b strings.Builder
 next:
-	for text := eventTexts[e.Kind].text; text != ""; {
+	for text := e.template(); text != ""; {
 		for i := range words {
 			if rest, found := strings.CutPrefix(text, words[i][0]); found {
 				b.WriteString(words[i][1])
@@ -147,6 +147,14 @@ next:
 		text = text[1:]
 	}
 	return b.String()
+}
+
+// template returns the sentence of eventTexts, or one that is also true before the fence of a job's node.
+func (e *Event) template() string {
+	if e.Kind == JobLost && e.By == byFailure {
+		return "JOB loses its lock when node NODE is fenced or its lease ends: TEXT"
+	}
+	return eventTexts[e.Kind].text
 }
 
 // reworded returns the event with plain words in place of RebootOperator and of a returnReason, whose stored forms cannot change.

@@ -22,6 +22,8 @@ const (
 	maxJobEvents = MaxEvents / 2
 	// maxLostJobs bounds the events of one failure, which the alert program gets before that of the fence.
 	maxLostJobs = 32
+	// byFailure is Event.By of a job whose node has failed. Its lock is retained at first.
+	byFailure = "node_failed"
 )
 
 // Job is a session that holds the lock of its job. Whether the job has finished, and only its minimum hold keeps the session, is
@@ -110,7 +112,7 @@ func (s *State) noteJobsOfFailed(id member.NodeID) {
 	for x := range s.members.SessionsOf(id.Node) {
 		sessions = append(sessions, x.Number)
 	}
-	s.noteLostJobs(sessions, "node_failed", "the node failed")
+	s.noteLostJobs(sessions, byFailure, "the node failed")
 }
 
 // noteJobsOfSilent records the jobs of a silent session and of its programs, before they are ended.
@@ -148,6 +150,15 @@ func (s *State) noteJob(e Event) {
 	if oldest >= 0 && countJobEvents(kept)+countJobEvents(s.noted) > maxJobEvents {
 		s.events = slices.Concat(kept[:oldest], kept[oldest+1:]) // a copy, since clones share the elements
 	}
+}
+
+// MayStillRun reports whether an event is about a job whose node has failed and is not fenced yet.
+func (s *State) MayStillRun(e *Event) bool {
+	if e.Kind != JobLost || e.By != byFailure {
+		return false
+	}
+	n, _ := s.members.Node(e.Node)
+	return n.State == member.Expired && n.Incarnation == e.Incarnation
 }
 
 func isJobEvent(e Event) bool { return e.Kind == JobKilled || e.Kind == JobLost }

@@ -100,7 +100,7 @@ func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 	if e.JSON {
 		return e.PrintJSON(Acknowledgement{node, request.Incarnation, request.Operator, true})
 	}
-	fmt.Fprintf(out, "%s: fence acknowledged by %s; its locks are released\n", node, Line(request.Operator))
+	fmt.Fprintf(out, "%s: fence acknowledged by %s\n", node, Line(request.Operator))
 	return nil
 }
 
@@ -248,6 +248,17 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 		{"attempts:", describeAttempts(f)},
 	})
 	ShowAttempts(w, "    ", f)
+	if f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED {
+		fmt.Fprintln(w, "The machine may still be writing, also under locks that are not counted here.")
+	}
+}
+
+// LockCount returns how many locks the servers have for a node, or that they may have lost some.
+func LockCount(n *gulmv1.Node) string {
+	if n.GetUnaccounted() {
+		return "unknown"
+	}
+	return strconv.FormatUint(n.GetLocks(), 10)
 }
 
 // printAbsent prints each effect that an acknowledgement has on a node without a pending failure.
@@ -280,13 +291,13 @@ func WithoutAgents(n *gulmv1.Node) string {
 func describeLocks(n *gulmv1.Node) string {
 	switch {
 	case !n.GetAwaitsOperator() && n.GetNoAgents():
-		return fmt.Sprintf("%d, retained until its lease ends or you acknowledge", n.GetLocks())
+		return LockCount(n) + ", retained until its lease ends or you acknowledge"
 	case !n.GetAwaitsOperator():
-		return fmt.Sprintf("%d, retained until the fence succeeds or is acknowledged", n.GetLocks())
+		return LockCount(n) + ", retained until the fence succeeds or is acknowledged"
 	case n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_WANTED && n.GetNoAgents():
-		return fmt.Sprintf("%d, retained until you acknowledge: no agent fences this node", n.GetLocks())
+		return LockCount(n) + ", retained until you acknowledge: no agent fences this node"
 	case n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_WANTED:
-		return fmt.Sprintf("%d, retained until the fence succeeds or is acknowledged, and under the policy manual until it is acknowledged", n.GetLocks())
+		return LockCount(n) + ", retained until the fence succeeds or is acknowledged, and under the policy manual until it is acknowledged"
 	}
 	return fmt.Sprintf("%d, retained until you acknowledge", n.GetAwaiting())
 }

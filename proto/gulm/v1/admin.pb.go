@@ -2668,7 +2668,9 @@ type FenceLedger struct {
 	// What the pending fence or the blocked login waits for, in a sentence.
 	WaitsFor string `protobuf:"bytes,9,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	// Milliseconds since the node expired, by the master's clock.
-	AgeMs         int64 `protobuf:"varint,10,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	AgeMs int64 `protobuf:"varint,10,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// A lease takes the place of the pending fence. Servers up to release 0.4.0 do not set it.
+	AwaitsLease   bool `protobuf:"varint,11,opt,name=awaits_lease,json=awaitsLease,proto3" json:"awaits_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2771,6 +2773,13 @@ func (x *FenceLedger) GetAgeMs() int64 {
 		return x.AgeMs
 	}
 	return 0
+}
+
+func (x *FenceLedger) GetAwaitsLease() bool {
+	if x != nil {
+		return x.AwaitsLease
+	}
+	return false
 }
 
 type FenceOutlet struct {
@@ -5522,7 +5531,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\rFencesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"9\n" +
 	"\vFencesReply\x12*\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x14.gulm.v1.FenceLedgerR\x05nodes\"\xdb\x02\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x14.gulm.v1.FenceLedgerR\x05nodes\"\xfe\x02\n" +
 	"\vFenceLedger\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12(\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x12.gulm.v1.NodeStateR\x05state\x12$\n" +
@@ -5534,7 +5543,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\vheld_for_ms\x18\b \x01(\x03R\theldForMs\x12\x1b\n" +
 	"\twaits_for\x18\t \x01(\tR\bwaitsFor\x12\x15\n" +
 	"\x06age_ms\x18\n" +
-	" \x01(\x03R\x05ageMs\"\xb2\x01\n" +
+	" \x01(\x03R\x05ageMs\x12!\n" +
+	"\fawaits_lease\x18\v \x01(\bR\vawaitsLease\"\xb2\x01\n" +
 	"\vFenceOutlet\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x12\n" +
 	"\x04plug\x18\x02 \x01(\tR\x04plug\x12\x14\n" +

@@ -1933,7 +1933,11 @@ type Wait struct {
 	Lockspace string `protobuf:"bytes,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
 	Server    string `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`
 	// For how long it has lasted, 0 if that is not known.
-	AgeMs         int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	AgeMs int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// For the kind server_change: what the master is doing, and with which lock server. The steps are "add", "replace_disk",
+	// "catch_up", "remove" and "move". Servers up to release 0.4.0 set neither field.
+	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
+	StepServer    string `protobuf:"bytes,8,opt,name=step_server,json=stepServer,proto3" json:"step_server,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2008,6 +2012,20 @@ func (x *Wait) GetAgeMs() int64 {
 		return x.AgeMs
 	}
 	return 0
+}
+
+func (x *Wait) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *Wait) GetStepServer() string {
+	if x != nil {
+		return x.StepServer
+	}
+	return ""
 }
 
 // Keepers are the living processes that keep the locks of a program that has finished.
@@ -2379,14 +2397,17 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x1a\n" +
 	"\bretained\x18\x06 \x01(\bR\bretained\x12\x18\n" +
 	"\awaiting\x18\a \x01(\bR\awaiting\x12\x12\n" +
-	"\x04node\x18\b \x01(\tR\x04node\"\x8f\x01\n" +
+	"\x04node\x18\b \x01(\tR\x04node\"\xc4\x01\n" +
 	"\x04Wait\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\tR\tlockspace\x12\x16\n" +
 	"\x06server\x18\x05 \x01(\tR\x06server\x12\x15\n" +
-	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\"\x8c\x01\n" +
+	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x12\n" +
+	"\x04step\x18\a \x01(\tR\x04step\x12\x1f\n" +
+	"\vstep_server\x18\b \x01(\tR\n" +
+	"stepServer\"\x8c\x01\n" +
 	"\aKeepers\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12-\n" +
 	"\tprocesses\x18\x02 \x03(\v2\x0f.gulm.v1.KeeperR\tprocesses\x12\x14\n" +

@@ -209,15 +209,15 @@ function drawNodes(p) {
   const beat = n => n.beat_ms < 0 ? '–' : [add('svg:svg', {class: 'beat', viewBox: '0 0 60 8', 'aria-hidden': 'true'}, add('svg:rect', {class: 'track', width: 60, height: 8}),
     add('svg:rect', {class: n.beat_ms > n.expiry_ms / 2 ? 'late' : 'early', width: Math.min(60, Math.ceil(60 * n.beat_ms / (n.expiry_ms || 1))), height: 8})), ` ${(n.beat_ms / 1000).toFixed(1)} s ago`];
   const onSilence = p.cluster_lease_ms ? `No node is fenced: a silent one loses its locks when its lease of up to ${span(p.cluster_lease_ms)} expires.` :
-    `A node that is silent for ${span(expiry)} has failed: its locks are retained, and it is fenced.`;
+    `A node that is silent for ${span(expiry)} has failed: its locks are retained until its fence or the end of its lease.`;
   show($('nodes').lastElementChild,
-    add('p', {class: 'quiet'}, !here.length ? 'No node is logged in.' : p.master ? onSilence : `Last state known to ${p.view}.`),
+    add('p', {class: 'quiet'}, !p.master ? `Last state known to ${p.view}.` : here.length ? onSilence : 'No node is logged in.'),
     here.length ? table(['Node', 'State', 'Last heartbeat', '#Locks', '#Waits'], nodes.map(n => add('tr', {},
       add('th', {scope: 'row'}, nodeLink(n.name)),
       add('td', {}, add('span', {class: n.state === 'expired' ? 'bad' : undefined}, stateOf(n)),
         n.state === 'expired' || n.state === 'fenced' ? [' for ', since(n.since_ms)] : null, n.note ? add('small', {}, n.note) : null),
       add('td', {class: 'beats'}, beat(n)),
-      add('td', {class: 'number'}, n.locks.toLocaleString('en'), n.state === 'expired' && n.locks ? add('small', {}, 'retained') : null),
+      add('td', {class: 'number'}, !n.locks && p.jobs.unknown.includes(n.name) ? 'unknown' : n.locks.toLocaleString('en'), n.state === 'expired' && n.locks ? add('small', {}, 'retained') : null),
       add('td', {class: 'number'}, n.waits || '–')))) : null,
     nodes.length < here.length ? add('button', {type: 'button', id: 'all-nodes', 'data-key': 'all nodes'}, `Show all ${here.length} nodes`) : null,
     gone.length ? add('p', {class: 'quiet'}, 'Logged out: ', gone.slice(0, MAX_NODES).map((n, i) => [i ? ', ' : '', nodeLink(n.name)]), gone.length > MAX_NODES ? ` and ${gone.length - MAX_NODES} others` : null) : null);
@@ -226,15 +226,16 @@ function drawNodes(p) {
 // --- jobs -------------------------------------------------------------------------------------------------
 
 function drawJobs(p) {
-  const {running, killed, more_running, more_killed} = p.jobs;
+  const {running, killed, more_running, more_killed, unknown} = p.jobs;
   const quiet = text => add('p', {class: 'quiet'}, text);
   show($('jobs').lastElementChild,
-    p.master ? null : quiet(`Last state known to ${p.server}: jobs may have ended.`),
+    p.master ? null : quiet(`Last state known to ${p.server}: jobs may have started or ended since.`),
     running.length ? table(['Lock', 'Node', 'Process', '#Running for'], running.map(j => add('tr', {},
       add('th', {scope: 'row'}, lockLink(j.lock), add('small', {}, j.lock.lockspace)),
       add('td', {}, nodeLink(j.node)),
       add('td', {}, j.process, j.note ? add('small', {class: 'poor'}, j.note) : null),
-      add('td', {class: 'number'}, since(j.since_ms))))) : quiet('No job is running.'),
+      add('td', {class: 'number'}, since(j.since_ms))))) : p.master && !unknown.length ? quiet('No job is running.') : null,
+    unknown.length ? add('p', {class: 'poor'}, `Jobs on ${unknown.join(', ')} may still be running.`) : null,
     more_running ? quiet(`And ${count(more_running, 'newer job')}: gulm_tool locks lists their locks.`) : null,
     killed.length ? [add('h3', {}, 'Killed or lost in the last 24 hours'),
       add('ul', {}, killed.map(k => add('li', {}, add('span', {class: 'when'}, clock(k.at_ms, true)), add('span', {}, k.text))))] : null,
@@ -249,7 +250,7 @@ function lockDetail(l) {
   return [
     add('h2', {id: 'detail-title', class: 'name'}, l.name), add('p', {class: 'quiet'}, 'in lockspace ', l.lockspace),
     l.chain.length ? [add('h3', {}, 'Why it is not released'), add('ol', {class: 'chain'}, l.chain.map(c => add('li', {}, c.node ? [nodeLink(c.node), ` ${c.text} `] : null, add('span', {class: 'name'}, c.name), ' ', c.note, c.since_ms ? [', for ', since(c.since_ms)] : null)))] : null,
-    add('h3', {}, 'Held by'), l.held.length ? add('ul', {}, l.held.map(claim)) : add('p', {}, 'no node'),
+    add('h3', {}, 'Held by'), l.held.length ? add('ul', {}, l.held.map(claim)) : add('p', {}, 'no known holder'),
     add('h3', {}, l.waiting ? count(l.waiting, 'request waits', 'requests wait') : 'No request waits'), l.queue.length ? add('ol', {}, l.queue.map(claim)) : null,
     command(l.command)];
 }
@@ -272,7 +273,7 @@ async function openDetail() {
   try {
     const reply = await fetch(url);
     content = reply.ok ? (kind === 'node' ? nodeDetail : lockDetail)(await reply.json())
-      : [add('h2', {id: 'detail-title'}, 'Gone'), add('p', {}, kind === 'node' ? 'There is no such node.' : 'No node holds this lock or waits for it.')];
+      : [add('h2', {id: 'detail-title'}, 'Gone'), add('p', {}, kind === 'node' ? 'There is no such node.' : 'This lock has no known holder or waiter.')];
   } catch {
     content = [add('h2', {id: 'detail-title'}, 'No answer'), add('p', {}, 'The lock server does not answer.')];
   }

@@ -191,3 +191,16 @@ func (l *lineup) describe(s step) string {
 	}
 	return fmt.Sprintf("server %s to be added", s.server)
 }
+
+// word returns the step as gulmv1.Wait.Step names it.
+func (s step) word() string {
+	switch s.kind {
+	case handOver, remove:
+		return "remove"
+	case giveVote:
+		return "catch_up"
+	case replaceDisk:
+		return "replace_disk"
+	}
+	return "add"
+}

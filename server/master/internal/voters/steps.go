@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/escape"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
@@ -49,9 +50,9 @@ func New(t *tenure.Tenure, list List, followConfiguration func(context.Context))
 }
 
 // DescribeSteps says what is still to be done. t is nil on a standby.
-func DescribeSteps(r tenure.Reader, self string, t *Arranger) []string {
+func DescribeSteps(r tenure.Reader, self string, t *Arranger) []*gulmv1.Wait {
 	l := lineupOf(r, self)
-	var out []string
+	var out []*gulmv1.Wait
 	for _, s := range l.steps() {
 		text := l.describe(s)
 		if t != nil {
@@ -59,7 +60,7 @@ func DescribeSteps(r tenure.Reader, self string, t *Arranger) []string {
 				text += ": " + why.(string)
 			}
 		}
-		out = append(out, text)
+		out = append(out, &gulmv1.Wait{Text: text, Step: s.word(), StepServer: s.server})
 	}
 	return out
 }

@@ -41,7 +41,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 	reply.Configuration, reply.DifferingFiles = m.cfg.Configured()
 	if !scope.LeasesOnly {
 		reply.ConfigurationWarnings = m.otherWarnings()
-		reply.KilledJobNodes = killedJobNodes(m.cfg.Machine.EventsAfter(0))
+		m.cfg.Machine.View(func(st *state.State) { reply.KilledJobNodes = killedJobNodes(st.Events(), st.MayStillRun) })
 	}
 	m.cfg.Machine.View(func(st *state.State) {
 		counts := st.Locks().Counts()

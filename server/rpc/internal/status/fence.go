@@ -73,7 +73,7 @@ func (m *Model) ledgerToWire(s *state.State, n *member.Node, timeLeft func(*memb
 		out.WaitsFor = awaitedText(s, n.Name, left)
 	}
 	if text := m.waitsForLease(s, n); text != "" {
-		out.WaitsFor = text
+		out.WaitsFor, out.AwaitsLease = text, true
 	}
 	return out
 }

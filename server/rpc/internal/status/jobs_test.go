@@ -18,7 +18,8 @@ func TestKilledJobNodes_OfTheLastHour(t *testing.T) {
 	got := killedJobNodes([]state.Event{
 		event(state.JobKilled, "old", 61*time.Minute), event(state.JobKilled, "b", 59*time.Minute),
 		event(state.JobLost, "a", 0), event(state.JobLost, "b", 0), event(state.NodeExpired, "idle", 0),
-	})
+		event(state.JobLost, "unfenced", 0),
+	}, func(e *state.Event) bool { return e.Node == "unfenced" })
 	if !slices.Equal(got, []string{"a", "b"}) {
 		t.Error(got)
 	}

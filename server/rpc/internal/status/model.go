@@ -90,7 +90,7 @@ type leadership interface {
 	Role(replica.Status) master.Role
 	Serving() bool
 	Disagreement() string
-	ServerSteps() []string
+	ServerChanges() []*gulmv1.Wait
 	WaitingForDoubt(*state.State) string
 	Unaccounted(s *state.State, node string) bool
 	Ahead(*state.State) []string

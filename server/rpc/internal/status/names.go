@@ -7,6 +7,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
@@ -35,7 +36,7 @@ var conflictTexts = [...]string{
 func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 	for _, n := range m.cfg.Cluster().Nodes {
 		c, refused := m.cfg.Master.Claim(n.Name)
-		if !refused || c.Conflict == master.NoConflict {
+		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
 			continue
 		}
 		if c.Conflict == master.PossibleConflict && m.needsNoFence(n.Name) {
@@ -51,4 +52,13 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 func (m *Model) needsNoFence(node string) (unfenced bool) {
 	m.cfg.Machine.View(func(s *state.State) { unfenced = s.Unfenced(node) })
 	return unfenced
+}
+
+// hasGivenUpName reports whether the earlier boot of a node is fenced, or is about to be in a recovery, where new hardware is usual.
+func (m *Model) hasGivenUpName(node string) (gone bool) {
+	m.cfg.Machine.View(func(s *state.State) {
+		n, _ := s.Members().Node(node)
+		gone = n.State == member.Fenced || n.State == member.Expired && m.cfg.Master.Unaccounted(s, node)
+	})
+	return gone
 }

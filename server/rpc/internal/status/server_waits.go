@@ -70,8 +70,9 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 		}
 		out = append(out, serverWait(kind, s.Server, text))
 	}
-	for _, text := range m.cfg.Master.ServerSteps() {
-		out = append(out, diagnosis.KindServerChange.Wait(text, 0))
+	for _, w := range m.cfg.Master.ServerChanges() {
+		w.Kind = string(diagnosis.KindServerChange)
+		out = append(out, w)
 	}
 	out = append(out, m.waitForMoves()...)
 	out = append(out, m.rejections.waits(s.Server)...)
@@ -210,7 +211,9 @@ func (m *Model) waitForMoves() (out []*gulmv1.Wait) {
 			text := fmt.Sprintf("move of server %s: it runs at %s, and is configured at %s", s.Name, address, s.CoreAddr)
 			out = append(out, serverWait(diagnosis.KindServerAddress, s.Name, text))
 		} else if slices.Contains(moving, replica.Peer{Name: s.Name, RaftAddr: s.RaftAddr}) {
-			out = append(out, diagnosis.KindServerChange.Wait(fmt.Sprintf("server %s at its new address %s: restart it there", s.Name, s.RaftAddr), 0))
+			w := diagnosis.KindServerChange.Wait(fmt.Sprintf("server %s at its new address %s: restart it there", s.Name, s.RaftAddr), 0)
+			w.Step, w.StepServer = "move", s.Name
+			out = append(out, w)
 		}
 	}
 	return out

@@ -53,6 +53,7 @@ pages_of() {
 	procedures/leases | procedures/fencing | procedures/hung | procedures/service) echo services cron leases-only ;;
 	procedures/fencedscripts | procedures/leasedscripts) echo services cron leases-only ;;
 	procedures/node | procedures/switch | procedures/poweroff) echo maintenance ;;
+	procedures/year) echo servers certificates disaster-recovery ;;
 	procedures/nat) echo networking ;;
 	procedures/replace | procedures/maintain | procedures/move | procedures/typo | procedures/bootstrap) echo servers ;;
 	procedures/upgrade) echo upgrading disaster-recovery ;;

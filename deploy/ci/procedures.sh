@@ -33,6 +33,8 @@ source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 . deploy/ci/procedures/scripts.sh
 # shellcheck source=procedures/rented.sh
 . deploy/ci/procedures/rented.sh
+# shellcheck source=procedures/year.sh
+. deploy/ci/procedures/year.sh
 
 # follow PAGE HEADING N [SERVER] runs a block of commands in the present directory, for another server than lk1 if one is given.
 follow() {

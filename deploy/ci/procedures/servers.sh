@@ -131,3 +131,11 @@ story_bootstrap() { # two of three servers bootstrap, and the third is admitted 
 	healthy lk1 lk2 lk3 fs4
 	check "fenced machines" "" "$(fenced)"
 }
+
+# replace_witness is a part of story_year.
+replace_witness() {
+	destroy witness
+	new_machine witness2 101
+	follow servers.md 'Replace a witness' 1
+	healthy lk1 lk2 fs4
+}

@@ -223,7 +223,10 @@ func (f *faults) master() (name string) {
 // nodeFaults lets nodes fail in all ways.
 func nodeFaults(f *faults, farm *farm) {
 	const nodes = 7
-	for i := range nodes {
+	// The first mounter gets the replay. With fs02, which cannot be fenced, the journal would wait for that fence instead.
+	farm.startNode("fs00", "root of fs00")
+	f.await(f.T, fmt.Sprintf(`sum(gulm_node_locks{cluster=%q}) == 1`, f.cluster), true)
+	for i := 1; i < nodes; i++ {
 		name := fmt.Sprintf("fs%02d", i)
 		farm.startNode(name, "root of "+name)
 	}

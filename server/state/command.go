@@ -29,7 +29,7 @@ func (b *BeginTerm) Fields(c *record.Coder) {
 	record.String(c, 2, &b.Server)
 	record.Nested(c, 3, &b.Limits)
 	record.Int(c, 4, &b.Await)
-	c.Since(5)
+	c.Since(liveExpiryLevel)
 	record.Int(c, 5, &b.Expiry)
 }
 

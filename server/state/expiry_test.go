@@ -23,3 +23,16 @@ func TestBeginTerm_RaisesTheExpiryOfLiveNodesUpToTheirLeases(t *testing.T) {
 		}
 	}
 }
+
+// A node with a watchdog repeats its login in every term.
+func TestLogin_RepeatedOneRaisesTheExpiryUpToTheLeases(t *testing.T) {
+	for level, want := range map[uint32]int64{4: 30_000, 5: shortLease} {
+		c := raisedTo(t, level)
+		c.holdLeases()
+		repeated, other := daemonLogin("boot1"), login("n1", "boot1", 2)
+		repeated.Expiry, other.Expiry = 30_000, 30_000
+		if got, fresh := c.must(repeated).Login.Expiry, c.must(other).Login.Expiry; got != want || fresh != 30_000 {
+			t.Errorf("level %d: %d ms, want %d; a new session has %d", level, got, want, fresh)
+		}
+	}
+}

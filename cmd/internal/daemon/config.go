@@ -224,6 +224,9 @@ func (c *configuration) configureSelf() {
 		return
 	}
 	if err != nil {
+		if _, missing := os.Stat(s.TLSCert); s.Name == "" && missing == nil {
+			l.Blame(settings.Fatal, "tls_cert %s is unreadable, damaged, or of no lock server of this cluster", s.TLSCert)
+		}
 		l.Add(settings.Fatal, "%v", err)
 		return
 	}

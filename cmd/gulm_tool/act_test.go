@@ -21,6 +21,19 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
+func TestExpire_PromisesOnlyAFenceThatWillCome(t *testing.T) {
+	c := tooltest.Start(t, 1, nil)
+	for want, n := range map[string]*gulmv1.Node{
+		"will be fenced": {}, "waits for its lease": {NoAgents: true}, "has no fence method": {NoFenceMethod: true}, "is not fenced": {NeededForQuorum: true},
+	} {
+		n.Name, n.State = "fs01", gulmv1.NodeState_NODE_STATE_LOGGED_IN
+		c.Servers[0].Set(func(s *tooltest.Script) { s.Status.Nodes = []*gulmv1.Node{n} })
+		if r := on(c, "expire", "fs01", "--reason", "hangs", "--yes"); !strings.Contains(r.Stdout, "is expired and "+want) {
+			t.Errorf("%+v, want %q", r, want)
+		}
+	}
+}
+
 func TestDropValues(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	golden(t, c, "drop-values/done.txt", 0, on(c, "drop-values", "orders"))

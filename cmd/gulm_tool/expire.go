@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,14 +63,15 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 
-	outcome, warning := "will be fenced", ""
+	outcome, warning := "", ""
 	err = c.Master(ctx, tool.Call{Do: func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := gulmv1.NewAdminServiceClient(conn).ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: node, Reason: reason, Operator: tool.Operator()})
 		if err == nil && isLeasesOnly(ctx, gulmv1.NewAdminServiceClient(conn)) {
 			outcome = "loses its locks when its leases expire"
 		}
 		if err == nil {
-			warning = askWhyUnfenceable(ctx, conn, node)
+			n := askForNode(ctx, conn, node)
+			outcome, warning = cmp.Or(outcome, afterExpiry(n)), whyUnfenceable(n)
 		}
 		return err
 	}})
@@ -103,15 +105,28 @@ func whyUnfenceable(n *gulmv1.Node) string {
 		"Its locks stay retained until you reboot it, or power it off and run gulm_tool ack %s", tool.Line(n.GetName()), escape.Operands(n.GetName()))
 }
 
-// askWhyUnfenceable is whyUnfenceable for a node as a server lists it.
-func askWhyUnfenceable(ctx context.Context, conn *grpc.ClientConn, node string) string {
+// afterExpiry says what happens next to an expired node in a cluster with fencing.
+func afterExpiry(n *gulmv1.Node) string {
+	switch {
+	case n.GetNoAgents():
+		return tool.WithoutAgents(n)
+	case n.GetNoFenceMethod():
+		return "has no fence method"
+	case n.GetNeededForQuorum():
+		return "is not fenced while its lock server is needed for quorum"
+	}
+	return "will be fenced"
+}
+
+// askForNode returns a node as a server lists it, nil if it does not.
+func askForNode(ctx context.Context, conn *grpc.ClientConn, node string) *gulmv1.Node {
 	reply, _ := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Node: node}) // only a message depends on it
 	for _, n := range reply.GetNodes() {
 		if n.GetName() == node {
-			return whyUnfenceable(n)
+			return n
 		}
 	}
-	return ""
+	return nil
 }
 
 // isLeasesOnly reports whether a server says that its cluster never fences.

@@ -51,6 +51,7 @@ func (k *Keeper) Run(ctx context.Context, login route.Link) {
 
 // step waits for the next change of the streams. It returns whether the next attempt should wait, and what has failed, if anything.
 func (r *runner) step(ctx context.Context) (pauses bool, err error) {
+	r.route.Expiry = r.Servers.Expiry() // it may have been raised
 	switch {
 	case r.successor != nil:
 		return r.awaitAttach(ctx)

@@ -5,9 +5,9 @@ set -e
 gulm_noded --post-install || echo "the permissions of secrets were not corrected: run gulm_noded --check" >&2
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	# As in Debian's deb-systemd-invoke, status 101 forbids the action.
-	policy=0
-	[ ! -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d gulm_noded.service restart || policy=$?
+	# As in Debian's deb-systemd-invoke, the path is fixed, and status 101 forbids the action.
+	helper=/usr/sbin/policy-rc.d policy=0
+	[ ! -x "$helper" ] || "$helper" gulm_noded.service restart || policy=$?
 	if [ "$policy" = 101 ]; then
 		echo "policy-rc.d forbids the restart of gulm_noded: if it runs, restart it later to use the new version" >&2
 	else

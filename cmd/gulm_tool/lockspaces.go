@@ -13,7 +13,6 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/kernelname"
-	"lock_gulmd/server/diagnosis"
 )
 
 func lockspacesCommand(env *tool.Env) *cobra.Command {
@@ -58,7 +57,7 @@ func printLockspaces(w io.Writer, reply *gulmv1.LockspacesReply, members bool) e
 	for _, sp := range reply.GetLockspaces() {
 		row := []string{tool.Line(sp.GetLockspace()), usedFor(sp), tool.Policy(sp.GetPolicy()), strconv.Itoa(len(sp.GetNodes())), "-", "-", "-", ""}
 		if sp.KeptValues != nil {
-			row[1] = diagnosis.Count(int(sp.GetKeptValues()), "kept value", "kept values")
+			row[1] = tool.Count(sp.GetKeptValues(), "kept value")
 		}
 		if v := sp.GetView(); v != nil {
 			row[4] = strconv.FormatUint(v.GetNumber(), 10)

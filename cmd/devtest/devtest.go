@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/devcluster"
+	"lock_gulmd/cmd/internal/dev/devcluster"
 )
 
 // Only an init function runs before the tests without a change to the application's TestMain.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/cmd/internal/version"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"

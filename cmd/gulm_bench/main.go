@@ -4,7 +4,7 @@ package main
 import (
 	"os"
 
-	"lock_gulmd/cmd/internal/bench"
+	"lock_gulmd/cmd/internal/dev/bench"
 	"lock_gulmd/fence"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"lock_gulmd/cmd/internal/noded"
-	"lock_gulmd/cmd/internal/reclaim"
+	"lock_gulmd/cmd/internal/service/reclaim"
 )
 
 func main() { os.Exit(noded.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr)) }

@@ -14,9 +14,9 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )

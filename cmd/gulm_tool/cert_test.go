@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/diagnosis"

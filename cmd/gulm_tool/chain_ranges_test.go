@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 )
 
 // TestRealChain_ranges: with a real lock_gulmd, a wait chain leads through locks and byte

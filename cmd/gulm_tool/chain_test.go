@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 )
 
 // TestRealChain: with a real lock_gulmd, "locks" shows a wait chain of three owners, and a

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

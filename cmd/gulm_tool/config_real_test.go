@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/proctest"
 )
 

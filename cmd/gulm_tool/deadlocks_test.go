@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 )
 
 // TestRealDeadlock: with a real lock_gulmd, "locks" describes a deadlock of requests that

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/demo"
+	"lock_gulmd/cmd/internal/dev/demo"
 	"lock_gulmd/cmd/internal/tool"
 )
 

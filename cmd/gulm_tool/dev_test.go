@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/agent"
 	"lock_gulmd/fence/process"

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 

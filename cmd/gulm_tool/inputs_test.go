@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 )
 
 func TestNodeAdd_leadingZero(t *testing.T) {

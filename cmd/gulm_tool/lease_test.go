@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )

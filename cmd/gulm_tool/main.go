@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/join"
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
-	"lock_gulmd/cmd/internal/devcluster"
+	"lock_gulmd/cmd/internal/dev/devcluster"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/server"

@@ -16,11 +16,11 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"lock_gulmd/cmd/internal/daemon"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 	}
 	clustertest.SetParallel(10)
 	testscript.Main(everyTest{m}, map[string]func(){
-		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
+		"lock_gulmd": func() { os.Exit(lockserver.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 	})
 }

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/daemon"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/lockserver"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -122,7 +122,7 @@ func TestManual_realServer(t *testing.T) {
 	if r := run(args("shutdown", "lk1")...); r.Code != 0 {
 		t.Fatalf("shutdown: %+v", r)
 	}
-	server.Exits(daemon.ExitLeft)
+	server.Exits(lockserver.ExitLeft)
 }
 
 // loginManual logs in an incarnation of a node and joins a lockspace of PolicyManual. The

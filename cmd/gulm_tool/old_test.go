@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 

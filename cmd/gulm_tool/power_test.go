@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 )
 
 func TestAck_CancelsPowerOn(t *testing.T) {

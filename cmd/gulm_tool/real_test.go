@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/daemon"
-	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/lockserver"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -147,7 +147,7 @@ func TestRealServer(t *testing.T) {
 	if r := run(args("shutdown", "lk1")...); r.Code != 0 {
 		t.Fatalf("shutdown: %+v", r)
 	}
-	server.Exits(daemon.ExitLeft)
+	server.Exits(lockserver.ExitLeft)
 	if r := run(args("status")...); r.Code != gulmerr.ExitNoQuorum {
 		t.Errorf("after the shutdown: %+v", r)
 	}

@@ -12,8 +12,8 @@ import (
 
 	"lock_gulmd/cmd/gulm_tool/internal/config"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/certtest"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/machine"

@@ -21,10 +21,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/daemon"
+	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/internal/tool/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )
@@ -62,7 +62,7 @@ func readPackages(t *testing.T) *installation {
 			in.missing = append(in.missing, name)
 		}
 	}
-	for name, main := range map[string]func([]string, io.Writer, io.Writer) int{"lock_gulmd": daemon.Main, "gulm_noded": noded.Main} {
+	for name, main := range map[string]func([]string, io.Writer, io.Writer) int{"lock_gulmd": lockserver.Main, "gulm_noded": noded.Main} {
 		var help strings.Builder
 		main([]string{"--help"}, &help, &help)
 		in.help[name] = help.String() + " --help "

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 )
 
 func TestReport(t *testing.T) {

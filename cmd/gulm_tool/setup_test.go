@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 

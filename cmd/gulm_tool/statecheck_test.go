@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/codec"
 	replicated "lock_gulmd/server/state"

@@ -5,7 +5,7 @@ package main
 import (
 	"testing"
 
-	"lock_gulmd/cmd/internal/tool/tooltest"
+	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

@@ -9,12 +9,12 @@ package main
 import (
 	"os"
 
-	"lock_gulmd/cmd/internal/daemon"
-	"lock_gulmd/cmd/internal/reclaim"
+	"lock_gulmd/cmd/internal/lockserver"
+	"lock_gulmd/cmd/internal/service/reclaim"
 	"lock_gulmd/fence"
 )
 
 func main() {
 	fence.Supervise()
-	os.Exit(daemon.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(lockserver.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
 }

@@ -86,21 +86,21 @@ step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/cod
 step_invariants() { run go test -vet=off -short -tags e2e,invariants ./server/lock ./server/state; }
 
 step_releases() {
-	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults|TestReset_ClientOfRelease' -tags e2e ./cmd/internal/e2e ./server/state ./client
+	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults|TestReset_ClientOfRelease' -tags e2e ./cmd/internal/testbed/e2e ./server/state ./client
 	run go test -C deploy/tools/migrate -vet=off -tags e2e ./...
 }
 
 # The test binary is also the daemons. The tests left out simulate clusters, which takes the detector minutes.
 step_race() {
 	use_race_detector
-	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,daemon}
-	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{secrets,tool,reclaim} ./server/{master,rpc/...,session,machine}
+	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,lockserver}
+	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{service/secrets,tool,service/reclaim} ./server/{master,rpc/...,session,machine}
 	GULM_SEED=1 must_run TestSimulation -tags e2e "${race[@]}" ./server/gulmtest -schedules 1
 }
 
-step_bolt() { run env GULM_LOG_STORE=bolt go test -vet=off -tags e2e -short ./cmd/internal/daemon; }
+step_bolt() { run env GULM_LOG_STORE=bolt go test -vet=off -tags e2e -short ./cmd/internal/lockserver; }
 
-step_agent() { must_run TestIPMI -tags e2e ./cmd/internal/agenttest; }
+step_agent() { must_run TestIPMI -tags e2e ./cmd/internal/testbed/agenttest; }
 
 step_python() { must_run 'TestPython.*' -tags e2e ./cmd/internal/noded ./deploy/ci; }
 

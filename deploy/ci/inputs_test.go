@@ -248,7 +248,7 @@ func TestInputs_HaveWhatOtherScriptsRead(t *testing.T) {
 
 // The gate runs the tests of other packages that read pages, on every commit.
 func TestInputs_HaveWhatTheScenariosRead(t *testing.T) {
-	code := readFunctions(t, glob(t, "cmd/internal/e2e/*_test.go"))
+	code := readFunctions(t, glob(t, "cmd/internal/testbed/e2e/*_test.go"))
 	steps, read := readFunctions(t, []string{suitesScript}), map[string][]string{}
 	for name, text := range code {
 		if !strings.HasPrefix(name, "Test") {

@@ -4,7 +4,7 @@
 #   deploy/ci/soak.sh [--time 3m] [--seed N] [--faults LIST] [--layout combined|dedicated|witness] [--log-store wal|bolt] [--server BINARY]
 #
 # Each selected kind of fault occurs at least twice, even if that takes longer than --time.
-# It needs root. --help lists the faults; cmd/internal/soak/DESIGN.md says what is checked.
+# It needs root. --help lists the faults; cmd/internal/testbed/soak/DESIGN.md says what is checked.
 # GULM_BIN=DIRECTORY has lock_gulmd, gulm_noded and gulm_tool, which are built otherwise.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

@@ -143,7 +143,7 @@ build_release() {
 # test_rest FLAG... tests the packages that have no suite of their own.
 test_rest() {
 	local packages
-	packages=$(go list -tags e2e ./... | grep -vE '/client(/|$)|/cmd/internal/(agenttest|noded|e2e)$')
+	packages=$(go list -tags e2e ./... | grep -vE '/client(/|$)|/cmd/internal/(testbed/agenttest|noded|testbed/e2e)$')
 	mapfile -t packages <<<"$packages"
 	run go test -tags e2e -vet=off -timeout 40m "$@" "${packages[@]}"
 }
@@ -167,7 +167,7 @@ step_simulation() {
 step_prometheus() { run deploy/ci/prometheus3.sh; }
 
 # The gate runs TestIPMI.
-step_agents() { run go test -tags e2e -timeout 20m -skip '^TestIPMI$' ./cmd/internal/agenttest; }
+step_agents() { run go test -tags e2e -timeout 20m -skip '^TestIPMI$' ./cmd/internal/testbed/agenttest; }
 
 step_modules() {
 	run go test -C cmd/gulm_bench/full -tags e2e ./...
@@ -176,24 +176,24 @@ step_modules() {
 
 step_benchmarks() { run go test -tags e2e -short -run '^$' -bench . -benchtime 1x ./...; }
 
-step_readme() { must_run TestReadme -tags e2e ./cmd/internal/e2e; }
+step_readme() { must_run TestReadme -tags e2e ./cmd/internal/testbed/e2e; }
 
-step_manual() { must_run 'TestClientGuide|TestScrape_AsDocumented|TestWeek' -tags e2e ./cmd/internal/e2e; }
+step_manual() { must_run 'TestClientGuide|TestScrape_AsDocumented|TestWeek' -tags e2e ./cmd/internal/testbed/e2e; }
 
 # The node daemon's tests start hundreds of processes, so they run alone. The gate runs the two upgrades.
 step_e2e() {
 	local test=(go test -tags e2e -vet=off -timeout 25m) blackouts='^TestBlackout$/^[15]$'
 	case $1 in
 	cluster)
-		run "${test[@]}" ./cmd/internal/e2e \
+		run "${test[@]}" ./cmd/internal/testbed/e2e \
 			-skip "^Test(Readme|ClientGuide|Scrape_AsDocumented|Week|Upgrade|Upgrade_switchStore)\$|^TestThresholds_|$blackouts"
 		;;
 	nodes)
 		run "${test[@]}" ./client/...
 		run "${test[@]}" ./cmd/internal/noded
 		;;
-	thresholds) must_run 'TestThresholds_.*' -tags e2e -timeout 25m ./cmd/internal/e2e ;;
-	blackout) must_run TestBlackout -tags e2e ./cmd/internal/e2e -skip '^TestBlackout$/^3$' ;;
+	thresholds) must_run 'TestThresholds_.*' -tags e2e -timeout 25m ./cmd/internal/testbed/e2e ;;
+	blackout) must_run TestBlackout -tags e2e ./cmd/internal/testbed/e2e -skip '^TestBlackout$/^3$' ;;
 	rest)
 		run go vet -tags e2e ./... # the gate vets with all tags, which leaves out a few files
 		test_rest
@@ -203,7 +203,7 @@ step_e2e() {
 
 # The tests left out choose their stores themselves, do not depend on them, or read the manual.
 step_e2ebolt() {
-	run env GULM_LOG_STORE=bolt go test -tags e2e -timeout 25m ./cmd/internal/daemon ./cmd/internal/e2e \
+	run env GULM_LOG_STORE=bolt go test -tags e2e -timeout 25m ./cmd/internal/lockserver ./cmd/internal/testbed/e2e \
 		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestFaults|TestReadme|TestClientGuide|TestScrape|TestWeek'
 }
 
@@ -217,7 +217,7 @@ step_racesim() {
 	run go test -tags e2e -timeout 30m "${race[@]}" ./cmd/internal/noded
 	# Too long for -short, but worth the detector's time.
 	must_run 'TestNetworks_LossOfOne|TestDoubt_BlackoutDisturbsNoJob|TestDoubt_JobWithALostGrantIsFenced' \
-		-tags e2e "${race[@]}" -short=false ./cmd/internal/{daemon,noded}
+		-tags e2e "${race[@]}" -short=false ./cmd/internal/{lockserver,noded}
 	must_run 'TestJob_.*|TestLease_EndsOnABusyHost|TestStockAgents_OffIsToldFromUnknown' -tags e2e "${race[@]}" -short=false ./cmd/internal/noded ./fence
 	must_run TestSimulation -tags e2e "${race[@]}" ./server/gulmtest -schedules 15
 }

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 
-	"lock_gulmd/cmd/internal/bench"
-	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/dev/bench"
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 )
 

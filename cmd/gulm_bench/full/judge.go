@@ -10,7 +10,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"lock_gulmd/cmd/internal/bench"
+	"lock_gulmd/cmd/internal/dev/bench"
 )
 
 // judgeLimit bounds the search for an order.

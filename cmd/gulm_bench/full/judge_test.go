@@ -5,7 +5,7 @@ import (
 	"math"
 	"testing"
 
-	"lock_gulmd/cmd/internal/bench"
+	"lock_gulmd/cmd/internal/dev/bench"
 )
 
 // call returns an operation on one lock that takes from start to end.

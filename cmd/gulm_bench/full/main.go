@@ -6,7 +6,7 @@ package main
 import (
 	"os"
 
-	"lock_gulmd/cmd/internal/bench"
+	"lock_gulmd/cmd/internal/dev/bench"
 	"lock_gulmd/fence"
 )
 

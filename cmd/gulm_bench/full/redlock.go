@@ -14,8 +14,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
-	"lock_gulmd/cmd/internal/bench"
-	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/dev/bench"
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"lock_gulmd/cmd/internal/bench"
-	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/dev/bench"
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 )

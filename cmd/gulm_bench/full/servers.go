@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/cmd/internal/bench"
-	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/dev/bench"
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/proto/timing"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"lock_gulmd/cmd/internal/bench"
-	"lock_gulmd/cmd/internal/localcluster"
+	"lock_gulmd/cmd/internal/dev/bench"
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/tool"
 )
 

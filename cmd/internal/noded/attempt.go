@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"lock_gulmd/cmd/internal/bridge"
-	"lock_gulmd/cmd/internal/lastgood"
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service/systemd"
 )
 
 // attemptPause is the time between two attempts to take over.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/cmd/internal/bridge"
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service/systemd"
 )
 
 // reliefLimit is how long a bridge may take to exit. It may send no heartbeats meanwhile.

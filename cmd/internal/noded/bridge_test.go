@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/cmd/internal/bridge"
+	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/proctest"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
 	"lock_gulmd/proto/timing"

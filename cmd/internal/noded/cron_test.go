@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
 	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

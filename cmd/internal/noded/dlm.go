@@ -5,7 +5,7 @@ import (
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/cmd/internal/storageprobe"
+	"lock_gulmd/cmd/internal/noded/storageprobe"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

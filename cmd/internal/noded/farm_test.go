@@ -21,10 +21,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/daemon"
-	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	fence.Supervise()
 	clustertest.SetParallel(12)
 	testscript.Main(tuned{m}, map[string]func(){
-		"lock_gulmd": func() { os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr)) },
+		"lock_gulmd": func() { os.Exit(lockserver.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"program":    program,
 		"gulm_tool":  func() { os.Exit(tool.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, toolCommand)) },

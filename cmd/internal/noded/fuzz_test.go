@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/internal/lastgood"
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/endpoint"
 )

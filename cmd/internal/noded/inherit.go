@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/bridge"
-	"lock_gulmd/cmd/internal/lastgood"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/identity"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/localcluster"
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/systemd"
 )
 
 // loginsFlag makes the binary the command of gulm-logins.service.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/localcluster/clustertest"
+	"lock_gulmd/cmd/internal/testbed/clustertest"
 )
 
 // TestNoDaemon_NextProcessLogsOutTheFormer: where no node daemon runs, a program that fails and is started

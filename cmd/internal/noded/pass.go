@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/cmd/internal/notice"
+	"lock_gulmd/cmd/internal/noded/notice"
 )
 
 const (

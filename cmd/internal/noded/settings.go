@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/knownservers"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/service/settings"
 )
 
 // SettingsFile has the settings, in the folder of --config.

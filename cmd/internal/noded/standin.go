@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/proto/timing"
 )
 

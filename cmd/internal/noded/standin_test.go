@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/systemd"
 )
 
 func TestAwaitTurn_FailedCallIsNoTurn(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/bridge"
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/proto/timing"
 )
 

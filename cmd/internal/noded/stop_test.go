@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )

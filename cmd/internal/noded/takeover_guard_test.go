@@ -22,9 +22,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/bridge"
-	"lock_gulmd/cmd/internal/storageprobe"
-	"lock_gulmd/cmd/internal/systemd"
+	"lock_gulmd/cmd/internal/noded/storageprobe"
+	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service/systemd"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/notice"
+	"lock_gulmd/cmd/internal/noded/notice"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )

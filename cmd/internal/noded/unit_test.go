@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/bridge"
+	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/proto/timing"
 )
 

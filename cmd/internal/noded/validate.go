@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/secrets"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/service/secrets"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/identity"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/cmd/internal/testbed/certtest"
 	"lock_gulmd/proto/identity"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/certtest"
+	"lock_gulmd/cmd/internal/testbed/certtest"
 	"lock_gulmd/cmd/proctest"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/knownservers"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/cmd/internal/timelimit"
 	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"

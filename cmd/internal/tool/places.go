@@ -16,7 +16,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/identity"
 )
 

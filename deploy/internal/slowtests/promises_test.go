@@ -22,7 +22,7 @@ var kept = map[string]test{
 	"S9":                {pkg: "./server", name: "TestS9_UnusedResourcesVanish"},
 	"S10":               {pkg: "./server", name: "TestHandOver_requestsHardlyWait"},
 	"a simulation":      {pkg: "./server/gulmtest", name: "TestSimulation"},
-	"the real programs": {pkg: "./cmd/internal/localcluster", name: "TestCluster_SurvivesPowerCutOfMaster"},
+	"the real programs": {pkg: "./cmd/internal/dev/localcluster", name: "TestCluster_SurvivesPowerCutOfMaster"},
 }
 
 func TestDefaultTier_KeepsEveryPromise(t *testing.T) {

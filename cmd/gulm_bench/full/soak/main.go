@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"lock_gulmd/cmd/internal/soak"
+	"lock_gulmd/cmd/internal/testbed/soak"
 )
 
 func main() { os.Exit(soak.Main(os.Args)) }

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/gulm_tool/internal/join"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
-	"lock_gulmd/cmd/internal/secrets"
+	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/secrets"
+	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/cmd/internal/devcluster"
+	"lock_gulmd/cmd/internal/dev/devcluster"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"

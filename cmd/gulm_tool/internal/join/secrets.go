@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/cmd/internal/secrets"
+	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/server"
 )

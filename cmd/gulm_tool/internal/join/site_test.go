@@ -23,7 +23,7 @@ import (
 )
 
 // double stands in for systemctl and both daemons. It records its calls, and fails the one that the file "fail" names.
-// TestSetup in cmd/internal/e2e has the real ones.
+// TestSetup in cmd/internal/testbed/e2e has the real ones.
 const double = `#!/bin/sh
 call="${0##*/} $*" state=${0%/*}
 echo "$call" >>"$state/calls"

@@ -1,0 +1,117 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/proctext"
+)
+
+// localServers are three lock servers for measurements, with their data in a temporary directory.
+type localServers struct{ *localcluster.Cluster }
+
+// Fault is a way in which a lock server fails.
+type Fault string
+
+// The faults of lock servers.
+const (
+	// Kill ends the process with SIGKILL.
+	Kill Fault = "kill"
+	// Stop stops the process with SIGSTOP, as if its machine were cut off.
+	Stop Fault = "stop"
+	// Shutdown is that of an operator.
+	Shutdown Fault = "shutdown"
+)
+
+// startServers starts them with data in a new directory below dir, "" for the system's temporary one, and waits
+// until all vote. cfg gives the nodes, and whether to use TLS. The caller must call Close.
+func startServers(ctx context.Context, dir string, cfg localcluster.Config) (*localServers, error) {
+	dir, err := os.MkdirTemp(dir, "lock_gulmd-bench-")
+	if err != nil {
+		return nil, err
+	}
+	cfg.Dir, cfg.Self = dir, ownBinaries
+	// The power switch knows no server, and a rehearsal of all fence devices would disturb the measurement.
+	cfg.Settings = `fence_servers = "no" fence_rehearsal_interval = 0.0`
+	c, err := localcluster.New(cfg)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	s := &localServers{c}
+	if err = c.StartServers(); err == nil {
+		err = c.WaitReady(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// login returns the settings with which a process logs in as the node with index i.
+func (s *localServers) login(i int) client.Config {
+	return s.Machine(s.Nodes[i%len(s.Nodes)]).ClientConfig()
+}
+
+// Fail makes a server fail.
+func (s *localServers) Fail(ctx context.Context, server string, how Fault) error {
+	switch how {
+	case Kill:
+		s.Process(server).Kill()
+		return nil
+	case Stop:
+		return s.Process(server).Signal(syscall.SIGSTOP)
+	case Shutdown:
+		conn, err := s.Machine(server).Dial()
+		if err != nil {
+			return err
+		}
+		_, err = gulmv1.NewAdminServiceClient(conn).Shutdown(ctx, &gulmv1.ShutdownRequest{})
+		return errors.Join(err, conn.Close())
+	}
+	return fmt.Errorf("no such fault: %q", how)
+}
+
+// Continue lets a stopped server go on.
+func (s *localServers) Continue(server string) error {
+	return s.Process(server).Signal(syscall.SIGCONT)
+}
+
+// Restart starts a server that has failed, on its data. What is left of its process is killed.
+func (s *localServers) Restart(server string) error {
+	s.Process(server).Kill()
+	_, err := s.Machine(server).StartServer()
+	return err
+}
+
+// Used returns the processor time that the process of a server has used, and its resident memory in bytes.
+func (s *localServers) Used(server string) (processor time.Duration, memory int64, err error) {
+	stat, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(s.Process(server).Pid()), "stat"))
+	if err != nil {
+		return 0, 0, err
+	}
+	const userTicks, systemTicks, residentPages = 14, 15, 24
+	fields := proctext.StatFields(string(stat))
+	var values [3]int64
+	for i, field := range []int{userTicks, systemTicks, residentPages} {
+		if values[i], err = strconv.ParseInt(fields[field], 10, 64); err != nil {
+			return 0, 0, err
+		}
+	}
+	const tick = 10 * time.Millisecond
+	return time.Duration(values[0]+values[1]) * tick, values[2] * int64(os.Getpagesize()), nil
+}
+
+// Close kills the servers and removes their folder.
+func (s *localServers) Close() error {
+	s.Cluster.Close()
+	return os.RemoveAll(s.Dir)
+}

@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
+	"lock_gulmd/server/replica/internal/writes"
 )
 
 // busyFollower returns a follower in term 2 whose raft rejects each request after a second.
@@ -35,7 +36,7 @@ func isAccepted(a raft.RPCResponse) bool {
 
 func TestHeartbeat_AnswerInRaftsPlaceConfirmsNoDeposedLeader(t *testing.T) {
 	for what, busy := range map[string]func(c *catchUp, term uint64){
-		"writing entries": func(c *catchUp, _ uint64) { c.r.writes.began.Store(new(time.Now())) },
+		"writing entries": func(c *catchUp, _ uint64) { c.r.writes.Began.Store(new(time.Now())) },
 		"full":            func(c *catchUp, _ uint64) { c.r.guard.Room.SetNeeded(1) },
 		"installing": func(c *catchUp, term uint64) {
 			c.incoming.Store(&incoming{term: term})
@@ -44,7 +45,7 @@ func TestHeartbeat_AnswerInRaftsPlaceConfirmsNoDeposedLeader(t *testing.T) {
 		"writing a newer term": func(c *catchUp, _ uint64) {
 			slow := &slowDisk{turn: make(chan struct{}, 1)}
 			slow.slowBy(time.Second / 2)
-			stable := timedStable{delayedStable{c.r.disk.stable, slow}, &c.r.writes, &election.Pace{}}
+			stable := writes.Stable{StableStore: delayedStable{c.r.disk.stable, slow}, Writes: &c.r.writes, Pace: &election.Pace{}}
 			go func() { _ = stable.SetUint64([]byte(storage.TermKey), 3) }()
 		},
 	} {
@@ -101,11 +102,11 @@ func TestStandby_RecordsASnapshotBeforeItAcknowledges(t *testing.T) {
 // lockedStable reports a write that a concurrent one could overtake.
 type lockedStable struct {
 	raft.StableStore
-	lock *turnstile
+	lock *writes.Turnstile
 }
 
 func (s lockedStable) SetUint64(key []byte, val uint64) error {
-	if len(s.lock.held) == 0 {
+	if len(s.lock.Held) == 0 {
 		return errors.New("the term is written without its lock")
 	}
 	return s.StableStore.SetUint64(key, val)
@@ -114,8 +115,8 @@ func (s lockedStable) SetUint64(key []byte, val uint64) error {
 // A probe writes back the term that it has read. In between raft must not store a newer one.
 func TestProbe_ExcludesRaftsWriteOfTheTerm(t *testing.T) {
 	c := busyFollower(newUsedDisk(t))
-	c.r.transport, c.r.disk.stable = &election.Transport{}, lockedStable{c.r.disk.stable, &c.r.writes.storingTerm}
-	must(t, timedStable{c.r.disk.stable, &c.r.writes, &election.Pace{}}.SetUint64([]byte(storage.TermKey), 3))
+	c.r.transport, c.r.disk.stable = &election.Transport{}, lockedStable{c.r.disk.stable, &c.r.writes.StoringTerm}
+	must(t, writes.Stable{StableStore: c.r.disk.stable, Writes: &c.r.writes, Pace: &election.Pace{}}.SetUint64([]byte(storage.TermKey), 3))
 	must(t, c.probeDisk(raft.RPC{}).Error)
 }
 

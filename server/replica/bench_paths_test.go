@@ -39,8 +39,8 @@ func (n *twoNetworks) start() *Replica {
 func (n *twoNetworks) longestSilence(during time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(during); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		for _, r := range n.servers {
-			if now := r.sightLeader(); now.leader != "" {
-				longest = max(longest, time.Since(now.heard))
+			if now := r.succession.SightLeader(); now.Leader != "" {
+				longest = max(longest, time.Since(now.Heard))
 			}
 		}
 	}

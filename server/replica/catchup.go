@@ -12,6 +12,8 @@ import (
 
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/succession"
+	"lock_gulmd/server/replica/internal/writes"
 )
 
 var (
@@ -35,7 +37,7 @@ type catchUp struct {
 	// incoming is the snapshot that raft is installing, nil if there is none.
 	incoming atomic.Pointer[incoming]
 	// heard is the heartbeat that was last answered in raft's place, nil before the first.
-	heard atomic.Pointer[sighting]
+	heard atomic.Pointer[succession.Sighting]
 }
 
 // incoming is a snapshot on its way from the leader of a term.
@@ -52,8 +54,8 @@ func newCatchUp(r *Replica, ask func(raft.RPC) raft.RPCResponse) *catchUp {
 // lastContact returns when this follower last heard its leader, the zero time if it never has.
 func (r *Replica) lastContact() time.Time {
 	at := r.raft.LastContact()
-	if heard := r.catchUp.heard.Load(); heard != nil && heard.heard.After(at) {
-		return heard.heard
+	if heard := r.catchUp.heard.Load(); heard != nil && heard.Heard.After(at) {
+		return heard.Heard
 	}
 	return at
 }
@@ -112,7 +114,7 @@ func (c *catchUp) heartbeat(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.R
 
 // answerHeartbeat accepts a heartbeat that raft does not see.
 func (c *catchUp) answerHeartbeat(cmd *raft.AppendEntriesRequest) raft.RPCResponse {
-	c.heard.Store(&sighting{leader: string(cmd.ID), term: cmd.Term, heard: time.Now()})
+	c.heard.Store(&succession.Sighting{Leader: string(cmd.ID), Term: cmd.Term, Heard: time.Now()})
 	return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: cmd.Term, Success: true}}
 }
 
@@ -302,4 +304,42 @@ func (c *catchUp) answerFull(rpc raft.RPC) raft.RPCResponse {
 		}
 	}
 	return raft.RPCResponse{Error: guard.ErrDiskFull}
+}
+
+// askUnlessWriting lets raft answer a heartbeat, unless it is busy with a write. Otherwise slow disks would end the leader's
+// lease, and a stall below StoreStallLimit would get the machine fenced. The answer is true: raft stores a newer term before
+// it votes in it. To the leader of a term that is not stored yet it is only a sign of life: see relay.acknowledge.
+func (c *catchUp) askUnlessWriting(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
+	answer := make(chan raft.RPCResponse, 1)
+	go func() { answer <- c.askUnlessFull(rpc) }()
+	poll := time.NewTicker(writes.Poll)
+	defer poll.Stop()
+	for w := &c.r.writes; ; {
+		select {
+		case a := <-answer:
+			return a
+		case <-poll.C:
+		}
+		leaving := w.OfTerm.Load() // before the term is read, which that write changes
+		if term := c.r.standing.Term(); w.IsPending(c.r.cfg.StoreStallLimit) && (cmd.Term > term || cmd.Term == term && !leaving) {
+			return c.answerHeartbeat(cmd)
+		}
+	}
+}
+
+// probeDisk stores the present term again, after the entries that are being written. That shows the leader how fast this
+// server could vote now.
+func (c *catchUp) probeDisk(rpc raft.RPC) raft.RPCResponse {
+	return c.inTurn(rpc, func() raft.RPCResponse {
+		r := c.r
+		r.writes.StoringTerm.Lock()
+		defer r.writes.StoringTerm.Unlock()
+		return raft.RPCResponse{Error: r.guard.CallOnce("writing the term", func() error {
+			term, err := r.disk.stable.GetUint64([]byte(storage.TermKey))
+			if err != nil {
+				return err
+			}
+			return r.disk.stable.SetUint64([]byte(storage.TermKey), term)
+		})}
+	})
 }

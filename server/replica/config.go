@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // Defaults of the settings in Config that are zero.
@@ -257,6 +258,15 @@ func (c Config) forElection() election.Config {
 		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout, LeaderLease: c.LeaderLease, RPCTimeout: c.RPCTimeout,
 		Expiry: c.Expiry, DoubtCommand: c.DoubtCommand, Digest: c.Digest, Node: c.Node, Seen: c.Seen,
 		FastPath: c.hooks.fastPath, Send: c.hooks.send,
+	}
+}
+
+// forSuccession returns the settings by which a leader is replaced.
+func (c Config) forSuccession() succession.Config {
+	return succession.Config{
+		Server: c.Server, Log: c.Log, Others: c.otherNames, Configured: c.servers.has,
+		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout, LeaderLease: c.LeaderLease, TransferContact: c.TransferContact,
+		Expiry: c.Expiry, Node: c.Node, ProbeClientPort: c.ProbeClientPort, NoStallWatch: c.hooks.noStallWatch,
 	}
 }
 

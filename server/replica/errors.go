@@ -4,12 +4,13 @@ import (
 	"errors"
 
 	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // Errors of Replica's methods; compare with errors.Is.
 var (
 	// ErrNotLeader: this server does not lead; the command was not and will not be applied.
-	ErrNotLeader = errors.New("this server does not lead the cluster")
+	ErrNotLeader = succession.ErrNotLeader
 	// ErrUnknownOutcome: leadership or the disk was lost while the command was
 	// under way. It may have been applied or may yet be.
 	ErrUnknownOutcome = errors.New("outcome unknown: the command may or may not be applied")
@@ -18,12 +19,12 @@ var (
 	// ErrTooLarge: the command exceeds MaxCommand and was not taken.
 	ErrTooLarge = errors.New("command too large")
 	// ErrStopped: the replica is closed or has failed; the command was not taken.
-	ErrStopped = errors.New("replica stopped")
+	ErrStopped = guard.ErrStopped
 	// ErrPoisoned: the disk failed or stalled once; nothing is asked of it again
 	// until the process has been restarted.
 	ErrPoisoned = guard.ErrPoisoned
 	// ErrTransferRefused: leadership was not handed over and nothing was tried.
-	ErrTransferRefused = errors.New("leadership not handed over")
+	ErrTransferRefused = succession.ErrTransferRefused
 	// ErrRecovered: this server has begun a new cluster, and takes part in it when it is
 	// opened again.
 	ErrRecovered = errors.New("a new cluster has begun, this server must be started again")

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // probedCluster is three servers that probe each other's client ports. a leads at first.
@@ -101,7 +102,7 @@ func TestDeafLeader_HandsOverOnlyForHarm(t *testing.T) {
 			if c.missesNodes != nil {
 				p.a.r.WatchNodes(c.missesNodes)
 			}
-			time.Sleep(3 * askedTime)
+			time.Sleep(3 * succession.AskedTime)
 			p.closePort(p.a, p.b, p.c)
 			p.askFor(c.seconds)
 			if stays := p.leader() == p.a; stays != c.stays {
@@ -133,7 +134,7 @@ func TestDeafLeader_ForgetsTheReportOfASilentServer(t *testing.T) {
 	withProbedCluster(t, func(t *testing.T, p *probedCluster) {
 		p.kill(p.b.name)
 		time.Sleep(5 * time.Second)
-		reports := p.a.r.reachView(p.a.r.leadershipNow()).Reports
+		reports := p.a.r.succession.Probes.ReachView(p.a.r.leadershipNow()).Reports
 		if _, counts := reports[p.b.name]; counts || len(reports) != 2 {
 			t.Errorf("without %s the reports are %v", p.b.name, reports)
 		}
@@ -171,7 +172,7 @@ func TestOfferLeadership_RefusesAWorseServer(t *testing.T) {
 func TestTransfer_RefusesAServerThatNoneReaches(t *testing.T) {
 	withProbedCluster(t, func(t *testing.T, p *probedCluster) {
 		p.closePort(p.b, p.a, p.c)
-		time.Sleep(3 * probePeriod)
+		time.Sleep(3 * succession.ProbePeriod)
 		if err := p.a.r.TransferLeadership(t.Context(), p.c.name); !errors.Is(err, ErrTransferRefused) {
 			t.Errorf("to the unreachable server: %v", err)
 		}
@@ -191,7 +192,7 @@ func TestHandover_NeedsAVoterThatAnswersAndCanWrite(t *testing.T) {
 			"silent":      {Voter: true, LastContact: time.Second},
 			"full disk":   {Voter: true, Space: Space{Level: storage.SpaceFull}},
 		} {
-			if got := p.a.r.mayStand(peer); got != (name == "") {
+			if got := p.a.r.succession.Handover.MayStand(peer); got != (name == "") {
 				t.Errorf("%q: it may stand: %v", name, got)
 			}
 		}
@@ -220,11 +221,11 @@ func TestHandover_BlockedWorkUsesUpOnlyItsOwnAttempts(t *testing.T) {
 			t.Fatal("a stall has caused a fourth attempt")
 		}
 		for attempt := range 4 {
-			if got := p.a.r.mayHandOver(silentNodes); got != (attempt < 3) {
+			if got := p.a.r.succession.Handover.MayHandOver(succession.SilentNodes); got != (attempt < 3) {
 				t.Errorf("attempt %d for silent nodes is permitted: %v", attempt+1, got)
 			}
 		}
-		p.a.r.stepAsideFull()
+		p.a.r.succession.Handover.StepAsideFull()
 		if time.Sleep(time.Second); p.leader() == p.a {
 			t.Error("a leader with a full disk stays")
 		}
@@ -261,7 +262,7 @@ func TestSuccessor_CanBeElectedAndWouldStay(t *testing.T) {
 				spoil(p, worse)
 				time.Sleep(time.Minute)
 				for want, avoid := range map[string][]string{better.name: nil, worse.name: {better.name}} {
-					if got, err := p.a.r.findSuccessor(p.a.r.leadershipNow(), leaving, avoid); got.Name != want {
+					if got, err := p.a.r.succession.Handover.FindSuccessor(p.a.r.leadershipNow(), succession.Leaving, avoid); got.Name != want {
 						t.Errorf("%s, without %v: got %q, want %s: %v", name, avoid, got.Name, want, err)
 					}
 				}

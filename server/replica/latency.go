@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/server/replica/internal/succession"
+	"lock_gulmd/server/replica/internal/writes"
 )
 
 const (
@@ -17,41 +20,17 @@ const (
 	syncSamples = 5
 )
 
-// Latency is how slow a server has been for the last few seconds. A zero value is unknown.
-type Latency struct {
-	// Disk is the duration of a synced write in its data directory.
-	Disk time.Duration
-	// Network is the round trip from the leader. It is zero for the leader itself.
-	Network time.Duration
-}
+// Latency is how slow a server has been for the last few seconds: Disk for a synced write, and Network for the round trip from the
+// leader. A zero value is unknown.
+type Latency = succession.Latency
 
 // Latencies returns, by name, the latency of this server and, if it leads, of the others that answer it.
-func (r *Replica) Latencies() map[string]Latency {
-	all := map[string]Latency{r.cfg.Server: {Disk: r.pace.Sync()}}
-	l := r.leadershipNow()
-	if !l.Leading {
-		return all
-	}
-	for _, p := range r.cfg.others() {
-		if c, known := r.transport.Contact(p.Name, l.Term); known && time.Since(c.When) < r.pace.Expiry() {
-			all[p.Name] = Latency{Disk: c.Sync, Network: r.transport.RoundTrip(p.Name)}
-		}
-	}
-	return all
-}
-
-// roundTrip returns the round trip to expect of a server. Only the leader's own measurements are recent.
-func (r *Replica) roundTrip(server string) time.Duration {
-	if r.leadershipNow().Leading {
-		return r.transport.RoundTrip(server)
-	}
-	return r.pace.RoundTrips(1)
-}
+func (r *Replica) Latencies() map[string]Latency { return r.succession.Latencies() }
 
 // measureDisk samples raft's writes. While there are none it makes its own, so that an idle cluster shows a slow disk
 // before an election needs it. Those bypass the guard: their failure or delay must not stop the server.
 func (r *Replica) measureDisk() {
-	var own writes
+	var own writes.Timer
 	var samples []time.Duration
 	var seen uint64
 	source := &r.writes
@@ -59,19 +38,19 @@ func (r *Replica) measureDisk() {
 		if r.guard.Room.Space().Full() { // its write waits for space, which says nothing about its speed
 			continue
 		}
-		finished := r.writes.finished.Load()
-		isIdle := finished == seen && r.writes.began.Load() == nil
+		finished := r.writes.Finished.Load()
+		isIdle := finished == seen && r.writes.Began.Load() == nil
 		seen = finished
 		if !isIdle {
 			source = &r.writes
 		}
-		samples = append(samples, max(source.duration(), time.Microsecond))
+		samples = append(samples, max(source.Duration(), time.Microsecond))
 		samples = samples[max(len(samples)-syncSamples, 0):]
 		r.pace.SetSync(slices.Sorted(slices.Values(samples))[(len(samples)-1)/2])
 
-		if isIdle && own.began.CompareAndSwap(nil, new(time.Now())) {
+		if isIdle && own.Began.CompareAndSwap(nil, new(time.Now())) {
 			source = &own
-			r.wg.Go(func() { _ = own.time(r.disk.sync) }) // a full or broken disk is reported by other means
+			r.wg.Go(func() { _ = own.Time(r.disk.sync) }) // a full or broken disk is reported by other means
 		}
 	}
 }

@@ -192,8 +192,8 @@ func (s *layer) identify(conn net.Conn, h handshake.Hello) {
 	}
 }
 
-// isConnected reports whether a server has a connection to this one.
-func (s *layer) isConnected(server string) bool {
+// IsConnected reports whether a server has a connection to this one.
+func (s *layer) IsConnected(server string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, disk := range s.conns {
@@ -504,3 +504,6 @@ func (s *layer) conclude(conn net.Conn, peer string, h handshake.Hello, ours, th
 	}
 	return fmt.Errorf("%w: %s", ErrRefused, refusal.Text)
 }
+
+// StartOf returns the number of the start that a server has shown last.
+func (s *layer) StartOf(server string) uint64 { return s.registry.sight(server).hello.Starts }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // Under load the slowest server is always behind, and it may be the only one that reaches a fence device.
@@ -13,7 +15,7 @@ func TestOfferLeadership_WaitsForAServerThatIsBehind(t *testing.T) {
 	withProbedCluster(t, func(t *testing.T, p *probedCluster) {
 		p.disks[p.b.name].stallOnce(50 * time.Millisecond)
 		p.propose(p.a, "late")
-		if _, err := p.a.r.findSuccessor(p.a.r.leadershipNow(), blockedWork, []string{p.c.name}); !errors.Is(err, errBehind) {
+		if _, err := p.a.r.succession.Handover.FindSuccessor(p.a.r.leadershipNow(), succession.BlockedWork, []string{p.c.name}); !errors.Is(err, succession.ErrBehind) {
 			t.Fatalf("%s is not behind: %v", p.b.name, err)
 		}
 		must(t, p.a.r.OfferLeadership(t.Context(), p.b.name))

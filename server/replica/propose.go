@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/writes"
 )
 
 // maxBarriers is how many barriers may wait beside the commands.
@@ -232,7 +233,7 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 // answers prove as much: so a slow disk on the leader does not cost the nodes their locks.
 func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
 	done := r.startRaftCall(r.raft.VerifyLeader)
-	poll := time.NewTicker(writePoll)
+	poll := time.NewTicker(writes.Poll)
 	defer poll.Stop()
 	for {
 		select {
@@ -242,7 +243,7 @@ func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
 			return ctx.Err()
 		case <-poll.C:
 		}
-		if r.writes.isPending(r.cfg.StoreStallLimit) && r.confirmedSince(since) {
+		if r.writes.IsPending(r.cfg.StoreStallLimit) && r.confirmedSince(since) {
 			return r.mayPropose()
 		}
 	}
@@ -297,7 +298,7 @@ func (r *Replica) submitQueued() {
 	close(nothing)
 	r.intake <- nothing
 	for f := range r.queue {
-		r.transfer.await(r.stop)
+		r.succession.Handover.Transfer.Await(r.stop)
 		<-r.intake
 		if f.data == nil {
 			f.raft = r.raft.Barrier(0)

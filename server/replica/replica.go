@@ -11,12 +11,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/server/internal/tick"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
+	"lock_gulmd/server/replica/internal/succession"
+	"lock_gulmd/server/replica/internal/writes"
 )
 
 // logCache is how many of the newest entries are kept in memory for followers.
@@ -53,19 +54,12 @@ type Replica struct {
 	ops      opCount // what raft still owes an answer
 	inflight admission
 
-	transfer   transfer
-	succession *succession
-	// isPatient: raft's own timeouts are out of reach. Only watchLeader uses it.
-	isPatient bool
-	caughtUp  atomic.Bool // see isReplaying
+	succession *succession.Succession
+	caughtUp   atomic.Bool // see isReplaying
 	// logSize: see LogSize.
 	logSize atomic.Int64
 
-	writes        writes
-	steppingAside atomic.Bool // stepAside runs
-	probes        probes
-	deafness      deafness
-	restraint     restraint
+	writes writes.Timer
 
 	leadership chan Leadership
 	notify     chan bool
@@ -150,11 +144,11 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftlog.Logger) (*Replica, e
 		stop:       make(chan struct{}),
 		intake:     make(chan chan struct{}, 1),
 		gone:       make(chan struct{}),
-		succession: newSuccession(cfg.Server),
 	}
 	r.ops.init()
 	r.inflight = admission{maxCount: cfg.MaxInFlight, maxBytes: cfg.MaxInFlightBytes}
 	r.guard = guard.New(cfg.forGuard(), r.Fail)
+	r.succession = r.newSuccession()
 	st.Fail = r.guard.Poison
 	r.guard.Room, r.guard.Leads = &st.Room, r.leads
 	r.measureRoom()
@@ -184,19 +178,21 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 		return err
 	}
 
-	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, func() { tick.WakeUp(r.succession.wake) })
-	r.layer.met = r.probes.forgetEarlierStart
+	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, r.succession.Failover.ConnectionEnded)
+	r.layer.met = r.succession.Probes.ForgetEarlierStart
 	settings := r.cfg.forElection()
-	settings.Reach = r.reachReport
-	r.transport = election.NewTransport(settings, r.layer, r.standing, rl, r.lostLeaderAddress, r.promiseReachable)
+	settings.Reach = r.succession.Probes.ReachReport
+	r.transport = election.NewTransport(settings, r.layer, r.standing, rl, r.succession.Failover.LostLeaderAddress, r.succession.Failover.PromiseReachable)
 	bare.Begin, r.guard.Writing = r.transport.BeginTerm, r.transport.SendAhead
 	r.pace, r.catchUp = r.transport.Pace(), newCatchUp(r, r.transport.Ask)
 	r.layer.pace = r.pace
+	r.succession.Links, r.succession.Transport, r.succession.Pace = r.layer, r.transport, r.pace
 
-	logs, err := raft.NewLogCache(logCache, timedLog{bare, &r.writes, r.stepAsideFull})
+	logs, err := raft.NewLogCache(logCache, writes.Log{MarkedLog: bare, Writes: &r.writes, Full: r.succession.Handover.StepAsideFull})
 	if err == nil {
-		votes := &storage.OrderedVotes{StableStore: timedStable{stable, &r.writes, r.pace}}
+		votes := &storage.OrderedVotes{StableStore: writes.Stable{StableStore: stable, Writes: &r.writes, Pace: r.pace}}
 		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, votes, snaps, r.transport)
+		r.succession.Raft = r.raft
 	}
 	if err == nil {
 		// From here on a fault calls Fatal; one that came before is reported here.
@@ -216,7 +212,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 		return fmt.Errorf("%s: %w", r.disk.name, err)
 	}
 
-	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.observe))
+	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.Leaders.Observe))
 	r.transport.Attach(r.raft)
 	r.registry.bootstrap, r.layer.commitIndex = r.bootstrap, r.raft.CommitIndex
 	r.transport.Serve(r.catchUp.ask, r.catchUp.probeDisk)
@@ -229,12 +225,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	r.wg.Go(r.watchRoom)
 	r.wg.Go(r.measureDisk)
 	r.wg.Go(r.followExpiry)
-	r.wg.Go(r.watchLeader)
-	r.wg.Go(r.succeedLeader)
-	if r.cfg.ProbeClientPort != nil {
-		r.wg.Go(r.probeOthers)
-	}
-	r.wg.Go(r.watchDeafness)
+	r.succession.Start()
 
 	r.log.Info("replica started", slog.String("server", r.cfg.Server), slog.Uint64("term", r.raft.CurrentTerm()), slog.Uint64("index", r.raft.LastIndex()))
 	return nil
@@ -254,7 +245,7 @@ func (r *Replica) raftConfig(rl *raftlog.Logger) *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(r.cfg.Server)
 	conf.Logger = rl
-	conf.HeartbeatTimeout, conf.ElectionTimeout = r.cfg.raftTimeouts(r.cfg.HeartbeatTimeout)
+	conf.HeartbeatTimeout, conf.ElectionTimeout = r.succession.RaftTimeouts(r.cfg.HeartbeatTimeout)
 	conf.LeaderLeaseTimeout = r.cfg.LeaderLease
 	conf.CommitTimeout = r.cfg.CommitTimeout
 	conf.SnapshotInterval = r.cfg.SnapshotInterval
@@ -393,3 +384,13 @@ func (r *Replica) shutdown() error {
 
 // leads reports whether raft's main goroutine, on which this must be called, leads.
 func (r *Replica) leads() bool { return r.raft.State() == raft.Leader }
+
+// sleep waits for d, and reports false if the replica is closed meanwhile.
+func (r *Replica) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-r.stop:
+		return false
+	}
+}

@@ -115,3 +115,11 @@ func (r *Replica) FoundServer(found Peer) {
 
 // Moving returns the servers that were last known at another address than their configured one.
 func (r *Replica) Moving() []Peer { return r.cfg.servers.moving() }
+
+// otherNames returns the names of all other configured servers.
+func (c Config) otherNames() (names []string) {
+	for _, p := range c.others() {
+		names = append(names, p.Name)
+	}
+	return names
+}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // withoutLeader returns for how much of the coming time no server leads.
@@ -70,7 +72,7 @@ func TestElection_OnSlowDisks(t *testing.T) {
 				disk.slowBy(d)
 			}
 			c.kill(m.name)
-			if none, limit := c.withoutLeader(10*time.Second+20*d), 3*time.Second+2*takeoverWrites*d; none > limit {
+			if none, limit := c.withoutLeader(10*time.Second+20*d), 3*time.Second+2*succession.TakeoverWrites*d; none > limit {
 				t.Errorf("writes of %v: no leader for %v, want at most %v", d, none, limit)
 			}
 		})

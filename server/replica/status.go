@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/server/replica/internal/election"
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // Status is what a replica knows about itself and the cluster at one moment.
@@ -90,53 +90,13 @@ func (s Status) HasVote() bool {
 }
 
 // PeerStatus is one server of the log's configuration.
-type PeerStatus struct {
-	Name  string
-	Voter bool
-	Self  bool
-	// Of the leader only: time since the peer's last answer (negative: none in
-	// this term) and the index up to which its log is known to agree.
-	LastContact time.Duration
-	MatchIndex  uint64
-	// Doubtful as in Status, as far as this server has heard of the peer. Counts: its
-	// acknowledgements count for this leader, as those of a doubtful server do that has
-	// helped to win the term.
-	Doubtful, Counts bool
-	// Applied is the last command that the peer's machine has applied, as of its last
-	// answer, and Digest the machine's digest there.
-	Applied, Digest uint64
-	// Node: a node daemon is logged in on the peer's machine, or has ended without a logout.
-	Node bool
-	// SeenTerm and SeenIndex are Config.Seen of the peer, unless Node is set.
-	SeenTerm, SeenIndex uint64
-	// Level and Release are those of the peer's program, as it has told this server last; 0 if it
-	// has not since this one started.
-	Level   uint32
-	Release string
-	// Dir and Space are the peer's data directory and its free space. The leader hears of them, and so does a
-	// server that stands for election. A peer whose disk is full answers, but counts for no majority.
-	Dir   string
-	Space Space
-}
+type PeerStatus = succession.PeerStatus
 
-// Leadership says whether this server leads. When Term grows between two values
+// Leadership says whether this server is Leading, and in which Term. When Term grows between two values
 // that both say Leading, leadership was lost and won again in between.
-type Leadership struct {
-	Leading bool
-	Term    uint64
-}
+type Leadership = succession.Leadership
 
-// leadershipNow reads state and term as of one moment: while a server leads, its
-// term does not change.
-func (r *Replica) leadershipNow() Leadership {
-	for {
-		term := r.raft.CurrentTerm()
-		leading := r.raft.State() == raft.Leader
-		if r.raft.CurrentTerm() == term {
-			return Leadership{leading && !r.hasFailed() && !r.transport.HasResigned(term), term}
-		}
-	}
-}
+func (r *Replica) leadershipNow() Leadership { return r.succession.LeadershipNow() }
 
 // Leadership delivers the newest value after each change, and the first one at
 // the start. A value that was not read in time is replaced by the next one; the
@@ -173,7 +133,7 @@ func (r *Replica) Status() Status {
 	l := r.leadershipNow()
 	state := r.raft.State()
 	_, leader := r.raft.LeaderWithID()
-	if r.isAbandonedCandidate(state) {
+	if r.succession.IsAbandonedCandidate(state) {
 		leader = ""
 	}
 	s := Status{
@@ -211,7 +171,7 @@ func (r *Replica) Status() Status {
 	s.DoubtReason = r.standing.Doubt()
 	s.Doubtful = s.DoubtReason != ""
 	if s.Leader == "" {
-		s.Successor = r.transfer.successor(r.cfg.ElectionTimeout)
+		s.Successor = r.succession.Handover.Transfer.Successor(r.cfg.ElectionTimeout)
 		s.Awaited, s.AwaitedUntil = r.transport.Awaited()
 	}
 
@@ -234,8 +194,8 @@ func (r *Replica) leaderWhileFull(named string) string {
 	if time.Since(r.lastContact()) > r.pace.Allowed() {
 		return ""
 	}
-	if heard := r.catchUp.heard.Load(); heard != nil && heard.heard.After(r.raft.LastContact()) {
-		return heard.leader
+	if heard := r.catchUp.heard.Load(); heard != nil && heard.Heard.After(r.raft.LastContact()) {
+		return heard.Leader
 	}
 	return named
 }
@@ -312,13 +272,4 @@ func (r *Replica) quorate(s Status) bool {
 		}
 	}
 	return heard > voters/2
-}
-
-// MasterSilence is how long a leader may be silent at present before another one is
-// elected, at least; some servers wait for up to twice as long.
-func (r *Replica) MasterSilence() time.Duration { return r.pace.Allowed() }
-
-// Election is the length of one election, at least; up to twice as long.
-func (r *Replica) Election() time.Duration {
-	return max(r.cfg.ElectionTimeout, r.pace.Allowed()) + r.pace.RoundTrips(election.FirstRequest)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/server/replica/internal/election"
-	"lock_gulmd/server/replica/internal/reach"
 )
 
 func TestTimeouts_FollowTheRoleTheDisksAndTheExpiryTime(t *testing.T) {
@@ -65,7 +64,7 @@ func TestSucceed_SilentLeaderIsReplacedBeforeRaftWould(t *testing.T) {
 		m := c.settledLeader()
 		b, d := c.others(m)[0], c.others(m)[1]
 		c.wire.wall(b.name, m.name, syscall.ECONNREFUSED)
-		if b.r.lostLeader(m.name) {
+		if b.r.succession.Failover.LostLeader(m.name) {
 			t.Error("a connected leader is lost because a firewall rejects new connections")
 		}
 		c.wire.isolate(m.name, b.name, d.name)
@@ -76,20 +75,10 @@ func TestSucceed_SilentLeaderIsReplacedBeforeRaftWould(t *testing.T) {
 	})
 }
 
-func TestSucceed_VoteIsPromisedToOneCandidateAtATime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSuccession("lk1")
-		if !s.promise("lk2", 0) || s.promise("lk3", 0) {
-			t.Error("only the first candidate must get the promise")
-		}
-		if time.Sleep(promiseTime); !s.promise("lk3", 0) {
-			t.Error("the promise does not end")
-		}
-	})
-}
-
 func TestElection_LastsAsLongAsALeaderMayBeSilent(t *testing.T) {
 	r := &Replica{cfg: Config{}.withDefaults(), pace: &election.Pace{}}
+	r.succession = r.newSuccession()
+	r.succession.Pace = r.pace
 	r.pace.SetExpiry(time.Minute)
 	for delay, want := range map[time.Duration]time.Duration{0: DefaultElectionTimeout, time.Second: 3 * time.Second} {
 		if r.pace.Adapt(delay); r.Election() != want {
@@ -116,36 +105,6 @@ func TestConfig_DefaultTimeoutsAreNotBelowTheHeartbeatTimeout(t *testing.T) {
 			t.Errorf("heartbeat timeout %v: election %v and lease %v, want %v", heartbeat, c.ElectionTimeout, c.LeaderLease, want)
 		}
 	}
-}
-
-func TestProbe_FailureIsVoidIfTheLinkWasTooSlow(t *testing.T) {
-	for _, c := range []struct {
-		roundTrip    time.Duration
-		streak, want reach.Streak
-	}{{time.Second, reach.Dead, reach.Dead}, {2 * time.Second, reach.Dead, 0}, {2 * time.Second, reach.Steady, reach.Steady}} {
-		p := probed{Path: reach.Path{Client: c.streak}, roundTrip: time.Second}
-		if got := p.at(c.roundTrip).Client; got != c.want {
-			t.Errorf("%+v: %d", c, got)
-		}
-	}
-}
-
-func TestWrites_DurationIsOfTheLastOneOrALongerOneInProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var w writes
-		must(t, w.time(func() error { time.Sleep(2 * time.Second); return nil }))
-		must(t, w.time(func() error {
-			for _, want := range []time.Duration{2 * time.Second, 2 * time.Second, 3 * time.Second} {
-				if time.Sleep(time.Second); w.duration() != want {
-					t.Errorf("%v, want %v", w.duration(), want)
-				}
-			}
-			return nil
-		}))
-		if w.finished.Load() != 2 {
-			t.Errorf("%d writes have ended", w.finished.Load())
-		}
-	})
 }
 
 // The simulations of slow disks rely on it.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // TestTransfer_TargetOutOfReach: a server that does not take the leadership over costs a pause, and
@@ -30,7 +32,7 @@ func TestTransfer_TargetOutOfReach(t *testing.T) {
 		if err := m.r.TransferLeadership(t.Context()); !errors.Is(err, ErrTransferRefused) {
 			t.Errorf("second hand-over at once: %v", err)
 		}
-		time.Sleep(transferPause)
+		time.Sleep(succession.TransferPause)
 		must(t, m.r.TransferLeadership(t.Context()))
 		c.propose(c.leaderBut(m), "c")
 		c.wire.heal()
@@ -79,7 +81,7 @@ func TestTransfer_LogDoesNotGrowUntilItEnds(t *testing.T) {
 		m := c.leader()
 		c.propose(m, "before")
 		time.Sleep(time.Second)
-		end, err := m.r.transfer.begin(c.others(m)[0].name, transferPause)
+		end, err := m.r.succession.Handover.Transfer.Begin(c.others(m)[0].name, succession.TransferPause)
 		must(t, err)
 		last := m.r.Status().LastIndex
 		f, err := m.r.Propose([]byte("during"))

@@ -13,6 +13,9 @@ import (
 	"lock_gulmd/server/replica/internal/storage"
 )
 
+// ErrStopped is the error of all parts of a replica that is closed or has failed.
+var ErrStopped = errors.New("replica stopped")
+
 // ErrPoisoned is returned by every call after the first fault.
 var ErrPoisoned = errors.New("store failed earlier, restart the server")
 

@@ -1,4 +1,4 @@
-package replica
+package succession
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica/internal/guard"
 )
 
 const (
@@ -19,37 +20,31 @@ const (
 	successorPoll = 10 * time.Millisecond
 	// transferPoll is how often a leader looks whether its successor can take over, and has.
 	transferPoll = time.Millisecond
-	// transferPause is the pause after a hand-over that failed: no commands are taken while one is tried.
-	transferPause = 10 * time.Second
+	// TransferPause is the pause after a hand-over that failed: no commands are taken while one is tried.
+	TransferPause = 10 * time.Second
 )
 
-// TransferLeadership hands leadership to the most up-to-date voter and returns
-// nil when this server no longer leads. Commands that are proposed meanwhile wait for its end, up to
-// the length of an election. The servers called avoid do not get it, nor do those whose client port is unreachable.
-// ErrTransferRefused: nothing was tried, since no other server can take over, or because an attempt failed less than transferPause ago.
-func (r *Replica) TransferLeadership(ctx context.Context, avoid ...string) error {
-	if err := r.mayPropose(); err != nil {
-		return err
-	}
-	l := r.leadershipNow()
-	target, err := r.findSuccessor(l, leaving, avoid)
+// TransferLeadership hands over for a server that cannot stay, to any but the servers called avoid.
+func (h *Handover) TransferLeadership(ctx context.Context, avoid ...string) error {
+	l := h.LeadershipNow()
+	target, err := h.FindSuccessor(l, Leaving, avoid)
 	if err != nil {
 		return err
 	}
-	return r.handOver(ctx, l.Term, target.Name, transferPause, r.cfg.ElectionTimeout)
+	return h.handOver(ctx, l.Term, target.Name, TransferPause, h.ElectionTimeout)
 }
 
 // handOver gives a server up to limit to take over, and more for the measured latency, unless an attempt has failed less than pause ago.
-func (r *Replica) handOver(ctx context.Context, term uint64, server string, pause, limit time.Duration) error {
-	end, err := r.transfer.begin(server, pause)
+func (h *Handover) handOver(ctx context.Context, term uint64, server string, pause, limit time.Duration) error {
+	end, err := h.Transfer.Begin(server, pause)
 	if err != nil {
 		return err
 	}
 
-	r.log.Info("handing leadership over", slog.String("peer", server))
-	ctx, cancel := context.WithTimeoutCause(ctx, limit+r.pace.Succession(), errors.New("it has not taken over in time"))
+	h.Log.Info("handing leadership over", slog.String("peer", server))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit+h.Pace.Succession(), errors.New("it has not taken over in time"))
 	defer cancel()
-	err = r.letSucceed(ctx, server, term)
+	err = h.letSucceed(ctx, server, term)
 	end(err)
 	if err != nil {
 		return fmt.Errorf("leadership not handed over to %s: %w", server, err)
@@ -59,8 +54,8 @@ func (r *Replica) handOver(ctx context.Context, term uint64, server string, paus
 
 // letSucceed makes another server stand for election when it has all entries, and waits until it has won.
 // raft's own way can leave a leader that refuses all further commands (raft issue 696).
-func (r *Replica) letSucceed(ctx context.Context, server string, term uint64) error {
-	leads := func() bool { now := r.leadershipNow(); return now.Leading && now.Term == term }
+func (h *Handover) letSucceed(ctx context.Context, server string, term uint64) error {
+	leads := func() bool { now := h.LeadershipNow(); return now.Leading && now.Term == term }
 	await := func(done func() bool) error {
 		for leads() && !done() {
 			select {
@@ -69,28 +64,28 @@ func (r *Replica) letSucceed(ctx context.Context, server string, term uint64) er
 				if leads() { // else that may have ended ctx
 					return context.Cause(ctx)
 				}
-			case <-r.stop:
-				return ErrStopped
+			case <-h.Stop:
+				return guard.ErrStopped
 			}
 		}
 		return nil
 	}
 
 	// Nothing that raft has taken may be lost: its proposer would not know what became of it.
-	if err := r.callRaft(ctx, func() raft.Future { return r.raft.Barrier(0) }); err != nil {
+	if err := h.CallRaft(ctx, func() raft.Future { return h.Raft.Barrier(0) }); err != nil {
 		if !leads() {
 			return nil
 		}
 		return err
 	}
 	err := await(func() bool {
-		c, known := r.transport.Contact(server, term)
-		return known && c.Match >= r.raft.LastIndex()
+		c, known := h.Transport.Contact(server, term)
+		return known && c.Match >= h.Raft.LastIndex()
 	})
 	if err != nil || !leads() {
 		return err
 	}
-	sent := r.askToStand(server)
+	sent := h.askToStand(server)
 	var refusal error
 	err = await(func() bool {
 		select {
@@ -104,9 +99,9 @@ func (r *Replica) letSucceed(ctx context.Context, server string, term uint64) er
 
 // AwaitSuccessor returns when another server can take the leadership over at once, unless none is about
 // to, this server does not lead, or ctx has ended.
-func (r *Replica) AwaitSuccessor(ctx context.Context) {
+func (h *Handover) AwaitSuccessor(ctx context.Context) {
 	for {
-		if _, err := r.findSuccessor(r.leadershipNow(), leaving, nil); !errors.Is(err, errBehind) {
+		if _, err := h.FindSuccessor(h.LeadershipNow(), Leaving, nil); !errors.Is(err, ErrBehind) {
 			return
 		}
 		if !timing.Sleep(ctx, successorPoll) {
@@ -115,8 +110,8 @@ func (r *Replica) AwaitSuccessor(ctx context.Context) {
 	}
 }
 
-// transfer is the newest hand-over of leadership that this server has tried.
-type transfer struct {
+// Transfer is the newest hand-over of leadership that this server has tried.
+type Transfer struct {
 	mu sync.Mutex
 	to string
 	// over is closed when it has ended; nil before the first one.
@@ -125,9 +120,9 @@ type transfer struct {
 	failed bool
 }
 
-// begin records that a hand-over begins, unless another one is under way or has just failed, and returns
+// Begin records that a hand-over begins, unless another one is under way or has just failed, and returns
 // what records its end.
-func (t *transfer) begin(to string, pause time.Duration) (end func(error), err error) {
+func (t *Transfer) Begin(to string, pause time.Duration) (end func(error), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.over != nil && t.ended.IsZero() {
@@ -148,10 +143,10 @@ func (t *transfer) begin(to string, pause time.Duration) (end func(error), err e
 }
 
 // isIdleFor reports whether no hand-over has been under way for d.
-func (t *transfer) isIdleFor(d time.Duration) bool { return t.successor(d) == "" }
+func (t *Transfer) isIdleFor(d time.Duration) bool { return t.Successor(d) == "" }
 
-// await returns when no hand-over is under way: commands that raft took then could be lost with the leadership.
-func (t *transfer) await(stop <-chan struct{}) {
+// Await returns when no hand-over is under way: commands that raft took then could be lost with the leadership.
+func (t *Transfer) Await(stop <-chan struct{}) {
 	t.mu.Lock()
 	over := t.over
 	t.mu.Unlock()
@@ -164,9 +159,9 @@ func (t *transfer) await(stop <-chan struct{}) {
 	}
 }
 
-// successor returns the server to which this one hands leadership over, or has done so within the given
+// Successor returns the server to which this one hands leadership over, or has done so within the given
 // time, or "".
-func (t *transfer) successor(within time.Duration) string {
+func (t *Transfer) Successor(within time.Duration) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.ended.IsZero() && time.Since(t.ended) > within {

@@ -1,4 +1,4 @@
-package replica
+package succession
 
 import (
 	"math"
@@ -9,7 +9,7 @@ import (
 // maxVacancies is more than the elections that fail in a row after an outage.
 const maxVacancies = 8
 
-// vacancies are the latest times without a leader. succession.mu guards them.
+// vacancies are the latest times without a leader. Leaders.mu guards them.
 type vacancies struct {
 	// since is when the present one began, zero while a server leads and before the first leader.
 	since time.Time
@@ -38,11 +38,10 @@ func (v *vacancies) note(found bool, term uint64) {
 
 // FirstTerm returns the term of the first leader that this server has seen since its start, or since there was none for
 // longer than the expiry time. It is 0 if that was many elections ago.
-func (r *Replica) FirstTerm() uint64 {
-	expiry := r.cfg.Expiry()
-	r.succession.mu.Lock()
-	defer r.succession.mu.Unlock()
-	for _, v := range slices.Backward(r.succession.vacancies.past) {
+func (s *Leaders) FirstTerm(expiry time.Duration) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range slices.Backward(s.vacancies.past) {
 		if v.lasted > expiry {
 			return v.term
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -29,7 +30,7 @@ func TestAhead_DisksWorkAtOnce(t *testing.T) {
 	const takes = 20 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) {
-			cfg.hooks.faults = func(d *disk) { d.log = &slowLog{d.log, takes} }
+			cfg.hooks.faults = func(d *disk.Disk) { d.Log = &slowLog{d.Log, takes} }
 		})
 		defer c.close()
 		m := c.leader()

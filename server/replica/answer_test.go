@@ -22,7 +22,7 @@ import (
 // busyFollower returns a follower in term 2 whose raft rejects each request after a second.
 func busyFollower(u *usedDisk) *catchUp {
 	u.restart()
-	r := &Replica{cfg: u.cfg, disk: u.disk, standing: u.standing, guard: guard.New(u.cfg.forGuard(), nil)}
+	r := &Replica{cfg: u.cfg, disk: u.Disk, standing: u.standing, guard: guard.New(u.cfg.forGuard(), nil)}
 	return newCatchUp(r, func(raft.RPC) raft.RPCResponse {
 		time.Sleep(time.Second)
 		return raft.RPCResponse{Response: &raft.AppendEntriesResponse{}}
@@ -45,7 +45,7 @@ func TestHeartbeat_AnswerInRaftsPlaceConfirmsNoDeposedLeader(t *testing.T) {
 		"writing a newer term": func(c *catchUp, _ uint64) {
 			slow := &slowDisk{turn: make(chan struct{}, 1)}
 			slow.slowBy(time.Second / 2)
-			stable := writes.Stable{StableStore: delayedStable{c.r.disk.stable, slow}, Writes: &c.r.writes, Pace: &election.Pace{}}
+			stable := writes.Stable{StableStore: delayedStable{c.r.disk.Stable, slow}, Writes: &c.r.writes, Pace: &election.Pace{}}
 			go func() { _ = stable.SetUint64([]byte(storage.TermKey), 3) }()
 		},
 	} {
@@ -76,7 +76,7 @@ func TestFullDisk_AcknowledgesNoEntries(t *testing.T) {
 func TestStandby_CompactedRequestCommitsNothingBeyondIt(t *testing.T) {
 	u := newUsedDisk(t)
 	u.snapshot(u.sealed(), 2, 5)
-	must(t, u.log.DeleteRange(1, 5))
+	must(t, u.Log.DeleteRange(1, 5))
 	request := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 3, PrevLogTerm: 2, Entries: storetest.Entries(4, 5, 2), LeaderCommitIndex: 10}
 	if must(t, busyFollower(u).skipCompacted(request)); request.LeaderCommitIndex != 5 {
 		t.Errorf("raft may commit up to entry %d, want 5", request.LeaderCommitIndex)
@@ -92,7 +92,7 @@ func TestStandby_RecordsASnapshotBeforeItAcknowledges(t *testing.T) {
 		})
 		request := &raft.InstallSnapshotRequest{Term: 9, LastLogTerm: 9, LastLogIndex: 100, ConfigurationIndex: 90}
 		must(t, installs.ask(raft.RPC{Command: request, Reader: strings.NewReader("")}).Error)
-		record, err := m.r.disk.member.Load()
+		record, err := m.r.disk.Member.Load()
 		if must(t, err); m.r.standing.End().Index != 100 || record == nil || record.Servers.Index != 90 {
 			t.Errorf("the mark ends at %+v, the membership record is %+v", m.r.standing.End(), record)
 		}
@@ -115,8 +115,8 @@ func (s lockedStable) SetUint64(key []byte, val uint64) error {
 // A probe writes back the term that it has read. In between raft must not store a newer one.
 func TestProbe_ExcludesRaftsWriteOfTheTerm(t *testing.T) {
 	c := busyFollower(newUsedDisk(t))
-	c.r.transport, c.r.disk.stable = &election.Transport{}, lockedStable{c.r.disk.stable, &c.r.writes.StoringTerm}
-	must(t, writes.Stable{StableStore: c.r.disk.stable, Writes: &c.r.writes, Pace: &election.Pace{}}.SetUint64([]byte(storage.TermKey), 3))
+	c.r.transport, c.r.disk.Stable = &election.Transport{}, lockedStable{c.r.disk.Stable, &c.r.writes.StoringTerm}
+	must(t, writes.Stable{StableStore: c.r.disk.Stable, Writes: &c.r.writes, Pace: &election.Pace{}}.SetUint64([]byte(storage.TermKey), 3))
 	must(t, c.probeDisk(raft.RPC{}).Error)
 }
 

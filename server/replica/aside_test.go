@@ -18,6 +18,7 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
 )
@@ -83,7 +84,7 @@ func (disks slowDisks) tune(cfg *Config) {
 	slow := &slowDisk{turn: make(chan struct{}, 1)}
 	disks[cfg.Server] = slow
 	cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.MaxInFlight = 1<<20, 8, 4
-	cfg.hooks.faults = func(d *disk) { d.log, d.stable = delayedLog{d.log, slow}, delayedStable{d.stable, slow} }
+	cfg.hooks.faults = func(d *disk.Disk) { d.Log, d.Stable = delayedLog{d.Log, slow}, delayedStable{d.Stable, slow} }
 }
 
 func (disks slowDisks) heal() {

@@ -125,7 +125,7 @@ func (c *catchUp) stop(cause error) raft.RPCResponse {
 }
 
 func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
-	first, err := c.r.disk.log.FirstIndex()
+	first, err := c.r.disk.Log.FirstIndex()
 	if err == nil && (first == 0 || cmd.PrevLogEntry < first) && cmd.Term >= c.r.standing.Term() {
 		err = c.skipCompacted(cmd)
 	}
@@ -146,7 +146,7 @@ func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) ra
 // skipCompacted checks the part of a request that lies before the log, and takes it off if it matches. raft looks for
 // the previous entry in the log only, and stores entries in an empty log without a look at the snapshot.
 func (c *catchUp) skipCompacted(cmd *raft.AppendEntriesRequest) error {
-	h, err := c.r.disk.readHistory()
+	h, err := c.r.disk.ReadHistory()
 	if err != nil || cmd.PrevLogEntry >= h.Begin {
 		return err
 	}
@@ -174,13 +174,13 @@ func (c *catchUp) skipCompacted(cmd *raft.AppendEntriesRequest) error {
 		return errCompacted // the request has waited in a socket, and the leader has gone on
 	}
 	// The two logs part within the snapshot.
-	return c.r.disk.onlyLostSnapshot(h.Name)
+	return c.r.disk.OnlyLostSnapshot(h.Name)
 }
 
 // installSnapshot lets raft replace the log by a snapshot only if that takes nothing away that the leader has too.
 func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest, in *incoming) raft.RPCResponse {
 	offered := storage.Position{Term: cmd.LastLogTerm, Index: cmd.LastLogIndex}
-	h, err := c.r.disk.readHistory()
+	h, err := c.r.disk.ReadHistory()
 	if err != nil {
 		return c.stop(err)
 	}
@@ -192,7 +192,7 @@ func (c *catchUp) installSnapshot(rpc raft.RPC, cmd *raft.InstallSnapshotRequest
 	case offered.Before(h.Newest) && c.matched == cmd.Term:
 		return raft.RPCResponse{Error: storage.ErrOldSnapshot} // the request has waited in a socket, too
 	case offered.Before(h.Newest):
-		return c.stop(c.r.disk.onlyLostSnapshot(h.Name))
+		return c.stop(c.r.disk.OnlyLostSnapshot(h.Name))
 	}
 
 	oldEnd := c.r.raft.LastIndex()
@@ -229,7 +229,7 @@ func (c *catchUp) checkNotInstalled(offered storage.Position, cause error) {
 	if cause == nil || errors.Is(cause, raft.ErrRaftShutdown) || errors.Is(cause, raft.ErrTransportShutdown) {
 		return
 	}
-	if name, newest, err := c.r.disk.newestSnapshot(); err == nil && newest == offered {
+	if name, newest, err := c.r.disk.NewestSnapshot(); err == nil && newest == offered {
 		c.r.stopAndKeep(fmt.Errorf("snapshot %s is stored but cannot be installed: %w", name, cause))
 	}
 }
@@ -335,11 +335,38 @@ func (c *catchUp) probeDisk(rpc raft.RPC) raft.RPCResponse {
 		r.writes.StoringTerm.Lock()
 		defer r.writes.StoringTerm.Unlock()
 		return raft.RPCResponse{Error: r.guard.CallOnce("writing the term", func() error {
-			term, err := r.disk.stable.GetUint64([]byte(storage.TermKey))
+			term, err := r.disk.Stable.GetUint64([]byte(storage.TermKey))
 			if err != nil {
 				return err
 			}
-			return r.disk.stable.SetUint64([]byte(storage.TermKey), term)
+			return r.disk.Stable.SetUint64([]byte(storage.TermKey), term)
 		})}
 	})
+}
+
+// stopAndKeep ends the server and fails all further calls to its log, so that the files stay as they are.
+func (r *Replica) stopAndKeep(cause error) {
+	r.Fail(cause)
+	r.guard.Poison(cause)
+}
+
+// checkRemoved is called before raft removes the end of the log. It ends a server that has applied some of these entries:
+// they were committed, and then forgotten by the servers that have opened a doubt since. raft would not apply what
+// takes their place, so the machine has to be rebuilt by a restart.
+func (r *Replica) checkRemoved(from uint64) {
+	running := r.transport.Raft()
+	if running == nil || r.catchUp.incoming.Load() != nil {
+		return // the leader's snapshot is on the disk and in the machine, and replaces the whole log
+	}
+	applied := running.AppliedIndex()
+	if from > applied {
+		return
+	}
+
+	lost := fmt.Errorf("the cluster has lost entries %d to %d, which this server has applied", from, applied)
+	if err := r.disk.DropSnapshots(from); err != nil {
+		r.stopAndKeep(fmt.Errorf("%w: %w", lost, err))
+		return
+	}
+	r.stopAndKeep(fmt.Errorf("%w: start it again, it then goes on with what the others know", lost))
 }

@@ -59,7 +59,7 @@ func (c *lagging) restartsOnce() {
 func (c *lagging) keepsItsFiles() {
 	c.t.Helper()
 	held := func() string {
-		names, err := memstore.Snapshots{Stores: &c.lag.disk.data}.Names()
+		names, err := memstore.Snapshots{Stores: c.lag.disk.data}.Names()
 		return fmt.Sprint(c.lag.disk.data.First, c.lag.disk.data.Last, names, err)
 	}
 	before := held()

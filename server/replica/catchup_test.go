@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -54,8 +55,8 @@ func newLagging(t *testing.T, store string) *lagging {
 	c.storedCluster = newStoredCluster(t, store, func(cfg *Config) {
 		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs, cfg.MaxInFlight = 20, time.Second, 16, 8
 		server := cfg.Server
-		cfg.hooks.faults = func(d *disk) {
-			d.log, d.snaps = trappedLog{d.log, c, server}, trappedSnaps{d.snaps, c, server}
+		cfg.hooks.faults = func(d *disk.Disk) {
+			d.Log, d.Snaps = trappedLog{d.Log, c, server}, trappedSnaps{d.Snaps, c, server}
 		}
 	})
 	c.lead = c.leader()
@@ -377,7 +378,7 @@ func (c *lagging) silence(m *member) time.Duration {
 func (c *lagging) holdSnapshot() (deliver func() error) {
 	c.t.Helper()
 	r := c.lead.r
-	snaps := &storage.SnapStore{Inner: r.disk.snaps}
+	snaps := &storage.SnapStore{Inner: r.disk.Snaps}
 	list, err := snaps.List()
 	must(c.t, err)
 	meta, file, err := snaps.Open(list[0].ID)
@@ -411,10 +412,10 @@ func TestStandby_KeepsItsLogWhenAnOldSnapshotArrivesLate(t *testing.T) {
 		second := c.holdSnapshot()
 		c.agree(c.want)
 
-		before, err := c.lag.r.disk.readEnds()
+		before, err := c.lag.r.disk.ReadEnds()
 		must(t, err)
 		must(t, errors.Join(second(), first()))
-		after, err := c.lag.r.disk.readEnds()
+		after, err := c.lag.r.disk.ReadEnds()
 		if err != nil || after != before || c.lag.tape.restored() != 1 {
 			t.Errorf("the disk had %+v, now %+v (%v); %d restores", before, after, err, c.lag.tape.restored())
 		}
@@ -469,7 +470,7 @@ func TestStandby_TakesItsOwnSnapshotBeforeTheLeaderHearsOfIt(t *testing.T) {
 
 // raft takes whichever snapshot is completed last for the newest.
 func TestSnapshot_OlderOneIsNotKept(t *testing.T) {
-	snaps := &storage.SnapStore{Inner: memstore.Snapshots{Stores: &NewMemory().data}}
+	snaps := &storage.SnapStore{Inner: memstore.Snapshots{Stores: NewMemory().data}}
 	store := func(term, index uint64) error {
 		sink, err := snaps.Create(raft.SnapshotVersionMax, index, term, raft.Configuration{}, 1, nil)
 		must(t, err)

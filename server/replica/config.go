@@ -9,6 +9,8 @@ import (
 	"net"
 	"time"
 
+	"lock_gulmd/proto/escape"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
@@ -43,8 +45,8 @@ const (
 
 // The log stores that Config.LogStore may name.
 const (
-	LogStoreWAL  = "wal"  // files of a fixed size: one sync per append
-	LogStoreBolt = "bolt" // BoltDB: slower, one file
+	LogStoreWAL  = disk.LogStoreWAL  // files of a fixed size: one sync per append
+	LogStoreBolt = disk.LogStoreBolt // BoltDB: slower, one file
 )
 
 // Peer is one server of the cluster as configured.
@@ -199,7 +201,7 @@ type hooks struct {
 	noRedial     bool                           // take the end of connections for the end of a process
 	segmentSize  int64                          // of the log's files
 	send         func(to string, rpc any) error // called before each request to a peer; an error drops it
-	faults       func(*disk)                    // replace stores beneath the guards
+	faults       func(*disk.Disk)               // replace stores beneath the guards
 }
 
 func (c Config) withDefaults() Config {
@@ -240,6 +242,19 @@ func (c Config) withDefaults() Config {
 	c.hooks.noRedial = c.hooks.noRedial || c.Memory != nil && c.Memory.noRedial
 	c.servers = newDirectory(c.Servers)
 	return c
+}
+
+// forDisk returns the settings of the data directory.
+func (c Config) forDisk() disk.Config {
+	d := disk.Config{
+		Cluster: c.Cluster, Server: c.Server, Dir: c.Dir, MembershipDir: c.MembershipDir, MarkDir: c.MarkDir, BootID: c.BootID,
+		LogStore: c.LogStore, MinFree: c.MinFree, Log: c.Log, Remedy: c.remedy(), SegmentSize: c.hooks.segmentSize,
+		NoDoubt: c.hooks.noDoubt, NoHello: c.hooks.noHello, NoVerify: c.hooks.noVerify,
+	}
+	if c.Memory != nil {
+		d.Memory = c.Memory.data
+	}
+	return d
 }
 
 // forGuard returns the settings of the guard around the stores.
@@ -356,4 +371,12 @@ func (c Config) validateLimits() []error {
 		}
 	}
 	return errs
+}
+
+// remedy says what to do after a damaged data folder has been moved away.
+func (c Config) remedy() string {
+	if len(c.Servers) == 1 {
+		return "and put a whole copy in its place, or restore a backup with gulm_tool recover --from-file FILE; without one, bootstrap a new cluster with an empty directory and gulm_tool bootstrap"
+	}
+	return "start it with an empty directory and admit it with gulm_tool server replace " + escape.Operands(c.Server)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -19,11 +20,11 @@ func TestLostVoteIsDoubtful(t *testing.T) {
 		spoil func(m *Memory)
 		doubt string
 	}{
-		"all gone":       {func(m *Memory) { clear(m.stable) }, "missing"},
-		"old term":       {func(m *Memory) { m.stable[storage.TermKey] = []byte("1") }, "newest entry is of term"},
-		"vote too new":   {func(m *Memory) { m.stable[storage.VoteTermKey] = []byte("999999999999") }, "last vote was in term 999999999999"},
-		"of other disk":  {func(m *Memory) { m.stable[string(generationKey)] = []byte("00") }, "of another disk"},
-		"peers.json too": {func(m *Memory) { clear(m.stable); delete(m.files, handshake.PeersFile) }, "peers.json"},
+		"all gone":       {func(m *Memory) { clear(m.data.Stable) }, "missing"},
+		"old term":       {func(m *Memory) { m.data.Stable[storage.TermKey] = []byte("1") }, "newest entry is of term"},
+		"vote too new":   {func(m *Memory) { m.data.Stable[storage.VoteTermKey] = []byte("999999999999") }, "last vote was in term 999999999999"},
+		"of other disk":  {func(m *Memory) { m.data.Stable[string(disk.GenerationKey)] = []byte("00") }, "of another disk"},
+		"peers.json too": {func(m *Memory) { clear(m.data.Stable); delete(m.data.Files, handshake.PeersFile) }, "peers.json"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -38,24 +39,24 @@ func TestLostVoteIsDoubtful(t *testing.T) {
 
 				d, err := m.disk.open()
 				must(t, err)
-				id, err := bindIdentity(m.config(c), d)
+				id, err := disk.BindIdentity(m.config(c).forDisk(), d)
 				must(t, err)
-				_, err = openLedger(d)
+				_, err = disk.OpenLedger(d)
 				must(t, err)
 				log := &countingHandler{}
-				must(t, d.repairVote(log.logger(), id))
-				if got := fmt.Sprint(d.doubts); !strings.Contains(got, test.doubt) || log.matching("forgotten") != 1 {
+				must(t, d.RepairVote(log.logger(), id))
+				if got := fmt.Sprint(d.Doubts); !strings.Contains(got, test.doubt) || log.matching("forgotten") != 1 {
 					t.Errorf("doubts %s, want one about %q", got, test.doubt)
 				}
-				voted, err := d.stable.GetUint64([]byte(storage.VoteTermKey))
+				voted, err := d.Stable.GetUint64([]byte(storage.VoteTermKey))
 				must(t, err)
 				if voted < term {
 					t.Errorf("this server may vote again in term %d, its log is of term %d", voted+1, term)
 				}
-				must(t, d.close())
+				must(t, d.Close())
 
 				c.start("lk1")
-				if n := len(m.r.disk.doubts); n != 0 {
+				if n := len(m.r.disk.Doubts); n != 0 {
 					t.Errorf("the next start has %d doubts, the values were made good", n)
 				}
 				c.propose(c.leader(), "b")
@@ -69,12 +70,12 @@ func (m *member) config(c *cluster) Config { return c.config(m.name) }
 
 // A damaged identity.json or peers.json is restored from its copy, without any doubt.
 func TestSmallFilesAreRestored(t *testing.T) {
-	for _, name := range []string{identityFile, handshake.PeersFile} {
+	for _, name := range []string{disk.IdentityFile, handshake.PeersFile} {
 		for what, spoil := range map[string]func(m *Memory){
-			"gone":  func(m *Memory) { delete(m.files, name) },
-			"empty": func(m *Memory) { m.files[name] = []byte{} },
-			"torn":  func(m *Memory) { m.files[name] = m.files[name][:3] },
-			"other": func(m *Memory) { m.files[name] = []byte(`{"lk2": {"generation": "00"}}`) },
+			"gone":  func(m *Memory) { delete(m.data.Files, name) },
+			"empty": func(m *Memory) { m.data.Files[name] = []byte{} },
+			"torn":  func(m *Memory) { m.data.Files[name] = m.data.Files[name][:3] },
+			"other": func(m *Memory) { m.data.Files[name] = []byte(`{"lk2": {"generation": "00"}}`) },
 		} {
 			t.Run(name+" "+what, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -85,15 +86,15 @@ func TestSmallFilesAreRestored(t *testing.T) {
 					before := m.disk.Copy()
 					spoil(m.disk)
 					c.start(m.name)
-					if len(m.r.disk.doubts) != 0 {
-						t.Errorf("doubts %q", m.r.disk.doubts)
+					if len(m.r.disk.Doubts) != 0 {
+						t.Errorf("doubts %q", m.r.disk.Doubts)
 					}
 					c.propose(c.leader(), "b")
 					c.agree([]string{"a", "b"})
 					if known := m.r.ledger.Len(); known != 2 {
 						t.Errorf("after the start %d disks of others are known", known)
 					}
-					if string(m.disk.files[identityFile]) == string(before.files[identityFile]) {
+					if string(m.disk.data.Files[disk.IdentityFile]) == string(before.data.Files[disk.IdentityFile]) {
 						t.Error("identity.json does not record the new start")
 					}
 					c.close()

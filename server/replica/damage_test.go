@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
@@ -103,7 +104,7 @@ func (f folderOf) names(path string) []string {
 // segment returns the only file of the log, and where its entries end.
 func (f folderOf) segment(t *testing.T) (name string, end int) {
 	t.Helper()
-	for _, name := range f.names(walFolder) {
+	for _, name := range f.names(disk.WALFolder) {
 		if strings.HasSuffix(name, ".wal") {
 			_, _, end := storage.ScanFrames(f[name], 1, 0)
 			return name, int(end)
@@ -206,7 +207,7 @@ func TestDamagedFolder(t *testing.T) {
 	good, old := server.now, server.old
 	other := newUsedServer(t, "lk2").now
 	segment, end := good.segment(t)
-	snapshot := good.names(snapFolder)
+	snapshot := good.names(disk.SnapFolder)
 	meta, state := snapshot[0], snapshot[1]
 	all := []string{"command a", "command b", "command c", "command d", "command e"}
 
@@ -217,31 +218,33 @@ func TestDamagedFolder(t *testing.T) {
 		lost  int // commands that a lone server no longer has
 	}{
 		{"nothing", func(folderOf) {}, harmless, 0},
-		{"identity.json gone", func(f folderOf) { f.remove(identityFile) }, harmless, 0},
-		{"identity.json empty", func(f folderOf) { f[identityFile] = nil }, harmless, 0},
-		{"identity.json cut", func(f folderOf) { f[identityFile] = f[identityFile][:50] }, harmless, 0},
-		{"identity.json, a bit of the generation", func(f folderOf) { f[identityFile][bytes.Index(f[identityFile], []byte("generation"))+14] ^= 1 }, harmless, 0},
-		{"identity.json, old", func(f folderOf) { f.replace(identityFile, old) }, harmless, 0},
-		{"identity.json of another server", func(f folderOf) { f.replace(identityFile, other) }, harmless, 0},
+		{"identity.json gone", func(f folderOf) { f.remove(disk.IdentityFile) }, harmless, 0},
+		{"identity.json empty", func(f folderOf) { f[disk.IdentityFile] = nil }, harmless, 0},
+		{"identity.json cut", func(f folderOf) { f[disk.IdentityFile] = f[disk.IdentityFile][:50] }, harmless, 0},
+		{"identity.json, a bit of the generation", func(f folderOf) {
+			f[disk.IdentityFile][bytes.Index(f[disk.IdentityFile], []byte("generation"))+14] ^= 1
+		}, harmless, 0},
+		{"identity.json, old", func(f folderOf) { f.replace(disk.IdentityFile, old) }, harmless, 0},
+		{"identity.json of another server", func(f folderOf) { f.replace(disk.IdentityFile, other) }, harmless, 0},
 		{"peers.json gone", func(f folderOf) { f.remove(handshake.PeersFile) }, harmless, 0},
 		{"peers.json empty", func(f folderOf) { f[handshake.PeersFile] = nil }, harmless, 0},
 		{"peers.json full of zeros", func(f folderOf) { clear(f[handshake.PeersFile]) }, harmless, 0},
-		{"lock gone", func(f folderOf) { f.remove(lockFile) }, harmless, 0},
-		{"lock with contents", func(f folderOf) { f[lockFile] = []byte("4711") }, harmless, 0},
-		{"vote gone", func(f folderOf) { f.remove(voteFile) }, doubtful, 0},
-		{"vote empty", func(f folderOf) { f[voteFile] = nil }, doubtful, 0},
-		{"vote full of zeros", func(f folderOf) { clear(f[voteFile]) }, doubtful, 0},
-		{"vote cut in half", func(f folderOf) { f[voteFile] = f[voteFile][:len(f[voteFile])/2] }, doubtful, 0},
-		{"vote, one bit", func(f folderOf) { f[voteFile][storage.RecordHeadLen+3] ^= 1 }, harmless, 0},
+		{"lock gone", func(f folderOf) { f.remove(disk.LockFile) }, harmless, 0},
+		{"lock with contents", func(f folderOf) { f[disk.LockFile] = []byte("4711") }, harmless, 0},
+		{"vote gone", func(f folderOf) { f.remove(disk.VoteFile) }, doubtful, 0},
+		{"vote empty", func(f folderOf) { f[disk.VoteFile] = nil }, doubtful, 0},
+		{"vote full of zeros", func(f folderOf) { clear(f[disk.VoteFile]) }, doubtful, 0},
+		{"vote cut in half", func(f folderOf) { f[disk.VoteFile] = f[disk.VoteFile][:len(f[disk.VoteFile])/2] }, doubtful, 0},
+		{"vote, one bit", func(f folderOf) { f[disk.VoteFile][storage.RecordHeadLen+3] ^= 1 }, harmless, 0},
 		{"vote, a bit of each copy", func(f folderOf) {
 			for i := range storage.RecordSlots {
-				f[voteFile][i*storage.RecordSlot+storage.RecordHeadLen+3] ^= 1
+				f[disk.VoteFile][i*storage.RecordSlot+storage.RecordHeadLen+3] ^= 1
 			}
 		}, doubtful, 0},
-		{"vote, old", func(f folderOf) { f.replace(voteFile, old) }, doubtful, 0},
-		{"vote of another server", func(f folderOf) { f.replace(voteFile, other) }, doubtful, 0},
-		{"vote and identity.json gone", func(f folderOf) { f.remove(voteFile); f.remove(identityFile) }, refused, 0},
-		{"vote and peers.json gone", func(f folderOf) { f.remove(voteFile); f.remove(handshake.PeersFile) }, doubtful, 0},
+		{"vote, old", func(f folderOf) { f.replace(disk.VoteFile, old) }, doubtful, 0},
+		{"vote of another server", func(f folderOf) { f.replace(disk.VoteFile, other) }, doubtful, 0},
+		{"vote and identity.json gone", func(f folderOf) { f.remove(disk.VoteFile); f.remove(disk.IdentityFile) }, refused, 0},
+		{"vote and peers.json gone", func(f folderOf) { f.remove(disk.VoteFile); f.remove(handshake.PeersFile) }, doubtful, 0},
 		{"log, the last 20 bytes zero", func(f folderOf) { clear(f[segment][end-20:]) }, doubtful, 1},
 		{"log, the last 80 bytes zero", func(f folderOf) { clear(f[segment][end-80:]) }, doubtful, 2},
 		{"log, the last entry zero", func(f folderOf) { clear(f[segment][end-int(storage.FrameSize(storage.EnvelopeLen+9)):]) }, marked, 1},
@@ -253,21 +256,21 @@ func TestDamagedFolder(t *testing.T) {
 		{"log file full of zeros", func(f folderOf) { clear(f[segment]) }, doubtful, 3},
 		{"log file gone", func(f folderOf) { f.remove(segment) }, doubtful, 3},
 		{"log file renamed", func(f folderOf) {
-			f[storage.SegmentPath(walFolder, 900)] = f[segment]
+			f[storage.SegmentPath(disk.WALFolder, 900)] = f[segment]
 			f.remove(segment)
 		}, doubtful, 3},
-		{"log, keys gone", func(f folderOf) { f.remove(walFolder + "/" + storage.WalKeysFile) }, refused, 0},
-		{"log, keys, one bit", func(f folderOf) { f[walFolder+"/"+storage.WalKeysFile][storage.RecordHeadLen+3] ^= 1 }, harmless, 0},
-		{"log gone", func(f folderOf) { f.remove(walFolder) }, refused, 0},
-		{"log, old", func(f folderOf) { f.replace(walFolder, old) }, marked, 2},
-		{"log of another server", func(f folderOf) { f.replace(walFolder, other) }, refused, 0},
-		{"log, a foreign file", func(f folderOf) { f[walFolder+"/1 copy.wal"] = f[segment] }, harmless, 0},
+		{"log, keys gone", func(f folderOf) { f.remove(disk.WALFolder + "/" + storage.WalKeysFile) }, refused, 0},
+		{"log, keys, one bit", func(f folderOf) { f[disk.WALFolder+"/"+storage.WalKeysFile][storage.RecordHeadLen+3] ^= 1 }, harmless, 0},
+		{"log gone", func(f folderOf) { f.remove(disk.WALFolder) }, refused, 0},
+		{"log, old", func(f folderOf) { f.replace(disk.WALFolder, old) }, marked, 2},
+		{"log of another server", func(f folderOf) { f.replace(disk.WALFolder, other) }, refused, 0},
+		{"log, a foreign file", func(f folderOf) { f[disk.WALFolder+"/1 copy.wal"] = f[segment] }, harmless, 0},
 		{"snapshot, a bit of the state", func(f folderOf) { f[state][20] ^= 1 }, refused, 0},
 		{"snapshot, a bit of meta.json", func(f folderOf) { f.flip(t, meta, `"Index"`) }, refused, 0},
 		{"snapshot, state gone", func(f folderOf) { f.remove(state) }, refused, 0},
-		{"snapshots gone, the log is whole", func(f folderOf) { f.remove(snapFolder) }, harmless, 0},
-		{"snapshots and the log's beginning gone", func(f folderOf) { f.remove(snapFolder); f.flip(t, segment, "command a") }, refused, 0},
-		{"snapshot that was not finished", func(f folderOf) { f[snapFolder+"/9-99-999.tmp/state.bin"] = []byte("half") }, harmless, 0},
+		{"snapshots gone, the log is whole", func(f folderOf) { f.remove(disk.SnapFolder) }, harmless, 0},
+		{"snapshots and the log's beginning gone", func(f folderOf) { f.remove(disk.SnapFolder); f.flip(t, segment, "command a") }, refused, 0},
+		{"snapshot that was not finished", func(f folderOf) { f[disk.SnapFolder+"/9-99-999.tmp/state.bin"] = []byte("half") }, harmless, 0},
 		{"a file of the disk's own", func(f folderOf) { f["lost+found/x"] = nil }, harmless, 0},
 		{"all old", func(f folderOf) { clear(f); f.replace(".", old) }, marked, 2},
 	} {
@@ -312,7 +315,7 @@ func TestOldLogBehindSnapshotIsDropped(t *testing.T) {
 	s := newUsedServer(t, "lk1")
 	s.run(func(r *Replica) { must(t, r.raft.Snapshot().Error()) })
 	f := readFolder(t, s.dir)
-	f.replace(walFolder, s.old)
+	f.replace(disk.WALFolder, s.old)
 	f.write(t, s.dir)
 	held, doubted := s.run(nil, "command f")
 	if got := fmt.Sprint(held); got != "[command a command b command c command d command e command f]" || !doubted {
@@ -398,13 +401,13 @@ func TestDamagedFolder_boltEntries(t *testing.T) {
 			}
 			server.run(func(r *Replica) {
 				// Any entry may be sent to a standby.
-				first, err := r.disk.log.FirstIndex()
+				first, err := r.disk.Log.FirstIndex()
 				for i := first; i <= r.raft.LastIndex() && err == nil; i++ {
 					var l raft.Log
-					err = errors.Join(r.disk.log.GetLog(i, &l), storage.CheckEntry(&l))
+					err = errors.Join(r.disk.Log.GetLog(i, &l), storage.CheckEntry(&l))
 				}
-				if err != nil || len(r.disk.doubts) > 0 {
-					t.Errorf("at the next start: %v, doubts %q", err, r.disk.doubts)
+				if err != nil || len(r.disk.Doubts) > 0 {
+					t.Errorf("at the next start: %v, doubts %q", err, r.disk.Doubts)
 				}
 			})
 		})

@@ -5,15 +5,16 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
 // DelayWrites simulates a slow disk, for tests. Each write of log entries, the term or the vote first waits for as long as
 // delay says.
 func (c *Config) DelayWrites(delay func() time.Duration) {
-	c.hooks.faults = func(d *disk) {
-		d.log, d.stable = sleepingLog{d.log, delay}, sleepingStable{d.stable, delay}
-		d.sync = func() error {
+	c.hooks.faults = func(d *disk.Disk) {
+		d.Log, d.Stable = sleepingLog{d.Log, delay}, sleepingStable{d.Stable, delay}
+		d.Sync = func() error {
 			time.Sleep(delay())
 			return nil
 		}

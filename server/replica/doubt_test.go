@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
@@ -26,20 +27,20 @@ import (
 type markedDisk struct {
 	cfg Config
 	mem *Memory
-	id  *identity
+	id  *disk.Identity
 }
 
 // start opens the disk as a server does and returns its standing.
-func (m *markedDisk) start(t *testing.T) (*election.Standing, *disk) {
+func (m *markedDisk) start(t *testing.T) (*election.Standing, *disk.Disk) {
 	t.Helper()
 	d, err := m.mem.open()
 	must(t, err)
-	m.id, err = bindIdentity(m.cfg, d)
+	m.id, err = disk.BindIdentity(m.cfg.forDisk(), d)
 	must(t, err)
-	s, err := openStanding(m.cfg, d, m.id)
+	s, err := disk.OpenStanding(m.cfg.forDisk(), d, m.id)
 	must(t, err)
 	m.id.Bootstrapped, m.id.Roster = true, Roster{Cluster: "alpha", Disks: map[string]string{"lk1": m.id.Generation}}
-	must(t, m.id.save(d.files))
+	must(t, m.id.Save(d.Files))
 	return s, d
 }
 
@@ -55,9 +56,9 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 			m.mem.data.Logs[11], m.mem.data.Last = raft.Log{Index: 11, Term: 4}, 11
 		}, ""},
 		{"log end lost", func(_ *testing.T, m *markedDisk) { m.mem.ForgetEnd(1) }, "ends at entry 9"},
-		{"older term", func(_ *testing.T, m *markedDisk) { m.mem.stable[string(term)] = []byte("3") }, "says term 3"},
-		{"vote lost", func(_ *testing.T, m *markedDisk) { delete(m.mem.stable, storage.VoteTermKey) }, "forgotten its vote in term 4"},
-		{"other candidate", func(_ *testing.T, m *markedDisk) { m.mem.stable[storage.VoteKey] = []byte("lk3") }, "forgotten its vote in term 4"},
+		{"older term", func(_ *testing.T, m *markedDisk) { m.mem.data.Stable[string(term)] = []byte("3") }, "says term 3"},
+		{"vote lost", func(_ *testing.T, m *markedDisk) { delete(m.mem.data.Stable, storage.VoteTermKey) }, "forgotten its vote in term 4"},
+		{"other candidate", func(_ *testing.T, m *markedDisk) { m.mem.data.Stable[storage.VoteKey] = []byte("lk3") }, "forgotten its vote in term 4"},
 		{"mark gone", func(t *testing.T, m *markedDisk) { must(t, os.RemoveAll(m.cfg.MarkDir)) }, "no mark"},
 		{"no directory for marks", func(_ *testing.T, m *markedDisk) { m.cfg.MarkDir = "" }, "no mark"},
 		{"directory cannot be used", func(t *testing.T, m *markedDisk) {
@@ -93,15 +94,15 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 				t.Fatalf("a new disk is doubtful: %s", s.Doubt())
 			}
 			g := guard.New(m.cfg.forGuard(), nil)
-			log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.log, NoCRC: false}, Standing: s, End: d.end, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
-			stable := &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: d.stable}, Standing: s}
+			log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.Log, NoCRC: false}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
+			stable := &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: d.Stable}, Standing: s}
 			for i := range uint64(10) {
 				must(t, log.StoreLog(&raft.Log{Index: i + 1, Term: 4, Type: raft.LogNoop}))
 			}
 			must(t, stable.SetUint64([]byte(storage.VoteTermKey), 4))
 			must(t, stable.Set([]byte(storage.VoteKey), []byte("lk2")))
 			must(t, stable.SetUint64(term, 4))
-			must(t, errors.Join(s.Close(), d.close()))
+			must(t, errors.Join(s.Close(), d.Close()))
 
 			tt.change(t, m)
 			s, d = m.start(t)
@@ -112,7 +113,7 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 				t.Errorf("trusted: %v", s.Trusted())
 			}
 			// As far as the mark knows, no second vote is possible.
-			if v, err := d.stable.GetUint64(term); err != nil || v != 4 {
+			if v, err := d.Stable.GetUint64(term); err != nil || v != 4 {
 				t.Errorf("the server goes on in term %d, %v", v, err)
 			}
 		})

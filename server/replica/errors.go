@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/succession"
 )
@@ -29,11 +30,11 @@ var (
 	// opened again.
 	ErrRecovered = errors.New("a new cluster has begun, this server must be started again")
 	// ErrLocked: another process uses the data folder.
-	ErrLocked = errors.New("data folder is in use")
+	ErrLocked = disk.ErrLocked
 	// ErrDamaged: what the data folder holds cannot be trusted.
-	ErrDamaged = errors.New("data folder damaged")
+	ErrDamaged = disk.ErrDamaged
 	// ErrRemoved: this server was taken out of the cluster, and its disk is refused for good.
-	ErrRemoved = errors.New("this server was removed from the cluster")
+	ErrRemoved = disk.ErrRemoved
 	// ErrRefused: a peer and this server do not accept each other.
 	ErrRefused = errors.New("peer refused")
 )

@@ -13,7 +13,7 @@ type Files struct{ inner storage.SmallFiles }
 // be used while no replica is open.
 func NewFiles(dir string, memory *Memory) Files {
 	if memory != nil {
-		return Files{memstore.Files{Stores: &memory.data, Kept: memory.files}}
+		return Files{memstore.Files{Stores: memory.data, Kept: memory.data.Files}}
 	}
 	return Files{storage.NewFolder(dir)}
 }

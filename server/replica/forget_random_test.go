@@ -142,9 +142,9 @@ func (f *faults) step() {
 		if f.rand.IntN(2) == 0 {
 			f.say("... and forgets its newest terms")
 			l := m.disk.data.Logs[m.disk.data.Last]
-			m.disk.stable[storage.TermKey] = fmt.Append(nil, l.Term)
-			delete(m.disk.stable, storage.VoteTermKey)
-			delete(m.disk.stable, storage.VoteKey)
+			m.disk.data.Stable[storage.TermKey] = fmt.Append(nil, l.Term)
+			delete(m.disk.data.Stable, storage.VoteTermKey)
+			delete(m.disk.data.Stable, storage.VoteKey)
 		}
 	case k < 9:
 		f.say("isolate %s", m.name)

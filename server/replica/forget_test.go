@@ -187,9 +187,9 @@ func TestPowerCut_ForgottenVoteHelpsNoOldLeader(t *testing.T) {
 
 		end := old.disk.data.Last
 		c.powerCut(voter.name, int(voter.disk.data.Last-end))
-		voter.disk.stable[storage.TermKey] = fmt.Append(nil, term)
-		delete(voter.disk.stable, storage.VoteTermKey)
-		delete(voter.disk.stable, storage.VoteKey)
+		voter.disk.data.Stable[storage.TermKey] = fmt.Append(nil, term)
+		delete(voter.disk.data.Stable, storage.VoteTermKey)
+		delete(voter.disk.data.Stable, storage.VoteKey)
 		c.wire.isolate(next.name, "lk1", "lk2", "lk3")
 		c.wire.rejoin(old.name, voter.name)
 		c.start(voter.name)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -70,7 +71,7 @@ func (s *layer) found(f Founding) error {
 		return fmt.Errorf("server %s does not bootstrap the cluster: ask server %s", self, founder)
 	}
 
-	roster := Roster{Cluster: randomHex(len(storage.Generation{})), Disks: map[string]string{}}
+	roster := Roster{Cluster: disk.RandomHex(len(storage.Generation{})), Disks: map[string]string{}}
 	var former []string
 	var errs []error
 	include := func(h handshake.Hello) {
@@ -258,7 +259,7 @@ func (r *registry) waits() []string {
 		s, known := r.sights[p.Name]
 		switch {
 		case known && s.hello.Roster.Cluster != "":
-			return []string{Roster(s.hello.Roster).newDiskText(r.cfg.Server)}
+			return []string{newDiskText(s.hello.Roster, r.cfg.Server)}
 		case (!known || s.err != nil) && len(former) > 0:
 			out = append(out, answerWait(p.Name)+": it may still have the data")
 		case !known:

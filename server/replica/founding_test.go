@@ -16,7 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -304,11 +306,11 @@ func TestInterruptedFoundingGoesOn(t *testing.T) {
 						if cfg.Server != dying || d.dead() != nil {
 							return
 						}
-						cfg.hooks.faults = func(on *disk) {
-							on.files.inner = dyingFiles{on.files.inner, d}
-							on.stable = dyingStable{on.stable, d}
-							on.files.stable = on.stable
-							on.log = dyingLog{on.log, d}
+						cfg.hooks.faults = func(on *disk.Disk) {
+							on.Files.Inner = dyingFiles{on.Files.Inner, d}
+							on.Stable = dyingStable{on.Stable, d}
+							on.Files.Stable = on.Stable
+							on.Log = dyingLog{on.Log, d}
 						}
 					})
 					defer c.close()
@@ -441,13 +443,13 @@ func TestMembershipRecordIsRenewed(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		defer c.close()
 		c.propose(c.leader(), "a")
-		record := func() []byte { return c.members["lk1"].disk.member[memMember+".json"] }
+		record := func() []byte { return c.members["lk1"].disk.data.Member[memstore.MemberFile+".json"] }
 		if record() != nil {
 			t.Error("there is a record although the log has no roster yet")
 		}
 		c.establish()
 		c.stop("lk1")
-		delete(c.members["lk1"].disk.member, memMember+".json")
+		delete(c.members["lk1"].disk.data.Member, memstore.MemberFile+".json")
 		c.start("lk1")
 		time.Sleep(2 * rosterPoll)
 		c.stop("lk1")
@@ -460,10 +462,10 @@ func TestMembershipRecordIsRenewed(t *testing.T) {
 // A founder that has not stored the roster yet is not taken for a server that has lost its data.
 func TestFounderIsNotToBeReplaced(t *testing.T) {
 	cfg := Config{Server: "lk2", Servers: []Peer{{"lk1", "lk1"}, {"lk2", "lk2"}}}.withDefaults()
-	r := &registry{cfg: cfg, id: &identity{Generation: "02"}, joined: make(chan struct{})}
+	r := &registry{cfg: cfg, id: &disk.Identity{Generation: "02"}, joined: make(chan struct{})}
 	for disk, want := range map[string]handshake.VerdictCode{"02": handshake.VerdictUnfounded, "03": handshake.VerdictNewDisk} {
 		roster := Roster{Cluster: "c", Disks: map[string]string{"lk1": "01", "lk2": disk}}
-		if v := r.examine(handshake.Hello{Server: "lk1", Roster: handshake.Roster(roster)}); v.Code != want {
+		if v := r.examine(handshake.Hello{Server: "lk1", Roster: roster}); v.Code != want {
 			t.Errorf("the roster has disk %s: %+v, want %v", disk, v, want)
 		}
 	}
@@ -473,7 +475,7 @@ func TestFounderIsNotToBeReplaced(t *testing.T) {
 // master has been added since. The new server refused it, and could never be added.
 func TestExamine_ServersThatWereAddedLater(t *testing.T) {
 	cfg := Config{Cluster: "alpha", Server: "lk3", Servers: []Peer{{Name: "lk1"}, {Name: "lk3"}}}.withDefaults()
-	r := &registry{cfg: cfg, id: &identity{Generation: "03"}, joined: make(chan struct{})}
+	r := &registry{cfg: cfg, id: &disk.Identity{Generation: "03"}, joined: make(chan struct{})}
 	master := handshake.Hello{Server: "lk2", Roster: handshake.Roster{Cluster: "c", Version: 4, Disks: map[string]string{"lk1": "01", "lk2": "02"}}}
 	if v := r.examine(master); v.Code != handshake.VerdictNewServer {
 		t.Errorf("the master is refused: %v %s", v.Code, v.Text)

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -122,9 +123,9 @@ func TestFullDisk_Quota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var exceeded atomic.Bool
 		c := newCluster(t, 1, func(cfg *Config) {
-			cfg.hooks.faults = func(d *disk) {
-				d.log = fullDisk{d.log, &exceeded, syscall.EDQUOT}
-				d.probe = func(uint64) error {
+			cfg.hooks.faults = func(d *disk.Disk) {
+				d.Log = fullDisk{d.Log, &exceeded, syscall.EDQUOT}
+				d.Probe = func(uint64) error {
 					if exceeded.Load() {
 						return syscall.EDQUOT
 					}
@@ -172,7 +173,7 @@ func TestFullDisk_SnapshotDoesNotFit(t *testing.T) {
 		c.propose(m, "a")
 		c.propose(m, "b")
 		must(t, m.r.raft.Snapshot().Error())
-		must(t, m.r.disk.log.DeleteRange(1, m.r.raft.LastIndex()-1))
+		must(t, m.r.disk.Log.DeleteRange(1, m.r.raft.LastIndex()-1))
 		for i := range logCache {
 			c.propose(m, fmt.Sprint(i))
 		}
@@ -195,7 +196,7 @@ func TestSpace_ReachesTheMasterBeforeTheDiskIsFull(t *testing.T) {
 		now.Store(&Space{})
 		c := newStoredCluster(t, LogStoreWAL, func(cfg *Config) {
 			cfg.WarnFree = DefaultWarnFree
-			cfg.hooks.faults = func(d *disk) { d.free = func() (Space, error) { return *now.Load(), nil } }
+			cfg.hooks.faults = func(d *disk.Disk) { d.Free = func() (Space, error) { return *now.Load(), nil } }
 		})
 		defer c.close()
 		m := c.leader()

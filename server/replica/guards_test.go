@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -142,10 +143,10 @@ func faultyCluster(t *testing.T, tune func(*Config)) (*cluster, map[string]*faul
 			tune(cfg)
 		}
 		name := cfg.Server
-		cfg.hooks.faults = func(d *disk) {
-			logs[name] = &faultyLog{Log: d.log}
-			stables[name] = &faultyStable{StableStore: d.stable}
-			d.log, d.stable = logs[name], stables[name]
+		cfg.hooks.faults = func(d *disk.Disk) {
+			logs[name] = &faultyLog{Log: d.Log}
+			stables[name] = &faultyStable{StableStore: d.Stable}
+			d.Log, d.Stable = logs[name], stables[name]
 		}
 	}), logs, stables
 }

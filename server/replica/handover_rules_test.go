@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/succession"
 )
@@ -52,9 +53,9 @@ func (p *probedCluster) configure(cfg *Config) {
 		}
 		return nil
 	}
-	cfg.hooks.faults = func(d *disk) {
+	cfg.hooks.faults = func(d *disk.Disk) {
 		delayStores(d)
-		d.sync = func() error {
+		d.Sync = func() error {
 			if _, slow := p.slow.Load(name); slow {
 				time.Sleep(900 * time.Millisecond)
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
@@ -228,7 +229,7 @@ func TestLedgerTellsDisksApart(t *testing.T) {
 		// Opened again for each step: only what was saved counts.
 		d, err := mem.open()
 		must(t, err)
-		l, err := openLedger(d)
+		l, err := disk.OpenLedger(d)
 		must(t, err)
 		s.h.Server = "lk2"
 		v, err := l.CheckDisk(s.h)
@@ -239,10 +240,10 @@ func TestLedgerTellsDisksApart(t *testing.T) {
 		if v.Code != handshake.VerdictOK && !strings.Contains(v.Text, "gulm_tool server replace lk2") {
 			t.Errorf("%s: %q does not say what to do", s.what, v.Text)
 		}
-		must(t, d.close())
+		must(t, d.Close())
 	}
 	mem.Crash()
-	l := handshake.NewLedger(memstore.Files{Stores: &mem.data, Kept: mem.files})
+	l := handshake.NewLedger(memstore.Files{Stores: mem.data, Kept: mem.data.Files})
 	if _, err := l.CheckDisk(handshake.Hello{Server: "lk3", Starts: 1, StartIDs: ids(1)}); err == nil {
 		t.Error("a peer was accepted though its disk could not be recorded")
 	}

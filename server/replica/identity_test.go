@@ -22,6 +22,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
@@ -174,24 +175,24 @@ func TestFolderOfAnotherServerIsRefused(t *testing.T) {
 func TestIncompleteFolderIsRefused(t *testing.T) {
 	for what, spoil := range map[string]func(m *Memory){
 		"identity and copy older": func(m *Memory) {
-			id := &identity{}
-			_ = json.Unmarshal(m.files[identityFile], id)
+			id := &disk.Identity{}
+			_ = json.Unmarshal(m.data.Files[disk.IdentityFile], id)
 			id.Roster, id.Bootstrapped = Roster{}, false
-			m.files[identityFile], _ = json.Marshal(id)
-			m.stable[string(copyKey(identityFile))] = m.files[identityFile]
+			m.data.Files[disk.IdentityFile], _ = json.Marshal(id)
+			m.data.Stable[string(disk.CopyKey(disk.IdentityFile))] = m.data.Files[disk.IdentityFile]
 		},
 		"identity and copy": func(m *Memory) {
-			delete(m.files, identityFile)
-			delete(m.stable, string(copyKey(identityFile)))
+			delete(m.data.Files, disk.IdentityFile)
+			delete(m.data.Stable, string(disk.CopyKey(disk.IdentityFile)))
 		},
 		"identity and copy torn": func(m *Memory) {
-			m.files[identityFile] = m.files[identityFile][:20]
-			m.stable[string(copyKey(identityFile))] = []byte(`{"cluster": "alpha", "server": "lk1"}`)
+			m.data.Files[disk.IdentityFile] = m.data.Files[disk.IdentityFile][:20]
+			m.data.Stable[string(disk.CopyKey(disk.IdentityFile))] = []byte(`{"cluster": "alpha", "server": "lk1"}`)
 		},
-		"log":          func(m *Memory) { clear(m.data.Logs); m.data.First, m.data.Last = 0, 0; clear(m.logKV) },
+		"log":          func(m *Memory) { clear(m.data.Logs); m.data.First, m.data.Last = 0, 0; clear(m.data.LogKV) },
 		"log emptied":  func(m *Memory) { clear(m.data.Logs); m.data.First, m.data.Last = 0, 0 },
 		"log beheaded": func(m *Memory) { delete(m.data.Logs, 1); m.data.First = 2 },
-		"other log":    func(m *Memory) { m.logKV[string(generationKey)] = []byte("00") },
+		"other log":    func(m *Memory) { m.data.LogKV[string(disk.GenerationKey)] = []byte("00") },
 		"bit in the log": func(m *Memory) {
 			l := m.data.Logs[m.data.Last]
 			l.Data = bytes.Clone(l.Data)
@@ -225,12 +226,12 @@ func TestIncompleteFolderIsRefused(t *testing.T) {
 }
 
 func sameFiles(a, b *Memory) bool {
-	for k, v := range a.files {
-		if !bytes.Equal(v, b.files[k]) {
+	for k, v := range a.data.Files {
+		if !bytes.Equal(v, b.data.Files[k]) {
 			return false
 		}
 	}
-	return len(a.files) == len(b.files)
+	return len(a.data.Files) == len(b.data.Files)
 }
 
 func TestGuardFlippedCommandIsNeverApplied(t *testing.T) {
@@ -326,7 +327,7 @@ func TestRealFiles(t *testing.T) {
 				if got := m.got(); !slices.Equal(got, []string{"a", "b", "c"}) {
 					t.Errorf("after a restart the machine holds %q", got)
 				}
-				if got := write(t, realConfig(t, dir, otherStore(store))).got(); !slices.Equal(got, []string{"a", "b", "c"}) {
+				if got := write(t, realConfig(t, dir, disk.OtherStore(store))).got(); !slices.Equal(got, []string{"a", "b", "c"}) {
 					t.Errorf("with the other log store the machine holds %q", got)
 				}
 			})
@@ -374,12 +375,12 @@ func snapshotFolder(t *testing.T) (dir, snap string) {
 	}
 	must(t, r.raft.Snapshot().Error())
 	must(t, r.Close(context.Background()))
-	names, err := snapshotNames(filepath.Join(dir, snapFolder))
+	names, err := disk.SnapshotNames(filepath.Join(dir, disk.SnapFolder))
 	must(t, err)
 	if len(names) != 1 {
 		t.Fatalf("snapshots: %q", names)
 	}
-	return dir, filepath.Join(dir, snapFolder, names[0])
+	return dir, filepath.Join(dir, disk.SnapFolder, names[0])
 }
 
 func TestGuardDamagedSnapshotIsRefused(t *testing.T) {
@@ -426,9 +427,9 @@ func verifyFolder(t *testing.T, dir string) error {
 	t.Helper()
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, storage.SnapRetain, raftlog.New(slog.New(slog.DiscardHandler)))
 	must(t, err)
-	d := &disk{name: dir, snaps: snaps, log: memstore.Log{KV: memstore.KV{Stores: &NewMemory().data, Keys: nil}}}
-	d.names = func() ([]string, error) { return snapshotNames(filepath.Join(dir, snapFolder)) }
-	return d.verifyData()
+	d := &disk.Disk{Name: dir, Snaps: snaps, Log: memstore.Log{KV: memstore.KV{Stores: NewMemory().data, Keys: nil}}}
+	d.Names = func() ([]string, error) { return disk.SnapshotNames(filepath.Join(dir, disk.SnapFolder)) }
+	return d.VerifyData()
 }
 
 // The fault without the guard: raft takes an older snapshot in silence.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
@@ -85,8 +86,8 @@ func TestKilled_DuringAnElection(t *testing.T) {
 		}
 		s, d := m.start(t)
 		g, k := guard.New(m.cfg.forGuard(), nil), &killer{1000}
-		log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: killedLog{d.log, k}, NoCRC: false}, Standing: s, End: d.end, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
-		stable := &storage.OrderedVotes{StableStore: &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: killedStable{d.stable, k}}, Standing: s}}
+		log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: killedLog{d.Log, k}, NoCRC: false}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
+		stable := &storage.OrderedVotes{StableStore: &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: killedStable{d.Stable, k}}, Standing: s}}
 		must(t, follow(log, stable, 4, "lk2", 1, 0))
 
 		k.left = instant
@@ -97,18 +98,18 @@ func TestKilled_DuringAnElection(t *testing.T) {
 		}()
 		var err error
 		err, finished = <-ended
-		must(t, errors.Join(err, s.Close(), d.close()))
+		must(t, errors.Join(err, s.Close(), d.Close()))
 
 		s, d = m.start(t)
 		if !s.Trusted() {
 			t.Errorf("killed at instant %d: doubtful because %s", instant, s.Doubt())
 		}
-		term, _ := d.stable.GetUint64([]byte(storage.VoteTermKey))
-		candidate, _ := d.stable.Get([]byte(storage.VoteKey))
+		term, _ := d.Stable.GetUint64([]byte(storage.VoteTermKey))
+		candidate, _ := d.Stable.Get([]byte(storage.VoteKey))
 		if vote := fmt.Sprintf("%s in %d", candidate, term); vote == "lk2 in 5" || finished && vote != "lk3 in 5" {
 			t.Errorf("killed at instant %d: the disk has a vote for %s", instant, vote)
 		}
-		must(t, errors.Join(s.Close(), d.close()))
+		must(t, errors.Join(s.Close(), d.Close()))
 	}
 }
 
@@ -143,7 +144,7 @@ func TestKilled_RaftWritesVotesAsAssumed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var votes atomic.Int32
 		c := newCluster(t, 3, func(cfg *Config) {
-			cfg.hooks.faults = func(d *disk) { d.stable = &voteWatcher{StableStore: d.stable, t: t, votes: &votes} }
+			cfg.hooks.faults = func(d *disk.Disk) { d.Stable = &voteWatcher{StableStore: d.Stable, t: t, votes: &votes} }
 		})
 		defer c.close()
 		c.kill(c.leader().name)
@@ -159,8 +160,8 @@ func TestMark_KeepsItsEndWhenATruncationFails(t *testing.T) {
 	m := &markedDisk{mem: NewMemory(), cfg: Config{Cluster: "alpha", Server: "lk1", Dir: "data", Servers: make([]Peer, 3)}.withDefaults()}
 	s, d := m.start(t)
 	g := guard.New(m.cfg.forGuard(), func(error) {})
-	log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.log, NoCRC: false}, Standing: s, End: d.end, Begin: func(*raft.Log) {}, Removed: func(uint64) { g.Poison(errors.New("disk failed")) }}
-	must(t, follow(log, d.stable, 4, "lk2", 1, 0))
+	log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.Log, NoCRC: false}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) { g.Poison(errors.New("disk failed")) }}
+	must(t, follow(log, d.Stable, 4, "lk2", 1, 0))
 	g.Running.Store(true)
 	g.ReleaseParked()
 	if err := log.DeleteRange(5, 5); !errors.Is(err, ErrPoisoned) || s.End() != (storage.Position{Term: 4, Index: 5}) {

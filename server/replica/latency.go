@@ -1,13 +1,8 @@
 package replica
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"lock_gulmd/server/replica/internal/succession"
 	"lock_gulmd/server/replica/internal/writes"
@@ -50,7 +45,7 @@ func (r *Replica) measureDisk() {
 
 		if isIdle && own.Began.CompareAndSwap(nil, new(time.Now())) {
 			source = &own
-			r.wg.Go(func() { _ = own.Time(r.disk.sync) }) // a full or broken disk is reported by other means
+			r.wg.Go(func() { _ = own.Time(r.disk.Sync) }) // a full or broken disk is reported by other means
 		}
 	}
 }
@@ -60,34 +55,4 @@ func (r *Replica) followExpiry() {
 	for r.sleep(time.Second) {
 		r.pace.SetExpiry(r.cfg.Expiry())
 	}
-}
-
-// scratchFile is a file without a name in the data directory. Calls of sync must not overlap.
-type scratchFile struct {
-	dir  string
-	file atomic.Pointer[os.File] // nil until the first sync
-}
-
-// sync overwrites one block and syncs it, as an append to the preallocated log does.
-func (s *scratchFile) sync() error {
-	if s.file.Load() == nil {
-		f, err := os.OpenFile(filepath.Join(s.dir, probeFile), os.O_WRONLY|os.O_CREATE, 0o600)
-		if err != nil {
-			return err
-		}
-		s.file.Store(f)
-		_ = os.Remove(f.Name()) // probeSpace may have been first
-	}
-	f := s.file.Load()
-	if _, err := f.WriteAt([]byte{1}, 0); err != nil {
-		return err
-	}
-	return unix.Fdatasync(int(f.Fd()))
-}
-
-func (s *scratchFile) close() error {
-	if f := s.file.Load(); f != nil {
-		return f.Close()
-	}
-	return nil
 }

@@ -4,7 +4,6 @@ package replica
 
 import (
 	"context"
-	"os"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -67,14 +66,4 @@ func TestOverdueHeartbeats_ConfirmNoLeader(t *testing.T) {
 			t.Error("it still leads after its lease")
 		}
 	})
-}
-
-func TestScratchFile_LeavesNoName(t *testing.T) {
-	s := scratchFile{dir: t.TempDir()}
-	must(t, s.sync())
-	must(t, s.sync())
-	if names, err := os.ReadDir(s.dir); err != nil || len(names) > 0 {
-		t.Errorf("the directory has %v, %v", names, err)
-	}
-	must(t, s.close())
 }

@@ -461,7 +461,7 @@ func (s *layer) examinePeer(conn net.Conn, h handshake.Hello, want string) hands
 		}
 	}
 
-	changed, err := s.registry.learn(Roster(h.Roster))
+	changed, err := s.registry.learn(h.Roster)
 	if err != nil {
 		return refuse(handshake.VerdictBusy, "server %s cannot record the disks of its cluster: %v", s.cfg.Server, err)
 	}

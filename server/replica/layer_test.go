@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -26,13 +27,13 @@ type lonelyLayer struct {
 
 func newLonelyLayer(t *testing.T) *lonelyLayer {
 	u := newUsedDisk(t)
-	disk := storage.Generation{2}
-	u.id.Roster = Roster{Cluster: randomHex(16), Version: 5, Disks: map[string]string{"lk1": u.id.Generation, "lk2": hex.EncodeToString(disk[:]), "lk3": hex.EncodeToString(disk[:])}}
-	must(t, u.id.save(u.files))
-	r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	generation := storage.Generation{2}
+	u.id.Roster = Roster{Cluster: disk.RandomHex(16), Version: 5, Disks: map[string]string{"lk1": u.id.Generation, "lk2": hex.EncodeToString(generation[:]), "lk3": hex.EncodeToString(generation[:])}}
+	must(t, u.id.Save(u.Files))
+	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 	must(t, err)
-	l := &lonelyLayer{t: t, layer: newLayer(u.cfg, r, handshake.NewLedger(u.files), func(error) {}, func() {}), peer: r.hello("lk1")}
-	l.peer.Server, l.peer.Generation, l.peer.Roster.Disks = "lk2", disk, maps.Clone(u.id.Roster.Disks)
+	l := &lonelyLayer{t: t, layer: newLayer(u.cfg, r, handshake.NewLedger(u.Files), func(error) {}, func() {}), peer: r.hello("lk1")}
+	l.peer.Server, l.peer.Generation, l.peer.Roster.Disks = "lk2", generation, maps.Clone(u.id.Roster.Disks)
 	l.ready = make(chan net.Conn, 1)
 	t.Cleanup(func() { l.severConnections(ErrStopped) })
 	return l
@@ -65,7 +66,7 @@ func TestLayer_ChecksThePeerOnEitherSide(t *testing.T) {
 		"":                     func(l *lonelyLayer) { l.cfg.VerifyPeer = func(net.Conn, string) error { return nil } },
 		"a wrong certificate":  func(l *lonelyLayer) { l.cfg.VerifyPeer = rejectCertificate },
 		"another cluster name": func(l *lonelyLayer) { l.peer.Cluster = "beta" },
-		"another cluster ID":   func(l *lonelyLayer) { l.peer.Roster.Cluster, l.peer.Roster.Version = randomHex(16), 9 },
+		"another cluster ID":   func(l *lonelyLayer) { l.peer.Roster.Cluster, l.peer.Roster.Version = disk.RandomHex(16), 9 },
 		"a clone":              func(l *lonelyLayer) { l.peer = l.registry.hello("lk1") },
 		"lk3":                  func(l *lonelyLayer) { l.peer.Server = "lk3" },
 		"another target":       func(l *lonelyLayer) { l.peer.Target = "lk3" },
@@ -95,7 +96,7 @@ func TestLayer_TakesARosterOnlyFromAnAuthenticatedPeer(t *testing.T) {
 			l := newLonelyLayer(t)
 			l.cfg.VerifyPeer, l.peer.Roster.Version = verify, 6
 			l.meet(false)
-			id, err := l.registry.disk.readIdentity("")
+			id, err := l.registry.disk.ReadIdentity("")
 			if must(t, err); id.Roster.Version != want {
 				t.Errorf("the disk has roster %d, want %d", id.Roster.Version, want)
 			}
@@ -104,7 +105,7 @@ func TestLayer_TakesARosterOnlyFromAnAuthenticatedPeer(t *testing.T) {
 }
 
 func TestLayer_DisconnectsAPeerThatLosesItsRights(t *testing.T) {
-	replace := func(l *lonelyLayer) { l.peer.Roster.Version, l.peer.Roster.Disks["lk2"] = 6, randomHex(16) }
+	replace := func(l *lonelyLayer) { l.peer.Roster.Version, l.peer.Roster.Disks["lk2"] = 6, disk.RandomHex(16) }
 	for what, change := range map[string]func(l *lonelyLayer){
 		"": func(l *lonelyLayer) {
 			l.cfg.VerifyPeer = func(net.Conn, string) error { return nil }
@@ -115,7 +116,7 @@ func TestLayer_DisconnectsAPeerThatLosesItsRights(t *testing.T) {
 		"replaced, says lk3": func(l *lonelyLayer) { replace(l); l.peer.Server = "lk3"; l.meet(false) },
 		"replaced, says the log": func(l *lonelyLayer) {
 			replace(l)
-			l.cfg.Roster = func() Roster { return Roster(l.peer.Roster) }
+			l.cfg.Roster = func() Roster { return l.peer.Roster }
 			must(l.t, l.refreshRoster())
 		},
 	} {
@@ -137,7 +138,7 @@ func TestAddedServer_WritesNoFirstEntry(t *testing.T) {
 			c := newCluster(t, 1, func(cfg *Config) { cfg.Servers = peersAt("lk1", "lk2", "lk3") })
 			defer c.close()
 			r := c.members["lk1"].r
-			_, err := r.registry.learn(Roster{Cluster: randomHex(16), Version: uint64(version), Disks: map[string]string{"lk1": r.id.Generation}})
+			_, err := r.registry.learn(Roster{Cluster: disk.RandomHex(16), Version: uint64(version), Disks: map[string]string{"lk1": r.id.Generation}})
 			must(t, err)
 			c.stop("lk1")
 			if last := c.start("lk1").Status().LastIndex; last != want {

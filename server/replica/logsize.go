@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -27,7 +28,7 @@ func (r *Replica) limitLog() {
 			limit = min(limit, 2*storage.SegmentSize)
 		}
 		trimmed := r.trimLog(limit)
-		if w := r.disk.file; w != nil {
+		if w := r.disk.File; w != nil {
 			r.logSize.Store(w.DiskSize())
 		}
 		if trimmed && !r.hasLongTail() || space.Full() || time.Now().Before(nextSnapshot) {
@@ -45,8 +46,8 @@ func (r *Replica) LogSize() (size, limit uint64) { return uint64(r.logSize.Load(
 // hasLongTail reports whether the log behind the newest snapshot has more than SnapshotBytes, and is larger than the
 // snapshot. So the work for snapshots stays in proportion to that for the log.
 func (r *Replica) hasLongTail() bool {
-	w := r.disk.file
-	snaps, err := r.disk.snaps.List()
+	w := r.disk.File
+	snaps, err := r.disk.Snaps.List()
 	if w == nil || err != nil {
 		return false
 	}
@@ -61,14 +62,14 @@ func (r *Replica) hasLongTail() bool {
 // that size, as far as a snapshot covers them. It returns false if the log is still larger
 // than limit.
 func (r *Replica) trimLog(limit uint64) bool {
-	w := r.disk.file
+	w := r.disk.File
 	if w == nil || w.DiskSize() <= int64(limit) {
 		return true
 	}
 
 	// The newest entries stay for followers with a tail that was never committed: see
 	// Config.TrailingLogs.
-	newest, snap, err := r.disk.newestSnapshot()
+	newest, snap, err := r.disk.NewestSnapshot()
 	if err != nil || newest == "" {
 		return false
 	}
@@ -79,6 +80,10 @@ func (r *Replica) trimLog(limit uint64) bool {
 		return false
 	}
 
-	log := &guard.Log{Guard: r.guard, Inner: r.disk.log, NoCRC: r.cfg.hooks.noCRC}
+	log := &guard.Log{Guard: r.guard, Inner: r.disk.Log, NoCRC: r.cfg.hooks.noCRC}
 	return log.DeleteRange(first, end) == nil && w.DiskSize() <= int64(limit)
 }
+
+// LogStore returns the kind of the log store in use, LogStoreWAL or LogStoreBolt. It differs from Config.LogStore if the
+// switch to that one has failed.
+func (r *Replica) LogStore() string { return cmp.Or(r.disk.Store, r.cfg.LogStore) }

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
@@ -40,7 +41,7 @@ func (s *usedServer) serves(store string) {
 	if got := fmt.Sprint(held); got != "[command a command b command c command d command e]" || doubted {
 		s.t.Errorf("with %s the machine holds %s, doubtful: %v", store, got, doubted)
 	}
-	if _, err := os.Stat(filepath.Join(s.dir, switchFile)); err == nil || hasLog(s.dir, otherStore(store)) {
+	if _, err := os.Stat(filepath.Join(s.dir, disk.SwitchFile)); err == nil || disk.HasLog(s.dir, disk.OtherStore(store)) {
 		s.t.Errorf("with %s another log remains", store)
 	}
 }
@@ -48,7 +49,7 @@ func (s *usedServer) serves(store string) {
 func TestSwitchStore(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, from string) {
 		s := newUsedServerOn(t, "lk1", from)
-		for _, store := range []string{otherStore(from), otherStore(from), from} {
+		for _, store := range []string{disk.OtherStore(from), disk.OtherStore(from), from} {
 			s.serves(store)
 		}
 	})
@@ -59,19 +60,19 @@ func (s *usedServer) switched(to string) folderOf {
 	s.t.Helper()
 	s.now.write(s.t, s.dir)
 	cfg := Config{Dir: s.dir, LogStore: to, hooks: hooks{segmentSize: 64 << 10}}.withDefaults()
-	d, err := openDisk(cfg, raftlog.New(cfg.Log))
+	d, err := disk.Open(cfg.forDisk(), raftlog.New(cfg.Log))
 	must(s.t, err)
-	must(s.t, errors.Join(d.switchStore(cfg), d.close()))
+	must(s.t, errors.Join(d.SwitchStore(cfg.forDisk()), d.Close()))
 	return readFolder(s.t, s.dir)
 }
 
 func TestSwitchStore_Interrupted(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, from string) {
-		s, to := newUsedServerOn(t, "lk1", from), otherStore(from)
+		s, to := newUsedServerOn(t, "lk1", from), disk.OtherStore(from)
 		after := s.switched(to)
 		both, copying, removing := s.now.clone(), s.now.clone(), after.clone()
 		maps.Copy(both, after)
-		copying[switchFile], removing[switchFile+"/keys"] = []byte("half"), nil
+		copying[disk.SwitchFile], removing[disk.SwitchFile+"/keys"] = []byte("half"), nil
 		for _, f := range []folderOf{copying, both, removing} {
 			for _, store := range []string{from, to} {
 				f.write(t, s.dir)
@@ -86,16 +87,16 @@ func TestSwitchStore_Interrupted(t *testing.T) {
 func TestSwitchStore_TwoDifferentLogs(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, from string) {
 		s := newUsedServerOn(t, "lk1", from)
-		s.serves(otherStore(from))
+		s.serves(disk.OtherStore(from))
 		f := readFolder(t, s.dir)
-		f.replace(logPath("", from), s.now)
+		f.replace(disk.LogPath("", from), s.now)
 		f.write(t, s.dir)
-		for _, s.store = range []string{from, otherStore(from)} {
+		for _, s.store = range []string{from, disk.OtherStore(from)} {
 			if _, err := Open(s.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "are different logs") {
 				t.Errorf("opened with %v", err)
 			}
 		}
-		must(t, os.RemoveAll(logPath(s.dir, from)))
+		must(t, os.RemoveAll(disk.LogPath(s.dir, from)))
 		s.serves(from)
 	})
 }
@@ -109,7 +110,7 @@ func TestSwitchStore_DamagedLog(t *testing.T) {
 	f := s.now.clone()
 	f.flip(t, segment, "command c")
 	f.write(t, s.dir)
-	if _, err := Open(s.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || hasLog(s.dir, LogStoreBolt) || !hasLog(s.dir, LogStoreWAL) {
+	if _, err := Open(s.config(&countingHandler{}), &tape{}); !errors.Is(err, ErrDamaged) || disk.HasLog(s.dir, LogStoreBolt) || !disk.HasLog(s.dir, LogStoreWAL) {
 		t.Errorf("opened with %v", err)
 	}
 
@@ -117,7 +118,7 @@ func TestSwitchStore_DamagedLog(t *testing.T) {
 	f.flip(t, segment, "command e")
 	f.write(t, s.dir)
 	s.mark.write(t, s.marks)
-	if held, doubted := s.run(nil); len(held) != 4 || !doubted || !hasLog(s.dir, LogStoreBolt) {
+	if held, doubted := s.run(nil); len(held) != 4 || !doubted || !disk.HasLog(s.dir, LogStoreBolt) {
 		t.Errorf("the machine holds %q, doubtful: %v", held, doubted)
 	}
 }
@@ -127,15 +128,15 @@ func TestSwitchStore_WithoutFreeSpace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			dir, log := storetest.MemoryDir(t), &countingHandler{}
 			write(t, realConfig(t, dir, from), "a")
-			cfg := realConfig(t, dir, otherStore(from))
+			cfg := realConfig(t, dir, disk.OtherStore(from))
 			cfg.Log = log.logger()
-			cfg.hooks.faults = func(d *disk) {
-				d.free = func() (Space, error) { return Space{Free: guard.RoomNeeded}, nil }
+			cfg.hooks.faults = func(d *disk.Disk) {
+				d.Free = func() (Space, error) { return Space{Free: guard.RoomNeeded}, nil }
 			}
-			if got := write(t, cfg, "b").got(); len(got) != 2 || log.matching("log store not switched") != 1 || hasLog(dir, cfg.LogStore) {
+			if got := write(t, cfg, "b").got(); len(got) != 2 || log.matching("log store not switched") != 1 || disk.HasLog(dir, cfg.LogStore) {
 				t.Errorf("the machine holds %q", got)
 			}
-			if got := write(t, realConfig(t, dir, cfg.LogStore)).got(); len(got) != 2 || hasLog(dir, from) {
+			if got := write(t, realConfig(t, dir, cfg.LogStore)).got(); len(got) != 2 || disk.HasLog(dir, from) {
 				t.Errorf("with free space the machine holds %q", got)
 			}
 		})
@@ -146,13 +147,13 @@ func TestSwitchStore_WithoutFreeSpace(t *testing.T) {
 func TestSwitchStore_EmptyLog(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, from string) {
 		d := newContractDisk(t, from)
-		must(t, errors.Join(d.stable.SetUint64([]byte(storage.TermKey), 1), d.log.Set(generationKey, []byte("disk"))))
-		must(t, errors.Join(d.log.StoreLogs(storetest.Entries(1, 9, 1)), d.log.DeleteRange(1, 9)))
-		d.cfg.LogStore = otherStore(from)
-		must(t, d.switchStore(d.cfg))
+		must(t, errors.Join(d.Stable.SetUint64([]byte(storage.TermKey), 1), d.Log.Set(disk.GenerationKey, []byte("disk"))))
+		must(t, errors.Join(d.Log.StoreLogs(storetest.Entries(1, 9, 1)), d.Log.DeleteRange(1, 9)))
+		d.cfg.LogStore = disk.OtherStore(from)
+		must(t, d.SwitchStore(d.cfg.forDisk()))
 		d.reopen()
-		if d.holds(nil); len(d.doubts) > 0 || d.store == from {
-			t.Errorf("store %s, doubts %q", d.store, d.doubts)
+		if d.holds(nil); len(d.Doubts) > 0 || d.Store == from {
+			t.Errorf("store %s, doubts %q", d.Store, d.Doubts)
 		}
 	})
 }
@@ -167,7 +168,7 @@ func TestSwitchStore_OneServerAfterTheOther(t *testing.T) {
 			want = append(want, fmt.Sprint(len(want)))
 			c.propose(c.leader(), want[len(want)-1])
 			c.crash(p.Name)
-			stores[p.Name] = otherStore(stores[p.Name])
+			stores[p.Name] = disk.OtherStore(stores[p.Name])
 			if r := c.start(p.Name); r.LogStore() != stores[p.Name] || r.Status().Doubtful {
 				t.Fatalf("%s has store %s: %+v", p.Name, r.LogStore(), r.Status())
 			}

@@ -27,6 +27,10 @@ type ShownDisk struct {
 	Former     string    // cluster that the server has belonged to, "" for none
 }
 
+// Roster lists the Disks that take part in a Cluster, by server. The first one is drawn at the founding, before there is a log;
+// each later Version comes from a command in the log.
+type Roster = handshake.Roster
+
 // Roster returns the newest roster that this server knows, for reading only.
 func (r *Replica) Roster() Roster { return r.registry.roster() }
 

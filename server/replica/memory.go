@@ -2,13 +2,12 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -17,29 +16,13 @@ import (
 // outlives the replica that uses it. It also keeps what a real server keeps in
 // Config.MarkDir, which survives Crash but not PowerCut.
 type Memory struct {
-	data   memstore.Stores
-	inUse  bool
-	logKV  map[string][]byte
-	stable map[string][]byte
-	files  map[string][]byte
-	member map[string][]byte // files outside the data folder
+	data *memstore.Stores
 	// noRedial is a fault of the server: see OmitRedial.
 	noRedial bool
 }
 
-// memMember is the name of the files outside the data folder.
-const memMember = "member"
-
 // NewMemory returns empty stores.
-func NewMemory() *Memory {
-	return &Memory{
-		data:   memstore.Stores{Logs: map[uint64]raft.Log{}, Snaps: map[string]*memstore.Snapshot{}},
-		logKV:  map[string][]byte{},
-		stable: map[string][]byte{},
-		files:  map[string][]byte{},
-		member: map[string][]byte{},
-	}
-}
+func NewMemory() *Memory { return &Memory{data: memstore.New()} }
 
 // Wipe returns the stores of the same machine with an empty data folder, as after a
 // reinstallation, or if the folder's disk is not mounted. What the machine keeps
@@ -48,7 +31,7 @@ func (m *Memory) Wipe() *Memory {
 	m.data.Mu.Lock()
 	defer m.data.Mu.Unlock()
 	empty := NewMemory()
-	empty.member = maps.Clone(m.member)
+	empty.data.Member = maps.Clone(m.data.Member)
 	empty.data.Watch = m.data.Watch
 	return empty
 }
@@ -95,20 +78,16 @@ func (m *Memory) Copy() *Memory {
 	m.data.Mu.Lock()
 	defer m.data.Mu.Unlock()
 	c := m.copyLocked()
-	delete(c.member, memMember+".mark")
+	delete(c.data.Member, memstore.MemberFile+".mark")
 	return c
 }
 
 func (m *Memory) copyLocked() *Memory {
-	return &Memory{
-		data:   memstore.Stores{First: m.data.First, Last: m.data.Last, Logs: maps.Clone(m.data.Logs), Snaps: maps.Clone(m.data.Snaps), Watch: m.data.Watch},
-		logKV:  maps.Clone(m.logKV),
-		stable: maps.Clone(m.stable),
-		files:  maps.Clone(m.files),
-		member: maps.Clone(m.member),
-
-		noRedial: m.noRedial,
-	}
+	s := m.data
+	return &Memory{noRedial: m.noRedial, data: &memstore.Stores{
+		First: s.First, Last: s.Last, Logs: maps.Clone(s.Logs), Snaps: maps.Clone(s.Snaps), Watch: s.Watch,
+		LogKV: maps.Clone(s.LogKV), Stable: maps.Clone(s.Stable), Files: maps.Clone(s.Files), Member: maps.Clone(s.Member),
+	}}
 }
 
 // Watch calls f for each command before it is stored, and again when it is
@@ -157,9 +136,9 @@ func (m *Memory) Revert(p Part, old *Memory) {
 		m.data.First, m.data.Last, m.data.Logs = old.data.First, old.data.Last, maps.Clone(old.data.Logs)
 	case PartVote:
 		for _, key := range []string{storage.TermKey, storage.VoteTermKey, storage.VoteKey} {
-			delete(m.stable, key)
-			if value, known := old.stable[key]; known {
-				m.stable[key] = value
+			delete(m.data.Stable, key)
+			if value, known := old.data.Stable[key]; known {
+				m.data.Stable[key] = value
 			}
 		}
 	case PartSnapshots:
@@ -167,39 +146,7 @@ func (m *Memory) Revert(p Part, old *Memory) {
 	}
 }
 
-func (m *Memory) open() (*disk, error) {
-	err := m.data.WithLock(func() error {
-		if m.inUse {
-			return fmt.Errorf("%w: these memory stores are open already", ErrLocked)
-		}
-		m.inUse = true
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-
-	return &disk{
-		name:   "memory",
-		log:    memstore.Log{KV: memstore.KV{Stores: &m.data, Keys: m.logKV}},
-		stable: memstore.KV{Stores: &m.data, Keys: m.stable},
-		snaps:  memstore.Snapshots{Stores: &m.data},
-		names:  memstore.Snapshots{Stores: &m.data}.Names,
-		drop:   memstore.Snapshots{Stores: &m.data}.Drop,
-		tidy:   func() error { return nil },
-		files:  copiedFiles{memstore.Files{Stores: &m.data, Kept: m.files}, memstore.KV{Stores: &m.data, Keys: m.stable}},
-		member: &storage.Membership{Files: memstore.Files{Stores: &m.data, Kept: m.member}, Name: memMember},
-		free:   func() (Space, error) { return Space{Free: math.MaxUint64, Inodes: math.MaxUint64}, nil },
-		probe:  func(uint64) error { return nil },
-		sync:   func() error { return nil },
-		close: func() error {
-			m.data.Mu.Lock()
-			defer m.data.Mu.Unlock()
-			m.inUse = false
-			return nil
-		},
-	}, nil
-}
+func (m *Memory) open() (*disk.Disk, error) { return disk.OpenMemory(m.data) }
 
 // PutInto returns the stores with what another machine keeps outside the data folder, as if their folder
 // was put back there.
@@ -207,7 +154,7 @@ func (m *Memory) PutInto(machine *Memory) *Memory {
 	machine.data.Mu.Lock()
 	defer machine.data.Mu.Unlock()
 	c := m.Copy()
-	c.member = maps.Clone(machine.member)
+	c.data.Member = maps.Clone(machine.data.Member)
 	return c
 }
 
@@ -218,17 +165,17 @@ func (m *Memory) ChangeRoster(change func(generation string, known *Roster)) err
 	if err != nil {
 		return err
 	}
-	defer func() { _ = d.close() }()
-	marks, err := d.generationMarks()
+	defer func() { _ = d.Close() }()
+	marks, err := d.GenerationMarks()
 	if err != nil {
 		return err
 	}
-	id, err := d.readIdentity(marks[1])
+	id, err := d.ReadIdentity(marks[1])
 	if err != nil || id == nil {
 		return errors.Join(err, errors.New("the stores have no identity"))
 	}
 	change(id.Generation, &id.Roster)
-	return id.save(d.files)
+	return id.Save(d.Files)
 }
 
 // OmitRedial makes the server that uses these stores take the end of a leader's connections for the end of its

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/server/replica/internal/disk"
 )
 
 func TestEmptyDisk_GetsNoClusterOnItsOwn(t *testing.T) {
@@ -22,10 +24,10 @@ func TestEmptyDisk_GetsNoClusterOnItsOwn(t *testing.T) {
 		if r.Recover(recovery(r, "lk2")) == nil {
 			t.Fatal("recovered from no data")
 		}
-		for _, disk := range []string{randomHex(16), r.id.Generation} {
-			_, err := r.registry.learn(Roster{Cluster: randomHex(16), Version: 1, Disks: map[string]string{"lk1": disk}})
-			if must(t, err); r.registry.isMember() != (disk == r.id.Generation) {
-				t.Errorf("disk %s, roster with %s: member is %v", r.id.Generation, disk, r.registry.isMember())
+		for _, generation := range []string{disk.RandomHex(16), r.id.Generation} {
+			_, err := r.registry.learn(Roster{Cluster: disk.RandomHex(16), Version: 1, Disks: map[string]string{"lk1": generation}})
+			if must(t, err); r.registry.isMember() != (generation == r.id.Generation) {
+				t.Errorf("disk %s, roster with %s: member is %v", r.id.Generation, generation, r.registry.isMember())
 			}
 		}
 	})

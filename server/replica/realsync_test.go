@@ -15,6 +15,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
@@ -65,23 +66,23 @@ func serveTraced(t *testing.T, dir, store string) {
 	}
 	snapshot := func(r *Replica) string {
 		must(t, r.raft.Snapshot().Error())
-		name, _, err := r.disk.newestSnapshot()
+		name, _, err := r.disk.NewestSnapshot()
 		must(t, err)
 		return name
 	}
 	publish()
 	asLeader(t, machineConfig(t, dir, store), func(r *Replica, _ *tape) {
-		acked.Files["etc/membership/"], acked.Files["lib/data/"+identityFile] = true, true
+		acked.Files["etc/membership/"], acked.Files["lib/data/"+disk.IdentityFile] = true, true
 		commit(r, 4)
 		older := snapshot(r)
 		commit(r, 1)
 		acked.Files["lib/data/snapshots/"+snapshot(r)+"/state.bin"] = true
 		publish()
-		must(t, r.disk.drop(older))
+		must(t, r.disk.Drop(older))
 		acked.Files["lib/data/snapshots/"+older+"/"] = false
 		publish()
 	})
-	asLeader(t, machineConfig(t, dir, otherStore(store)), func(r *Replica, _ *tape) { commit(r, 1) })
+	asLeader(t, machineConfig(t, dir, disk.OtherStore(store)), func(r *Replica, _ *tape) { commit(r, 1) })
 }
 
 // checkRestart starts a server on what a power loss has left.
@@ -99,11 +100,11 @@ func checkRestart(t *testing.T, store string, left map[string][]byte, acked ackn
 		}
 	}
 	cfg := machineConfig(t, dir, store)
-	if !hasLog(cfg.Dir, store) {
-		cfg.LogStore = otherStore(store)
+	if !disk.HasLog(cfg.Dir, store) {
+		cfg.LogStore = disk.OtherStore(store)
 	}
-	cfg.hooks.faults = func(d *disk) { // before the start repairs anything
-		if m, err := d.readMark(); err != nil || m.Term < acked.Term || m.VoteTerm < acked.Term {
+	cfg.hooks.faults = func(d *disk.Disk) { // before the start repairs anything
+		if m, err := d.ReadMark(); err != nil || m.Term < acked.Term || m.VoteTerm < acked.Term {
 			t.Errorf("term %d and a vote in term %d (%v), but it has voted in term %d", m.Term, m.VoteTerm, err, acked.Term)
 		}
 	}
@@ -163,14 +164,14 @@ func TestRealSyncs_StartSyncsWhatItFinds(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, store string) {
 		if dir := os.Getenv(tracedDir); dir != "" {
 			cfg := realConfig(t, dir, store).withDefaults()
-			d, err := openDisk(cfg, raftlog.New(cfg.Log))
+			d, err := disk.Open(cfg.forDisk(), raftlog.New(cfg.Log))
 			must(t, err)
-			must(t, d.close())
+			must(t, d.Close())
 			return
 		}
 		dir := storetest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) { write(t, realConfig(t, dir, store), "a") })
-		unsynced := []string{filepath.Base(dir), voteFile, snapFolder, logPath("", store)}
+		unsynced := []string{filepath.Base(dir), disk.VoteFile, disk.SnapFolder, disk.LogPath("", store)}
 		if store == LogStoreWAL {
 			unsynced = append(unsynced, storage.WalKeysFile, storage.SegmentPath("", 1))
 		}

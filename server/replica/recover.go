@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
@@ -112,7 +113,7 @@ func (r *Replica) mayRecover(saved bool) error {
 func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 	own := r.registry.hello("")
 	b := &Beginning{
-		Roster: Roster{Cluster: randomHex(len(storage.Generation{})), Version: 1, Disks: map[string]string{r.cfg.Server: fmt.Sprintf("%x", own.Generation)}},
+		Roster: Roster{Cluster: disk.RandomHex(len(storage.Generation{})), Version: 1, Disks: map[string]string{r.cfg.Server: fmt.Sprintf("%x", own.Generation)}},
 		Term:   election.DoubtTerm(r.raft.CurrentTerm()), Index: r.raft.LastIndex() + 1,
 	}
 	unconfirmed := &UnconfirmedError{}
@@ -154,28 +155,21 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 	return b, nil
 }
 
-// begun is in the identity of a disk from before a new cluster is written to it until that is
-// complete. The new cluster counts once it is in the roster.
-type begun struct {
-	Cluster string `json:"cluster"`
-	Term    uint64 `json:"term"` // of the snapshot with which it begins; all others have lower ones
-}
-
 // writeBeginning writes the new cluster to the disk. The last step makes it count; what was
 // written before that is removed at the next start if the last step is missing.
 func (r *Replica) writeBeginning(b *Beginning, image Image) error {
 	r.registry.mu.Lock()
 	defer r.registry.mu.Unlock()
 	id := r.registry.id
-	id.Begun = &begun{b.Roster.Cluster, b.Term}
-	if err := id.save(r.disk.files); err != nil {
+	id.Begun = &disk.Begun{Cluster: b.Roster.Cluster, Term: b.Term}
+	if err := id.Save(r.disk.Files); err != nil {
 		return err
 	}
 
 	hurry := make(chan struct{})
 	close(hurry)
 	alone := raft.Configuration{Servers: []raft.Server{voter(r.cfg.Server)}}
-	sink, err := (&storage.SnapStore{Inner: r.disk.snaps}).Create(raft.SnapshotVersionMax, b.Index, b.Term, alone, 1, r.transport)
+	sink, err := (&storage.SnapStore{Inner: r.disk.Snaps}).Create(raft.SnapshotVersionMax, b.Index, b.Term, alone, 1, r.transport)
 	if err != nil {
 		return err
 	}
@@ -184,76 +178,19 @@ func (r *Replica) writeBeginning(b *Beginning, image Image) error {
 	}
 
 	id.Roster = b.Roster
-	return id.save(r.disk.files)
-}
-
-// finishBeginning completes a new cluster that counts: only the snapshot with which it begins may be
-// left of what the disk holds. Of one that does not count it removes everything.
-func (id *identity) finishBeginning(d *disk) error {
-	if id.Begun == nil {
-		return nil
-	}
-	counts := id.Roster.Cluster == id.Begun.Cluster
-	if counts {
-		if err := d.checkBeginning(id.Begun); err != nil {
-			return err
-		}
-	}
-	snapshots, err := d.snapshots()
-	if err != nil {
-		return err
-	}
-	for _, s := range snapshots {
-		if counts == (s.At.Term == id.Begun.Term) {
-			continue
-		}
-		if err := d.drop(s.Name); err != nil {
-			return fmt.Errorf("snapshot %s belongs to another cluster and cannot be removed: %w", s.Name, err)
-		}
-	}
-	if !counts {
-		return id.endBeginning(d)
-	}
-
-	first, err := d.log.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := d.log.LastIndex()
-	if err != nil {
-		return err
-	}
-	if last > 0 {
-		if err := d.log.DeleteRange(first, last); err != nil {
-			return err
-		}
-	}
-	term, err := d.stable.GetUint64([]byte(storage.TermKey))
-	if err != nil && !storage.Absent(err) || term >= id.Begun.Term {
-		return err
-	}
-	return d.stable.SetUint64([]byte(storage.TermKey), id.Begun.Term)
-}
-
-// endBeginning notes that a new cluster is complete, or removed.
-func (id *identity) endBeginning(d *disk) error {
-	if id.Begun == nil {
-		return nil
-	}
-	id.Begun = nil
-	return id.save(d.files)
+	return id.Save(r.disk.Files)
 }
 
 // Commands calls apply with the commands of this server's log from the given index on, also with
 // those of which it is not known whether they were committed.
 func (r *Replica) Commands(from uint64, apply func(index uint64, command []byte) error) error {
-	last, err := r.disk.log.LastIndex()
+	last, err := r.disk.Log.LastIndex()
 	if err != nil {
 		return err
 	}
 	for i := from; i <= last; i++ {
 		var l raft.Log
-		if err := r.disk.log.GetLog(i, &l); err != nil {
+		if err := r.disk.Log.GetLog(i, &l); err != nil {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 		if l.Type != raft.LogCommand {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -242,13 +243,13 @@ func (s crashingSnaps) Create(v raft.SnapshotVersion, index, term uint64, conf r
 func (s crashingSink) Close() error { s.x.step(); return s.SnapshotSink.Close() }
 
 // install puts x between a replica and its disk.
-func (x *crashing) install(d *disk) {
-	d.stable = crashingStable{d.stable, x}
-	d.files = copiedFiles{crashingFiles{d.files.inner, x}, crashingStable{d.files.stable, x}}
-	d.log = crashingLog{d.log, x}
-	d.snaps = crashingSnaps{d.snaps, x}
-	drop := d.drop
-	d.drop = func(name string) error { x.step(); return drop(name) }
+func (x *crashing) install(d *disk.Disk) {
+	d.Stable = crashingStable{d.Stable, x}
+	d.Files = disk.CopiedFiles{Inner: crashingFiles{d.Files.Inner, x}, Stable: crashingStable{d.Files.Stable, x}}
+	d.Log = crashingLog{d.Log, x}
+	d.Snaps = crashingSnaps{d.Snaps, x}
+	drop := d.Drop
+	d.Drop = func(name string) error { x.step(); return drop(name) }
 }
 
 // Wherever the server is killed, it is in the old cluster afterwards, with all that it had, or in the new one.

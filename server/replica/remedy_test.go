@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
@@ -18,14 +19,14 @@ func TestOpen_DamagedLogOfANewDisk(t *testing.T) {
 	onEachFileStore(t, func(t *testing.T, store string) {
 		s := newUsedServerOn(t, "lk1", store)
 		f := s.now.clone()
-		f.remove(snapFolder)
+		f.remove(disk.SnapFolder)
 		f.write(t, s.dir)
 		cfg := s.config(&countingHandler{}).withDefaults()
-		d, err := openDisk(cfg, raftlog.New(cfg.Log))
+		d, err := disk.Open(cfg.forDisk(), raftlog.New(cfg.Log))
 		must(t, err)
-		id := parseIdentity(f[identityFile])
+		id := disk.ParseIdentity(f[disk.IdentityFile])
 		id.Bootstrapped, id.Roster.Version = false, 1
-		must(t, errors.Join(id.save(d.files), d.close()))
+		must(t, errors.Join(id.Save(d.Files), d.Close()))
 
 		f = readFolder(t, s.dir)
 		for name, b := range f {
@@ -33,7 +34,7 @@ func TestOpen_DamagedLogOfANewDisk(t *testing.T) {
 		}
 		f.write(t, s.dir)
 		_, err = Open(s.config(&countingHandler{}), &tape{})
-		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), logPath(s.dir, store)) || !strings.Contains(err.Error(), "move the directory away") {
+		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), disk.LogPath(s.dir, store)) || !strings.Contains(err.Error(), "move the directory away") {
 			t.Errorf("opened with %v", err)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
@@ -27,7 +28,7 @@ func logAndSnapshots(t *testing.T, dir string) folderOf {
 	t.Helper()
 	f := readFolder(t, dir)
 	maps.DeleteFunc(f, func(path string, _ []byte) bool {
-		return !strings.HasPrefix(path, snapFolder) && !strings.HasPrefix(path, walFolder)
+		return !strings.HasPrefix(path, disk.SnapFolder) && !strings.HasPrefix(path, disk.WALFolder)
 	})
 	return f
 }
@@ -51,12 +52,12 @@ func refusesAndKeeps(t *testing.T, cfg Config, why string) {
 // plantSnapshot adds a valid snapshot to the data directory of a server that is down.
 func plantSnapshot(t *testing.T, cfg Config, at storage.Position, image tapeImage) {
 	t.Helper()
-	d, err := openDisk(cfg.withDefaults(), raftlog.New(slog.New(slog.DiscardHandler)))
+	d, err := disk.Open(cfg.withDefaults().forDisk(), raftlog.New(slog.New(slog.DiscardHandler)))
 	must(t, err)
 	_, transport := raft.NewInmemTransport("lk1")
-	sink, err := (&storage.SnapStore{Inner: d.snaps}).Create(raft.SnapshotVersionMax, at.Index, at.Term, raft.Configuration{Servers: []raft.Server{voter("lk1")}}, 1, transport)
+	sink, err := (&storage.SnapStore{Inner: d.Snaps}).Create(raft.SnapshotVersionMax, at.Index, at.Term, raft.Configuration{Servers: []raft.Server{voter("lk1")}}, 1, transport)
 	must(t, err)
-	must(t, errors.Join(WriteImage(sink, image), sink.Close(), d.close()))
+	must(t, errors.Join(WriteImage(sink, image), sink.Close(), d.Close()))
 }
 
 func TestOpen_RemovesOnlyALogThatIsOlderThanTheSnapshot(t *testing.T) {
@@ -106,15 +107,15 @@ func TestOpen_BoltLogWithAGap(t *testing.T) {
 func TestOpen_RemovesUnfinishedSnapshotsOnlyFromAGoodDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parent := storetest.MemoryDir(t)
-		dir, neighbour := filepath.Join(parent, "lk?"), filepath.Join(parent, "lk2", snapFolder, "1-2-3.tmp")
+		dir, neighbour := filepath.Join(parent, "lk?"), filepath.Join(parent, "lk2", disk.SnapFolder, "1-2-3.tmp")
 		cfg := func() Config { return realConfig(t, dir, LogStoreWAL) }
 		must(t, os.MkdirAll(neighbour, 0o700))
 		write(t, cfg(), "a")
 		plantSnapshot(t, cfg(), storage.Position{Term: 9, Index: 100}, tapeImage{"a", "b"})
 		write(t, cfg(), "c")
-		names, err := snapshotNames(filepath.Join(dir, snapFolder))
+		names, err := disk.SnapshotNames(filepath.Join(dir, disk.SnapFolder))
 		must(t, err)
-		snapshot := filepath.Join(dir, snapFolder, names[0])
+		snapshot := filepath.Join(dir, disk.SnapFolder, names[0])
 
 		must(t, os.Rename(snapshot, snapshot+".tmp"))
 		refusesAndKeeps(t, cfg(), "no snapshot covers")
@@ -143,10 +144,10 @@ func TestRecover_RemovesTheOldDataOnlyForAnIntactSnapshot(t *testing.T) {
 		must(t, lk1.r.Recover(recovery(lk1.r, "lk2", "lk3")))
 		c.kill("lk1")
 		begun := readFolder(t, dir)
-		state := begun.names(snapFolder)[1]
+		state := begun.names(disk.SnapFolder)[1]
 
 		for why, spoil := range map[string]func(folderOf){
-			"its snapshot is missing": func(f folderOf) { f.remove(snapFolder) },
+			"its snapshot is missing": func(f folderOf) { f.remove(disk.SnapFolder) },
 			"cannot be opened":        func(f folderOf) { f[state][20] ^= 1 },
 		} {
 			f := begun.clone()
@@ -164,8 +165,8 @@ func TestRecover_RemovesTheOldDataOnlyForAnIntactSnapshot(t *testing.T) {
 		// An old identity says that the recovery is still to be completed.
 		time.Sleep(time.Second)
 		f := readFolder(t, dir)
-		f.replace(identityFile, begun)
-		f.replace(voteFile, begun)
+		f.replace(disk.IdentityFile, begun)
+		f.replace(disk.VoteFile, begun)
 		f.write(t, dir)
 		refusesAndKeeps(t, c.config("lk1"), "already")
 	})
@@ -175,11 +176,11 @@ func TestRecover_RemovesTheOldDataOnlyForAnIntactSnapshot(t *testing.T) {
 func TestSnapshot_FailedOneTakesNoSpace(t *testing.T) {
 	d := newContractDisk(t, LogStoreWAL)
 	_, transport := raft.NewInmemTransport("lk1")
-	sink, err := d.snaps.Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, transport)
+	sink, err := d.Snaps.Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, transport)
 	must(t, err)
 	_, err = sink.Write(make([]byte, 1<<20))
 	must(t, err)
-	unfinished := filepath.Join(d.cfg.Dir, snapFolder, sink.ID()+".tmp")
+	unfinished := filepath.Join(d.cfg.Dir, disk.SnapFolder, sink.ID()+".tmp")
 	meta := filepath.Join(unfinished, "meta.json")
 	must(t, errors.Join(os.Remove(meta), os.Symlink("/dev/full", meta)))
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
@@ -31,8 +32,8 @@ const quiesceLimit = 5 * time.Second
 type Replica struct {
 	cfg       Config
 	log       *slog.Logger
-	disk      *disk
-	id        *identity
+	disk      *disk.Disk
+	id        *disk.Identity
 	registry  *registry
 	ledger    *handshake.Ledger
 	guard     *guard.Guard
@@ -89,44 +90,44 @@ func Open(cfg Config, m Machine) (*Replica, error) {
 	}()
 
 	rl := raftlog.New(cfg.Log)
-	d, err := openDisk(cfg, rl)
+	d, err := disk.Open(cfg.forDisk(), rl)
 	if err != nil {
 		return nil, err
 	}
 	r, err := openOnDisk(cfg, m, d, rl)
 	if err != nil {
-		return nil, errors.Join(err, d.close())
+		return nil, errors.Join(err, d.Close())
 	}
 
 	opened = true
 	return r, nil
 }
 
-func openOnDisk(cfg Config, m Machine, d *disk, rl *raftlog.Logger) (*Replica, error) {
+func openOnDisk(cfg Config, m Machine, d *disk.Disk, rl *raftlog.Logger) (*Replica, error) {
 	if cfg.hooks.faults != nil {
 		cfg.hooks.faults(d)
 	}
 
-	id, err := bindIdentity(cfg, d)
+	id, err := disk.BindIdentity(cfg.forDisk(), d)
 	if err != nil {
 		return nil, err
 	}
-	peers, err := openLedger(d)
+	peers, err := disk.OpenLedger(d)
 	if err != nil {
 		return nil, err
 	}
 	// From here on the doubts of the disk are complete.
-	if err := d.repairVote(cfg.Log, id); err != nil {
+	if err := d.RepairVote(cfg.Log, id); err != nil {
 		return nil, err
 	}
 
 	// Before the long check of all data, so that a process killed meanwhile leaves a
 	// mark of its start.
-	st, err := openStanding(cfg, d, id)
+	st, err := disk.OpenStanding(cfg.forDisk(), d, id)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.verifyAndTidy(cfg); err != nil {
+	if err := d.VerifyAndTidy(cfg.forDisk()); err != nil {
 		return nil, errors.Join(err, st.Close())
 	}
 
@@ -166,12 +167,12 @@ func openOnDisk(cfg Config, m Machine, d *disk, rl *raftlog.Logger) (*Replica, e
 // startRaft bootstraps an empty disk and starts raft behind its guards.
 func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	conf := r.raftConfig(rl)
-	stable := &election.MarkedStable{Stable: &guard.Stable{Guard: r.guard, Inner: r.disk.stable}, Standing: r.standing}
-	guarded := &guard.Log{Guard: r.guard, Inner: r.disk.log, NoCRC: r.cfg.hooks.noCRC}
-	bare := &election.MarkedLog{Log: guarded, Standing: r.standing, End: r.disk.end, Begin: func(*raft.Log) {}, Removed: r.checkRemoved}
-	snaps := raft.SnapshotStore(&storage.SnapStore{Inner: r.disk.snaps})
+	stable := &election.MarkedStable{Stable: &guard.Stable{Guard: r.guard, Inner: r.disk.Stable}, Standing: r.standing}
+	guarded := &guard.Log{Guard: r.guard, Inner: r.disk.Log, NoCRC: r.cfg.hooks.noCRC}
+	bare := &election.MarkedLog{Log: guarded, Standing: r.standing, End: r.disk.End, Begin: func(*raft.Log) {}, Removed: r.checkRemoved}
+	snaps := raft.SnapshotStore(&storage.SnapStore{Inner: r.disk.Snaps})
 	if r.cfg.hooks.noVerify {
-		snaps = r.disk.snaps
+		snaps = r.disk.Snaps
 	}
 
 	if err := r.resumeFounding(conf, bare, stable, snaps); err != nil {
@@ -191,7 +192,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 	logs, err := raft.NewLogCache(logCache, writes.Log{MarkedLog: bare, Writes: &r.writes, Full: r.succession.Handover.StepAsideFull})
 	if err == nil {
 		votes := &storage.OrderedVotes{StableStore: writes.Stable{StableStore: stable, Writes: &r.writes, Pace: r.pace}}
-		r.raft, err = r.disk.newRaft(conf, r.fsm, logs, votes, snaps, r.transport)
+		r.raft, err = newRaft(r.disk, conf, r.fsm, logs, votes, snaps, r.transport)
 		r.succession.Raft = r.raft
 	}
 	if err == nil {
@@ -209,7 +210,7 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 			_ = r.raft.Shutdown().Error()
 		}
 		_ = r.transport.Close()
-		return fmt.Errorf("%s: %w", r.disk.name, err)
+		return fmt.Errorf("%s: %w", r.disk.Name, err)
 	}
 
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.Leaders.Observe))
@@ -232,10 +233,10 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 }
 
 // newRaft turns the panics of raft.NewRaft into errors.
-func (d *disk) newRaft(conf *raft.Config, f raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
+func newRaft(d *disk.Disk, conf *raft.Config, f raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = d.damaged("the log cannot be replayed: %v", p)
+			err = d.Damaged("the log cannot be replayed: %v", p)
 		}
 	}()
 	return raft.NewRaft(conf, f, logs, stable, snaps, t)
@@ -287,18 +288,18 @@ func (r *Replica) bootstrap() error {
 // resumeFounding writes the first entry if the server ended between the founding of its
 // cluster and that entry.
 func (r *Replica) resumeFounding(conf *raft.Config, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore) error {
-	if r.id.Bootstrapped || r.id.isEmpty() || r.id.Roster.Version > 0 {
+	if r.id.Bootstrapped || r.id.IsEmpty() || r.id.Roster.Version > 0 {
 		return nil
 	}
 
 	err := raft.BootstrapCluster(conf, logs, stable, snaps, nil, r.founders())
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("%s: %w", r.disk.name, err)
+		return fmt.Errorf("%s: %w", r.disk.Name, err)
 	}
 
 	// BootstrapCluster writes the term first and the entry second. If a crash came
 	// between the two, the disk counts as used but has no entry yet.
-	first, err := r.disk.log.FirstIndex()
+	first, err := r.disk.Log.FirstIndex()
 	if err != nil || first > 0 {
 		return err
 	}
@@ -375,11 +376,11 @@ func (r *Replica) shutdown() error {
 	close(r.gone)
 	err = errors.Join(err, r.standing.Close())
 	if unanswered != nil {
-		return errors.Join(err, r.disk.close(), errors.New("raft left commands unanswered"))
+		return errors.Join(err, r.disk.Close(), errors.New("raft left commands unanswered"))
 	}
 	r.wg.Wait()
 	r.leaveMark()
-	return errors.Join(err, r.disk.close())
+	return errors.Join(err, r.disk.Close())
 }
 
 // leads reports whether raft's main goroutine, on which this must be called, leads.
@@ -392,5 +393,17 @@ func (r *Replica) sleep(d time.Duration) bool {
 		return true
 	case <-r.stop:
 		return false
+	}
+}
+
+// leaveMark keeps the mark of a clean stop where it outlives the loss of power. Without it
+// the server must catch up after its next start.
+func (r *Replica) leaveMark() {
+	if r.hasFailed() || r.guard.Poisoned() != nil {
+		return
+	}
+	m := r.standing.Stopped()
+	if err := r.disk.Member.SaveMark(m.Encode()); err != nil {
+		r.log.Warn("mark of a clean stop not kept", slog.String("server", r.cfg.Server), slog.Any("err", err))
 	}
 }

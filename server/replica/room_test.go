@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
 )
@@ -42,9 +43,9 @@ func fullCluster(t *testing.T, n int) (*cluster, map[string]*atomic.Bool) {
 			full[cfg.Server] = &atomic.Bool{}
 		}
 		f := full[cfg.Server]
-		cfg.hooks.faults = func(d *disk) {
-			d.log, d.snaps = fullDisk{d.log, f, syscall.ENOSPC}, fullSnaps{d.snaps, f}
-			d.free = func() (Space, error) {
+		cfg.hooks.faults = func(d *disk.Disk) {
+			d.Log, d.Snaps = fullDisk{d.Log, f, syscall.ENOSPC}, fullSnaps{d.Snaps, f}
+			d.Free = func() (Space, error) {
 				if f.Load() {
 					return Space{Inodes: 1 << 20}, nil
 				}
@@ -162,11 +163,11 @@ func testLargeCommandsDoNotFillTheDisk(t *testing.T, store string) {
 				t.Fatal(err)
 			}
 			if !r.trimLog(cfg.MaxLog) {
-				t.Fatalf("after %d commands the log takes %d KiB", i, r.disk.file.DiskSize()>>10)
+				t.Fatalf("after %d commands the log takes %d KiB", i, r.disk.File.DiskSize()>>10)
 			}
 		}
 	}
-	if n := r.disk.file.DiskSize(); n > 2<<20 {
+	if n := r.disk.File.DiskSize(); n > 2<<20 {
 		t.Errorf("the log takes %d KiB", n>>10)
 	}
 	must(t, r.Close(context.Background()))

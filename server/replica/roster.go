@@ -5,22 +5,11 @@ import (
 	"sync"
 
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )
-
-// Roster lists the disks that take part in a cluster. The first one is drawn at the
-// founding, before there is a log; each later one comes from a command in the log.
-type Roster struct {
-	// Cluster is drawn at the founding: 16 random bytes, in hexadecimal. Servers with
-	// different ones never talk to each other, also if their clusters have one name.
-	Cluster string `json:"cluster"`
-	// Version is 0 for the roster of the founding, and grows with each command.
-	Version uint64 `json:"version"`
-	// Disks has the generation of each server's disk, 16 random bytes in hexadecimal.
-	Disks map[string]string `json:"disks"`
-}
 
 // sight is what another server has shown last.
 type sight struct {
@@ -29,29 +18,20 @@ type sight struct {
 	err     error             // why there was no answer; hello and refusal are those of the answer before
 }
 
-// checkMember returns ErrRemoved if a cluster's roster has no disk of this server any more.
-func (r Roster) checkMember(cfg Config) error {
-	if r.Cluster == "" || r.Disks[cfg.Server] != "" || cfg.hooks.noHello {
-		return nil
-	}
-	return fmt.Errorf("%w: %s of cluster %s; to add it again, move its data directory away and run gulm_tool server add %s",
-		ErrRemoved, cfg.Server, cfg.Cluster, escape.Operands(cfg.Server))
-}
-
 // registry knows the newest roster, and what the disks of the other servers show. A
 // disk belongs to a cluster if a roster names its generation: that of the founding, or
 // one that an operator had changed. So an empty folder alone founds nothing, and a disk
 // that was replaced can never come back.
 type registry struct {
 	cfg      Config
-	disk     *disk
+	disk     *disk.Disk
 	standing *election.Standing
 	// bootstrap writes raft's first entry, the list of servers, to the empty log.
 	bootstrap func() error
 	joined    chan struct{} // closed once this disk belongs to a cluster
 
 	mu     sync.Mutex
-	id     *identity
+	id     *disk.Identity
 	record *storage.MemberRecord // kept outside the data folder; nil if there is none
 	sights map[string]sight
 	// changed has the newest term in which this server, as leader, removed or added each server.
@@ -60,8 +40,8 @@ type registry struct {
 	listed, committed storage.Position
 }
 
-func newRegistry(cfg Config, d *disk, id *identity, st *election.Standing) (*registry, error) {
-	record, err := d.member.Load()
+func newRegistry(cfg Config, d *disk.Disk, id *disk.Identity, st *election.Standing) (*registry, error) {
+	record, err := d.Member.Load()
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +51,7 @@ func newRegistry(cfg Config, d *disk, id *identity, st *election.Standing) (*reg
 	r := &registry{cfg: cfg, disk: d, standing: st, id: id, record: record, joined: make(chan struct{}), sights: map[string]sight{}, changed: map[string]uint64{}}
 	st.NoteServers = r.noteServers
 	r.recallServers()
-	if !id.isEmpty() {
+	if !id.IsEmpty() {
 		close(r.joined)
 	}
 	return r, nil
@@ -110,11 +90,11 @@ func (r *registry) hello(target string) handshake.Hello {
 		Cluster:    r.cfg.Cluster,
 		Server:     r.cfg.Server,
 		Target:     target,
-		Generation: r.id.generation(),
+		Generation: r.id.RawGeneration(),
 		Starts:     r.id.Starts,
-		StartIDs:   r.id.startIDs(),
+		StartIDs:   r.id.RawStartIDs(),
 		Digest:     r.cfg.ConfigDigest,
-		Roster:     handshake.Roster(r.rosterLocked()),
+		Roster:     r.rosterLocked(),
 		Created:    r.id.Created,
 		Host:       r.id.Host,
 		Level:      r.cfg.Level,
@@ -159,7 +139,7 @@ func (r *registry) learn(theirs Roster) (changed bool, err error) {
 	}
 
 	r.id.Roster = theirs
-	if err := r.id.save(r.disk.files); err != nil {
+	if err := r.id.Save(r.disk.Files); err != nil {
 		r.id.Roster = ours
 		return false, err
 	}
@@ -183,7 +163,7 @@ func (r *registry) join() error {
 			return err
 		}
 		r.id.Bootstrapped = true
-		if err := r.id.save(r.disk.files); err != nil {
+		if err := r.id.Save(r.disk.Files); err != nil {
 			return err
 		}
 	}
@@ -199,7 +179,7 @@ func (r *registry) remember() error {
 	if r.isRecorded() || !r.mayRecord() {
 		return nil
 	}
-	servers, _ := r.disk.newestServers()
+	servers, _ := r.disk.NewestServers()
 	return r.saveRecord(servers)
 }
 
@@ -224,7 +204,7 @@ func (r *registry) noteServers(at storage.Position) {
 	if !r.mayRecord() || r.saveRecord(at) == nil {
 		return
 	}
-	if err := r.disk.member.RemoveRecord(); err != nil {
+	if err := r.disk.Member.RemoveRecord(); err != nil {
 		r.standing.Fail(fmt.Errorf("membership record neither written nor removed: %w", err))
 	}
 	r.record = nil // it is written when there is room again
@@ -239,8 +219,8 @@ func (r *registry) recallServers() {
 		r.committed = r.record.Committed
 		r.standing.ChangesWait.Store(r.record.ChangesWait)
 	}
-	r.listed, _ = r.disk.newestServers()
-	_, snapshot, _ := r.disk.newestSnapshot() // openStanding has read it already
+	r.listed, _ = r.disk.NewestServers()
+	_, snapshot, _ := r.disk.NewestSnapshot() // openStanding has read it already
 	r.standing.ServersCommitted.Store(r.listed == r.committed || r.listed.Index <= max(firstList, snapshot.Index))
 }
 
@@ -251,7 +231,7 @@ func (r *registry) noteCommitted(index uint64) error {
 	if r.standing.ServersCommitted.Load() || index < r.listed.Index {
 		return nil
 	}
-	newest, _ := r.disk.newestServers() // a leader may have replaced the listed entry
+	newest, _ := r.disk.NewestServers() // a leader may have replaced the listed entry
 	if newest.Index == 0 || newest.Index > index {
 		return nil
 	}
@@ -287,10 +267,10 @@ func (r *registry) updateRecord() error {
 // caller holds mu.
 func (r *registry) saveRecord(servers storage.Position) error {
 	record := storage.MemberRecord{
-		Cluster: r.cfg.Cluster, ClusterID: r.id.Roster.Cluster, Server: r.cfg.Server, DataDir: r.disk.name, Generation: r.id.Generation,
+		Cluster: r.cfg.Cluster, ClusterID: r.id.Roster.Cluster, Server: r.cfg.Server, DataDir: r.disk.Name, Generation: r.id.Generation,
 		Servers: servers, Committed: r.committed, ChangesWait: r.standing.ChangesWait.Load(),
 	}
-	if err := r.disk.member.Save(record); err != nil {
+	if err := r.disk.Member.Save(record); err != nil {
 		return err
 	}
 	r.record = &record
@@ -306,7 +286,7 @@ func (r *registry) examine(h handshake.Hello) handshake.Verdict {
 		return handshake.Verdict{Code: code, Text: fmt.Sprintf(format, args...)}
 	}
 	disk := fmt.Sprintf("%x", h.Generation)
-	ours, theirs := r.rosterLocked(), Roster(h.Roster)
+	ours, theirs := r.rosterLocked(), h.Roster
 
 	switch {
 	case ours.Disks[h.Server] == "" && theirs.Cluster != "" && theirs.Cluster == ours.Cluster:
@@ -319,9 +299,9 @@ func (r *registry) examine(h handshake.Hello) handshake.Verdict {
 	case ours.Cluster == "" && theirs.Disks[r.cfg.Server] == r.id.Generation:
 		return refuse(handshake.VerdictUnfounded, "server %s is about to join the cluster", r.cfg.Server)
 	case ours.Cluster == "":
-		return refuse(theirs.newDiskCode(r.cfg.Server), "%s", theirs.newDiskText(r.cfg.Server))
+		return refuse(newDiskCode(theirs, r.cfg.Server), "%s", newDiskText(theirs, r.cfg.Server))
 	case theirs.Cluster == "" && ours.Disks[h.Server] != disk:
-		return refuse(ours.newDiskCode(h.Server), "%s", ours.newDiskText(h.Server))
+		return refuse(newDiskCode(ours, h.Server), "%s", newDiskText(ours, h.Server))
 	case theirs.Cluster != "" && theirs.Cluster != ours.Cluster:
 		return refuse(handshake.VerdictCluster, "servers %s and %s belong to different clusters that are both called %s: stop the wrong one and move its data directory away",
 			r.cfg.Server, h.Server, r.cfg.Cluster)
@@ -332,7 +312,7 @@ func (r *registry) examine(h handshake.Hello) handshake.Verdict {
 }
 
 // newDiskCode tells a server that is to be added from one that has lost its disk.
-func (r Roster) newDiskCode(server string) handshake.VerdictCode {
+func newDiskCode(r Roster, server string) handshake.VerdictCode {
 	if r.Disks[server] == "" {
 		return handshake.VerdictNewServer
 	}
@@ -340,7 +320,7 @@ func (r Roster) newDiskCode(server string) handshake.VerdictCode {
 }
 
 // newDiskText says what a server with an empty disk waits for.
-func (r Roster) newDiskText(server string) string {
+func newDiskText(r Roster, server string) string {
 	if r.Disks[server] == "" {
 		return fmt.Sprintf("server %s is new to the cluster: the master admits it automatically if the configuration of the cluster names it, else run gulm_tool server replace %s", server, escape.Operands(server))
 	}

@@ -23,7 +23,7 @@ func TestHello_UnusedMachineHasNoNodeAndNoLogPosition(t *testing.T) {
 		u := newUsedDisk(t)
 		u.id.Roster = Roster{}
 		u.cfg.Node, u.cfg.Seen = func() bool { return c.node }, func() (uint64, uint64) { return c.term, c.term }
-		r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+		r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 		must(t, err)
 		if got := r.hello("lk2").Unused; got != c.unused {
 			t.Errorf("%+v: unused is %v", c, got)
@@ -40,8 +40,8 @@ func TestMembershipRecord_CountsOnlyForItsDiskAndCluster(t *testing.T) {
 		u := newUsedDisk(t)
 		record := storage.MemberRecord{ClusterID: u.id.Roster.Cluster, Generation: u.id.Generation, ChangesWait: true}
 		change(&record)
-		must(t, u.member.Save(record))
-		_, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+		must(t, u.Member.Save(record))
+		_, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 		must(t, err)
 		if got := u.standing.ChangesWait.Load(); got != (what == "") {
 			t.Errorf("%q: the record is believed: %v", what, got)
@@ -53,7 +53,7 @@ func TestMembershipRecord_LevelIsAddedOnlyToThatOfAMember(t *testing.T) {
 	for _, c := range []struct{ recorded, member bool }{{true, true}, {true, false}, {false, true}} {
 		u := newUsedDisk(t)
 		u.id.Roster.Version = 1
-		r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+		r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 		must(t, err)
 		if c.recorded {
 			must(t, r.remember())
@@ -62,7 +62,7 @@ func TestMembershipRecord_LevelIsAddedOnlyToThatOfAMember(t *testing.T) {
 			u.id.Roster.Disks = nil
 		}
 		must(t, r.noteLevel())
-		record, err := u.member.Load()
+		record, err := u.Member.Load()
 		must(t, err)
 		if (record != nil) != c.recorded || record != nil && record.ChangesWait != c.member {
 			t.Errorf("%+v: the record is %+v", c, record)
@@ -72,7 +72,7 @@ func TestMembershipRecord_LevelIsAddedOnlyToThatOfAMember(t *testing.T) {
 
 func TestRegistry_ListThatCannotBeFoundIsNotCommitted(t *testing.T) {
 	u := newUsedDisk(t)
-	r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 	must(t, err)
 	r.noteServers(storage.Position{Term: 2, Index: 10})
 	must(t, r.noteCommitted(10))

@@ -6,7 +6,7 @@ import "net"
 // server's own disk is not, it ends.
 func (s *layer) applyRoster() {
 	roster := s.registry.roster()
-	if err := roster.checkMember(s.cfg); err != nil {
+	if err := s.cfg.forDisk().CheckMember(roster); err != nil {
 		s.fail(err)
 		return
 	}

@@ -1,12 +1,7 @@
 package replica
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-	"syscall"
 	"time"
 
 	"lock_gulmd/server/replica/internal/storage"
@@ -32,67 +27,12 @@ const (
 	roomPoll = time.Second
 	// inodesNeeded covers a file of the log, a snapshot and the small files.
 	inodesNeeded = 8
-	// probeFile exists for a moment while a server tests whether it may allocate space again.
-	probeFile = "probe.tmp"
-	// spareFile is a second name of lockFile: see lendInode.
-	spareFile = "lock.spare"
 )
 
 // Free returns the bytes that are free for the data folder. The error is that of the file system.
 func (r *Replica) Free() (uint64, error) {
-	s, err := r.disk.free()
+	s, err := r.disk.Free()
 	return s.Free, err
-}
-
-// measure returns the free space of the disk with its level, which is never SpaceFull.
-func (d *disk) measure(warnFree uint64) Space {
-	s, err := d.free()
-	if err != nil {
-		return Space{}
-	}
-	s.Level = SpaceOK
-	if s.Free < warnFree || s.FewInodes() {
-		s.Level = SpaceLow
-	}
-	return s
-}
-
-// probeSpace allocates a file in dir and frees it again. Only that shows whether a quota has been raised.
-func probeSpace(dir string, size uint64) error {
-	f, err := os.OpenFile(filepath.Join(dir, probeFile), os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	if err = os.Remove(f.Name()); err == nil {
-		err = storage.Allocate(f, int64(size))
-	}
-	return errors.Join(err, f.Close())
-}
-
-// lendInode lets open succeed on a file system without free inodes: raft's snapshot store creates and removes a test
-// file when it is opened. That name is given to an existing empty file beforehand. The spare name is kept between starts
-// because tmpfs charges an inode for a hard link, too. Without hard links open needs a free inode.
-func lendInode(dir string, open func() error) error {
-	const raftTestFile = "permTest"
-	lock, spare := filepath.Join(dir, lockFile), filepath.Join(dir, spareFile)
-	_ = os.Link(lock, spare)
-	_ = os.Rename(spare, filepath.Join(dir, snapFolder, raftTestFile))
-	err := open()
-	_ = os.Link(lock, spare)
-	return err
-}
-
-// checkSpace refuses to begin a new disk without free space. A disk that is in use may be full:
-// its server starts, and waits where it needs space.
-func checkSpace(cfg Config) error {
-	s, err := storage.FreeSpace(cfg.Dir)
-	if err != nil {
-		return err
-	}
-	if _, err := os.Stat(filepath.Join(cfg.Dir, voteFile)); err != nil && s.Free < cfg.MinFree {
-		return fmt.Errorf("%w: %d MiB are free in %s, a new data directory needs %d MiB: free some space", syscall.ENOSPC, s.Free>>20, cfg.Dir, cfg.MinFree>>20)
-	}
-	return nil
 }
 
 // watchRoom measures the free space, and lets a server with a full disk continue when there is enough.
@@ -104,18 +44,18 @@ func (r *Replica) watchRoom() {
 			continue
 		}
 		// After any other error the write itself shows what is wrong.
-		if !storage.IsFull(r.disk.probe(needed)) {
+		if !storage.IsFull(r.disk.Probe(needed)) {
 			r.guard.Room.SetNeeded(0)
-			r.log.Info("disk has free space again, the server continues", slog.String("dir", r.disk.name), slog.Uint64("free_mib", now.Free>>20))
+			r.log.Info("disk has free space again, the server continues", slog.String("dir", r.disk.Name), slog.Uint64("free_mib", now.Free>>20))
 		}
 	}
 }
 
 // measureRoom measures the free space, and warns when it has become low.
 func (r *Replica) measureRoom() Space {
-	now := r.disk.measure(r.cfg.WarnFree)
+	now := r.disk.Measure(r.cfg.WarnFree)
 	if before := r.guard.Room.SetMeasured(now); now.Level == SpaceLow && before.Level != SpaceLow {
-		r.log.Warn("little space left in the data folder", slog.String("dir", r.disk.name), slog.Uint64("free_mib", now.Free>>20),
+		r.log.Warn("little space left in the data folder", slog.String("dir", r.disk.Name), slog.Uint64("free_mib", now.Free>>20),
 			slog.Uint64("free_inodes", now.Inodes))
 	}
 	return now

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
@@ -26,7 +27,7 @@ import (
 
 // usedDisk is the open disk of a trusted server in term 2, with ten entries of that term. No raft runs on it.
 type usedDisk struct {
-	*disk
+	*disk.Disk
 	*markedDisk
 	t        *testing.T
 	standing *election.Standing
@@ -35,19 +36,19 @@ type usedDisk struct {
 func newUsedDisk(t *testing.T) *usedDisk {
 	cfg := Config{Cluster: "alpha", Server: "lk1", Dir: "data", MarkDir: storetest.MemoryDir(t), BootID: "boot", Servers: peersAt("lk1", "lk2", "lk3")}
 	u := &usedDisk{t: t, markedDisk: &markedDisk{mem: NewMemory(), cfg: cfg.withDefaults()}}
-	u.standing, u.disk = u.start(t)
+	u.standing, u.Disk = u.start(t)
 	t.Cleanup(func() { must(t, u.standing.Close()) })
-	_, err := openLedger(u.disk)
-	must(t, errors.Join(err, u.stable.SetUint64([]byte(storage.TermKey), 2)))
+	_, err := disk.OpenLedger(u.Disk)
+	must(t, errors.Join(err, u.Stable.SetUint64([]byte(storage.TermKey), 2)))
 	for i := range uint64(10) {
-		must(t, u.log.StoreLog(&raft.Log{Index: i + 1, Term: 2, Data: storage.Seal(nil)}))
+		must(t, u.Log.StoreLog(&raft.Log{Index: i + 1, Term: 2, Data: storage.Seal(nil)}))
 	}
 	return u
 }
 
 func (u *usedDisk) restart() {
-	must(u.t, errors.Join(u.standing.Close(), u.close()))
-	u.standing, u.disk = u.start(u.t)
+	must(u.t, errors.Join(u.standing.Close(), u.Close()))
+	u.standing, u.Disk = u.start(u.t)
 }
 
 // snapshot stores one in a store, which is u.snaps itself for a snapshot that is not intact.
@@ -57,23 +58,23 @@ func (u *usedDisk) snapshot(store raft.SnapshotStore, term, index uint64) {
 	must(u.t, errors.Join(WriteImage(sink, tapeImage{}), sink.Close()))
 }
 
-func (u *usedDisk) sealed() raft.SnapshotStore { return &storage.SnapStore{Inner: u.snaps} }
+func (u *usedDisk) sealed() raft.SnapshotStore { return &storage.SnapStore{Inner: u.Snaps} }
 
 func (u *usedDisk) loseFile(name string) {
-	delete(u.mem.files, name)
-	delete(u.mem.stable, string(copyKey(name)))
+	delete(u.mem.data.Files, name)
+	delete(u.mem.data.Stable, string(disk.CopyKey(name)))
 }
 
 // verdict makes the checks of a start that need no mark.
 func (u *usedDisk) verdict() string {
-	id, err := bindIdentity(u.cfg, u.disk)
+	id, err := disk.BindIdentity(u.cfg.forDisk(), u.Disk)
 	if err == nil {
-		_, err = openLedger(u.disk)
+		_, err = disk.OpenLedger(u.Disk)
 	}
 	switch {
-	case err != nil || u.repairVote(u.cfg.Log, id) != nil || u.verifyAndTidy(u.cfg) != nil:
+	case err != nil || u.RepairVote(u.cfg.Log, id) != nil || u.VerifyAndTidy(u.cfg.forDisk()) != nil:
 		return refused
-	case len(u.doubts) > 0:
+	case len(u.Doubts) > 0:
 		return doubtful
 	}
 	return harmless
@@ -86,26 +87,26 @@ func TestStart_EachSignOfDamageSuffices(t *testing.T) {
 		spoil func(u *usedDisk)
 	}{
 		"nothing":                   {harmless, func(*usedDisk) {}},
-		"compacted":                 {harmless, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 5); must(t, u.log.DeleteRange(1, 5)) }},
-		"compacted too far":         {refused, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 5); must(t, u.log.DeleteRange(1, 6)) }},
-		"no entries":                {refused, func(u *usedDisk) { must(t, u.log.DeleteRange(1, 10)) }},
-		"no identity":               {refused, func(u *usedDisk) { u.loseFile(identityFile) }},
+		"compacted":                 {harmless, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 5); must(t, u.Log.DeleteRange(1, 5)) }},
+		"compacted too far":         {refused, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 5); must(t, u.Log.DeleteRange(1, 6)) }},
+		"no entries":                {refused, func(u *usedDisk) { must(t, u.Log.DeleteRange(1, 10)) }},
+		"no identity":               {refused, func(u *usedDisk) { u.loseFile(disk.IdentityFile) }},
 		"another cluster":           {refused, func(u *usedDisk) { u.cfg.Cluster = "beta" }},
-		"another server":            {refused, func(u *usedDisk) { u.id.Server = "lk2"; must(t, u.id.save(u.files)) }},
-		"identity of an empty disk": {refused, func(u *usedDisk) { u.id.Roster = Roster{}; must(t, u.id.save(u.files)) }},
+		"another server":            {refused, func(u *usedDisk) { u.id.Server = "lk2"; must(t, u.id.Save(u.Files)) }},
+		"identity of an empty disk": {refused, func(u *usedDisk) { u.id.Roster = Roster{}; must(t, u.id.Save(u.Files)) }},
 		"a term decreases":          {refused, func(u *usedDisk) { u.mem.data.Logs[5] = raft.Log{Index: 5, Term: 1, Type: raft.LogNoop} }},
 		"a damaged command":         {refused, func(u *usedDisk) { u.mem.data.Logs[5].Data[2]++ }},
 		"snapshot of another log":   {refused, func(u *usedDisk) { u.snapshot(u.sealed(), 1, 5) }},
-		"a damaged ledger":          {refused, func(u *usedDisk) { must(t, u.files.Save(handshake.PeersFile, []byte("{"))) }},
+		"a damaged ledger":          {refused, func(u *usedDisk) { must(t, u.Files.Save(handshake.PeersFile, []byte("{"))) }},
 		"no ledger":                 {doubtful, func(u *usedDisk) { u.loseFile(handshake.PeersFile) }},
 		"snapshot beyond the log":   {doubtful, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 15) }},
-		"vote of another disk":      {doubtful, func(u *usedDisk) { must(t, u.stable.Set(generationKey, []byte("other"))) }},
-		"term older than the log":   {doubtful, func(u *usedDisk) { must(t, u.stable.SetUint64([]byte(storage.TermKey), 1)) }},
-		"term older than the vote":  {doubtful, func(u *usedDisk) { must(t, storage.StoreVote(u.stable, 3, []byte("lk2"))) }},
+		"vote of another disk":      {doubtful, func(u *usedDisk) { must(t, u.Stable.Set(disk.GenerationKey, []byte("other"))) }},
+		"term older than the log":   {doubtful, func(u *usedDisk) { must(t, u.Stable.SetUint64([]byte(storage.TermKey), 1)) }},
+		"term older than the vote":  {doubtful, func(u *usedDisk) { must(t, storage.StoreVote(u.Stable, 3, []byte("lk2"))) }},
 		"vote of an earlier start": {doubtful, func(u *usedDisk) {
-			old := maps.Clone(u.mem.stable)
+			old := maps.Clone(u.mem.data.Stable)
 			u.restart()
-			maps.Copy(u.mem.stable, old)
+			maps.Copy(u.mem.data.Stable, old)
 		}},
 	} {
 		u := newUsedDisk(t)
@@ -118,14 +119,14 @@ func TestStart_EachSignOfDamageSuffices(t *testing.T) {
 
 func TestStart_LostWriteOfTheVoteIsADoubt(t *testing.T) {
 	d := newContractDisk(t, LogStoreWAL)
-	must(t, errors.Join(storage.StoreVote(d.stable, 1, []byte("lk2")), storage.StoreVote(d.stable, 2, []byte("lk3"))))
-	if d.reopen(); len(d.doubts) > 0 {
-		t.Fatal(d.doubts)
+	must(t, errors.Join(storage.StoreVote(d.Stable, 1, []byte("lk2")), storage.StoreVote(d.Stable, 2, []byte("lk3"))))
+	if d.reopen(); len(d.Doubts) > 0 {
+		t.Fatal(d.Doubts)
 	}
-	b := readFolder(t, d.cfg.Dir)[voteFile]
+	b := readFolder(t, d.cfg.Dir)[disk.VoteFile]
 	clear(b[:2*storage.RecordSlot])
-	must(t, os.WriteFile(filepath.Join(d.cfg.Dir, voteFile), b, 0o600))
-	if d.reopen(); len(d.doubts) == 0 {
+	must(t, os.WriteFile(filepath.Join(d.cfg.Dir, disk.VoteFile), b, 0o600))
+	if d.reopen(); len(d.Doubts) == 0 {
 		t.Error("no doubt")
 	}
 }
@@ -146,7 +147,7 @@ func TestStart_MarkNeedsTheSameBootID(t *testing.T) {
 func TestStart_PledgeIsKeptOnlyForItsVote(t *testing.T) {
 	for _, voted := range []uint64{1, 2} {
 		u := newUsedDisk(t)
-		must(t, storage.StoreVote(u.stable, voted, []byte("lk2")))
+		must(t, storage.StoreVote(u.Stable, voted, []byte("lk2")))
 		changeMark(t, u.markedDisk, func(m *election.Mark) {
 			m.Trusted, m.Pledged, m.VoteTerm, m.Vote = false, true, 1, election.HashName([]byte("lk2"))
 		})
@@ -170,16 +171,16 @@ func TestMembershipRecord_ProvesOnlyItsDisk(t *testing.T) {
 		record := storage.MemberRecord{ClusterID: "alpha", Generation: u.id.Generation, Servers: storage.Position{Term: 2, Index: 10}}
 		change(&record)
 		u.id.Roster.Version, u.cfg.BootID = 1, "next"
-		must(t, errors.Join(u.member.Save(record), u.id.save(u.files)))
+		must(t, errors.Join(u.Member.Save(record), u.id.Save(u.Files)))
 		// An unproven disk must not write its own proof for the next start.
 		for start := range 2 {
 			if u.restart(); u.standing.KnowsServers() != (what == "") {
 				t.Errorf("%q, start %d: proven is %v", what, start, what != "")
 			}
 			u.id.Roster.Version = 1
-			r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+			r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 			must(t, err)
-			must(t, errors.Join(r.remember(), u.id.save(u.files)))
+			must(t, errors.Join(r.remember(), u.id.Save(u.Files)))
 		}
 	}
 }
@@ -192,31 +193,31 @@ func (unwritable) Save(string, []byte) error { return syscall.ENOSPC }
 func TestMembershipRecord_IsRemovedIfItCannotBeUpdated(t *testing.T) {
 	u := newUsedDisk(t)
 	u.id.Roster.Version = 1
-	r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 	must(t, err)
-	files := u.member.Files.(memstore.Files)
+	files := u.Member.Files.(memstore.Files)
 	for _, writable := range []bool{true, false} {
 		r.noteServers(storage.Position{Term: 2, Index: 10})
-		if record, err := u.member.Load(); err != nil || (record != nil) != writable {
+		if record, err := u.Member.Load(); err != nil || (record != nil) != writable {
 			t.Errorf("writable: %v; the record is %+v, %v", writable, record, err)
 		}
-		u.member.Files = unwritable{files}
+		u.Member.Files = unwritable{files}
 	}
 }
 
 func TestRegistry_KnowsWhetherTheServersAreCommitted(t *testing.T) {
 	u := newUsedDisk(t)
 	u.id.Roster.Version = 1
-	must(t, u.id.save(u.files))
-	r, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	must(t, u.id.Save(u.Files))
+	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 	must(t, err)
 	list := func(index, term uint64) {
-		must(t, u.log.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}))
+		must(t, u.Log.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}))
 	}
 	expect := func(when string, want bool) {
 		t.Helper()
 		now := u.standing.ServersCommitted.Load()
-		r, err = newRegistry(u.cfg, u.disk, u.id, u.standing)
+		r, err = newRegistry(u.cfg, u.Disk, u.id, u.standing)
 		must(t, err)
 		if restarted := u.standing.ServersCommitted.Load(); now != want || restarted != want {
 			t.Errorf("%s: committed is %v, and %v after a restart", when, now, restarted)
@@ -241,14 +242,14 @@ func TestRegistry_KnowsWhetherTheServersAreCommitted(t *testing.T) {
 func TestLostEntries_SnapshotIsKeptIfTheRestIsDamaged(t *testing.T) {
 	for what, prepare := range map[string]func(u *usedDisk){
 		"":         func(u *usedDisk) { u.snapshot(u.sealed(), 2, 3) },
-		"snapshot": func(u *usedDisk) { u.snapshot(u.snaps, 2, 3) },
+		"snapshot": func(u *usedDisk) { u.snapshot(u.Snaps, 2, 3) },
 		"log":      func(u *usedDisk) { u.mem.data.Logs[5].Data[2]++ },
 	} {
 		u := newUsedDisk(t)
 		prepare(u)
 		u.snapshot(u.sealed(), 2, 9)
-		dropErr := u.dropSnapshots(8)
-		_, newest, err := u.newestSnapshot()
+		dropErr := u.DropSnapshots(8)
+		_, newest, err := u.NewestSnapshot()
 		if must(t, err); errors.Is(dropErr, ErrDamaged) != (what != "") || (newest.Index == 9) != (what != "") {
 			t.Errorf("damaged %q: %v; the newest snapshot is %+v", what, dropErr, newest)
 		}
@@ -269,16 +270,16 @@ func (c *changingLog) GetLog(index uint64, l *raft.Log) error {
 
 func TestSwitchStore_ComparesTheCopy(t *testing.T) {
 	d := newContractDisk(t, LogStoreWAL)
-	must(t, d.log.StoreLogs(storetest.Entries(1, 3, 1)))
-	d.free = func() (Space, error) { return Space{Free: 1 << 40}, nil }
-	path := filepath.Join(d.cfg.Dir, switchFile)
-	must(t, d.copyLog(d.cfg, path))
-	must(t, d.log.Set(generationKey, []byte("other")))
-	if d.compareWith(d.cfg, d.log, LogStoreWAL, path) == nil {
+	must(t, d.Log.StoreLogs(storetest.Entries(1, 3, 1)))
+	d.Free = func() (Space, error) { return Space{Free: 1 << 40}, nil }
+	path := filepath.Join(d.cfg.Dir, disk.SwitchFile)
+	must(t, d.CopyLog(d.cfg.forDisk(), path))
+	must(t, d.Log.Set(disk.GenerationKey, []byte("other")))
+	if d.CompareWith(d.cfg.forDisk(), d.Log, LogStoreWAL, path) == nil {
 		t.Error("logs of different disks are equal")
 	}
 	must(t, os.RemoveAll(path))
-	if d.log = (&changingLog{Log: d.log}); d.copyLog(d.cfg, path) == nil {
+	if d.Log = (&changingLog{Log: d.Log}); d.CopyLog(d.cfg.forDisk(), path) == nil {
 		t.Error("a copy with other entries is accepted")
 	}
 }
@@ -294,7 +295,7 @@ func TestTrimLog_KeepsWhatNoSnapshotCovers(t *testing.T) {
 				}
 			}
 			r.trimLog(1)
-			if first, err := r.disk.log.FirstIndex(); err != nil || first != covered+1 {
+			if first, err := r.disk.Log.FirstIndex(); err != nil || first != covered+1 {
 				t.Errorf("the log begins at %d (%v), the snapshot ends at %d", first, err, covered)
 			}
 		})
@@ -303,11 +304,11 @@ func TestTrimLog_KeepsWhatNoSnapshotCovers(t *testing.T) {
 
 func TestStart_DoubtOfTheDiskOverridesTheMark(t *testing.T) {
 	u := newUsedDisk(t)
-	old := maps.Clone(u.mem.stable)
+	old := maps.Clone(u.mem.data.Stable)
 	if u.restart(); !u.standing.Trusted() {
 		t.Fatal(u.standing.Doubt())
 	}
-	maps.Copy(u.mem.stable, old)
+	maps.Copy(u.mem.data.Stable, old)
 	if u.restart(); u.standing.Trusted() {
 		t.Error("trusted with the vote of an earlier start")
 	}
@@ -315,9 +316,9 @@ func TestStart_DoubtOfTheDiskOverridesTheMark(t *testing.T) {
 
 func TestStart_IsRecordedBeforePeersSeeIt(t *testing.T) {
 	u := newUsedDisk(t)
-	id, err := bindIdentity(u.cfg, u.disk)
+	id, err := disk.BindIdentity(u.cfg.forDisk(), u.Disk)
 	must(t, err)
-	stored, err := u.readIdentity("")
+	stored, err := u.ReadIdentity("")
 	if must(t, err); stored.Starts != 2 || !slices.Equal(stored.StartIDs, id.StartIDs) {
 		t.Errorf("the disk has the starts %q, want %q", stored.StartIDs, id.StartIDs)
 	}
@@ -330,26 +331,26 @@ func (noRoomToCut) DeleteRange(uint64, uint64) error { return syscall.ENOSPC }
 
 func (u *usedDisk) markedLog(inner storage.Log) *election.MarkedLog {
 	u.restart()
-	return &election.MarkedLog{Log: &guard.Log{Guard: guard.New(u.cfg.forGuard(), nil), Inner: inner}, Standing: u.standing, End: u.end, Removed: func(uint64) {}}
+	return &election.MarkedLog{Log: &guard.Log{Guard: guard.New(u.cfg.forGuard(), nil), Inner: inner}, Standing: u.standing, End: u.End, Removed: func(uint64) {}}
 }
 
 func TestMark_FollowsOnlyATruncationThatSucceeds(t *testing.T) {
 	u := newUsedDisk(t)
-	if err := u.markedLog(noRoomToCut{u.log}).DeleteRange(8, 10); err == nil || u.standing.End().Index != 10 {
+	if err := u.markedLog(noRoomToCut{u.Log}).DeleteRange(8, 10); err == nil || u.standing.End().Index != 10 {
 		t.Errorf("the mark ends at %+v after %v", u.standing.End(), err)
 	}
-	if must(t, u.markedLog(u.log).DeleteRange(8, 10)); u.standing.End().Index != 7 {
+	if must(t, u.markedLog(u.Log).DeleteRange(8, 10)); u.standing.End().Index != 7 {
 		t.Errorf("the mark ends at %+v", u.standing.End())
 	}
 }
 
 func TestMembershipRecord_FollowsTheLog(t *testing.T) {
 	u := newUsedDisk(t)
-	log := u.markedLog(u.log)
+	log := u.markedLog(u.Log)
 	u.id.Roster.Version = 1
-	_, err := newRegistry(u.cfg, u.disk, u.id, u.standing)
+	_, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
 	must(t, errors.Join(err, log.StoreLogs([]*raft.Log{{Index: 11, Term: 2, Type: raft.LogConfiguration}, {Index: 12, Term: 2, Type: raft.LogNoop}})))
-	if record, err := u.member.Load(); record == nil || record.Servers.Index != 11 {
+	if record, err := u.Member.Load(); record == nil || record.Servers.Index != 11 {
 		t.Errorf("the record is %+v, %v", record, err)
 	}
 }

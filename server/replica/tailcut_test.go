@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/raftlog"
 	"lock_gulmd/server/replica/internal/storetest"
 )
@@ -26,26 +27,26 @@ func TestLogStore_CutTailSurvivesRestarts(t *testing.T) {
 			// Each round opens the log, checks all of it, cuts it after an entry and
 			// goes on with another term.
 			for term, cut := range []uint64{0, 80, 70, 70, 1} {
-				d, err := openDisk(cfg, raftlog.New(slog.New(slog.DiscardHandler)))
+				d, err := disk.Open(cfg.forDisk(), raftlog.New(slog.New(slog.DiscardHandler)))
 				if err != nil {
 					t.Fatal(err)
 				}
-				checkLog(t, d.log, want)
+				checkLog(t, d.Log, want)
 				if cut < last {
-					if err := d.log.DeleteRange(cut+1, last); err != nil {
+					if err := d.Log.DeleteRange(cut+1, last); err != nil {
 						t.Fatal(err)
 					}
 				}
 				maps.DeleteFunc(want, func(i uint64, _ string) bool { return i > cut })
 				for i := cut + 1; i <= cut+100; i++ {
 					want[i] = fmt.Sprintf("entry %d of term %d", i, term)
-					if err := d.log.StoreLogs([]*raft.Log{{Index: i, Term: uint64(term), Data: []byte(want[i])}}); err != nil {
+					if err := d.Log.StoreLogs([]*raft.Log{{Index: i, Term: uint64(term), Data: []byte(want[i])}}); err != nil {
 						t.Fatal(err)
 					}
 				}
 				last = cut + 100
-				checkLog(t, d.log, want)
-				if err := d.close(); err != nil {
+				checkLog(t, d.Log, want)
+				if err := d.Close(); err != nil {
 					t.Fatal(err)
 				}
 			}

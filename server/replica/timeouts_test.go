@@ -116,9 +116,9 @@ func TestDelayWrites_DelaysEntriesTermAndVote(t *testing.T) {
 		must(t, err)
 		cfg.hooks.faults(d)
 		began := time.Now()
-		must(t, d.log.StoreLogs([]*raft.Log{{Index: 1, Term: 1}}))
-		must(t, d.stable.Set([]byte("vote"), []byte("lk1")))
-		must(t, d.stable.SetUint64([]byte("term"), 1))
+		must(t, d.Log.StoreLogs([]*raft.Log{{Index: 1, Term: 1}}))
+		must(t, d.Stable.Set([]byte("vote"), []byte("lk1")))
+		must(t, d.Stable.SetUint64([]byte("term"), 1))
 		if took := time.Since(began); took != 3*time.Second {
 			t.Errorf("three writes took %v of simulated time", took)
 		}

@@ -76,7 +76,7 @@ func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 		return LogEnd{}, false
 	}
 	end = LogEnd{Term: c.Shown.Term, Index: c.Shown.Index}
-	if h, err := r.disk.readHistory(); err == nil && end.Index > 0 {
+	if h, err := r.disk.ReadHistory(); err == nil && end.Index > 0 {
 		end.Ours, _ = h.Has(c.Shown) // an entry that cannot be read proves nothing
 	}
 	return end, true

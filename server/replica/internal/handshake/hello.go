@@ -51,11 +51,16 @@ const (
 	MaxDigest = 1024
 )
 
-// Roster is a replica.Roster in a hello.
+// Roster lists the disks that take part in a cluster. The first one is drawn at the
+// founding, before there is a log; each later one comes from a command in the log.
 type Roster struct {
-	Cluster string
-	Version uint64
-	Disks   map[string]string
+	// Cluster is drawn at the founding: 16 random bytes, in hexadecimal. Servers with
+	// different ones never talk to each other, also if their clusters have one name.
+	Cluster string `json:"cluster"`
+	// Version is 0 for the roster of the founding, and grows with each command.
+	Version uint64 `json:"version"`
+	// Disks has the generation of each server's disk, 16 random bytes in hexadecimal.
+	Disks map[string]string `json:"disks"`
 }
 
 // Hello identifies a server and its disk.

@@ -26,6 +26,23 @@ type Stores struct {
 	Snaps map[string]*Snapshot
 	Mark  []byte // lost with the power
 	Watch func(stored bool, command []byte)
+
+	InUse bool // a replica has opened them
+	// LogKV and Stable are the keys of the log and of the store of term and vote.
+	LogKV, Stable map[string][]byte
+	// Files are in the data directory, and Member outside it.
+	Files, Member map[string][]byte
+}
+
+// MemberFile begins the names in Stores.Member.
+const MemberFile = "member"
+
+// New returns empty stores.
+func New() *Stores {
+	return &Stores{
+		Logs: map[uint64]raft.Log{}, Snaps: map[string]*Snapshot{},
+		LogKV: map[string][]byte{}, Stable: map[string][]byte{}, Files: map[string][]byte{}, Member: map[string][]byte{},
+	}
 }
 
 // KV is a stable store.

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package replica
+package disk
 
 import (
 	"bytes"
@@ -42,16 +42,16 @@ func FuzzSmallFiles(f *testing.F) {
 }
 
 func checkIdentityFile(t *testing.T, data []byte) {
-	id := parseIdentity(data)
+	id := ParseIdentity(data)
 	if id == nil {
 		return
 	}
-	generation, newest := id.generation(), id.startIDs()[0]
+	generation, newest := id.RawGeneration(), id.RawStartIDs()[0]
 	if !strings.EqualFold(hex.EncodeToString(generation[:]), id.Generation) || !strings.EqualFold(hex.EncodeToString(newest[:]), id.StartIDs[0]) {
 		t.Errorf("%+v has the generation %x and the start %x", id, generation, newest)
 	}
 	var file oneFile
-	if err := id.save(&file); err != nil || !reflect.DeepEqual(parseIdentity(file.content), id) {
+	if err := id.Save(&file); err != nil || !reflect.DeepEqual(ParseIdentity(file.content), id) {
 		t.Errorf("%+v is saved as %s, %v", id, file.content, err)
 	}
 }

@@ -1,4 +1,4 @@
-package replica
+package disk
 
 import (
 	"crypto/sha256"
@@ -15,15 +15,15 @@ import (
 	"lock_gulmd/server/replica/internal/storage"
 )
 
-// openStanding compares the disk with the mark of the server's last start. Where the
+// OpenStanding compares the disk with the mark of the server's last start. Where the
 // disk is older it is doubtful, and term and vote are raised to what the mark knows, so
 // that the server never votes twice in one term.
-func openStanding(cfg Config, d *disk, id *identity) (*election.Standing, error) {
-	now, err := d.readMark()
+func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error) {
+	now, err := d.ReadMark()
 	if err != nil {
-		return nil, d.damaged("%w", err)
+		return nil, d.Damaged("%w", err)
 	}
-	now.Generation, now.Start, now.StartID = id.generation(), id.Starts, id.startIDs()[0]
+	now.Generation, now.Start, now.StartID = id.RawGeneration(), id.Starts, id.RawStartIDs()[0]
 
 	keeper, err := cfg.openKeeper(&now)
 	if err != nil {
@@ -34,7 +34,7 @@ func openStanding(cfg Config, d *disk, id *identity) (*election.Standing, error)
 
 	began, unproven := time.Now(), false
 	old, reason := election.LoadMark(keeper.Load, now)
-	if stopped, none := election.LoadMark(d.member.TakeMark, now.WithoutBoot()); reason != "" && none == "" {
+	if stopped, none := election.LoadMark(d.Member.TakeMark, now.WithoutBoot()); reason != "" && none == "" {
 		old, reason = stopped, "" // power was lost after a clean stop only
 	}
 	if reason == "" {
@@ -47,12 +47,12 @@ func openStanding(cfg Config, d *disk, id *identity) (*election.Standing, error)
 		}
 	}
 
-	if len(d.doubts) > 0 {
-		now.Trusted, now.Pledged, reason = false, false, strings.Join(d.doubts, "; ")
+	if len(d.Doubts) > 0 {
+		now.Trusted, now.Pledged, reason = false, false, strings.Join(d.Doubts, "; ")
 	}
 
 	// A disk that belongs to no cluster, or has just begun one, has acknowledged nothing.
-	if id.isEmpty() || id.Begun != nil || cfg.hooks.noDoubt {
+	if id.IsEmpty() || id.Begun != nil || cfg.NoDoubt {
 		now.Trusted, reason = true, ""
 	}
 	if !now.Trusted {
@@ -65,7 +65,7 @@ func openStanding(cfg Config, d *disk, id *identity) (*election.Standing, error)
 		}
 	}
 
-	if err := now.Raise(d.stable, old, !now.Trusted && d.isLone()); err != nil {
+	if err := now.Raise(d.Stable, old, !now.Trusted && d.isLone()); err != nil {
 		return nil, errors.Join(err, keeper.Close())
 	}
 	err = keeper.Save(now.Encode())
@@ -79,22 +79,22 @@ func openStanding(cfg Config, d *disk, id *identity) (*election.Standing, error)
 }
 
 // isLone reports whether this server is the only one with a vote.
-func (d *disk) isLone() bool {
-	_, servers := d.newestServers()
+func (d *Disk) isLone() bool {
+	_, servers := d.NewestServers()
 	return countVoters(servers) == 1
 }
 
-// newestServers returns the newest list of servers in the log and snapshots, and its place there. An
+// NewestServers returns the newest list of servers in the log and snapshots, and its place there. An
 // entry that cannot be read is reported by verifyData.
-func (d *disk) newestServers() (storage.Position, raft.Configuration) {
-	last, err := d.log.LastIndex()
+func (d *Disk) NewestServers() (storage.Position, raft.Configuration) {
+	last, err := d.Log.LastIndex()
 	for i := last; err == nil && i > 0; i-- {
 		var l raft.Log
-		if err = d.log.GetLog(i, &l); err == nil && l.Type == raft.LogConfiguration {
+		if err = d.Log.GetLog(i, &l); err == nil && l.Type == raft.LogConfiguration {
 			return storage.Position{Term: l.Term, Index: l.Index}, raft.DecodeConfiguration(l.Data)
 		}
 	}
-	snaps, err := d.snaps.List()
+	snaps, err := d.Snaps.List()
 	if err != nil || len(snaps) == 0 {
 		return storage.Position{}, raft.Configuration{}
 	}
@@ -115,7 +115,7 @@ func countVoters(c raft.Configuration) int {
 func (c Config) openKeeper(m *election.Mark) (election.MarkKeeper, error) {
 	switch {
 	case c.Memory != nil:
-		return memstore.Mark{Stores: &c.Memory.data}, nil
+		return memstore.Mark{Stores: c.Memory}, nil
 	case c.MarkDir == "":
 		return election.NoMark{}, nil
 	}
@@ -127,30 +127,18 @@ func (c Config) openKeeper(m *election.Mark) (election.MarkKeeper, error) {
 	return election.OpenMark(c.MarkDir, c.Dir)
 }
 
-// leaveMark keeps the mark of a clean stop where it outlives the loss of power. Without it
-// the server must catch up after its next start.
-func (r *Replica) leaveMark() {
-	if r.hasFailed() || r.guard.Poisoned() != nil {
-		return
-	}
-	m := r.standing.Stopped()
-	if err := r.disk.member.SaveMark(m.Encode()); err != nil {
-		r.log.Warn("mark of a clean stop not kept", slog.String("server", r.cfg.Server), slog.Any("err", err))
-	}
-}
-
-// readMark returns what the disk says about its log, term and vote.
-func (d *disk) readMark() (m election.Mark, err error) {
-	if m.End, err = d.end(); err != nil {
+// ReadMark returns what the disk says about its log, term and vote.
+func (d *Disk) ReadMark() (m election.Mark, err error) {
+	if m.End, err = d.End(); err != nil {
 		return m, err
 	}
-	if m.Term, err = d.stable.GetUint64([]byte(storage.TermKey)); err != nil && !storage.Absent(err) {
+	if m.Term, err = d.Stable.GetUint64([]byte(storage.TermKey)); err != nil && !storage.Absent(err) {
 		return m, err
 	}
-	if m.VoteTerm, err = d.stable.GetUint64([]byte(storage.VoteTermKey)); err != nil && !storage.Absent(err) {
+	if m.VoteTerm, err = d.Stable.GetUint64([]byte(storage.VoteTermKey)); err != nil && !storage.Absent(err) {
 		return m, err
 	}
-	vote, err := d.stable.Get([]byte(storage.VoteKey))
+	vote, err := d.Stable.Get([]byte(storage.VoteKey))
 	if err != nil && !storage.Absent(err) {
 		return m, err
 	}
@@ -160,22 +148,22 @@ func (d *disk) readMark() (m election.Mark, err error) {
 	return m, nil
 }
 
-// end returns the newer of the last entry and the newest snapshot.
-func (d *disk) end() (storage.Position, error) {
+// End returns the newer of the last entry and the newest snapshot.
+func (d *Disk) End() (storage.Position, error) {
 	var end storage.Position
-	last, err := d.log.LastIndex()
+	last, err := d.Log.LastIndex()
 	if err != nil {
 		return end, err
 	}
 	if last > 0 {
 		var l raft.Log
-		if err := d.log.GetLog(last, &l); err != nil {
+		if err := d.Log.GetLog(last, &l); err != nil {
 			return end, fmt.Errorf("last entry of the log: %w", err)
 		}
 		end = storage.Position{Term: l.Term, Index: l.Index}
 	}
 
-	_, snap, err := d.newestSnapshot()
+	_, snap, err := d.NewestSnapshot()
 	if end.Before(snap) {
 		end = snap
 	}
@@ -185,17 +173,17 @@ func (d *disk) end() (storage.Position, error) {
 // holdsServers reports whether a disk whose log ends at end still has the newest list of servers that it
 // acknowledged, as far as this machine knows. An older one may name servers whose votes were taken away.
 // What is not known counts as lost, but a server that has its vote alone must be able to move.
-func (d *disk) holdsServers(id *identity, end storage.Position) (bool, error) {
-	r, err := d.member.Load()
+func (d *Disk) holdsServers(id *Identity, end storage.Position) (bool, error) {
+	r, err := d.Member.Load()
 	switch {
-	case err != nil || d.member.Files == nil:
+	case err != nil || d.Member.Files == nil:
 		return true, err
 	case r == nil || r.ClusterID != id.Roster.Cluster:
 		return id.Roster.Version == 0, nil
 	case r.Generation == id.Generation && !end.Before(r.Servers):
 		return true, nil
 	case d.isLone():
-		return false, d.damaged("the disk is an old one, or an old copy: other servers have a vote since")
+		return false, d.Damaged("the disk is an old one, or an old copy: other servers have a vote since")
 	}
 	return false, nil
 }

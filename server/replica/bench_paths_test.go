@@ -5,30 +5,38 @@ package replica
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
+
+	"lock_gulmd/server/replica/internal/pathtest"
 )
+
+type twoNetworks struct {
+	*pathtest.TwoNetworks
+	servers []*Replica
+}
 
 // start starts three servers with the default timeouts, and returns their leader.
 func (n *twoNetworks) start() *Replica {
 	var peers []Peer
 	var layers []StreamLayer
 	for i := range 3 {
-		l, addresses := n.listen()
+		l, addresses := n.Listen(func(l net.Listener) pathtest.StreamLayer { return OverTCP(l, nil, nil) })
 		layers, peers = append(layers, l), append(peers, Peer{Name: fmt.Sprint("lk", i+1), RaftAddr: addresses})
 	}
 	for i, p := range peers {
-		cfg := Config{Cluster: "two", Server: p.Name, Servers: peers, Stream: layers[i], Memory: NewMemory(), Fatal: func(err error) { n.tb.Error(err) }}
+		cfg := Config{Cluster: "two", Server: p.Name, Servers: peers, Stream: layers[i], Memory: NewMemory(), Fatal: func(err error) { n.TB.Error(err) }}
 		r, err := Open(cfg, &forgetful{})
 		if err != nil {
-			n.tb.Fatal(err)
+			n.TB.Fatal(err)
 		}
 		n.servers = append(n.servers, r)
 	}
 	for ; ; time.Sleep(10 * time.Millisecond) {
 		for _, r := range n.servers {
-			if r.Status().Leading && r.Barrier(n.tb.Context()) == nil {
+			if r.Status().Leading && r.Barrier(n.TB.Context()) == nil {
 				return r
 			}
 		}
@@ -53,7 +61,7 @@ func BenchmarkNetworkLoss(b *testing.B) {
 	var failovers float64
 	var sum, longest time.Duration
 	for b.Loop() {
-		n := &twoNetworks{tb: b}
+		n := &twoNetworks{TwoNetworks: &pathtest.TwoNetworks{TB: b}}
 		leader := n.start()
 		var callers sync.WaitGroup
 		for range 4 { // they fill raft's pool of connections
@@ -65,7 +73,7 @@ func BenchmarkNetworkLoss(b *testing.B) {
 		}
 		callers.Wait()
 		term := leader.raft.CurrentTerm()
-		n.cut()
+		n.Cut()
 		silence := n.longestSilence(2 * time.Second)
 		sum, longest = sum+silence, max(longest, silence)
 		if leader.raft.CurrentTerm() != term || !leader.Status().Leading {

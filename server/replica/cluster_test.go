@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/link"
 )
 
 // tape is a machine that remembers every command.
@@ -232,7 +234,7 @@ func (l *wireLayer) Close() error {
 	return nil
 }
 
-func (l *wireLayer) Addr() net.Addr { return advertised(l.name) }
+func (l *wireLayer) Addr() net.Addr { return link.Advertised(l.name) }
 
 func (l *wireLayer) keep(c net.Conn) {
 	l.mu.Lock()
@@ -297,7 +299,7 @@ type wireConn struct {
 	until    time.Time
 }
 
-func (c *wireConn) RemoteAddr() net.Addr { return advertised(c.to) }
+func (c *wireConn) RemoteAddr() net.Addr { return link.Advertised(c.to) }
 
 func (c *wireConn) SetDeadline(t time.Time) error {
 	c.mu.Lock()
@@ -388,7 +390,7 @@ func (c *cluster) admit(server, disk string) {
 		if m.r == nil {
 			continue
 		}
-		if known := m.r.registry.roster(); known.Version >= c.roster.Version && known.Cluster != "" {
+		if known := m.r.registry.Roster(); known.Version >= c.roster.Version && known.Cluster != "" {
 			c.roster = known
 		}
 	}
@@ -483,7 +485,7 @@ func (c *cluster) kill(name string) {
 	c.t.Helper()
 	m := c.members[name]
 	m.disk = m.disk.Crash()
-	m.r.layer.severConnections(errors.New("killed"))
+	m.r.layer.SeverConnections(errors.New("killed"))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	_ = m.r.Close(ctx)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/link"
 )
 
 // blackout cuts the power of all servers that run, and starts the given ones.
@@ -38,7 +40,7 @@ func TestPowerCut_OneOfFourOrFiveStaysOff(t *testing.T) {
 				defer c.close()
 				c.establish()
 				if size.founded < size.servers {
-					c.configure(append(c.peers, Peer{"lk4", "lk4"})...)
+					c.configure(append(c.peers, Peer{Name: "lk4", RaftAddr: "lk4"})...)
 					c.join("lk4")
 				}
 				if size.founded > size.servers {
@@ -46,7 +48,7 @@ func TestPowerCut_OneOfFourOrFiveStaysOff(t *testing.T) {
 					c.dismiss(removed)
 					c.stop(removed)
 				}
-				time.Sleep(2 * rosterPoll)
+				time.Sleep(2 * link.RosterPoll)
 
 				off := c.leader()
 				rest := c.others(off)
@@ -87,7 +89,7 @@ func TestPowerCut_UncommittedChangeOfServersOpensDoubt(t *testing.T) {
 					back = append(back, c.feedNew(old, "lk4"))
 					change = func(ctx context.Context) error { return old.r.Add(ctx, "lk4") }
 				}
-				time.Sleep(2 * rosterPoll)
+				time.Sleep(2 * link.RosterPoll)
 
 				before := forgetful.disk.Copy()
 				c.wire.isolate(old.name, forgetful.name, off.name)
@@ -128,7 +130,7 @@ func TestPowerCut_ChangeOfServersCommitsNoEarlierEntry(t *testing.T) {
 					c.feedNew(off, "lk5")
 					change = func() error { return r.Add(t.Context(), "lk5") }
 				}
-				time.Sleep(3*time.Second + 2*rosterPoll)
+				time.Sleep(3*time.Second + 2*link.RosterPoll)
 
 				witness.Store(&rest[0].name)
 				grant, err := r.Propose([]byte("grant"))
@@ -228,9 +230,9 @@ func TestPowerCut_ThreeOfFourNeedLevel5(t *testing.T) {
 				})
 				defer c.close()
 				c.establish()
-				time.Sleep(2 * rosterPoll)
+				time.Sleep(2 * link.RosterPoll)
 				applied.Store(level)
-				time.Sleep(2 * rosterPoll)
+				time.Sleep(2 * link.RosterPoll)
 				applied.Store(0)
 				c.blackout(c.others(c.leader())...)
 
@@ -246,7 +248,7 @@ func TestPowerCut_ThreeOfFourNeedLevel5(t *testing.T) {
 
 // feedNew adds a server without a vote.
 func (c *cluster) feedNew(leader *member, name string) *member {
-	c.configure(append(c.peers, Peer{name, name})...)
+	c.configure(append(c.peers, Peer{Name: name, RaftAddr: name})...)
 	m := &member{name: name, disk: NewMemory()}
 	c.members[m.name] = m
 	c.start(m.name)

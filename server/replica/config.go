@@ -14,6 +14,8 @@ import (
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/link"
+	"lock_gulmd/server/replica/internal/roster"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/succession"
 )
@@ -48,21 +50,6 @@ const (
 	LogStoreWAL  = disk.LogStoreWAL  // files of a fixed size: one sync per append
 	LogStoreBolt = disk.LogStoreBolt // BoltDB: slower, one file
 )
-
-// Peer is one server of the cluster as configured.
-type Peer struct {
-	Name     string // the server's name, 1 to 255 bytes; its identity in the log
-	RaftAddr string // where the other servers reach it, host:port; several are separated by commas
-}
-
-// StreamLayer carries connections between servers. Its connections must be
-// authenticated (mutual TLS, server certificates only), since a peer that can open
-// one can commit commands.
-type StreamLayer interface {
-	net.Listener
-	// Dial connects to the server at address within timeout.
-	Dial(address string, timeout time.Duration) (net.Conn, error)
-}
 
 // Config says which server this is, who the others are and where its data lies.
 // Zero settings take their defaults; Cluster, Server, Servers, Stream, Fatal and
@@ -184,7 +171,7 @@ type Config struct {
 	MinFree  uint64
 	WarnFree uint64 // bytes below which the server warns
 
-	servers *directory // the present list of servers
+	servers *roster.Directory // the present list of servers
 	hooks   hooks
 }
 
@@ -240,7 +227,7 @@ func (c Config) withDefaults() Config {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	c.hooks.noRedial = c.hooks.noRedial || c.Memory != nil && c.Memory.noRedial
-	c.servers = newDirectory(c.Servers)
+	c.servers = roster.NewDirectory(c.Servers)
 	return c
 }
 
@@ -255,6 +242,23 @@ func (c Config) forDisk() disk.Config {
 		d.Memory = c.Memory.data
 	}
 	return d
+}
+
+// forRoster returns what this server shows to the others.
+func (c Config) forRoster() roster.Config {
+	return roster.Config{
+		Cluster: c.Cluster, Server: c.Server, Servers: c.servers, Dir: c.Dir, ConfigDigest: c.ConfigDigest, Level: c.Level, Release: c.Release,
+		CheckLevel: c.CheckLevel, Marked: c.Marked, Node: c.Node, Seen: c.Seen, NoHello: c.hooks.noHello,
+	}
+}
+
+// forLink returns the settings of the connections.
+func (c Config) forLink() link.Config {
+	return link.Config{
+		Config: c.forRoster(), Stream: c.Stream, Log: c.Log,
+		HeartbeatTimeout: c.HeartbeatTimeout, HelloTimeout: c.HelloTimeout, MaxHandshakes: c.MaxHandshakes,
+		CheckMember: c.forDisk().CheckMember, OnMismatch: c.OnMismatch, Roster: c.Roster, VerifyPeer: c.VerifyPeer, NoRedial: c.hooks.noRedial,
+	}
 }
 
 // forGuard returns the settings of the guard around the stores.
@@ -279,7 +283,7 @@ func (c Config) forElection() election.Config {
 // forSuccession returns the settings by which a leader is replaced.
 func (c Config) forSuccession() succession.Config {
 	return succession.Config{
-		Server: c.Server, Log: c.Log, Others: c.otherNames, Configured: c.servers.has,
+		Server: c.Server, Log: c.Log, Others: c.forRoster().Others, Configured: c.servers.Has,
 		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout, LeaderLease: c.LeaderLease, TransferContact: c.TransferContact,
 		Expiry: c.Expiry, Node: c.Node, ProbeClientPort: c.ProbeClientPort, NoStallWatch: c.hooks.noStallWatch,
 	}

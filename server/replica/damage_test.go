@@ -156,7 +156,7 @@ func newUsedServerOn(t *testing.T, name, store string) *usedServer {
 
 func (s *usedServer) config(log *countingHandler) Config {
 	cfg := realConfig(s.t, s.dir, s.store)
-	cfg.Server, cfg.Servers, cfg.MarkDir = s.name, []Peer{{s.name, "lk1"}}, s.marks
+	cfg.Server, cfg.Servers, cfg.MarkDir = s.name, []Peer{{Name: s.name, RaftAddr: "lk1"}}, s.marks
 	cfg.Log = log.logger()
 	return cfg
 }

@@ -5,6 +5,7 @@ import (
 
 	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/link"
 	"lock_gulmd/server/replica/internal/succession"
 )
 
@@ -36,5 +37,5 @@ var (
 	// ErrRemoved: this server was taken out of the cluster, and its disk is refused for good.
 	ErrRemoved = disk.ErrRemoved
 	// ErrRefused: a peer and this server do not accept each other.
-	ErrRefused = errors.New("peer refused")
+	ErrRefused = link.ErrRefused
 )

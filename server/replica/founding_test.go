@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/disk"
-	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/link"
 	"lock_gulmd/server/replica/internal/memstore"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -25,11 +25,11 @@ import (
 // establish is the command with which the first master puts the roster into the log.
 func (c *cluster) establish() {
 	m := c.leader()
-	for name, disk := range m.r.registry.roster().Disks {
+	for name, disk := range m.r.registry.Roster().Disks {
 		c.admit(name, disk)
 		break
 	}
-	time.Sleep(2 * rosterPoll)
+	time.Sleep(2 * link.RosterPoll)
 }
 
 // wipe ends a server and leaves its machine with an empty data folder.
@@ -315,7 +315,7 @@ func TestInterruptedFoundingGoesOn(t *testing.T) {
 					})
 					defer c.close()
 					for _, name := range []string{"lk1", "lk2", "lk3"} {
-						c.peers = append(c.peers, Peer{name, name})
+						c.peers = append(c.peers, Peer{Name: name, RaftAddr: name})
 						c.members[name] = &member{name: name, disk: NewMemory()}
 					}
 					d.m = c.members[dying]
@@ -411,7 +411,7 @@ func TestNewServersAreLetIntoACluster(t *testing.T) {
 		c.establish()
 
 		alone := c.peers
-		c.peers = []Peer{{"lk1", "lk1"}, {"lk2", "lk2"}, {"lk3", "lk3"}}
+		c.peers = []Peer{{Name: "lk1", RaftAddr: "lk1"}, {Name: "lk2", RaftAddr: "lk2"}, {Name: "lk3", RaftAddr: "lk3"}}
 		for _, name := range []string{"lk2", "lk3"} {
 			c.members[name] = &member{name: name, disk: NewMemory()}
 			c.start(name)
@@ -451,37 +451,10 @@ func TestMembershipRecordIsRenewed(t *testing.T) {
 		c.stop("lk1")
 		delete(c.members["lk1"].disk.data.Member, memstore.MemberFile+".json")
 		c.start("lk1")
-		time.Sleep(2 * rosterPoll)
+		time.Sleep(2 * link.RosterPoll)
 		c.stop("lk1")
 		if record() == nil {
 			t.Error("there is no record")
 		}
 	})
-}
-
-// A founder that has not stored the roster yet is not taken for a server that has lost its data.
-func TestFounderIsNotToBeReplaced(t *testing.T) {
-	cfg := Config{Server: "lk2", Servers: []Peer{{"lk1", "lk1"}, {"lk2", "lk2"}}}.withDefaults()
-	r := &registry{cfg: cfg, id: &disk.Identity{Generation: "02"}, joined: make(chan struct{})}
-	for disk, want := range map[string]handshake.VerdictCode{"02": handshake.VerdictUnfounded, "03": handshake.VerdictNewDisk} {
-		roster := Roster{Cluster: "c", Disks: map[string]string{"lk1": "01", "lk2": disk}}
-		if v := r.examine(handshake.Hello{Server: "lk1", Roster: roster}); v.Code != want {
-			t.Errorf("the roster has disk %s: %+v, want %v", disk, v, want)
-		}
-	}
-}
-
-// TestExamine_ServersThatWereAddedLater: a new server waits to be let in, with the configuration of its start. The
-// master has been added since. The new server refused it, and could never be added.
-func TestExamine_ServersThatWereAddedLater(t *testing.T) {
-	cfg := Config{Cluster: "alpha", Server: "lk3", Servers: []Peer{{Name: "lk1"}, {Name: "lk3"}}}.withDefaults()
-	r := &registry{cfg: cfg, id: &disk.Identity{Generation: "03"}, joined: make(chan struct{})}
-	master := handshake.Hello{Server: "lk2", Roster: handshake.Roster{Cluster: "c", Version: 4, Disks: map[string]string{"lk1": "01", "lk2": "02"}}}
-	if v := r.examine(master); v.Code != handshake.VerdictNewServer {
-		t.Errorf("the master is refused: %v %s", v.Code, v.Text)
-	}
-	master.Roster = handshake.Roster{}
-	if v := r.examine(master); v.Code != handshake.VerdictServer {
-		t.Errorf("an unknown server without a cluster: %v %s", v.Code, v.Text)
-	}
 }

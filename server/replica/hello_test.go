@@ -87,7 +87,7 @@ func TestHalfOpenConnectionsAreBoundedInNumberAndTime(t *testing.T) {
 			conns = append(conns, conn)
 		}
 		synctest.Wait()
-		if _, n := m.r.layer.slots.Count(); n != 4 {
+		if _, n := m.r.layer.Slots.Count(); n != 4 {
 			t.Errorf("%d strangers are waited for, want 4", n)
 		}
 		start := time.Now()
@@ -98,10 +98,8 @@ func TestHalfOpenConnectionsAreBoundedInNumberAndTime(t *testing.T) {
 			t.Errorf("half-open connections lived for %v", d)
 		}
 		synctest.Wait()
-		hosts, _ := m.r.layer.slots.Count()
-		m.r.layer.mu.Lock()
-		defer m.r.layer.mu.Unlock()
-		if n := len(m.r.layer.conns) + hosts; n != 0 {
+		hosts, _ := m.r.layer.Slots.Count()
+		if n := m.r.Connections() + hosts; n != 0 {
 			t.Errorf("%d connections are left", n)
 		}
 	})
@@ -133,7 +131,7 @@ func TestFloodOfStrangersKeepsNoServerOut(t *testing.T) {
 		}
 
 		time.Sleep(time.Second)
-		if _, n := m.r.layer.slots.Count(); n != DefaultMaxHandshakes/handshake.StrangerShare {
+		if _, n := m.r.layer.Slots.Count(); n != DefaultMaxHandshakes/handshake.StrangerShare {
 			t.Errorf("strangers have %d places, so nothing is shown", n)
 		}
 		c.start(back.name)

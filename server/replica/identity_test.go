@@ -157,7 +157,7 @@ func TestFolderOfAnotherServerIsRefused(t *testing.T) {
 		c.close()
 		for _, odd := range []func(*Config){
 			func(cfg *Config) { cfg.Cluster = "beta" },
-			func(cfg *Config) { cfg.Server, cfg.Servers = "lk9", []Peer{{"lk9", "lk9"}} },
+			func(cfg *Config) { cfg.Server, cfg.Servers = "lk9", []Peer{{Name: "lk9", RaftAddr: "lk9"}} },
 		} {
 			c.tune = odd
 			if _, err := c.open("lk1"); err == nil || !strings.Contains(err.Error(), "belongs to server lk1 of cluster alpha") {
@@ -286,7 +286,7 @@ func TestGuardFlippedEntryStaysOnItsServer(t *testing.T) {
 // realConfig is the configuration of a single server with real files.
 func realConfig(t *testing.T, dir, store string) Config {
 	return Config{
-		Cluster: "alpha", Server: "lk1", Servers: []Peer{{"lk1", "lk1"}}, Dir: dir, LogStore: store,
+		Cluster: "alpha", Server: "lk1", Servers: []Peer{{Name: "lk1", RaftAddr: "lk1"}}, Dir: dir, LogStore: store,
 		Stream:  newWire().listen("lk1"),
 		Fatal:   func(err error) { t.Error("fatal:", err) },
 		MinFree: 1, WarnFree: 1, BootID: "boot",

@@ -176,7 +176,7 @@ func TestChangeOfServers_ForgetsTheOldDisk(t *testing.T) {
 			must(t, change(m.r, t.Context(), gone.name))
 			for _, o := range append(c.others(m), gone) {
 				_, known := m.r.transport.Contact(o.name, term)
-				if changed := m.r.registry.wasChanged(o.name, term); known == (o == gone) || changed != (o == gone) {
+				if changed := m.r.registry.WasChanged(o.name, term); known == (o == gone) || changed != (o == gone) {
 					t.Errorf("%s %s: %s is known: %v, changed: %v", what, gone.name, o.name, known, changed)
 				}
 			}

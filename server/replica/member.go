@@ -32,10 +32,10 @@ type ShownDisk struct {
 type Roster = handshake.Roster
 
 // Roster returns the newest roster that this server knows, for reading only.
-func (r *Replica) Roster() Roster { return r.registry.roster() }
+func (r *Replica) Roster() Roster { return r.registry.Roster() }
 
 // Configured reports whether the configuration has a server called name.
-func (r *Replica) Configured(name string) bool { return r.cfg.servers.has(name) }
+func (r *Replica) Configured(name string) bool { return r.cfg.servers.Has(name) }
 
 // ShowDisk connects to the server called name and returns the empty disk that it shows
 // now. An error says why there is none, or why the two servers do not talk.
@@ -44,16 +44,16 @@ func (r *Replica) ShowDisk(name string) (ShownDisk, error) {
 		return ShownDisk{}, fmt.Errorf("server %s has no empty disk to show to server %s: give the name of another configured server", name, r.cfg.Server)
 	}
 
-	s := r.layer.ask(name)
+	s := r.layer.Ask(name)
 	switch {
-	case s.err != nil:
-		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data directory", name, s.err)
-	case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictNewServer:
-		return ShownDisk{}, errors.New(s.refusal.Text)
-	case s.hello.Roster.Cluster != "":
+	case s.Err != nil:
+		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data directory", name, s.Err)
+	case s.Refusal.Code != handshake.VerdictOK && s.Refusal.Code != handshake.VerdictNewDisk && s.Refusal.Code != handshake.VerdictNewServer:
+		return ShownDisk{}, errors.New(s.Refusal.Text)
+	case s.Hello.Roster.Cluster != "":
 		return ShownDisk{}, fmt.Errorf("the disk of server %s belongs to the cluster: to replace it, stop the server, move its data directory away and start it again", name)
 	}
-	return shownDisk(s.hello), nil
+	return shownDisk(s.Hello), nil
 }
 
 // shownDisk returns what a server shows of its disk.
@@ -68,7 +68,7 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 	if name == r.cfg.Server {
 		return fmt.Errorf("server %s cannot remove itself: hand leadership over and remove it on the new leader", name)
 	}
-	r.registry.noteChanged(name, r.leadershipNow().Term)
+	r.registry.NoteChanged(name, r.leadershipNow().Term)
 	if err := r.changeServers(ctx, func() raft.Future { return r.raft.RemoveServer(raft.ServerID(name), 0, 0) }); err != nil {
 		return fmt.Errorf("server %s not removed: %w", name, err)
 	}
@@ -80,10 +80,10 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 // Dismiss tells a server that it was removed, if it can be reached. Call it when the machine's
 // roster has no disk of that server any more.
 func (r *Replica) Dismiss(name string) error {
-	if err := r.layer.refreshRoster(); err != nil {
+	if err := r.layer.RefreshRoster(); err != nil {
 		return err
 	}
-	r.layer.ask(name)
+	r.layer.Ask(name)
 	return nil
 }
 
@@ -93,7 +93,7 @@ func (r *Replica) Feed(ctx context.Context, name string) error {
 	if !r.Configured(name) || name == r.cfg.Server {
 		return fmt.Errorf("server %s cannot be added by server %s: give the name of another configured server", name, r.cfg.Server)
 	}
-	r.registry.noteChanged(name, r.leadershipNow().Term)
+	r.registry.NoteChanged(name, r.leadershipNow().Term)
 	// Its old disk may have answered once more after Remove.
 	r.transport.Forget(name)
 	if err := r.changeServers(ctx, func() raft.Future { return r.raft.AddNonvoter(raft.ServerID(name), raft.ServerAddress(name), 0, 0) }); err != nil {

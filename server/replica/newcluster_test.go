@@ -25,9 +25,9 @@ func TestEmptyDisk_GetsNoClusterOnItsOwn(t *testing.T) {
 			t.Fatal("recovered from no data")
 		}
 		for _, generation := range []string{disk.RandomHex(16), r.id.Generation} {
-			_, err := r.registry.learn(Roster{Cluster: disk.RandomHex(16), Version: 1, Disks: map[string]string{"lk1": generation}})
-			if must(t, err); r.registry.isMember() != (generation == r.id.Generation) {
-				t.Errorf("disk %s, roster with %s: member is %v", r.id.Generation, generation, r.registry.isMember())
+			_, err := r.registry.Learn(Roster{Cluster: disk.RandomHex(16), Version: 1, Disks: map[string]string{"lk1": generation}})
+			if must(t, err); r.registry.IsMember() != (generation == r.id.Generation) {
+				t.Errorf("disk %s, roster with %s: member is %v", r.id.Generation, generation, r.registry.IsMember())
 			}
 		}
 	})
@@ -64,7 +64,7 @@ func TestRecover_ExcludesTheOldCluster(t *testing.T) {
 		}
 		rec := Recovery{Off: []string{"lk2", "lk3"}, Saved: true, Begin: func(*Beginning) (Image, error) {
 			return watchedImage(func() {
-				if r.layer.severedErr() == nil {
+				if r.layer.SeveredErr() == nil {
 					t.Error("the old cluster can reach the server while it writes the new one")
 				}
 			}), nil

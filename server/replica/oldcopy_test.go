@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/replica/internal/link"
 )
 
 // TestOldCopy_ElectsNoSecondMaster: the old disk of a removed server, and a server that has been away
@@ -34,7 +35,7 @@ func TestOldCopy_ElectsNoSecondMaster(t *testing.T) {
 				c.powerCut(away.name, 0)
 
 				before := c.peers
-				c.configure(append(c.peers, Peer{"lk4", "lk4"})...)
+				c.configure(append(c.peers, Peer{Name: "lk4", RaftAddr: "lk4"})...)
 				c.join("lk4")
 				c.wire.isolate(removed.name, leader.name, "lk4") // so it is not told
 				last := removed.disk.Copy()
@@ -124,7 +125,7 @@ func TestMovedDisk_NeedsAMajority(t *testing.T) {
 		c.awaitTrust()
 
 		// From now on its new machine knows the disk.
-		time.Sleep(2 * rosterPoll)
+		time.Sleep(2 * link.RosterPoll)
 		for _, p := range c.peers {
 			c.powerCut(p.Name, 0)
 		}

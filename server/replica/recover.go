@@ -65,8 +65,8 @@ func (e *UnconfirmedError) Error() string {
 // leader. Otherwise this server ends as after Fail, in the new cluster or, after an error, perhaps still in
 // the old one: which of them shows when it is opened again.
 func (r *Replica) Recover(rec Recovery) error {
-	r.layer.founding.Lock()
-	defer r.layer.founding.Unlock()
+	r.layer.Founding.Lock()
+	defer r.layer.Founding.Unlock()
 	if err := r.mayRecover(rec.Saved); err != nil {
 		return err
 	}
@@ -81,8 +81,8 @@ func (r *Replica) Recover(rec Recovery) error {
 	defer image.Release()
 
 	// From here on no other server hears from this one, and the process ends in any case.
-	r.layer.severConnections(ErrRecovered)
-	if err := r.writeBeginning(b, image); err != nil {
+	r.layer.SeverConnections(ErrRecovered)
+	if err := r.registry.Begin(b.Roster, b.Term, func() error { return r.writeBeginning(b, image) }); err != nil {
 		r.Fail(fmt.Errorf("new cluster not started: %w", err))
 		return err
 	}
@@ -101,9 +101,9 @@ func (r *Replica) mayRecover(saved bool) error {
 		return s.Failed
 	case s.Leading, s.Leader != "":
 		return errors.New("the cluster has a master: admit new disks with gulm_tool server replace NAME")
-	case saved && r.registry.isMember():
+	case saved && r.registry.IsMember():
 		return fmt.Errorf("server %s has data: recover from these, or stop it, move its data directory away and start it again", self)
-	case !saved && !r.registry.isMember():
+	case !saved && !r.registry.IsMember():
 		return fmt.Errorf("the data directory of server %s is empty: name a server that has data, or use a backup", self)
 	}
 	return nil
@@ -111,7 +111,7 @@ func (r *Replica) mayRecover(saved bool) error {
 
 // planRecovery asks all other servers what they have, and returns what the new cluster begins with.
 func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
-	own := r.registry.hello("")
+	own := r.registry.Hello("")
 	b := &Beginning{
 		Roster: Roster{Cluster: disk.RandomHex(len(storage.Generation{})), Version: 1, Disks: map[string]string{r.cfg.Server: fmt.Sprintf("%x", own.Generation)}},
 		Term:   election.DoubtTerm(r.raft.CurrentTerm()), Index: r.raft.LastIndex() + 1,
@@ -128,23 +128,23 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 	}
 
 	var refused []error
-	for i, s := range r.layer.askOthers() {
-		server := r.cfg.others()[i].Name
+	for i, s := range r.layer.AskOthers() {
+		server := r.cfg.forRoster().Others()[i].Name
 		switch {
-		case s.err != nil:
-			confirm(server, "server %s does not answer (%v)", server, s.err)
+		case s.Err != nil:
+			confirm(server, "server %s does not answer (%v)", server, s.Err)
 			continue
-		case s.hello.Roster.Cluster != "":
+		case s.Hello.Roster.Cluster != "":
 			refused = append(refused, fmt.Errorf("server %s answers and has data: start the others, or, if a majority is lost, stop it and name it with --off", server))
 			continue
-		case s.refusal.Code != handshake.VerdictOK && s.refusal.Code != handshake.VerdictNewDisk && s.refusal.Code != handshake.VerdictUnfounded &&
-			s.refusal.Code != handshake.VerdictConfig: // the new cluster has its own configuration
-			refused = append(refused, errors.New(s.refusal.Text))
+		case s.Refusal.Code != handshake.VerdictOK && s.Refusal.Code != handshake.VerdictNewDisk && s.Refusal.Code != handshake.VerdictUnfounded &&
+			s.Refusal.Code != handshake.VerdictConfig: // the new cluster has its own configuration
+			refused = append(refused, errors.New(s.Refusal.Text))
 			continue
-		case s.hello.Former != "":
+		case s.Hello.Former != "":
 			confirm(server, "server %s has belonged to the cluster, and its data directory is empty", server)
 		}
-		b.Present = append(b.Present, PresentServer{Name: server, ShownDisk: shownDisk(s.hello), Unused: s.hello.Unused})
+		b.Present = append(b.Present, PresentServer{Name: server, ShownDisk: shownDisk(s.Hello), Unused: s.Hello.Unused})
 	}
 	if err := errors.Join(refused...); err != nil {
 		return nil, err
@@ -155,17 +155,8 @@ func (r *Replica) planRecovery(rec Recovery) (*Beginning, error) {
 	return b, nil
 }
 
-// writeBeginning writes the new cluster to the disk. The last step makes it count; what was
-// written before that is removed at the next start if the last step is missing.
+// writeBeginning writes the snapshot with which the new cluster begins.
 func (r *Replica) writeBeginning(b *Beginning, image Image) error {
-	r.registry.mu.Lock()
-	defer r.registry.mu.Unlock()
-	id := r.registry.id
-	id.Begun = &disk.Begun{Cluster: b.Roster.Cluster, Term: b.Term}
-	if err := id.Save(r.disk.Files); err != nil {
-		return err
-	}
-
 	hurry := make(chan struct{})
 	close(hurry)
 	alone := raft.Configuration{Servers: []raft.Server{voter(r.cfg.Server)}}
@@ -173,12 +164,7 @@ func (r *Replica) writeBeginning(b *Beginning, image Image) error {
 	if err != nil {
 		return err
 	}
-	if err := (fsmImage{image, hurry}).Persist(sink); err != nil {
-		return err
-	}
-
-	id.Roster = b.Roster
-	return id.Save(r.disk.Files)
+	return fsmImage{image, hurry}.Persist(sink)
 }
 
 // Commands calls apply with the commands of this server's log from the given index on, also with
@@ -228,7 +214,7 @@ func (r *Replica) HasMajority(former []string) bool {
 	}
 
 	var configured []string
-	for _, p := range r.cfg.servers.all() {
+	for _, p := range r.cfg.servers.All() {
 		configured = append(configured, p.Name)
 	}
 	former = slices.DeleteFunc(slices.Clone(former), func(server string) bool { return !r.Configured(server) })

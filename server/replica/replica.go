@@ -15,7 +15,9 @@ import (
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/link"
 	"lock_gulmd/server/replica/internal/raftlog"
+	"lock_gulmd/server/replica/internal/roster"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/succession"
 	"lock_gulmd/server/replica/internal/writes"
@@ -34,12 +36,12 @@ type Replica struct {
 	log       *slog.Logger
 	disk      *disk.Disk
 	id        *disk.Identity
-	registry  *registry
+	registry  *roster.Registry
 	ledger    *handshake.Ledger
 	guard     *guard.Guard
 	standing  *election.Standing
 	pace      *election.Pace
-	layer     *layer
+	layer     *link.Layer
 	transport *election.Transport
 	catchUp   *catchUp
 	fsm       *fsm
@@ -155,7 +157,7 @@ func openOnDisk(cfg Config, m Machine, d *disk.Disk, rl *raftlog.Logger) (*Repli
 	r.measureRoom()
 	r.fsm = newFSM(r, m)
 
-	if r.registry, err = newRegistry(cfg, d, id, st); err == nil {
+	if r.registry, err = roster.NewRegistry(cfg.forRoster(), d, id, st); err == nil {
 		err = r.startRaft(rl)
 	}
 	if err != nil {
@@ -179,14 +181,14 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 		return err
 	}
 
-	r.layer = newLayer(r.cfg, r.registry, r.ledger, r.Fail, r.succession.Failover.ConnectionEnded)
-	r.layer.met = r.succession.Probes.ForgetEarlierStart
+	r.layer = link.NewLayer(r.cfg.forLink(), r.registry, r.ledger, r.Fail, r.succession.Failover.ConnectionEnded)
+	r.layer.Met = r.succession.Probes.ForgetEarlierStart
 	settings := r.cfg.forElection()
 	settings.Reach = r.succession.Probes.ReachReport
 	r.transport = election.NewTransport(settings, r.layer, r.standing, rl, r.succession.Failover.LostLeaderAddress, r.succession.Failover.PromiseReachable)
 	bare.Begin, r.guard.Writing = r.transport.BeginTerm, r.transport.SendAhead
 	r.pace, r.catchUp = r.transport.Pace(), newCatchUp(r, r.transport.Ask)
-	r.layer.pace = r.pace
+	r.layer.Pace = r.pace
 	r.succession.Links, r.succession.Transport, r.succession.Pace = r.layer, r.transport, r.pace
 
 	logs, err := raft.NewLogCache(logCache, writes.Log{MarkedLog: bare, Writes: &r.writes, Full: r.succession.Handover.StepAsideFull})
@@ -215,9 +217,9 @@ func (r *Replica) startRaft(rl *raftlog.Logger) error {
 
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, r.succession.Leaders.Observe))
 	r.transport.Attach(r.raft)
-	r.registry.bootstrap, r.layer.commitIndex = r.bootstrap, r.raft.CommitIndex
+	r.registry.Bootstrap, r.layer.CommitIndex = r.bootstrap, r.raft.CommitIndex
 	r.transport.Serve(r.catchUp.ask, r.catchUp.probeDisk)
-	r.layer.start()
+	r.layer.Start()
 	r.wg.Go(r.submitQueued)
 	r.wg.Go(r.collectAnswers)
 	r.wg.Go(r.watchLeadership)
@@ -261,51 +263,6 @@ func (r *Replica) raftConfig(rl *raftlog.Logger) *raft.Config {
 	return conf
 }
 
-// founders returns the list of servers that the log of a new cluster begins with.
-func (r *Replica) founders() raft.Configuration {
-	var servers raft.Configuration
-	for _, p := range r.cfg.servers.all() {
-		servers.Servers = append(servers.Servers, voter(p.Name))
-	}
-	return servers
-}
-
-// voter is a server with a vote. Its address in raft is its name.
-func voter(server string) raft.Server {
-	return raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(server), Address: raft.ServerAddress(server)}
-}
-
-// bootstrap writes the first entry, the list of servers, to the empty log of a founder.
-// Every founder writes the same one.
-func (r *Replica) bootstrap() error {
-	err := r.raft.BootstrapCluster(r.founders()).Error()
-	if errors.Is(err, raft.ErrCantBootstrap) {
-		return nil // another founder was faster, and has sent a term or the entry
-	}
-	return err
-}
-
-// resumeFounding writes the first entry if the server ended between the founding of its
-// cluster and that entry.
-func (r *Replica) resumeFounding(conf *raft.Config, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore) error {
-	if r.id.Bootstrapped || r.id.IsEmpty() || r.id.Roster.Version > 0 {
-		return nil
-	}
-
-	err := raft.BootstrapCluster(conf, logs, stable, snaps, nil, r.founders())
-	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("%s: %w", r.disk.Name, err)
-	}
-
-	// BootstrapCluster writes the term first and the entry second. If a crash came
-	// between the two, the disk counts as used but has no entry yet.
-	first, err := r.disk.Log.FirstIndex()
-	if err != nil || first > 0 {
-		return err
-	}
-	return logs.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(r.founders())})
-}
-
 func (r *Replica) hasFailed() bool { return r.failure.Load() != nil }
 
 // Fail ends this replica's part in the cluster for good: it is cut off from its
@@ -322,7 +279,7 @@ func (r *Replica) end(cause error, report func()) {
 	r.fatalOnce.Do(func() {
 		r.failure.Store(&cause)
 		if r.layer != nil {
-			r.layer.severConnections(fmt.Errorf("%w: %w", ErrStopped, cause))
+			r.layer.SeverConnections(fmt.Errorf("%w: %w", ErrStopped, cause))
 		}
 		if !r.guard.Running.Load() {
 			return // Open reports it
@@ -351,7 +308,7 @@ func (r *Replica) close(ctx context.Context) error {
 		_ = r.ops.wait(quiesce)
 	}
 
-	r.layer.severConnections(ErrStopped)
+	r.layer.SeverConnections(ErrStopped)
 	done := make(chan error, 1)
 	go func() { done <- r.shutdown() }()
 	select {

@@ -4,12 +4,13 @@ package replica
 
 import (
 	"context"
-	"net"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/server/replica/internal/disk"
+	"lock_gulmd/server/replica/internal/roster"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -23,9 +24,9 @@ func TestHello_UnusedMachineHasNoNodeAndNoLogPosition(t *testing.T) {
 		u := newUsedDisk(t)
 		u.id.Roster = Roster{}
 		u.cfg.Node, u.cfg.Seen = func() bool { return c.node }, func() (uint64, uint64) { return c.term, c.term }
-		r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+		r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 		must(t, err)
-		if got := r.hello("lk2").Unused; got != c.unused {
+		if got := r.Hello("lk2").Unused; got != c.unused {
 			t.Errorf("%+v: unused is %v", c, got)
 		}
 	}
@@ -41,7 +42,7 @@ func TestMembershipRecord_CountsOnlyForItsDiskAndCluster(t *testing.T) {
 		record := storage.MemberRecord{ClusterID: u.id.Roster.Cluster, Generation: u.id.Generation, ChangesWait: true}
 		change(&record)
 		must(t, u.Member.Save(record))
-		_, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+		_, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 		must(t, err)
 		if got := u.standing.ChangesWait.Load(); got != (what == "") {
 			t.Errorf("%q: the record is believed: %v", what, got)
@@ -53,15 +54,15 @@ func TestMembershipRecord_LevelIsAddedOnlyToThatOfAMember(t *testing.T) {
 	for _, c := range []struct{ recorded, member bool }{{true, true}, {true, false}, {false, true}} {
 		u := newUsedDisk(t)
 		u.id.Roster.Version = 1
-		r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+		r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 		must(t, err)
 		if c.recorded {
-			must(t, r.remember())
+			must(t, r.Remember())
 		}
 		if !c.member {
 			u.id.Roster.Disks = nil
 		}
-		must(t, r.noteLevel())
+		must(t, r.NoteLevel())
 		record, err := u.Member.Load()
 		must(t, err)
 		if (record != nil) != c.recorded || record != nil && record.ChangesWait != c.member {
@@ -72,10 +73,10 @@ func TestMembershipRecord_LevelIsAddedOnlyToThatOfAMember(t *testing.T) {
 
 func TestRegistry_ListThatCannotBeFoundIsNotCommitted(t *testing.T) {
 	u := newUsedDisk(t)
-	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+	r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 	must(t, err)
-	r.noteServers(storage.Position{Term: 2, Index: 10})
-	must(t, r.noteCommitted(10))
+	r.NoteServers(storage.Position{Term: 2, Index: 10})
+	must(t, r.NoteCommitted(10))
 	if u.standing.ServersCommitted.Load() {
 		t.Error("an election would rely on it")
 	}
@@ -95,26 +96,10 @@ func TestFollowers_MeetOnceTheyCanConnect(t *testing.T) {
 		time.Sleep(time.Second)
 		c.wire.wall(restarted, witness.name, nil)
 		time.Sleep(5 * time.Second)
-		if start := witness.r.registry.sight(restarted).hello.Starts; start != 2 {
+		if start := witness.r.registry.Sight(restarted).Hello.Starts; start != 2 {
 			t.Errorf("the other follower knows start %d", start)
 		}
 	})
-}
-
-func TestLayer_KeepsAnUnansweredConnectionIfNoNewOneWorks(t *testing.T) {
-	l := newLonelyLayer(t)
-	l.cfg.Stream = newWire().listen("lk1")
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer port.Close()
-	conn, err := net.DialTCP("tcp", nil, port.Addr().(*net.TCPAddr))
-	must(t, err)
-	defer conn.Close()
-	l.replace(socket{conn: conn, server: "lk2"})
-	l.wg.Wait()
-	if _, err := conn.Write([]byte{0}); err != nil {
-		t.Errorf("the last connection was closed: %v", err)
-	}
 }
 
 func TestRemove_NeedsNoEarlierCommand(t *testing.T) {
@@ -126,5 +111,33 @@ func TestRemove_NeedsNoEarlierCommand(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		must(t, m.r.Remove(ctx, c.others(m)[0].name))
+	})
+}
+
+// Only founders know the first list of servers. Another server would write a different entry 1.
+func TestAddedServer_WritesNoFirstEntry(t *testing.T) {
+	for version, want := range []uint64{1, 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1, func(cfg *Config) { cfg.Servers = peersAt("lk1", "lk2", "lk3") })
+			defer c.close()
+			r := c.members["lk1"].r
+			_, err := r.registry.Learn(Roster{Cluster: disk.RandomHex(16), Version: uint64(version), Disks: map[string]string{"lk1": r.id.Generation}})
+			must(t, err)
+			c.stop("lk1")
+			if last := c.start("lk1").Status().LastIndex; last != want {
+				t.Errorf("roster %d: the log ends at %d", version, last)
+			}
+		})
+	}
+}
+
+func TestStart_IsShownToTheOtherStandby(t *testing.T) {
+	withLeader(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout = 2 * time.Second }, func(t *testing.T, c *cluster, m *member) {
+		restarted, other := c.others(m)[0], c.others(m)[1]
+		c.stop(restarted.name)
+		c.start(restarted.name)
+		if synctest.Wait(); other.r.registry.Sight(restarted.name).Hello.Starts != 2 {
+			t.Error("the other standby could not tell this disk from an older copy")
+		}
 	})
 }

@@ -8,21 +8,13 @@ import (
 
 func TestServerList_HasEachServerOnce(t *testing.T) {
 	for name, list := range map[string][]Peer{
-		"sound":            {{"a", "a:1"}, {"b", "b:1"}},
-		"name twice":       {{"a", "a:1"}, {"a", "b:1"}},
-		"address twice":    {{"a", "a:1"}, {"b", "a:1"}},
-		"without this one": {{"b", "b:1"}},
+		"sound":            {{Name: "a", RaftAddr: "a:1"}, {Name: "b", RaftAddr: "b:1"}},
+		"name twice":       {{Name: "a", RaftAddr: "a:1"}, {Name: "a", RaftAddr: "b:1"}},
+		"address twice":    {{Name: "a", RaftAddr: "a:1"}, {Name: "b", RaftAddr: "a:1"}},
+		"without this one": {{Name: "b", RaftAddr: "b:1"}},
 	} {
 		if errs := (Config{Server: "a", Servers: list}).validateServers(); (errs == nil) != (name == "sound") {
 			t.Errorf("%s: %v", name, errs)
 		}
-	}
-}
-
-func TestServerList_ForgetsARemovedServer(t *testing.T) {
-	d := newDirectory([]Peer{{"a", "a:1"}, {"b", "b:1"}})
-	d.set([]Peer{{"a", "a:1"}})
-	if !d.has("a") || d.has("b") {
-		t.Errorf("has a: %v, b: %v", d.has("a"), d.has("b"))
 	}
 }

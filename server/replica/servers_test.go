@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/link"
 )
 
 // configure gives all running servers another list of servers.
@@ -50,7 +52,7 @@ func (c *cluster) dismissBy(leader *member, name string) {
 	c.t.Helper()
 	must(c.t, leader.r.Remove(c.t.Context(), name))
 	c.mu.Lock()
-	roster := leader.r.registry.roster()
+	roster := leader.r.registry.Roster()
 	roster.Version++
 	roster.Disks = maps.Clone(roster.Disks)
 	delete(roster.Disks, name)
@@ -146,7 +148,7 @@ func TestServers_RemovedWhileDown(t *testing.T) {
 		before := c.peers
 		c.configure(slices.DeleteFunc(slices.Clone(before), func(p Peer) bool { return p.Name == gone.name })...)
 		c.dismiss(gone.name)
-		time.Sleep(2 * rosterPoll)
+		time.Sleep(2 * link.RosterPoll)
 
 		after := c.peers
 		c.peers = before
@@ -179,11 +181,9 @@ func TestServers_Moved(t *testing.T) {
 
 		// Its connections end, and it is found again.
 		for _, m := range c.others(nil) {
-			m.r.layer.mu.Lock()
-			for conn := range m.r.layer.conns {
-				_ = conn.Close()
+			for _, to := range c.others(m) {
+				c.wire.wall(m.name, to.name, nil)
 			}
-			m.r.layer.mu.Unlock()
 		}
 		c.propose(c.leader(), "b")
 		c.agree([]string{"a", "b"})
@@ -193,7 +193,7 @@ func TestServers_Moved(t *testing.T) {
 		c.propose(c.leader(), "c")
 		c.agree([]string{"a", "b", "c"})
 
-		c.configure(append(slices.Clone(peers), Peer{"lk4", moved.name})...)
+		c.configure(append(slices.Clone(peers), Peer{Name: "lk4", RaftAddr: moved.name})...)
 		c.join("lk4")
 		c.propose(c.leader(), "d")
 		c.agree([]string{"a", "b", "c", "d"})
@@ -222,7 +222,7 @@ func TestServers_LogWithAddresses(t *testing.T) {
 		c.propose(c.leaderBut(m), "c")
 		c.agree([]string{"a", "b", "c"})
 
-		c.configure(append(c.peers, Peer{"lk4", "lk4"})...)
+		c.configure(append(c.peers, Peer{Name: "lk4", RaftAddr: "lk4"})...)
 		c.join("lk4")
 		c.agree([]string{"a", "b", "c"})
 	})
@@ -280,7 +280,7 @@ func TestServers_AwayDuringChanges(t *testing.T) {
 		c.establish()
 		gone, away := c.others(leader)[0], c.others(leader)[1]
 		c.kill(away.name)
-		c.configure(append(c.peers, Peer{"lk4", "lk4"})...)
+		c.configure(append(c.peers, Peer{Name: "lk4", RaftAddr: "lk4"})...)
 		c.join("lk4")
 		c.dismiss(gone.name)
 		gone.expectRemoved(t, time.Second)

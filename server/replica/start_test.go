@@ -21,6 +21,7 @@ import (
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/memstore"
+	"lock_gulmd/server/replica/internal/roster"
 	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
 )
@@ -178,9 +179,9 @@ func TestMembershipRecord_ProvesOnlyItsDisk(t *testing.T) {
 				t.Errorf("%q, start %d: proven is %v", what, start, what != "")
 			}
 			u.id.Roster.Version = 1
-			r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+			r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 			must(t, err)
-			must(t, errors.Join(r.remember(), u.id.Save(u.Files)))
+			must(t, errors.Join(r.Remember(), u.id.Save(u.Files)))
 		}
 	}
 }
@@ -193,11 +194,11 @@ func (unwritable) Save(string, []byte) error { return syscall.ENOSPC }
 func TestMembershipRecord_IsRemovedIfItCannotBeUpdated(t *testing.T) {
 	u := newUsedDisk(t)
 	u.id.Roster.Version = 1
-	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+	r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 	must(t, err)
 	files := u.Member.Files.(memstore.Files)
 	for _, writable := range []bool{true, false} {
-		r.noteServers(storage.Position{Term: 2, Index: 10})
+		r.NoteServers(storage.Position{Term: 2, Index: 10})
 		if record, err := u.Member.Load(); err != nil || (record != nil) != writable {
 			t.Errorf("writable: %v; the record is %+v, %v", writable, record, err)
 		}
@@ -209,7 +210,7 @@ func TestRegistry_KnowsWhetherTheServersAreCommitted(t *testing.T) {
 	u := newUsedDisk(t)
 	u.id.Roster.Version = 1
 	must(t, u.id.Save(u.Files))
-	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+	r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 	must(t, err)
 	list := func(index, term uint64) {
 		must(t, u.Log.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}))
@@ -217,7 +218,7 @@ func TestRegistry_KnowsWhetherTheServersAreCommitted(t *testing.T) {
 	expect := func(when string, want bool) {
 		t.Helper()
 		now := u.standing.ServersCommitted.Load()
-		r, err = newRegistry(u.cfg, u.Disk, u.id, u.standing)
+		r, err = roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 		must(t, err)
 		if restarted := u.standing.ServersCommitted.Load(); now != want || restarted != want {
 			t.Errorf("%s: committed is %v, and %v after a restart", when, now, restarted)
@@ -225,17 +226,17 @@ func TestRegistry_KnowsWhetherTheServersAreCommitted(t *testing.T) {
 	}
 
 	list(11, 2)
-	r.noteServers(storage.Position{Term: 2, Index: 11})
+	r.NoteServers(storage.Position{Term: 2, Index: 11})
 	expect("stored", false)
-	must(t, r.noteCommitted(10))
+	must(t, r.NoteCommitted(10))
 	expect("the entry before it is committed", false)
-	must(t, r.noteCommitted(11))
+	must(t, r.NoteCommitted(11))
 	expect("committed", true)
 
 	list(12, 2)
-	r.noteServers(storage.Position{Term: 2, Index: 12})
+	r.NoteServers(storage.Position{Term: 2, Index: 12})
 	list(13, 2) // stored, and not yet noted
-	must(t, r.noteCommitted(12))
+	must(t, r.NoteCommitted(12))
 	expect("another list follows", false)
 }
 
@@ -348,7 +349,7 @@ func TestMembershipRecord_FollowsTheLog(t *testing.T) {
 	u := newUsedDisk(t)
 	log := u.markedLog(u.Log)
 	u.id.Roster.Version = 1
-	_, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+	_, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
 	must(t, errors.Join(err, log.StoreLogs([]*raft.Log{{Index: 11, Term: 2, Type: raft.LogConfiguration}, {Index: 12, Term: 2, Type: raft.LogNoop}})))
 	if record, err := u.Member.Load(); record == nil || record.Servers.Index != 11 {
 		t.Errorf("the record is %+v, %v", record, err)

@@ -147,9 +147,9 @@ func (r *Replica) Status() Status {
 		LastIndex:    r.raft.LastIndex(),
 		LastContact:  -1,
 		InFlight:     r.inflight.commandCount(),
-		Cluster:      r.registry.roster().Cluster,
-		DataLost:     r.registry.dataLost(),
-		Waits:        append(r.registry.waits(), r.layer.brokenPaths()...),
+		Cluster:      r.registry.Roster().Cluster,
+		DataLost:     r.registry.DataLost(),
+		Waits:        append(r.registry.Waits(), r.layer.BrokenPaths()...),
 	}
 
 	if p := r.failure.Load(); p != nil {
@@ -238,7 +238,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
 			p.SeenTerm, p.SeenIndex = c.Seen.Term, c.Seen.Index
 		}
-		shown := r.registry.sight(p.Name).hello
+		shown := r.registry.Sight(p.Name).Hello
 		p.Level, p.Release = shown.Level, shown.Release
 		p.Dir, p.Space = shown.Dir, r.guard.Room.Peer(p.Name)
 		if p.Self {

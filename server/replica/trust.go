@@ -72,7 +72,7 @@ type LogEnd struct {
 func (r *Replica) ShownLog(name string) (end LogEnd, ok bool) {
 	l := r.leadershipNow()
 	c, ok := r.transport.Contact(name, l.Term)
-	if !ok || !c.Greeted || !l.Leading || r.registry.wasChanged(name, l.Term) {
+	if !ok || !c.Greeted || !l.Leading || r.registry.WasChanged(name, l.Term) {
 		return LogEnd{}, false
 	}
 	end = LogEnd{Term: c.Shown.Term, Index: c.Shown.Index}

@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
+	"lock_gulmd/server/replica/internal/roster"
 	"lock_gulmd/server/replica/internal/writes"
 )
 
@@ -18,7 +19,7 @@ type Config struct {
 	Server string
 	Log    *slog.Logger
 	// Others returns the other configured servers, and Configured reports whether a server is configured.
-	Others     func() []string
+	Others     func() []roster.Peer
 	Configured func(server string) bool
 
 	HeartbeatTimeout, ElectionTimeout, LeaderLease, TransferContact time.Duration
@@ -126,9 +127,9 @@ func (lo *Local) Latencies() map[string]Latency {
 	if !l.Leading {
 		return all
 	}
-	for _, name := range lo.Others() {
-		if c, known := lo.Transport.Contact(name, l.Term); known && time.Since(c.When) < lo.Pace.Expiry() {
-			all[name] = Latency{Disk: c.Sync, Network: lo.Transport.RoundTrip(name)}
+	for _, p := range lo.Others() {
+		if c, known := lo.Transport.Contact(p.Name, l.Term); known && time.Since(c.When) < lo.Pace.Expiry() {
+			all[p.Name] = Latency{Disk: c.Sync, Network: lo.Transport.RoundTrip(p.Name)}
 		}
 	}
 	return all

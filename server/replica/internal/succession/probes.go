@@ -165,17 +165,17 @@ func (pr *Probes) probeRound(term uint64, withRaft bool) {
 	var all sync.WaitGroup
 	for _, peer := range pr.Others() {
 		all.Go(func() {
-			roundTrip := pr.roundTrip(peer)
+			roundTrip := pr.roundTrip(peer.Name)
 			ctx, cancel := context.WithTimeout(context.Background(), limit+election.FirstRequest*roundTrip)
 			defer cancel()
-			p := pr.probePath(ctx, peer, last.paths[peer].at(roundTrip), withRaft)
+			p := pr.probePath(ctx, peer.Name, last.paths[peer.Name].at(roundTrip), withRaft)
 			p.roundTrip = roundTrip + limit/2/election.FirstRequest // the other half is for computation
 			mu.Lock()
 			defer mu.Unlock()
 			if len(next.paths) == 0 {
 				next.fastest = time.Since(next.began)
 			}
-			next.paths[peer] = p
+			next.paths[peer.Name] = p
 		})
 	}
 	all.Wait()

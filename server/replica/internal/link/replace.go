@@ -1,4 +1,4 @@
-package replica
+package link
 
 import (
 	"crypto/tls"
@@ -47,11 +47,11 @@ type socket struct {
 }
 
 // replaceDead closes connections whose path is dead, so that raft makes new ones.
-func (s *layer) replaceDead() {
+func (s *Layer) replaceDead() {
 	before := map[*net.TCPConn]socket{}
 	for {
 		period := s.cfg.HeartbeatTimeout / checksOnOnePath
-		if s.cfg.servers.severalNetworks() {
+		if s.cfg.Servers.SeveralNetworks() {
 			period = s.cfg.HeartbeatTimeout / checksPerSilence
 		}
 		if !s.pause(period) {
@@ -71,7 +71,7 @@ func (s *layer) replaceDead() {
 }
 
 // sockets returns the open TCP connections. before has the result of the previous call.
-func (s *layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
+func (s *Layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
 	s.mu.Lock()
 	conns := maps.Clone(s.conns)
 	s.mu.Unlock()
@@ -102,7 +102,7 @@ func (s *layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
 
 // replace gives an unanswered connection up once a new one has overtaken it. Until then it may only be slow, or be the last one
 // that a firewall passes.
-func (s *layer) replace(lost socket) {
+func (s *Layer) replace(lost socket) {
 	if lost.path != "" {
 		s.mu.Lock()
 		s.failed[lost.path] = time.Now()
@@ -130,7 +130,7 @@ func (s *layer) replace(lost socket) {
 }
 
 // tryDial returns an error unless a new connection to a server passes the hello.
-func (s *layer) tryDial(server string) error {
+func (s *Layer) tryDial(server string) error {
 	conn, err := s.Dial(raft.ServerAddress(server), s.cfg.HelloTimeout)
 	if err == nil {
 		_ = conn.Close()
@@ -147,7 +147,7 @@ func abandon(lost socket, all []socket) {
 }
 
 // inDialOrder sorts paths so that the one that failed last comes last.
-func (s *layer) inDialOrder(paths []string) []string {
+func (s *Layer) inDialOrder(paths []string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.SortedStableFunc(slices.Values(paths), func(a, b string) int { return s.failed[a].Compare(s.failed[b]) })
@@ -214,8 +214,8 @@ const (
 
 // HasEnded reports whether a server's process has ended: it has no connection to this one any more, and its
 // machine refuses new ones.
-func (s *layer) HasEnded(server string) bool {
-	if s.cfg.hooks.noRedial {
+func (s *Layer) HasEnded(server string) bool {
+	if s.cfg.NoRedial {
 		return !s.IsConnected(server)
 	}
 	for limit := time.Now().Add(redialLimit); !s.IsConnected(server) && time.Now().Before(limit); {

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package replica
+package link
 
 import (
 	"net"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/server/replica/internal/pathtest"
 )
 
 func TestSocket_Unanswered(t *testing.T) {
@@ -77,7 +79,7 @@ func TestSocket_Waited(t *testing.T) {
 	for d.layer.sockets(nil)[0].info.Unacked > 0 {
 		time.Sleep(time.Millisecond)
 	}
-	dropAll(t, far.(*net.TCPConn))
+	pathtest.DropAll(t, far.(*net.TCPConn))
 	send(near)
 	if first, second, third := look(), look(), look(); first != 0 || second <= first || third <= second {
 		t.Errorf("waited %v, %v, %v", first, second, third)

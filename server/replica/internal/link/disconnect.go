@@ -1,12 +1,12 @@
-package replica
+package link
 
 import "net"
 
 // applyRoster closes the connections of disks that are not in the roster any more. If this
 // server's own disk is not, it ends.
-func (s *layer) applyRoster() {
-	roster := s.registry.roster()
-	if err := s.cfg.forDisk().CheckMember(roster); err != nil {
+func (s *Layer) applyRoster() {
+	roster := s.registry.Roster()
+	if err := s.cfg.CheckMember(roster); err != nil {
 		s.fail(err)
 		return
 	}
@@ -25,8 +25,8 @@ func (s *layer) applyRoster() {
 	}
 }
 
-// verifyPeers closes the connections of servers that VerifyPeer does not accept any more.
-func (s *layer) verifyPeers() {
+// VerifyPeers closes the connections of servers that VerifyPeer does not accept any more.
+func (s *Layer) VerifyPeers() {
 	peers := map[net.Conn]string{}
 	s.mu.Lock()
 	for conn, disk := range s.conns {
@@ -43,8 +43,8 @@ func (s *layer) verifyPeers() {
 	}
 }
 
-// severConnections closes every connection and prevents new ones, for good.
-func (s *layer) severConnections(cause error) {
+// SeverConnections closes every connection and prevents new ones, for good.
+func (s *Layer) SeverConnections(cause error) {
 	s.mu.Lock()
 	if s.severed == nil {
 		s.severed = cause
@@ -56,6 +56,3 @@ func (s *layer) severConnections(cause error) {
 		_ = c.Close()
 	}
 }
-
-// VerifyPeers closes the connections of servers that Config.VerifyPeer does not accept any more.
-func (r *Replica) VerifyPeers() { r.layer.verifyPeers() }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package replica
+package link
 
 import (
 	"errors"
@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,126 +15,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/server/internal/tick"
+	"lock_gulmd/server/replica/internal/pathtest"
+	"lock_gulmd/server/replica/internal/roster"
 )
-
-const firstNetwork, secondNetwork = "127.0.0.1", "127.0.0.2"
-
-// twoNetworks is a cluster over real TCP whose servers have two loopback addresses each.
-type twoNetworks struct {
-	tb      testing.TB
-	servers []*Replica
-
-	mu      sync.Mutex
-	sockets []syscall.Conn // of the first network, listeners included
-}
-
-// twoListeners is the StreamLayer of one server.
-type twoListeners struct {
-	StreamLayer
-	of       *twoNetworks
-	second   net.Listener
-	accepted chan net.Conn
-	closed   chan struct{}
-}
-
-func (n *twoNetworks) listen() (StreamLayer, string) {
-	l := &twoListeners{of: n, accepted: make(chan net.Conn), closed: make(chan struct{})}
-	open := func(host string) net.Listener {
-		var plain net.ListenConfig
-		plain.SetMultipathTCP(false) // which lacks the option of dropAll
-		one, err := plain.Listen(n.tb.Context(), "tcp", host+":0")
-		if err != nil {
-			n.tb.Fatal(err)
-		}
-		n.keep(one.Addr(), one.(syscall.Conn))
-		go l.serve(one)
-		return one
-	}
-	l.StreamLayer, l.second = OverTCP(open(firstNetwork), nil, nil), open(secondNetwork)
-	return l, l.Addr().String() + "," + l.second.Addr().String()
-}
-
-func (l *twoListeners) serve(one net.Listener) {
-	for {
-		conn, err := one.Accept()
-		if err != nil {
-			return
-		}
-		l.of.keep(conn.LocalAddr(), conn.(syscall.Conn))
-		select {
-		case l.accepted <- conn:
-		case <-l.closed:
-			_ = conn.Close()
-		}
-	}
-}
-
-func (l *twoListeners) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.accepted:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *twoListeners) Dial(address string, timeout time.Duration) (net.Conn, error) {
-	conn, err := l.StreamLayer.Dial(address, timeout)
-	if err == nil {
-		l.of.keep(conn.RemoteAddr(), conn.(syscall.Conn))
-	}
-	return conn, err
-}
-
-func (l *twoListeners) Close() error {
-	close(l.closed)
-	_ = l.second.Close()
-	return l.StreamLayer.Close()
-}
-
-func (n *twoNetworks) keep(server net.Addr, socket syscall.Conn) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if strings.HasPrefix(server.String(), firstNetwork) {
-		n.sockets = append(n.sockets, socket)
-	}
-}
-
-// cut makes the first network lose every packet.
-func (n *twoNetworks) cut() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, socket := range n.sockets {
-		dropAll(n.tb, socket)
-	}
-}
-
-// dropAll makes the kernel discard all packets for a socket: none has the TTL that it demands. Unlike a filter, that needs no privilege.
-func dropAll(tb testing.TB, socket syscall.Conn) {
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	_ = raw.Control(func(fd uintptr) { // fails for a closed socket
-		if err := unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, 255); err != nil {
-			tb.Error(err)
-		}
-	})
-}
 
 // dialer is a layer without raft, and a server on two networks that accepts its connections and reads nothing.
 type dialer struct {
-	*twoNetworks
-	layer *layer
+	*pathtest.TwoNetworks
+	layer *Layer
 	paths []string
 }
 
 func newDialer(t *testing.T) *dialer {
 	t.Parallel()
-	n := &twoNetworks{tb: t}
-	stream, addresses := n.listen()
-	cfg := Config{Stream: stream, HeartbeatTimeout: DefaultHeartbeatTimeout, servers: newDirectory([]Peer{{"lk2", addresses}})}
-	l := newLayer(cfg, nil, nil, nil, nil)
+	n := &pathtest.TwoNetworks{TB: t}
+	stream, addresses := n.Listen(func(l net.Listener) pathtest.StreamLayer { return OverTCP(l, nil, nil) })
+	cfg := Config{Stream: stream, HeartbeatTimeout: 600 * time.Millisecond, Config: roster.Config{Servers: roster.NewDirectory([]roster.Peer{{Name: "lk2", RaftAddr: addresses}})}}
+	l := NewLayer(cfg, nil, nil, nil, nil)
 	l.redial = func(string) error { return nil }
 	t.Cleanup(func() { _ = l.Close() })
 	return &dialer{n, l, strings.Split(addresses, ",")}
@@ -145,10 +41,10 @@ func newDialer(t *testing.T) *dialer {
 func (d *dialer) open(path string) (near, far net.Conn) {
 	must := func(conn net.Conn, err error) net.Conn {
 		if err != nil {
-			d.tb.Fatal(err)
+			d.TB.Fatal(err)
 		}
 		_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
-		d.tb.Cleanup(func() { _ = conn.Close() })
+		d.TB.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}
 	near = must(d.layer.cfg.Stream.Dial(path, time.Minute))
@@ -159,10 +55,10 @@ func (d *dialer) open(path string) (near, far net.Conn) {
 // loseRequest sends on a connection that loses all packets, and waits until the layer has closed it.
 func (d *dialer) loseRequest(conn net.Conn) {
 	if _, err := conn.Write([]byte("request")); err != nil {
-		d.tb.Fatal(err)
+		d.TB.Fatal(err)
 	}
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
-		d.tb.Fatalf("the connection with the lost request: %v", err)
+		d.TB.Fatalf("the connection with the lost request: %v", err)
 	}
 }
 
@@ -173,7 +69,7 @@ func TestPaths_DeadPathClosesAllItsConnections(t *testing.T) {
 	idle, _ := d.open(d.paths[0])
 	other, _ := d.open(d.paths[1])
 	busy, _ := d.open(d.paths[0])
-	d.cut()
+	d.Cut()
 	d.loseRequest(busy)
 	if _, err := idle.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("the idle connection on the dead path: %v", err)
@@ -191,7 +87,7 @@ func TestPaths_DeadPathIsDialedLast(t *testing.T) {
 			t.Fatalf("order %q, want %s first", got, path)
 		}
 		near, far := d.open(path)
-		dropAll(t, far.(syscall.Conn))
+		pathtest.DropAll(t, far.(syscall.Conn))
 		d.loseRequest(near)
 	}
 }
@@ -216,7 +112,7 @@ func TestPaths_ForgottenConnectionsAreClosed(t *testing.T) {
 	for name, request := range map[string]string{"request lost": "request", "reply lost": ""} {
 		t.Run(name, func(t *testing.T) {
 			d := newDialer(t)
-			d.layer.cfg.servers = newDirectory([]Peer{{"lk2", d.paths[0]}})
+			d.layer.cfg.Servers = roster.NewDirectory([]roster.Peer{{Name: "lk2", RaftAddr: d.paths[0]}})
 			d.layer.wg.Go(d.layer.replaceDead)
 			open := func(server string) (near, far net.Conn) {
 				near, err := d.layer.cfg.Stream.Dial(d.paths[0], time.Minute)
@@ -230,15 +126,15 @@ func TestPaths_ForgottenConnectionsAreClosed(t *testing.T) {
 					t.Fatal(err)
 				}
 				t.Cleanup(func() { _ = far.Close() })
-				_ = near.SetDeadline(time.Now().Add(DefaultRPCTimeout))
+				_ = near.SetDeadline(time.Now().Add(10 * time.Second))
 				return near, far
 			}
 			slow, _ := open("lk3")
 			_, _ = slow.Write([]byte("a request that waits for the disk"))
 			pooled, far := open("lk2")
-			dropAll(t, far.(syscall.Conn))
+			pathtest.DropAll(t, far.(syscall.Conn))
 			busy, far := open("lk2")
-			dropAll(t, far.(syscall.Conn))
+			pathtest.DropAll(t, far.(syscall.Conn))
 
 			_, _ = busy.Write([]byte(request))
 			for _, conn := range []net.Conn{busy, pooled} {
@@ -264,7 +160,7 @@ func TestPaths_ConnectionIsReplacedBeforeItIsClosed(t *testing.T) {
 	}
 	d.layer.wg.Go(d.layer.replaceDead)
 	near, far := d.open(d.paths[0])
-	dropAll(t, far.(syscall.Conn))
+	pathtest.DropAll(t, far.(syscall.Conn))
 	_, err := near.Write([]byte{1})
 	must(t, err)
 	<-dialing
@@ -289,4 +185,16 @@ func TestPaths_ConnectionIsReplacedBeforeItIsClosed(t *testing.T) {
 	_, err = near.Write([]byte{2})
 	must(t, err)
 	echo()
+}
+
+func TestBrokenPathText(t *testing.T) {
+	const text = "network: lock server lk2 does not answer lk1 on lk2-b:40040, but on another address"
+	if got := brokenPathText("lk1", "lk2", "lk2-b:40040"); got != text {
+		t.Errorf("got %q, want %q", got, text)
+	}
+	for wait, want := range map[string]bool{text: true, "server lk2 to answer: it may still have the data": false} {
+		if got := IsBrokenPath(wait); got != want {
+			t.Errorf("IsBrokenPath(%q) = %v", wait, got)
+		}
+	}
 }

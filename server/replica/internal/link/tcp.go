@@ -1,4 +1,4 @@
-package replica
+package link
 
 import (
 	"crypto/tls"
@@ -12,9 +12,7 @@ type tcpLayer struct {
 	dialing *tls.Config
 }
 
-// OverTCP returns a StreamLayer that accepts from a TCP listener. listening and dialing are the TLS settings
-// for the two directions; each side must require a certificate of a lock server. With nil the
-// connections are in plain text and not authenticated, for tests and loopback only.
+// OverTCP is replica.OverTCP.
 func OverTCP(l net.Listener, listening, dialing *tls.Config) StreamLayer {
 	if listening != nil {
 		l = tls.NewListener(l, listening)

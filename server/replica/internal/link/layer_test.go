@@ -1,11 +1,12 @@
 //go:build e2e
 
-package replica
+package link
 
 import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"syscall"
@@ -14,28 +15,44 @@ import (
 	"time"
 
 	"lock_gulmd/server/replica/internal/disk"
+	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/memstore"
+	"lock_gulmd/server/replica/internal/roster"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
 // lonelyLayer is the layer of lk1 without raft. The test plays lk2, and accepts whatever lk1 says.
 type lonelyLayer struct {
-	*layer
+	*Layer
 	t    *testing.T
+	disk *disk.Disk
 	peer handshake.Hello
 }
 
 func newLonelyLayer(t *testing.T) *lonelyLayer {
-	u := newUsedDisk(t)
-	generation := storage.Generation{2}
-	u.id.Roster = Roster{Cluster: disk.RandomHex(16), Version: 5, Disks: map[string]string{"lk1": u.id.Generation, "lk2": hex.EncodeToString(generation[:]), "lk3": hex.EncodeToString(generation[:])}}
-	must(t, u.id.Save(u.Files))
-	r, err := newRegistry(u.cfg, u.Disk, u.id, u.standing)
+	ofDisk := disk.Config{Cluster: "alpha", Server: "lk1", Memory: memstore.New(), Log: slog.New(slog.DiscardHandler)}
+	d, err := disk.Open(ofDisk, nil)
 	must(t, err)
-	l := &lonelyLayer{t: t, layer: newLayer(u.cfg, r, handshake.NewLedger(u.Files), func(error) {}, func() {}), peer: r.hello("lk1")}
-	l.peer.Server, l.peer.Generation, l.peer.Roster.Disks = "lk2", generation, maps.Clone(u.id.Roster.Disks)
+	id, err := disk.BindIdentity(ofDisk, d)
+	must(t, err)
+	standing, err := disk.OpenStanding(ofDisk, d, id)
+	must(t, err)
+	servers := roster.NewDirectory([]roster.Peer{{Name: "lk1", RaftAddr: "lk1"}, {Name: "lk2", RaftAddr: "lk2"}, {Name: "lk3", RaftAddr: "lk3"}})
+	cfg := Config{
+		Config: roster.Config{Cluster: "alpha", Server: "lk1", Servers: servers},
+		Log:    ofDisk.Log, HelloTimeout: 5 * time.Second, MaxHandshakes: 32, CheckMember: ofDisk.CheckMember,
+	}
+
+	generation := storage.Generation{2}
+	id.Roster = handshake.Roster{Cluster: disk.RandomHex(16), Version: 5, Disks: map[string]string{"lk1": id.Generation, "lk2": hex.EncodeToString(generation[:]), "lk3": hex.EncodeToString(generation[:])}}
+	must(t, id.Save(d.Files))
+	r, err := roster.NewRegistry(cfg.Config, d, id, standing)
+	must(t, err)
+	l := &lonelyLayer{t: t, disk: d, Layer: NewLayer(cfg, r, handshake.NewLedger(d.Files), func(error) {}, func() {}), peer: r.Hello("lk1")}
+	l.peer.Server, l.peer.Generation, l.peer.Roster.Disks = "lk2", generation, maps.Clone(id.Roster.Disks)
 	l.ready = make(chan net.Conn, 1)
-	t.Cleanup(func() { l.severConnections(ErrStopped) })
+	t.Cleanup(func() { l.SeverConnections(guard.ErrStopped) })
 	return l
 }
 
@@ -50,7 +67,7 @@ func (l *lonelyLayer) meet(dials bool) net.Conn {
 		return conn
 	}
 	if conn, err := l.track(near, connectedDisk{accepted: true}); err == nil {
-		must(l.t, l.slots.Enter(near))
+		must(l.t, l.Slots.Enter(near))
 		l.handleConnection(conn)
 	}
 	if len(l.ready) == 0 {
@@ -67,11 +84,11 @@ func TestLayer_ChecksThePeerOnEitherSide(t *testing.T) {
 		"a wrong certificate":  func(l *lonelyLayer) { l.cfg.VerifyPeer = rejectCertificate },
 		"another cluster name": func(l *lonelyLayer) { l.peer.Cluster = "beta" },
 		"another cluster ID":   func(l *lonelyLayer) { l.peer.Roster.Cluster, l.peer.Roster.Version = disk.RandomHex(16), 9 },
-		"a clone":              func(l *lonelyLayer) { l.peer = l.registry.hello("lk1") },
+		"a clone":              func(l *lonelyLayer) { l.peer = l.registry.Hello("lk1") },
 		"lk3":                  func(l *lonelyLayer) { l.peer.Server = "lk3" },
 		"another target":       func(l *lonelyLayer) { l.peer.Target = "lk3" },
 		"an old release":       func(l *lonelyLayer) { l.cfg.CheckLevel = func(uint32) error { return errors.New("too old") } },
-		"after a failure":      func(l *lonelyLayer) { l.severConnections(ErrStopped) },
+		"after a failure":      func(l *lonelyLayer) { l.SeverConnections(guard.ErrStopped) },
 		"no record of it":      func(l *lonelyLayer) { l.ledger = handshake.NewLedger(unwritable{}) },
 		"a replaced disk": func(l *lonelyLayer) {
 			l.peer.Generation[0]++
@@ -96,7 +113,7 @@ func TestLayer_TakesARosterOnlyFromAnAuthenticatedPeer(t *testing.T) {
 			l := newLonelyLayer(t)
 			l.cfg.VerifyPeer, l.peer.Roster.Version = verify, 6
 			l.meet(false)
-			id, err := l.registry.disk.ReadIdentity("")
+			id, err := l.disk.ReadIdentity("")
 			if must(t, err); id.Roster.Version != want {
 				t.Errorf("the disk has roster %d, want %d", id.Roster.Version, want)
 			}
@@ -109,15 +126,15 @@ func TestLayer_DisconnectsAPeerThatLosesItsRights(t *testing.T) {
 	for what, change := range map[string]func(l *lonelyLayer){
 		"": func(l *lonelyLayer) {
 			l.cfg.VerifyPeer = func(net.Conn, string) error { return nil }
-			l.verifyPeers()
+			l.VerifyPeers()
 			l.applyRoster()
 		},
-		"revoked":            func(l *lonelyLayer) { l.cfg.VerifyPeer = rejectCertificate; l.verifyPeers() },
+		"revoked":            func(l *lonelyLayer) { l.cfg.VerifyPeer = rejectCertificate; l.VerifyPeers() },
 		"replaced, says lk3": func(l *lonelyLayer) { replace(l); l.peer.Server = "lk3"; l.meet(false) },
 		"replaced, says the log": func(l *lonelyLayer) {
 			replace(l)
-			l.cfg.Roster = func() Roster { return l.peer.Roster }
-			must(l.t, l.refreshRoster())
+			l.cfg.Roster = func() handshake.Roster { return l.peer.Roster }
+			must(l.t, l.RefreshRoster())
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -131,44 +148,33 @@ func TestLayer_DisconnectsAPeerThatLosesItsRights(t *testing.T) {
 	}
 }
 
-// Only founders know the first list of servers. Another server would write a different entry 1.
-func TestAddedServer_WritesNoFirstEntry(t *testing.T) {
-	for version, want := range []uint64{1, 0} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, 1, func(cfg *Config) { cfg.Servers = peersAt("lk1", "lk2", "lk3") })
-			defer c.close()
-			r := c.members["lk1"].r
-			_, err := r.registry.learn(Roster{Cluster: disk.RandomHex(16), Version: uint64(version), Disks: map[string]string{"lk1": r.id.Generation}})
-			must(t, err)
-			c.stop("lk1")
-			if last := c.start("lk1").Status().LastIndex; last != want {
-				t.Errorf("roster %d: the log ends at %d", version, last)
-			}
-		})
+func TestLayer_KeepsAnUnansweredConnectionIfNoNewOneWorks(t *testing.T) {
+	l := newLonelyLayer(t)
+	l.cfg.Stream = unreachable{}
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer port.Close()
+	conn, err := net.DialTCP("tcp", nil, port.Addr().(*net.TCPAddr))
+	must(t, err)
+	defer conn.Close()
+	l.replace(socket{conn: conn, server: "lk2"})
+	l.wg.Wait()
+	if _, err := conn.Write([]byte{0}); err != nil {
+		t.Errorf("the last connection was closed: %v", err)
 	}
 }
 
-func TestMayFound_OnlyWithEmptyAndMatchingServers(t *testing.T) {
-	empty := handshake.Verdict{Code: handshake.VerdictUnfounded}
-	must(t, mayFound("lk2", sight{refusal: empty}, false))
-	for _, s := range []sight{
-		{refusal: empty, err: syscall.ECONNREFUSED},
-		{refusal: empty, hello: handshake.Hello{Roster: handshake.Roster{Cluster: "01"}}},
-		{refusal: handshake.Verdict{Code: handshake.VerdictServer}},
-	} {
-		if mayFound("lk2", s, false) == nil {
-			t.Errorf("bootstrap is allowed with %+v", s)
-		}
-	}
-}
+type unreachable struct{ StreamLayer }
 
-func TestStart_IsShownToTheOtherStandby(t *testing.T) {
-	withLeader(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout = 2 * time.Second }, func(t *testing.T, c *cluster, m *member) {
-		restarted, other := c.others(m)[0], c.others(m)[1]
-		c.stop(restarted.name)
-		c.start(restarted.name)
-		if synctest.Wait(); other.r.registry.sight(restarted.name).hello.Starts != 2 {
-			t.Error("the other standby could not tell this disk from an older copy")
-		}
-	})
+func (unreachable) Dial(string, time.Duration) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+
+type unwritable struct{ memstore.Files }
+
+func (unwritable) Save(string, []byte) error { return syscall.ENOSPC }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -1,4 +1,4 @@
-package replica
+package link
 
 import (
 	"errors"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/server/replica/internal/roster"
 )
 
 // Servers may reach each other over several networks. The loss of one must not look like that of the leader, so a
@@ -26,7 +27,7 @@ const (
 )
 
 // connect connects to a server over the first path that works, and returns that path if there are several.
-func (s *layer) connect(list string, timeout time.Duration) (net.Conn, string, error) {
+func (s *Layer) connect(list string, timeout time.Duration) (net.Conn, string, error) {
 	paths := s.inDialOrder(endpoint.Split(list))
 	if len(paths) == 1 {
 		conn, err := s.cfg.Stream.Dial(list, timeout)
@@ -78,10 +79,10 @@ type brokenPath struct {
 }
 
 // watchPaths checks all paths to servers that have several, also those that are not in use.
-func (s *layer) watchPaths() {
+func (s *Layer) watchPaths() {
 	for s.pause(pathPeriod) {
 		broken := map[string]brokenPath{}
-		for _, p := range s.cfg.others() {
+		for _, p := range s.cfg.Others() {
 			s.checkPaths(p, broken)
 		}
 
@@ -103,12 +104,12 @@ func (s *layer) watchPaths() {
 }
 
 // checkPaths adds the addresses on which a server does not answer to broken, unless it answers on none.
-func (s *layer) checkPaths(p Peer, broken map[string]brokenPath) {
+func (s *Layer) checkPaths(p roster.Peer, broken map[string]brokenPath) {
 	paths := endpoint.Split(p.RaftAddr)
 	if len(paths) == 1 {
 		return
 	}
-	timeout := pathTimeout + s.pace.RoundTrips(2)
+	timeout := pathTimeout + s.Pace.RoundTrips(2)
 	silent := map[string]brokenPath{}
 	for _, path := range paths {
 		conn, err := s.cfg.Stream.Dial(path, timeout)
@@ -129,8 +130,8 @@ func (s *layer) checkPaths(p Peer, broken map[string]brokenPath) {
 	}
 }
 
-// brokenPaths describes the broken paths, one sentence each.
-func (s *layer) brokenPaths() (out []string) {
+// BrokenPaths describes the broken paths, one sentence each.
+func (s *Layer) BrokenPaths() (out []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, address := range slices.Sorted(maps.Keys(s.broken)) {
@@ -151,7 +152,7 @@ func brokenPathText(server, peer, address string) string {
 func IsBrokenPath(wait string) bool { return strings.HasPrefix(wait, brokenPathPrefix) }
 
 // pause waits, and returns false once the layer is closed.
-func (s *layer) pause(d time.Duration) bool {
+func (s *Layer) pause(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true

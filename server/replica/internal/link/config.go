@@ -1,0 +1,46 @@
+// Package link has the connections between the servers.
+//
+// Its rule: raft gets a connection only after both ends have accepted each other's hello, and loses it when the disk at the other
+// end leaves the roster, its certificate is revoked, or its path is dead. The hellos also carry the rosters, so the bootstrap is here.
+package link
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+	"time"
+
+	"lock_gulmd/server/replica/internal/handshake"
+	"lock_gulmd/server/replica/internal/roster"
+)
+
+// ErrRefused is the error of a connection whose ends do not accept each other.
+var ErrRefused = errors.New("peer refused")
+
+// Config has those settings of replica.Config that concern connections, under the same names.
+type Config struct {
+	roster.Config
+	Stream                         StreamLayer
+	Log                            *slog.Logger
+	HeartbeatTimeout, HelloTimeout time.Duration
+	MaxHandshakes                  int
+	// CheckMember returns an error if a roster has no disk of this server.
+	CheckMember func(handshake.Roster) error
+
+	// Each of these may be nil.
+	OnMismatch func(Mismatch)
+	Roster     func() handshake.Roster
+	VerifyPeer func(conn net.Conn, server string) error
+
+	// NoRedial lets a test take the end of connections for the end of a process.
+	NoRedial bool
+}
+
+// StreamLayer carries connections between servers. Its connections must be
+// authenticated (mutual TLS, server certificates only), since a peer that can open
+// one can commit commands.
+type StreamLayer interface {
+	net.Listener
+	// Dial connects to the server at address within timeout.
+	Dial(address string, timeout time.Duration) (net.Conn, error)
+}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -111,14 +112,14 @@ func TestAdmission_NeedsARecord(t *testing.T) {
 		}
 		login := func() error { return d.tryLogin(a, nil) }
 		addJob := func() error { return errorOf(d.addJob(a, 0)) }
-		for _, dir := range []string{recordDir, familyDir} {
+		for _, dir := range []string{programs.RecordDir, programs.FamilyDir} {
 			if needs(dir, login); a.session != 0 {
 				d.t.Errorf("it has a session without a file in %s", dir)
 			}
 		}
 		d.must(login())
-		needs(recordDir, login) // now for its session
-		needs(jobDir, addJob)
+		needs(programs.RecordDir, login) // now for its session
+		needs(programs.JobDir, addJob)
 		d.must(addJob())
 	})
 }
@@ -151,7 +152,7 @@ func TestSession_OfAnEarlierDaemonIsNotForwarded(t *testing.T) {
 		first := &gulmv1.SessionRequest{Attach: &gulmv1.Attach{LoginId: a.loginID, Session: a.session}}
 		d.must(errorOf(d.forwarder.admitSession(&countingStream{ctx: a.ctx}, d.frame(first))))
 		synctest.Wait()
-		d.forwarder.programs.find(a.loginID).Daemon--
+		d.forwarder.programs.Find(a.loginID).Daemon--
 		if _, err := d.forwarder.admitSession(&countingStream{ctx: a.ctx}, d.frame(first)); !errors.Is(err, gulmerr.ErrNoSession) {
 			d.t.Errorf("error is %v", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/cmd/internal/service/systemd"
@@ -24,13 +25,13 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 		if err == nil || loggedIn {
 			return err
 		}
-		p, unguarded := newPrograms(c.RunDir, nil, nil, log)
+		p, unguarded := programs.Open(c.RunDir, nil, nil, log)
 		if unguarded != nil {
 			return errors.Join(err, fmt.Errorf("leased jobs are not supervised: %w", unguarded))
 		}
 		slow := c.unusable && c.slow != ""
-		if !p.hasLeases() && !slow {
-			p.close()
+		if !p.HasLeases() && !slow {
+			p.Close()
 			return err
 		}
 		if err.Error() != logged {
@@ -50,13 +51,13 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 		select {
 		case <-signals:
 			if askStopKind() != stopForRestart {
-				p.killLeased()
+				p.KillLeased()
 			}
-			p.close()
+			p.Close()
 			return nil // after ExitConfig systemd would start no successor
 		case c = <-next:
 		}
-		p.close()
+		p.Close()
 	}
 }
 
@@ -70,7 +71,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 	if err != nil {
 		return false, err
 	}
-	defer d.programs.close()
+	defer d.programs.Close()
 	defer d.closeDLM()
 	certificates, err := c.certificates()
 	if err != nil {
@@ -82,7 +83,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 	if d.forwarder.node == nil { // stopped while no lock server answers
 		d.stop = d.kernel.stopKind()
 		if d.refuseStop(); d.stop != stopForRestart {
-			d.programs.killLeased()
+			d.programs.KillLeased()
 			if d.neededBy() == "" { // a node whose cluster is gone cannot log out, and must be able to join another
 				_ = lastgood.Remove(recordDirOf(c.RunDir))
 			}
@@ -98,7 +99,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 		forget()
 	}
 	if restarts := os.Getenv(systemd.NotifyEnv) != "" || bridge.For() != 0; err != nil && !restarts {
-		d.programs.killLeased()
+		d.programs.KillLeased()
 	}
 	return true, err
 }
@@ -138,10 +139,10 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 		return
 	}
 	defer unlock()
-	if p, err := newPrograms(left.runDir, nil, nil, log); err == nil {
-		p.close()
-		if p.hasLostLocks() { // else a delay of the next process could get the node fenced
-			p.finishKills(killTimeout)
+	if p, err := programs.Open(left.runDir, nil, nil, log); err == nil {
+		p.Close()
+		if p.HasLostLocks() { // else a delay of the next process could get the node fenced
+			p.FinishKills(programs.KillTimeout)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
@@ -108,7 +109,7 @@ func TestLease_EndsOnABusyHost(t *testing.T) {
 				}
 			}
 			f.eventually("a report of each kill", func() bool {
-				reports, _ := os.ReadDir(filepath.Join(f.runDir("n1"), killedDir))
+				reports, _ := os.ReadDir(filepath.Join(f.runDir("n1"), programs.KilledDir))
 				return len(reports) == jobs
 			})
 		})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -161,7 +162,7 @@ func TestRunLocked_NestedDeadlock(t *testing.T) {
 func TestLead_StandsWhileItsHoldCannotBeRecorded(t *testing.T) {
 	withResident(t, 0, func(r *resident) {
 		other := r.lock("n2", "backup", client.ReleaseLocks, time.Minute)
-		records := filepath.Join(r.machine("n1").runDir, recordDir)
+		records := filepath.Join(r.machine("n1").runDir, programs.RecordDir)
 		time.AfterFunc(time.Second, func() {
 			_ = os.RemoveAll(records)
 			other.exit()

@@ -13,14 +13,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
-// confinedTo returns the only lockspace that users of the socket may join and see, "" for all.
-func (s *socket) confinedTo() string {
-	if len(s.lockspaces) == 0 {
-		return ""
-	}
-	return s.lockspaces[0]
-}
-
 func errConfined(lockspace string) error {
 	return gulmerr.New(gulmerr.ErrPermission, "this socket shows only lockspace %q", lockspace)
 }
@@ -93,7 +85,7 @@ func (f *forwarder) confinedNodes(ctx context.Context, lockspace string, req *gu
 
 // admitWatch admits every watcher of nodes. On the socket of one lockspace it sees no processes.
 func (s *socket) admitWatch(program grpc.ServerStream, _ *forward.Frame) (grpc.ServerStream, error) {
-	if s.confinedTo() == "" {
+	if s.lockspaces.ConfinedTo() == "" {
 		return program, nil
 	}
 	return withoutSessions{program}, nil

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
@@ -55,9 +56,9 @@ func (f *farm) lockedCaller(flags ...string) *shellCaller {
 }
 
 func (c *shellCaller) killAtEnd(pid int) {
-	child, err := findProcess(pid, 0)
+	child, err := proc.Find(pid, 0)
 	c.f.Must(err)
-	c.f.t.Cleanup(func() { child.inJob().Signal(syscall.SIGKILL) })
+	c.f.t.Cleanup(func() { child.InJob().Signal(syscall.SIGKILL) })
 }
 
 // do executes a line, and waits for a line of output.

@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -17,6 +16,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -41,7 +42,7 @@ func (d *direct) findDaemon() {
 	d.n1.mu.Lock()
 	defer d.n1.mu.Unlock()
 	d.nodeDaemon = d.n1.daemon.nodeDaemon
-	d.local = localService{forwarder: d.forwarder}
+	d.local = d.forwarder.localService()
 }
 
 // restart replaces the daemon by its next process.
@@ -58,47 +59,14 @@ func (d *direct) must(err error) {
 	}
 }
 
-// sleeper is a real process that only waits for a signal.
-type sleeper struct {
-	cmd *exec.Cmd
-	id  process
-}
-
-func startSleeper(t *testing.T, files ...*os.File) *sleeper {
-	t.Helper()
-	s := &sleeper{cmd: exec.Command("sleep", "600")}
-	s.cmd.ExtraFiles, s.cmd.SysProcAttr = files, &syscall.SysProcAttr{Setsid: true}
-	err := s.cmd.Start()
-	if err == nil {
-		t.Cleanup(func() { s.fate() })
-		s.id, err = findProcess(s.cmd.Process.Pid, os.Getuid())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-// spared is the fate of a sleeper that nobody else has signalled.
-const spared = syscall.SIGVTALRM
-
-// fate ends the process, and returns the first signal that it got.
-func (s *sleeper) fate() syscall.Signal {
-	_ = s.cmd.Process.Signal(spared) // it may have ended
-	_ = s.cmd.Wait()
-	return s.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
-}
-
-func (d *direct) wantFate(what string, s *sleeper, want syscall.Signal) {
+func (d *direct) wantFate(what string, s *sleepertest.Sleeper, want syscall.Signal) {
 	d.t.Helper()
-	if got := s.fate(); got != want {
-		d.t.Errorf("%s got signal %d, want %d (%d stands for none)", what, got, want, spared)
-	}
+	s.WantFate(d.t, what, want)
 }
 
 // applicant is a caller of the daemon. Signals go to its sleeper, which outlives machine.end as a job would.
 type applicant struct {
-	*sleeper
+	*sleepertest.Sleeper
 	sim     *simulated
 	ctx     context.Context
 	loginID []byte
@@ -106,12 +74,12 @@ type applicant struct {
 }
 
 func (d *direct) newApplicant() *applicant {
-	a := &applicant{sleeper: startSleeper(d.t), sim: d.n1.start()}
+	a := &applicant{Sleeper: sleepertest.Start(d.t), sim: d.n1.start()}
 	d.n1.mu.Lock()
 	defer d.n1.mu.Unlock()
-	a.sim.process = a.id
-	a.ctx = peer.NewContext(d.t.Context(), &peer.Peer{AuthInfo: caller{process: a.id, socket: &socket{}}})
-	a.loginID = binary.BigEndian.AppendUint64(make([]byte, 8), uint64(a.id.pid))
+	a.sim.Process = a.ID
+	a.ctx = peer.NewContext(d.t.Context(), &peer.Peer{AuthInfo: programs.Caller{Process: a.ID}})
+	a.loginID = binary.BigEndian.AppendUint64(make([]byte, 8), uint64(a.ID.PID))
 	return a
 }
 
@@ -150,13 +118,9 @@ func (d *direct) fileOf(a *applicant, dir string) string {
 }
 
 // heir starts a process that has nothing of an applicant but its lock descriptor.
-func (d *direct) heir(a *applicant) *sleeper {
+func (d *direct) heir(a *applicant) *sleepertest.Sleeper {
 	d.t.Helper()
-	f, err := os.Open(d.fileOf(a, familyDir))
-	d.must(err)
-	defer f.Close()
-	d.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))
-	return startSleeper(d.t, f)
+	return sleepertest.StartHolder(d.t, d.fileOf(a, programs.FamilyDir))
 }
 
 // wantSession checks whether the lock server still has the session of an applicant after some heartbeats.
@@ -174,4 +138,24 @@ func (d *direct) wantSession(when string, a *applicant, want bool) {
 	if got != want {
 		d.t.Fatalf("%s: the session exists: %v, want %v", when, got, want)
 	}
+}
+
+// withManualPasses is withDirect for a test that runs all passes itself.
+func withManualPasses(t *testing.T, test func(*direct)) {
+	withDirect(t, func(d *direct) {
+		d.programs.Cancel()
+		test(d)
+	})
+}
+
+func (d *direct) recordOf(a *applicant) *programs.Record { return d.programs.Find(a.loginID) }
+
+// unsentKills returns how many reports of killed jobs a run directory has.
+func unsentKills(runDir string) int {
+	files, _ := os.ReadDir(filepath.Join(runDir, programs.KilledDir))
+	return len(files)
+}
+
+func (d *direct) logOut(a *applicant) error {
+	return errorOf(d.forwarder.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: a.session}))
 }

@@ -50,7 +50,7 @@ func (d *nodeDaemon) watchStorage() {
 		return
 	}
 	dir := d.settings.RunDir
-	storageprobe.Watch(d.programs.ctx, storageprobe.Config{
+	storageprobe.Watch(d.programs.Context(), storageprobe.Config{
 		RunDir: dir, Devices: func() []kerneldlm.Device { return kerneldlm.Devices(dir) }, Show: d.showStorage, Log: d.log,
 		Calm: d.answersKernel,
 	})
@@ -99,7 +99,7 @@ func (d *nodeDaemon) shedKernelLocks(above uint64) {
 
 // failure returns the error that stops the node's heartbeats, nil while they go on.
 func (d *nodeDaemon) failure() error {
-	if err := d.programs.failure(); err != nil || d.dlm == nil {
+	if err := d.programs.Failure(); err != nil || d.dlm == nil {
 		return err
 	}
 	return d.dlm.Err()

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"syscall"
 	"testing"
+
+	"lock_gulmd/cmd/internal/noded/programs"
 )
 
 // stubDLM is a kernel with these lockspaces.
@@ -58,9 +60,8 @@ func TestEnd_LogsOutOnlyIfNothingIsLeft(t *testing.T) {
 
 func TestProbes_ReportWorkThatNeedsAFence(t *testing.T) {
 	for name, d := range map[string]*nodeDaemon{
-		"nothing":   {programs: &programs{}, dlm: stubDLM{}},
-		"the DLM":   {programs: &programs{}, dlm: stubDLM{err: syscall.EIO}},
-		"a program": {programs: &programs{failed: []string{"agent"}}, dlm: stubDLM{}},
+		"nothing": {programs: &programs.Programs{}, dlm: stubDLM{}},
+		"the DLM": {programs: &programs.Programs{}, dlm: stubDLM{err: syscall.EIO}},
 	} {
 		d.settings, d.forwarder = &Settings{}, &forwarder{}
 		probes := d.config().Probes

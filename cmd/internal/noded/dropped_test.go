@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -89,7 +90,7 @@ func (r *resident) wantSessions(want int) {
 	r.wantFenced(false)
 	m := r.machine("n1")
 	d := locked(&m.mu, func() *daemonRun { return m.daemon })
-	if records := d.programs.list(); len(records) != want {
+	if records := d.programs.List(); len(records) != want {
 		r.t.Errorf("the node daemon has %d records, want %d", len(records), want)
 	}
 	r.cluster.Server("lk1").View(func(s *state.State) {
@@ -107,7 +108,7 @@ func (r *resident) wantSessions(want int) {
 
 // eraseNotes has the effect of a run directory that the process cannot write to, or of a node daemon that reads no notes.
 func (r *resident) eraseNotes() {
-	files, _ := filepath.Glob(filepath.Join(r.machine("n1").runDir, familyDir, "*"))
+	files, _ := filepath.Glob(filepath.Join(r.machine("n1").runDir, programs.FamilyDir, "*"))
 	for _, file := range files {
 		_ = os.Truncate(file, 0)
 	}
@@ -171,21 +172,6 @@ func TestDropped_DuringARestartFencesNoOne(t *testing.T) {
 		r.eraseNotes()
 		r.machine("n1").end(r.process)
 		r.wantSessions(0)
-	})
-}
-
-func TestDropped_IsNotKilledForItsLease(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel() // guardLeases would read the clock of the real host
-		for note, want := range map[string]syscall.Signal{"": syscall.SIGKILL, "logged out\n": spared} {
-			a := d.loggedIn(client.ReleaseLocks, time.Minute)
-			r := d.programs.find(a.loginID)
-			if err := errors.Join(d.programs.endWaiting(r), os.WriteFile(d.programs.dir+r.descriptor(), []byte(note), 0)); err != nil {
-				t.Error(err)
-			}
-			d.guard(r, time.Hour, false)
-			d.wantFate("with the note "+note, a.sleeper, want)
-		}
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -57,7 +58,7 @@ func TestDaemon_FindsWhatEndedWithoutIt(t *testing.T) {
 		f.procs["n1"].End(syscall.SIGKILL)
 		a.End(syscall.SIGKILL)
 		if reused {
-			f.editRecord("n1", func(r *record) { r.PID = os.Getpid() })
+			f.editRecord("n1", func(r *programs.Record) { r.PID = os.Getpid() })
 		}
 		b.silent(t, 500*time.Millisecond)
 		f.startNode("n1")
@@ -69,9 +70,9 @@ func TestDaemon_FindsWhatEndedWithoutIt(t *testing.T) {
 }
 
 // editRecord changes the only record of a node.
-func (f *farm) editRecord(node string, change func(*record)) {
+func (f *farm) editRecord(node string, change func(*programs.Record)) {
 	f.t.Helper()
-	files, err := filepath.Glob(filepath.Join(f.runDir(node), recordDir, "*"))
+	files, err := filepath.Glob(filepath.Join(f.runDir(node), programs.RecordDir, "*"))
 	if err != nil || len(files) != 1 {
 		f.t.Fatal(files, err)
 	}
@@ -79,7 +80,7 @@ func (f *farm) editRecord(node string, change func(*record)) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	var r record
+	var r programs.Record
 	if err := json.Unmarshal(data, &r); err != nil {
 		f.t.Fatal(err)
 	}

@@ -1,17 +1,16 @@
 package noded
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"log/slog"
-	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -32,7 +31,7 @@ const (
 // the master, to which the daemon's own session has a stream.
 type forwarder struct {
 	node     *client.Node
-	programs *programs
+	programs *programs.Programs
 	// share is how many programs one user may have.
 	share int
 	// feedsIdle: see Settings.WatchdogFeedIdle.
@@ -103,14 +102,7 @@ func (f *forwarder) inspectPrograms(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		var stopped []uint64
-		for _, r := range f.programs.list() {
-			f.programs.obeyNote(r)
-			if r.process().isStopped() {
-				stopped = append(stopped, f.programs.session(r))
-			}
-		}
-		f.node.ShowStopped(stopped)
+		f.node.ShowStopped(f.programs.Inspect())
 	}
 }
 
@@ -148,64 +140,38 @@ func (f *forwarder) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gul
 
 // Login logs a program in. The daemon vouches for it and adds what the program need not know.
 func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
-	c, err := callerOf(ctx)
+	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	if len(req.GetLoginId()) != loginIDBytes {
+	if len(req.GetLoginId()) != programs.LoginIDBytes {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "login_id has %d bytes, want 16", len(req.GetLoginId()))
 	}
-	if err := f.pace(ctx, 2); err != nil { // also for the logout, which must not wait
+	if err := f.Pace(ctx, 2); err != nil { // also for the logout, which must not wait
 		return nil, err
 	}
 	// A record can be removed only with a master, so those of an outage would use up the user's share.
 	if _, err := f.masterInTime(ctx); err != nil {
 		return nil, err
 	}
-	if f.programs.find(req.GetLoginId()) == nil && f.programs.count(c.uid) >= f.share {
-		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.uid), f.share)
+	if f.programs.Find(req.GetLoginId()) == nil && f.programs.Count(c.UID) >= f.share {
+		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.UID), f.share)
 	}
-	f.programs.jobs.ExpectJob()
-	r, err := f.programs.add(c, req, daemonSession{f.node.Session(), f.node.Expiry()})
+	r, err := f.programs.Add(c, req, programs.DaemonSession{Number: f.node.Session(), Expiry: f.node.Expiry()})
 	if err != nil {
 		return nil, err
 	}
 
-	if err := r.beginCall(ctx); err != nil {
-		return nil, err
-	}
-	defer r.endCall()
-	if r.over || f.programs.hasLoggedOut(r) {
-		return nil, errLoggedOut
-	}
-	reply, err := f.login(context.WithoutCancel(ctx), r) // a call that ended with the program's could still reach the servers after the logout
+	reply, err := f.programs.LogIn(ctx, r, f.checkAdmission)
 	if err != nil {
-		if r.Session == 0 && isFinal(err) {
-			r.over = true
-			f.programs.forget(r)
-		}
 		return nil, err
-	}
-	if r.Session == 0 {
-		if err := cmp.Or(ctx.Err(), f.checkAdmission()); err != nil {
-			return nil, err
-		}
 	}
 	reply.Daemon, reply.Servers = f.node.Session(), nil
-	return reply, f.programs.loggedIn(r, reply.GetSession())
+	return reply, nil
 }
 
-// isFinal reports whether the servers have refused a login, so that there is no session.
-func isFinal(err error) bool {
-	row, known := gulmerr.Lookup(gulmerr.FromStatus(err))
-	return known && !slices.Contains(undecided, row.Reason)
-}
-
-// undecided are the errors of a login that say nothing about an earlier attempt.
-var undecided = []string{"UNAVAILABLE", "INTERNAL", "NOT_MASTER", "NO_QUORUM", "SHUTTING_DOWN", "STALE_TERM"}
-
-// login asks the master for the session of a program.
-func (f *forwarder) login(ctx context.Context, r *record) (reply *gulmv1.LoginReply, err error) {
+// AskLogin implements programs.Servers.
+func (f *forwarder) AskLogin(ctx context.Context, r *programs.Record) (reply *gulmv1.LoginReply, err error) {
 	id, err := hex.DecodeString(r.LoginID)
 	if err != nil {
 		return nil, err
@@ -222,40 +188,15 @@ func (f *forwarder) login(ctx context.Context, r *record) (reply *gulmv1.LoginRe
 	return reply, err
 }
 
-// endSession implements servers.
-func (f *forwarder) endSession(ctx context.Context, r *record) error {
-	if err := r.beginCall(ctx); err != nil {
-		return err
-	}
-	defer r.endCall()
-	if r.over {
-		return nil
-	}
-	err := f.logout(ctx, r, !f.programs.hasLoggedOut(r))
-	r.over = err == nil
-	return err
-}
-
-// logout ends the session of a program, which may have ended without a logout.
-func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
+// AskLogout implements programs.Servers.
+func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session uint64, ended bool) error {
 	id, err := hex.DecodeString(r.LoginID)
 	if err != nil {
 		return err
 	}
-	session := r.Session
-	if session == 0 { // the servers may have logged it in without an answer
-		reply, err := f.login(ctx, r)
-		if err != nil {
-			if isFinal(err) {
-				return nil
-			}
-			return err
-		}
-		session = reply.GetSession()
-	}
 	noteOrphans := f.node.WitnessLogout()
 	return f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.holdForServers(r)})
+		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r)})
 		if err != nil {
 			return err
 		}
@@ -263,49 +204,34 @@ func (f *forwarder) logout(ctx context.Context, r *record, ended bool) error {
 	})
 }
 
-// Logout records the logout of a program. Its watcher ends the session, as after an exit, so the program need not wait for that.
+// Logout implements gulmv1.CoreServiceServer.
 func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
-	if req.GetSession() == 0 { // first, so that the login is either rejected or found
-		f.programs.abandon(req.GetLoginId())
-	}
-	r, err := f.own(ctx, req.GetLoginId())
-	if err != nil {
-		return nil, err
-	}
-	f.programs.jobs.ReleaseParent(r.LoginID)
-	if req.GetAfterJobs() && f.programs.deferLogout(r) {
-		return &gulmv1.LogoutReply{}, nil
-	}
-	f.programs.loggedOut(r)
-	if f.programs.holdLeft(r) > 0 {
-		return &gulmv1.LogoutReply{}, nil
-	}
-	return &gulmv1.LogoutReply{}, f.programs.awaitLogout(ctx, r)
+	return f.programs.Logout(ctx, req)
 }
 
-// own returns the program that a login ID belongs to, if it is the caller.
-func (f *forwarder) own(ctx context.Context, loginID []byte) (*record, error) {
-	c, err := callerOf(ctx)
-	if err != nil {
-		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
-	}
-	r := f.programs.find(loginID)
-	if r == nil {
-		return nil, gulmerr.New(gulmerr.ErrNoSession, "this application is not logged in")
-	}
-	if r.process() != c.process {
-		return nil, gulmerr.New(gulmerr.ErrPermission, "this session belongs to %v", r)
-	}
-	return r, nil
+// Expiry implements programs.Servers.
+func (f *forwarder) Expiry() time.Duration { return f.node.Expiry() }
+
+// ShowKeepers implements programs.Servers.
+func (f *forwarder) ShowKeepers(all []*gulmv1.Keepers) { f.node.ShowKeepers(all) }
+
+// sendKill is a programs.KillSender.
+func (f *forwarder) sendKill(ctx context.Context, req *gulmv1.ReportKillRequest) error {
+	own := f.node.ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
+	req.Session, req.LoginId = own.GetDaemon(), own.GetDaemonLoginId()
+	return gulmerr.FromStatus(f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
+		_, err := core.ReportKill(ctx, req)
+		return err
+	}))
 }
 
 // Nodes forwards the call.
 func (f *forwarder) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv1.NodesReply, error) {
-	c, err := callerOf(ctx)
+	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	if lockspace := c.socket.confinedTo(); lockspace != "" {
+	if lockspace := c.Lockspaces.ConfinedTo(); lockspace != "" {
 		return f.confinedNodes(ctx, lockspace, req)
 	}
 	return f.nodes(ctx, req)
@@ -338,7 +264,7 @@ func (f *forwarder) forward(method string, admit admission) grpc.StreamHandler {
 		if _, err := f.master(program.Context()); err != nil {
 			return err
 		}
-		if err := f.pace(program.Context(), 1); err != nil {
+		if err := f.Pace(program.Context(), 1); err != nil {
 			return err
 		}
 		addr := f.node.Master()
@@ -355,11 +281,11 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame
 	if err := first.Read(message); err != nil {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
-	r, err := f.own(program.Context(), message.GetAttach().GetLoginId())
+	r, err := f.programs.Own(program.Context(), message.GetAttach().GetLoginId())
 	if err != nil {
 		return nil, err
 	}
-	session := f.programs.session(r)
+	session := f.programs.Session(r)
 	if session == 0 || session != message.GetAttach().GetSession() {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "session %d is not that of %v", message.GetAttach().GetSession(), r)
 	}
@@ -370,7 +296,7 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame
 	if message.GetMachine() != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "only the node daemon reports the log position of this machine")
 	}
-	return witnessed{program, f.programs.witnessGrants(r, f.node.WitnessProgram(session))}, nil
+	return witnessed{program, f.programs.WitnessGrants(r, f.node.WitnessProgram(session))}, nil
 }
 
 // witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,28 +19,20 @@ import (
 	"lock_gulmd/proto/endpoint"
 )
 
-// FuzzRestart takes its input as each record that a restarting daemon reads, as an entry of the setting servers, and as an answer
-// of systemctl. It starts no watcher, which would act on the processes that the input names.
+// FuzzRestart takes its input as the last good settings, as an entry of the setting servers, and as an answer of systemctl.
 func FuzzRestart(f *testing.F) {
-	f.Add([]byte(`{"login_id":"1","session":7,"pid":42,"uid":1,"started":777,"name":"job","on_end":1,"lockspaces":["a"],"daemon":6,` +
-		`"lease":{"term":8,"kill":9},"hold":{"since":1,"for":2},"terms":{"lock":"YQ==","until":3,"exec":{"job":"j","lease":{"kill":5}}},"ending":{"reason":1}}`))
-	f.Add([]byte(`{"id":1,"lockspace":"YQ==","lock":"Yg==","process":"job[42]","reason":1,"at":5}`))
 	f.Add([]byte(`{"config":"/etc/gulm","settings":{"Servers":["lk1:40040"],"Sockets":[{"Lockspace":"a","Mode":432}]},"pem":{"cert":"c"}}`))
 	f.Add([]byte("https://[fe80::1]:40040/"))
 	f.Add([]byte("lk1.example.com"))
 	f.Add([]byte("12 other.service restart running\n\nId=other.service\nActiveState=failed\nJob=\n"))
 	f.Add([]byte(`remote-fs.target "srv-a\\x2db.mount"`))
 	dir := proctest.MemoryDir(f)
-	for _, sub := range []string{recordDir, killedDir, "good"} {
-		if err := os.Mkdir(filepath.Join(dir, sub), 0o700); err != nil {
-			f.Fatal(err)
-		}
+	if err := os.Mkdir(filepath.Join(dir, "good"), 0o700); err != nil {
+		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
 		synctest.Test(t, func(t *testing.T) { checkUnitList(t, string(data)) })
-		checkStored(t, filepath.Join(dir, recordDir, "1"), data, func() any { return loadedProgram(t, dir) })
-		checkStored(t, filepath.Join(dir, killedDir, "1"), data, func() any { return loadedKill(t, dir) })
 		checkStored(t, filepath.Join(dir, "good", "record"), data, func() any { return lastgood.Load(filepath.Join(dir, "good"), Settings{}) })
 		checkServerSetting(t, string(data))
 		checkSystemctl(t, string(data))
@@ -63,30 +54,6 @@ func checkStored(t *testing.T, path string, data []byte, load func() any) {
 	if saved := resave(data); string(saved) != "null" && !bytes.Equal(resave(saved), saved) {
 		t.Errorf("%s has become %s", saved, resave(saved))
 	}
-}
-
-func loadedProgram(t *testing.T, dir string) *record {
-	p := &programs{dir: dir, byID: map[string]*record{}}
-	if err := p.load(); err != nil {
-		t.Errorf("a record prevents the start: %v", err)
-	}
-	for id := range p.byID {
-		if id != "1" {
-			t.Errorf("the login ID %q, from which paths are made, is not the name of its file", id)
-		}
-	}
-	return p.byID["1"]
-}
-
-func loadedKill(t *testing.T, dir string) *killReport {
-	k := openKillReports(dir, slog.New(slog.DiscardHandler))
-	if _, err := os.Stat(k.path(1)); (err == nil) != (len(k.pending) == 1) {
-		t.Errorf("the reports are %+v, and the file: %v", k.pending, err)
-	}
-	if len(k.pending) == 0 {
-		return nil
-	}
-	return &k.pending[0]
 }
 
 func checkServerSetting(t *testing.T, written string) {

@@ -44,7 +44,7 @@ func (o *outage) wantNoTrace() {
 	defer m.mu.Unlock()
 	if m.daemon == nil {
 		o.t.Error("n1 has no node daemon")
-	} else if left, err := m.daemon.programs.list(), m.daemon.failure(); len(left) > 0 || err != nil {
+	} else if left, err := m.daemon.programs.List(), m.daemon.failure(); len(left) > 0 || err != nil {
 		o.t.Errorf("the node daemon still has %v; its failure: %v", left, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 )
@@ -78,11 +79,11 @@ func (h *healthService) check(ctx context.Context) healthStatus {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	f := h.daemon.forwarder
-	if !h.admits(ctx) || f.pace(ctx, 1) != nil {
+	if !h.admits(ctx) || f.Pace(ctx, 1) != nil {
 		return notServing
 	}
 	// The probe replaces the node's stream when its context ends, so it must not get that of a caller.
-	answered := h.trips.DoChan("", func() (any, error) { return nil, client.RoundTripProbe().Run(f.programs.ctx, f.node) })
+	answered := h.trips.DoChan("", func() (any, error) { return nil, client.RoundTripProbe().Run(f.programs.Context(), f.node) })
 	select {
 	case trip := <-answered:
 		if trip.Err == nil && h.admits(ctx) { // the end of the session also ends the request
@@ -95,11 +96,11 @@ func (h *healthService) check(ctx context.Context) healthStatus {
 
 // admits reports whether the daemon knows nothing that would keep the caller from a lock.
 func (h *healthService) admits(ctx context.Context) bool {
-	c, err := callerOf(ctx)
+	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return false
 	}
 	f := h.daemon.forwarder
 	connected := f.node.State() == client.StateSafe && f.node.Master() != ""
-	return connected && h.daemon.failure() == nil && f.programs.count(c.uid) < f.share
+	return connected && h.daemon.failure() == nil && f.programs.Count(c.UID) < f.share
 }

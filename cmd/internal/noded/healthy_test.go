@@ -3,17 +3,11 @@
 package noded
 
 import (
-	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
-
-	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 )
 
 // TestDaemon_NeedsOnlyWhatLocksNeed: without a directory for temporary files, and although no process that it starts
@@ -53,28 +47,4 @@ func TestDaemon_RemembersServers(t *testing.T) {
 	a.reads(t, "out")
 	b.reads(t, "held")
 	f.noneFenced()
-}
-
-// TestPrograms_FullRunDirectory: a program that cannot be recorded is told why, and can log in when there is space again.
-func TestPrograms_FullRunDirectory(t *testing.T) {
-	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
-	p, err := newPrograms(dir, nil, linux{dir, log}, log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.close() // no program is watched
-	if err := os.Symlink("/dev/full", filepath.Join(dir, recordDir, "01.new")); err != nil {
-		t.Fatal(err)
-	}
-	add := func() error {
-		c := caller{process: process{pid: os.Getpid(), uid: os.Getuid()}, socket: &socket{}}
-		_, err := p.add(c, &gulmv1.LoginRequest{LoginId: []byte{1}}, daemonSession{})
-		return err
-	}
-	if err := add(); !errors.Is(err, gulmerr.ErrLimit) || !strings.Contains(err.Error(), dir) {
-		t.Errorf("with a full directory: %v", err)
-	}
-	if err := add(); err != nil { // the failed attempt has removed its file, and with it the link
-		t.Errorf("with free space: %v", err)
-	}
 }

@@ -14,7 +14,6 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/proto/boot"
 )
 
 // finishes waits for the end of a job, and until the daemon of its node has noticed that only the hold is left.
@@ -65,23 +64,6 @@ func TestMinHold_ends(t *testing.T) {
 	f.run("n2", "echo held").reads(t, "held")
 	if took := time.Since(began); took < 2*time.Second {
 		t.Errorf("the lock has moved after %v", took)
-	}
-}
-
-func TestMinHold_countsFromTheStart(t *testing.T) {
-	now := boot.Elapsed()
-	for _, c := range []struct {
-		hold        minHold
-		least, most time.Duration
-	}{
-		{minHold{}, 0, 0},
-		{minHold{now - 2*time.Hour, time.Hour}, 0, 0},
-		{minHold{now - time.Hour, 3 * time.Hour}, time.Hour, 2 * time.Hour},
-		{minHold{now + 9*time.Hour, time.Hour}, time.Hour, time.Hour}, // a record of an earlier boot
-	} {
-		if left := c.hold.left(); left < c.least || left > c.most {
-			t.Errorf("%+v: %v left, want %v to %v", c.hold, left, c.least, c.most)
-		}
 	}
 }
 

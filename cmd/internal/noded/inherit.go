@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/cmd/internal/service/settings"
@@ -45,10 +46,10 @@ func findPredecessor(runDir string) *predecessor {
 		return nil
 	}
 	p := loadPredecessor(runDir)
-	programs, _ := os.ReadDir(filepath.Join(runDir, familyDir))
+	families, _ := os.ReadDir(filepath.Join(runDir, programs.FamilyDir))
 	_, _, proven := client.Silence(runDir)
 	loggedIn := client.HasLogin(runDir) && (proven || p.record != nil) // the login file alone is only an attempt
-	if !loggedIn && len(programs) == 0 {
+	if !loggedIn && len(families) == 0 {
 		return nil
 	}
 	return p

@@ -16,6 +16,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/testbed/certtest"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
@@ -269,13 +270,13 @@ func TestRestart_RetriesWhileLeasedJobsRun(t *testing.T) {
 
 func TestRestart_KillsTheJobOfADamagedRecord(t *testing.T) {
 	h := newHeir(t, inheritedLease)
-	damaged, err := filepath.Glob(filepath.Join(h.runDir("n1"), recordDir, "*"))
+	damaged, err := filepath.Glob(filepath.Join(h.runDir("n1"), programs.RecordDir, "*"))
 	h.Must(err)
 	doomed := h.job
 	h.job = h.start("other", []string{h.socket("n1")}, "gulm_tool", "run", "--lock", "other", "--", "sh", "-c", "echo held; exec cat")
 	h.job.reads(t, "held")
 	h.daemon.End(syscall.SIGKILL)
-	h.Must(errors.Join(os.Remove(damaged[0]), os.Mkdir(damaged[0], 0o700), os.Mkdir(filepath.Join(h.runDir("n1"), jobDir, "stray"), 0o700)))
+	h.Must(errors.Join(os.Remove(damaged[0]), os.Mkdir(damaged[0], 0o700), os.Mkdir(filepath.Join(h.runDir("n1"), programs.JobDir, "stray"), 0o700)))
 	h.startDaemon()
 	doomed.ends(t)
 	h.wantTakenOver("the other job", "")
@@ -353,7 +354,7 @@ func TestRestart_GoesOnWithoutAnUnusedDLM(t *testing.T) {
 			t.Fatalf("inherits: %v: %v", s.inherits, err)
 		}
 		if err == nil {
-			d.programs.close()
+			d.programs.Close()
 		}
 	}
 }
@@ -471,7 +472,7 @@ func (h *heir) awaitFolderLock() {
 func (h *heir) killIdle() {
 	h.job.End(syscall.SIGKILL)
 	h.eventually("the end of the job's session", func() bool {
-		left, _ := os.ReadDir(filepath.Join(h.runDir("n1"), recordDir))
+		left, _ := os.ReadDir(filepath.Join(h.runDir("n1"), programs.RecordDir))
 		return len(left) == 0
 	})
 	h.daemon.End(syscall.SIGKILL)

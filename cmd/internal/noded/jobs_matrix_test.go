@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
@@ -94,7 +95,7 @@ func (f *farm) wantNoJobs(dir string) {
 	f.t.Helper()
 	f.eventually("the jobs to be removed", func() bool {
 		cgroups, _ := filepath.Glob(filepath.Join(dir, "gulm-*"))
-		files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), jobDir, "*"))
+		files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), programs.JobDir, "*"))
 		return len(cgroups)+len(files) == 0
 	})
 }
@@ -160,7 +161,7 @@ func (f *farm) launchAll(ending jobEnding, homes map[string]string) (all []*tria
 
 // isKnown reports whether the file of a job on n1 has a process.
 func (f *farm) isKnown(pid int) bool {
-	files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), jobDir, "*"))
+	files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), programs.JobDir, "*"))
 	return slices.ContainsFunc(files, func(path string) bool {
 		text, _ := os.ReadFile(path)
 		return strings.Contains(string(text), fmt.Sprintf(`"pid":%d,`, pid))

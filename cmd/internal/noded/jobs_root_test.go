@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
 )
@@ -33,7 +34,7 @@ func (f *farm) onlyFile(node, dir string) string {
 // jobDeadline returns that of the one job of a node.
 func (f *farm) jobDeadline(node string) time.Duration {
 	f.t.Helper()
-	text, err := os.ReadFile(f.onlyFile(node, jobDir))
+	text, err := os.ReadFile(f.onlyFile(node, programs.JobDir))
 	f.Must(err)
 	var job struct {
 		Deadline time.Duration `json:"deadline"`
@@ -80,7 +81,7 @@ func TestJob_DescriptorHolderOfAnotherUser(t *testing.T) {
 	x.launcher.reads(t, "ended <nil>")
 	child := holder("child")
 	for _, c := range []*command{service, child} {
-		fmt.Fprintln(c.stdin, f.onlyFile("n1", familyDir))
+		fmt.Fprintln(c.stdin, f.onlyFile("n1", programs.FamilyDir))
 		c.reads(t, "open")
 	}
 	f.procs["n1"].Signal(syscall.SIGSTOP)

@@ -416,12 +416,3 @@ func BenchmarkJobHandOver(b *testing.B) {
 		})
 	}
 }
-
-func TestNewJob_KnowsWhatTellsAChildFromADaemon(t *testing.T) {
-	r := newRecord()
-	r.LoginID = "ab"
-	j, err := newJob(r, &gulmv1.AddJobRequest{Streams: []string{"12:34"}})
-	if err != nil || len(j.Streams) != 1 || j.Streams[0] != "12:34" || j.Descriptor != r.descriptor() {
-		t.Errorf("%+v, %v", j, err)
-	}
-}

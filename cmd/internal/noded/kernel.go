@@ -7,17 +7,24 @@ import (
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"lock_gulmd/cmd/internal/noded/proc"
 )
 
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
 type kernel interface {
 	// listen creates a socket. The credentials tell which process is at the other end of a connection.
 	listen(s *socket) (net.Listener, credentials.TransportCredentials, error)
-	// awaitEnd returns when a process has ended, or with an error when ctx ends.
-	awaitEnd(ctx context.Context, p process) error
+	// AwaitEnd returns when a process has ended, or with an error when ctx ends.
+	AwaitEnd(ctx context.Context, p proc.Process) error
 	// stopKind says why the daemon is asked to end.
 	stopKind() stopKind
 }
+
+// programsKernel implements programs.Kernel.
+type programsKernel struct{ kernel }
+
+func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdown }
 
 // linux is the kernel of a real machine.
 type linux struct {
@@ -32,4 +39,4 @@ func (k linux) listen(s *socket) (net.Listener, credentials.TransportCredentials
 
 func (linux) stopKind() stopKind { return askStopKind() }
 
-func (linux) awaitEnd(ctx context.Context, p process) error { return p.awaitEnd(ctx) }
+func (linux) AwaitEnd(ctx context.Context, p proc.Process) error { return p.AwaitEnd(ctx) }

@@ -10,12 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/peer"
-
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/proto/boot"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // wantTold waits until no process of a job has its output open, and checks that the node daemon has written one line there.
@@ -145,77 +141,6 @@ func TestLease_OfALoginBeginsWithItsFirstGrant(t *testing.T) {
 	standby.silent(t, 1500*time.Millisecond) // past SIGKILL
 }
 
-func TestMayGrant(t *testing.T) {
-	for outcome, want := range map[gulmv1.Outcome]bool{gulmv1.Outcome_OUTCOME_QUEUED: false, gulmv1.Outcome_OUTCOME_GRANTED: true, 1000: true} {
-		if got := mayGrant(&gulmv1.SessionReply{Replies: []*gulmv1.Reply{{}, {Outcome: outcome}}}); got != want {
-			t.Errorf("%v: %v", outcome, got)
-		}
-	}
-}
-
-func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel() // guardLeases would read the clock of the real host
-		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: spared, endGrace: syscall.SIGKILL} {
-			a := d.withJob(0)
-			r := d.programs.find(a.loginID)
-			d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-			d.condemn(r, maxTimeOver) // as if it had ignored SIGTERM
-			d.guardMaxTime(r, d.programs.endingOf(r).At+after)
-			d.wantFate(after.String(), a.sleeper, want)
-		}
-		late := d.withJob(0)
-		r := d.programs.find(late.loginID)
-		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.guardMaxTime(r, boot.Elapsed())
-		d.wantFate("a job that is long overdue", late.sleeper, syscall.SIGTERM)
-	})
-}
-
-func TestLease_KillFollowsTheWarningDespiteARenewal(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel()
-		for ago, want := range map[time.Duration]syscall.Signal{-time.Hour: spared, endGrace: syscall.SIGKILL} {
-			a := d.withJob(time.Minute)
-			r := d.programs.find(a.loginID)
-			d.condemn(r, leaseExpiring)                   // as if it had ignored SIGTERM
-			d.guard(r, d.programs.leaseOf(r).Term, false) // which is not repeated
-			d.must(d.programs.update(r, func() { r.Ending.At -= ago }))
-			d.guard(r, 0, false)
-			d.wantFate("the job", a.sleeper, want)
-		}
-	})
-}
-
-func TestLease_SparesAProgramWhoseExecHasFailed(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel()
-		for dropped, want := range map[bool]syscall.Signal{true: spared, false: syscall.SIGKILL} {
-			a := d.loggedIn(client.ReleaseLocks, 0)
-			id, err := d.addJob(a, time.Minute)
-			d.must(err)
-			if dropped {
-				_, err = d.local.DropJob(a.ctx, &gulmv1.DropJobRequest{Job: id})
-				d.must(err)
-			}
-			d.guard(d.programs.find(a.loginID), time.Hour, false)
-			d.wantFate("the program", a.sleeper, want)
-		}
-	})
-}
-
-func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel()
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		child, r := d.heir(a), d.programs.find(a.loginID)
-		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.guardMaxTime(r, boot.Elapsed()+time.Hour)
-		d.wantFate("its child", child, spared)
-		d.wantFate("the application", a.sleeper, spared)
-	})
-}
-
 func TestCommand_KilledByTheLibraryLosesItsHold(t *testing.T) {
 	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 600")
 	err := client.RunLocked(t.Context(), "job", func(ctx context.Context) error {
@@ -229,13 +154,4 @@ func TestCommand_KilledByTheLibraryLosesItsHold(t *testing.T) {
 	}
 	f.startNode("n1")
 	f.run("n2", "echo held").reads(t, "held")
-}
-
-func TestMayName(t *testing.T) {
-	ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: caller{socket: &socket{lockspaces: []string{"web"}}}})
-	for lockspace, want := range map[string]bool{"": true, "web": true, "jobs": false} {
-		if got := mayName(ctx, []byte(lockspace)); got != want {
-			t.Errorf("%q: %v", lockspace, got)
-		}
-	}
 }

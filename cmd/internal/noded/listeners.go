@@ -30,7 +30,7 @@ func (d *nodeDaemon) listen(running *sync.WaitGroup) *listeners {
 	for _, s := range sockets {
 		err := all.add(s)
 		needed := s.name == nodeSocket
-		if err != nil && (!d.settings.inherits || needed && !d.programs.hasLeases()) {
+		if err != nil && (!d.settings.inherits || needed && !d.programs.HasLeases()) {
 			all.failed <- err
 			break
 		}
@@ -45,7 +45,7 @@ func (d *nodeDaemon) listen(running *sync.WaitGroup) *listeners {
 func (all *listeners) retry(s *socket, err error) {
 	for ; err != nil; err = all.add(s) {
 		all.d.showFaults(s.name, err.Error())
-		if !all.d.programs.pause(listenPause) {
+		if !all.d.programs.Pause(listenPause) {
 			return
 		}
 	}

@@ -4,12 +4,9 @@ package noded
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"math"
 	"net"
 	"os"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"testing"
@@ -21,6 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -30,11 +28,11 @@ import (
 
 func TestLogin_WithAMalformedIDGetsNoRecord(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for _, size := range []int{0, loginIDBytes - 1, loginIDBytes + 1, loginIDBytes} {
+		for _, size := range []int{0, programs.LoginIDBytes - 1, programs.LoginIDBytes + 1, programs.LoginIDBytes} {
 			a := d.newApplicant()
 			a.loginID = append([]byte{1}, make([]byte, size)...)[:size]
 			err := d.tryLogin(a, nil)
-			if valid := size == loginIDBytes; errors.Is(err, gulmerr.ErrInvalid) == valid || (d.recordOf(a) != nil) != valid {
+			if valid := size == programs.LoginIDBytes; errors.Is(err, gulmerr.ErrInvalid) == valid || (d.recordOf(a) != nil) != valid {
 				d.t.Errorf("%d bytes: %v", size, err)
 			}
 		}
@@ -44,14 +42,14 @@ func TestLogin_WithAMalformedIDGetsNoRecord(t *testing.T) {
 // Nothing would end such a session.
 func TestLogin_IsNotRepeatedAfterItsEnd(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for name, end := range map[string]func(*record){
-			"logout": d.programs.loggedOut,
-			"exit":   func(r *record) { d.must(d.forwarder.endSession(d.t.Context(), r)) },
+		for name, end := range map[string]func(*applicant){
+			"logout": func(a *applicant) { _ = d.logOut(a) }, // no watcher confirms it
+			"exit":   func(a *applicant) { d.must(d.programs.EndSession(d.t.Context(), d.recordOf(a))) },
 		} {
 			a := d.loggedIn(client.ReleaseLocks, 0)
 			d.must(d.tryLogin(a, nil))
-			end(d.recordOf(a))
-			if err := d.tryLogin(a, nil); !errors.Is(err, errLoggedOut) {
+			end(a)
+			if err := d.tryLogin(a, nil); !errors.Is(err, programs.ErrLoggedOut) {
 				d.t.Errorf("after the %s: %v", name, err)
 			}
 		}
@@ -62,34 +60,18 @@ func TestLogin_IsNotRepeatedAfterItsEnd(t *testing.T) {
 				results <- errorOf(d.forwarder.Login(a.ctx, &gulmv1.LoginRequest{LoginId: a.loginID, Program: &gulmv1.Program{OnEnd: 99}}))
 			}()
 		}
-		if first, second := <-results, <-results; errors.Is(first, errLoggedOut) == errors.Is(second, errLoggedOut) {
+		if first, second := <-results, <-results; errors.Is(first, programs.ErrLoggedOut) == errors.Is(second, programs.ErrLoggedOut) {
 			d.t.Errorf("a refused login and its repetition: %v; %v", first, second)
 		}
 	})
 }
 
-func TestAbandon_KeepsTheNewestWellFormedIDs(t *testing.T) {
-	p := &programs{}
-	if p.abandon(make([]byte, 1<<20)); len(p.abandoned) > 0 {
-		t.Error("a malformed ID is kept")
-	}
-	for i := range uint64(maxAbandoned + 1) {
-		p.abandon(binary.BigEndian.AppendUint64(make([]byte, 8), i))
-	}
-	if len(p.abandoned) != maxAbandoned || p.abandoned[0] != "00000000000000000000000000000001" {
-		t.Errorf("%d IDs are kept, from %s on", len(p.abandoned), p.abandoned[0])
-	}
-}
-
 func TestLogout_IsNotConfirmedByTheExitOfTheDaemon(t *testing.T) {
 	withDirect(t, func(d *direct) {
-		logout := func(a *applicant) error {
-			return errorOf(d.forwarder.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: a.session}))
-		}
-		d.must(logout(d.loggedIn(client.ReleaseLocks, 0)))
+		d.must(d.logOut(d.loggedIn(client.ReleaseLocks, 0)))
 		a := d.loggedIn(client.ReleaseLocks, 0)
-		d.programs.cancel()
-		if err := logout(a); !errors.Is(err, gulmerr.ErrUnavailable) {
+		d.programs.Cancel()
+		if err := d.logOut(a); !errors.Is(err, gulmerr.ErrUnavailable) {
 			d.t.Errorf("got %v", err)
 		}
 		d.wantSession("after that logout", a, true)
@@ -100,30 +82,12 @@ func TestLogoutNote_CountsBeforeAndAtTheExit(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		for _, exits := range []bool{false, true} {
 			a := d.loggedIn(client.FenceNode, 0)
-			d.must(os.WriteFile(d.fileOf(a, familyDir), []byte(logoutNote), 0))
+			d.must(os.WriteFile(d.fileOf(a, programs.FamilyDir), []byte("logged out\n"), 0))
 			if exits {
 				d.n1.end(a.sim)
 			}
 			d.wantSession("after the note", a, false)
 			d.must(d.failure())
-		}
-	})
-}
-
-func TestForget_LeavesNoFileAndSparesANewLogin(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		for _, lease := range []time.Duration{0, time.Minute} {
-			a := d.loggedIn(client.ReleaseLocks, lease)
-			r := d.recordOf(a)
-			d.programs.forget(r)
-			d.must(d.programs.update(r, func() {})) // by a pass that has listed it before
-			if left, _ := filepath.Glob(filepath.Join(d.programs.dir, "*", "*"+r.LoginID)); len(left) > 0 {
-				d.t.Errorf("lease %v: %q are left", lease, left)
-			}
-			d.must(d.tryLogin(a, nil))
-			if d.programs.forget(r); d.recordOf(a) == nil {
-				d.t.Error("the record of a new login is removed with the old one")
-			}
 		}
 	})
 }
@@ -156,15 +120,15 @@ func TestCall_WaitsForTheMasterOnASlowLink(t *testing.T) {
 func TestShutdown_RepeatsADueLogoutUntilAMasterAnswers(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		a := d.loggedIn(client.KeepLocks, 0)
-		d.must(d.programs.setHold(d.recordOf(a), minHold{For: math.MaxInt64}))
-		d.programs.loggedOut(d.recordOf(a))
+		d.must(errorOf(d.local.Hold(a.ctx, &gulmv1.HoldRequest{LoginId: a.loginID, HoldMs: (1000 * time.Hour).Milliseconds()})))
+		d.must(d.logOut(a))
 		synctest.Wait()
-		d.programs.cancel()
+		d.programs.Cancel()
 		d.cluster.KillServer("lk1")
 		time.AfterFunc(logoutTimeout*3/5, func() { d.cluster.StartServer("lk1") })
 		ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 		defer cancel()
-		if d.endDueSessions(ctx); d.recordOf(a) != nil {
+		if d.programs.EndDueSessions(ctx); d.recordOf(a) != nil {
 			d.t.Error("the record is left")
 		}
 		time.Sleep(logoutTimeout)
@@ -192,14 +156,20 @@ func TestKillReports_AreSentWhileServingAndAtAShutdown(t *testing.T) {
 	for _, shutdown := range []bool{false, true} {
 		withDirect(t, func(d *direct) {
 			if shutdown {
-				d.programs.cancel()
+				d.programs.Cancel()
 				synctest.Wait()
+			}
+			job := &gulmv1.AddJobRequest{Lockspace: []byte("jobs"), Lock: []byte("backup")}
+			_, _ = d.local.KillJob(d.newApplicant().ctx, &gulmv1.KillJobRequest{Job: "gone", Unreported: job})
+			if unsentKills(d.n1.runDir) != 1 {
+				d.t.Fatal("the kill has no report")
+			}
+			if shutdown {
 				close(d.n1.shutdown)
 			}
-			d.programs.report(killedJob{Lockspace: "jobs", Lock: "backup", Process: "app[1]", Reason: shuttingDown})
 			time.Sleep(time.Second)
-			if left := flushedLocks(d.programs.killed); len(left) > 0 {
-				d.t.Errorf("shutdown: %v: %q are not sent", shutdown, left)
+			if unsentKills(d.n1.runDir) > 0 {
+				d.t.Errorf("shutdown: %v: the report is not sent", shutdown)
 			}
 		})
 	}

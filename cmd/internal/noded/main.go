@@ -22,6 +22,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/knownservers"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/lastgood"
@@ -218,7 +219,7 @@ type nodeDaemon struct {
 	kernel    kernel
 	log       *slog.Logger
 	forwarder *forwarder
-	programs  *programs
+	programs  *programs.Programs
 	// dlm controls the DLM of the kernel, nil if that is switched off.
 	dlm dlmControl
 	// dlmStarted: dlm has taken the kernel's lockspaces over.
@@ -235,13 +236,13 @@ type nodeDaemon struct {
 func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	d := &nodeDaemon{settings: s, kernel: k, log: log, forwarder: newForwarder(s.SessionsPerUser, log)}
 	var err error
-	if d.programs, err = newPrograms(s.RunDir, d.forwarder, k, log); err != nil { // first: it guards the leases
+	if d.programs, err = programs.Open(s.RunDir, d.forwarder, programsKernel{k}, log); err != nil { // first: it guards the leases
 		return nil, err
 	}
 	if d.dlm, err = openDLM(s, d.showKernelWaits, log); err != nil {
 		// Lockspaces without a daemon would block the other members until this machine is fenced.
 		if !s.inherits || bridge.HasLockspaces() {
-			d.programs.close()
+			d.programs.Close()
 			return nil, err
 		}
 		log.Error("cluster file systems cannot be mounted until the next restart", "err", err)
@@ -249,7 +250,7 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	}
 	d.leftHolding = d.dlm == nil && kerneldlm.LeftHolding(s.RunDir)
 	if s.simulatedBoot != "" {
-		d.programs.noCgroup = jobtree.CgroupsOff
+		d.programs.NoCgroup = jobtree.CgroupsOff
 	}
 	d.forwarder.programs, d.forwarder.feedsIdle = d.programs, s.WatchdogFeedIdle && s.Watchdog != ""
 	return d, nil
@@ -262,8 +263,8 @@ func (d *nodeDaemon) config() client.Config {
 	s := d.settings
 	cfg := client.Config{
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
-		Programs: d.programs.sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
-		OnExpired: d.programs.killAllJobs,
+		Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
+		OnExpired: d.programs.KillAllJobs,
 		Probes: []client.Probe{client.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
 			Run: func(context.Context, *client.Node) error { return d.failure() },
@@ -292,7 +293,7 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 	defer cancel()
 	// The default directory belongs to the machine's real daemon.
 	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != knownservers.DefaultDir) {
-		ctx = dial.WithMemory(ctx, knownservers.Open(d.programs.ctx, s.StateDir, s.Cluster, s.Servers, d.log))
+		ctx = dial.WithMemory(ctx, knownservers.Open(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
 	}
 	var waiting sync.WaitGroup
 	stopped := false
@@ -325,14 +326,14 @@ const lastReplies = 100 * time.Millisecond
 // serve serves the sockets until the daemon is to end.
 func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	node := d.forwarder.node
-	d.programs.serversHold = node.ClusterLease() > 0
-	d.programs.restore()
+	d.programs.ServersHold = node.ClusterLease() > 0
+	d.programs.Restore()
 	var running sync.WaitGroup
 	running.Go(d.forwarder.followMaster)
-	running.Go(func() { d.forwarder.inspectPrograms(d.programs.ctx) })
+	running.Go(func() { d.forwarder.inspectPrograms(d.programs.Context()) })
 	running.Go(d.watchStorage)
 	running.Go(d.watchRoom)
-	running.Go(func() { d.programs.killed.deliver(d.programs.ctx, d.forwarder.sendKill) })
+	running.Go(func() { d.programs.DeliverKills(d.forwarder.sendKill) })
 
 	sockets := d.listen(&running)
 	running.Go(func() {
@@ -347,7 +348,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	sockets.stop()
 	// These two need systemd and cgroups, which may wait for a file system.
 	d.refuseStop()
-	d.programs.close()
+	d.programs.Close()
 	d.leaveDLM()
 	d.refuseStop() // a mount may have begun
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/spans"
 	"lock_gulmd/proto/timing"
@@ -198,10 +199,10 @@ func (a *actor) runCommand(ctx context.Context) {
 
 // awaitExit stops the simulated time until a command has exited.
 func (a *actor) awaitExit(cmd *exec.Cmd) {
-	p, _ := findProcess(cmd.Process.Pid, 0) // it is not reaped yet
+	p, _ := proc.Find(cmd.Process.Pid, 0) // it is not reaped yet
 	pause := unix.NsecToTimespec(int64(time.Millisecond))
 	for range proctest.Deadline.Milliseconds() {
-		if !p.inJob().Alive() {
+		if !p.InJob().Alive() {
 			return
 		}
 		_ = unix.Nanosleep(&pause, nil)

@@ -209,8 +209,8 @@ func (h *ownerHost) recordsLeft() (found []string) {
 	if run == nil {
 		return []string{h.name + " has no node daemon"}
 	}
-	for _, r := range run.programs.list() {
-		found = append(found, fmt.Sprintf("%s with session %d", r.Name, run.programs.session(r)))
+	for _, r := range run.programs.List() {
+		found = append(found, fmt.Sprintf("%s with session %d", r.Name, run.programs.Session(r)))
 	}
 	return found
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
@@ -138,7 +139,7 @@ func (o *owners) bootHost(name string) *ownerHost {
 	})
 	<-booted
 	o.cluster.Net.SetRoundTrip(2*time.Millisecond, name)
-	self, err := findProcess(os.Getpid(), os.Getuid())
+	self, err := proc.Find(os.Getpid(), os.Getuid())
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -146,7 +147,7 @@ func (o *owners) bootHost(name string) *ownerHost {
 	o.cluster.Net.SetDelay(h.app.host.Name(), name, 0, time.Millisecond) // so that a call can overtake one on another connection
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.app.process = self // the daemon looks for commands among its children
+	h.app.Process = self // the daemon looks for commands among its children
 	return h
 }
 

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -36,11 +37,11 @@ func (p *pacer) wait(ctx context.Context, uid, calls int) error {
 	return nil
 }
 
-// pace returns when the caller may cause so many calls to the servers.
-func (f *forwarder) pace(ctx context.Context, calls int) error {
-	c, err := callerOf(ctx)
+// Pace returns when the caller may cause so many calls to the servers.
+func (f *forwarder) Pace(ctx context.Context, calls int) error {
+	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	return f.pacer.wait(ctx, c.uid, calls)
+	return f.pacer.wait(ctx, c.UID, calls)
 }

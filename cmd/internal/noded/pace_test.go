@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/test/bufconn"
 
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -48,8 +49,8 @@ func TestPace_usersTakeTurns(t *testing.T) {
 		if err := f.pacer.wait(soon, 2, 1); err != nil {
 			t.Errorf("another user: %v", err)
 		}
-		var c caller
-		c.uid = 1
+		var c programs.Caller
+		c.UID = 1
 		flooder := peer.NewContext(soon, &peer.Peer{AuthInfo: c})
 		if _, err := f.Login(flooder, &gulmv1.LoginRequest{LoginId: make([]byte, 16)}); !errors.Is(err, gulmerr.ErrUnavailable) {
 			t.Errorf("login behind the user's own calls: %v", err)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -105,16 +106,16 @@ func (r *relay) end(s slot) {
 
 // relayCall makes a call on the lock server that the caller has named.
 func (f *forwarder) relayCall(ctx context.Context, follows bool, do func(context.Context, *grpc.ClientConn) error) error {
-	c, err := callerOf(ctx)
+	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	target, s := forward.RelayTarget(ctx), slot{c.uid, follows}
+	target, s := forward.RelayTarget(ctx), slot{c.UID, follows}
 	if err := f.relay.begin(s, target, f.node.Servers()); err != nil {
 		return err
 	}
 	defer f.relay.end(s)
-	if err := f.pace(ctx, 1); err != nil {
+	if err := f.Pace(ctx, 1); err != nil {
 		return err
 	}
 	return f.relay.call(ctx, s, target, do)
@@ -133,7 +134,7 @@ func (r *relay) call(ctx context.Context, s slot, target string, do func(context
 // query makes a call that only reads: on the lock server that the caller has named, or else on the master.
 func (f *forwarder) query(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
 	if forward.RelayTarget(ctx) == "" {
-		if err := f.pace(ctx, 1); err != nil {
+		if err := f.Pace(ctx, 1); err != nil {
 			return err
 		}
 		return f.call(ctx, do)
@@ -143,14 +144,24 @@ func (f *forwarder) query(ctx context.Context, do func(context.Context, gulmv1.C
 	})
 }
 
+// localService answers the calls that concern only this machine.
+type localService struct {
+	programs.Service
+	forwarder *forwarder
+}
+
+func (f *forwarder) localService() localService {
+	return localService{programs.Service{Programs: f.programs}, f}
+}
+
 // Servers lists the lock servers to which queries can be relayed.
 func (l localService) Servers(ctx context.Context, _ *gulmv1.ServersRequest) (*gulmv1.ServersReply, error) {
-	c, err := callerOf(ctx)
+	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
 	node := l.forwarder.node
-	return &gulmv1.ServersReply{Cluster: node.Cluster(), Addresses: node.Servers(), Lockspace: c.socket.confinedTo()}, nil
+	return &gulmv1.ServersReply{Cluster: node.Cluster(), Addresses: node.Servers(), Lockspace: c.Lockspaces.ConfinedTo()}, nil
 }
 
 // adminService returns AdminService as a socket offers it: it relays the queries and rejects all other calls.
@@ -186,7 +197,7 @@ func (f *forwarder) relayQuery(s *socket, method string, user grpc.ServerStream)
 			return receiveAll(ctx, conn, method, req, send)
 		})
 	}
-	if lockspace := s.confinedTo(); lockspace != "" {
+	if lockspace := s.lockspaces.ConfinedTo(); lockspace != "" {
 		return confinedQuery(lockspace, req, user, pass)
 	}
 	return pass(req, func(reply *forward.Frame) error { return user.SendMsg(reply) })

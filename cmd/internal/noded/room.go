@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
@@ -25,7 +24,7 @@ const (
 // nothing, which could take the last block from a job.
 func (d *nodeDaemon) watchRoom() {
 	var since time.Time // zero while there is room
-	for more := true; more; more = timing.Sleep(d.programs.ctx, roomPeriod) {
+	for more := true; more; more = timing.Sleep(d.programs.Context(), roomPeriod) {
 		var fs unix.Statfs_t
 		err := unix.Statfs(d.settings.RunDir, &fs)
 		if err == nil {
@@ -56,12 +55,4 @@ func checkRoom(fs *unix.Statfs_t) error {
 		return errors.New("its file system is out of inodes")
 	}
 	return nil
-}
-
-// recordError tells an application that the daemon could not write something to the run directory.
-func (p *programs) recordError(what string, err error) error {
-	if errors.Is(err, unix.ENOSPC) {
-		return gulmerr.New(gulmerr.ErrLimit, "the run directory of the node daemon, %s, is full: delete other files on its file system, or enlarge it", p.dir)
-	}
-	return gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record %s: %v", what, err)
 }

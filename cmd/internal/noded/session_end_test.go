@@ -5,7 +5,6 @@ package noded
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -15,7 +14,9 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -38,10 +39,10 @@ func TestSession_OutlastsAllKeepers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withDirect(t, func(d *direct) {
 				a := d.withJob(0)
-				keeper := a.sleeper
+				keeper := a.Sleeper
 				if strings.HasPrefix(name, "heir") {
 					keeper = d.heir(a)
-					a.fate()
+					a.Fate()
 				}
 				if strings.HasSuffix(name, "exit") {
 					d.n1.end(a.sim)
@@ -52,7 +53,7 @@ func TestSession_OutlastsAllKeepers(t *testing.T) {
 				d.wantSession("while it runs", a, true)
 				d.restart()
 				d.wantSession("after a restart", a, true)
-				d.wantFate("the keeper", keeper, spared)
+				d.wantFate("the keeper", keeper, sleepertest.Spared)
 				d.wantSession("after its exit", a, false)
 			})
 		})
@@ -71,7 +72,7 @@ func TestSession_OutlastsTheJobOfAnInnerSession(t *testing.T) {
 		d.n1.end(stranger.sim)
 		d.wantSession("while the job runs", outer, true)
 		d.wantSession("of another process", stranger, false)
-		inner.fate()
+		inner.Fate()
 		d.wantSession("after its exit", outer, false)
 	})
 }
@@ -79,7 +80,7 @@ func TestSession_OutlastsTheJobOfAnInnerSession(t *testing.T) {
 func TestSession_StaysWhileItsDescriptorCannotBeChecked(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
-		path := d.fileOf(a, familyDir)
+		path := d.fileOf(a, programs.FamilyDir)
 		d.must(errors.Join(os.Remove(path), os.Symlink(path, path)))
 		d.n1.end(a.sim)
 		d.wantSession("while the file cannot be opened", a, true)
@@ -88,57 +89,34 @@ func TestSession_StaysWhileItsDescriptorCannotBeChecked(t *testing.T) {
 	})
 }
 
-// answeringKernel says at once that a process has ended, or why it cannot tell.
-type answeringKernel struct {
-	endingKernel
-	err error
-}
-
-func (k answeringKernel) awaitEnd(context.Context, process) error { return k.err }
-
-func TestSession_EndsOnlyIfTheWorkHasEnded(t *testing.T) {
-	for name, c := range map[string]struct {
-		onEnd        client.ProgramEnd
-		stop         stopKind
-		err          error
-		stays, fails bool
-	}{
-		"exit":              {},
-		"unknown":           {err: syscall.EMFILE, stays: true},
-		"agent":             {onEnd: client.FenceNode, stays: true, fails: true},
-		"agent at shutdown": {onEnd: client.FenceNode, stop: stopForShutdown, stays: true},
-	} {
-		dir := proctest.MemoryDir(t)
-		synctest.Test(t, func(t *testing.T) {
-			p, err := newPrograms(dir, ended{}, answeringKernel{endingKernel{stop: c.stop}, c.err}, slog.New(slog.DiscardHandler))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer p.close()
-			p.mu.Lock()
-			p.byID["01"] = &record{LoginID: "01", Session: 1, OnEnd: c.onEnd}
-			p.mu.Unlock()
-			p.restore()
-			synctest.Wait()
-			if stays := len(p.list()) > 0; stays != c.stays || (p.failure() != nil) != c.fails {
-				t.Errorf("%s: the session stays: %v; the node fails: %v", name, stays, p.failure())
-			}
-		})
-	}
+func TestKilledAgent_FailsTheNodeUnlessItShutsDown(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.n1.end(d.loggedIn(client.FenceNode, 0).sim)
+		synctest.Wait()
+		next := &nodeDaemon{settings: d.settings, forwarder: d.forwarder, programs: d.programs, dlm: stubDLM{}}
+		probes := next.config().Probes
+		if probes[len(probes)-1].Run(d.t.Context(), nil) == nil {
+			d.t.Error("the heartbeats go on")
+		}
+		close(d.n1.shutdown)
+		if !(programsKernel{d.n1}).ShutsDown() {
+			d.t.Error("the watchers do not learn of the shutdown")
+		}
+	})
 }
 
 func TestAwaitEnd_ReturnsOnlyForAProcessThatIsGone(t *testing.T) {
-	s := startSleeper(t)
+	s := sleepertest.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := s.id.awaitEnd(ctx); err == nil {
+	if err := s.ID.AwaitEnd(ctx); err == nil {
 		t.Error("a running process has ended")
 	}
-	if err := (process{pid: -1}).awaitEnd(t.Context()); err == nil {
+	if err := (proc.Process{PID: -1}).AwaitEnd(t.Context()); err == nil {
 		t.Error("a process that cannot be watched has ended")
 	}
-	s.fate()
-	if err := s.id.awaitEnd(t.Context()); err != nil {
+	s.Fate()
+	if err := s.ID.AwaitEnd(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
@@ -147,7 +125,7 @@ func TestStop_LeavesTheSessionOfARunningProgram(t *testing.T) {
 	for _, shutdown := range []bool{false, true} {
 		withDirect(t, func(d *direct) {
 			a, node := d.loggedIn(client.ReleaseLocks, 0), d.forwarder.node
-			d.endDueSessions(d.t.Context())
+			d.programs.EndDueSessions(d.t.Context())
 			if shutdown {
 				close(d.n1.shutdown)
 			} else {
@@ -170,8 +148,48 @@ func TestKillPrograms_FailsUntilTheyAreGone(t *testing.T) {
 		if d.killPrograms() == nil {
 			d.t.Error("no error, although the kernel has not reported the exit")
 		}
-		d.wantFate("the program", a.sleeper, syscall.SIGKILL)
+		d.wantFate("the program", a.Sleeper, syscall.SIGKILL)
 		d.n1.end(a.sim)
 		d.must(d.killPrograms())
+	})
+}
+
+func TestJob_OfAnEarlierSessionIsKilled(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		present, earlier := d.withJob(0), d.newApplicant()
+		_, err := d.programs.Add(programs.Caller{Process: earlier.ID}, &gulmv1.LoginRequest{LoginId: earlier.loginID},
+			programs.DaemonSession{Number: d.forwarder.node.Session() - 1})
+		d.must(err)
+		_, err = d.addJob(earlier, 0)
+		d.must(err)
+		time.Sleep(2 * programs.GuardPeriod)
+		d.wantFate("the job of the earlier session", earlier.Sleeper, syscall.SIGKILL)
+		d.wantFate("the job of the present one", present.Sleeper, sleepertest.Spared)
+	})
+}
+
+func TestJob_IsKilledWithTheSessionOfTheNode(t *testing.T) {
+	for name, end := range map[string]func(*direct){
+		"expired": func(d *direct) { d.config().OnExpired() },
+		"closed":  func(d *direct) { d.must(d.forwarder.node.Close()) },
+	} {
+		withDirect(t, func(d *direct) {
+			job, plain := d.withJob(0), d.loggedIn(client.ReleaseLocks, 0)
+			end(d)
+			time.Sleep(2 * stopPeriod)
+			d.wantFate(name+": the job", job.Sleeper, syscall.SIGKILL)
+			d.wantFate(name+": a program without a job", plain.Sleeper, sleepertest.Spared)
+		})
+	}
+}
+
+func TestShutdown_KillsOnlyProgramsThatReleaseTheirLocks(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		releasing, keeping := d.loggedIn(client.ReleaseLocks, 0), d.loggedIn(client.KeepLocks, 0)
+		if d.killPrograms() == nil {
+			d.t.Error("no error, although both sessions remain")
+		}
+		d.wantFate("the program that releases them", releasing.Sleeper, syscall.SIGKILL)
+		d.wantFate("the one that keeps them", keeping.Sleeper, sleepertest.Spared)
 	})
 }

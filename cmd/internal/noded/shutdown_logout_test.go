@@ -74,9 +74,9 @@ func TestShutdown_DeliversNoLogoutThatWaitsForAJob(t *testing.T) {
 		_, err := d.forwarder.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, AfterJobs: true})
 		d.must(err)
 		d.wantSession("after the logout", a, true)
-		d.endDueSessions(d.t.Context())
+		d.programs.EndDueSessions(d.t.Context())
 		d.wantSession("while the job runs", a, true)
-		job.fate()
+		job.Fate()
 		d.wantSession("after its exit", a, false)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
@@ -289,7 +290,7 @@ func (w *room) leaveOrphan(u *app) {
 // mayHaveSession returns false if the node daemon has ended the session of a program.
 func (m *machine) mayHaveSession(p *simulated) bool {
 	run := locked(&m.mu, func() *daemonRun { return m.daemon })
-	return run == nil || slices.ContainsFunc(run.programs.list(), func(r *record) bool { return r.PID == p.pid })
+	return run == nil || slices.ContainsFunc(run.programs.List(), func(r *programs.Record) bool { return r.PID == p.PID })
 }
 
 // loginDirectly is a process that logs in beside the node daemon.

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
@@ -56,7 +58,7 @@ type machine struct {
 
 // simulated is a process of a local program.
 type simulated struct {
-	process
+	proc.Process
 	// host has its connections. work stands for its threads and those of its children, which may
 	// outlive it.
 	host, work *gulmtest.Host
@@ -102,13 +104,13 @@ func (m *machine) listen(s *socket) (net.Listener, credentials.TransportCredenti
 	return l, simCredentials{insecure.NewCredentials(), m, s}, err
 }
 
-// awaitEnd implements kernel.
-func (m *machine) awaitEnd(ctx context.Context, p process) error {
+// AwaitEnd implements kernel.
+func (m *machine) AwaitEnd(ctx context.Context, p proc.Process) error {
 	if m.sim.fault == connectionEnd {
-		return m.awaitDisconnect(ctx, m.byPID(p.pid))
+		return m.awaitDisconnect(ctx, m.byPID(p.PID))
 	}
 	select {
-	case <-m.byPID(p.pid).ended:
+	case <-m.byPID(p.PID).ended:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -136,7 +138,7 @@ func (m *machine) byPID(pid int) *simulated {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.processes {
-		if p.pid == pid {
+		if p.PID == pid {
 			return p
 		}
 	}
@@ -159,8 +161,8 @@ func (c simCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.Au
 		return nil, nil, errors.New("no such process")
 	}
 	p.connections++
-	return &countedConn{conn, c.machine, p, sync.Once{}}, caller{
-		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, process: p.process, socket: c.socket,
+	return &countedConn{conn, c.machine, p, sync.Once{}}, programs.Caller{
+		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, Process: p.Process, Lockspaces: c.socket.lockspaces,
 	}, nil
 }
 
@@ -266,7 +268,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 		m.sim.t.Errorf("%v", err)
 		return false
 	}
-	defer d.programs.close()
+	defer d.programs.Close()
 
 	alive, kill := context.WithCancel(ctx)
 	defer kill()
@@ -348,8 +350,8 @@ func (run *daemonRun) logoutFirst(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	for _, r := range run.programs.list() {
-		_ = run.forwarder.endSession(ctx, r)
+	for _, r := range run.programs.List() {
+		_ = run.programs.EndSession(ctx, r)
 	}
 	_ = run.forwarder.node.Logout(ctx)
 }
@@ -357,7 +359,7 @@ func (run *daemonRun) logoutFirst(ctx context.Context) {
 // start starts a process.
 func (m *machine) start() *simulated {
 	pid := int(m.sim.pids.Add(1))
-	p := &simulated{process: process{pid: firstPID + pid, uid: os.Getuid(), started: uint64(pid)}, ended: make(chan struct{})}
+	p := &simulated{Process: proc.Process{PID: firstPID + pid, UID: os.Getuid(), Started: uint64(pid)}, ended: make(chan struct{})}
 	name := fmt.Sprintf("%s-%d", m.name, pid)
 	p.host, p.work = m.sim.cluster.Net.Host(name), m.sim.cluster.Net.Host(name+"-work")
 	m.mu.Lock()

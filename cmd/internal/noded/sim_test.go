@@ -415,7 +415,7 @@ func (m *machine) running() []*simulated {
 			all = append(all, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b *simulated) int { return a.pid - b.pid })
+	slices.SortFunc(all, func(a, b *simulated) int { return a.PID - b.PID })
 	return all
 }
 

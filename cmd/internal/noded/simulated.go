@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/programs"
 )
 
 // MainSimulated is Main for a node of a development cluster. The process is one boot of a machine of its own, so its run
@@ -16,4 +17,4 @@ func MainSimulated(args []string, stdout, stderr io.Writer) int {
 }
 
 // KillJobs kills the jobs of a node daemon that has exited, as a power cut would, and waits for them.
-func KillJobs(runDir string) error { return jobtree.KillAll(filepath.Join(runDir, jobDir)) }
+func KillJobs(runDir string) error { return jobtree.KillAll(filepath.Join(runDir, programs.JobDir)) }

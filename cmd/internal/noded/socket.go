@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/status"
 
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -35,7 +36,7 @@ const newSuffix = ".new"
 type socket struct {
 	name string
 	// lockspaces are the only ones that programs may join over this socket; none for all.
-	lockspaces []string
+	lockspaces programs.Scope
 	// owner and group may use it, as far as mode lets them.
 	owner, group string
 	mode         os.FileMode
@@ -138,7 +139,7 @@ func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *
 		}},
 	}, f)
 	server.RegisterService(f.adminService(s), f)
-	gulmv1.RegisterLocalServiceServer(server, localService{forwarder: f})
+	gulmv1.RegisterLocalServiceServer(server, f.localService())
 	healthpb.RegisterHealthServer(server, &healthService{daemon: d})
 	reflection.Register(server) // it shows only the published .proto files, so confined sockets have it too
 	return server

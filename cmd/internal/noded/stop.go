@@ -8,12 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/systemd"
-	"lock_gulmd/proto/timing"
 )
 
 // unit is the name of the daemon's systemd unit.
@@ -29,8 +27,8 @@ const (
 	// shutdownTimeout is how long programs may take to end when the machine shuts down. It is longer than
 	// the time that systemd gives other units, which ends them.
 	shutdownTimeout = 100 * time.Second
-	// killTimeout bounds the end of a killed program.
-	killTimeout = 5 * time.Second
+	// lastReportsTimeout is how long reports may delay the logout of the node.
+	lastReportsTimeout = 2 * time.Second
 	// watchdogPeriod is how often systemd learns that the daemon works, well below WatchdogSec of its unit.
 	watchdogPeriod = 500 * time.Millisecond
 	// stopWatchdog replaces WatchdogSec once the daemon is to stop: neither the questions to a busy systemd nor the logout
@@ -116,8 +114,8 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 		case <-tick.C:
 			if err := d.forwarder.node.Err(); err != nil {
 				notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
-				d.programs.killAllJobs()
-				d.programs.finishKills(killTimeout)
+				d.programs.KillAllJobs()
+				d.programs.FinishKills(programs.KillTimeout)
 				return fmt.Errorf("session of the node is over: %w", err)
 			}
 			if stopping.IsZero() {
@@ -157,12 +155,8 @@ func (d *nodeDaemon) refuseStop() {
 // killPrograms ends the programs that a shutdown has left running: systemd would wait for the daemon
 // before it ends them. It returns an error if they do not end; then the node expires.
 func (d *nodeDaemon) killPrograms() error {
-	d.programs.startKill(d.programs.list(), func(k *killing) {
-		if k.r.OnEnd == client.ReleaseLocks {
-			k.order(killOrder{reason: shuttingDown, signal: unix.SIGKILL, program: true})
-		}
-	})
-	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
+	d.programs.KillForShutdown()
+	for began := time.Now(); time.Since(began) < programs.KillTimeout; time.Sleep(stopPeriod) {
 		if d.neededBy() == "" {
 			return nil
 		}
@@ -174,7 +168,7 @@ func (d *nodeDaemon) killPrograms() error {
 // their locks to the node do not, if the machine shuts down.
 func (d *nodeDaemon) neededBy() string {
 	var names []string
-	for _, r := range d.programs.list() {
+	for _, r := range d.programs.List() {
 		if (d.stop != stopForShutdown || r.OnEnd == client.ReleaseLocks) && !d.canRelease(r) {
 			names = append(names, r.String())
 		}
@@ -194,7 +188,7 @@ func (d *nodeDaemon) end() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 	defer cancel()
-	d.endDueSessions(ctx)
+	d.programs.EndDueSessions(ctx)
 	if err := node.Logout(ctx); err != nil && !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
 		return err
 	}
@@ -202,22 +196,20 @@ func (d *nodeDaemon) end() error {
 	return nil
 }
 
-// endDueSessions ends the sessions that their watchers had begun to end. The logout of the node would treat a program
-// that has logged out as a killed one, and keep its locks until the next boot. A minimum hold is no reason to delay a shutdown.
-func (d *nodeDaemon) endDueSessions(ctx context.Context) {
-	for _, r := range d.programs.list() {
-		if !r.due.Load() {
-			continue
-		}
-		if r.finished.Load() {
-			d.log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", d.programs.holdLeft(r))
-		}
-		for d.forwarder.endSession(ctx, r) != nil {
-			if !timing.Sleep(ctx, retryPeriod) {
-				d.log.Warn("end of a session is not confirmed: its locks may stay held until the next boot", "process", r)
-				return // the logout of the node is still tried, since it prevents a fence
-			}
-		}
-		d.programs.forget(r)
+// canRelease reports whether only a hold keeps a session, and the daemon can end it before its own logout. Without a
+// master it cannot, and a node that leaves with locks is fenced.
+func (d *nodeDaemon) canRelease(r *programs.Record) bool {
+	return r.IsOnlyHeld() && d.forwarder.node != nil && d.forwarder.node.Master() != ""
+}
+
+// sendLastKills comes before the logout of the node, since the run directory does not survive a shutdown.
+func (d *nodeDaemon) sendLastKills() {
+	if d.stop == stopForRestart {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lastReportsTimeout)
+	defer cancel()
+	if err := d.programs.FlushKills(ctx, d.forwarder.sendKill); err != nil {
+		d.log.Warn("killed jobs are not reported to the lock servers", "err", err)
 	}
 }

@@ -15,9 +15,12 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // fakeSystemd is what the node daemon sees of it: a command and a socket for notifications.
@@ -129,7 +132,7 @@ func TestStop_refusedWhileNeeded(t *testing.T) {
 	a.End(syscall.SIGKILL)
 	f.eventually("end of the program", func() bool { return strings.Contains(noded.Log.String(), "program has ended") })
 	f.eventually("the daemon to forget the program", func() bool { // it logs the end first
-		records, err := os.ReadDir(filepath.Join(f.runDir("n1"), recordDir))
+		records, err := os.ReadDir(filepath.Join(f.runDir("n1"), programs.RecordDir))
 		return err == nil && len(records) == 0
 	})
 	noded.Signal(syscall.SIGTERM)
@@ -194,33 +197,31 @@ func TestWatchdog(t *testing.T) {
 }
 
 // ended is for programs without a session.
-type ended struct{}
+type ended struct{ programs.Servers }
 
-func (ended) showKeepers([]*gulmv1.Keepers) {}
-
-func (ended) endSession(context.Context, *record) error { return nil }
+func (ended) AskLogin(context.Context, *programs.Record) (*gulmv1.LoginReply, error) {
+	return nil, gulmerr.ToStatus(gulmerr.ErrPermission)
+}
 
 // TestKillPrograms: a program that ignores a shutdown is killed.
 func TestKillPrograms(t *testing.T) {
-	p, err := newPrograms(t.TempDir(), ended{}, linux{}, slog.New(slog.DiscardHandler))
+	p, err := programs.Open(t.TempDir(), ended{}, programsKernel{linux{}}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer p.close()
+	defer p.Close()
 	sleep := exec.Command("sleep", "1000")
 	if err := sleep.Start(); err != nil {
 		t.Fatal(err)
 	}
-	found, err := findProcess(sleep.Process.Pid, os.Getuid())
+	found, err := proc.Find(sleep.Process.Pid, os.Getuid())
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &record{LoginID: "01", PID: found.pid, UID: found.uid, Started: found.started, Name: "sleep"}
-	p.mu.Lock() // guardLeases is running
-	p.byID[r.LoginID] = r
-	p.watch(r)
-	p.mu.Unlock()
-	d := &nodeDaemon{programs: p, log: p.log, stop: stopForShutdown}
+	if _, err := p.Add(programs.Caller{Process: found}, &gulmv1.LoginRequest{LoginId: []byte{1}, Process: "sleep"}, programs.DaemonSession{}); err != nil {
+		t.Fatal(err)
+	}
+	d := &nodeDaemon{programs: p, log: p.Log, stop: stopForShutdown}
 	if err := d.killPrograms(); err != nil {
 		t.Error(err)
 	}

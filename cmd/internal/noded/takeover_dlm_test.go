@@ -36,7 +36,7 @@ func TestRestart_FailsWithoutADLMThatIsInUse(t *testing.T) {
 			o.put("", "kernel.json", "{")
 			d, err := newDaemon(&Settings{RunDir: o.dir, KernelDLM: true, inherits: true}, nil, slowKillLog(0))
 			if err == nil {
-				d.programs.close()
+				d.programs.Close()
 				o.t.Error("the daemon goes on without the DLM")
 			}
 		})

@@ -22,9 +22,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -56,13 +58,13 @@ func (o orphanedDir) put(folder, name, content string) {
 }
 
 // leave starts a program, and writes its record.
-func (o orphanedDir) leave(r *record) *sleeper {
-	s := startSleeper(o.t)
-	r.LoginID, r.PID, r.UID, r.Started = itoa(s.id.pid), s.id.pid, s.id.uid, s.id.started
+func (o orphanedDir) leave(r *programs.Record) *sleepertest.Sleeper {
+	s := sleepertest.Start(o.t)
+	r.LoginID, r.PID, r.UID, r.Started = itoa(s.ID.PID), s.ID.PID, s.ID.UID, s.ID.Started
 	data, err := json.Marshal(r)
 	o.must(err)
-	o.put(recordDir, r.LoginID, string(data))
-	o.put(familyDir, r.LoginID, "")
+	o.put(programs.RecordDir, r.LoginID, string(data))
+	o.put(programs.FamilyDir, r.LoginID, "")
 	return s
 }
 
@@ -102,10 +104,10 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 		"a damaged run directory":    {blocked: true, want: "leased jobs are not supervised"},
 	} {
 		withOrphanedDir(t, func(o orphanedDir) {
-			fenced := o.leave(&record{})
+			fenced := o.leave(&programs.Record{})
 			o.put("login", "obstacle", "")
 			if c.blocked {
-				o.must(os.Symlink("gone", filepath.Join(o.dir, jobDir)))
+				o.must(os.Symlink("gone", filepath.Join(o.dir, programs.JobDir)))
 			}
 			s := &Settings{RunDir: o.dir, Development: true, Cluster: "c", Name: "n1", Servers: []string{server.Addr().String()}}
 			signals := make(chan os.Signal, 1)
@@ -115,7 +117,7 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.want) || time.Since(began) > 0 {
 				o.t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
-			if got := fenced.fate(); got != spared {
+			if got := fenced.Fate(); got != sleepertest.Spared {
 				o.t.Errorf("%s: a program without a lease got signal %d", name, got)
 			}
 		})
@@ -125,16 +127,16 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 func TestTakeOver_GuardsLeasesUntilItIsStopped(t *testing.T) {
 	t.Setenv(systemd.NotifyEnv, "")
 	withManualPasses(t, func(d *direct) {
-		a, signals := d.leasedHolder(100_000*time.Hour), make(chan os.Signal, 1)
+		a, signals := d.withJob(1000*time.Hour), make(chan os.Signal, 1)
 		time.AfterFunc(5*attemptPause/2, func() {
-			if !a.id.inJob().Alive() {
+			if !a.ID.InJob().Alive() {
 				d.t.Error("the program is killed while its lease lasts")
 			}
 			signals <- syscall.SIGTERM
 		})
-		c := choice{reading: reading{Settings: &Settings{RunDir: d.programs.dir}}, unusable: true}
-		d.must(originWithoutFiles(d.t, d.programs.dir).takeOver(c, signals, d.log))
-		d.wantFate("the program", a.sleeper, syscall.SIGKILL)
+		c := choice{reading: reading{Settings: &Settings{RunDir: d.n1.runDir}}, unusable: true}
+		d.must(originWithoutFiles(d.t, d.n1.runDir).takeOver(c, signals, d.log))
+		d.wantFate("the program", a.Sleeper, syscall.SIGKILL)
 		time.Sleep(attemptPause) // the last reading is not awaited
 	})
 }
@@ -149,21 +151,21 @@ func TestNewDaemon_LeavesNoGuardAfterAnError(t *testing.T) {
 }
 
 func TestPostStop_WaitsLongOnlyForKillsOfLostLocks(t *testing.T) {
-	lease, maxTime := leaseDeadlines{Term: 1, Kill: 2}, jobTerms{Until: 1, Exec: execTerms{Job: "job"}}
+	lease, maxTime := programs.LeaseDeadlines{Term: 1, Kill: 2}, programs.JobTerms{Until: 1, Exec: programs.ExecTerms{Job: "job"}}
 	for name, c := range map[string]struct {
-		r       *record
+		r       *programs.Record
 		takes   time.Duration
 		want    syscall.Signal
 		reports int
 	}{
-		"a lease":                 {&record{Lease: lease}, 3 * exitPatience, syscall.SIGKILL, 1},
-		"a maximum run time":      {&record{Terms: maxTime}, exitPatience / 2, syscall.SIGTERM, 1},
-		"the same in a slow pass": {&record{Terms: maxTime}, 3 * exitPatience, syscall.SIGTERM, 0},
+		"a lease":                 {&programs.Record{Lease: lease}, 3 * programs.ExitPatience, syscall.SIGKILL, 1},
+		"a maximum run time":      {&programs.Record{Terms: maxTime}, programs.ExitPatience / 2, syscall.SIGTERM, 1},
+		"the same in a slow pass": {&programs.Record{Terms: maxTime}, 3 * programs.ExitPatience, syscall.SIGTERM, 0},
 	} {
 		withOrphanedDir(t, func(o orphanedDir) {
 			s := o.leave(c.r)
 			originWithoutFiles(o.t, o.dir).guardAfterStop(slowKillLog(c.takes))
-			if reports, got := len(reportsIn(o.dir).pending), s.fate(); got != c.want || reports != c.reports {
+			if reports, got := unsentKills(o.dir), s.Fate(); got != c.want || reports != c.reports {
 				o.t.Errorf("%s: signal %d and %d reports at the exit", name, got, reports)
 			}
 			time.Sleep(c.takes)
@@ -178,9 +180,9 @@ func TestPostStop_LeavesAloneWhatItCannotTakeOver(t *testing.T) {
 		if left, err := os.ReadDir(o.dir); err != nil || len(left) > 0 {
 			o.t.Errorf("an empty run directory gets %v, %v", left, err)
 		}
-		s := o.leave(&record{})
-		o.must(os.Symlink("gone", filepath.Join(o.dir, jobDir)))
-		if origin.guardAfterStop(slowKillLog(0)); s.fate() != spared {
+		s := o.leave(&programs.Record{})
+		o.must(os.Symlink("gone", filepath.Join(o.dir, programs.JobDir)))
+		if origin.guardAfterStop(slowKillLog(0)); s.Fate() != sleepertest.Spared {
 			o.t.Error("a program without a lease is killed")
 		}
 	})
@@ -189,15 +191,15 @@ func TestPostStop_LeavesAloneWhatItCannotTakeOver(t *testing.T) {
 // The bridge could not take over while the cleanup has locked the run directory.
 func TestPostStop_LeavesTheLeasesToAWaitingBridge(t *testing.T) {
 	withOrphanedDir(t, func(o orphanedDir) {
-		leased, daemon := o.leave(&record{Lease: leaseDeadlines{Term: 1, Kill: 2}}), startSleeper(o.t)
+		leased, daemon := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}}), sleepertest.Start(o.t)
 		o.put("", "kernel.json", mounted)
 		waiting := exec.Command("gulm_noded", "--config", o.t.TempDir(), "--run-dir", o.dir, "--kernel-dlm=false")
-		waiting.Env = append(os.Environ(), "_GULM_BRIDGE_FOR="+itoa(daemon.id.pid))
+		waiting.Env = append(os.Environ(), "_GULM_BRIDGE_FOR="+itoa(daemon.ID.PID))
 		o.must(waiting.Start())
 		defer func() { _, _ = waiting.Process.Kill(), waiting.Wait() }()
-		awaitKernel(o.t, "the bridge", func() bool { return bridge.Exists(o.dir) || !leased.id.inJob().Alive() })
+		sleepertest.AwaitKernel(o.t, "the bridge", func() bool { return bridge.Exists(o.dir) || !leased.ID.InJob().Alive() })
 		originWithoutFiles(o.t, o.dir).guardAfterStop(slowKillLog(0))
-		if got := leased.fate(); got != spared {
+		if got := leased.Fate(); got != sleepertest.Spared {
 			o.t.Errorf("the program got signal %d", got)
 		}
 	})
@@ -205,23 +207,23 @@ func TestPostStop_LeavesTheLeasesToAWaitingBridge(t *testing.T) {
 
 func TestBridge_TakesNothingOverWithoutLockspaces(t *testing.T) {
 	o := orphanedDir{t, t.TempDir()}
-	leased := o.leave(&record{Lease: leaseDeadlines{Term: 1, Kill: 2}})
+	leased := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}})
 	cmd := exec.CommandContext(t.Context(), "gulm_noded", "--config", t.TempDir(), "--run-dir", o.dir, "--kernel-dlm=false")
-	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir(), "_GULM_BRIDGE_FOR="+itoa(startSleeper(t).id.pid))
+	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir(), "_GULM_BRIDGE_FOR="+itoa(sleepertest.Start(t).ID.PID))
 	out, err := cmd.CombinedOutput()
-	if got := leased.fate(); err != nil || got != spared {
+	if got := leased.Fate(); err != nil || got != sleepertest.Spared {
 		t.Errorf("%v, and the program got signal %d:\n%s", err, got, out)
 	}
 }
 
 func TestStart_GuardsLeasesAtOnceBesideAFIFO(t *testing.T) {
 	withOrphanedDir(t, func(o orphanedDir) {
-		leased, began := o.leave(&record{Lease: leaseDeadlines{Term: 1, Kill: 2}}), time.Now()
-		o.must(syscall.Mkfifo(filepath.Join(o.dir, recordDir, "01"), 0o600))
-		p, err := newPrograms(o.dir, nil, nil, slowKillLog(guardPeriod/2))
+		leased, began := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}}), time.Now()
+		o.must(syscall.Mkfifo(filepath.Join(o.dir, programs.RecordDir, "01"), 0o600))
+		p, err := programs.Open(o.dir, nil, nil, slowKillLog(programs.GuardPeriod/2))
 		o.must(err)
-		p.close()
-		if took, reports, got := time.Since(began), len(reportsIn(o.dir).pending), leased.fate(); took > guardPeriod || reports != 1 || got != syscall.SIGKILL {
+		p.Close()
+		if took, reports, got := time.Since(began), unsentKills(o.dir), leased.Fate(); took > programs.GuardPeriod || reports != 1 || got != syscall.SIGKILL {
 			o.t.Errorf("signal %d and %d reports at the exit after %v", got, reports, took)
 		}
 	})
@@ -249,37 +251,17 @@ func TestStorageProbe_StartsOnlyWhileTheKernelGetsAnswers(t *testing.T) {
 	})
 }
 
-func TestLastKill_OutlastsABusyPassAndItsOwn(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		synctest.Wait()
-		d.programs.log = slowKillLog(exitPatience)
-		began := time.Now()
-		if d.programs.killLeased(); time.Since(began) > 0 {
-			d.t.Errorf("the exit takes %v without a lease", time.Since(began))
-		}
-		a := d.leasedHolder(time.Minute)
-		r := d.recordOf(a)
-		r.judged.Add(1)
-		time.AfterFunc(killTimeout-3*stopPeriod/2, func() { r.judged.Add(-1) })
-		d.programs.killLeased()
-		if got := len(flushedLocks(d.programs.killed)); got != 1 {
-			d.t.Errorf("%d reports at the exit, want 1", got)
-		}
-		d.wantFate("the program", a.sleeper, syscall.SIGKILL)
-	})
-}
-
 func TestExit_AfterTheSessionWaitsForASlowKill(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		a, run := d.withJob(0), locked(&d.n1.mu, func() *daemonRun { return d.n1.daemon })
 		synctest.Wait()
-		d.programs.log = slowKillLog(3 * exitPatience)
+		d.programs.Log = slowKillLog(3 * programs.ExitPatience)
 		d.must(d.forwarder.node.Close())
 		<-run.over
-		if got := len(flushedLocks(d.programs.killed)); got != 1 {
+		if got := unsentKills(d.n1.runDir); got != 1 {
 			d.t.Errorf("%d reports at the exit, want 1", got)
 		}
-		d.wantFate("the job", a.sleeper, syscall.SIGKILL)
+		d.wantFate("the job", a.Sleeper, syscall.SIGKILL)
 	})
 }
 
@@ -288,55 +270,31 @@ func TestStart_KillsTheHoldersOfEveryDamagedRecord(t *testing.T) {
 		content string
 		want    syscall.Signal
 	}{
-		"intact":             {`{"login_id":"01"}`, spared},
+		"intact":             {`{"login_id":"01"}`, sleepertest.Spared},
 		"of another session": {`{"login_id":"02"}`, syscall.SIGKILL},
 		"unreadable lease":   {`{"login_id":"01","lease":"?"}`, syscall.SIGKILL},
 	} {
 		withOrphanedDir(t, func(o orphanedDir) {
-			o.put(recordDir, "01", c.content)
-			o.put(familyDir, "01", "")
-			f, err := os.Open(filepath.Join(o.dir, familyDir, "01"))
+			o.put(programs.RecordDir, "01", c.content)
+			o.put(programs.FamilyDir, "01", "")
+			f, err := os.Open(filepath.Join(o.dir, programs.FamilyDir, "01"))
 			o.must(err)
 			defer f.Close()
 			o.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))
-			holder := startSleeper(o.t, f)
-			p, err := newPrograms(o.dir, nil, nil, slowKillLog(0))
+			holder := sleepertest.Start(o.t, f)
+			p, err := programs.Open(o.dir, nil, nil, slowKillLog(0))
 			o.must(err)
-			p.close()
+			p.Close()
 			left, _ := filepath.Glob(filepath.Join(o.dir, "*", "01"))
-			if got, kept := holder.fate(), map[bool]int{true: 1}[c.want == spared]; got != c.want || len(left) != 2*kept || len(p.list()) != kept {
-				o.t.Errorf("%s: signal %d, the files %q and the sessions %v", name, got, left, p.list())
+			if got, kept := holder.Fate(), map[bool]int{true: 1}[c.want == sleepertest.Spared]; got != c.want || len(left) != 2*kept || len(p.List()) != kept {
+				o.t.Errorf("%s: signal %d, the files %q and the sessions %v", name, got, left, p.List())
 			}
 		})
 	}
 }
 
-// The daemon writes only to streams that this user could write to.
-func TestUserOf_TrustsTheRecordAndThenTheFile(t *testing.T) {
-	o := orphanedDir{t, t.TempDir()}
-	o.put(familyDir, "01", "")
-	for r, want := range map[*record]int{{LoginID: "01", PID: 5, UID: 77}: 77, {LoginID: "01"}: os.Geteuid(), {LoginID: "02"}: 65534} {
-		if got := (&programs{dir: o.dir}).userOf(r); got != want {
-			t.Errorf("%s with PID %d: user %d, want %d", r.LoginID, r.PID, got, want)
-		}
-	}
-}
-
 func TestStart_RepairsTheRunDirectory(t *testing.T) {
 	o := orphanedDir{t, t.TempDir()}
-	o.put("", "file", "")
-	for name, mode := range map[string]os.FileMode{"closed": 0, "intact": 0o750} {
-		o.put(name, "record", "")
-		o.must(os.Chmod(filepath.Join(o.dir, name), mode))
-	}
-	for name, want := range map[string]os.FileMode{"file": 0o700, "closed": 0o700, "intact": 0o750} {
-		path := filepath.Join(o.dir, name)
-		o.must(remakeDir(path, 0o700))
-		info, err := os.Stat(path)
-		if o.must(err); info.Mode().Perm() != want || !info.IsDir() {
-			t.Errorf("%s becomes %v", name, info.Mode())
-		}
-	}
 	o.put(pidFile, "obstacle", "")
 	unlock, err := lockFolder(o.dir)
 	o.must(err)
@@ -345,7 +303,7 @@ func TestStart_RepairsTheRunDirectory(t *testing.T) {
 
 func TestStart_SaysWhyItDoesNotRun(t *testing.T) {
 	empty, orphaned := t.TempDir(), orphanedDir{t, t.TempDir()}
-	orphaned.leave(&record{})
+	orphaned.leave(&programs.Record{})
 	in := func(runDir string, args ...string) []string {
 		return append([]string{"--config", t.TempDir(), "--run-dir", runDir}, args...)
 	}
@@ -429,7 +387,7 @@ func TestExit_AfterAnErrorKillsLeasedProgramsUnlessASuccessorWill(t *testing.T) 
 			if _, err := os.Stat(h.record()); err != nil {
 				t.Errorf("the next process has no last good settings: %v", err)
 			}
-			if killed := strings.Contains(h.daemon.Log.String(), killReasons[unsupervised].text); killed == restarts {
+			if killed := strings.Contains(h.daemon.Log.String(), "no node daemon is left to supervise its lease"); killed == restarts {
 				t.Fatalf("the program is killed: %v:\n%s", killed, h.daemon.Log)
 			}
 			if !restarts {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -50,8 +51,8 @@ func (s *Settings) checkWatchdog(w io.Writer) {
 // holds reports whether an application or the kernel may have been granted something. An application counts from before it learns its
 // session until the servers have ended that.
 func (d *nodeDaemon) holds() bool {
-	hasSession := func(r *record) bool { return d.programs.session(r) != 0 }
-	return slices.ContainsFunc(d.programs.list(), hasSession) || d.leftHolding || d.dlm != nil && d.dlm.Holds()
+	hasSession := func(r *programs.Record) bool { return d.programs.Session(r) != 0 }
+	return slices.ContainsFunc(d.programs.List(), hasSession) || d.leftHolding || d.dlm != nil && d.dlm.Holds()
 }
 
 // checkAdmission holds the login of an application back that would get this idle machine reset.

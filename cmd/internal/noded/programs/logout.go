@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"context"
@@ -16,13 +16,13 @@ const (
 	noHoldNote = "logged out without hold\n"
 	// maxAbandoned is many more than the logins that can be on their way while one of them is delayed.
 	maxAbandoned = 4096
-	loginIDBytes = 16
+	LoginIDBytes = 16
 )
 
-var errLoggedOut = gulmerr.New(gulmerr.ErrNoSession, "this application has logged out")
+var ErrLoggedOut = gulmerr.New(gulmerr.ErrNoSession, "this application has logged out")
 
 // logOutAfterJobs records a logout that takes effect when no process keeps the program's locks.
-func (p *programs) logOutAfterJobs(r *record) {
+func (p *Programs) logOutAfterJobs(r *Record) {
 	p.mu.Lock()
 	if !r.LoggedOut {
 		r.AfterJobs = true
@@ -32,7 +32,7 @@ func (p *programs) logOutAfterJobs(r *record) {
 }
 
 // awaitLogout returns the result of the watcher's next attempt to end the session of a program that has logged out.
-func (p *programs) awaitLogout(ctx context.Context, r *record) error {
+func (p *Programs) awaitLogout(ctx context.Context, r *Record) error {
 	p.mu.Lock()
 	unwatched := r.unwatched
 	p.mu.Unlock()
@@ -50,8 +50,8 @@ func (p *programs) awaitLogout(ctx context.Context, r *record) error {
 }
 
 // noteOf returns the logout that a program has noted, "" for none.
-func (p *programs) noteOf(r *record) string {
-	content, _ := smallfile.Read(filepath.Join(p.dir, familyDir, r.LoginID), smallfile.Line) // an unreadable note releases nothing
+func (p *Programs) noteOf(r *Record) string {
+	content, _ := smallfile.Read(filepath.Join(p.dir, FamilyDir, r.LoginID), smallfile.Line) // an unreadable note releases nothing
 	if note := string(content); note == logoutNote || note == noHoldNote {
 		return note
 	}
@@ -59,7 +59,7 @@ func (p *programs) noteOf(r *record) string {
 }
 
 // obeyNote logs a program out if it has noted that, and reports whether it has.
-func (p *programs) obeyNote(r *record) bool {
+func (p *Programs) obeyNote(r *Record) bool {
 	note := p.noteOf(r)
 	if note == "" {
 		return false
@@ -72,8 +72,8 @@ func (p *programs) obeyNote(r *record) bool {
 }
 
 // abandon rejects a login from now on, unless it has a record. Its caller has given up, and the logout may have overtaken it.
-func (p *programs) abandon(loginID []byte) {
-	if len(loginID) != loginIDBytes {
+func (p *Programs) abandon(loginID []byte) {
+	if len(loginID) != LoginIDBytes {
 		return
 	}
 	p.mu.Lock()
@@ -82,4 +82,16 @@ func (p *programs) abandon(loginID []byte) {
 		p.abandoned = p.abandoned[1:]
 	}
 	p.abandoned = append(p.abandoned, hex.EncodeToString(loginID))
+}
+
+// Inspect obeys the notes of all programs, and returns the sessions of those that are stopped.
+func (p *Programs) Inspect() []uint64 {
+	var stopped []uint64
+	for _, r := range p.List() {
+		p.obeyNote(r)
+		if r.process().IsStopped() {
+			stopped = append(stopped, p.Session(r))
+		}
+	}
+	return stopped
 }

@@ -1,18 +1,14 @@
-package noded
+package programs
 
 import (
 	"maps"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/proto/boot"
 )
 
 // maxSearchRest bounds the pause between two searches for a session that has processes left, such as one that SIGKILL cannot end.
@@ -32,7 +28,7 @@ type remains struct {
 }
 
 // claimSearch reports whether the caller is to search for a session. A new victim and the first SIGKILL always get a search.
-func (p *programs) claimSearch(r *record, newVictim, toKill bool) bool {
+func (p *Programs) claimSearch(r *Record, newVictim, toKill bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	left := &r.remains
@@ -47,14 +43,14 @@ func (p *programs) claimSearch(r *record, newVictim, toKill bool) bool {
 	return true
 }
 
-func (p *programs) wasSearched(r *record) bool {
+func (p *Programs) wasSearched(r *Record) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return r.remains.searched
 }
 
 // searchRemains makes the processes of some sessions known that neither a cgroup nor a living ancestor shows. It returns the sessions.
-func (p *programs) searchRemains(claims []*killing) (sessions []*record) {
+func (p *Programs) searchRemains(claims []*killing) (sessions []*Record) {
 	var logins []string
 	var descriptors []jobtree.Descriptor
 	for _, k := range claims {
@@ -76,15 +72,15 @@ func (p *programs) searchRemains(claims []*killing) (sessions []*record) {
 	for _, r := range sessions {
 		left := &r.remains
 		left.searching--
-		left.restUntil, left.rest = time.Now().Add(left.rest), min(2*left.rest+guardPeriod, maxSearchRest)
+		left.restUntil, left.rest = time.Now().Add(left.rest), min(2*left.rest+GuardPeriod, maxSearchRest)
 	}
 	return sessions
 }
 
 // addHolder is called during the search, whose end SIGKILL does not await. Only a session that has not been announced does, so that its
 // kill gets a report.
-func (p *programs) addHolder(r *record, holder jobtree.Process, signal unix.Signal) {
-	if holder == r.process().inJob() {
+func (p *Programs) addHolder(r *Record, holder jobtree.Process, signal unix.Signal) {
+	if holder == r.process().InJob() {
 		return
 	}
 	if signal == unix.SIGKILL && p.endingOf(r).Reason != 0 {
@@ -99,7 +95,7 @@ func (p *programs) addHolder(r *record, holder jobtree.Process, signal unix.Sign
 }
 
 // holders returns the other living processes that were found to have the lock descriptor of a program.
-func (p *programs) holders(r *record) (alive []jobtree.Process) {
+func (p *Programs) holders(r *Record) (alive []jobtree.Process) {
 	p.mu.Lock()
 	found := slices.Collect(maps.Keys(r.remains.holders))
 	p.mu.Unlock()
@@ -114,27 +110,4 @@ func (p *programs) holders(r *record) (alive []jobtree.Process) {
 	}
 	slices.SortFunc(alive, func(a, b jobtree.Process) int { return a.PID - b.PID })
 	return alive
-}
-
-// birthMark divides the processes that have started before a moment from the later ones. Start times alone are too coarse for that.
-type birthMark struct {
-	// ticks is the time since boot, in the unit of jobtree.Process.Started.
-	ticks uint64
-	// lastPID is the newest one that the kernel has assigned.
-	lastPID int
-}
-
-func markBirths() birthMark {
-	const tick = 10 * time.Millisecond // USER_HZ
-	load, _ := os.ReadFile("/proc/loadavg")
-	text := strings.TrimSpace(string(load))
-	lastPID, _ := strconv.Atoi(text[strings.LastIndexByte(text, ' ')+1:]) // without it, the processes of this tick count as later
-	return birthMark{uint64(boot.Elapsed() / tick), lastPID}
-}
-
-func (m birthMark) isAfter(p jobtree.Process) bool {
-	if p.Started == m.ticks {
-		return p.PID <= m.lastPID
-	}
-	return p.Started < m.ticks
 }

@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"os"
@@ -21,32 +21,32 @@ func remakeDir(path string, mode os.FileMode) error {
 
 // killUnrecorded kills the programs and jobs whose record is damaged or gone: their leases are unknown, and the daemon cannot keep
 // their sessions. It knows them by the file in familyDir, which exists only while the record does.
-func (p *programs) killUnrecorded() {
-	families, _ := os.ReadDir(filepath.Join(p.dir, familyDir)) // remakeDir has checked it
-	var all []*record
+func (p *Programs) killUnrecorded() {
+	families, _ := os.ReadDir(filepath.Join(p.dir, FamilyDir)) // remakeDir has checked it
+	var all []*Record
 	for _, f := range families {
-		if lost := (&record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
-			p.log.Error("record of a program is damaged", "file", filepath.Join(p.dir, recordDir, lost.LoginID))
+		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
+			p.Log.Error("record of a program is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID))
 			all = append(all, lost)
 		}
 	}
 	p.kill(all, func(k *killing) { k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL}) })
 	for _, lost := range all {
 		_ = os.Remove(p.waitingFile(lost)) // most programs have none
-		for _, folder := range []string{familyDir, recordDir} {
+		for _, folder := range []string{FamilyDir, RecordDir} {
 			_ = os.RemoveAll(filepath.Join(p.dir, folder, lost.LoginID)) // else the next process repeats this
 		}
 	}
 }
 
 // userOf returns the user of a program. Without a record that is the owner of its file in familyDir, or else nobody.
-func (p *programs) userOf(r *record) int {
+func (p *Programs) userOf(r *Record) int {
 	if r.PID != 0 {
 		return r.UID
 	}
 	const nobody = 65534
 	var file unix.Stat_t
-	if unix.Lstat(filepath.Join(p.dir, familyDir, r.LoginID), &file) != nil {
+	if unix.Lstat(filepath.Join(p.dir, FamilyDir, r.LoginID), &file) != nil {
 		return nobody
 	}
 	return int(file.Uid)

@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/notice"
 	"lock_gulmd/proto/boot"
@@ -61,30 +62,17 @@ type ending struct {
 	Program bool `json:"program,omitempty"`
 }
 
-func (p *programs) endingOf(r *record) ending {
+func (p *Programs) endingOf(r *Record) ending {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return r.Ending
 }
 
-// update changes a record. After an error the change holds only for this process of the daemon.
-func (p *programs) update(r *record, change func()) error {
-	p.mu.Lock()
-	change()
-	if p.byID[r.LoginID] != r {
-		p.mu.Unlock()
-		return nil
-	}
-	write := p.beginSave(r)
-	p.mu.Unlock() // the signals of other sessions need it
-	return write()
-}
-
 // killing is what a pass does to one session.
 type killing struct {
-	*programs
+	*Programs
 	*pass
-	r *record
+	r *Record
 
 	// lines are being written to the standard error of the victims.
 	lines      []<-chan struct{}
@@ -102,7 +90,7 @@ type killing struct {
 type killRecords struct {
 	reports []killedJob
 	// changed are the records that differ from their files.
-	changed []*record
+	changed []*Record
 }
 
 // carryOut is step 1 of a pass.
@@ -167,7 +155,7 @@ func (k *killing) announceJobs(reason gulmv1.KillReason, match func(id string, d
 func (k *killing) condemn(order killOrder) []jobtree.Condemned {
 	r := k.r
 	victims := k.jobs.Condemn(r.LoginID, func(string, time.Duration) bool { return true })
-	program, e := r.process().inJob(), k.endingOf(r)
+	program, e := r.process().InJob(), k.endingOf(r)
 	e.Program = e.Program || slices.ContainsFunc(victims, func(j jobtree.Condemned) bool { return slices.Contains(j.Keepers, program) })
 
 	var others []jobtree.Process
@@ -210,7 +198,7 @@ func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned
 		}
 		to := notice.Target{Processes: job.Keepers, Stream: terms.Exec.Stderr, UID: job.UID}
 		failed := func(err error) {
-			k.log.Warn("killed job gets no message on its standard error", "process", r, "err", err)
+			k.Log.Warn("killed job gets no message on its standard error", "process", r, "err", err)
 		}
 		if line := k.notices.Send(to, "gulm_noded: killing "+what+": "+why.text, failed); line != nil {
 			k.lines = append(k.lines, line)
@@ -237,10 +225,10 @@ func (k *killing) recordInBackground() <-chan struct{} {
 	return written
 }
 
-func (p *programs) writeRecords(records killRecords) {
+func (p *Programs) writeRecords(records killRecords) {
 	for _, r := range records.changed {
 		if err := p.update(r, func() {}); err != nil {
-			p.log.Warn("kill of a job is not recorded: after a restart it would keep its minimum hold", "process", r, "err", err)
+			p.Log.Warn("kill of a job is not recorded: after a restart it would keep its minimum hold", "process", r, "err", err)
 		}
 	}
 	for _, job := range records.reports {
@@ -249,13 +237,13 @@ func (p *programs) writeRecords(records killRecords) {
 }
 
 // report tells the log and the servers.
-func (p *programs) report(j killedJob) {
-	p.log.Error("job is killed", "reason", killReasons[j.Reason].text, "lockspace", j.Lockspace, "resource", j.Lock, "process", j.Process)
+func (p *Programs) report(j killedJob) {
+	p.Log.Error("job is killed", "reason", killReasons[j.Reason].text, "lockspace", j.Lockspace, "resource", j.Lock, "process", j.Process)
 	p.killed.report(j)
 }
 
 // after calls do in the background when lines have settled, or after noticePatience.
-func (p *programs) after(lines []<-chan struct{}, do func()) {
+func (p *Programs) after(lines []<-chan struct{}, do func()) {
 	deadline := time.Now().Add(noticePatience)
 	p.inBackground(func() {
 		for _, line := range lines {
@@ -279,59 +267,50 @@ func (k *killing) sendKill(order killOrder) {
 }
 
 // outsideJobs returns the known processes of an order that may belong to no job.
-func (p *programs) outsideJobs(r *record, order killOrder) []jobtree.Process {
+func (p *Programs) outsideJobs(r *Record, order killOrder) []jobtree.Process {
 	others := p.holders(r)
 	if order.program && p.isAtWork(r) {
-		others = append(others, r.process().inJob())
+		others = append(others, r.process().InJob())
 	}
 	return others
 }
 
-// warning is the SIGTERM of a session. record.killing guards it.
-type warning struct {
-	// sent is when the latest one was sent; zero if this process has sent none.
-	sent birthMark
-	// got are the processes that have got one.
-	got map[jobtree.Process]bool
-}
-
-// warn sends SIGTERM to the known processes of an order.
-func (p *programs) warn(r *record, order killOrder) {
-	r.killing.Lock()
-	defer r.killing.Unlock()
-	known := slices.Concat(p.jobs.Signal(r.LoginID, 0), p.outsideJobs(r, order))
-	r.warning.sent = markBirths()
-	r.warning.send(known)
-}
-
-// warnOlder sends SIGTERM to the processes that only the search has found. It spares those that the job has started since, in order
-// to clean up. The caller holds r.killing.
-func (p *programs) warnOlder(r *record, order killOrder) {
-	known := slices.Concat(p.jobs.Signal(r.LoginID, 0), p.outsideJobs(r, order))
-	r.warning.send(slices.DeleteFunc(known, func(other jobtree.Process) bool { return !r.warning.sent.isAfter(other) }))
-}
-
-// send signals no process twice.
-func (w *warning) send(to []jobtree.Process) {
-	if w.got == nil {
-		w.got = map[jobtree.Process]bool{}
-	}
-	var warned []jobtree.Process
-	for _, process := range to {
-		if !w.got[process] {
-			w.got[process], warned = true, append(warned, process)
-			process.Signal(unix.SIGTERM)
-		}
-	}
-	for _, stopped := range warned {
-		stopped.Signal(unix.SIGCONT)
-	}
-}
-
 // isAtWork reports whether a program itself may still use its locks.
-func (p *programs) isAtWork(r *record) bool {
+func (p *Programs) isAtWork(r *Record) bool {
 	p.mu.Lock()
 	loggedIn := p.byID[r.LoginID] == r && !r.LoggedOut
 	p.mu.Unlock()
-	return loggedIn && p.noteOf(r) == "" && r.process().inJob().Alive()
+	return loggedIn && p.noteOf(r) == "" && r.process().InJob().Alive()
+}
+
+// killLostJobs kills the jobs of a program whose session is over: others may have its locks, and nothing else tells a command.
+func (k *killing) killLostJobs() {
+	if k.afterSearch || k.jobs.Has(k.r.LoginID) { // the holders of the descriptor may outlast the jobs
+		k.order(killOrder{reason: sessionOver, signal: unix.SIGKILL})
+	}
+}
+
+// KillAllJobs is for the end of the node's session.
+func (p *Programs) KillAllJobs() { p.startKill(p.List(), (*killing).killLostJobs) }
+
+// announceDoubt is for a job that its owner is about to end because its lock is in doubt.
+func (p *Programs) announceDoubt(job string, owner jobtree.Process) {
+	for _, r := range p.List() {
+		if r.process().InJob() == owner {
+			k := &killing{Programs: p, pass: p.newPass(), r: r}
+			k.carryOut(func(k *killing) {
+				k.announceJobs(lockInDoubt, func(id string, _ time.Duration) bool { return id == job })
+			})
+			p.inBackground(k.record)
+		}
+	}
+}
+
+// KillForShutdown begins to kill the programs whose locks are released at their end.
+func (p *Programs) KillForShutdown() {
+	p.startKill(p.List(), func(k *killing) {
+		if k.r.OnEnd == client.ReleaseLocks {
+			k.order(killOrder{reason: shuttingDown, signal: unix.SIGKILL, program: true})
+		}
+	})
 }

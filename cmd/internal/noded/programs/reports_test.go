@@ -1,6 +1,6 @@
 //go:build e2e
 
-package noded
+package programs
 
 import (
 	"context"
@@ -34,16 +34,16 @@ func TestKillReports_OutlastTheProcessUntilConfirmed(t *testing.T) {
 	reportsIn(dir).report(killedJob{Key: "1", Lock: "a\xff\n"})
 	reportsIn(dir).report(killedJob{Key: "1", Lock: "repeated"})
 	reportsIn(dir).report(killedJob{Key: "2", Lock: "b", Process: strings.Repeat("\x01", 1<<16)})
-	if err := os.WriteFile(filepath.Join(dir, killedDir, "damaged"), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, KilledDir, "damaged"), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if reportsIn(dir).flush(t.Context(), func(context.Context, *gulmv1.ReportKillRequest) error { return errNoMaster }) == nil {
+	if reportsIn(dir).flush(t.Context(), func(context.Context, *gulmv1.ReportKillRequest) error { return gulmerr.ErrUnavailable }) == nil {
 		t.Error("no error without a master")
 	}
 	if got := flushedLocks(reportsIn(dir)); !slices.Equal(got, []string{"a\xff\n", "b"}) {
 		t.Errorf("sent %q", got)
 	}
-	if left, err := os.ReadDir(filepath.Join(dir, killedDir)); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(filepath.Join(dir, KilledDir)); err != nil || len(left) > 0 {
 		t.Errorf("left %v, %v", left, err)
 	}
 }

@@ -1,36 +1,35 @@
-package noded
+package programs
 
 import (
 	"cmp"
-	"fmt"
 	"math"
-	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/notice"
+	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// jobTerms are what AddJob says about all processes of a session. They are in its record because holders of the lock descriptor can
+// JobTerms are what AddJob says about all processes of a session. They are in its record because holders of the lock descriptor can
 // outlive the job.
-type jobTerms struct {
+type JobTerms struct {
 	// Lockspace and Lock are for messages. Libraries up to release 0.3.0 leave them empty.
 	Lockspace []byte `json:"lockspace,omitempty"`
 	Lock      []byte `json:"lock,omitempty"`
 	// Until is the time since boot at which the maximum run time ends, 0 for none. It never grows once it is set.
 	Until time.Duration `json:"until,omitempty"`
 	// Exec is zero unless the program has become a command, or holds its lock for its parent.
-	Exec execTerms `json:"exec,omitzero"`
+	Exec ExecTerms `json:"exec,omitzero"`
 }
 
-// execTerms describe the job to which a program itself belongs.
-type execTerms struct {
+// ExecTerms describe the job to which a program itself belongs.
+type ExecTerms struct {
 	Job   string         `json:"job"`
-	Lease leaseDeadlines `json:"lease"`
+	Lease LeaseDeadlines `json:"lease"`
 	// Stderr is the standard error with which it has started; see notice.Target.
 	Stderr string `json:"stderr,omitempty"`
 	// Launcher is the binary of the program before its exec.
@@ -38,12 +37,12 @@ type execTerms struct {
 }
 
 // setTerms records the terms of a job that has been added. After an error the job must be dropped.
-func (p *programs) setTerms(r *record, job string, lease leaseDeadlines, req *gulmv1.AddJobRequest) error {
-	var exec execTerms
+func (p *Programs) setTerms(r *Record, job string, lease LeaseDeadlines, req *gulmv1.AddJobRequest) error {
+	var exec ExecTerms
 	if req.GetParent() {
-		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob())}
+		exec = ExecTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().InJob())}
 	} else if req.GetExec() {
-		exec = execTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().inJob()), Launcher: r.process().binary()}
+		exec = ExecTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().InJob()), Launcher: r.process().Binary()}
 	}
 	return p.update(r, func() {
 		r.Terms.Lockspace, r.Terms.Lock = req.GetLockspace(), req.GetLock()
@@ -57,50 +56,44 @@ func (p *programs) setTerms(r *record, job string, lease leaseDeadlines, req *gu
 }
 
 // dropJob forgets a job whose command was not started. A program that has not become the command is not subject to its lease.
-func (p *programs) dropJob(job string, owner jobtree.Process) error {
+func (p *Programs) dropJob(job string, owner jobtree.Process) error {
 	if err := p.jobs.Drop(job, owner); err != nil {
 		return err
 	}
-	for _, r := range p.list() {
+	for _, r := range p.List() {
 		if p.termsOf(r).Exec.Job == job {
-			return p.update(r, func() { r.Terms.Exec = execTerms{} })
+			return p.update(r, func() { r.Terms.Exec = ExecTerms{} })
 		}
 	}
 	return nil
 }
 
-func (p *programs) termsOf(r *record) jobTerms {
+func (p *Programs) termsOf(r *Record) JobTerms {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return r.Terms
 }
 
 // termsOfJob returns the terms of the session that has added a job of r, which may be an inner one.
-func (p *programs) termsOfJob(r *record, job jobtree.Condemned) jobTerms {
+func (p *Programs) termsOfJob(r *Record, job jobtree.Condemned) JobTerms {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return cmp.Or(p.byID[job.Logins[0]], r).Terms
 }
 
 // isOverdue reports whether the maximum run time is over at a time since boot.
-func (t jobTerms) isOverdue(now time.Duration) bool { return t.Until != 0 && now >= t.Until }
+func (t JobTerms) isOverdue(now time.Duration) bool { return t.Until != 0 && now >= t.Until }
 
 // execPatience is how long the maximum run time waits for a command that has not started yet. During the exec of a process with
 // several threads, /proc shows no standard error to write to.
 const execPatience = 2 * time.Second
 
-func (t execTerms) isPending(program process) bool {
-	if t.Launcher == "" || !program.inJob().Alive() {
+func (t ExecTerms) isPending(program proc.Process) bool {
+	if t.Launcher == "" || !program.InJob().Alive() {
 		return false
 	}
-	binary := program.binary()
+	binary := program.Binary()
 	return binary == "" || binary == t.Launcher
-}
-
-// binary returns the path of what the process executes, "" if that is not known.
-func (p process) binary() string {
-	path, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", p.pid))
-	return path
 }
 
 // guardMaxTime ends the jobs of a session whose maximum run time is over. now is the time since boot.

@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"slices"
@@ -11,8 +11,11 @@ import (
 const (
 	// stragglerPatience is how long the reports and the search of a pass wait for its slowest session.
 	stragglerPatience = 250 * time.Millisecond
-	// exitPatience is how long a restart waits for passes. It is short, since no heartbeat is sent until the next process repeats them.
-	exitPatience = time.Second
+	// KillTimeout bounds the end of a killed program, and stopPeriod is how often that is checked.
+	KillTimeout = 5 * time.Second
+	stopPeriod  = 50 * time.Millisecond
+	// ExitPatience is how long a restart waits for passes. It is short, since no heartbeat is sent until the next process repeats them.
+	ExitPatience = time.Second
 )
 
 // pass ends the processes of all sessions that are due at one time, in three steps:
@@ -36,12 +39,12 @@ type pass struct {
 type judge func(*killing)
 
 // kill runs a pass. It returns after the search, which takes any time.
-func (p *programs) kill(sessions []*record, decide judge) {
+func (p *Programs) kill(sessions []*Record, decide judge) {
 	p.runPass(sessions, decide, p.crowd(), false)
 }
 
 // crowd returns the number of sessions, or of leased jobs if that is larger. Unlike jobs, sessions remain after their kill in an outage.
-func (p *programs) crowd() int {
+func (p *Programs) crowd() int {
 	leased := p.jobs.Leased()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,29 +52,29 @@ func (p *programs) crowd() int {
 }
 
 // startKill is kill in the background.
-func (p *programs) startKill(sessions []*record, decide judge) {
+func (p *Programs) startKill(sessions []*Record, decide judge) {
 	if len(sessions) > 0 {
 		p.inBackground(func() { p.kill(sessions, decide) })
 	}
 }
 
 // listIdle is list for a caller that repeats its passes. It leaves out the sessions in step 1, which may be blocked.
-func (p *programs) listIdle() []*record {
-	return slices.DeleteFunc(p.list(), func(r *record) bool { return r.judged.Load() > 0 })
+func (p *Programs) listIdle() []*Record {
+	return slices.DeleteFunc(p.List(), func(r *Record) bool { return r.judged.Load() > 0 })
 }
 
-func (p *programs) newPass() *pass {
+func (p *Programs) newPass() *pass {
 	return &pass{silence: sync.OnceValue(p.readSilence), notices: notice.NewSender()}
 }
 
-func (p *programs) runPass(sessions []*record, decide judge, jobCount int, afterSearch bool) {
+func (p *Programs) runPass(sessions []*Record, decide judge, jobCount int, afterSearch bool) {
 	current := p.newPass()
 	current.afterSearch, current.jobCount = afterSearch, jobCount
 	signalled := make(chan *killing, len(sessions))
 	for _, r := range sessions {
 		r.judged.Add(1)
 		go func() { // the loop below waits for it
-			k := &killing{programs: p, pass: current, r: r}
+			k := &killing{Programs: p, pass: current, r: r}
 			k.carryOut(decide)
 			r.judged.Add(-1)
 			signalled <- k
@@ -109,7 +112,7 @@ func collect(signalled <-chan *killing, count int) []*killing {
 }
 
 // inBackground starts a part of a kill, for which finishKills waits.
-func (p *programs) inBackground(do func()) {
+func (p *Programs) inBackground(do func()) {
 	p.background.Add(1)
 	go func() {
 		defer p.background.Add(-1)
@@ -117,8 +120,8 @@ func (p *programs) inBackground(do func()) {
 	}()
 }
 
-// finishKills is for the exit of the daemon. It cannot use a WaitGroup, since jobs are still killed after close.
-func (p *programs) finishKills(patience time.Duration) {
+// FinishKills is for the exit of the daemon. It cannot use a WaitGroup, since jobs are still killed after close.
+func (p *Programs) FinishKills(patience time.Duration) {
 	for began := time.Now(); p.background.Load() > 0 && time.Since(began) < patience; {
 		time.Sleep(time.Millisecond)
 	}

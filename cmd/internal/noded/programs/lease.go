@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"math"
@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// guardPeriod is how often the daemon looks whether leases are about to end.
-	guardPeriod = 100 * time.Millisecond
+	// GuardPeriod is how often the daemon looks whether leases are about to end.
+	GuardPeriod = 100 * time.Millisecond
 	// endGrace is the longest time between SIGTERM and SIGKILL, and endShare its greatest share of the
 	// lease.
 	endGrace = 10 * time.Second
@@ -33,34 +33,34 @@ const (
 	leadShare  = 2 * endShare
 )
 
-// leaseDeadlines say after which silence of the node a program is ended that uses locks under a
+// LeaseDeadlines say after which silence of the node a program is ended that uses locks under a
 // lease. Zero means never.
-type leaseDeadlines struct {
+type LeaseDeadlines struct {
 	Term time.Duration `json:"term,omitempty"`
 	Kill time.Duration `json:"kill,omitempty"`
 }
 
 // newLeaseDeadlines leaves the margin that nodes keep for their own locks before the servers release
 // those under the lease.
-func newLeaseDeadlines(lease, expiry time.Duration) leaseDeadlines {
+func newLeaseDeadlines(lease, expiry time.Duration) LeaseDeadlines {
 	if lease == 0 {
-		return leaseDeadlines{}
+		return LeaseDeadlines{}
 	}
 	kill := timing.LeaseEnd(lease, expiry) - killMargin(expiry)
-	return leaseDeadlines{kill - min(endGrace, kill/endShare), kill}
+	return LeaseDeadlines{kill - min(endGrace, kill/endShare), kill}
 }
 
 func killMargin(expiry time.Duration) time.Duration { return expiry - timing.LostSilence(expiry) }
 
 // withLead returns the silence by which SIGKILL is due on a node with so many jobs.
 func withLead(silence time.Duration, jobs int) time.Duration {
-	lead := min(time.Duration(min(jobs, maxLeased))*leadPerJob, silence/leadShare).Truncate(guardPeriod)
+	lead := min(time.Duration(min(jobs, maxLeased))*leadPerJob, silence/leadShare).Truncate(GuardPeriod)
 	return silence + min(lead, math.MaxInt64-max(silence, 0))
 }
 
 // leaseOf returns the deadlines for a program and all that keep its locks: the earlier of those of its login and of the job
 // that it has become. A program that only waits has none.
-func (p *programs) leaseOf(r *record) leaseDeadlines {
+func (p *Programs) leaseOf(r *Record) LeaseDeadlines {
 	job := p.termsOf(r).Exec.Lease
 	switch {
 	case r.Lease.Kill == 0, p.isWaiting(r):
@@ -73,10 +73,10 @@ func (p *programs) leaseOf(r *record) leaseDeadlines {
 
 // admitLeased returns an error if the node cannot take one more job or application with a lease. Otherwise the caller records it,
 // and then calls done.
-func (p *programs) admitLeased(expiry time.Duration) (done func(), err error) {
+func (p *Programs) admitLeased(expiry time.Duration) (done func(), err error) {
 	p.admitting.Lock()
 	count := p.jobs.Leased()
-	for _, r := range p.list() {
+	for _, r := range p.List() {
 		if r.Lease.Kill != 0 {
 			count++
 		}
@@ -92,15 +92,15 @@ func (p *programs) admitLeased(expiry time.Duration) (done func(), err error) {
 // guardLeases ends programs under a lease before others can get their locks: nothing fences the machine
 // for such locks. It also kills the jobs of an earlier session of the node, and those past their maximum run time.
 // It works without the servers, and before the daemon has logged in again.
-func (p *programs) guardLeases() {
-	for p.pause(guardPeriod) {
+func (p *Programs) guardLeases() {
+	for p.Pause(GuardPeriod) {
 		p.guardAll()
 	}
 }
 
 // guardAll starts a pass over the sessions that have a deadline or a job.
-func (p *programs) guardAll() {
-	guarded := slices.DeleteFunc(p.listIdle(), func(r *record) bool {
+func (p *Programs) guardAll() {
+	guarded := slices.DeleteFunc(p.listIdle(), func(r *Record) bool {
 		return p.leaseOf(r).Kill == 0 && p.termsOf(r).Until == 0 && !p.jobs.Has(r.LoginID)
 	})
 	p.startKill(guarded, func(k *killing) {
@@ -118,7 +118,7 @@ type nodeSilence struct {
 	known bool
 }
 
-func (p *programs) readSilence() nodeSilence {
+func (p *Programs) readSilence() nodeSilence {
 	session, silence, known := client.Silence(p.dir)
 	if !known {
 		silence = math.MaxInt64
@@ -126,21 +126,21 @@ func (p *programs) readSilence() nodeSilence {
 	return nodeSilence{session, silence, known}
 }
 
-// hasLostLocks reports whether the node's silence has outlasted a lease, or a program is of an earlier session.
-func (p *programs) hasLostLocks() bool {
-	all, silence := p.list(), p.readSilence()
-	return slices.ContainsFunc(all, func(r *record) bool {
+// HasLostLocks reports whether the node's silence has outlasted a lease, or a program is of an earlier session.
+func (p *Programs) HasLostLocks() bool {
+	all, silence := p.List(), p.readSilence()
+	return slices.ContainsFunc(all, func(r *Record) bool {
 		kill := p.leaseOf(r).Kill
 		leaseIsOver := kill != 0 && silence.lasts >= kill
 		return leaseIsOver || r.Daemon != silence.session
 	})
 }
 
-// hasLeases reports whether a process runs that only this daemon would end before its lease does.
-func (p *programs) hasLeases() bool {
+// HasLeases reports whether a process runs that only this daemon would end before its lease does.
+func (p *Programs) HasLeases() bool {
 	var some atomic.Bool
 	var asking sync.WaitGroup
-	for _, r := range p.list() {
+	for _, r := range p.List() {
 		asking.Go(func() { // together, so that they share the search for their jobs
 			if p.runsUnderLease(r) {
 				some.Store(true)
@@ -151,19 +151,19 @@ func (p *programs) hasLeases() bool {
 	return some.Load()
 }
 
-func (p *programs) runsUnderLease(r *record) bool {
+func (p *Programs) runsUnderLease(r *Record) bool {
 	if p.leaseOf(r).Kill == 0 {
 		return p.jobs.Runs(r.LoginID, true)
 	}
 	return p.isAtWork(r) || p.isInherited(r) || p.jobs.Runs(r.LoginID, false)
 }
 
-// killLeased is for a process that exits and expects no successor.
-func (p *programs) killLeased() {
-	defer p.finishKills(killTimeout)
-	for began := time.Now(); time.Since(began) < killTimeout; time.Sleep(stopPeriod) {
+// KillLeased is for a process that exits and expects no successor.
+func (p *Programs) KillLeased() {
+	defer p.FinishKills(KillTimeout)
+	for began := time.Now(); time.Since(began) < KillTimeout; time.Sleep(stopPeriod) {
 		p.startKill(p.listIdle(), func(k *killing) { k.enforceLeases(math.MaxInt64, unsupervised) })
-		if !p.hasLeases() {
+		if !p.HasLeases() {
 			return
 		}
 	}
@@ -200,7 +200,7 @@ func (k *killing) enforceLeases(silence time.Duration, reason gulmv1.KillReason)
 
 // isPastGrace reports whether SIGKILL is due after the SIGTERM of a lease. It follows even if the lease is renewed meanwhile: the
 // kill has been reported, and the rest of a job would keep other hosts from repeating it.
-func (p *programs) isPastGrace(r *record, lease leaseDeadlines) bool {
+func (p *Programs) isPastGrace(r *Record, lease LeaseDeadlines) bool {
 	e := p.endingOf(r)
 	return e.Reason == leaseExpiring && boot.Elapsed()-e.At >= lease.Kill-lease.Term
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package noded
+package programs
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -24,7 +25,7 @@ import (
 
 // onSocketOf returns the context of an applicant's call on the socket of a lockspace.
 func (a *applicant) onSocketOf(lockspace string) context.Context {
-	return peer.NewContext(a.ctx, &peer.Peer{AuthInfo: caller{process: a.id, socket: &socket{lockspaces: []string{lockspace}}}})
+	return peer.NewContext(a.ctx, &peer.Peer{AuthInfo: Caller{Process: a.ID, Lockspaces: []string{lockspace}}})
 }
 
 func TestAddJob_ChecksItsTerms(t *testing.T) {
@@ -53,13 +54,13 @@ func TestAddJob_ChecksItsTerms(t *testing.T) {
 func TestAddJob_LeavesNoJobIfItsTermsAreNotRecorded(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
-		file := d.fileOf(a, recordDir)
+		file := d.fileOf(a, RecordDir)
 		d.must(errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "obstacle"), 0o700)))
-		if _, err := d.addJob(a, time.Minute); err == nil || d.programs.hasLeases() {
+		if _, err := d.addJob(a, time.Minute); err == nil || d.programs.HasLeases() {
 			d.t.Errorf("a leased job is left: %v", err)
 		}
 		d.must(os.RemoveAll(file))
-		if _, err := d.addJob(a, time.Minute); err != nil || !d.programs.hasLeases() {
+		if _, err := d.addJob(a, time.Minute); err != nil || !d.programs.HasLeases() {
 			d.t.Errorf("no leased job without the obstacle: %v", err)
 		}
 	})
@@ -117,7 +118,7 @@ func TestKillJob_LateReportNamesOnlyWhatTheCallerMay(t *testing.T) {
 		a, other := d.loggedIn(client.ReleaseLocks, 0), d.loggedIn(client.ReleaseLocks, 0)
 		unpaced, cancel := context.WithCancel(a.ctx)
 		cancel()
-		named, unnamed := []string{d.recordOf(a).String()}, []string{fmt.Sprintf("application[%d]", a.id.pid)}
+		named, unnamed := []string{d.recordOf(a).String()}, []string{fmt.Sprintf("application[%d]", a.ID.PID)}
 		for name, c := range map[string]struct {
 			ctx       context.Context
 			login     *applicant
@@ -133,7 +134,7 @@ func TestKillJob_LateReportNamesOnlyWhatTheCallerMay(t *testing.T) {
 			job := &gulmv1.AddJobRequest{LoginId: c.login.loginID, Lockspace: []byte(c.lockspace)}
 			_, _ = d.local.KillJob(c.ctx, &gulmv1.KillJobRequest{Job: name, Unreported: job}) // the job is gone
 			var got []string
-			d.must(d.programs.killed.flush(d.t.Context(), func(_ context.Context, req *gulmv1.ReportKillRequest) error {
+			d.must(d.programs.FlushKills(d.t.Context(), func(_ context.Context, req *gulmv1.ReportKillRequest) error {
 				got = append(got, req.GetProcess())
 				return nil
 			}))
@@ -160,16 +161,16 @@ func TestMaxTime_IsTheShortestOfASession(t *testing.T) {
 }
 
 func TestMaxTime_EndsWhatIsLeftOfAJob(t *testing.T) {
-	for name, leave := range map[string]func(*direct, *applicant) *sleeper{
-		"a command of an application that goes on": func(d *direct, a *applicant) *sleeper { return d.knownCommand(a, 0) },
-		"a holder of the descriptor": func(d *direct, a *applicant) *sleeper {
-			defer a.fate()
+	for name, leave := range map[string]func(*direct, *applicant) *sleepertest.Sleeper{
+		"a command of an application that goes on": func(d *direct, a *applicant) *sleepertest.Sleeper { return d.knownCommand(a, 0) },
+		"a holder of the descriptor": func(d *direct, a *applicant) *sleepertest.Sleeper {
+			defer a.Fate()
 			return d.heir(a)
 		},
-		"a command whose job record is lost": func(d *direct, a *applicant) *sleeper {
+		"a command whose job record is lost": func(d *direct, a *applicant) *sleepertest.Sleeper {
 			job, err := d.addJob(a, 0)
-			d.must(errors.Join(err, d.programs.jobs.Drop(job, a.id.inJob())))
-			return a.sleeper
+			d.must(errors.Join(err, d.programs.jobs.Drop(job, a.ID.InJob())))
+			return a.Sleeper
 		},
 	} {
 		withManualPasses(t, func(d *direct) {
@@ -177,7 +178,7 @@ func TestMaxTime_EndsWhatIsLeftOfAJob(t *testing.T) {
 			r, left := d.recordOf(a), leave(d, a)
 			d.must(d.programs.update(r, func() { r.Terms.Until, r.Terms.Exec.Launcher = boot.Elapsed(), "" }))
 			d.programs.guardAll()
-			d.programs.finishKills(killTimeout)
+			d.programs.FinishKills(KillTimeout)
 			d.wantFate(name, left, syscall.SIGTERM)
 		})
 	}
@@ -189,26 +190,26 @@ func TestMaxTime_WarnsAHolderThatIsFoundAfterTheCommandHasExited(t *testing.T) {
 		r, command, holder := d.recordOf(a), d.knownCommand(a, 0), d.heir(a)
 		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
 		unblock := d.blockSearches()
-		d.programs.startKill([]*record{r}, func(k *killing) { k.guardMaxTime(1) })
+		d.programs.startKill([]*Record{r}, func(k *killing) { k.guardMaxTime(1) })
 		d.awaitRealExit("the command", command)
 		unblock()
-		d.programs.finishKills(killTimeout)
+		d.programs.FinishKills(KillTimeout)
 		d.wantFate("the holder", holder, syscall.SIGTERM)
-		d.wantFate("the application", a.sleeper, spared)
+		d.wantFate("the application", a.Sleeper, sleepertest.Spared)
 	})
 }
 
 func TestMaxTime_WaitsBrieflyForTheExec(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		for name, c := range map[string]struct {
-			before func(*applicant, *record)
+			before func(*applicant, *Record)
 			late   time.Duration
 			want   syscall.Signal
 		}{
-			"before the exec":    {func(*applicant, *record) {}, execPatience - 1, spared},
-			"an exec that hangs": {func(*applicant, *record) {}, execPatience, syscall.SIGTERM},
-			"after the exec":     {func(_ *applicant, r *record) { r.Terms.Exec.Launcher = "/gulm_tool" }, 0, syscall.SIGTERM},
-			"after the exit":     {func(a *applicant, _ *record) { a.fate() }, 0, syscall.SIGTERM},
+			"before the exec":    {func(*applicant, *Record) {}, execPatience - 1, sleepertest.Spared},
+			"an exec that hangs": {func(*applicant, *Record) {}, execPatience, syscall.SIGTERM},
+			"after the exec":     {func(_ *applicant, r *Record) { r.Terms.Exec.Launcher = "/gulm_tool" }, 0, syscall.SIGTERM},
+			"after the exit":     {func(a *applicant, _ *Record) { a.Fate() }, 0, syscall.SIGTERM},
 		} {
 			a := d.withJob(0)
 			r, holder := d.recordOf(a), d.heir(a)
@@ -221,13 +222,77 @@ func TestMaxTime_WaitsBrieflyForTheExec(t *testing.T) {
 
 func TestMaxTime_GraceBeginsNoEarlierThanItsEnd(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: spared, endGrace: syscall.SIGKILL} {
+		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: sleepertest.Spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(0)
 			r, until := d.recordOf(a), boot.Elapsed()+time.Hour
 			d.condemn(r, lockInDoubt)
 			d.must(d.programs.update(r, func() { r.Terms.Until = until }))
 			d.guardMaxTime(r, until+after)
-			d.wantFate("after "+after.String()+", the job", a.sleeper, want)
+			d.wantFate("after "+after.String()+", the job", a.Sleeper, want)
 		}
 	})
+}
+
+func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: sleepertest.Spared, endGrace: syscall.SIGKILL} {
+			a := d.withJob(0)
+			r := d.programs.Find(a.loginID)
+			d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+			d.condemn(r, maxTimeOver) // as if it had ignored SIGTERM
+			d.guardMaxTime(r, d.programs.endingOf(r).At+after)
+			d.wantFate(after.String(), a.Sleeper, want)
+		}
+		late := d.withJob(0)
+		r := d.programs.Find(late.loginID)
+		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+		d.guardMaxTime(r, boot.Elapsed())
+		d.wantFate("a job that is long overdue", late.Sleeper, syscall.SIGTERM)
+	})
+}
+
+func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		child, r := d.heir(a), d.programs.Find(a.loginID)
+		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
+		d.guardMaxTime(r, boot.Elapsed()+time.Hour)
+		d.wantFate("its child", child, sleepertest.Spared)
+		d.wantFate("the application", a.Sleeper, sleepertest.Spared)
+	})
+}
+
+func TestMayName(t *testing.T) {
+	ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: Caller{Lockspaces: []string{"web"}}})
+	for lockspace, want := range map[string]bool{"": true, "web": true, "jobs": false} {
+		if got := mayName(ctx, []byte(lockspace)); got != want {
+			t.Errorf("%q: %v", lockspace, got)
+		}
+	}
+}
+
+func TestNewJob_KnowsWhatTellsAChildFromADaemon(t *testing.T) {
+	r := newRecord()
+	r.LoginID = "ab"
+	j, err := newJob(r, &gulmv1.AddJobRequest{Streams: []string{"12:34"}})
+	if err != nil || len(j.Streams) != 1 || j.Streams[0] != "12:34" || j.Descriptor != r.descriptor() {
+		t.Errorf("%+v, %v", j, err)
+	}
+}
+
+func TestMinHold_countsFromTheStart(t *testing.T) {
+	now := boot.Elapsed()
+	for _, c := range []struct {
+		hold        minHold
+		least, most time.Duration
+	}{
+		{minHold{}, 0, 0},
+		{minHold{now - 2*time.Hour, time.Hour}, 0, 0},
+		{minHold{now - time.Hour, 3 * time.Hour}, time.Hour, 2 * time.Hour},
+		{minHold{now + 9*time.Hour, time.Hour}, time.Hour, time.Hour}, // a record of an earlier boot
+	} {
+		if left := c.hold.left(); left < c.least || left > c.most {
+			t.Errorf("%+v: %v left, want %v to %v", c.hold, left, c.least, c.most)
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"cmp"
@@ -25,15 +25,13 @@ import (
 )
 
 const (
-	// killedDir in the run directory has a file for each report that the servers have not confirmed.
-	killedDir = "killed"
+	// KilledDir in the run directory has a file for each report that the servers have not confirmed.
+	KilledDir = "killed"
 	// maxKillReports bounds these reports, and maxKillText each of their texts. An outage kills all leased jobs together.
 	maxKillReports = maxLeased
 	maxKillText    = 255
 	// upgradePeriod is the pause after servers have turned out to be too old for a report.
 	upgradePeriod = 10 * time.Second
-	// lastReportsTimeout is how long reports may delay the logout of the node.
-	lastReportsTimeout = 2 * time.Second
 )
 
 // killedJob is a job that was killed. Texts that are not known are empty.
@@ -55,8 +53,8 @@ type killReport struct {
 	At time.Duration `json:"at"`
 }
 
-// killSender makes one attempt to report a kill to the master.
-type killSender func(context.Context, *gulmv1.ReportKillRequest) error
+// KillSender makes one attempt to report a kill to the master.
+type KillSender func(context.Context, *gulmv1.ReportKillRequest) error
 
 // killReports keeps the reports of killed jobs until the servers have committed them. Most jobs are killed while no server is
 // reachable, and the daemon's session may not survive that, so a report belongs to no session and to no process.
@@ -73,7 +71,7 @@ type killReports struct {
 // openKillReports takes over the reports of earlier processes. It does not fail: the daemon must guard leases even if it cannot
 // store reports.
 func openKillReports(runDir string, log *slog.Logger) *killReports {
-	k := &killReports{dir: filepath.Join(runDir, killedDir), log: log, added: make(chan struct{}, 1)}
+	k := &killReports{dir: filepath.Join(runDir, KilledDir), log: log, added: make(chan struct{}, 1)}
 	_ = remakeDir(k.dir, 0o700) // report logs the consequence
 	files, _ := os.ReadDir(k.dir)
 	for _, f := range files {
@@ -134,7 +132,7 @@ func (k *killReports) report(j killedJob) {
 func (r killReport) isSame(other killReport) bool { return r.ID == other.ID }
 
 // deliver sends the reports until ctx ends.
-func (k *killReports) deliver(ctx context.Context, send killSender) {
+func (k *killReports) deliver(ctx context.Context, send KillSender) {
 	for ctx.Err() == nil {
 		switch err := k.flush(ctx, send); {
 		case errors.Is(err, gulmerr.ErrVersion):
@@ -151,7 +149,7 @@ func (k *killReports) deliver(ctx context.Context, send killSender) {
 }
 
 // flush sends the pending reports in order, up to the first that fails.
-func (k *killReports) flush(ctx context.Context, send killSender) error {
+func (k *killReports) flush(ctx context.Context, send KillSender) error {
 	k.mu.Lock()
 	all := slices.Clone(k.pending)
 	k.mu.Unlock()
@@ -174,24 +172,10 @@ func (k *killReports) forget(r killReport) {
 	_ = os.Remove(k.path(r.ID)) // else the servers ignore the repetition
 }
 
-// sendKill is a killSender.
-func (f *forwarder) sendKill(ctx context.Context, req *gulmv1.ReportKillRequest) error {
-	own := f.node.ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
-	req.Session, req.LoginId = own.GetDaemon(), own.GetDaemonLoginId()
-	return gulmerr.FromStatus(f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		_, err := core.ReportKill(ctx, req)
-		return err
-	}))
-}
+// DeliverKills sends the reports of killed jobs until Cancel.
+func (p *Programs) DeliverKills(send KillSender) { p.killed.deliver(p.ctx, send) }
 
-// sendLastKills comes before the logout of the node, since the run directory does not survive a shutdown.
-func (d *nodeDaemon) sendLastKills() {
-	if d.stop == stopForRestart {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), lastReportsTimeout)
-	defer cancel()
-	if err := d.programs.killed.flush(ctx, d.forwarder.sendKill); err != nil {
-		d.log.Warn("killed jobs are not reported to the lock servers", "err", err)
-	}
+// FlushKills sends the pending reports in order, up to the first that fails.
+func (p *Programs) FlushKills(ctx context.Context, send KillSender) error {
+	return p.killed.flush(ctx, send)
 }

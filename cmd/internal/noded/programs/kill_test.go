@@ -1,13 +1,11 @@
 //go:build e2e
 
-package noded
+package programs
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -15,63 +13,17 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// withManualPasses is withDirect for a test that runs all passes itself.
-func withManualPasses(t *testing.T, test func(*direct)) {
-	withDirect(t, func(d *direct) {
-		d.programs.cancel()
-		test(d)
-	})
-}
-
-func (d *direct) recordOf(a *applicant) *record { return d.programs.find(a.loginID) }
+func (d *direct) recordOf(a *applicant) *Record { return d.programs.Find(a.loginID) }
 
 // leasedHolder logs in a program whose lease has begun.
 func (d *direct) leasedHolder(lease time.Duration) *applicant {
 	a := d.loggedIn(client.ReleaseLocks, lease)
 	d.must(d.programs.endWaiting(d.recordOf(a)))
 	return a
-}
-
-// awaitKernel polls without the clock of a bubble.
-func awaitKernel(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	pause := syscall.NsecToTimespec(time.Millisecond.Nanoseconds())
-	for range proctest.Deadline / time.Millisecond {
-		if done() {
-			return
-		}
-		_ = syscall.Nanosleep(&pause, nil) // an interruption only shortens the patience
-	}
-	t.Fatalf("timed out waiting for %s", what)
-}
-
-// startMarked starts a sleeper that only its environment connects with a job. A shell runs setup before.
-func startMarked(t *testing.T, job, setup string) *sleeper {
-	t.Helper()
-	mark := jobtree.Variable + "=" + job
-	s := &sleeper{cmd: exec.Command("sh", "-c", setup+"\nexec sleep 600")}
-	s.cmd.Env, s.cmd.SysProcAttr = append(os.Environ(), mark), &syscall.SysProcAttr{Setsid: true}
-	err := s.cmd.Start()
-	if err == nil {
-		t.Cleanup(func() {
-			_ = s.cmd.Process.Kill() // it may have ended
-			s.fate()
-		})
-		s.id, err = findProcess(s.cmd.Process.Pid, os.Getuid())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	awaitKernel(t, "the exec", func() bool {
-		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.id.pid))
-		env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", s.id.pid))
-		return string(name) == "sleep\n" && bytes.Contains(env, []byte(mark))
-	})
-	return s
 }
 
 // expectCommand adds a job of an application that goes on beside it.
@@ -83,8 +35,8 @@ func (d *direct) expectCommand(a *applicant, lease time.Duration) (job string) {
 }
 
 // knownCommand starts such a job, and makes its process known.
-func (d *direct) knownCommand(a *applicant, lease time.Duration) *sleeper {
-	s := startMarked(d.t, d.expectCommand(a, lease), "")
+func (d *direct) knownCommand(a *applicant, lease time.Duration) *sleepertest.Sleeper {
+	s := sleepertest.StartMarked(d.t, d.expectCommand(a, lease), "")
 	d.programs.jobs.Search([]string{d.recordOf(a).LoginID})
 	return s
 }
@@ -92,7 +44,7 @@ func (d *direct) knownCommand(a *applicant, lease time.Duration) *sleeper {
 // wantKillReports checks how many kills have been reported since its last call.
 func (d *direct) wantKillReports(when string, want int) {
 	d.t.Helper()
-	d.programs.finishKills(killTimeout)
+	d.programs.FinishKills(KillTimeout)
 	if got := len(flushedLocks(d.programs.killed)); got != want {
 		d.t.Errorf("%s: %d kills are reported, want %d", when, got, want)
 	}
@@ -103,15 +55,15 @@ func TestGuard_JudgesASessionInEveryPass(t *testing.T) {
 		leased, fenced := d.leasedHolder(100_000*time.Hour), d.withJob(0)
 		guard := func() {
 			d.programs.guardAll()
-			d.programs.finishKills(killTimeout)
+			d.programs.FinishKills(KillTimeout)
 		}
 		guard()
 		d.wantKillReports("while the lease lasts", 0)
 		d.must(os.Remove(filepath.Join(d.programs.dir, "proof")))
 		guard()
 		d.wantKillReports("without a proof of life", 1)
-		d.wantFate("the program with a lease", leased.sleeper, syscall.SIGKILL)
-		d.wantFate("the job without", fenced.sleeper, spared)
+		d.wantFate("the program with a lease", leased.Sleeper, syscall.SIGKILL)
+		d.wantFate("the job without", fenced.Sleeper, sleepertest.Spared)
 	})
 }
 
@@ -133,7 +85,7 @@ func TestKill_EndsACommandButNotItsApplication(t *testing.T) {
 	}{"its lease ends": {time.Minute, false}, "the session is over": {0, true}} {
 		withManualPasses(t, func(d *direct) {
 			a := d.loggedIn(client.ReleaseLocks, 0)
-			r, command := d.recordOf(a), startMarked(d.t, d.expectCommand(a, c.lease), "")
+			r, command := d.recordOf(a), sleepertest.StartMarked(d.t, d.expectCommand(a, c.lease), "")
 			before := jobtree.Searches()
 			d.guard(r, 0, false)
 			if jobtree.Searches() != before {
@@ -141,8 +93,8 @@ func TestKill_EndsACommandButNotItsApplication(t *testing.T) {
 			}
 			d.guard(r, time.Hour, c.over)
 			d.wantFate(name+": the command, which only a search finds,", command, syscall.SIGKILL)
-			d.programs.addHolder(r, a.id.inJob(), syscall.SIGKILL) // it has the lock descriptor too
-			d.wantFate(name+": the application", a.sleeper, spared)
+			d.programs.addHolder(r, a.ID.InJob(), syscall.SIGKILL) // it has the lock descriptor too
+			d.wantFate(name+": the application", a.Sleeper, sleepertest.Spared)
 			if c.over {
 				d.wantKillReports(name, 1)
 			}
@@ -155,7 +107,7 @@ func TestKill_EndsACommandThatStartsAfterTheSession(t *testing.T) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
 		job := d.expectCommand(a, 0)
 		d.guard(d.recordOf(a), 0, true)
-		command := startMarked(d.t, job, "")
+		command := sleepertest.StartMarked(d.t, job, "")
 		time.Sleep(time.Second)
 		d.wantFate("the command", command, syscall.SIGKILL)
 	})
@@ -165,8 +117,8 @@ func TestKill_SparesTheChildrenOfAnApplicationWithoutAJob(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		plain, job := d.loggedIn(client.ReleaseLocks, 0), d.withJob(0)
 		child, holder := d.heir(plain), d.heir(job)
-		d.pass((*killing).killLostJobs, d.programs.list()...)
-		d.wantFate("the child of the application", child, spared)
+		d.pass((*killing).killLostJobs, d.programs.List()...)
+		d.wantFate("the child of the application", child, sleepertest.Spared)
 		d.wantFate("the child of the job", holder, syscall.SIGKILL)
 	})
 }
@@ -174,19 +126,19 @@ func TestKill_SparesTheChildrenOfAnApplicationWithoutAJob(t *testing.T) {
 func TestKill_SparesAProgramThatNoLongerUsesItsLocks(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		for name, c := range map[string]struct {
-			after func(a *applicant, r *record)
+			after func(a *applicant, r *Record)
 			want  syscall.Signal
 		}{
-			"a logout":           {func(_ *applicant, r *record) { d.programs.logOutAfterJobs(r) }, spared},
-			"its session's end":  {func(_ *applicant, r *record) { d.programs.forget(r) }, spared},
-			"an exit":            {func(a *applicant, _ *record) { a.fate() }, spared},
-			"an incomplete note": {func(a *applicant, _ *record) { d.must(os.WriteFile(d.fileOf(a, familyDir), []byte("logged"), 0)) }, syscall.SIGKILL},
+			"a logout":           {func(_ *applicant, r *Record) { d.programs.logOutAfterJobs(r) }, sleepertest.Spared},
+			"its session's end":  {func(_ *applicant, r *Record) { d.programs.forget(r) }, sleepertest.Spared},
+			"an exit":            {func(a *applicant, _ *Record) { a.Fate() }, sleepertest.Spared},
+			"an incomplete note": {func(a *applicant, _ *Record) { d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte("logged"), 0)) }, syscall.SIGKILL},
 		} {
 			a := d.leasedHolder(time.Minute)
 			r := d.recordOf(a)
 			c.after(a, r)
 			d.guard(r, time.Hour, false)
-			d.wantFate("after "+name+", the program", a.sleeper, c.want)
+			d.wantFate("after "+name+", the program", a.Sleeper, c.want)
 			d.wantKillReports("after "+name, map[syscall.Signal]int{syscall.SIGKILL: 1}[c.want])
 		}
 	})
@@ -199,7 +151,7 @@ func TestKill_EndsTheCommandOfAProgramThatHasLoggedOut(t *testing.T) {
 		d.programs.logOutAfterJobs(d.recordOf(a))
 		d.guard(d.recordOf(a), time.Hour, false)
 		d.wantFate("the command", command, syscall.SIGKILL)
-		d.wantFate("the program", a.sleeper, spared)
+		d.wantFate("the program", a.Sleeper, sleepertest.Spared)
 	})
 }
 
@@ -207,8 +159,8 @@ func TestKill_EndsAndReportsHoldersThatOutliveTheProgram(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		for _, want := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			a := d.leasedHolder(time.Minute)
-			r, holders := d.recordOf(a), []*sleeper{d.heir(a), d.heir(a)}
-			a.fate()
+			r, holders := d.recordOf(a), []*sleepertest.Sleeper{d.heir(a), d.heir(a)}
+			a.Fate()
 			d.guard(r, map[syscall.Signal]time.Duration{syscall.SIGTERM: r.Lease.Term, syscall.SIGKILL: r.Lease.Kill}[want], false)
 			for _, holder := range holders {
 				d.wantFate("a holder", holder, want)
@@ -225,10 +177,10 @@ func TestKill_OfAJobInDoubtWaitsForNoSearch(t *testing.T) {
 		d.must(err)
 		d.heir(a)
 		d.must(errorOf(d.local.DoomJob(a.ctx, &gulmv1.DoomJobRequest{Job: job, InDoubt: true})))
-		defer d.programs.finishKills(killTimeout)
+		defer d.programs.FinishKills(KillTimeout)
 		defer d.blockSearches()()
-		d.programs.killAllJobs()
-		d.awaitRealExit("the job", a.sleeper)
+		d.programs.KillAllJobs()
+		d.awaitRealExit("the job", a.Sleeper)
 	})
 }
 
@@ -274,26 +226,15 @@ func TestKill_GraceCountsFromTheFirstWarningOfTheLease(t *testing.T) {
 }
 
 func TestWarning_ContinuesAStoppedProcessOnce(t *testing.T) {
-	s := startMarked(t, "none", "trap '' TERM")
+	s := sleepertest.StartMarked(t, "none", "trap '' TERM")
 	var w warning
 	for _, warned := range []bool{true, false} {
-		if err := s.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		if err := s.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		awaitKernel(t, "the stop", s.id.isStopped)
-		if w.send([]jobtree.Process{s.id.inJob()}); s.id.isStopped() == warned {
+		sleepertest.AwaitKernel(t, "the stop", s.ID.IsStopped)
+		if w.send([]jobtree.Process{s.ID.InJob()}); s.ID.IsStopped() == warned {
 			t.Errorf("the process is warned: %v, want %v", !warned, warned)
-		}
-	}
-}
-
-func TestBirthMark_DividesOneTickByPID(t *testing.T) {
-	mark := birthMark{ticks: 10, lastPID: 100}
-	for p, older := range map[jobtree.Process]bool{
-		{Started: 9, PID: 200}: true, {Started: 10, PID: 100}: true, {Started: 10, PID: 101}: false, {Started: 11, PID: 50}: false,
-	} {
-		if mark.isAfter(p) != older {
-			t.Errorf("%+v is older: %v", p, !older)
 		}
 	}
 }
@@ -361,9 +302,9 @@ func TestLease_NeedsTheDaemonWhileAnyProcessRuns(t *testing.T) {
 			leave func(*applicant)
 			want  bool
 		}{
-			"nothing":     {func(a *applicant) { a.fate() }, false},
+			"nothing":     {func(a *applicant) { a.Fate() }, false},
 			"the program": {func(*applicant) {}, true},
-			"a holder":    {func(a *applicant) { d.heir(a); a.fate() }, true},
+			"a holder":    {func(a *applicant) { d.heir(a); a.Fate() }, true},
 			"a job from before the first grant": {func(a *applicant) {
 				d.must(errorOf(d.addJob(a, 0)))
 				d.programs.logOutAfterJobs(d.recordOf(a))
@@ -373,7 +314,7 @@ func TestLease_NeedsTheDaemonWhileAnyProcessRuns(t *testing.T) {
 			r := d.recordOf(a)
 			c.leave(a)
 			d.must(d.programs.endWaiting(r))
-			if got := d.programs.hasLeases(); got != c.want {
+			if got := d.programs.HasLeases(); got != c.want {
 				d.t.Errorf("%s runs: %v", name, got)
 			}
 			d.programs.forget(r)
@@ -385,7 +326,7 @@ func TestLease_BeginsBeforeAnyMessageThatMayGrant(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		r, passed := d.recordOf(d.loggedIn(client.ReleaseLocks, time.Minute)), 0
 		pass := func(message *gulmv1.SessionReply) error {
-			return d.programs.witnessGrants(r, func(*gulmv1.SessionReply) error { passed++; return nil })(message)
+			return d.programs.WitnessGrants(r, func(*gulmv1.SessionReply) error { passed++; return nil })(message)
 		}
 		event, file := &gulmv1.SessionReply{Events: []*gulmv1.Event{{}}}, d.programs.waitingFile(r)
 		d.must(os.Remove(file))
@@ -433,32 +374,21 @@ func TestKill_EndsTheHoldOnlyForALease(t *testing.T) {
 
 func TestKill_EndsTheHoldsOfUnfinishedInnerJobs(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		held := func() *record {
+		held := func() *Record {
 			r := d.recordOf(d.loggedIn(client.ReleaseLocks, 0))
 			d.must(d.programs.setHold(r, minHold{For: math.MaxInt64}))
 			return r
 		}
 		own, inner, finished, other := held(), held(), held(), held()
 		d.programs.loggedOut(finished)
-		d.programs.dropHolds(jobtree.Condemned{Logins: []string{own.LoginID}, Keepers: []jobtree.Process{inner.process().inJob(), finished.process().inJob()}})
+		d.programs.dropHolds(jobtree.Condemned{Logins: []string{own.LoginID}, Keepers: []jobtree.Process{inner.process().InJob(), finished.process().InJob()}})
 		for name, c := range map[string]struct {
-			r     *record
+			r     *Record
 			stays bool
 		}{"the job": {own, false}, "an inner job": {inner, false}, "a finished inner job": {finished, true}, "another job": {other, true}} {
 			if stays := d.programs.holdLeft(c.r) > 0; stays != c.stays {
 				d.t.Errorf("the hold of %s stays: %v", name, stays)
 			}
 		}
-	})
-}
-
-func TestShutdown_KillsOnlyProgramsThatReleaseTheirLocks(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		releasing, keeping := d.loggedIn(client.ReleaseLocks, 0), d.loggedIn(client.KeepLocks, 0)
-		if d.killPrograms() == nil {
-			d.t.Error("no error, although both sessions remain")
-		}
-		d.wantFate("the program that releases them", releasing.sleeper, syscall.SIGKILL)
-		d.wantFate("the one that keeps them", keeping.sleeper, spared)
 	})
 }

@@ -1,4 +1,4 @@
-package noded
+package programs
 
 import (
 	"errors"
@@ -13,23 +13,23 @@ import (
 // waitingFile exists from the login of a program with a lease until just before it learns of its first grant. Meanwhile the lease
 // does not apply. The file is among the jobs because a daemon of release 0.3.0, which would pass on a grant without removing it,
 // deletes all unknown files there when it starts.
-func (p *programs) waitingFile(r *record) string {
-	return filepath.Join(p.dir, jobDir, ".waiting-"+r.LoginID)
+func (p *Programs) waitingFile(r *Record) string {
+	return filepath.Join(p.dir, JobDir, ".waiting-"+r.LoginID)
 }
 
 // beginWaiting is for a new record.
-func (p *programs) beginWaiting(r *record) {
+func (p *Programs) beginWaiting(r *Record) {
 	if r.Lease.Kill != 0 {
 		_ = os.WriteFile(p.waitingFile(r), nil, 0o600) // else the lease applies at once
 	}
 }
 
-func (p *programs) isWaiting(r *record) bool {
+func (p *Programs) isWaiting(r *Record) bool {
 	_, err := os.Lstat(p.waitingFile(r))
 	return err == nil
 }
 
-func (p *programs) endWaiting(r *record) error {
+func (p *Programs) endWaiting(r *Record) error {
 	if r.Lease.Kill == 0 {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (p *programs) endWaiting(r *record) error {
 	return nil
 }
 
-// witnessGrants extends the function that sees each message of one stream before the program does.
-func (p *programs) witnessGrants(r *record, note func(*gulmv1.SessionReply) error) func(*gulmv1.SessionReply) error {
+// WitnessGrants extends the function that sees each message of one stream before the program does.
+func (p *Programs) WitnessGrants(r *Record, note func(*gulmv1.SessionReply) error) func(*gulmv1.SessionReply) error {
 	waiting := r.Lease.Kill != 0
 	return func(message *gulmv1.SessionReply) error {
 		if waiting && mayGrant(message) {

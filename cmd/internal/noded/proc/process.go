@@ -1,0 +1,77 @@
+// Package proc names the processes of this machine, and asks Linux about them.
+package proc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/fence/procstat"
+)
+
+// Process is a local process, which the kernel names.
+type Process struct {
+	PID, UID int
+	// Started is when it started, in clock ticks since the boot: with the pid it names one process only.
+	Started uint64
+}
+
+// Find returns the process that has a pid now.
+func Find(pid, uid int) (Process, error) {
+	stat, err := procstat.Process(pid)
+	if err != nil {
+		return Process{}, fmt.Errorf("process %d: %w", pid, err)
+	}
+	return Process{pid, uid, stat.Start}, nil
+}
+
+// IsStopped reports whether the process is stopped by a signal or a debugger.
+func (p Process) IsStopped() bool {
+	now, err := procstat.Process(p.PID)
+	return err == nil && now.Start == p.Started && (now.State == 'T' || now.State == 't')
+}
+
+// AwaitEnd returns when all threads of the process have ended, or with an error when ctx ends. Whether it
+// has been reaped, stopped or replaced by another program does not matter.
+func (p Process) AwaitEnd(ctx context.Context) error {
+	fd, err := unix.PidfdOpen(p.PID, unix.PIDFD_NONBLOCK)
+	if errors.Is(err, unix.ESRCH) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("pidfd_open (Linux 5.10 is needed): %w", err)
+	}
+	f := os.NewFile(uintptr(fd), "pidfd") // the runtime waits for it without a thread
+	defer f.Close()
+	if now, err := Find(p.PID, p.UID); err != nil || now.Started != p.Started {
+		return nil // another process has the pid by now
+	}
+
+	stop := context.AfterFunc(ctx, func() { _ = f.Close() })
+	defer stop()
+	conn, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	err = conn.Read(func(fd uintptr) bool {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		return err == nil && ready > 0
+	})
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+// InJob returns the name by which jobs know the process.
+func (p Process) InJob() jobtree.Process { return jobtree.Process{PID: p.PID, Started: p.Started} }
+
+// Binary returns the path of what the process executes, "" if that is not known.
+func (p Process) Binary() string {
+	path, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", p.PID))
+	return path
+}

@@ -1,0 +1,264 @@
+package programs
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/proc"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
+)
+
+// Folders in the run folder.
+const (
+	RecordDir = "programs"
+	// FamilyDir has a file for each program that the program and its children keep locked.
+	FamilyDir = "families"
+)
+
+// DaemonSession is the session of the node daemon, with its expiry time.
+type DaemonSession struct {
+	Number uint64
+	Expiry time.Duration
+}
+
+// Servers is what programs need of the node daemon's session.
+type Servers interface {
+	// AskLogin asks the master for the session of a program. A repetition gets the same one.
+	AskLogin(ctx context.Context, r *Record) (*gulmv1.LoginReply, error)
+	// AskLogout asks the master to end that session. ended says that the program has not logged out.
+	AskLogout(ctx context.Context, r *Record, session uint64, ended bool) error
+	// ShowKeepers says which processes keep the locks of finished programs.
+	ShowKeepers(all []*gulmv1.Keepers)
+	// Expiry returns the node's expiry time.
+	Expiry() time.Duration
+	// Pace returns when the caller may cause so many calls to the servers.
+	Pace(ctx context.Context, calls int) error
+}
+
+// Kernel is what the watchers of programs ask the operating system.
+type Kernel interface {
+	// AwaitEnd returns when a process has ended, or with an error when ctx ends.
+	AwaitEnd(ctx context.Context, p proc.Process) error
+	// ShutsDown reports whether the machine is shutting down.
+	ShutsDown() bool
+}
+
+// Programs has the programs of this machine. It watches each until it has ended, and ends its session.
+type Programs struct {
+	dir     string
+	servers Servers
+	kernel  Kernel
+	Log     *slog.Logger
+	jobs    *jobtree.Registry
+	killed  *killReports
+	// NoCgroup says why no job gets a cgroup, "" if they do.
+	NoCgroup string
+	// ServersHold: the lock servers keep the minimum holds of finished jobs, as in a leases-only cluster. It is set before Restore.
+	ServersHold bool
+
+	ctx      context.Context
+	cancel   context.CancelFunc
+	watchers sync.WaitGroup
+	// leasedLimit is maxLeased, except in tests. admitting is held from the check of that limit until the newcomer counts.
+	leasedLimit int
+	admitting   sync.Mutex
+	// background counts the goroutines of inBackground.
+	background atomic.Int32
+
+	mu   sync.Mutex
+	byID map[string]*Record
+	// failed are programs that have ended although their end means the failure of the node.
+	failed []string
+	// abandoned are the newest login IDs of abandon, up to maxAbandoned. A late login cannot reach the daemon's next process.
+	abandoned []string
+}
+
+// Open reads the records in a run directory, and guards their leases from now on. A caller that wants no more than that passes
+// nil for s and k.
+func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) {
+	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, leasedLimit: maxLeased, byID: map[string]*Record{}}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	for _, folder := range []string{RecordDir, FamilyDir} {
+		if err := remakeDir(filepath.Join(dir, folder), 0o755); err != nil {
+			return nil, err
+		}
+	}
+	p.killed = openKillReports(dir, log)
+	if err := p.load(); err != nil {
+		return nil, err
+	}
+	if err := remakeDir(filepath.Join(dir, JobDir), 0o700); err != nil {
+		return nil, err
+	}
+	var err error
+	if p.jobs, err = jobtree.Open(filepath.Join(dir, JobDir), log); err != nil {
+		return nil, err
+	}
+	p.guardAll() // at once: this process may not live long
+	p.watchers.Go(p.guardLeases)
+	p.killUnrecorded()
+	return p, nil
+}
+
+// Add records a program that is about to log in, and watches it. A repeated login finds its record.
+func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession) (*Record, error) {
+	p.jobs.ExpectJob()
+	if req.GetProgram().GetLeaseMs() != 0 && p.Find(req.GetLoginId()) == nil {
+		done, err := p.admitLeased(daemon.Expiry)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+	}
+	id := hex.EncodeToString(req.GetLoginId())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r := p.byID[id]; r != nil {
+		if r.process() != c.Process {
+			return nil, gulmerr.New(gulmerr.ErrPermission, "this session belongs to %v", r)
+		}
+		return r, nil
+	}
+	if slices.Contains(p.abandoned, id) {
+		return nil, ErrLoggedOut
+	}
+	r := newRecord()
+	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.PID, c.UID, c.Started, req.GetProcess()
+	r.Job = req.GetJob()
+	r.OnEnd, r.Lockspaces = client.ProgramEnd(req.GetProgram().GetOnEnd()), c.Lockspaces
+	r.Daemon, r.Lease = daemon.Number, newLeaseDeadlines(time.Duration(req.GetProgram().GetLeaseMs())*time.Millisecond, daemon.Expiry)
+	err := p.save(r)
+	if err == nil {
+		err = p.makeFamily(r)
+	}
+	if errors.Is(err, unix.ENOSPC) {
+		_ = os.Remove(filepath.Join(p.dir, RecordDir, id)) // it may not exist
+		return nil, p.recordError("the application", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.beginWaiting(r)
+	p.byID[id] = r
+	p.watch(r)
+	return r, nil
+}
+
+// makeFamily creates the file that the program and its children keep locked.
+func (p *Programs) makeFamily(r *Record) error {
+	path := filepath.Join(p.dir, FamilyDir, r.LoginID)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if os.Getuid() == r.UID {
+		return nil
+	}
+	return f.Chown(r.UID, -1)
+}
+
+// forget removes a program whose session has ended.
+func (p *Programs) forget(r *Record) {
+	p.jobs.Clean(r.LoginID)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.byID[r.LoginID] != r {
+		return
+	}
+	delete(p.byID, r.LoginID)
+	_ = p.endWaiting(r) // without the record its file means nothing
+	r.forgotten()
+	r.saving.Lock()
+	defer r.saving.Unlock()
+	for _, folder := range []string{FamilyDir, RecordDir} { // in this order; see killUnrecorded
+		if err := os.Remove(filepath.Join(p.dir, folder, r.LoginID)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			p.Log.Warn("record of an ended program is not removed", "err", err)
+		}
+	}
+}
+
+// Find returns the program that a login ID belongs to, nil if there is none.
+func (p *Programs) Find(loginID []byte) *Record {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.byID[hex.EncodeToString(loginID)]
+}
+
+// List returns the programs, by pid.
+func (p *Programs) List() []*Record {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	all := make([]*Record, 0, len(p.byID))
+	for _, r := range p.byID {
+		all = append(all, r)
+	}
+	slices.SortFunc(all, func(a, b *Record) int { return a.PID - b.PID })
+	return all
+}
+
+// Sessions returns the sessions of all programs.
+func (p *Programs) Sessions() []uint64 {
+	var all []uint64
+	for _, r := range p.List() {
+		if session := p.Session(r); session != 0 {
+			all = append(all, session)
+		}
+	}
+	return all
+}
+
+// Session returns the session of a program, 0 while it is not logged in.
+func (p *Programs) Session(r *Record) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.Session
+}
+
+// Count returns how many programs a user has.
+func (p *Programs) Count(uid int) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.byID {
+		if r.UID == uid {
+			n++
+		}
+	}
+	return n
+}
+
+// Pause returns false if the daemon ends meanwhile.
+func (p *Programs) Pause(d time.Duration) bool { return timing.Sleep(p.ctx, d) }
+
+// Context returns a context that ends with Cancel.
+func (p *Programs) Context() context.Context { return p.ctx }
+
+// Cancel tells the watchers and the guard of leases to stop.
+func (p *Programs) Cancel() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cancel() // no watcher is started from now on
+}
+
+// Close stops watching. The programs go on.
+func (p *Programs) Close() {
+	p.Cancel()
+	p.watchers.Wait()
+	p.FinishKills(ExitPatience)
+	p.jobs.Close()
+}

@@ -1,0 +1,157 @@
+package programs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/proc"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/smallfile"
+)
+
+// Record is what the daemon knows of a program. It is in a file before the servers are asked to log the
+// program in, so that a session is never left without a process that ends it.
+type Record struct {
+	LoginID string `json:"login_id"`
+	// Session is 0 while the servers have not answered.
+	Session uint64            `json:"session"`
+	PID     int               `json:"pid"`
+	UID     int               `json:"uid"`
+	Started uint64            `json:"started"`
+	Name    string            `json:"name"`
+	OnEnd   client.ProgramEnd `json:"on_end"`
+	// Job is as in its login.
+	Job gulmv1.JobWait `json:"job,omitempty"`
+	// Lockspaces are the only ones that it may join; none for all.
+	Lockspaces []string `json:"lockspaces,omitempty"`
+	// Daemon is the session of the node daemon on which this one depends. Lease has the silences of it
+	// after which the program is ended; see guardLeases.
+	Daemon uint64         `json:"daemon"`
+	Lease  LeaseDeadlines `json:"lease"`
+	// LoggedOut: the program has asked for its logout, so its session ends although it runs.
+	LoggedOut bool `json:"logged_out,omitempty"`
+	// AfterJobs: that logout waits for its jobs.
+	AfterJobs bool `json:"after_jobs,omitempty"`
+	// Hold delays the end of its session; see awaitHold.
+	Hold minHold `json:"hold,omitzero"`
+	// Terms say when its jobs are ended, and Ending whether that has begun.
+	Terms  JobTerms `json:"terms,omitzero"`
+	Ending ending   `json:"ending,omitzero"`
+
+	// calling is full during calls to the servers, so that no late login follows the logout.
+	calling chan struct{}
+	// over: the servers have no session for it, and no call may start one. Only the owner of calling uses it.
+	over bool
+	// unconfirmed passes the error of an attempt to end the session to a logout that waits at that moment.
+	unconfirmed chan error
+	// forgotten ends the watcher, and unwatched is closed then.
+	unwatched <-chan struct{}
+	forgotten context.CancelFunc
+	// saving is held while its file is written or removed. It is taken after programs.mu.
+	saving sync.Mutex
+	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before programs.mu.
+	killing sync.Mutex
+	// judged counts the passes that hold killing or wait for it.
+	judged  atomic.Int32
+	warning warning
+	remains remains
+	// due: its watcher has decided to end its session. It is set before finished, and never cleared.
+	due atomic.Bool
+	// finished: its job has ended, and only Hold keeps the session.
+	finished atomic.Bool
+	// holdUntil is when that hold ends, unix milliseconds, for display; 0 outside awaitHold.
+	holdUntil int64
+	// keepers are the processes that keep its locks after it has finished.
+	keepers []jobtree.Named
+}
+
+func newRecord() *Record {
+	return &Record{calling: make(chan struct{}, 1), unconfirmed: make(chan error)}
+}
+
+// beginCall waits until no other call to the servers is under way for the program. endCall ends the call.
+func (r *Record) beginCall(ctx context.Context) error {
+	select {
+	case r.calling <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *Record) endCall() { <-r.calling }
+
+func (r *Record) process() proc.Process {
+	return proc.Process{PID: r.PID, UID: r.UID, Started: r.Started}
+}
+
+// String returns the name and the process ID of the program.
+func (r *Record) String() string { return fmt.Sprintf("%s[%d]", r.Name, r.PID) }
+
+// load reads the records of the process that ran before.
+func (p *Programs) load() error {
+	files, err := os.ReadDir(filepath.Join(p.dir, RecordDir))
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if !f.Type().IsRegular() {
+			continue
+		}
+		data, err := smallfile.Read(filepath.Join(p.dir, RecordDir, f.Name()), smallfile.Text)
+		r := newRecord()
+		if err != nil || json.Unmarshal(data, r) != nil || r.LoginID != f.Name() {
+			continue // a file that was being written: the servers were not asked yet. For a damaged one see killUnrecorded
+		}
+		p.byID[r.LoginID] = r
+	}
+	return nil
+}
+
+// save writes a record. The caller holds mu.
+func (p *Programs) save(r *Record) error { return p.beginSave(r)() }
+
+// beginSave takes the content of a record. The caller holds mu, and must call write, for which it need not.
+func (p *Programs) beginSave(r *Record) (write func() error) {
+	data, err := json.Marshal(r)
+	r.saving.Lock()
+	return func() error {
+		defer r.saving.Unlock()
+		if err != nil {
+			return err
+		}
+		return smallfile.Replace(filepath.Join(p.dir, RecordDir, r.LoginID), data)
+	}
+}
+
+// update changes a record. After an error the change holds only for this process of the daemon.
+func (p *Programs) update(r *Record, change func()) error {
+	p.mu.Lock()
+	change()
+	if p.byID[r.LoginID] != r {
+		p.mu.Unlock()
+		return nil
+	}
+	write := p.beginSave(r)
+	p.mu.Unlock() // the signals of other sessions need it
+	return write()
+}
+
+// recordError tells an application that the daemon could not write something to the run directory.
+func (p *Programs) recordError(what string, err error) error {
+	if errors.Is(err, unix.ENOSPC) {
+		return gulmerr.New(gulmerr.ErrLimit, "the run directory of the node daemon, %s, is full: delete other files on its file system, or enlarge it", p.dir)
+	}
+	return gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record %s: %v", what, err)
+}

@@ -1,0 +1,148 @@
+package programs
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
+)
+
+// LogIn gets the session of a program that has been added. admit may still hold a first login back when the servers have answered.
+func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*gulmv1.LoginReply, error) {
+	if err := r.beginCall(ctx); err != nil {
+		return nil, err
+	}
+	defer r.endCall()
+	if r.over || p.hasLoggedOut(r) {
+		return nil, ErrLoggedOut
+	}
+	reply, err := p.servers.AskLogin(context.WithoutCancel(ctx), r) // a call that ended with the program's could still reach the servers after the logout
+	if err != nil {
+		if r.Session == 0 && isFinal(err) {
+			r.over = true
+			p.forget(r)
+		}
+		return nil, err
+	}
+	if r.Session == 0 {
+		if err := cmp.Or(ctx.Err(), admit()); err != nil {
+			return nil, err
+		}
+	}
+	return reply, p.loggedIn(r, reply.GetSession())
+}
+
+// isFinal reports whether the servers have refused a login, so that there is no session.
+func isFinal(err error) bool {
+	row, known := gulmerr.Lookup(gulmerr.FromStatus(err))
+	return known && !slices.Contains(undecided, row.Reason)
+}
+
+// undecided are the errors of a login that say nothing about an earlier attempt.
+var undecided = []string{"UNAVAILABLE", "INTERNAL", "NOT_MASTER", "NO_QUORUM", "SHUTTING_DOWN", "STALE_TERM"}
+
+// Logout records the logout of a program. Its watcher ends the session, as after an exit, so the program need not wait for that.
+func (p *Programs) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
+	if req.GetSession() == 0 { // first, so that the login is either rejected or found
+		p.abandon(req.GetLoginId())
+	}
+	r, err := p.Own(ctx, req.GetLoginId())
+	if err != nil {
+		return nil, err
+	}
+	p.jobs.ReleaseParent(r.LoginID)
+	if req.GetAfterJobs() && p.deferLogout(r) {
+		return &gulmv1.LogoutReply{}, nil
+	}
+	p.loggedOut(r)
+	if p.holdLeft(r) > 0 {
+		return &gulmv1.LogoutReply{}, nil
+	}
+	return &gulmv1.LogoutReply{}, p.awaitLogout(ctx, r)
+}
+
+// EndSession makes one attempt to end the session of a program. It returns nil if there is none.
+func (p *Programs) EndSession(ctx context.Context, r *Record) error {
+	if err := r.beginCall(ctx); err != nil {
+		return err
+	}
+	defer r.endCall()
+	if r.over {
+		return nil
+	}
+	err := p.logout(ctx, r, !p.hasLoggedOut(r))
+	r.over = err == nil
+	return err
+}
+
+// logout ends the session of a program, which may have ended without a logout.
+func (p *Programs) logout(ctx context.Context, r *Record, ended bool) error {
+	session := r.Session
+	if session == 0 { // the servers may have logged it in without an answer
+		reply, err := p.servers.AskLogin(ctx, r)
+		if err != nil {
+			if isFinal(err) {
+				return nil
+			}
+			return err
+		}
+		session = reply.GetSession()
+	}
+	return p.servers.AskLogout(ctx, r, session, ended)
+}
+
+// EndDueSessions ends the sessions that their watchers had begun to end. The logout of the node would treat a program
+// that has logged out as a killed one, and keep its locks until the next boot. A minimum hold is no reason to delay a shutdown.
+func (p *Programs) EndDueSessions(ctx context.Context) {
+	for _, r := range p.List() {
+		if !r.due.Load() {
+			continue
+		}
+		if r.finished.Load() {
+			p.Log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", p.holdLeft(r))
+		}
+		for p.EndSession(ctx, r) != nil {
+			if !timing.Sleep(ctx, retryPeriod) {
+				p.Log.Warn("end of a session is not confirmed: its locks may stay held until the next boot", "process", r)
+				return // the logout of the node is still tried, since it prevents a fence
+			}
+		}
+		p.forget(r)
+	}
+}
+
+// loggedIn records the session of a program.
+func (p *Programs) loggedIn(r *Record, session uint64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.Session = session
+	if err := p.save(r); err != nil {
+		return p.recordError("the session", err)
+	}
+	return nil
+}
+
+// loggedOut records that a program has stopped using its locks, so that its end means nothing any more. A new watcher ends its session.
+func (p *Programs) loggedOut(r *Record) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r.LoggedOut || p.byID[r.LoginID] != r {
+		return
+	}
+	r.LoggedOut = true
+	if err := p.save(r); err != nil {
+		p.Log.Warn("logout of a program is not recorded", "process", r, "err", err)
+	}
+	r.forgotten()
+	p.watch(r)
+}
+
+// hasLoggedOut reports whether a program has asked for its logout.
+func (p *Programs) hasLoggedOut(r *Record) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.LoggedOut
+}

@@ -1,0 +1,104 @@
+package programs
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lock_gulmd/client"
+)
+
+// retryPeriod is the pause before another attempt to end a session.
+const retryPeriod = 200 * time.Millisecond
+
+// Restore takes over the programs of the process that ran before.
+func (p *Programs) Restore() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.byID {
+		p.watch(r)
+	}
+}
+
+// watch waits for the end of a program, and ends its session.
+func (p *Programs) watch(r *Record) {
+	ctx, cancel := context.WithCancel(p.ctx)
+	r.forgotten, r.unwatched = cancel, ctx.Done()
+	if ctx.Err() != nil {
+		return // the next process of the daemon watches it
+	}
+	loggedOut, afterJobs := r.LoggedOut, r.AfterJobs
+	p.watchers.Go(func() {
+		defer cancel()
+		if loggedOut {
+			if !afterJobs || p.outwaitFamily(r) {
+				p.end(r)
+			}
+			return
+		}
+		err := p.kernel.AwaitEnd(ctx, r.process())
+		if ctx.Err() != nil {
+			return // it has logged out, or this process ends
+		}
+		if err != nil {
+			p.Log.Error("cannot see when a program ends: its locks stay held", "process", r, "err", err)
+			return
+		}
+		if p.obeyNote(r) {
+			return
+		}
+		if r.OnEnd == client.FenceNode && p.Session(r) != 0 { // without a session it has begun no work
+			if !p.kernel.ShutsDown() { // the logout of the node leaves its locks held until the next boot
+				p.fail(r)
+			}
+			return
+		}
+		if !p.outwaitFamily(r) {
+			return
+		}
+		p.end(r)
+	})
+}
+
+// end ends the session of a program that has ended or logged out, however long the servers are away.
+func (p *Programs) end(r *Record) {
+	r.due.Store(true)
+	if !p.awaitHold(r) {
+		return
+	}
+	for {
+		err := p.EndSession(p.ctx, r)
+		if err == nil {
+			if !p.hasLoggedOut(r) {
+				p.Log.Info("session of a program has ended", "process", r, "session", p.Session(r))
+			}
+			p.forget(r)
+			return
+		}
+		select {
+		case r.unconfirmed <- err:
+		default:
+		}
+		if !p.Pause(retryPeriod) {
+			return
+		}
+	}
+}
+
+// fail records that a program has ended whose end means the failure of the node.
+func (p *Programs) fail(r *Record) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.Log.Error("program has ended without a logout, and its work may go on: the node is to be fenced", "process", r, "session", r.Session)
+	p.failed = append(p.failed, r.String())
+}
+
+// Failure returns the error that stops the node's heartbeats, nil while they go on.
+func (p *Programs) Failure() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.failed) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s has ended without a logout, and its work may go on", p.failed[0])
+}

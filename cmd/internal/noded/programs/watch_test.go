@@ -1,0 +1,96 @@
+//go:build e2e
+
+package programs
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// endingKernel is a kernel on which every process ends in a moment.
+type endingKernel struct {
+	shutsDown bool
+}
+
+func (endingKernel) AwaitEnd(context.Context, proc.Process) error {
+	time.Sleep(time.Millisecond)
+	return nil
+}
+
+func (k endingKernel) ShutsDown() bool { return k.shutsDown }
+
+// TestShutdown_KilledAgentFailsNoMachine: a shutdown ends all programs, and some of them do not log out. The
+// machine goes on to shut down for longer than its expiry time.
+func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
+	for shutsDown, fails := range map[bool]bool{false: true, true: false} {
+		dir := proctest.MemoryDir(t)
+		synctest.Test(t, func(t *testing.T) {
+			p, err := Open(dir, nil, endingKernel{shutsDown: shutsDown}, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
+			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
+			if err == nil {
+				err = p.loggedIn(r, 1)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			if err := p.Failure(); (err != nil) != fails {
+				t.Errorf("shutdown %v: %v", shutsDown, err)
+			}
+		})
+	}
+}
+
+// answeringKernel says at once that a process has ended, or why it cannot tell.
+type answeringKernel struct {
+	endingKernel
+	err error
+}
+
+func (k answeringKernel) AwaitEnd(context.Context, proc.Process) error { return k.err }
+
+func TestSession_EndsOnlyIfTheWorkHasEnded(t *testing.T) {
+	for name, c := range map[string]struct {
+		onEnd        client.ProgramEnd
+		shutsDown    bool
+		err          error
+		stays, fails bool
+	}{
+		"exit":              {},
+		"unknown":           {err: syscall.EMFILE, stays: true},
+		"agent":             {onEnd: client.FenceNode, stays: true, fails: true},
+		"agent at shutdown": {onEnd: client.FenceNode, shutsDown: true, stays: true},
+	} {
+		dir := proctest.MemoryDir(t)
+		synctest.Test(t, func(t *testing.T) {
+			p, err := Open(dir, willingServers{}, answeringKernel{endingKernel{shutsDown: c.shutsDown}, c.err}, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			p.mu.Lock()
+			p.byID["01"] = &Record{LoginID: "01", Session: 1, OnEnd: c.onEnd, calling: make(chan struct{}, 1)}
+			p.mu.Unlock()
+			p.Restore()
+			synctest.Wait()
+			if stays := len(p.List()) > 0; stays != c.stays || (p.Failure() != nil) != c.fails {
+				t.Errorf("%s: the session stays: %v; the node fails: %v", name, stays, p.Failure())
+			}
+		})
+	}
+}

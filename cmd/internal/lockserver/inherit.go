@@ -75,32 +75,55 @@ func hasCluster(dataDir string) bool {
 
 // choose returns the configuration for a start. It is the last good one if the files are faulty and the server has a predecessor
 // with the same directories. Its loader has a fatal problem if the server cannot start.
-func (cmd *commandLine) choose() *configuration {
-	place := cmd.place()
-	p := cmp.Or(cmd.findPredecessor(place.RunDir, ""), cmd.findPredecessor(place.Home().RunDir(), ""))
-	var c *configuration
-	if p == nil {
-		c = examine(cmd, nil)
-		p = cmd.configuredPredecessor(c)
-	} else if c = cmd.examineInTime(); c == nil {
-		slow := slowFault(place.Config)
-		if good := p.resume([]string{slow}); good != nil {
-			good.unapplied = slow
-			return good
-		}
-		c = examine(cmd, nil)
-	}
-	if p == nil {
-		return c
-	}
+func (cmd *commandLine) choose() *configuration { return lastgood.Choose(cmd) }
 
+// KnownPredecessor implements lastgood.Daemon.
+func (cmd *commandLine) KnownPredecessor() *predecessor {
+	place := cmd.place()
+	return cmp.Or(cmd.findPredecessor(place.RunDir, ""), cmd.findPredecessor(place.Home().RunDir(), ""))
+}
+
+// Read implements lastgood.Daemon.
+func (cmd *commandLine) Read() *configuration { return examine(cmd, nil) }
+
+// Slow implements lastgood.Daemon. A server without last good settings can only wait for its files.
+func (cmd *commandLine) Slow(p *predecessor) (c *configuration, chosen bool) {
+	slow := slowFault(cmd.place().Config)
+	if good := p.resume([]string{slow}); good != nil {
+		good.unapplied = slow
+		return good, true
+	}
+	return cmd.Read(), false
+}
+
+// Predecessor implements lastgood.Daemon.
+func (cmd *commandLine) Predecessor(known *predecessor, c *configuration) *predecessor {
+	if known != nil {
+		return known
+	}
+	return cmd.configuredPredecessor(c)
+}
+
+// Judge implements lastgood.Daemon.
+func (*commandLine) Judge(p *predecessor, c *configuration) (heir *configuration, faulty bool) {
 	c.inherited = p
-	unusable := c.loader.Has(settings.Fatal)
 	probe := *c // its problems must not keep c from starting if there is nothing better
 	probe.loader = c.loader.Clone()
-	if c.faults = p.faults(&probe); len(c.faults) == 0 {
-		return c
+	c.faults = p.faults(&probe)
+	return c, len(c.faults) > 0
+}
+
+// Resume implements lastgood.Daemon.
+func (*commandLine) Resume(p *predecessor, c *configuration) (*configuration, bool) {
+	good := p.resume(c.faults)
+	if good != nil {
+		good.files = c.files
 	}
+	return good, good != nil
+}
+
+// Salvage implements lastgood.Daemon.
+func (cmd *commandLine) Salvage(p *predecessor, c *configuration) *configuration {
 	if p.relocation != nil {
 		c.loader = &settings.Loader{}
 		for _, fault := range c.faults {
@@ -109,19 +132,10 @@ func (cmd *commandLine) choose() *configuration {
 		c.loader.Add(settings.Fatal, "the last good settings are not used, because %v: correct the fault, and start the server again", p.relocation)
 		return c
 	}
-	if good := p.resume(c.faults); good != nil {
-		good.files = c.files
-		return good
-	}
-	if rest, usable := cmd.salvage(); unusable && usable && p.record == nil {
+	if rest, usable := cmd.withoutFaults(); c.loader.Has(settings.Fatal) && usable && p.record == nil {
 		rest.inherited, rest.faults = p, c.faults
 		return rest
 	}
-	return c
-}
-
-func (cmd *commandLine) examineInTime() *configuration {
-	c, _ := lastgood.InTime(func() *configuration { return examine(cmd, nil) })
 	return c
 }
 
@@ -145,8 +159,8 @@ func (cmd *commandLine) configuredPredecessor(c *configuration) *predecessor {
 	return cmd.findPredecessor(s.runDir(os.Getenv("XDG_RUNTIME_DIR")), s.DataDir)
 }
 
-// salvage returns the configuration without the faulty settings, and whether that suffices.
-func (cmd *commandLine) salvage() (*configuration, bool) {
+// withoutFaults returns the configuration without the faulty settings, and whether that suffices.
+func (cmd *commandLine) withoutFaults() (*configuration, bool) {
 	c, _ := lastgood.InTime(func() *configuration {
 		c, usable := settings.Salvage(func(ignore map[string]bool) (*configuration, *settings.Loader) {
 			c := examine(cmd, ignore)

@@ -40,14 +40,7 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 			notify("STATUS=cannot take over: " + logged)
 		}
 		next, runDir := make(chan choice, 1), c.RunDir
-		go func() { // not awaited: files may block
-			read := o.read
-			if !slow {
-				time.Sleep(attemptPause)
-				read = o.readInTime
-			}
-			next <- o.inherit(loadPredecessor(runDir), read())
-		}()
+		go func() { next <- o.chooseAgain(runDir, slow) }() // not awaited: files may block
 		select {
 		case <-signals:
 			if askStopKind() != stopForRestart {
@@ -130,7 +123,7 @@ func (o origin) keep(ctx context.Context, c choice, certificates lastgood.Certif
 
 // guardAfterStop is for ExecStopPost=. It kills the jobs whose lease is ending, in case each new process fails before it can.
 func (o origin) guardAfterStop(log *slog.Logger) {
-	left := o.knownPredecessor()
+	left := o.KnownPredecessor()
 	if left == nil || bridge.Exists(left.runDir) {
 		return
 	}

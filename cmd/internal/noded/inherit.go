@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -96,15 +97,15 @@ func (o origin) bootFaults() []string {
 	return r.loader.Texts(settings.Mistake)
 }
 
-// readInTime is read for a process that must not wait for files.
-func (o origin) readInTime() reading {
-	if r, inTime := lastgood.InTime(o.read); inTime {
-		return r
-	}
+// Read implements lastgood.Daemon.
+func (o origin) Read() choice { return choice{reading: o.read()} }
+
+// Slow implements lastgood.Daemon. The daemon has leases to guard, so it takes slow files for faulty ones.
+func (o origin) Slow(*predecessor) (c choice, chosen bool) {
 	in := func(name string) string { return filepath.Join(o.place().Config, name) }
 	r := reading{defaults(), &settings.Loader{}, lastgood.SlowFault(in(SettingsFile), in("node.pem"), in("node.key"), in("ca.pem"))}
 	r.loader.Add(settings.Fatal, "%s", r.slow)
-	return r
+	return choice{reading: r}, false
 }
 
 // choice is what a process runs with.
@@ -118,32 +119,40 @@ type choice struct {
 	unusable bool
 }
 
-// knownPredecessor is findPredecessor for the run directories that are known without reading a file.
-func (o origin) knownPredecessor() *predecessor {
+// KnownPredecessor implements lastgood.Daemon.
+func (o origin) KnownPredecessor() *predecessor {
 	return cmp.Or(findPredecessor(o.place().RunDir), findPredecessor(o.place().Home().RunDir()))
 }
 
 // choose returns the settings for a start.
 func (o origin) choose() choice {
 	if o.simulatedBoot != "" {
-		return choice{reading: o.read()}
+		return o.Read()
 	}
-	p, read := o.knownPredecessor(), o.readInTime
-	if p == nil {
-		read = o.read
+	return lastgood.Choose(o)
+}
+
+// chooseAgain is choose after an attempt to take over has failed. It waits for the files if only they were too slow.
+func (o origin) chooseAgain(runDir string, waitForFiles bool) choice {
+	if waitForFiles {
+		return lastgood.Inherit(o, loadPredecessor(runDir), o.Read())
 	}
-	r := read()
-	if p = cmp.Or(o.configuredPredecessor(r), p); p == nil {
-		return choice{reading: r}
-	}
-	return o.inherit(p, r)
+	time.Sleep(attemptPause)
+	p := loadPredecessor(runDir)
+	c, _ := lastgood.ReadInTime(o, p)
+	return lastgood.Inherit(o, p, c)
+}
+
+// Predecessor implements lastgood.Daemon.
+func (o origin) Predecessor(known *predecessor, c choice) *predecessor {
+	return cmp.Or(o.configuredPredecessor(c.reading), known)
 }
 
 // configuredPredecessor is findPredecessor for the run directory of the settings.
 func (o origin) configuredPredecessor(r reading) *predecessor {
 	faulty := r.loader.Has(settings.Fatal)
 	if faulty && r.slow == "" && r.loader.Source("run_dir") == settings.Default {
-		if s, _ := o.salvage(); s != nil {
+		if s, _ := o.withoutFaults(); s != nil {
 			r.Settings = s
 		}
 	}
@@ -158,20 +167,30 @@ func (o origin) configuredPredecessor(r reading) *predecessor {
 	return p
 }
 
-// inherit returns the settings with which to take over: those that were read if they pass --check and fit the sessions, else the
-// last good ones.
-func (o origin) inherit(p *predecessor, r reading) choice {
-	c := choice{reading: r, inherited: p, faults: p.faults(r)}
-	if len(c.faults) == 0 {
-		return c
+// Judge implements lastgood.Daemon.
+func (origin) Judge(p *predecessor, c choice) (heir choice, faulty bool) {
+	c.inherited, c.faults = p, p.faults(c.reading)
+	return c, len(c.faults) > 0
+}
+
+// Resume implements lastgood.Daemon.
+func (origin) Resume(p *predecessor, c choice) (choice, bool) {
+	if p.record == nil {
+		return c, false
 	}
-	if p.record != nil {
-		c.Settings = new(p.record.Settings)
-	} else if r.slow != "" {
+	c.Settings = new(p.record.Settings)
+	c.RunDir = p.runDir
+	return c, true
+}
+
+// Salvage implements lastgood.Daemon.
+func (o origin) Salvage(p *predecessor, c choice) choice {
+	if c.slow != "" {
 		c.unusable = true // until takeOver has read the files
-	} else if r.loader.Has(settings.Fatal) {
-		s, usable := o.salvage()
-		if c.Settings, c.unusable = s, !usable; c.unusable {
+	} else if c.loader.Has(settings.Fatal) {
+		s, usable := o.withoutFaults()
+		c.Settings, c.unusable = s, !usable
+		if c.unusable {
 			c.Settings = defaults()
 		}
 		c.adoptSockets(p.runDir)
@@ -210,8 +229,8 @@ func (p *predecessor) faults(r reading) []string {
 	return l.Texts(settings.Mistake)
 }
 
-// salvage returns the settings without the faulty ones, and whether they suffice. They are nil if the files block.
-func (o origin) salvage() (*Settings, bool) {
+// withoutFaults returns the settings without the faulty ones, and whether they suffice. They are nil if the files block.
+func (o origin) withoutFaults() (*Settings, bool) {
 	type result struct {
 		s      *Settings
 		usable bool

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares the work tree with each release in deploy/released/releases: the exported Go API, and the commands and flags of
-# all binaries. Additions pass; removals and incompatible changes fail. The packages client and ccs are also compared with
-# the earlier release 2a4989d.
+# all binaries. Removals and incompatible changes fail, and so do new Go names that exports.txt does not permit. The packages
+# client and ccs are also compared with the earlier release 2a4989d.
 #
 #   deploy/ci/compat.sh
 set -euo pipefail
@@ -14,7 +14,8 @@ module=$(go list -m)
 
 # compare COMMIT [PACKAGE...]
 compare() {
-	local commit=$1 released=$work/$1
+	local commit=$1 released=$work/$1 options=()
+	[[ $(tail -n 1 deploy/released/releases) != *" $commit" ]] || options=(-exports "$PWD/deploy/ci/exports.txt")
 	deploy/tools/migrate/unpack-release.sh "$PWD" "$commit" "$released"
 
 	# Types of different module paths never match, so the release follows if module-path.sh has renamed this tree.
@@ -22,7 +23,7 @@ compare() {
 		cp deploy/tools/module-path.sh "$released/deploy/tools"
 		"$released/deploy/tools/module-path.sh" "$module"
 	fi
-	go run -C deploy/ci/internal ./compat "$released" "$PWD" "${@:2}"
+	go run -C deploy/ci/internal ./compat "${options[@]}" "$released" "$PWD" "${@:2}"
 }
 
 while read -r -u 3 version _ commit; do

@@ -1,9 +1,10 @@
 // Command compat compares two source trees and lists what the newer one breaks: the exported Go API of the importable
 // packages, and the commands and flags of the binaries. deploy/ci/compat.sh runs it for each release.
 //
-//	compat OLD NEW [PACKAGE...]
+//	compat [-exports LIST] OLD NEW [PACKAGE...]
 //
 // With packages, given by their paths within the module, it compares only the Go API of these.
+// With -exports it also rejects the new exported names that the file LIST does not permit.
 // Both trees must have the same module path. The exit status is 1 if something breaks, 2 if the comparison fails.
 package main
 
@@ -17,8 +18,12 @@ import (
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
 func run(args []string, stdout, stderr io.Writer) int {
+	var exports string
+	if len(args) > 1 && args[0] == "-exports" {
+		exports, args = args[1], args[2:]
+	}
 	if len(args) < 2 {
-		fmt.Fprintln(stderr, "usage: compat OLD NEW [PACKAGE...]")
+		fmt.Fprintln(stderr, "usage: compat [-exports LIST] OLD NEW [PACKAGE...]")
 		return 2
 	}
 	var trees [2]*surface
@@ -31,6 +36,14 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	old := trees[0]
 	breaks := append(apiBreaks(old.api, trees[1].api), usageBreaks(old.usage, trees[1].usage)...)
+	if exports != "" {
+		unlisted, err := unlistedNames(old.api, trees[1].api, exports)
+		if err != nil {
+			fmt.Fprintln(stderr, "compat:", err)
+			return 2
+		}
+		breaks = append(breaks, unlisted...)
+	}
 	for _, b := range breaks {
 		fmt.Fprintln(stdout, b)
 	}
